@@ -162,9 +162,9 @@ def test_a_file_that_cannot_be_a_module_is_told_why(here: Path) -> None:
 def test_who_claims_to_bear_no_liars_is_not_hunted_with_some(here: Path) -> None:
     (here / "mine.py").write_text(MINE)
     assert too_many("mine", [0], 4, ()) == ""
-    assert "2 of 6 nodes lie; mine claims to bear 1" in too_many("mine", [0, 1], 6, ())
+    assert "2 of 6 nodes lie; mine tolerates 1" in too_many("mine", [0, 1], 6, ())
     (here / "meek.py").write_text(MINE + "\n\nclass Parameters(Parameters):\n    bears_liars = False\n")
-    assert "claims to bear 0" in too_many("meek", [0], 4, ())
+    assert "tolerates 0" in too_many("meek", [0], 4, ())
     assert not any(draw_config("meek", seed).config.liars for seed in range(20))
     (here / "bold.py").write_text(MINE + "\n\ndef liars(nodes):\n    return (nodes - 1) // 5\n")
     runs = [draw_config("bold", seed).config for seed in range(60)]

@@ -14,7 +14,7 @@ from raclette.dev.clock import DevClock
 from raclette.dev.fork.beginning import begin
 from raclette.dev.fork.node import OtherNode
 from raclette.dev.opening import Plan
-from raclette.dev.start import Wishes, start
+from raclette.dev.start import StartOptions, start
 
 
 class ForkWorld(World):
@@ -85,8 +85,8 @@ class Between:
         self._thread.join(20)
 
 
-def reopened(home, **wishes):
+def reopened(home, **options):
     """As `raclette dev` starts it, with a memory of its own."""
     with pytest.MonkeyPatch.context() as patch:
         patch.setenv("XDG_CACHE_HOME", str(home / "cache"))
-        return ForkWorld(asyncio.run(start(Wishes(**wishes))))
+        return ForkWorld(asyncio.run(start(StartOptions(**options))))

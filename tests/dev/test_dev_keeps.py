@@ -21,7 +21,7 @@ from raclette.dev.examination import open_chain
 from raclette.dev.plan import Plan, keys_of, make_genesis
 from raclette.dev.records import BY_HAND
 from raclette.dev.saved import fingerprint, place_for, read, restore, unpack, write
-from raclette.dev.start import Wishes, start
+from raclette.dev.start import StartOptions, start
 from raclette.dev.view import DevView
 from raclette.exams.store import check_store
 from raclette.ledgers.evm.records import read_account, read_code
@@ -109,7 +109,9 @@ def test_dev_opens_folder_and_state_file_of_an_earlier_version(tmp_path: Path) -
         packed.extractall(tmp_path, **({"filter": "data"} if hasattr(tarfile, "data_filter") else {}))  # Python 3.11.4
 
     async def opened() -> tuple[DevChain, DevChain]:
-        return await start(Wishes(folder=tmp_path / "my-chain")), await start(Wishes(state=tmp_path / "state.json"))
+        return await start(StartOptions(folder=tmp_path / "my-chain")), await start(
+            StartOptions(state=tmp_path / "state.json")
+        )
 
     folder, state = asyncio.run(opened())
     try:
@@ -156,8 +158,8 @@ def test_dev_folder_keeps_settings_and_waiting_transactions(tmp_path) -> None:
         gas_limit = dev.ledger.terms_after(dev.head).gas_limit
         return list(dev.pool.hashes()), dev.coinbase, gas_limit, dev.least_price, dev.clock.step, dev.clock.fixed
 
-    wishes = Wishes(folder=tmp_path / "chain")
-    dev = asyncio.run(start(wishes))
+    options = StartOptions(folder=tmp_path / "chain")
+    dev = asyncio.run(start(options))
     pay(dev, 0)
     dev.mine()
     pay(dev, 1)
@@ -168,12 +170,12 @@ def test_dev_folder_keeps_settings_and_waiting_transactions(tmp_path) -> None:
     before = told(dev)
     assert len(before[0]) == 2
     dev.store.close()
-    again = asyncio.run(start(wishes))
+    again = asyncio.run(start(options))
     assert told(again) == before
     again.pool.discard(before[0][1])
     again.keep()
     again.store.close()
-    last = asyncio.run(start(wishes))
+    last = asyncio.run(start(options))
     assert list(last.pool.hashes()) == before[0][:1]
     last.store.close()
 
@@ -221,9 +223,9 @@ def test_state_file_of_another_program_is_refused_and_stays(text: str, tmp_path:
     file = tmp_path / "state.json"
     file.write_text(text)
     with pytest.raises(ConfigError, match=f"--init {re.escape(str(file))}"):
-        asyncio.run(start(Wishes(state=file)))
+        asyncio.run(start(StartOptions(state=file)))
     assert file.read_text() == text
-    dev = asyncio.run(start(Wishes(init=file)))
+    dev = asyncio.run(start(StartOptions(init=file)))
     found = read_account(dev.state, bytes.fromhex(RICH[2:]))
     assert found is not None
     assert found.balance == 7
@@ -281,7 +283,7 @@ def test_state_without_addresses_says_how_geth_gives_them() -> None:
 def test_folder_with_another_program_s_database_is_refused(name: str, tmp_path: Path) -> None:
     (tmp_path / name).touch()
     with pytest.raises(ConfigError, match="database of another program"):
-        asyncio.run(start(Wishes(folder=tmp_path)))
+        asyncio.run(start(StartOptions(folder=tmp_path)))
     assert [path.name for path in tmp_path.iterdir()] == [name]
 
 

@@ -85,7 +85,7 @@ def test_a_mistake_has_its_place(workload: dict[str, Any], said: str) -> None:
 
 
 def test_other_ledgers_have_neither_contracts_nor_trades_to_run_before() -> None:
-    with pytest.raises(ScenarioError, match=r"workload.calls: means nothing with ledger = .bank.; accepted"):
+    with pytest.raises(ScenarioError, match=r"workload.calls: does not apply with ledger = .bank.; accepted"):
         scenario_from({"workload": {"calls": [{"contract": "RAC", "function": "totalSupply"}]}})
     with pytest.raises(ScenarioError, match="'front-run' makes no sense on the ledger bank; accepted with evm"):
         scenario_from({"liars": [{"kind": "front-run"}]})

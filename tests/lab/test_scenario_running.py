@@ -295,13 +295,13 @@ def test_miners_keep_to_the_interval_by_the_rule_that_the_protocol_has() -> None
     "key", ["reward = 5", "halving_interval = 7", "finality_depth = 3", "mine_empty = false", "refresh_ms = 500"]
 )
 def test_what_empty_blocks_cannot_show_is_refused(key: str) -> None:
-    with pytest.raises(ScenarioError, match=rf"protocol\.{key.split()[0]}: means nothing at engine fidelity"):
+    with pytest.raises(ScenarioError, match=rf"protocol\.{key.split()[0]}: does not apply at engine fidelity"):
         run(MINERS.format(key))
 
 
 def test_engines_that_vote_know_of_no_block_without_work() -> None:
     text = 'fidelity = "engine"\nprotocol = { name = "pbft", idle_interval_ms = 500 }\n'
-    with pytest.raises(ScenarioError, match=r"protocol\.idle_interval_ms: means nothing at engine fidelity"):
+    with pytest.raises(ScenarioError, match=r"protocol\.idle_interval_ms: does not apply at engine fidelity"):
         run(text)
 
 
@@ -310,7 +310,7 @@ def test_engines_that_vote_know_of_no_block_without_work() -> None:
     [("fixed", "half_life_s = 30"), ("fixed", "minimum_difficulty = 9"), ("asert", "rise_bits_per_step = 2")],
 )
 def test_what_the_rule_of_difficulty_does_not_look_at_is_refused(rule: str, key: str) -> None:
-    said = rf'protocol\.{key.split()[0]}: means nothing under difficulty_rule = "{rule}"; accepted with it is'
+    said = rf'protocol\.{key.split()[0]}: does not apply under difficulty_rule = "{rule}"; accepted with it is'
     protocol = f'protocol = {{ name = "nakamoto", difficulty_rule = "{rule}", {key} }}\n'
     for text in (f'fidelity = "engine"\n{protocol}', f'fidelity = "instant"\n{protocol}attacker = {{ share = 0.3 }}\n'):
         with pytest.raises(ScenarioError, match=said):

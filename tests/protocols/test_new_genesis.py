@@ -121,5 +121,5 @@ def test_who_wants_complaints_to_elect_says_how_long_members_wait() -> None:
     assert Parameters.written_out({"committee_size": 5})["election_interval"] == 5
     assert Parameters.written_out({"fruits": 2, "freshness": 20})["stable_depth"] == 10
     given = {"validators": ["0x" + MEMBERS[0].hex()], "complain_ms": 3_000, "election_interval": 8}
-    with pytest.raises(ConfigError, match="complain_ms means nothing with an election_interval"):
+    with pytest.raises(ConfigError, match="complain_ms does not apply with an election_interval"):
         parse_parameters(Parameters, given)

@@ -21,7 +21,7 @@ if TYPE_CHECKING:  # help needs none of it
     from raclette.cli.dev_screen import Screen
     from raclette.dev.backend import DevBackend
     from raclette.dev.chain import DevChain
-    from raclette.dev.start import Wishes
+    from raclette.dev.start import StartOptions
     from raclette.explorer import Explorer
     from raclette.rpc.server import RpcServer
 
@@ -211,7 +211,7 @@ def dev(
     from raclette.dev.backend import DevBackend
     from raclette.dev.opening import LIMITS, Plan, methods_of
     from raclette.dev.saved import fingerprint
-    from raclette.dev.start import Wishes
+    from raclette.dev.start import StartOptions
     from raclette.rpc.config import RpcConfig
     from raclette.rpc.server import RpcServer
     from raclette.store.shared_folder import served_folder
@@ -229,13 +229,13 @@ def dev(
     chosen |= {"phrase": mnemonic} if mnemonic else {}
     chosen |= {"path": derivation_path} if derivation_path else {}
     is_chosen = bool(_BEGINNING & given(context))
-    wishes = Wishes(Plan(**chosen), is_chosen, folder, state, init, fork or None, _read_block(fork_block))
+    options = StartOptions(Plan(**chosen), is_chosen, folder, state, init, fork or None, _read_block(fork_block))
     config = RpcConfig(host, port, tuple(origin or ()), tuple(name or ()), LIMITS, served_folder())
     screen = Screen(json, quiet)
     began = "" if state is None else fingerprint(state)
-    backend = DevBackend(_open(wishes, screen), screen.block)
+    backend = DevBackend(_open(options, screen), screen.block)
     backend.on_words = screen.words
-    server = RpcServer(backend, config, methods_of(backend, wishes.plan, screen.trouble), _explorer(folder))
+    server = RpcServer(backend, config, methods_of(backend, options.plan, screen.trouble), _explorer(folder))
     try:
         # Ctrl-C, SIGTERM and closing the terminal are how it is meant to end.
         with suppress(KeyboardInterrupt, asyncio.CancelledError):
@@ -259,13 +259,13 @@ def _read_block(text: str) -> int | str | None:
     return quantity(word, "--fork-block", high=UINT64_MAX)
 
 
-def _open(wishes: "Wishes", screen: "Screen") -> "DevChain":
+def _open(options: "StartOptions", screen: "Screen") -> "DevChain":
     """Open the chain. Raises Unreachable if the forked chain's node does not answer."""
     from raclette.dev.fork.node import Elsewhere
     from raclette.dev.start import start
 
     try:
-        return asyncio.run(start(wishes, screen.trouble))
+        return asyncio.run(start(options, screen.trouble))
     except Elsewhere as wrong:
         if wrong.reason in ("fork-unreachable", "fork-slow"):
             raise Unreachable(str(wrong)) from None

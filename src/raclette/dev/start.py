@@ -27,7 +27,7 @@ _OTHER_DATABASES = ("CURRENT", "LOCK", "data.mdb", "mdbx.dat", "chaindata", "get
 Tell = Callable[[str], None]
 
 
-class Wishes(NamedTuple):
+class StartOptions(NamedTuple):
     """Startup options. `is_chosen`: the user set some field of `plan`.
 
     `state` is read at startup if it exists and written at exit; `init` is only read. `url` is the node to fork and
@@ -43,52 +43,52 @@ class Wishes(NamedTuple):
     block: int | str | None = None
 
 
-async def start(wishes: Wishes, tell: Tell = lambda line: None) -> DevChain:
+async def start(options: StartOptions, tell: Tell = lambda line: None) -> DevChain:
     """Open the chain; `tell` gets fork errors. Raises ConfigError, Elsewhere, StoreRefused, StoreDamaged."""
-    if wishes.folder is not None:
-        return await _in_folder(wishes, wishes.folder, tell)
-    file = wishes.state if wishes.state is not None and wishes.state.exists() else wishes.init
+    if options.folder is not None:
+        return await _in_folder(options, options.folder, tell)
+    file = options.state if options.state is not None and options.state.exists() else options.init
     if file is not None:
         data = read_bytes(file)
         try:
             saved = read(unpack(data))
-            if file == wishes.state and not saved.is_own:
+            if file == options.state and not saved.is_own:
                 raise ConfigError(
                     "another program keeps this file, and would not find its own data in it again; "
                     f"accepted: --init {file}, which only reads it, with --state for a new file"
                 )
-            return await _from_state(wishes, saved, tell)
+            return await _from_state(options, saved, tell)
         except ConfigError as wrong:
             raise ConfigError(f"{file}: {wrong}") from None
-    if wishes.state is not None and not wishes.state.absolute().parent.is_dir():
-        raise ConfigError(f"{wishes.state}: there is no folder {wishes.state.parent}")
-    genesis, origin = await _begin(wishes, None, tell)
+    if options.state is not None and not options.state.absolute().parent.is_dir():
+        raise ConfigError(f"{options.state}: there is no folder {options.state.parent}")
+    genesis, origin = await _begin(options, None, tell)
     return DevChain(genesis, origin=origin)
 
 
-async def _begin(wishes: Wishes, file: Path | None, tell: Tell) -> tuple[Genesis, Origin | None]:
-    if wishes.url is None:
-        if wishes.block is not None:
+async def _begin(options: StartOptions, file: Path | None, tell: Tell) -> tuple[Genesis, Origin | None]:
+    if options.url is None:
+        if options.block is not None:
             raise ConfigError("--fork-block needs --fork URL")
-        return make_genesis(wishes.plan), None
-    if wishes.plan.timestamp is not None:
+        return make_genesis(options.plan), None
+    if options.plan.timestamp is not None:
         raise ConfigError(
             "--timestamp cannot be used with --fork, which keeps the forked chain's time; use evm_setTime"
         )
-    node = OtherNode(wishes.url, tell)
+    node = OtherNode(options.url, tell)
     try:
-        return await begin(node, "latest" if wishes.block is None else wishes.block, wishes.plan, file, tell)
+        return await begin(node, "latest" if options.block is None else options.block, options.plan, file, tell)
     finally:
         await node.close()
 
 
-async def _from_state(wishes: Wishes, saved: Saved, tell: Tell) -> DevChain:
+async def _from_state(options: StartOptions, saved: Saved, tell: Tell) -> DevChain:
     if saved.genesis is not None:
-        dev = DevChain(saved.genesis, origin=await _go_on(wishes, saved.genesis, None, tell))
-    elif wishes.url is None:
-        return DevChain(make_genesis(wishes.plan, saved))
+        dev = DevChain(saved.genesis, origin=await _go_on(options, saved.genesis, None, tell))
+    elif options.url is None:
+        return DevChain(make_genesis(options.plan, saved))
     else:
-        genesis, origin = await _begin(wishes, None, tell)
+        genesis, origin = await _begin(options, None, tell)
         dev = DevChain(genesis, origin=origin)
     if dev.origin is not None:
         await dev.origin.complete(lambda: restore(saved, dev))
@@ -96,20 +96,20 @@ async def _from_state(wishes: Wishes, saved: Saved, tell: Tell) -> DevChain:
     return dev
 
 
-async def _in_folder(wishes: Wishes, folder: Path, tell: Tell) -> DevChain:
+async def _in_folder(options: StartOptions, folder: Path, tell: Tell) -> DevChain:
     file, memory = folder / "genesis.json", folder / "fork.db"
     if file.exists():
         genesis = Genesis.from_json(read_text(file))
         if genesis.protocol != PROTOCOL:
             raise ConfigError(f"{folder} has a network of {genesis.protocol}; name another --folder")
-        if wishes.is_chosen and not _is_same(wishes.plan, genesis):
+        if options.is_chosen and not _is_same(options.plan, genesis):
             raise ConfigError(f"{folder} has another chain; repeat the options of its first start, or omit them")
-        origin = await _go_on(wishes, genesis, memory, tell)
+        origin = await _go_on(options, genesis, memory, tell)
     else:
         if other := next((name for name in _OTHER_DATABASES if (folder / name).exists()), ""):
             raise ConfigError(f"{folder} has the database of another program ({other}); name another --folder")
         make_folder(folder)
-        genesis, origin = await _begin(wishes, memory, tell)
+        genesis, origin = await _begin(options, memory, tell)
         create_file(file, json.dumps(genesis.to_json(), indent=1).encode())
     if origin is None:
         return _open(genesis, folder, None)
@@ -149,18 +149,18 @@ def _with_people_alone(genesis: Genesis) -> Genesis:
     return replace(genesis, alloc=people)
 
 
-async def _go_on(wishes: Wishes, genesis: Genesis, file: Path | None, tell: Tell) -> Origin | None:
+async def _go_on(options: StartOptions, genesis: Genesis, file: Path | None, tell: Tell) -> Origin | None:
     """Reopen the origin of a stored fork; None if the chain is not a fork."""
     place = place_in(genesis)
     if place is None:
-        if wishes.url is not None:
+        if options.url is not None:
             raise ConfigError("the stored chain is not a fork: --fork is for new chains")
         return None
-    if wishes.block not in (None, place.number):
-        raise ConfigError(f"the stored chain continues {place.said}, not {wishes.block}")
+    if options.block not in (None, place.number):
+        raise ConfigError(f"the stored chain continues {place.said}, not {options.block}")
     file = file or shared_file(place.chain_id, place.number, place.hash)
-    origin = Origin(place, Memory(file, tell), OtherNode(wishes.url, tell) if wishes.url else None, tell)
-    if wishes.url is not None:
+    origin = Origin(place, Memory(file, tell), OtherNode(options.url, tell) if options.url else None, tell)
+    if options.url is not None:
         await origin.check()
         await origin.rest()
     return origin

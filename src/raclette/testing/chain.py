@@ -14,7 +14,7 @@ from weakref import WeakSet
 from raclette.chain.ledger import StateReader
 from raclette.dev.chain import DevChain
 from raclette.dev.opening import Plan, keys_of
-from raclette.dev.start import Wishes
+from raclette.dev.start import StartOptions
 from raclette.ledgers.evm.abi import Interface, reason_of
 from raclette.ledgers.evm.compiled import Compiled, compiled_in, contracts_in, interface_in
 from raclette.ledgers.evm.contract import Log, Result
@@ -58,7 +58,7 @@ class Chain:
     ) -> None:
         """Fund `accounts` with `ether` each; fork the node at URL `fork` after `block`. Raises ConfigError."""
         plan = Plan(chain_id, accounts, ether, hardfork=hardfork, timestamp=timestamp, gas_limit=gas_limit)
-        self.silent = InProcessChain(Wishes(plan, url=fork, block=block))
+        self.silent = InProcessChain(StartOptions(plan, url=fork, block=block))
         self.keys = {key.address: "0x" + key.secret.hex() for key in keys_of(self._dev.genesis)}
         self.accounts = [self.account(address) for address in self.keys]
         self._interfaces: dict[bytes, Interface] = {}

@@ -16,7 +16,7 @@ from raclette.dev.chain import DevChain, Mined
 from raclette.dev.opening import LIMITS, keys_of, methods_of
 from raclette.dev.signing import Signing
 from raclette.dev.snapshots import Point
-from raclette.dev.start import Wishes, start
+from raclette.dev.start import StartOptions, start
 from raclette.ledgers.evm.contract import Result
 from raclette.ledgers.evm.ledger import best_machine
 from raclette.ledgers.evm.overrides import SimulatedContext
@@ -58,7 +58,7 @@ class Mark(NamedTuple):
 class InProcessChain:
     """An in-process development chain with serialised access. Its clock is stopped and moves only on request."""
 
-    def __init__(self, wishes: Wishes) -> None:
+    def __init__(self, options: StartOptions) -> None:
         """Start the chain. Raises ConfigError, and Elsewhere if the forked node is unreachable."""
         self._loop = asyncio.new_event_loop()
         finalize(self, self._loop.close)  # also without `close`
@@ -67,7 +67,7 @@ class InProcessChain:
         self._helper: ThreadPoolExecutor | None = None
         self._spent, self._patience = 0.0, LOAD_S
         self.is_closed = False
-        dev = self.run(start(wishes))
+        dev = self.run(start(options))
         dev.clock.stop()
         self.backend = DevBackend(dev, self._hear)
         self._newest: Mined | None = None

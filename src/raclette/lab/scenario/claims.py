@@ -22,10 +22,10 @@ def too_many(
         return ""
     known = known_protocol(protocol)
     if known is None:
-        return f"{protocol} claims nothing about liars here; accepted are none"
+        return f"{protocol} declares no tolerance of Byzantine nodes; accepted are none"
     claim = known.declared.claim
     if claim is None:
         lying, borne = sum(1 for node in liars if node < voters), known.liars(voters)
-        return f"{lying} of {voters} nodes lie; {protocol} claims to bear {borne}" if lying > borne else ""
+        return f"{lying} of {voters} nodes lie; {protocol} tolerates {borne}" if lying > borne else ""
     found = claim.check(liars, voters, power, parameters)
-    return f"{found}: {protocol} claims to bear {claim.text}" if found else ""
+    return f"{found}: {protocol} tolerates {claim.text}" if found else ""

@@ -56,7 +56,7 @@ def check_light(resolved: Resolved) -> None:
         raise ScenarioError("liars", 'engine fidelity has no liars; accepted with them is fidelity = "full"')
     for key in ("stake", "machine", "ledger"):
         if key in scenario.model_fields_set:
-            raise ScenarioError(key, 'means nothing at engine fidelity; accepted with it is fidelity = "full"')
+            raise ScenarioError(key, 'does not apply at engine fidelity; accepted with it is fidelity = "full"')
     _check_keys(scenario.stop, "stop", ("blocks", "warm_up") if seals else ("blocks", "limit", "warm_up"))
     if not scenario.stop.blocks and scenario.warm_up.blocks >= BLOCKS_DEFAULT:
         said = f"{scenario.warm_up.blocks} blocks; accepted are fewer than the run's {BLOCKS_DEFAULT} (stop.blocks)"
@@ -70,7 +70,7 @@ def check_light(resolved: Resolved) -> None:
     if seals:
         _check_miners(resolved)
     elif "idle_interval_ms" in scenario.protocol.parameters:
-        said = 'means nothing at engine fidelity, where only work makes blocks; accepted with it is fidelity = "full"'
+        said = 'does not apply at engine fidelity, where only work makes blocks; accepted with it is fidelity = "full"'
         raise ScenarioError("protocol.idle_interval_ms", said)
     if seals and scenario.observers:
         raise ScenarioError("observers", "under proof of work every node mines at engine fidelity; accepted is 0")
@@ -88,7 +88,7 @@ def _check_miners(resolved: Resolved) -> None:
         if key in Parameters.model_fields and key not in PARAMETERS:
             raise ScenarioError(
                 f"protocol.{key}",
-                f"means nothing at engine fidelity, where blocks are empty; accepted are name, {', '.join(PARAMETERS)}",
+                f"does not apply at engine fidelity, where blocks are empty; accepted: name, {', '.join(PARAMETERS)}",
             )
     check_rule(protocol.parameters, default_rule(protocol.parameters))
 
@@ -106,7 +106,7 @@ def _check_keys(section: Section, path: str, accepted: Sequence[str]) -> None:
     for key in type(section).model_fields:
         if key in section.model_fields_set and key not in accepted:
             raise ScenarioError(
-                f"{path}.{key}", f"means nothing here at engine fidelity; accepted are {', '.join(accepted)}"
+                f"{path}.{key}", f"does not apply at engine fidelity; accepted are {', '.join(accepted)}"
             )
 
 

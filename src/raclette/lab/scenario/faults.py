@@ -253,9 +253,9 @@ def _read_details(kind: FaultKind, fault: FaultSection, path: str, nodes: int) -
     several = fault.nodes is not None
     if several and not kind.takes_nodes:
         accepted = ", ".join(kind.keys) or "no other key"
-        raise ScenarioError(f"{path}.nodes", f"means nothing for {kind.name!r}; accepted with it: {accepted}")
+        raise ScenarioError(f"{path}.nodes", f"does not apply to {kind.name!r}; accepted with it: {accepted}")
     if fault.stagger and not (several and kind.unfolds):
-        raise ScenarioError(f"{path}.stagger", "means nothing without several nodes, one fault each")
+        raise ScenarioError(f"{path}.stagger", "does not apply without several nodes, one fault each")
     values = {}
     for key, value in fault.details.items():
         if key not in kind.keys:

@@ -70,7 +70,7 @@ def check_rule(parameters: Mapping[str, Any], usual: str) -> None:
         if key in parameters and rule not in rules:
             accepted = " or ".join(f'"{name}"' for name in rules)
             raise ScenarioError(
-                f"protocol.{key}", f'means nothing under difficulty_rule = "{rule}"; accepted with it is {accepted}'
+                f"protocol.{key}", f'does not apply under difficulty_rule = "{rule}"; accepted with it is {accepted}'
             )
 
 
@@ -86,12 +86,12 @@ def check_instant(scenario: Scenario) -> None:
             hint = "; the number of blocks is attacker.blocks" if key == "stop" else ""
             raise ScenarioError(
                 key,
-                "means nothing at instant fidelity, where miners race without a network; accepted are "
+                "does not apply at instant fidelity, where miners race without a network; accepted are "
                 f"{', '.join(ACCEPTED)} and attacker{hint}",
             )
     for key in scenario.protocol.parameters:
         if key not in PARAMETERS:
-            said = "means nothing at instant fidelity" if key in Parameters.model_fields else "unknown key"
+            said = "does not apply at instant fidelity" if key in Parameters.model_fields else "unknown key"
             raise ScenarioError(f"protocol.{key}", f"{said}; accepted are name, {', '.join(PARAMETERS)}")
     try:
         parse_parameters(Parameters, scenario.protocol.parameters)

@@ -312,7 +312,7 @@ def check_metrics(names: Sequence[str], *, race: bool = False) -> None:
             raise ConfigError(f"metrics[{place}]: {name!r} is unknown; {hint}accepted are {', '.join(known)}")
         if name not in known:
             where = "at instant fidelity" if race else 'without fidelity = "instant"'
-            raise ConfigError(f"metrics[{place}]: {name!r} means nothing {where}; accepted are {', '.join(known)}")
+            raise ConfigError(f"metrics[{place}]: {name!r} does not apply {where}; accepted are {', '.join(known)}")
 
 
 def measure(

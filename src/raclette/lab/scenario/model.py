@@ -453,7 +453,7 @@ class Scenario(Section):
     def _consistent(self) -> Self:
         if self.fidelity != "instant" and "attacker" in self.model_fields_set:
             raise wrong(
-                "attacker", f'means nothing at {self.fidelity} fidelity; accepted with it is fidelity = "instant"'
+                "attacker", f'does not apply at {self.fidelity} fidelity; accepted with it is fidelity = "instant"'
             )
         if self.observers >= self.nodes:
             raise wrong("observers", f"{self.observers}; accepted are 0 to {self.nodes - 1}, less than nodes")

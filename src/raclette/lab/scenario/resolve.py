@@ -46,7 +46,7 @@ def resolve(scenario: Scenario, seed: int) -> Resolved:
     voters = scenario.nodes - scenario.observers
     seals = find_protocol(scenario.protocol.name).seals
     if not seals and "hash_power" in scenario.model_fields_set:
-        raise ScenarioError("hash-power", f"means nothing for {scenario.protocol.name!r}, which has no mining")
+        raise ScenarioError("hash-power", f"does not apply to {scenario.protocol.name!r}, which has no mining")
     power = divide(scenario.hash_power, voters, scenario.groups, Random(seed, STREAM_POWER), "hash-power")
     power += (0,) * scenario.observers
     members = _choose_liars(scenario, seed, power)
@@ -96,7 +96,7 @@ def _choose_liars(scenario: Scenario, seed: int, power: tuple[int, ...]) -> list
     for place, group in enumerate(scenario.liars):
         path = f"liars[{place}]"
         if group.power is not None and not seals:
-            raise ScenarioError(f"{path}.power", f"means nothing for {scenario.protocol.name!r}, which has no mining")
+            raise ScenarioError(f"{path}.power", f"does not apply to {scenario.protocol.name!r}, which has no mining")
         named = isinstance(group.nodes, (tuple, str))
         eligible = range(scenario.nodes) if named else [node for node in range(voters) if node not in taken]
         random = Random(seed, STREAM_LIARS << 32 | place)

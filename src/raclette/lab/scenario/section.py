@@ -75,5 +75,5 @@ class Section(BaseModel):
             for key in type(self).model_fields:
                 if key in self.model_fields_set and key != self.choice and key not in self.belong[chosen]:
                     accepted = ", ".join(sorted(self.belong[chosen])) or "no other key"
-                    raise wrong(key, f"means nothing with {self.choice} = {chosen!r}; accepted with it: {accepted}")
+                    raise wrong(key, f"does not apply with {self.choice} = {chosen!r}; accepted with it: {accepted}")
         return self

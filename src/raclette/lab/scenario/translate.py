@@ -137,7 +137,7 @@ def plan_of(scenario: Scenario, folder: Path) -> Plan:
     load = scenario.workload
     for key in ("contracts", "calls"):
         if key in load.model_fields_set and not traits_of(scenario.ledger).contracts:
-            said = f'means nothing with ledger = "{scenario.ledger}"; accepted with it is "evm"'
+            said = f'does not apply with ledger = "{scenario.ledger}"; accepted with it is "evm"'
             raise ScenarioError(f"workload.{key}", said)
     count = load.count if "count" in load.model_fields_set else None
     return make_plan(load.contracts, load.calls, count, load.accounts, folder)
@@ -185,7 +185,7 @@ def check_run(resolved: Resolved, folder: Path = Path()) -> None:
     if "kernel" in scenario.model_fields_set and scenario.kernel == "fast":
         raise ScenarioError("kernel", '"fast" carries engines; accepted with whole nodes are auto and reference')
     if "block_bytes" in scenario.workload.model_fields_set:
-        raise ScenarioError("workload.block_bytes", 'means nothing with whole nodes; accepted is fidelity = "engine"')
+        raise ScenarioError("workload.block_bytes", 'does not apply with whole nodes; accepted is fidelity = "engine"')
     config.validate()
     make_topology(config.topology, config.nodes, config.seed, config.degree, internet_2019().degree_per_1000)
     make_model(config.network, config.nodes, config.seed)

@@ -131,7 +131,7 @@ class Parameters(ProtocolParameters):
     @model_validator(mode="after")
     def _complaints_are_heard(self) -> "Parameters":
         if self.election_interval and "complain_ms" in self.model_fields_set:
-            raise ValueError("complain_ms means nothing with an election_interval: complaints trigger no election")
+            raise ValueError("complain_ms does not apply with an election_interval: complaints trigger no election")
         return self
 
     @classmethod

@@ -67,7 +67,7 @@ MUTANTS: tuple[Mutant, ...] = (
     mutant(
         "C2",
         ON_ANY_CHAIN,
-        "an output may stand twice among the inputs of one transaction",
+        "an output may appear twice among the inputs of one transaction",
         source="CVE-2018-17144 (Bitcoin, an input spent twice in one transaction)",
         invariants=("supply", *RULES),
         swaps=(
