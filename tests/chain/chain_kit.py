@@ -1,4 +1,4 @@
-"""A tiny ledger and a chain over it, for tests of the chain."""
+"""Helpers for the chain tests: a minimal account ledger, a chain over it and a block builder."""
 
 from collections.abc import Container, Iterable, Iterator, Mapping, Sequence
 from typing import Any
@@ -22,12 +22,12 @@ GAS = 21_000
 
 
 def pay(sender: bytes, to: bytes, amount: int, nonce: int) -> bytes:
-    """A transaction of the tiny ledger: signed by nobody, since that is not what is tested here."""
+    """Encode a payment for the tiny ledger. It is unsigned, since signatures are not under test."""
     return sender + to + amount.to_bytes(4, "big") + nonce.to_bytes(4, "big")
 
 
 def account(record: bytes | None) -> tuple[int, int]:
-    """(nonce, balance)."""
+    """Decode an account record into (nonce, balance)."""
     return (0, 0) if record is None else (int.from_bytes(record[:4], "big"), int.from_bytes(record[4:], "big"))
 
 
@@ -118,13 +118,13 @@ def open_chain(
         store, block, state, LEDGER, chain_id=chain_id, candidates=(pool or Pool()).candidates, limits=limits
     )
     chain.reward_of = lambda number: reward
-    view: ChainView = chain  # the type checker holds us to the contract
+    view: ChainView = chain  # the type checker verifies that Chain implements ChainView
     assert view.chain_id == chain_id
     return chain
 
 
 class Maker:
-    """Makes blocks on any parent, in a chain of its own that never adopts and so has every state at hand."""
+    """Builder of blocks on any parent. Its own chain never adopts a block, so every state stays available."""
 
     def __init__(self, store: Store, *, reward: int = 0) -> None:
         self.pool = Pool()

@@ -1,4 +1,4 @@
-"""A ledger small enough to see through: state maps sender -> (next nonce, balance); a transaction costs its gas."""
+"""Minimal ledger for the mempool tests: state maps sender -> (next nonce, balance); a transaction costs its gas."""
 
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Any
@@ -32,7 +32,7 @@ class State:
 
 
 class TinyLedger:
-    """Everybody unknown starts with nonce 0 and a million."""
+    """Ledger in which an unknown account has nonce 0 and a balance of one million."""
 
     name = "tiny"
 

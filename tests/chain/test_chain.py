@@ -1,4 +1,4 @@
-"""The chain's stories: building, checking, adopting, finalising, and what it refuses."""
+"""Tests of `Chain`: building, validating, adopting and finalising blocks, and rejecting invalid ones."""
 
 from collections.abc import Iterable
 from dataclasses import replace
@@ -57,7 +57,7 @@ def counting_chain(pool: Pool) -> tuple[Chain, Counting]:
     return Chain.open(MemoryStore(), block, state, ledger, chain_id=7, candidates=pool.candidates), ledger
 
 
-def test_a_block_changes_the_state_it_says_and_nothing_before_it_is_adopted() -> None:
+def test_block_changes_the_head_state_only_once_adopted() -> None:
     maker, chain = maker_and_chain()
     block = maker.block(chain.genesis, [pay(ALICE, BOB, 5, 0), pay(BOB, CAROL, EACH + 5, 0)])
     chain.check(block)
@@ -76,7 +76,7 @@ def test_a_block_changes_the_state_it_says_and_nothing_before_it_is_adopted() ->
     assert chain.locate(bytes(32)) is None
 
 
-def test_checking_what_one_built_executes_nothing_again() -> None:
+def test_chain_does_not_execute_its_own_block_again_to_check_it() -> None:
     pool = Pool()
     chain, ledger = counting_chain(pool)
     pool.waiting = [LEDGER.decode(pay(ALICE, BOB, 1, 0))]
@@ -94,7 +94,7 @@ def test_checking_what_one_built_executes_nothing_again() -> None:
     assert chain.executed(sealed.hash).header == sealed.header
 
 
-def test_both_fields_that_no_seal_covers_are_the_engines_business() -> None:
+def test_chain_accepts_any_mix_hash_and_nonce_set_by_the_engine() -> None:
     pool = Pool()
     chain, ledger = counting_chain(pool)
     pool.waiting = [LEDGER.decode(pay(ALICE, BOB, 1, 0))]
@@ -131,7 +131,7 @@ def test_a_block_built_on_an_unadopted_one_leaves_out_its_transactions() -> None
     assert account(chain.state(third.hash).get(ALICE)) == (3, EACH - 3)
 
 
-def test_what_a_proposer_leaves_out_is_told() -> None:
+def test_chain_reports_transactions_left_out_of_a_built_block() -> None:
     pool = Pool()
     chain, _ = counting_chain(pool)
     told: list[tuple[Transaction, str]] = []
@@ -174,7 +174,7 @@ def test_blocks_are_built_and_checked_within_the_limits(limits: ChainLimits) -> 
         ({"parent_hash": b"\1" * 32}, "unknown-parent"),
     ],
 )
-def test_a_header_that_lies_is_refused_by_name(change: dict[str, int | bytes], reason: str) -> None:
+def test_chain_rejects_an_invalid_header_field_with_its_reason(change: dict[str, int | bytes], reason: str) -> None:
     maker, chain = maker_and_chain()
     good = maker.block(chain.genesis, [pay(ALICE, BOB, 5, 0)])
     bad = Block(replace(good.header, **change), good.transactions)  # type: ignore[arg-type]  # names are the fields'
@@ -204,8 +204,8 @@ def test_a_block_with_a_bad_transaction_is_refused(raws: tuple[bytes, ...], reas
     assert refused.value.reason == reason
 
 
-def test_a_false_body_does_not_spoil_the_true_one() -> None:
-    """The hash is the header's: somebody who sends it with another body must not get the block banned."""
+def test_chain_accepts_the_correct_body_after_a_wrong_one() -> None:
+    """The hash covers only the header, so a peer that sends it with another body must not get the block banned."""
     maker, chain = maker_and_chain()
     good = maker.block(chain.genesis, [pay(ALICE, BOB, 5, 0)])
     with pytest.raises(InvalidBlock):
@@ -225,7 +225,7 @@ def test_a_block_that_failed_is_not_executed_twice() -> None:
     assert ledger.executions == 1
 
 
-def test_the_final_block_stays_and_losers_are_forgotten() -> None:
+def test_finalising_is_irreversible_and_prunes_rival_branches() -> None:
     maker, chain = maker_and_chain()
     trunk = grow(maker, chain, 3)
     rival = maker.block(trunk[0], tag=b"rival")
@@ -300,8 +300,8 @@ def test_a_final_chain_keeps_undo_records_only_as_deep_as_history_is_promised() 
     assert sum(1 for _ in store.scan(Table.UNDO)) == 6
 
 
-def test_a_proposer_has_the_state_of_its_final_head_at_hand(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Every transaction that comes in asks for it, so it may not be made from old states and what was built on them."""
+def test_proposer_reads_its_final_head_state_without_undo_records(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Every incoming transaction reads this state, so it must not be rebuilt from older states."""
     store, pool, tables = MemoryStore(), Pool(), list[Table]()
     chain = open_chain(store, pool, limits=ChainLimits(flush_blocks=1))
     read = store.get
@@ -322,7 +322,7 @@ def test_a_proposer_has_the_state_of_its_final_head_at_hand(monkeypatch: pytest.
     assert Table.UNDO not in tables
 
 
-def test_an_old_state_can_be_made_elsewhere_while_the_chain_goes_on() -> None:
+def test_past_state_stays_readable_while_the_chain_grows() -> None:
     maker, chain = maker_and_chain(ChainLimits(flush_blocks=1))
     headers = grow(maker, chain, 6, final=True)
     assert chain.past(headers[-1].hash) is None, "the chain has that at hand"
@@ -350,8 +350,8 @@ def test_flush_leaves_nothing_to_execute_on_opening() -> None:
     assert list(again.verify()) == []
 
 
-def test_who_proposes_what_cannot_be_executed_leaves_others_their_room() -> None:
-    """Where several propose together. It had the whole block, and nothing of the others ever came in."""
+def test_unexecutable_proposals_leave_room_for_other_proposers() -> None:
+    """Regression: with several proposers per block, one filled it with invalid transactions and starved the rest."""
     chain = open_chain(MemoryStore(), limits=ChainLimits(transactions_max=4))
     never = [pay(NAMES[0], NAMES[1], 1, nonce) for nonce in range(50, 60)]
     good = [pay(NAMES[2], NAMES[1], 1, nonce) for nonce in range(2)]

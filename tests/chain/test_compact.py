@@ -1,4 +1,4 @@
-"""Compact blocks: what the pool has is not sent again; nothing but the root decides."""
+"""Tests of compact block reassembly: only missing transactions are requested, and the root verifies the result."""
 
 from contextlib import suppress
 from dataclasses import replace
@@ -54,7 +54,7 @@ def test_exactly_what_is_missing_is_asked_for() -> None:
     assert assembly.block() == block_of(ITEMS)
 
 
-def test_a_collision_costs_a_round_trip_and_nobody_is_blamed() -> None:
+def test_short_id_collision_costs_a_round_trip_and_is_no_peer_fault() -> None:
     twin = replace(ITEMS[5], raw=b"another transaction with the same short id")
     assembly = compact(ITEMS, [twin if number == 5 else item for number, item in enumerate(ITEMS)])
     assert assembly.missing() == ()
@@ -81,7 +81,7 @@ def test_ids_that_do_not_match_their_own_header_are_the_peers_fault() -> None:
     assembly = Reassembly(header, encode_short_ids(item.hash for item in ITEMS[:10]), lambda _: None)
     body = dict(enumerate(item.raw for item in ITEMS[:10]))
     assembly.fill(body)
-    # The first time our own pool is under suspicion; then all came from the peer.
+    # The first mismatch may be a collision in the local mempool; at the second, the whole body came from the peer.
     assert assembly.block() is None
     assembly.fill(body)
     with pytest.raises(InvalidBlock, match="body-root"):
@@ -106,7 +106,7 @@ def test_size_and_shape_are_bounded() -> None:
     have=st.sets(st.integers(0, 19)),
     answers=st.lists(st.dictionaries(st.integers(-2, 25), st.sampled_from(ITEMS).map(lambda i: i.raw)), max_size=6),
 )
-def test_no_answer_does_anything_but_help_or_fault(have: set[int], answers: list[dict[int, bytes]]) -> None:
+def test_reassembly_progresses_or_raises_peer_fault(have: set[int], answers: list[dict[int, bytes]]) -> None:
     assembly = compact(ITEMS, [ITEMS[number] for number in sorted(have)])
     for answer in answers:
         before = set(assembly.missing())

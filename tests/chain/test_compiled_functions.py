@@ -1,4 +1,4 @@
-"""Machine code of our own does what the library, and what plain Python does."""
+"""Tests that compiled hashing, transfer decoding and subtree updates match the library and plain Python."""
 
 import pytest
 
@@ -17,14 +17,14 @@ from raclette.primitives.randomness import Random
 
 @pytest.fixture
 def quick(monkeypatch: pytest.MonkeyPatch) -> subtrees.SubtreeOperations:
-    """All is put back afterwards."""
+    """Enable the compiled functions for one test."""
     for module, name in ((hashing, "_keccak256"), (subtrees, "work"), (transaction, "_read_transfer")):
         monkeypatch.setattr(module, name, getattr(module, name))
     assert hash_quickly()
     return subtrees.work
 
 
-def test_a_node_hashes_by_machine_code_of_its_own_and_the_hashes_stay_the_same(quick) -> None:
+def test_compiled_keccak_matches_the_library(quick) -> None:
     assert hashing._keccak256 is not hashing._by_library
     texts = [bytes((7 * place + size) % 256 for place in range(size)) for size in (*range(0, 300, 7), 4096, 100_001)]
     expected = [hashing._by_library(text) for text in texts]
@@ -35,7 +35,7 @@ def test_a_node_hashes_by_machine_code_of_its_own_and_the_hashes_stay_the_same(q
 
 
 def signed(random: Random, size: int) -> bytes:
-    """A transfer with data of that size, and numbers of all."""
+    """Sign a transfer with `size` bytes of data and random integer fields of varied widths."""
     return sign_transaction(
         AccountKey(random.bytes(32)),
         chain_id=1,
@@ -48,7 +48,7 @@ def signed(random: Random, size: int) -> bytes:
     )
 
 
-def test_transfers_are_read_as_python_reads_them_whole_or_spoilt(quick, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_compiled_decoder_matches_python_on_valid_and_corrupt_transfers(quick, monkeypatch: pytest.MonkeyPatch) -> None:
     random = Random(1)
     raws = [signed(random, size) for size in (0, 0, 0, 1, 54, 55, 56, 140, 255, 256, 1_900, 3_000)]
     read = transaction._read_transfer
@@ -70,7 +70,7 @@ def test_transfers_are_read_as_python_reads_them_whole_or_spoilt(quick, monkeypa
 
 
 def drawn(random: Random, keys: list[bytes]) -> dict[bytes, bytes | None]:
-    """A block's changes: mostly other values, of other lengths too, some new keys, some that go."""
+    """Draw a block's changes: mostly updates (also to other lengths), some insertions and some deletions."""
     sizes = (1, 30, 70, 70, 71, 100)
     return {
         random.choice(keys): None if random.chance(1, 6) else random.bytes(random.choice(sizes))
@@ -79,9 +79,7 @@ def drawn(random: Random, keys: list[bytes]) -> dict[bytes, bytes | None]:
 
 
 @pytest.mark.parametrize("keys", [5, 60, 600])
-def test_small_subtrees_that_it_changes_have_the_nodes_that_python_makes(
-    quick, monkeypatch: pytest.MonkeyPatch, keys: int
-) -> None:
+def test_compiled_subtree_updates_match_python(quick, monkeypatch: pytest.MonkeyPatch, keys: int) -> None:
     random = Random(keys)
     names = [keccak256(number.to_bytes(8)) for number in range(keys)]
     tries = {quick: Trie(), subtrees.SubtreeOperations(): Trie()}

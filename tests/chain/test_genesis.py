@@ -1,4 +1,4 @@
-"""Genesis: two nodes are peers exactly if they read the same rules, and a wrong key is named by its path."""
+"""Tests of genesis files: the hash covers every rule that peers must share, and errors name the key's path."""
 
 import json
 import math
@@ -32,7 +32,7 @@ ALICE = checksum_address(sample_key(0).address)
 
 
 def written(**changes: Any) -> dict[str, Any]:
-    """A small genesis as a person writes it."""
+    """Return a small genesis in the form of a hand-written file."""
     data: dict[str, Any] = {
         "config": {"chainId": 7, "protocol": {"name": "pbft", "batch": 100}, "ledger": "bank"},
         "timestamp": "0x10",
@@ -47,7 +47,7 @@ def block_hash(data: dict[str, Any]) -> bytes:
     return make_genesis_block(genesis, ledger_of(genesis), root_of_mapping)[0].hash
 
 
-def test_a_genesis_survives_its_json() -> None:
+def test_genesis_round_trips_through_json() -> None:
     genesis = Genesis.from_json(json.dumps(written()))
     assert (genesis.chain_id, genesis.protocol, genesis.ledger) == (7, "pbft", "bank")
     assert genesis.protocol_parameters == {"batch": 100}
@@ -62,7 +62,7 @@ def test_numbers_may_be_written_in_each_of_geths_ways() -> None:
     assert all(other == one for other in others)
 
 
-def test_block_0_carries_the_message_and_its_header_is_ethereums() -> None:
+def test_genesis_block_has_default_extra_data_and_an_ethereum_header() -> None:
     genesis = Genesis.from_json(written())
     block, state = make_genesis_block(genesis, ledger_of(genesis), root_of_mapping)
     assert block.header.extra_data == EXTRA_DATA_DEFAULT == b"RacletteCheese"
@@ -134,7 +134,7 @@ SPELLINGS = {
 }
 
 
-def test_a_file_keeps_its_hash_and_a_free_spelling_makes_one_chain_of_all() -> None:
+def test_genesis_hash_is_stable_and_free_spelling_normalises_it() -> None:
     text = '{"config": {"chainId": 7, "protocol": "nakamoto", "ledger": "bank"}, "alloc": {%s}%s}'
     for spelled, known in SPELLINGS.items():
         assert block_hash(json.loads(text % (spelled, ""))).hex().startswith(known)
@@ -145,8 +145,8 @@ def test_a_file_keeps_its_hash_and_a_free_spelling_makes_one_chain_of_all() -> N
         assert block_hash(free[0] | change) != block_hash(free[0])
 
 
-def test_a_genesis_of_geth_or_besu_needs_only_what_it_cannot_say() -> None:
-    """One message says what that is, and names what means nothing here; then the file is taken as it stands."""
+def test_geth_or_besu_genesis_needs_only_protocol_and_ledger() -> None:
+    """One error names the missing and the unused keys; once the missing ones are added, the file is accepted."""
     zero = "0x" + "0" * 64
     data: dict[str, Any] = {
         "config": {"chainId": 7, "londonBlock": 0, "shanghaiTime": 0, "qbft": {"blockperiodseconds": 2}, "bor": {}},
@@ -178,7 +178,7 @@ def test_a_genesis_of_geth_or_besu_needs_only_what_it_cannot_say() -> None:
         Genesis.from_json(data | {"config": data["config"] | {"ledgr": "coins"}})
 
 
-def test_all_mistakes_of_a_file_are_told_at_once() -> None:
+def test_genesis_errors_are_reported_together() -> None:
     accounts = {f"0x{index:040x}": {"balance": -1} for index in range(25)}
     data = written(gasLimit=1, nonce="x", alloc=accounts, colour=1, aloc={})
     with pytest.raises(ConfigError) as refusal:
@@ -189,7 +189,7 @@ def test_all_mistakes_of_a_file_are_told_at_once() -> None:
         block_hash(written(alloc=accounts))
 
 
-def test_every_value_that_has_no_one_text_is_named_and_hides_no_other_mistake() -> None:
+def test_genesis_reports_each_value_without_canonical_json() -> None:
     alloc = {f"0x{index:040x}": {"balance": value} for index, value in enumerate((math.nan, 1e18, Decimal(5), "1e18"))}
     mistakes = ErrorCollector()
     genesis = Genesis.examine(written(alloc=alloc), mistakes)
@@ -201,7 +201,7 @@ def test_every_value_that_has_no_one_text_is_named_and_hides_no_other_mistake() 
 
 
 @pytest.mark.parametrize("odd", [math.nan, -math.inf, Decimal(5), b"5"])
-def test_what_a_program_gives_and_json_does_not_have_is_named_before_it_is_hashed(odd: Any) -> None:
+def test_genesis_rejects_non_json_values_before_hashing(odd: Any) -> None:
     for given, path in (
         ({"protocol_parameters": {"a": [{"b": odd}]}}, r"config\.protocol\.a\[0\]\.b is "),
         ({"ledger_parameters": {"a": odd}}, r"config\.ledger\.a is "),
@@ -211,7 +211,7 @@ def test_what_a_program_gives_and_json_does_not_have_is_named_before_it_is_hashe
             _ = Genesis("pbft", "bank", **given).digest
 
 
-def test_the_order_of_keys_is_not() -> None:
+def test_key_order_does_not_affect_the_genesis_hash() -> None:
     data = written()
     assert block_hash(dict(reversed(list(data.items())))) == block_hash(data)
 

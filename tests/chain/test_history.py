@@ -1,4 +1,4 @@
-"""Old states: as they were, however old they are; and what a folder says when somebody changes how many it keeps."""
+"""Tests of state history: reading and proving old states, and changing how many of them are kept."""
 
 import random
 import shutil
@@ -23,7 +23,7 @@ SOME = replace(FEW, history_depth=12)
 
 
 class Life:
-    """A chain on one store, and what each of its states was when it was new."""
+    """A chain on one store, with a record of each state at the time its block was adopted."""
 
     def __init__(self, seed=1, final=True):
         self.store, self.final = MemoryStore(), final
@@ -31,7 +31,7 @@ class Life:
         self._states = {}
 
     def grow(self, blocks, limits):
-        """Opens it with these limits, and adds as many blocks; if nothing is final, some on older ones."""
+        """Open the chain with `limits` and add `blocks` blocks; without finality, some fork from older ones."""
         chain = self.chain = open_chain(self.store, reward=2, limits=limits)
         self._states[chain.head.hash] = self.read(chain.head)
         for step in range(blocks):
@@ -54,7 +54,7 @@ class Life:
         return None if state is None else {name: state.get(name) for name in (*NAMES, b"\xee" * 20)}
 
     def kept(self):
-        """The lowest block whose state can be had: all from there on are right, and no other is to be had."""
+        """Return the oldest block with a state; assert that later states are right and earlier ones absent."""
         chain = self.chain
         for number in range(chain.head.number + 1):
             header = chain.canonical(number)
@@ -62,7 +62,7 @@ class Life:
             assert self.read(header) == expected, number
             if expected is not None:
                 assert chain.state(header.hash).keys(b"\x01") == [NAMES[0]]
-                # As other threads see it.
+                # The views that other threads use.
                 for view in filter(None, (chain.past(header.hash), chain.frozen(header.hash))):
                     assert view.state().get(NAMES[1]) == expected[NAMES[1]]
                 proof = chain.prove(header.hash, NAMES[1])
@@ -81,7 +81,7 @@ def test_every_state_since_genesis_is_read_and_proven(seed, final):
     assert life.kept() == 0
 
 
-def test_who_begins_to_keep_everything_keeps_what_is_still_there():
+def test_enabling_full_history_keeps_the_states_still_stored():
     life = Life()
     life.grow(30, FEW)
     assert life.kept() == 26
@@ -92,7 +92,7 @@ def test_who_begins_to_keep_everything_keeps_what_is_still_there():
     assert life.kept() == first
 
 
-def test_where_nothing_is_final_everything_is_still_there():
+def test_enabling_full_history_recovers_all_states_without_finality():
     life = Life(final=False)
     life.grow(30, FEW)
     assert life.kept() > 0
@@ -100,7 +100,7 @@ def test_where_nothing_is_final_everything_is_still_there():
     assert life.kept() == 0
 
 
-def test_who_wants_fewer_gets_room_on_the_disk(monkeypatch):
+def test_reducing_history_depth_deletes_old_rows(monkeypatch):
     monkeypatch.setattr("raclette.chain.history.ROWS_SWEPT_MIN", 10)
     life = Life()
     life.grow(40, ALL)
@@ -116,8 +116,8 @@ def test_who_wants_fewer_gets_room_on_the_disk(monkeypatch):
 
 
 @pytest.mark.parametrize("final", [True, False])
-def test_an_earlier_version_may_go_on_with_the_folder_for_a_while(final, monkeypatch):
-    """It knows nothing of the history, and adds nothing to it."""
+def test_history_tolerates_blocks_added_by_an_earlier_version(final, monkeypatch):
+    """The earlier version neither reads nor writes the history rows."""
     life = Life(final=final)
     life.grow(20, ALL)
     for blocks, is_whole in ((3, True), (15, not final)):
@@ -139,7 +139,7 @@ def test_a_history_too_long_for_one_proof_is_still_read():
 
 
 def test_a_folder_of_an_earlier_version_is_read_and_goes_on(tmp_path):
-    """Commit 9d743fe has made it: 30 blocks, each with one payment, and undo records of the last ones."""
+    """Commit 9d743fe wrote the folder: 30 blocks with one payment each, and undo records of the last ones."""
     shutil.unpack_archive(Path(__file__).parent / "earlier.tar.xz", tmp_path)
     store, _ = open_existing(tmp_path / "earlier")
     assert list(open_chain(store).verify()) == []
@@ -152,7 +152,7 @@ def test_a_folder_of_an_earlier_version_is_read_and_goes_on(tmp_path):
     for nonce in range(40):
         block = maker.block(maker.chain.head, [pay(NAMES[0], NAMES[1], 1, nonce)])
         maker.chain.adopt(block.hash)
-        if nonce >= 30:  # those before it are there
+        if nonce >= 30:  # the first 30 are already stored
             chain.check(block)
             chain.adopt(block.hash)
             chain.finalize(block.hash)

@@ -1,4 +1,4 @@
-"""The pool: order, replacement, bounds, blocks and reorganisations."""
+"""Tests of the mempool: ordering, replacement, limits, eviction, block inclusion and reorganisations."""
 
 from dataclasses import replace
 
@@ -55,7 +55,7 @@ def test_a_gapped_transaction_is_queued_until_the_gap_is_filled() -> None:
     assert waiting.next_nonce(BOB, State({BOB: (4, 1)})) == 4
 
 
-def test_what_unadopted_ancestors_hold_is_skipped_and_its_successors_stay_eligible() -> None:
+def test_mempool_skips_given_hashes_and_still_offers_their_successors() -> None:
     waiting, state = pool(), State({})
     lane = [make(ANN, nonce, 5) for nonce in range(4)]
     for item in lane:
@@ -106,14 +106,14 @@ def test_a_full_pool_evicts_the_cheapest_tail_for_a_better_payer() -> None:
     for item in (make(ANN, 0, 5), make(BOB, 0, 3), make(BOB, 1, 50)):
         waiting.add(item, state)
     assert str(refusal(waiting, make(CAT, 0, 3))) == "txpool is full"
-    # Bob's dear second cannot be mined before his cheap first: the lane is worth 3.
+    # Bob's expensive second transaction cannot be mined before his cheap first one, so his lane is worth 3.
     waiting.add(make(CAT, 0, 4), state)
     assert names(list(waiting.candidates())) == [(ANN, 0), (CAT, 0), (BOB, 0)]
     assert waiting.stats()["evicted"] == 1
 
 
 class Moving(TinyLedger):
-    """Everybody tips 1, and pays at most the fee of his transaction."""
+    """Ledger with a variable base fee: every transaction tips 1 and pays at most its own fee."""
 
     def terms_after(self, parent: Header) -> Terms:
         return Terms(parent.base_fee, parent.gas_limit)
@@ -126,7 +126,7 @@ class Moving(TinyLedger):
             raise Refused("gas-limit")
 
 
-def test_where_fees_move_a_full_pool_evicts_who_pays_least_now() -> None:
+def test_full_mempool_evicts_by_price_at_the_current_base_fee() -> None:
     waiting, state = Mempool(Moving(), MempoolLimits(count_max=2)), State({})
     waiting.expect(Header(bytes(32), 0, 0, base_fee=0))
     for item in (make(ANN, 0, 5), make(BOB, 0, 50)):
@@ -137,8 +137,8 @@ def test_where_fees_move_a_full_pool_evicts_who_pays_least_now() -> None:
     assert names(waiting.best(9)) == [(BOB, 0), (CAT, 0)]
 
 
-def test_what_needs_more_gas_than_the_next_block_has_waits_for_a_larger_one() -> None:
-    """Where the limit shrinks, one that was taken before would end every block before it began."""
+def test_transaction_above_the_gas_limit_waits_for_a_larger_block() -> None:
+    """If the limit shrinks, a transaction admitted earlier would otherwise leave every block empty."""
     waiting, state = Mempool(Moving()), State({})
     waiting.expect(Header(bytes(32), 0, 0, gas_limit=100))
     for item in (make(ANN, 0, 5, gas=100), make(ANN, 1, 5), make(BOB, 0, 3)):
@@ -177,7 +177,7 @@ def test_one_sender_cannot_take_more_than_its_share() -> None:
     assert refusal(waiting, make(BOB, 0, 5, size=1_001)).reason == "account-limit"
 
 
-def test_a_block_takes_out_what_it_contains_and_what_it_makes_impossible() -> None:
+def test_mempool_drops_included_and_conflicting_transactions() -> None:
     waiting, state = pool(), State({})
     mine, rival = make(ANN, 0, 5), make(ANN, 0, 4, salt=1)
     following = make(ANN, 1, 5)
@@ -199,7 +199,7 @@ def test_a_sender_drained_by_a_block_does_not_stay_pending() -> None:
     assert waiting.stats()["queued"] == 1
 
 
-def test_a_reorganisation_brings_back_what_it_took_out() -> None:
+def test_reorganisation_returns_transactions_to_the_mempool() -> None:
     waiting = pool()
     lane = [make(ANN, nonce, 5) for nonce in range(4)]
     for item in lane:
@@ -212,13 +212,13 @@ def test_a_reorganisation_brings_back_what_it_took_out() -> None:
     assert list(waiting.candidates()) == lane[1:]
 
 
-def test_what_has_waited_behind_a_block_that_lost_is_not_pending_before_that_is_back() -> None:
+def test_transaction_is_not_pending_if_a_reorganisation_drops_its_predecessors() -> None:
     waiting = pool()
     lane = [make(ANN, nonce, 5) for nonce in range(3)]
     for item in lane:
         waiting.add(item, State({}))
     waiting.included(lane[:2], State({ANN: (2, 1_000_000)}))
-    # Ann had her money from a block that lost as well.
+    # Ann's funds also came from a block of the abandoned branch.
     poor = State({ANN: (0, 0)})
     assert waiting.follow(Header(bytes(32), 1, 0), poor, lane[:2], ()) == []
     assert list(waiting.candidates()) == []
@@ -264,7 +264,7 @@ def test_transactions_without_nonces_conflict_by_what_they_consume() -> None:
     assert list(waiting.candidates()) == [better]
 
 
-def test_loose_transactions_count_against_their_senders_share() -> None:
+def test_transactions_without_nonces_count_against_the_sender_limit() -> None:
     waiting, state = pool(sender_count_max=2), State({})
     waiting.add(make(ANN, None, 5), state)
     waiting.add(make(ANN, None, 5, salt=1), state)
@@ -310,7 +310,7 @@ def test_a_sampled_block_keeps_the_best_of_the_drawn_in_nonce_order() -> None:
 
 
 def test_a_transaction_too_large_for_the_room_of_cheaper_ones_evicts_none() -> None:
-    """It evicted what paid less, and was refused all the same when it met what did not."""
+    """Regression: the mempool evicted cheaper transactions, then refused the new one for lack of room."""
     pool = Mempool(TinyLedger(), MempoolLimits(bytes_max=400))
     for sender, fee in ((b"a", 1), (b"b", 9), (b"c", 9)):
         pool.add(make(sender, 0, fee, size=120), State({}))

@@ -1,4 +1,4 @@
-"""The pool against a model that recomputes everything from scratch after each random step."""
+"""Model-based test of the mempool: after each random step it must equal a model recomputed from scratch."""
 
 from pool_ledger import State, TinyLedger, make
 
@@ -12,7 +12,7 @@ RICH = 1_000_000
 
 
 def expected_order(held: dict[bytes, Transaction], arrivals: dict[bytes, int], state: State) -> list[bytes]:
-    """Repeatedly the best executable head."""
+    """Return the expected order: repeatedly the best executable transaction among the senders' next ones."""
     lanes: dict[bytes, dict[int, Transaction]] = {}
     for item in held.values():
         lanes.setdefault(item.sender, {})[item.nonce or 0] = item
@@ -41,7 +41,7 @@ def check(pool: Mempool, state: State, arrivals: dict[bytes, int]) -> None:
 
 
 def step(pool: Mempool, state: State, random: Random, mined: list[list[Transaction]], clock: int) -> State:
-    """One random thing happens; returns the state after it."""
+    """Perform one random operation and return the resulting state."""
     kind = random.below(12)
     if kind < 8:
         sender = random.choice(SENDERS)
@@ -103,7 +103,7 @@ def test_the_pool_equals_its_model_through_random_histories() -> None:
             replaced + stats["replaced"],
             expired + stats["expired"],
         )
-    # The interesting things did happen.
+    # The runs must have reached the limit and covered eviction, replacement and expiry.
     assert most == 12
     assert min(evicted, replaced, expired) > 0
 

@@ -1,4 +1,4 @@
-"""The index that explorers need: what it finds is what somebody finds who looks through the whole chain."""
+"""Tests of the address index for explorers: a lookup must equal a scan of the whole chain."""
 
 import random
 
@@ -12,7 +12,7 @@ from raclette.store.memory import MemoryStore
 
 
 class Telling(TinyLedger):
-    """Says who is paid."""
+    """Ledger that reports the recipient of each payment to the index."""
 
     def mentions(self, transaction, receipt):
         return [Mention(MET, transaction.raw[20:40])]
@@ -23,7 +23,7 @@ TELL = mention_finder(LEDGER)
 
 
 def looked_up(chain, store, whom, **order):
-    """As the RPC does: rows that lead nowhere are passed over."""
+    """Look up an address as the RPC does, skipping stale rows."""
     found = []
     for place in places(store, (SENT, MET), whom, **order):
         header = chain.canonical(place.number)
@@ -67,7 +67,7 @@ def test_the_index_finds_what_is_there_after_any_reorganisation_and_crash(seed, 
         for _ in range(draw.randrange(4)):
             index.turn()
         if draw.random() < 0.1:
-            index = Index(chain, LEDGER, store)  # the process has died
+            index = Index(chain, LEDGER, store)  # simulates a crash
         if draw.random() < 0.1:
             chain.finalize(chain.canonical(max(chain.finalized.number, chain.head.number - 12)).hash)
     while index.turn():
@@ -81,7 +81,7 @@ def test_the_index_finds_what_is_there_after_any_reorganisation_and_crash(seed, 
         assert looked_up(chain, store, name, first=expected[1], end=expected[3], newest=False) == expected[1:3]
 
 
-def test_an_index_can_be_made_anew():
+def test_index_can_be_cleared_and_rebuilt():
     store = MemoryStore()
     maker, chain = Maker(MemoryStore()), open_chain(store)
     block = maker.block(chain.head, [pay(NAMES[0], NAMES[1], 1, 0)])

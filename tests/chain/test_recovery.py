@@ -1,4 +1,4 @@
-"""Death at any moment, other people's databases, and damage."""
+"""Tests of chain recovery: crashes after any batch, stores of other chains, and corrupt records."""
 
 import random
 from collections.abc import Callable
@@ -57,7 +57,7 @@ def random_life(store: MemoryStore, seed: int, steps: int, *, finalize: bool) ->
 
 
 @pytest.mark.parametrize(("seed", "finalize"), [(1, True), (2, True), (3, False), (4, False)])
-def test_whatever_batch_is_the_last_to_survive_the_chain_opens_whole(seed: int, finalize: bool) -> None:
+def test_chain_opens_consistently_after_a_crash_at_any_batch(seed: int, finalize: bool) -> None:
     store = MemoryStore(crash_model=True)
     seen = random_life(store, seed, 25, finalize=finalize)
     total = store.unsynced
@@ -69,7 +69,7 @@ def test_whatever_batch_is_the_last_to_survive_the_chain_opens_whole(seed: int, 
         state = {key: value for key, value in everything(chain).items() if value is not None}
         assert root_of_mapping(state) == chain.head.state_root
         assert LEDGER.supply(state.items()) == EACH * len(NAMES) + REWARD * chain.head.number
-        # What had been adopted or finalised before the last surviving batch is so again.
+        # Head and finalised block match those recorded around the last surviving batch.
         before = [(head, final) for count, head, final in seen if count <= kept]
         after = [(head, final) for count, head, final in seen if count >= kept]
         assert chain.head in (before[-1][0], after[0][0])
@@ -86,7 +86,7 @@ def test_a_node_goes_on_after_a_crash_as_if_nothing_had_happened() -> None:
         block = maker.block(chain.head, [pay(ALICE, BOB, 1, nonce)])
         chain.check(block)
         if draw.random() < 0.3:
-            # It had not been adopted yet, but it was promised: it is there again, with its body.
+            # The block was checked but not yet adopted; it must survive the crash with its body.
             store = store.crash(store.unsynced)
             chain = open_chain(store, reward=REWARD, limits=TIGHT)
             assert [again.hash for again in chain.beside()] == [block.hash]
@@ -109,7 +109,7 @@ def test_another_chains_store_is_refused() -> None:
         open_chain(store)
 
 
-def test_a_first_start_that_was_cut_short_leaves_nothing_to_another_genesis(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_interrupted_first_start_leaves_no_state_for_another_genesis(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("raclette.chain.opening.ROWS_AT_ONCE_MAX", 4)
     store = MemoryStore(crash_model=True)
     open_chain(store)
@@ -180,7 +180,7 @@ def spoil(table: Table, key_of: Callable[[list[Header]], bytes], value: bytes = 
         spoil(Table.TRIE, lambda line: b""),
     ],
 )
-def test_damage_that_opening_meets_is_named(harm: Harm) -> None:
+def test_open_names_the_damaged_table_and_key(harm: Harm) -> None:
     store = MemoryStore()
     table, key = harm(store, grown(store))
     with pytest.raises(StoreDamaged, match=f"table {table.value}, key {key.hex()}"):
@@ -203,7 +203,7 @@ def test_damage_that_opening_meets_is_named(harm: Harm) -> None:
         lose(Table.INDEX, lambda line: LEDGER.decode(pay(ALICE, BOB, 1, 3)).hash),
     ],
 )
-def test_damage_that_an_examination_meets_is_named(harm: Harm) -> None:
+def test_verify_names_the_damaged_table_and_key(harm: Harm) -> None:
     store = MemoryStore()
     line = grown(store)
     assert list(open_chain(store, limits=TIGHT).verify()) == []

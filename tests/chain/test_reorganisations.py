@@ -1,4 +1,4 @@
-"""Random trees of blocks, reorganisations of any depth, restarts between: the chain is always what a replay gives."""
+"""Tests of reorganisations on random block trees, at any depth and with restarts: the chain must equal a replay."""
 
 import random
 
@@ -31,7 +31,7 @@ TIGHT = ChainLimits(
 
 
 class World:
-    """A maker that knows every block, and the chain under test."""
+    """The chain under test, and a block builder that knows every block."""
 
     def __init__(self, seed: int) -> None:
         self.draw = random.Random(seed)
@@ -84,7 +84,7 @@ class World:
         self.chain.reward_of = lambda number: REWARD
 
     def replay(self, header: Header) -> dict[bytes, bytes]:
-        """State after `header`, from nothing."""
+        """Return the state after `header`, replayed from genesis."""
         fresh = open_chain(MemoryStore(), reward=REWARD)
         for block in self.branch(header):
             fresh.check(block)
@@ -92,7 +92,7 @@ class World:
         return state_of(fresh, header)
 
     def claim_all(self) -> None:
-        """The chain is what a replay of the head's branch gives: state, root, proofs, numbers, index, money."""
+        """Assert that state, root, proofs, numbers, index and supply equal a replay of the head's branch."""
         chain, head = self.chain, self.chain.head
         state = self.replay(head)
         assert state_of(chain, head) == state
@@ -147,7 +147,7 @@ def test_whatever_branch_is_adopted_the_chain_equals_a_replay_of_it(seed: int) -
 
 
 def claim_moved(world: World, before: Header, moved: Reorganisation) -> None:
-    """The notice leads from the old head down to the fork and up to the new head, with the right transactions."""
+    """Assert that `moved` leads from the old head via the fork to the new head, with the right transactions."""
     cursor = before
     for executed in moved.removed:
         assert executed.header == cursor
@@ -191,7 +191,7 @@ def test_every_state_within_reach_can_be_read_and_proven(seed: int) -> None:
     world.claim_all()
 
 
-def test_a_reorganisation_of_hundreds_of_blocks_goes_down_in_pieces(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_deep_reorganisation_is_undone_in_batches(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("raclette.chain.chain.RETREAT_BLOCKS_MAX", 16)
     world = World(7)
     old = new = world.maker.chain.genesis
@@ -281,7 +281,7 @@ def pay_many(world: World, parent: Header) -> Block:
 
 
 def pay_newcomers(world: World, parent: Header, count: int) -> Header:
-    """Adopt so many blocks on `parent`, each of which pays somebody new."""
+    """Adopt `count` blocks on `parent`, each of which pays a new account."""
     for _ in range(count):
         nonce, _balance = account(world.maker.chain.state(parent.hash).get(NAMES[0]))
         block = world.maker.block(parent, [pay(NAMES[0], keccak256(parent.hash)[:20], 1, nonce)])
@@ -291,7 +291,7 @@ def pay_newcomers(world: World, parent: Header, count: int) -> Header:
     return parent
 
 
-def test_long_after_a_deep_reorganisation_the_state_of_the_head_keeps_what_is_new_only() -> None:
+def test_head_layer_stays_small_after_a_deep_reorganisation() -> None:
     world = World(3)
     pay_newcomers(world, world.maker.chain.genesis, 12)
     new = world.maker.chain.genesis
@@ -306,7 +306,7 @@ def test_long_after_a_deep_reorganisation_the_state_of_the_head_keeps_what_is_ne
     assert len(layer.difference()) <= 3 * (TIGHT.layers_kept + TIGHT.flush_blocks)
 
 
-def test_a_block_that_lost_long_ago_keeps_nothing_of_what_has_changed_since() -> None:
+def test_old_side_block_drops_its_state_layer() -> None:
     world = World(4)
     loser = world.grow(world.maker.chain.genesis)
     world.chain.check(loser)
@@ -317,7 +317,7 @@ def test_a_block_that_lost_long_ago_keeps_nothing_of_what_has_changed_since() ->
     assert world.chain.head == head
 
 
-def test_a_long_branch_that_lost_is_forgotten_in_one_go(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_long_abandoned_branch_is_pruned_in_one_pass(monkeypatch: pytest.MonkeyPatch) -> None:
     world = World(11)
     world.chain = open_chain(world.store, reward=REWARD, limits=ChainLimits(side_blocks_max=10))
     tips = []
@@ -338,7 +338,7 @@ def test_a_long_branch_that_lost_is_forgotten_in_one_go(monkeypatch: pytest.Monk
     assert len(looks) < 300
 
 
-def test_the_states_of_a_long_branch_keep_what_the_base_had_once_and_not_each_for_itself() -> None:
+def test_layers_of_a_branch_share_one_copy_of_old_base_values() -> None:
     base = FlatState(MemoryStore())
     layers = [StateLayer(base).child(number, {b"own": b"%d" % number}) for number in range(3)]
     for piece in (b"3", b"2", b"1"):

@@ -1,4 +1,4 @@
-"""The roll says which nodes vote and whose money weighs for them; nobody enters a node that does not want to."""
+"""Tests of the validator registry (roll): it maps voting nodes to staking accounts and requires the node's consent."""
 
 import pytest
 
@@ -29,7 +29,7 @@ CONTEXT = BlockContext(number=1, timestamp=1, beneficiary=bytes(20), base_fee=0,
 
 
 def alloc(**nodes: str) -> dict[str, dict[str, str]]:
-    """The sample accounts with 100 each; `k0="0x…"` enters a node for the first."""
+    """Return an alloc of the sample accounts with 100 each; `k0="0x…"` registers a node for the first."""
     return {
         "0x" + key.address.hex(): {"balance": "100"} | ({"node": nodes[f"k{i}"]} if f"k{i}" in nodes else {})
         for i, key in enumerate(KEYS)
@@ -44,7 +44,7 @@ def entry(key: int, data: bytes, nonce: int = 0, *, value: int = 0) -> bytes:
 
 
 def after(state: DictState, *raws: bytes) -> list[bool]:
-    """Execute; which of them succeeded."""
+    """Execute the transactions and return whether each succeeded."""
     transactions: list[Transaction] = [BANK.decode(raw) for raw in raws]
     return [receipt.succeeded for receipt in BANK.execute(CONTEXT, transactions, state, strict=True).receipts]
 
@@ -63,7 +63,7 @@ def test_genesis_names_nodes_and_the_roll_is_sorted_by_node() -> None:
 
 
 @pytest.mark.parametrize("node", ["0x12", "no hex", 7, "0x" + "00" * 33])
-def test_a_genesis_node_that_is_none_is_refused_with_its_path(node: str) -> None:
+def test_invalid_genesis_node_is_refused_with_its_path(node: str) -> None:
     with pytest.raises(ConfigError, match=r"alloc\.0x[0-9a-f]{40}\.node"):
         BANK.genesis(alloc(k1=node))
     same = "0x" + SIGNERS[0].public_key.hex()
@@ -71,7 +71,7 @@ def test_a_genesis_node_that_is_none_is_refused_with_its_path(node: str) -> None
         BANK.genesis(alloc(k0=same, k1=same))
 
 
-def test_an_account_enters_its_node_moves_to_another_and_leaves() -> None:
+def test_account_registers_replaces_and_removes_its_node() -> None:
     state = DictState(BANK.genesis(alloc()))
     assert after(state, entry(0, joined(0, 0)), entry(1, joined(1, 1))) == [True, True]
     assert dict(read_roll(state)) == {SIGNERS[0].public_key: KEYS[0].address, SIGNERS[1].public_key: KEYS[1].address}
@@ -81,7 +81,7 @@ def test_an_account_enters_its_node_moves_to_another_and_leaves() -> None:
     assert state.get(ROLL_KEY) is None
 
 
-def test_a_node_belongs_to_one_account_and_who_is_not_there_cannot_leave() -> None:
+def test_roll_refuses_a_taken_node_and_the_exit_of_a_non_member() -> None:
     state = DictState(BANK.genesis(alloc(k0="0x" + SIGNERS[0].public_key.hex())))
     assert after(state, entry(1, joined(0, 1)), entry(2, b"")) == [False, False]
     assert dict(read_roll(state)) == {SIGNERS[0].public_key: KEYS[0].address}
@@ -93,7 +93,7 @@ def test_a_node_belongs_to_one_account_and_who_is_not_there_cannot_leave() -> No
         sign_entry(SIGNERS[0], CHAIN, KEYS[1].address),  # signed for another account
         sign_entry(SIGNERS[0], CHAIN + 1, KEYS[0].address),  # for another chain
         sign_entry(SIGNERS[0], CHAIN, KEYS[0].address)[:-1],
-        SIGNERS[1].public_key + sign_entry(SIGNERS[0], CHAIN, KEYS[0].address)[32:],  # a stranger's node
+        SIGNERS[1].public_key + sign_entry(SIGNERS[0], CHAIN, KEYS[0].address)[32:],  # another node's key
     ],
 )
 def test_an_entry_without_the_nodes_consent_is_refused(data: bytes) -> None:
@@ -108,7 +108,7 @@ def test_an_entry_takes_no_money_and_costs_its_gas() -> None:
     assert gas_for(ROLL_ADDRESS, data) == intrinsic_gas(data) + 20_000
 
 
-def test_a_full_roll_takes_nobody_but_lets_members_move() -> None:
+def test_full_roll_refuses_new_members_but_lets_members_change_nodes() -> None:
     full = tuple((bytes([1]) + i.to_bytes(31), i.to_bytes(20)) for i in range(MEMBERS_MAX))
     assert change_roll(full, b"\xff" * 20, b"\x02" * 32) is None
     moved = change_roll(full, (5).to_bytes(20), b"\x02" * 32)

@@ -1,4 +1,4 @@
-"""Senders found many at a time are those that libsecp256k1 finds, and whatever a signature is, no answer changes."""
+"""Tests of batch sender recovery: results equal libsecp256k1's, also for edge-case signatures."""
 
 import pytest
 
@@ -44,7 +44,7 @@ def signed(random: Random, kind: int = DYNAMIC_FEE, chain: int | None = 1) -> by
     )
 
 
-def test_many_at_once_are_those_that_the_library_finds(finder: Recoverer) -> None:
+def test_batch_recovery_matches_the_library(finder: Recoverer) -> None:
     random = Random(1)
     for count in (1, 4, 5, 64):
         for chain in (1, 127, 128, 2**40):
@@ -60,13 +60,13 @@ def test_transactions_of_other_ledgers_are_left_alone(finder: Recoverer) -> None
 
 
 def made_for_the_purpose(digest: bytes) -> dict[str, tuple[int, int, int]]:
-    """Signatures (r, s, parity) of a digest, by what is wrong with them or odd."""
+    """Return invalid and edge-case signatures (r, s, parity) of a digest, keyed by description."""
 
     def point(factor: int) -> tuple[int, int]:
         x, y = coordinates(factor)
         return x, y & 1
 
-    # The sum begins with the generator divided by 2**129: a point R that is the same meets it at the first digit.
+    # The sum starts at the generator divided by 2**129; an equal point R collides with it at the first digit.
     start = pow(2, -129, CURVE_ORDER)
     x, parity = point(start)
     r, r_parity = point(7)
@@ -88,7 +88,7 @@ def made_for_the_purpose(digest: bytes) -> dict[str, tuple[int, int, int]]:
     }
 
 
-def test_a_signature_made_for_the_purpose_is_answered_right_or_not_at_all(finder: Recoverer) -> None:
+def test_batch_recovery_is_correct_or_abstains_on_edge_case_signatures(finder: Recoverer) -> None:
     honest = signed(Random(2))
     detail: EthereumTransaction = decode_authored(honest, 1).detail
     digest = next(iter(finder([honest])))[:32]
@@ -111,7 +111,7 @@ def test_a_signature_made_for_the_purpose_is_answered_right_or_not_at_all(finder
     assert all(name.startswith("R is where the sum begins") for name in unanswered)
 
 
-def test_what_is_foreseen_changes_no_answer(finder: Recoverer, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_prefetching_senders_does_not_change_decoding(finder: Recoverer, monkeypatch: pytest.MonkeyPatch) -> None:
     random = Random(3)
     ledger = make_ledger("bank", {}, 1)
     good = [signed(random) for _ in range(70)]
@@ -132,7 +132,7 @@ def test_what_is_foreseen_changes_no_answer(finder: Recoverer, monkeypatch: pyte
     set_sender_recovery(finder)
     try:
         assert answers() == expected
-        monkeypatch.setattr(keys, "recovery", None)  # nobody asks the library
+        monkeypatch.setattr(keys, "recovery", None)  # any call to the library now fails
         assert [ledger.decode(raw) for raw in prefetch_senders(good)] == expected[:30] + expected[30 + len(strange) :]
     finally:
         set_sender_recovery(None)

@@ -1,4 +1,4 @@
-"""Accounts with a storage of their own: their slots stand in tries below the state's, and are found again on disk."""
+"""Tests of contract storage tries: roots and proofs of slots below the state trie, in memory and on disk."""
 
 from raclette.chain.header import EMPTY_ROOT
 from raclette.chain.nodes import path_of
@@ -20,7 +20,7 @@ ADDRESSES = [keccak256(bytes((index,)))[:20] for index in range(12)]
 
 
 def draw(random: Random, state: dict[bytes, bytes]) -> dict[bytes, bytes | None]:
-    """Changes as a ledger makes them: an account's record goes with its slots, and an account that goes leaves none."""
+    """Draw changes as a ledger makes them: slots change with their account's record and are deleted with it."""
     changes: dict[bytes, bytes | None] = {}
     for address in random.sample(ADDRESSES, 4):
         own = [key for key in state if key[1:21] == address]
@@ -40,7 +40,7 @@ def draw(random: Random, state: dict[bytes, bytes]) -> dict[bytes, bytes | None]
 
 
 def expected_root(state: dict[bytes, bytes]) -> bytes:
-    """As the Yellow Paper says it, section 4.1."""
+    """Compute the state root as in the Yellow Paper, section 4.1."""
     accounts = {}
     for address in filter(state.get, ADDRESSES):
         slots = {key[21:]: value for key, value in state.items() if len(key) == 53 and key[1:21] == address}
@@ -67,7 +67,7 @@ def test_versions_in_memory_and_on_disk_agree_with_the_yellow_paper() -> None:
         assert dict(store.scan(Table.TRIE)) == dict(nodes_of_state(state)), "nothing missing, no garbage"
         new.settled(base)
         if random.below(2):
-            table = TrieTable(store)  # the process began anew
+            table = TrieTable(store)  # simulates a restart
         base = table.open(new.root_hash, EMPTY_ROOT) if random.below(2) else new
 
 
@@ -85,8 +85,8 @@ def test_a_slot_is_proven_from_its_accounts_record() -> None:
         assert verify_proof(root, keccak256(slot.to_bytes(32)), proof) == state.get(slot_key(address, slot))
 
 
-def test_keys_are_found_by_their_beginning_in_every_kind_of_state() -> None:
-    """Also where it ends with the highest byte."""
+def test_keys_are_found_by_prefix_in_every_kind_of_state() -> None:
+    """Includes a prefix that ends with 0xff."""
     address = bytes(19) + b"\xff"
     mine = [slot_key(address, slot) for slot in range(4)]
     store, batch = MemoryStore(), Batch()

@@ -1,4 +1,4 @@
-"""Ethereum transactions: eth-account and we read each other, and strangers' bytes meet our errors only."""
+"""Tests of Ethereum transaction encoding: agreement with eth-account, and only Raclette's errors on bad input."""
 
 from typing import Any
 
@@ -54,7 +54,7 @@ def fields(draw: st.DrawFn) -> dict[str, Any]:
 
 
 def as_eth_account(wanted: dict[str, Any]) -> dict[str, Any]:
-    """The same transaction in eth-account's words."""
+    """Convert the fields to eth-account's format."""
     theirs: dict[str, Any] = {
         "chainId": wanted["chain_id"],
         "nonce": wanted["nonce"],
@@ -96,7 +96,7 @@ def test_eth_account_signs_the_same_bytes_and_we_read_them_back(wanted: dict[str
 
 @given(st.integers(0, NONCE_MAX), amounts, amounts, st.binary(max_size=60))
 @settings(max_examples=30)
-def test_the_short_way_to_sign_a_transfer_gives_the_same_bytes(nonce: int, value: int, fee: int, data: bytes) -> None:
+def test_sign_transfer_matches_sign_transaction(nonce: int, value: int, fee: int, data: bytes) -> None:
     short = sign_transfer(KEY, chain_id=CHAIN, nonce=nonce, to=BOB, value=value, data=data, fee=fee)
     assert short == sign_transaction(KEY, chain_id=CHAIN, nonce=nonce, to=BOB, value=value, data=data, max_fee=fee)
 
@@ -113,7 +113,7 @@ def test_the_example_of_eip_155_reads_as_published() -> None:
     assert transaction.detail.v == 37
 
 
-def test_an_unprotected_transaction_is_taken_only_where_that_is_wanted() -> None:
+def test_unprotected_transaction_is_accepted_only_if_allowed() -> None:
     raw = sign_transaction(KEY, chain_id=None, nonce=0, to=BOB, kind=LEGACY)
     with pytest.raises(Refused, match="replay-protected") as refusal:
         decode_transaction(raw, CHAIN)
@@ -198,21 +198,21 @@ def decodes(raw: bytes) -> bytes | None:
     except (DecodeError, Refused):
         return None
     assert transaction.hash == keccak256(raw)
-    # What decodes has one encoding, and that is what came in.
+    # Encoding is canonical: anything that decodes re-encodes to the same bytes.
     assert encode_transaction(transaction.detail) == raw
     return transaction.sender
 
 
 @given(st.binary(max_size=300))
 @settings(max_examples=300)
-def test_noise_meets_our_errors_only(noise: bytes) -> None:
+def test_decoding_random_bytes_raises_only_raclette_errors(noise: bytes) -> None:
     for raw in (noise, b"\x01" + noise, b"\x02" + noise, b"\x02\xf8" + noise):
         assert decodes(raw) != KEY.address
 
 
 @given(st.data())
 @settings(max_examples=300)
-def test_bytes_changed_by_a_stranger_never_keep_the_author(data: st.DataObject) -> None:
+def test_tampered_transaction_never_keeps_its_sender(data: st.DataObject) -> None:
     kind = data.draw(st.sampled_from((LEGACY, ACCESS_LIST, DYNAMIC_FEE)))
     accesses: AccessList = ((BOB, (bytes(32),)),) if kind != LEGACY else ()
     raw = sign_transaction(

@@ -1,4 +1,4 @@
-"""Every second way to write a transaction is refused, so nobody but its author can change its hash."""
+"""Tests of transaction malleability: non-canonical encodings are refused, so only the sender can change the hash."""
 
 from collections.abc import Callable
 
@@ -34,7 +34,7 @@ FIELDS = {
 
 @pytest.fixture(scope="module", params=["python", "machine code"], autouse=True)
 def _reader(request: pytest.FixtureRequest):
-    """Each claim holds in plain Python, and where machine code reads transfers."""
+    """Run each test with the Python decoder and with the compiled one."""
     patch = pytest.MonkeyPatch()
     patch.setattr(transaction, "_read_transfer", transaction._read_no_transfer)
     patch.setattr(hashing, "_keccak256", hashing._keccak256)
@@ -49,7 +49,7 @@ def signed(kind: int) -> bytes:
 
 
 def rewritten(kind: int, change: Callable[[list[Item]], None]) -> bytes:
-    """The signed transaction with its fields changed and nothing signed anew."""
+    """Return the signed transaction with changed fields and the original signature."""
     raw = signed(kind)
     items = rlp.decode_list(raw[1:] if kind else raw)
     change(items)
@@ -69,7 +69,7 @@ def get(kind: int, name: str) -> bytes:
 
 
 @pytest.mark.parametrize("kind", KINDS)
-def test_the_other_half_of_s_is_refused(kind: int) -> None:
+def test_high_s_is_refused(kind: int) -> None:
     """(r, N - s) with the other parity is a valid signature of the same author: EIP-2 forbids it."""
     detail = decode_transaction(signed(kind), CHAIN).detail
     mirrored = encode_transaction(detail._replace(s=CURVE_ORDER - detail.s, y_parity=1 - detail.y_parity))
@@ -94,7 +94,7 @@ def test_r_and_s_out_of_range_are_refused(kind: int, name: str, value: int) -> N
 
 
 @pytest.mark.parametrize("kind", KINDS)
-def test_the_wrong_parity_names_somebody_else(kind: int) -> None:
+def test_wrong_parity_recovers_another_sender(kind: int) -> None:
     detail = decode_transaction(signed(kind), CHAIN).detail
     other = encode_transaction(detail._replace(y_parity=1 - detail.y_parity))
     assert decode_transaction(other, CHAIN).sender != KEY.address
@@ -114,7 +114,7 @@ def test_legacy_transactions_have_no_other_v(v: int) -> None:
 
 
 @pytest.mark.parametrize("kind", KINDS)
-def test_nothing_follows_the_list_and_nothing_is_missing(kind: int) -> None:
+def test_trailing_or_missing_bytes_and_fields_are_refused(kind: int) -> None:
     raw = signed(kind)
     for wrong in (raw + b"\x00", raw + raw, raw[:-1], raw[:1]):
         with pytest.raises((DecodeError, Refused)):
@@ -125,7 +125,7 @@ def test_nothing_follows_the_list_and_nothing_is_missing(kind: int) -> None:
 
 
 @pytest.mark.parametrize("kind", KINDS)
-def test_lists_stand_only_where_lists_belong(kind: int) -> None:
+def test_field_of_the_wrong_rlp_type_is_refused(kind: int) -> None:
     for name in ("nonce", "to", "data", "v", "r", "s"):
         with pytest.raises(DecodeError, match="rlp-type"):
             decode_transaction(put(kind, name, []), CHAIN)
@@ -163,7 +163,7 @@ def test_a_receiver_is_an_address_or_nothing(length: int) -> None:
         decode_transaction(put(DYNAMIC_FEE, "to", b"\x01" * length), CHAIN)
 
 
-def test_lengths_are_written_the_short_way() -> None:
+def test_non_minimal_length_prefix_is_refused() -> None:
     raw = signed(DYNAMIC_FEE)
     assert raw[1] == 0xF8
     long_form = raw[:1] + b"\xf9\x00" + raw[2:]

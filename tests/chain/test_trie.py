@@ -1,4 +1,4 @@
-"""The trie against py-trie and Ethereum's published vectors."""
+"""Tests of the Merkle Patricia trie against py-trie and Ethereum's published vectors."""
 
 import contextlib
 import random
@@ -34,7 +34,7 @@ CHANGES = st.dictionaries(KEYS, st.one_of(st.none(), VALUES), max_size=12)
 
 @pytest.fixture(scope="module", params=["python", "machine code"], autouse=True)
 def _worker(request: pytest.FixtureRequest):
-    """Each claim holds in plain Python, and where machine code changes the nodes."""
+    """Run each test with the Python subtree updates and with the compiled ones."""
     patch = pytest.MonkeyPatch()
     patch.setattr(hashing, "_keccak256", hashing._keccak256)
     patch.setattr(subtrees, "work", subtrees.SubtreeOperations())
@@ -108,11 +108,11 @@ def test_any_history_of_updates_has_py_tries_root(history: list[dict[bytes, byte
 
 
 def read_by_py_trie(root: bytes, key: bytes, proof: list[bytes]) -> bytes:
-    """What py-trie finds by a proof; empty if nothing."""
+    """Return the value that py-trie reads from a proof; empty if the key is absent."""
     try:
         return HexaryTrie.get_from_proof(root, key, [rlp.decode(node) for node in proof])
     except TrieValidationError as error:
-        # So it fails (4.0.0) where the key ends within an extension, and thus is not there.
+        # py-trie 4.0.0 raises this if the key ends within an extension, which means that the key is absent.
         if "extension node with remaining key" not in str(error):
             raise
         return b""
@@ -157,7 +157,7 @@ def test_a_changed_cut_or_padded_proof_is_refused() -> None:
 @given(st.binary(min_size=1, max_size=80))
 @settings(max_examples=200)
 def test_a_proof_of_arbitrary_bytes_proves_nothing_it_should_not(data: bytes) -> None:
-    """The root is made to fit, so that the node decoder is reached: no exception but our own."""
+    """The root is chosen to match, so that the node decoder is reached; only `InvalidProof` may be raised."""
     with contextlib.suppress(InvalidProof):
         value = verify_proof(keccak256(data), b"key", [data])
         assert value is None or value in data
@@ -165,7 +165,7 @@ def test_a_proof_of_arbitrary_bytes_proves_nothing_it_should_not(data: bytes) ->
 
 @given(st.binary(max_size=60))
 @settings(max_examples=300)
-def test_the_node_decoder_takes_only_what_it_would_write(data: bytes) -> None:
+def test_node_decoder_accepts_only_canonical_encodings(data: bytes) -> None:
     try:
         node = decode_node(data)
     except DecodeError:
@@ -191,7 +191,7 @@ def test_hex_prefix_vectors() -> None:
 @given(st.lists(CHANGES, min_size=1, max_size=6))
 @settings(max_examples=75)
 def test_the_stored_trie_is_exactly_the_last_version(history: list[dict[bytes, bytes | None]]) -> None:
-    """Whatever changed and however little of it was loaded: no garbage, nothing missing."""
+    """The store has no stale and no missing nodes, for any changes and however few nodes were loaded."""
     store = MemoryStore()
     table = TrieTable(store)
     trie = StateTrie(None, table)
@@ -224,7 +224,7 @@ def _entries(trie: Trie) -> list[tuple[bytes, bytes]]:
     return found
 
 
-def test_forgetting_the_lower_levels_changes_nothing() -> None:
+def test_trimming_loaded_nodes_does_not_change_the_trie() -> None:
     trie, mapping = secure_case(3, 3_000)
     store, batch = MemoryStore(), Batch()
     table = TrieTable(store)
@@ -273,7 +273,7 @@ def test_ordered_roots_equal_py_tries(count: int) -> None:
     assert ordered_root(items) == ordered_root(items, repeat=True) == oracle.root_hash
 
 
-def test_receipts_full_of_events_are_not_kept_in_memory_for_their_roots() -> None:
+def test_large_receipts_bypass_the_leaf_cache() -> None:
     before = roots._known_leaf.cache_info()
     ordered_root([bytes((number,)) * 1_000 for number in range(1, 40)], repeat=True)
     assert roots._known_leaf.cache_info() == before

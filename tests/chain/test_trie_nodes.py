@@ -1,4 +1,4 @@
-"""The nodes of a state's trie, written down in one pass, are those of the trie that grows key by key."""
+"""Tests of one-pass trie construction: its nodes and root equal those of a trie built the usual way."""
 
 from raclette.chain.nodes import path_of
 from raclette.chain.trie import Trie, build, root_of_mapping
@@ -13,7 +13,7 @@ def test_any_set_of_hashed_keys_gives_the_nodes_of_its_trie() -> None:
     for _ in range(500):
         keys: set[bytes] = set()
         for _ in range(random.below(12)):
-            # Keys that agree for long: hashes never do, but extensions and short nodes are only met so.
+            # Keys with long common prefixes: hashes never have them, but only they produce extensions and short nodes.
             key = bytearray(random.choice(sorted(keys)) if keys and random.chance(1, 3) else bytes(32))
             for _ in range(random.below(4)):
                 key[random.choice((0, 1, 30, 31, random.below(32)))] = random.choice((0, 1, 16, 17, 255))
@@ -26,7 +26,7 @@ def test_any_set_of_hashed_keys_gives_the_nodes_of_its_trie() -> None:
         assert root_of_nodes(nodes) == trie.root_hash
 
 
-def test_a_state_has_the_root_that_its_trie_has() -> None:
+def test_one_pass_state_root_matches_the_trie_root() -> None:
     for size in (0, 1, 2, 500):
         state = {number.to_bytes(20): b"value %d" % number for number in range(size)} | {b"nothing": b""}
         state |= {bytes((first,)) + bytes(length): b"of another ledger" for first in range(32) for length in (32, 52)}

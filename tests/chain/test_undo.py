@@ -1,5 +1,4 @@
-"""What is left of a branch when a chain has left it: nothing. Stories that once ended otherwise, and faults that the
-exam has to see."""
+"""Tests that an abandoned branch leaves no trace: regression scenarios, and faults that `check_undo` must detect."""
 
 from collections.abc import Callable, Iterable
 from functools import partial
@@ -41,21 +40,21 @@ def play(
 
 
 def test_a_block_built_before_the_flat_state_moved_away_still_has_a_state() -> None:
-    """Its trie hung on nodes that were overwritten since."""
+    """Regression: the block's trie referred to nodes that had been overwritten."""
     tight = ChainLimits(layers_kept=1, flush_blocks=1)
     steps = [Make(1, 0, own=True), Make(2, 0), Make(3, 2, (0,)), Make(4, 3, (1,)), Adopt(4), Make(5, 1, (2,)), Adopt(5)]
     assert play(steps, tight)["reorganised"] == 1
 
 
-def test_a_branch_that_was_left_and_is_taken_up_again_keeps_the_state_of_its_end() -> None:
-    """The flat state had been beyond, went back, and came up again only a part of the way."""
+def test_readopted_branch_keeps_the_state_of_its_tip() -> None:
+    """The flat state had passed that block, was rolled back, and then advanced only part of the way."""
     branch = [Make(1, 0, (0,)), Make(2, 1, (1,)), Make(3, 2, (3,)), Make(4, 3), Make(5, 4), Adopt(5)]
     steps = [*branch, Make(6, 0), Adopt(6), Adopt(2), Look(), Make(7, 5, (2,)), Adopt(7)]
     assert play(steps, ChainLimits(layers_kept=1, flush_blocks=1))["reorganised"] == 2
 
 
 class Blinks(TinyLedger):
-    """Whoever sends something puts his light out, or on again."""
+    """Ledger in which each transaction toggles a state entry of its sender."""
 
     def genesis(self, alloc):  # type: ignore[no-untyped-def]
         return super().genesis(alloc) | {b"light" + name: b"on" * 20 for name in NAMES}
@@ -68,16 +67,16 @@ class Blinks(TinyLedger):
         return result
 
 
-def test_what_one_block_changes_and_the_next_changes_back_is_still_on_disk() -> None:
-    """After a reorganisation below the flat state, which then comes up the new branch block by block."""
+def test_value_changed_and_restored_by_the_next_block_stays_on_disk() -> None:
+    """The reorganisation goes below the flat state, which then advances along the new branch block by block."""
     raws = [pay(name, NAMES[-1], 1, nonce) for nonce in (0, 1) for name in NAMES[:6]]
     old, new = [Make(1, 0), Make(2, 1), Make(3, 2), Adopt(3)], [Make(4, 0, range(6)), Make(5, 4, range(6, 12))]
     steps = [*old, *new, Adopt(0), Make(6, 5), Make(7, 6), Adopt(7)]
     assert play(steps, ChainLimits(layers_kept=2, flush_blocks=1), make=Blinks, raws=raws)["reorganised"] == 1
 
 
-def test_what_comes_back_finds_the_room_that_the_new_branch_makes() -> None:
-    """A full pool had no room for it, and a moment later it had."""
+def test_returned_transaction_uses_mempool_room_freed_by_the_new_branch() -> None:
+    """Regression: a full mempool refused the transaction just before the new branch freed room."""
     steps = [Make(1, 0, (1,)), Adopt(1), Send((0, 3)), Make(2, 0, (0, 3)), Make(3, 2), Adopt(3)]
     assert play(steps, pool=MempoolLimits(count_max=2))["reorganised"] == 1
 
@@ -89,7 +88,7 @@ def test_a_restart_in_the_middle_of_a_reorganisation_ends_on_one_branch() -> Non
 
 
 class Remembers(TinyLedger):
-    """Keeps at hand what a block of some number gave."""
+    """Faulty ledger that caches execution results by block number."""
 
     def __init__(self) -> None:
         self.known: dict[int, Execution] = {}
@@ -107,19 +106,19 @@ def keeps_the_index(write: Callable[..., None]) -> Callable[..., None]:
     return lambda self, header, moved: write(self, header, moved._replace(removed=()))
 
 
-def test_the_exam_sees_a_ledger_that_remembers_by_number() -> None:
+def test_undo_exam_detects_a_ledger_that_caches_by_block_number() -> None:
     check_undo(TinyLedger, ALLOC, CONTEXT, RAWS)
     with pytest.raises(Exception, match=r"reorganisation|header"):
         check_undo(Remembers, ALLOC, CONTEXT, RAWS)
 
 
-def test_the_exam_sees_what_a_pool_forgets(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_undo_exam_detects_a_mempool_that_drops_returned_transactions(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(Mempool, "returned", forgets)
     with pytest.raises(Mismatch, match="left the mempool"):
         check_undo(TinyLedger, ALLOC, CONTEXT, RAWS)
 
 
-def test_the_exam_sees_what_an_index_keeps(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_undo_exam_detects_stale_index_entries(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(Chain, "_write_head", keeps_the_index(Chain._write_head))
     with pytest.raises(Mismatch, match="after a reorganisation"):
         check_undo(TinyLedger, ALLOC, CONTEXT, RAWS)
