@@ -1,4 +1,4 @@
-"""A node without a protocol, a gate without signatures, and a network of hosts of them on loopback."""
+"""Test fixtures for the live host: a stub node, a stub gate, and hosts of them linked on loopback."""
 
 import asyncio
 from collections.abc import Callable
@@ -49,7 +49,7 @@ class StubGate:
 
 @dataclass
 class StubNode:
-    """Remembers every event; answers as the test's `react` says."""
+    """A node that records every event and answers through the test's `react`."""
 
     node_id: bytes
     react: Callable[[NodeEvent], tuple[HostEffect, ...]] = lambda event: ()
@@ -112,12 +112,12 @@ class StubHost:
         return self.node.node_id
 
     def say(self, to: "StubHost", lane: Lane, frame: bytes) -> None:
-        """As if the node had asked for it."""
+        """Send a frame as if the node had emitted it."""
         self.host.effects.add((Transmit((to.id,), lane, frame, "test"),))
 
 
 async def linked(*hosts: StubHost) -> None:
-    """Start all and link each with each."""
+    """Start the hosts and link them in a full mesh."""
     for host in hosts:
         await host.host.start()
     for index, host in enumerate(hosts):

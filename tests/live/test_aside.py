@@ -1,4 +1,4 @@
-"""Work that another process does."""
+"""Tests of `run_aside`, which runs Python code in a child process."""
 
 import asyncio
 from pathlib import Path
@@ -8,7 +8,7 @@ import pytest
 from raclette.live.compiler_process import run_aside
 
 
-def test_it_is_waited_for_and_ends_with_whoever_waits(tmp_path: Path) -> None:
+def test_run_aside_awaits_the_child_and_ends_it_on_cancellation(tmp_path: Path) -> None:
     async def story() -> None:
         made = tmp_path / "made"
         await run_aside(f"from pathlib import Path; Path({str(made)!r}).touch()")

@@ -1,4 +1,4 @@
-"""Whatever an operator gets wrong: one line says what and where, and the exit code says of which kind it is."""
+"""Tests of start-up errors: each operator mistake gives one line that names it, and the exit code of its kind."""
 
 import asyncio
 import json
@@ -36,8 +36,7 @@ LOG_LINE = "20"
 
 
 class Ground:
-    """The folder of a network of one node with 60 transfers behind it, stopped; `killed` is its database as SIGKILL
-    left it, `stopped` as an orderly end did."""
+    """A one-node network after 60 transfers; its database is `killed` after SIGKILL, `stopped` after shutdown."""
 
     def __init__(self, folder: Path) -> None:
         self.folder = folder
@@ -79,7 +78,7 @@ def prepared(tmp_path_factory: pytest.TempPathFactory) -> Ground:
 
 @pytest.fixture
 def ground(prepared: Ground) -> Iterator[Ground]:
-    """Everything as it was, after each test."""
+    """Provide the prepared network, and restore its files after the test."""
     kept = {path: path.read_bytes() for path in (prepared.config, prepared.genesis, prepared.node.folder / "node.key")}
     yield prepared
     for path, content in kept.items():
@@ -113,7 +112,7 @@ def run(*words: str) -> subprocess.CompletedProcess[str]:
 
 
 def be_raclette(words: tuple[str, ...], out: int, err: int) -> NoReturn:
-    """What the interpreter does for a program: streams, arguments, and an exit code whatever happens."""
+    """Run the CLI in a forked child as the interpreter would: set streams and arguments, and always exit."""
     code = 1
     try:
         for stream, number in ((os.open(os.devnull, os.O_RDONLY), 0), (out, 1), (err, 2)):
@@ -135,7 +134,7 @@ def be_raclette(words: tuple[str, ...], out: int, err: int) -> NoReturn:
 
 
 def complaint(code: int, *words: str) -> str:
-    """The one line for the operator; beside it there are only lines of the event log."""
+    """Run a command that must exit with `code`; return its single error line, ignoring event log lines."""
     done = run(*words)
     assert done.returncode == code, (done.stdout, done.stderr)
     assert "Traceback" not in done.stderr
@@ -146,7 +145,7 @@ def complaint(code: int, *words: str) -> str:
 
 
 def start(ground: Ground, code: int) -> str:
-    """What the node says instead of starting."""
+    """Return the error with which the node refuses to start."""
     return complaint(code, "node", "--config", str(ground.config))
 
 
@@ -198,7 +197,7 @@ def test_a_port_in_use_is_named_with_its_key(ground: Ground, key: str) -> None:
 
 def test_a_trackers_port_in_use(ground: Ground) -> None:
     with socket.socket() as taken:
-        taken.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)  # links of a moment ago may linger
+        taken.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)  # recent connections may linger
         taken.bind(("127.0.0.1", ground.network.tracker_port))
         taken.listen()
         told = complaint(USAGE, "tracker", "--config", str(ground.folder / "tracker" / "tracker.toml"))
@@ -295,7 +294,7 @@ def test_the_database_of_another_chain(ground: Ground) -> None:
     assert start(ground, STORE).startswith(f"{ground.database}: holds a chain with genesis ")
 
 
-def test_a_database_that_somebody_else_has_open(ground: Ground) -> None:
+def test_database_in_use_by_another_process_is_refused(ground: Ground) -> None:
     code = "import sys; from raclette.store.rocks import RocksStore; s = RocksStore(sys.argv[1]); print(); input()"
     with subprocess.Popen(
         [sys.executable, "-c", code, str(ground.database)], stdin=subprocess.PIPE, stdout=subprocess.PIPE
@@ -344,7 +343,7 @@ def test_a_flipped_byte_in_any_table_is_found_and_named(ground: Ground) -> None:
 
 @pytest.mark.parametrize("table", ["consensus", "outbox", "meta"])
 def test_damage_that_a_starting_node_meets_stops_it_with_one_line(ground: Ground, table: str) -> None:
-    """The records of votes and promises, without which it must not go on: nothing is guessed."""
+    """A node must not run without its records of votes and promised transactions."""
     file = next(path.name for path in ground.stopped.glob("*.sst") if table.encode() in path.read_bytes())
     use(ground, ground.stopped)
     flip(ground.database / file, 30)
@@ -354,7 +353,7 @@ def test_damage_that_a_starting_node_meets_stops_it_with_one_line(ground: Ground
     assert file in told
 
 
-def test_and_with_nothing_wrong_the_database_is_whole(ground: Ground) -> None:
+def test_db_check_passes_on_an_undamaged_database(ground: Ground) -> None:
     for database in (ground.killed, ground.stopped):
         use(ground, database)
         done = run("db", "check", str(ground.node.folder), "--json")

@@ -1,4 +1,4 @@
-"""A node's time, while somebody sets the machine's clock; and whether that clock is right."""
+"""Tests of the node's clock when the system clock jumps, and of measuring its offset from peers."""
 
 import itertools
 
@@ -6,7 +6,7 @@ from raclette.live.clock import NodeClock, agree_on_offset, measure_offset
 from raclette.primitives.units import HOUR, MINUTE, SECOND
 
 
-def test_a_clock_set_back_by_ten_minutes_stops_nothing_and_is_caught_up_with() -> None:
+def test_clock_runs_at_half_speed_after_the_system_clock_is_set_back() -> None:
     wall = steady = 0
     clock = NodeClock(lambda: wall, lambda: steady)
     told = [clock()]
@@ -35,7 +35,7 @@ def test_a_slow_answer_is_no_sign_of_a_wrong_clock() -> None:
     assert measure_offset(asked=100 * SECOND, now=101 * SECOND, theirs=160 * SECOND) == -59 * SECOND
 
 
-def test_a_clock_is_off_if_most_say_so_and_no_liar_says_it_alone() -> None:
+def test_clock_offset_needs_a_majority() -> None:
     assert agree_on_offset([]) is None
     assert agree_on_offset([HOUR]) is None, "one of the two is wrong"
     assert agree_on_offset([HOUR, 1]) == 1

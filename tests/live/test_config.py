@@ -1,4 +1,4 @@
-"""Configuration: what is accepted, how mistakes are told, and the page that describes it."""
+"""Tests of node and tracker configuration: accepted values, error messages, key files and docs/config.md."""
 
 import os
 import re
@@ -167,8 +167,8 @@ def test_wrong_settings_of_tables_are_refused_with_the_accepted_ones(tmp_path: P
     assert said in complaint(tmp_path, f"[storage{text}" if text[0] == "]" else text.replace("[", "[storage.", 1))
 
 
-def test_smallest_rates_are_a_byte_a_second(tmp_path: Path) -> None:
-    """Waits are divided by them."""
+def test_rate_limits_are_at_least_one_byte_a_second(tmp_path: Path) -> None:
+    """Waiting times are divided by the rate, so it must not be zero."""
     limits = load(tmp_path, "[limits]\ninbound_mib_per_s = 1e-9\nnetwork_mib_per_s = 1e-9").limits.transport()
     assert (limits.inbound_bytes_per_second, limits.network_bytes_per_second) == (1, 1)
 
@@ -222,9 +222,8 @@ def test_the_environment_overrides_the_file(tmp_path: Path, monkeypatch: pytest.
     assert complaint(tmp_path, "").startswith("environment: RACLETTE_NETWORK__LISTEN: 'nowhere': accepted: host:port")
 
 
-def test_what_can_mean_one_thing_is_taken(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    """Lists as one text, numbers in quotes and amounts without them, words for truth, addresses as browsers have them,
-    paths as shells read them."""
+def test_config_accepts_unambiguous_alternative_spellings(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    """Lists as one string, quoted numbers, unquoted amounts, words for booleans, URLs, and shell-style paths."""
     monkeypatch.setenv("HOME", str(tmp_path / "home"))
     peers = [f"{digit * 64}@host:1" for digit in "ab"]
     key = "02" + "c5" * 32

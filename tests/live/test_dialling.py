@@ -1,4 +1,4 @@
-"""How a transport finds peers: several addresses, many at once, and deadlines on a busy machine."""
+"""Tests of outgoing connections: several addresses per peer, the limit on concurrent dials, and deadlines."""
 
 import asyncio
 import socket
@@ -41,7 +41,7 @@ def test_transport_tries_each_address_of_a_peer(is_right_one_first: bool) -> Non
 
 
 def test_transport_tries_each_ip_address_of_a_host_name(monkeypatch: pytest.MonkeyPatch) -> None:
-    """The first one takes connections and never answers, as where a firewall drops what a name's IPv6 address gets."""
+    """The first address accepts connections and never answers, as when a firewall drops IPv6 traffic."""
 
     async def story() -> None:
         loop = asyncio.get_running_loop()

@@ -1,4 +1,4 @@
-"""The faucet: newcomers get money once, within limits, whatever crashes; and nobody empties it."""
+"""Tests of the faucet: each request is paid once, also across crashes, and its limits prevent draining."""
 
 import asyncio
 from collections.abc import Coroutine
@@ -31,7 +31,7 @@ NEWCOMERS = [bytes([number]) * 20 for number in range(1, 30)]
 
 
 class Town(FakeBackend):
-    """A node with a clock of its own."""
+    """A fake node with a settable clock."""
 
     def __init__(self, ledger: str = "bank") -> None:
         super().__init__(Genesis("pbft", ledger, CHAIN_ID, alloc=even_alloc(ACCOUNTS, BALANCE), base_fee=BASE_FEE))
@@ -47,7 +47,7 @@ class Town(FakeBackend):
         return await super().submit(raw)
 
     def opened(self, **limits: int) -> Faucet:
-        """The faucet as after a restart."""
+        """Return a new faucet on the same store, as after a restart."""
         self.faucet = Faucet(self, PAYER, GrantBook(self.store), FaucetLimits(**limits))
         return self.faucet
 
@@ -69,7 +69,7 @@ def refusal(faucet: Faucet, address: bytes, amount: int, **words: str) -> str:
 
 @pytest.fixture(params=["bank", "coins"])
 def town(request: pytest.FixtureRequest) -> Town:
-    """On either ledger on which money moves."""
+    """A node with each ledger that has payments."""
     return Town(request.param)
 
 
@@ -108,7 +108,7 @@ def test_a_grant_whose_transaction_was_lost_in_a_crash_is_sent_when_it_is_asked_
 def test_a_grant_that_a_block_brings_while_it_is_sent_again_is_not_paid_twice(
     town: Town, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """The others still had it in their pools when this node came back."""
+    """The transaction was still in the other nodes' mempools when this node restarted."""
     town.refuses = "node-failed"
     assert refusal(town.opened(), NEWCOMERS[0], ETHER) == "node-failed"
     town.refuses = ""
@@ -185,7 +185,7 @@ def test_an_empty_faucet_says_so(town: Town) -> None:
     assert int(faucet.info()["balance"]) == 100 * ETHER
 
 
-def test_a_name_that_is_somebodys_is_not_funded() -> None:
+def test_faucet_refuses_a_name_registered_to_another_address() -> None:
     town = Town()
     faucet = town.opened()
     assert refusal(faucet, NEWCOMERS[0], 1, name="sample-1") == "name-taken"
@@ -193,8 +193,8 @@ def test_a_name_that_is_somebodys_is_not_funded() -> None:
     run(faucet.give(NEWCOMERS[0], 1, name="nobody-yet"))
 
 
-def test_many_at_once_get_one_transaction_each(town: Town) -> None:
-    """Coins go out one behind the other, each from the change of the one before, and a block takes one of them."""
+def test_concurrent_requests_get_one_transaction_each(town: Town) -> None:
+    """With the coins ledger each grant spends the change of the previous one, and a block takes only one."""
 
     async def story() -> list[dict[str, Any]]:
         faucet = town.opened(network_day_max=100)
@@ -207,14 +207,14 @@ def test_many_at_once_get_one_transaction_each(town: Town) -> None:
     assert [town.balance(newcomer) for newcomer in NEWCOMERS[:21]] == [7] * 20 + [0]
 
 
-def test_who_counts_as_one_asker() -> None:
+def test_faucet_groups_clients_by_network() -> None:
     assert network_of("10.0.0.1") == network_of("::ffff:10.0.0.1") == network_of("10.0.0.0/24") == "10.0.0.0/24"
     assert network_of("2001:db8::1") == network_of("2001:db8::ffff:1") == "2001:db8::/64"
     assert network_of("2001:db8:0:1::1") != network_of("2001:db8::1")
 
 
 def test_faucet_gives_one_network_a_part_of_the_day(town: Town) -> None:
-    """However many addresses it has, and however few requests it needs."""
+    """The limit holds however many addresses the network has and however few requests it makes."""
 
     async def story() -> list[str]:
         faucet, refused = town.opened(network_day_max=100, request_max=50, network_max=100), []
@@ -294,7 +294,7 @@ def test_keys_are_read_from_private_files_only(tmp_path: Path) -> None:
         load_account_key(tmp_path / "none")
 
 
-def test_a_key_that_did_not_reach_the_disk_is_none(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_key_file_that_fails_to_sync_is_not_kept(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """Genesis would give money to an account whose key is lost with the next power cut."""
 
     def fail(fd: int) -> None:
@@ -307,7 +307,7 @@ def test_a_key_that_did_not_reach_the_disk_is_none(tmp_path: Path, monkeypatch: 
     load_or_create_account_key(tmp_path / "faucet.key")
 
 
-def test_its_section_says_what_is_wrong_with_an_amount() -> None:
+def test_faucet_section_parses_amounts_and_names_unknown_units() -> None:
     section = NodeConfigFile.model_validate({"faucet": {"request_max": "5 gwei", "day_max": "1"}}).faucet
     assert (section.limits().request_max, section.limits().day_max) == (5 * 10**9, ETHER)
     assert NodeConfigFile().faucet.limits() == FaucetLimits()

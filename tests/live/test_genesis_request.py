@@ -1,4 +1,4 @@
-"""Peers without a genesis file: what a node sends them, what that costs it, and what it does not tell."""
+"""Tests of serving the genesis file to new peers: content, resumption, rate limit and refusals."""
 
 import contextlib
 import io
@@ -64,10 +64,8 @@ def test_node_sends_genesis_file_validators_configured_peers_and_tracker(tmp_pat
     run(story)
 
 
-def test_source_goes_on_in_another_connection_where_the_last_one_ended(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    """As it must when a connection reaches the time limit of handshakes, or the node is busy."""
+def test_genesis_download_resumes_in_a_new_connection(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    """This is needed when a connection reaches the handshake time limit, or the node is busy."""
 
     async def story() -> None:
         node = transport_for(1)

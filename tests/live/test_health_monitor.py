@@ -1,4 +1,4 @@
-"""Every word that a node has for its condition, from its line when it begins to its line when it ends."""
+"""Tests of the health monitor: each condition is logged when it starts and ends, and has a metric."""
 
 from dataclasses import replace
 from pathlib import Path
@@ -25,7 +25,7 @@ from raclette.store.memory import MemoryStore
 
 PAGE = Path(__file__).parents[2] / "docs" / "services.md"
 IDS = tuple(bytes([number]) * 32 for number in range(1, 5))
-# One of four that vote, and nothing is wrong.
+# One of four validators, healthy.
 HEALTHY = Facts(
     height=100,
     final=100,
@@ -42,7 +42,7 @@ HEALTHY = Facts(
     disk_size=100_000_000_000,
     clock_offset=0,
 )
-# What each word is for.
+# The facts that trigger each condition.
 WRONG: dict[str, dict[str, Any]] = {
     "damaged": {"damage": "table blocks, key 0x01"},
     "failed": {"failure": "the disk is full"},
@@ -66,7 +66,7 @@ WRONG: dict[str, dict[str, Any]] = {
 
 
 class ToldWatch(health_monitor.HealthMonitor):
-    """Its facts are the test's."""
+    """A monitor whose facts are set by the test."""
 
     told = HEALTHY
 
@@ -75,7 +75,7 @@ class ToldWatch(health_monitor.HealthMonitor):
 
 
 class Watched:
-    """A host that looks at itself once a second, and what it writes in its log."""
+    """A host whose health is checked once a second, with its log captured."""
 
     def __init__(self, monkeypatch: pytest.MonkeyPatch, view: NodeView | None = None) -> None:
         self.now = 1_700_000_000 * SECOND
@@ -97,22 +97,22 @@ class Watched:
         return [(call.args[0], call.kwargs["name"]) for call in self.log.calls]
 
     def metrics(self) -> dict[str, float]:
-        """By name, and by the label of those that have one."""
+        """Return the samples by name, followed by their label values."""
         samples = [sample for family in self._collector.collect() for sample in family.samples]
         return {"/".join((sample.name, *sample.labels.values())): sample.value for sample in samples}
 
 
 @pytest.mark.parametrize("rule", RULES, ids=lambda rule: rule.name)
-def test_each_word_has_one_line_when_it_begins_and_one_when_it_ends(rule: Any, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_each_condition_is_logged_once_at_its_start_and_end(rule: Any, monkeypatch: pytest.MonkeyPatch) -> None:
     word, watched = rule.name, Watched(monkeypatch)
     wrong = replace(HEALTHY, **WRONG[word])
-    watched.wait(replace(wrong, twins=0, stood_still=0), SECOND)  # what is counted begins at 0
+    watched.wait(replace(wrong, twins=0, stood_still=0), SECOND)  # counters start at 0
     watched.wait(wrong, MINUTE // 2)
     assert watched.lines() == [("condition-began", word)]
     info = watched.watch.info()
     assert (info["condition"], info["ready"]) == (word, rule.is_ready)
     assert watched.metrics()[f"raclette_condition/{word}"] == 1
-    # Nobody takes back what has been counted.
+    # Counters never decrease.
     watched.wait(replace(HEALTHY, twins=wrong.twins, stood_still=wrong.stood_still), 2 * MINUTE)
     assert watched.lines() == [("condition-began", word), ("condition-ended", word)]
     assert watched.watch.info() == {"condition": "level", "conditions": [], "ready": True}
@@ -122,7 +122,7 @@ def test_each_word_has_one_line_when_it_begins_and_one_when_it_ends(rule: Any, m
     ]
 
 
-def test_the_page_for_operators_has_every_word_in_its_order_with_a_metric_that_exists(
+def test_services_page_lists_every_condition_in_order_with_an_existing_metric(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     signer = Ed25519Signer(bytes(32))
@@ -137,8 +137,8 @@ def test_the_page_for_operators_has_every_word_in_its_order_with_a_metric_that_e
     assert {row[3].strip(" `") for row in rows} - {""} <= names
 
 
-def test_a_loop_that_waits_for_its_turn_does_not_stand_still() -> None:
-    """Where all cores mine, every turn comes a little late."""
+def test_short_event_loop_lag_is_not_a_stall() -> None:
+    """When all cores are mining, every turn of the loop is slightly late."""
     host = StubHost(1).host
     for _ in range(1_000):
         host.watch.lagged(0.03)
@@ -156,8 +156,8 @@ def test_a_node_that_stops_itself_says_why_and_what_helps(monkeypatch: pytest.Mo
     assert watched.log.calls[0].kwargs["helps"] == f"{StoreDamaged.HELPS}."
 
 
-def test_a_node_misses_peers_that_went_without_a_word_and_no_tracker_that_has_let_it_in() -> None:
-    """It dials nobody: all that it knows of others is that they were there."""
+def test_monitor_expects_peers_lost_without_goodbye_but_not_a_joined_tracker() -> None:
+    """The node dials no peer, so it knows peers only from their past links."""
 
     async def story() -> None:
         alice, bob = StubHost(1), StubHost(2)

@@ -1,4 +1,4 @@
-"""The live host: order of effects, group commit, lanes at the gate, failure and farewell."""
+"""Tests of the live host: order of effects, group commit, lane priorities, failures and shutdown."""
 
 import asyncio
 import threading
@@ -101,8 +101,8 @@ def test_a_vote_overtakes_transactions_that_wait_at_the_gate() -> None:
     uvloop.run(story())
 
 
-def test_blocks_reach_a_node_that_is_told_more_than_it_can_listen_to() -> None:
-    """Who comes back hears everything that was said meanwhile; without blocks it would never be done with that."""
+def test_blocks_are_not_starved_by_a_backlog_of_consensus_frames() -> None:
+    """A returning node receives all queued messages, and needs blocks to ever work through them."""
 
     async def story() -> None:
         alice, bob = StubHost(1), StubHost(2, gate_threads=0)
@@ -139,7 +139,7 @@ def test_a_peer_with_a_full_backlog_waits_and_loses_nothing() -> None:
     uvloop.run(story())
 
 
-def test_what_the_gate_refuses_is_reported_and_harms_nobody() -> None:
+def test_frame_rejected_by_the_gate_is_reported_and_the_host_continues() -> None:
     async def story() -> None:
         alice, bob = StubHost(1), StubHost(2)
         await linked(alice, bob)
@@ -154,7 +154,7 @@ def test_what_the_gate_refuses_is_reported_and_harms_nobody() -> None:
     uvloop.run(story())
 
 
-def test_nothing_leaves_before_the_disk_has_what_it_depends_on() -> None:
+def test_frames_behind_a_flush_wait_for_the_disk_sync() -> None:
     async def story() -> None:
         disk = SlowDisk()
         alice, bob = StubHost(1, store=disk), StubHost(2)
@@ -347,7 +347,7 @@ def test_a_disk_that_fails_stops_the_node_and_what_waited_never_leaves() -> None
     uvloop.run(story())
 
 
-def test_a_stopping_host_lets_out_what_it_has_promised() -> None:
+def test_stopping_host_sends_its_queued_frames() -> None:
     async def story() -> None:
         store = MemoryStore()
         alice, bob = StubHost(1, store=store), StubHost(2)
@@ -362,7 +362,7 @@ def test_a_stopping_host_lets_out_what_it_has_promised() -> None:
     uvloop.run(story())
 
 
-def test_a_host_that_is_cancelled_while_it_stops_leaves_no_door_open() -> None:
+def test_host_cancelled_during_shutdown_closes_its_port() -> None:
     async def story() -> None:
         disk = SlowDisk()
         alice = StubHost(1, store=disk)
@@ -379,8 +379,8 @@ def test_a_host_that_is_cancelled_while_it_stops_leaves_no_door_open() -> None:
     uvloop.run(story())
 
 
-def test_an_index_that_fails_ends_alone() -> None:
-    """A ledger of one's own tells it whom a transaction is about, and may fail in any way."""
+def test_indexing_error_does_not_stop_the_host() -> None:
+    """A custom ledger names the accounts of a transaction for the index, and may raise any error."""
 
     def turn() -> bool:
         raise KeyError("a ledger's own fault")
@@ -406,7 +406,7 @@ def test_an_index_that_fails_ends_alone() -> None:
     ],
 )
 def test_host_makes_blocks_for_clients_of_its_own_machine_only(address: str, reason: str) -> None:
-    """A stub's node makes none."""
+    """The stub node makes no blocks, so local clients get a different refusal."""
     with pytest.raises(Refused) as refused:
         asyncio.run(StubHost(1).host.request_block(client=network_of(address)))
     assert refused.value.reason == reason

@@ -1,4 +1,4 @@
-"""Hybrid as real processes: miners elect committees day after day, and transactions do not wait for it."""
+"""End-to-end test of the hybrid protocol: mined committees rotate while transactions keep being committed."""
 
 import asyncio
 import time
@@ -39,7 +39,7 @@ async def until(network: LocalNetwork, holds: Callable[[], Awaitable[bool]]) -> 
 
 @pytest.mark.long
 @pytest.mark.live
-def test_days_pass_while_one_is_killed_and_one_joins_late(tmp_path: Path) -> None:
+def test_hybrid_rotates_committees_with_a_killed_node_and_a_late_joiner(tmp_path: Path) -> None:
     asyncio.run(story(LocalNetwork(NetworkPlan(tmp_path, 4, 1, "hybrid", accounts=ACCOUNTS, parameters=PARAMETERS))))
 
 

@@ -1,4 +1,4 @@
-"""A node that is killed over and over, under load, breaks no promise: everything acknowledged ends in a block, once."""
+"""Crash test: a node is killed repeatedly under load, and every acknowledged transaction is committed once."""
 
 import asyncio
 import os
@@ -24,14 +24,14 @@ from raclette.primitives.randomness import Random
 KILLS = int(os.environ.get("RACLETTE_KILLS", "1"))
 SEED = int(os.environ.get("RACLETTE_SEED", "10"))
 SENDERS = 8
-# Transfers of one sender that no block has yet: enough that nonces are in flight through several nodes at once.
+# Unconfirmed transfers per sender: enough to have nonces in flight through several nodes at once.
 WINDOW = 4
 # How long after the last kill everything acknowledged must be in a block everywhere.
 SETTLE_S = 60.0
 
 
 class Load:
-    """Senders that hand each transfer to any node, until one says yes."""
+    """Senders that submit each transfer to random nodes until one accepts it."""
 
     def __init__(self, network: LocalNetwork, victim: LocalNode) -> None:
         self.network = network
@@ -44,12 +44,12 @@ class Load:
         self._moved = asyncio.Event()
 
     def seen(self, hashes: Any) -> None:
-        """A block has these."""
+        """Record the transaction hashes of a block."""
         self.in_blocks.update(hashes)
         self._moved.set()
 
     async def send(self, index: int) -> None:
-        """One sender, nonce after nonce."""
+        """Run one sender, with consecutive nonces."""
         random = Random(SEED, 100 + index)
         key, waiting = sample_key(index), list[str]()
         nonce = 0
@@ -66,7 +66,7 @@ class Load:
             await asyncio.sleep(random.below(400) / 1000)
 
     async def _hand_over(self, raw: bytes, random: Random) -> str:
-        """Until a node takes it, or says that it is in a block already."""
+        """Submit until a node accepts the transfer or reports it as known; return its hash."""
         name = "0x" + keccak256(raw).hex()
         while True:
             node = random.choice(self.network.nodes)
@@ -77,7 +77,7 @@ class Load:
                 await asyncio.sleep(0.02)
                 continue
             except RpcError as error:
-                # Handed over before, to a node that could not answer any more: its fate is its own.
+                # An earlier attempt reached a node that died before answering, so it counts as unacknowledged.
                 if "nonce" in str(error) or "known" in str(error):
                     return name
                 raise
@@ -89,7 +89,7 @@ class Load:
 
 
 async def kill_again_and_again(victim: LocalNode, load: Load, random: Random) -> None:
-    """At any moment: in full work, just after a promise, or while it is still coming up."""
+    """Kill the node at random moments: under load, just after an acknowledgement, or during start-up."""
     for _ in range(KILLS):
         match random.below(3):
             case 0:
@@ -115,7 +115,7 @@ async def chain_of(node: LocalNode, height: int) -> list[dict[str, Any]]:
 
 
 def check_databases(nodes: list[LocalNode]) -> list[str]:
-    """What `raclette db check` says against them."""
+    """Return the problems that `raclette db check` finds in the nodes' databases."""
     load_commands()
     complaints = []
     for node in nodes:
@@ -165,7 +165,7 @@ def test_a_node_killed_over_and_over_keeps_every_promise(tmp_path: Path) -> None
 
 
 async def check_agreement(network: LocalNetwork, load: Load, height: int) -> None:
-    """One ledger everywhere, nothing twice, no money made or lost, nobody guilty."""
+    """Assert equal chains, no duplicate transaction, the expected supply, and no evidence of misbehaviour."""
     assert len(load.acknowledged) > 10 * KILLS
     chains = [await chain_of(node, height) for node in network.nodes]
     for chain in chains:

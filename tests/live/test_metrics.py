@@ -1,4 +1,4 @@
-"""The metrics page and the log."""
+"""Tests of the Prometheus metrics, the readiness endpoints, and the log output."""
 
 import asyncio
 import io
@@ -120,14 +120,14 @@ def test_scraping_without_a_pause_takes_little_of_the_loops_time() -> None:
     assert len(rendered) * 0.02 <= 0.02 + 0.1 * (time.monotonic() - began)
 
 
-def test_conditions_are_numbers_and_an_answer_for_balancers() -> None:
+def test_conditions_appear_as_metrics_and_in_the_readiness_endpoint() -> None:
     async def story() -> None:
         host = StubHost(1)
         watch = host.host.watch
         server = MetricsServer.of(make_registry(host.host, host.transport, None), host.host)
         await server.start("127.0.0.1", 0)
         async with httpx.AsyncClient(trust_env=False, base_url=f"http://127.0.0.1:{server.port}") as client:
-            assert (await client.get("/ready")).text == "joining\n"  # nobody has looked yet
+            assert (await client.get("/ready")).text == "joining\n"  # no health check has run yet
             watch.facts = Facts(
                 now=1, peers_expected=2, highest=12, heard=True, votes_cast=7, disk_free=5, disk_size=100
             )
@@ -181,7 +181,7 @@ def test_logs_in_a_file_read_as_structlog_writes_them() -> None:
 
 
 class FullDisk(io.StringIO):
-    """Takes nothing while it is full."""
+    """A stream whose writes fail while `is_full`."""
 
     is_full = True
 
@@ -191,7 +191,7 @@ class FullDisk(io.StringIO):
         return super().write(text)
 
 
-def test_a_log_that_cannot_be_written_stops_nobody() -> None:
+def test_failed_log_writes_are_counted_and_raise_nothing() -> None:
     stream = FullDisk()
     try:
         set_up_logs("info", "json", stream)
@@ -209,7 +209,7 @@ def test_a_log_that_cannot_be_written_stops_nobody() -> None:
 
 @pytest.mark.skipif(not Path("/dev/full").exists(), reason="only Linux has a disk that is always full")
 def test_a_log_on_a_full_disk_does_not_change_the_exit_code() -> None:
-    """Python ends with 120 if it cannot write what it still has, whatever the program said."""
+    """Python exits with 120 if it cannot flush its streams, whatever code the program gave."""
     program = (
         "import sys, structlog; from raclette.live.logs import set_up_logs; set_up_logs(); "
         "structlog.get_logger().info('new-head'); sys.exit(3)"

@@ -1,4 +1,4 @@
-"""The miner: vector code finds what hashlib finds, stops when told, and never runs damaged code."""
+"""Tests of the miner: compiled kernels match hashlib, searches stop on request, and a damaged cache never runs."""
 
 import functools
 import threading
@@ -100,7 +100,7 @@ def test_the_processor_and_a_short_trial_decide_how_to_search() -> None:
 
 
 def test_the_target_is_compared_in_all_256_bits(fast: Kernel) -> None:
-    """The kernel compares 32 bits; a digest that only just counts, or only just does not, is told apart."""
+    """The kernel compares only 32 bits; a digest equal to the target must pass, and one just above it must fail."""
     prehash = sha256(b"edge").digest()
     nonce = 4_321
     digest = int.from_bytes(sha256(sha256(prehash + nonce.to_bytes(8, "big")).digest()).digest(), "big")
@@ -201,7 +201,7 @@ def test_a_new_header_replaces_the_search_and_the_old_one_is_never_found() -> No
 
 
 def test_stopping_takes_milliseconds() -> None:
-    """Between chunks a thread looks up: close (which joins) returns soon in the middle of a hopeless search."""
+    """Threads check for a stop between chunks, so close (which joins them) returns soon during a long search."""
     found: Queue[Header] = Queue()
     chunks = threading.Semaphore(0)
 

@@ -1,4 +1,4 @@
-"""The real loop, in one process: the engine asks, the miner hashes, the engine accepts what it found."""
+"""Integration test of mining: the engine requests a seal, the real miner finds it, and the engine accepts it."""
 
 from queue import Queue
 

@@ -1,4 +1,4 @@
-"""Choice of discovered peers: many fake identities get their share of the places, not all of them."""
+"""Tests of peer selection under Sybil attacks: fake identities get only their share of the outgoing slots."""
 
 import asyncio
 from dataclasses import replace
@@ -238,8 +238,8 @@ def test_neighbours_are_not_replaced_after_the_process_stood_still() -> None:
     assert set(transport.dialled) == before
 
 
-def test_records_that_are_not_kept_leave_nothing() -> None:
-    """Each identity costs its maker a signature."""
+def test_peer_exchange_keeps_no_state_for_discarded_records() -> None:
+    """A new identity costs an attacker only one signature."""
     transport: Any = Dialled()
     exchange = PeerExchange(CHAIN.chain_id, transport, Ed25519Signer(bytes(32)))
     transport.up = [record(1).node_id]

@@ -1,4 +1,4 @@
-"""The accounts of genesis are read at the first start; later ones know the file again by its digest."""
+"""Tests of opening a database: genesis accounts are read once, and later starts recognise the file by its digest."""
 
 import json
 from pathlib import Path
@@ -61,14 +61,14 @@ def test_a_database_of_a_version_that_left_no_digest_opens_and_gets_one(file: Pa
 
 
 @pytest.mark.parametrize("with_chain", [True, False])
-def test_who_only_spells_the_accounts_otherwise_goes_on_with_the_chain(file: Path, with_chain: bool) -> None:
-    """The database of a node, or of a tracker, which has no state."""
+def test_respelled_genesis_accounts_open_the_same_chain(file: Path, with_chain: bool) -> None:
+    """This holds for a node's database and for a tracker's, which has no state."""
     folder, data = file.parent / "node", GENESIS.to_json()
     open_origin(file, folder, with_chain=with_chain).store.close()
     alloc = {address.lower(): {**entry, "balance": int(entry["balance"])} for address, entry in data["alloc"].items()}
     for changes in ({"alloc": alloc}, {"spelling": "free"}):
         file.write_text(json.dumps(data | changes))
-        for _ in range(2):  # worked out, and recalled
+        for _ in range(2):  # first computed, then read from the database
             again = open_origin(file, folder, with_chain=with_chain)
             assert again.chain == chain_identity(GENESIS)
             again.store.close()

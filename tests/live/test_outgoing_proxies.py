@@ -1,4 +1,4 @@
-"""Which servers are asked through the environment's proxy."""
+"""Tests of which servers an HTTP client reaches through the proxy named in the environment."""
 
 import socket
 

@@ -1,4 +1,4 @@
-"""Processor time of peers: accounts by network, and the background of the scheduler."""
+"""Tests of the CPU budget per peer network, and of the frame scheduler that defers peers over their budget."""
 
 import asyncio
 import math

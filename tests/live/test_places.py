@@ -1,4 +1,4 @@
-"""Which peers keep their place: inbound links, handshakes, and peers that do not read."""
+"""Tests of connection limits and eviction: inbound links, handshakes, and peers that do not read."""
 
 import asyncio
 from types import SimpleNamespace
@@ -150,7 +150,7 @@ def test_peer_that_does_not_read_is_cut_although_it_speaks(bound: str) -> None:
     run(story)
 
 
-def test_network_for_which_most_waits_loses_links_first() -> None:
+def test_network_with_the_largest_send_queue_loses_links_first() -> None:
     cut: list[str] = []
 
     class WaitingLink:

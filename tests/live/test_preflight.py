@@ -1,4 +1,4 @@
-"""`raclette node --check`: what would keep a node from starting, told without starting it."""
+"""Tests of `raclette node --check`, which reports start-up problems without starting the node."""
 
 import json
 import socket

@@ -1,4 +1,4 @@
-"""Whole processes, put together from configuration: four PBFT nodes, a tracker, a crash, a late joiner."""
+"""Integration tests of nodes and a tracker built from configuration: agreement, restart and start-up errors."""
 
 import json
 from contextlib import AsyncExitStack

@@ -1,4 +1,4 @@
-"""A process that may open few files or start few threads."""
+"""Tests of how a process adapts to low limits on open files and threads."""
 
 import resource
 from collections.abc import Iterator

@@ -1,4 +1,4 @@
-"""Who is refused reads what differs from its own side, whoever wrote the words."""
+"""Tests of handshake refusals: each side sees the mismatch of chain, genesis or version from its own viewpoint."""
 
 import pytest
 
@@ -25,7 +25,7 @@ CHAIN = ChainIdentity(7, OURS.genesis_hash)
         (2, OURS, "wrong-version", "they speak 2, we 1", "they speak 1, we 2"),
     ],
 )
-def test_both_sides_read_what_is_true_for_them(
+def test_both_sides_see_the_mismatch_from_their_own_viewpoint(
     version: int, theirs: ChainIdentity, reason: str, here: str, there: str
 ) -> None:
     with pytest.raises(PeerFault) as refused:
@@ -34,18 +34,18 @@ def test_both_sides_read_what_is_true_for_them(
     assert (said.reason, said.detail) == (reason, here)
     sent = turned(reason, said.detail)
     assert sent.startswith(there)
-    if version == 1:  # one that speaks another version has a program of its own
-        assert read(reason, sent, theirs) == sent  # from a node of today
-        assert read(reason, said.detail, theirs) == sent  # from one that repeats what it says to itself
+    if version == 1:  # a peer with another version runs different code
+        assert read(reason, sent, theirs) == sent  # from a current node
+        assert read(reason, said.detail, theirs) == sent  # from a node that sends its own viewpoint
 
 
-def test_other_words_pass_as_they_are() -> None:
+def test_other_refusal_details_are_passed_unchanged() -> None:
     for reason, detail in [("wrong-genesis", "yours differs"), ("full", "128 inbound links"), ("banned", "")]:
         assert read(reason, detail, OURS) == turned(reason, detail) == detail
     compare(1, OURS, OURS)
 
 
-def test_a_refusal_is_news_once_and_the_chain_explains_more_than_a_silent_address() -> None:
+def test_refusal_is_reported_once_and_a_mismatch_outranks_a_timeout() -> None:
     memory, peer = RefusalMemory(), b"p"
     assert memory.is_news(peer, "dial-timeout", dialled=True)
     assert not memory.is_news(peer, "dial-timeout", dialled=True)

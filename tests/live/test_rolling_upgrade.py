@@ -1,4 +1,4 @@
-"""Rolling upgrade: each node of a running network is replaced by today's version, and one is replaced back.
+"""Rolling upgrade test: each node of a running network is upgraded to this version, then one is downgraded.
 
 Payments are executed by all nodes after every step, on the genesis file and the folders that the earlier version made.
 `make upgrade FROM=COMMIT` runs it; RACLETTE_FROM is a folder with that commit's sources, and its environment in `venv`.
@@ -23,7 +23,7 @@ from raclette.protocols import PROTOCOLS
 EARLIER = os.environ.get("RACLETTE_FROM", "")
 EARLIER_PYTHON = f"{EARLIER}/venv/bin/python"
 EARLIER_PATH = {"PYTHONPATH": f"{EARLIER}/src"}
-# It lives as long as the test, for with it goes the lock on the ports that it chose.
+# This process runs for the whole test, because it holds the lock on the ports that it chose.
 MAKE_NETWORK = """
 import json
 import sys
@@ -73,7 +73,7 @@ class Member:
 
 
 async def until(members: list[Member], method: str, parameters: list[str], wanted: str) -> None:
-    """Every node answers `wanted`."""
+    """Wait until every node answers `wanted`."""
     deadline = time.monotonic() + PATIENCE_S
     for member in members:
         found = None
@@ -89,7 +89,7 @@ async def until(members: list[Member], method: str, parameters: list[str], wante
 
 
 async def pay(members: list[Member], nonce: int) -> int:
-    """Some transfers through all nodes; every node counts them all. The next nonce."""
+    """Send transfers through all nodes and wait until every node has executed them; return the next nonce."""
     key, to = sample_key(0), sample_key(1).address
     for turn in range(TRANSFERS):
         raw = sign_transfer(key, chain_id=CHAIN_ID_DEFAULT, nonce=nonce + turn, to=to, value=1)
@@ -109,7 +109,7 @@ async def upgrade(members: list[Member]) -> None:
         member.start(earlier=False)
         await until(members, "net_peerCount", [], "0x3")
         nonce = await pay(members, nonce)
-    # And back: who is not content returns to the earlier version, with the database that this one wrote.
+    # Downgrade one node, on the database that this version wrote.
     members[0].stop()
     members[0].start(earlier=True)
     await until(members, "net_peerCount", [], "0x3")
@@ -132,7 +132,7 @@ def test_nodes_are_upgraded_one_by_one(tmp_path: Path, protocol: str) -> None:
 
 
 def run(tmp_path: Path) -> None:
-    """The network in this folder."""
+    """Run the upgrade on the network in this folder."""
     members = [Member(folder) for folder in sorted(tmp_path.glob("node-*"))]
     tracker = Member.__new__(Member)
     tracker.folder = tmp_path / "tracker"

@@ -1,4 +1,4 @@
-"""Messages to systemd, as sd_notify(3) has them."""
+"""Tests of readiness and watchdog notifications to systemd, as in sd_notify(3)."""
 
 import asyncio
 import os

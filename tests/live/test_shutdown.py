@@ -1,4 +1,4 @@
-"""Signals that tell a node to end, also when it is almost gone."""
+"""Tests of shutdown signals: a second SIGTERM or SIGINT does not kill a node that is already shutting down."""
 
 import asyncio
 import os

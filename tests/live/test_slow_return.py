@@ -1,5 +1,4 @@
-"""A validator that was away comes back while the others go on, on processors several times slower than this one: it is
-level before long, and nobody is banned. Asked for by RACLETTE_SLOW, for it takes minutes."""
+"""Test that a validator catches up under load on slow CPUs, with no bans. Takes minutes; enabled by RACLETTE_SLOW."""
 
 import asyncio
 import os
@@ -22,16 +21,16 @@ SLOW = float(os.environ.get("RACLETTE_SLOW", "0"))
 # Blocks that the others make meanwhile, and transfers a second.
 BLOCKS = int(os.environ.get("RACLETTE_BLOCKS", "700"))
 RATE = 15
-# Processor time comes in slices: so long is one, at full speed and standstill together.
+# Length of one throttling period, running and stopped together.
 PERIOD_S = 0.03
-# How long the way back may take.
+# Time limit for catching up.
 LEVEL_S = 30.0
 SENDERS = 15
 
 
 @contextmanager
 def slowed(nodes: list[LocalNode], times: float) -> Iterator[None]:
-    """Stop and go: the processes get one part in `times` of their time."""
+    """Throttle the processes to 1/`times` of their time, with SIGSTOP and SIGCONT."""
     ended = threading.Event()
 
     def tell(number: int) -> None:
@@ -58,7 +57,7 @@ def slowed(nodes: list[LocalNode], times: float) -> Iterator[None]:
 
 
 async def send(network: LocalNetwork) -> None:
-    """Transfers without end, to those that never stop."""
+    """Send transfers without end to the nodes that stay up."""
     to, chain_id = sample_key(0).address, network.genesis.chain_id
     for number in count():
         raw = sign_transfer(sample_key(number % SENDERS), chain_id=chain_id, nonce=number // SENDERS, to=to, value=1)
@@ -71,7 +70,7 @@ async def height(node: LocalNode) -> int:
 
 
 async def until_level(late: LocalNode, steady: LocalNode) -> float:
-    """Seconds until it has what the other has."""
+    """Return the seconds until `late` has caught up with `steady`."""
     begun = time.monotonic()
     while (ours := await height(late)) < await height(steady) - 2:
         print(f"{time.monotonic() - begun:.1f} s: {ours} of {await height(steady)}", flush=True)
@@ -84,7 +83,7 @@ async def until_level(late: LocalNode, steady: LocalNode) -> float:
 @pytest.mark.timeout(900)
 @pytest.mark.skipif(not SLOW, reason="RACLETTE_SLOW says how many times slower")
 @pytest.mark.parametrize("absence", ["killed", "asleep"])
-def test_a_validator_that_returns_to_slow_processors_under_load_is_soon_level(tmp_path: Path, absence: str) -> None:
+def test_returning_validator_catches_up_under_load_on_slow_processors(tmp_path: Path, absence: str) -> None:
     async def story() -> None:
         network = LocalNetwork(NetworkPlan(tmp_path, nodes=4, protocol="pbft", accounts=SENDERS))
         async with network:

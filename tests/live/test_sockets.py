@@ -1,4 +1,4 @@
-"""Listening sockets for each form of an address, and TLS contexts without /proc."""
+"""Tests of listening sockets for each form of address, and of TLS contexts on systems without /proc."""
 
 import errno
 import os

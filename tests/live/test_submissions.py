@@ -1,4 +1,4 @@
-"""Transactions of many clients at once."""
+"""Tests of transaction submission by concurrent clients: batching, individual results, and node failures."""
 
 import asyncio
 from collections.abc import Sequence
@@ -12,7 +12,7 @@ from raclette.live.submissions import Submissions
 from raclette.primitives.errors import Refused
 
 
-def test_what_clients_send_at_the_same_time_goes_on_together_and_each_hears_of_its_own() -> None:
+def test_concurrent_submissions_are_batched_and_get_individual_results() -> None:
     taken: list[list[bytes]] = []
 
     def judge(raw: bytes) -> Transaction:
@@ -39,7 +39,7 @@ def test_what_clients_send_at_the_same_time_goes_on_together_and_each_hears_of_i
     assert [refusal.reason for refusal in (no, poor) if isinstance(refusal, Refused)] == ["bad-transaction", "poor"]
 
 
-def test_who_waits_is_told_when_the_node_fails() -> None:
+def test_waiting_clients_get_the_error_when_the_node_fails() -> None:
     def submit(transactions: Sequence[Transaction]) -> list[Refused | None]:
         raise OSError("the disk is gone")
 
@@ -51,7 +51,7 @@ def test_who_waits_is_told_when_the_node_fails() -> None:
 
 
 @pytest.mark.parametrize("is_alone", [True, False])
-def test_nobody_hears_yes_when_the_node_has_failed_before_its_effects_were_out(is_alone: bool) -> None:
+def test_submission_is_not_acknowledged_if_its_effects_fail(is_alone: bool) -> None:
     failures: list[BaseException] = []
 
     def fail(effect: str) -> None:
@@ -71,7 +71,7 @@ def test_nobody_hears_yes_when_the_node_has_failed_before_its_effects_were_out(i
     asyncio.run(story())
 
 
-def test_a_fault_of_the_ledger_in_one_transaction_leaves_the_others_theirs() -> None:
+def test_ledger_error_in_one_transaction_does_not_affect_the_batch() -> None:
     def judge(raw: bytes) -> Transaction:
         return decode(raw) if raw != b"bug" else decode(None)  # type: ignore[arg-type]
 

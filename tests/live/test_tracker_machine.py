@@ -1,4 +1,4 @@
-"""The tracker as a pure machine: stories of peers that come, go, fall silent, lie."""
+"""Tests of the tracker's state machine: joining, leaving, timeouts, names, announcements and malicious peers."""
 
 from dataclasses import replace
 
@@ -92,7 +92,7 @@ class Meeting:
         self.do(Received(self.now, person.id, encode(**body)))
 
     def join(self, person: Person, record: PeerRecord | None = None) -> wire.Joined:
-        """Link, join, and the tracker's answer."""
+        """Link and join a peer; return the tracker's answer."""
         self.do(LinkUp(self.now, person.id))
         self.hear(person, join=wire.Join(record=(record or person.record).to_wire()))
         return self.last(person, "joined").joined
@@ -118,7 +118,7 @@ class Meeting:
         self.hear(person, ack=wire.Ack(ids=ids))
 
     def run(self, seconds: int, alive: tuple[Person, ...] = ()) -> None:
-        """Let timers fire; those alive answer each sweep."""
+        """Let timers fire; the peers in `alive` answer each sweep."""
         end = self.now + seconds * SECOND
         while self.timers and min(self.timers.values()) <= end:
             name = min(self.timers, key=lambda timer: (self.timers[timer], timer))
@@ -140,7 +140,7 @@ def test_a_newcomer_meets_those_present_and_they_hear_of_it() -> None:
     assert meeting.news(bob) == []
 
 
-def test_who_leaves_is_struck_off_for_all_others() -> None:
+def test_tracker_announces_a_leaving_peer_to_all_others() -> None:
     meeting = Meeting()
     people = [Person(name) for name in ("alice", "bob", "carol")]
     for person in people:
@@ -150,7 +150,7 @@ def test_who_leaves_is_struck_off_for_all_others() -> None:
     assert meeting.machine.book.listed_count == 2
 
 
-def test_the_silent_are_struck_off_after_three_questions_and_the_others_stay() -> None:
+def test_tracker_removes_a_peer_after_three_unanswered_pings() -> None:
     meeting = Meeting()
     alice, bob = Person("alice"), Person("bob")
     meeting.join(alice)
@@ -163,8 +163,8 @@ def test_the_silent_are_struck_off_after_three_questions_and_the_others_stay() -
     assert len(meeting.heard_by(bob, "alive")) >= 3
 
 
-def test_a_record_from_a_clock_that_was_ahead_gives_way_to_its_owner() -> None:
-    """Told the number that it has to exceed; who cannot do that (earlier versions) gets in when it asks again."""
+def test_peer_can_replace_its_record_from_a_clock_that_was_ahead() -> None:
+    """The refusal names the sequence number to exceed; older versions, which ignore it, get in on a retry."""
     meeting = Meeting()
     alice, bob = Person("alice"), Person("bob")
     meeting.join(alice, alice.renewed(sequence=HOUR))
@@ -222,7 +222,7 @@ def test_what_could_not_be_delivered_survives_a_restart_and_is_delivered_on_retu
     assert meeting.news(alice) == []
 
 
-def test_old_news_about_a_peer_give_way_to_new_ones() -> None:
+def test_newer_announcement_replaces_a_pending_one() -> None:
     meeting = Meeting()
     alice, bob = Person("alice"), Person("bob")
     meeting.join(alice)
@@ -235,7 +235,7 @@ def test_old_news_about_a_peer_give_way_to_new_ones() -> None:
     assert meeting.news(alice) == [("bob", True)]
 
 
-def test_news_that_are_too_old_are_given_up() -> None:
+def test_tracker_drops_expired_announcements() -> None:
     meeting = Meeting()
     alice, bob = Person("alice"), Person("bob")
     meeting.join(alice)
@@ -247,7 +247,7 @@ def test_news_that_are_too_old_are_given_up() -> None:
     assert len(meeting.machine.outbox) == 0
 
 
-def test_a_restarted_tracker_remembers_everybody() -> None:
+def test_restarted_tracker_keeps_its_members() -> None:
     meeting = Meeting()
     alice, bob = Person("alice"), Person("bob")
     meeting.join(alice)
@@ -321,7 +321,7 @@ def test_a_record_that_is_wrong_costs_the_link(change: dict[str, object], reason
     assert len(meeting.machine.book) == 0
 
 
-def test_nobody_joins_or_leaves_in_the_name_of_another() -> None:
+def test_tracker_rejects_join_and_leave_without_the_peers_own_signature() -> None:
     meeting = Meeting()
     alice, mallory = Person("alice"), Person("mallory")
     meeting.join(alice)
@@ -334,7 +334,7 @@ def test_nobody_joins_or_leaves_in_the_name_of_another() -> None:
     assert meeting.machine.book.listed() == (alice.id,)
 
 
-def test_a_full_tracker_gives_up_who_is_away_but_nobody_who_is_present() -> None:
+def test_full_tracker_evicts_only_absent_peers() -> None:
     meeting = Meeting(limits=replace(LIMITS, records_max=2))
     alice, bob, carol = Person("alice"), Person("bob"), Person("carol")
     meeting.join(alice)
@@ -396,7 +396,7 @@ def test_a_linked_stranger_that_never_joins_is_let_go() -> None:
     assert (stranger.id, "not-joined") in meeting.faults
 
 
-def test_a_damaged_book_is_refused_with_its_place() -> None:
+def test_damaged_peer_record_is_reported_with_table_and_key() -> None:
     meeting = Meeting()
     meeting.join(Person("alice"))
     batch = Batch()
@@ -427,7 +427,7 @@ def test_a_full_outbox_loses_announcements_and_nothing_else() -> None:
     assert meeting.machine.book.listed_count == 3
 
 
-def test_a_book_from_before_may_have_two_peers_whose_names_are_the_same_today() -> None:
+def test_older_peer_book_may_hold_two_names_that_now_normalise_equally() -> None:
     store, batch = MemoryStore(), Batch()
     for name in ("Jos\N{LATIN SMALL LETTER E WITH ACUTE}", "Jose\N{COMBINING ACUTE ACCENT}"):
         record = Person(name).record
@@ -483,7 +483,7 @@ def test_throwaway_members_stop_no_announcement_to_linked_members() -> None:
     meeting.run(130, alive=(alice, bob))
     meeting.acknowledge(alice)
     meeting.acknowledge(bob)
-    assert len(meeting.machine.outbox) == 0  # what waited for strangers went with them
+    assert len(meeting.machine.outbox) == 0  # announcements for the strangers were dropped with them
 
 
 def test_names_of_members_survive_any_number_of_throwaway_keys() -> None:

@@ -1,4 +1,4 @@
-"""Tracker and peers over real links: joining, finding each other, and going on alone."""
+"""Tests of a tracker and its clients over TLS links: joining, discovery, and running without the tracker."""
 
 import asyncio
 import time
@@ -121,7 +121,7 @@ def test_peers_find_each_other_through_a_tracker_and_go_on_without_it() -> None:
 
 
 def test_a_peer_whose_clock_was_ahead_moves_and_is_found_at_once(monkeypatch: pytest.MonkeyPatch) -> None:
-    """With a new folder it does not even know that its clock was ahead: the tracker tells."""
+    """With a new data folder the peer cannot know that its clock was ahead; the tracker's refusal tells it."""
 
     async def story() -> None:
         host = tracker(MemoryStore())
@@ -180,7 +180,7 @@ def test_a_peer_that_dies_is_struck_off_after_three_pings() -> None:
     uvloop.run(story())
 
 
-def test_a_tracker_that_restarts_from_disk_knows_everybody(tmp_path: Path) -> None:
+def test_tracker_restarted_from_disk_keeps_its_members(tmp_path: Path) -> None:
     async def story() -> None:
         store = open_store(tmp_path / "tracker", CHAIN.chain_id, CHAIN.genesis_hash)
         host = tracker(store)
@@ -248,7 +248,7 @@ def test_a_node_frame_or_nonsense_costs_a_peer_its_link_to_the_tracker() -> None
     uvloop.run(story())
 
 
-def test_the_story_ends_even_if_the_tracker_never_answers() -> None:
+def test_client_resolves_and_stops_although_the_tracker_never_answers() -> None:
     async def story() -> None:
         host = tracker(MemoryStore())
         alice = Peer(1, tracker_transport(host))
@@ -259,7 +259,7 @@ def test_the_story_ends_even_if_the_tracker_never_answers() -> None:
     uvloop.run(story())
 
 
-def test_a_stranger_who_calls_itself_a_tracker_is_not_listened_to() -> None:
+def test_node_drops_a_peer_that_falsely_claims_to_be_a_tracker() -> None:
     async def story() -> None:
         host = tracker(MemoryStore())
         await host.start()

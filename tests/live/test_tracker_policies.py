@@ -1,4 +1,4 @@
-"""Whom newcomers link with: everybody, so many, or a random third; and the network holds together."""
+"""Tests of the tracker's neighbour policies (all, a fixed fan-out, a random third): each gives a connected network."""
 
 import uvloop
 from live_stubs import until
@@ -17,7 +17,7 @@ def wanted(policy: str, others: int) -> int:
 
 
 def reached(links: dict[bytes, list[bytes]]) -> set[bytes]:
-    """Everybody whom a message that anybody relays comes to."""
+    """Return the nodes that are reachable from the first one."""
     first = next(iter(links))
     found, queue = {first}, [first]
     for node in queue:
@@ -28,7 +28,7 @@ def reached(links: dict[bytes, list[bytes]]) -> set[bytes]:
     return found
 
 
-def test_a_third_is_drawn_anew_for_each_newcomer_and_everybody_is_drawn_some_time() -> None:
+def test_third_policy_draws_anew_each_time_and_covers_all_peers() -> None:
     others = [bytes([number]) for number in range(30)]
     policy, random = NeighbourPolicy.parse("third"), Random(1)
     draws = [frozenset(policy.choose(others, random)) for _ in range(60)]
@@ -82,7 +82,7 @@ def test_all_makes_a_full_mesh() -> None:
     meet("all")
 
 
-def test_a_fixed_fanout_gives_each_newcomer_so_many() -> None:
+def test_fixed_fanout_gives_each_newcomer_that_many_neighbours() -> None:
     meet("fanout:2")
 
 

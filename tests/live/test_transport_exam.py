@@ -1,4 +1,4 @@
-"""The TLS transport passes the exam of its contract."""
+"""Tests that the TLS transport passes the transport conformance exam."""
 
 import asyncio
 

@@ -1,4 +1,4 @@
-"""What strangers can try on a transport, and what it costs us: nothing but a counter."""
+"""Tests of the TLS transport against hostile and faulty peers: certificates, handshakes, framing and floods."""
 
 import asyncio
 import contextlib
@@ -56,7 +56,7 @@ def private_pem(seed: bytes) -> bytes:
 
 
 def strange_context(pem: bytes = b"") -> ssl.SSLContext:
-    """A client that trusts everybody and shows this certificate (or none)."""
+    """Return a client context that verifies nothing and presents this certificate (or none)."""
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
     context.check_hostname = False
     context.verify_mode = ssl.CERT_NONE
@@ -77,7 +77,7 @@ async def is_shut_out(port: int, context: ssl.SSLContext) -> bool:
 
 
 class RawPeer:
-    """A TLS client that says whatever the test wants."""
+    """A TLS client that sends arbitrary frames."""
 
     def __init__(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         self.reader, self.writer = reader, writer
@@ -108,7 +108,7 @@ class RawPeer:
 
 
 async def refusal(first_frame: bytes, tag: int = 0, limits: TransportLimits | None = None) -> list[str]:
-    """What a stranger hears that opens with this frame."""
+    """Return the answers to a connection that opens with this frame."""
     bob, listener = transport_for(2, limits=limits), Listener()
     await bob.start(listener)
     stranger = await RawPeer.dial(bob.port)
@@ -163,15 +163,15 @@ def test_another_version_is_refused_with_its_reason(monkeypatch: pytest.MonkeyPa
         (bytes(HELLO_BYTES_MAX + 1), 0, "frame-too-large"),
     ],
 )
-def test_who_does_not_begin_with_a_hello_is_refused(frame: bytes, tag: int, reason: str) -> None:
+def test_transport_refuses_a_first_frame_that_is_not_a_hello(frame: bytes, tag: int, reason: str) -> None:
     async def story() -> None:
         assert await refusal(frame, tag) == [reason]
 
     run(story)
 
 
-def test_a_large_frame_may_come_in_the_same_breath_as_the_hello() -> None:
-    """Who is dialled may have much to say at once, as a replica has to one that returns."""
+def test_large_frame_may_arrive_in_the_same_read_as_the_hello() -> None:
+    """A dialled peer may send much at once, as a replica does to one that returns."""
 
     async def story() -> None:
         bob, listener = transport_for(2), Listener()
@@ -187,14 +187,14 @@ def test_a_large_frame_may_come_in_the_same_breath_as_the_hello() -> None:
     run(story)
 
 
-def test_a_stranger_that_hangs_up_politely_is_no_peer() -> None:
+def test_goodbye_instead_of_hello_creates_no_link() -> None:
     async def story() -> None:
         assert await refusal(encode_goodbye("shutdown")) == []
 
     run(story)
 
 
-def test_a_dialler_never_believes_in_a_link_that_was_refused() -> None:
+def test_dialler_never_reports_a_refused_link_as_up() -> None:
     """A TLS 1.3 client has finished its handshake before the server looks at its certificate; the hello has not."""
 
     async def story() -> None:
@@ -215,7 +215,7 @@ def test_a_dialler_never_believes_in_a_link_that_was_refused() -> None:
 
 
 def test_a_node_learns_from_its_peers_that_another_process_has_its_key() -> None:
-    """To them the second one is its next life, so they close the link with the first and say why."""
+    """Peers take the second process for a restart, so they close the link to the first one and give the reason."""
 
     async def story() -> None:
         alice, twin, bob = transport_for(1), transport_for(1), transport_for(2)
@@ -232,7 +232,7 @@ def test_a_node_learns_from_its_peers_that_another_process_has_its_key() -> None
     run(story)
 
 
-def test_whoever_answers_with_another_key_is_not_the_one_we_dialled() -> None:
+def test_dialler_rejects_a_peer_with_an_unexpected_key() -> None:
     async def story() -> None:
         alice, at_alice = transport_for(1), Listener()
         bob, at_bob = transport_for(2), Listener()
@@ -249,7 +249,7 @@ def test_whoever_answers_with_another_key_is_not_the_one_we_dialled() -> None:
 
 
 def test_a_certificate_for_a_key_that_is_not_held_cannot_even_be_loaded() -> None:
-    """The thief of an identity can have the victim's leaf, properly signed by the public authority; not the key."""
+    """An attacker can get the victim's leaf, validly signed by the public authority, but not the private key."""
     victim = Ed25519PrivateKey.from_private_bytes(b"v" * 32).public_key()
     leaf = tls._certificate("raclette node", victim, authority=False)
     leaf.verify_directly_issued_by(tls.authority_certificate())
@@ -257,8 +257,8 @@ def test_a_certificate_for_a_key_that_is_not_held_cannot_even_be_loaded() -> Non
         strange_context(leaf.public_bytes(Encoding.PEM) + private_pem(MALLORY))
 
 
-def test_a_machine_that_wakes_up_in_another_century_is_not_alone(monkeypatch: pytest.MonkeyPatch) -> None:
-    """As it sees it, the others' certificates are not valid yet."""
+def test_tls_handshake_ignores_certificate_validity_dates(monkeypatch: pytest.MonkeyPatch) -> None:
+    """To a machine with a wrong clock, its peers' certificates are not valid yet."""
     ours = tls.context_for(b"a" * 32, server=False)
     monkeypatch.setattr(tls, "_VALID_FROM", datetime(2400, 1, 1, tzinfo=UTC))
     theirs = tls.context_for(b"b" * 32, server=True)
@@ -271,8 +271,8 @@ def test_a_machine_that_wakes_up_in_another_century_is_not_alone(monkeypatch: py
     assert server.getpeercert(binary_form=True)
 
 
-def test_a_certificate_that_its_maker_signed_himself_is_refused() -> None:
-    """Not that the authority proves anything: but one way in is enough."""
+def test_transport_refuses_a_self_signed_certificate() -> None:
+    """The public authority proves nothing, but the transport accepts only one form of certificate."""
     key = Ed25519PrivateKey.from_private_bytes(MALLORY)
     name = x509.Name([x509.NameAttribute(NameOID.COMMON_NAME, "raclette node")])
     leaf = (
@@ -522,7 +522,7 @@ def test_a_peer_over_its_rate_is_read_more_slowly_and_loses_nothing(limits: Tran
     run(story)
 
 
-def test_a_restarted_peer_replaces_what_its_former_life_left_behind() -> None:
+def test_restarted_peer_replaces_its_stale_link() -> None:
     async def story() -> None:
         bob, listener, stranger = await linked_stranger()
         again = await RawPeer.dial(bob.port)
@@ -557,7 +557,7 @@ def test_a_connection_that_was_replaced_says_nothing_once_its_peer_has_left() ->
     run(story)
 
 
-def test_a_peer_that_has_to_wait_is_not_heard_on_a_connection_that_it_has_replaced() -> None:
+def test_paused_peer_is_also_paused_on_its_replaced_connection() -> None:
     async def story() -> None:
         bob, listener = transport_for(2), Listener()
         await bob.start(listener)
@@ -577,7 +577,7 @@ def test_a_peer_that_has_to_wait_is_not_heard_on_a_connection_that_it_has_replac
 
 
 def test_a_peer_that_hangs_up_after_its_hello_is_not_dialled_again_at_once() -> None:
-    """As a node does that a tracker dials which is not its own."""
+    """A node does this when it is dialled by a tracker other than its own."""
     dialled: list[PeerAddress] = []
 
     class Brief(Dialer):
@@ -599,7 +599,7 @@ def test_a_peer_that_hangs_up_after_its_hello_is_not_dialled_again_at_once() -> 
     assert len(dialled) == 1
 
 
-def test_strangers_cannot_fill_the_memory_with_reasons_to_leave() -> None:
+def test_counter_of_refusal_reasons_is_bounded() -> None:
     counted = Counter({"full": 1})
     for number in range(1_000):
         count_reason(counted, f"refused-{number}")
@@ -633,7 +633,7 @@ def test_many_simultaneous_dials_end_in_one_link_each_time() -> None:
     run(story)
 
 
-def test_nobody_links_with_himself() -> None:
+def test_transport_refuses_a_link_to_itself() -> None:
     async def story() -> None:
         alice, listener = transport_for(1), Listener()
         await alice.start(listener)
@@ -671,7 +671,7 @@ def test_frames_survive_any_cutting_of_the_stream(frames: list[tuple[int, bytes]
     assert seen == frames
 
 
-def test_a_peer_with_a_younger_python_may_have_a_younger_emoji_for_a_name() -> None:
+def test_peer_name_may_contain_characters_of_a_newer_unicode() -> None:
     told = decode_control(encode_hello(hello_of(MALLORY, name="anna \U0001fae9"), CHAIN))
     assert isinstance(told, Greeting)
     assert told.hello.name == "anna \U0001fae9"

@@ -1,4 +1,4 @@
-"""Validators find each other without a tracker: over a boot node, at new addresses, and after the boot node is gone."""
+"""Tests of validator discovery without a tracker: through a boot node, at new addresses, and once it is gone."""
 
 import json
 from contextlib import AsyncExitStack
@@ -46,7 +46,7 @@ def lacks(process: NodeProcess) -> int:
     return len(process.node.bridge.missing())
 
 
-def test_two_that_have_moved_meet_over_a_third_and_need_it_no_more(
+def test_moved_validators_meet_through_a_boot_node_and_remember_the_addresses(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(whereabouts, "LOOK_SECONDS", 0.05)
@@ -57,12 +57,12 @@ def test_two_that_have_moved_meet_over_a_third_and_need_it_no_more(
         nowhere = [PeerAddress(node_id, "127.0.0.1", 1) for node_id in ids]
         async with AsyncExitStack() as stack, AsyncExitStack() as first:
             boot = await first.enter_async_context(open_process(config(tmp_path, "boot")))
-            # Their configurations name each other, where they were before.
+            # Their configurations name each other at outdated addresses.
             one = await stack.enter_async_context(open_process(config(tmp_path, "one", boot.address, nowhere[2])))
             async with open_process(config(tmp_path, "two", boot.address, nowhere[1])) as two:
                 await until(lambda: not (lacks(one) or lacks(two)), "everybody is linked with everybody")
             await first.aclose()
-            # It comes back elsewhere, and the only one that it was told of is gone.
+            # It restarts on a new port, and its only configured peer is gone.
             async with open_process(config(tmp_path, "two", nowhere[0])) as two:
                 await until(lambda: lacks(two) == 1, "it remembers where the other one is")
 
@@ -86,7 +86,7 @@ def test_repeated_old_addresses_do_not_replace_the_latest() -> None:
         finder.on_frame(b"p" * 32, encode(announce=wire.Announce(id=bytes(32), record=record.to_wire())))
     assert [record.sequence for record in finder._known[signer.public_key]] == [6, 5, 4, 3]
 
-    # A validator cannot make its peers write, tell and dial without end.
+    # A validator cannot make its peers store, relay and dial without limit.
     for sequence in range(7, 200):
         record = replace(records[0], host=f"10.0.1.{sequence}", sequence=sequence).signed(signer)
         finder.on_frame(b"p" * 32, encode(announce=wire.Announce(id=bytes(32), record=record.to_wire())))

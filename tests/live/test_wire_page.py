@@ -1,4 +1,4 @@
-"""spec/network.md says what the `.proto` files and the code say."""
+"""Tests that spec/network.md matches the `.proto` files and the code."""
 
 from pathlib import Path
 
