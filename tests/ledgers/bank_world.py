@@ -1,4 +1,4 @@
-"""A small bank for the tests: Alice, Bob and Carol, and a state in a dictionary."""
+"""Test fixture for the bank ledger: the accounts Alice, Bob and Carol, and an in-memory state."""
 
 from typing import Any
 
@@ -15,7 +15,7 @@ TRANSFER = 21_000
 
 
 class World:
-    """A bank, its state, and verbs to move it."""
+    """A bank ledger and its state, with helpers that sign transactions and execute blocks."""
 
     def __init__(self, alloc: dict[AccountKey, int] | None = None, *, base_fee: int = 0, **bank: Any) -> None:
         self.bank = Bank(CHAIN, base_fee=base_fee, **bank)
@@ -33,7 +33,7 @@ class World:
         return self.bank.decode(sign_transaction(sender, **wanted))
 
     def block(self, *transactions: Transaction, strict: bool = True, **context: Any) -> Execution:
-        """Execute a block of them."""
+        """Execute a block of these transactions."""
         wanted: dict[str, Any] = {
             "number": 1,
             "timestamp": 1,

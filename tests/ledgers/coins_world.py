@@ -1,4 +1,4 @@
-"""A small world of coins for the tests: Alice, Bob and Carol, and a state in a dictionary."""
+"""Test fixture for the coins (UTXO) ledger: the accounts Alice, Bob and Carol, and an in-memory state."""
 
 from collections.abc import Sequence
 from typing import Any
@@ -27,7 +27,7 @@ def to(key: AccountKey, amount: int) -> Output:
 
 
 def first_coin(key: AccountKey) -> Coin:
-    """What genesis gives."""
+    """Return the account's genesis coin."""
     coin = genesis_coin(key.address, alloc_of(FUNDS))
     assert coin is not None
     return coin
@@ -39,7 +39,7 @@ def made(transaction: Transaction, index: int = 0) -> Coin:
 
 
 class World:
-    """Coins, their state, and verbs to move them."""
+    """A coins ledger and its state, with helpers that sign transactions and execute blocks."""
 
     def __init__(self, *, base_fee: int = 0, names: bool = False, by_size: bool = True) -> None:
         parameters = {"names": names, "indexBySize": by_size}
@@ -50,7 +50,7 @@ class World:
     def spend(
         self, coins: Sequence[Coin], outputs: Sequence[Output], keys: Sequence[Sequence[AccountKey]], chain: int = CHAIN
     ) -> Transaction:
-        """Signed and decoded."""
+        """Return a signed and decoded transaction."""
         return self.coins.decode(sign_spend(chain, coins, outputs, keys))
 
     def reason(self, raw: bytes) -> str:
@@ -62,7 +62,7 @@ class World:
         return ""
 
     def block(self, *transactions: Transaction, strict: bool = True, **context: Any) -> Execution:
-        """Execute a block of them."""
+        """Execute a block of these transactions."""
         wanted: dict[str, Any] = {
             "number": 1,
             "timestamp": 1,

@@ -1,4 +1,4 @@
-"""What tests of several files are given."""
+"""Shared pytest fixtures of the ledger tests."""
 
 from functools import partial
 
@@ -10,5 +10,5 @@ from raclette.ledgers.evm.machines import MACHINES
 
 @pytest.fixture(params=MACHINES)
 def world(request):
-    """Makes worlds with contracts, on each machine that there is: all must answer the same."""
+    """Provide a factory of EVM test worlds, once for each EVM implementation: all must give the same results."""
     return partial(World, request.param)

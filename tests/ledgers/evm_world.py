@@ -1,4 +1,4 @@
-"""A state in memory, contracts written as words, and a machine to run them."""
+"""Test fixture for the EVM: an in-memory state, contracts in assembly text, and a machine that runs them."""
 
 from raclette.lab.ethereum.assembly import assemble
 from raclette.lab.ethereum.state import MemoryState
@@ -11,7 +11,7 @@ ETHER = 10**18
 
 
 class World:
-    """Alice is rich; everything else is made by the test."""
+    """A state in which only Alice has funds; the test adds everything else."""
 
     def __init__(self, machine, fork=NEWEST, **environment):
         self.make, self.fork = machine_called(machine), fork
@@ -23,7 +23,7 @@ class World:
         self._made = 0
 
     def contract(self, text, **account):
-        """An account with this code; its address."""
+        """Create an account with this code; return its address."""
         self._made += 1
         address = (0xC0DE00 + self._made).to_bytes(20)
         self.state.put(address, **{"nonce": 1, "code": assemble(text)} | account)
@@ -37,14 +37,14 @@ class World:
         )
 
     def send(self, to, **fields):
-        """A block with one transaction of hers: its result, or why it is refused."""
+        """Execute a block with one transaction of Alice; return its result, or the reason for its refusal."""
         machine = self.make(self.fork, self.environment, self.state)
         result = machine.transact(self.message(to, **fields))
         self.state.apply(machine.changes())
         return result
 
     def run(self, text, **message):
-        """The result of a contract that did not exist before."""
+        """Create a contract with this code and call it; return the result."""
         return self.send(self.contract(text), **message)
 
     def top(self, text, **message):

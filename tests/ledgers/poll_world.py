@@ -1,4 +1,4 @@
-"""A small electorate for the tests: Alice organises, Bob and Carol vote too, and a state in a dictionary."""
+"""Test fixture for the poll ledger: the organiser Alice, the voters Bob and Carol, and an in-memory state."""
 
 from collections.abc import Mapping
 from typing import Any
@@ -29,7 +29,7 @@ def opening(name: bytes = b"new", **changes: Any) -> Open:
 
 
 class World:
-    """Elections, their state, and verbs to move them. Blocks count themselves."""
+    """A poll ledger and its state, with helpers that sign actions and execute consecutive blocks."""
 
     def __init__(self, *elections: Mapping[str, Any], **parameters: Any) -> None:
         self.poll = Poll(CHAIN, parameters={"elections": list(elections or (DINNER,)), **parameters})
@@ -37,7 +37,7 @@ class World:
         self.height = 0
 
     def ask(self, key: AccountKey, action: Action, nonce: int | None = None) -> Transaction:
-        """A decoded transaction, at the next nonce unless told."""
+        """Return a decoded transaction, by default at the next nonce."""
         number = self.poll.query("nonce", [key.address], self.state) if nonce is None else nonce
         return self.poll.decode(sign_action(key, chain_id=CHAIN, nonce=number, action=action))
 
@@ -55,7 +55,7 @@ class World:
         return execution
 
     def refusal(self, key: AccountKey, action: Action) -> Refused:
-        """What admission says; a proposer must refuse it too, and leave no trace."""
+        """Return admission's refusal of an action; assert that a proposer skips it without changing the state."""
         transaction = self.ask(key, action)
         before = dict(self.state.entries)
         self.block(transaction, strict=False)

@@ -1,4 +1,4 @@
-"""The bank's rules, to the wei."""
+"""Tests of the bank ledger: transfers, fees, admission, genesis and queries."""
 
 from typing import Any
 
@@ -64,7 +64,7 @@ def test_money_sent_to_oneself_costs_the_fee_only() -> None:
     assert world.balance(ALICE) == 1_000_000 - TRANSFER
 
 
-def test_a_sender_who_is_the_beneficiary_pays_itself() -> None:
+def test_sender_that_is_the_beneficiary_gets_its_fee_back() -> None:
     world = World()
     world.block(world.pay(ALICE, BOB, 10, max_fee=5), beneficiary=ALICE.address, reward=7)
     assert world.balance(ALICE) == 1_000_000 - 10 + 7
@@ -169,7 +169,7 @@ def test_a_proposer_skips_what_is_invalid_and_stops_at_the_gas_limit() -> None:
         ({"chain_id": 1}, "wrong-chain", "invalid chain id for signer: have 1 want 21057"),
     ],
 )
-def test_what_a_transaction_alone_shows_is_refused_when_it_is_decoded(
+def test_decode_refuses_transactions_that_are_invalid_in_any_state(
     fields: dict[str, Any], reason: str, wording: str
 ) -> None:
     wanted: dict[str, Any] = {"chain_id": CHAIN, "nonce": 0, "to": BOB.address}
@@ -185,7 +185,7 @@ def test_bytes_that_are_no_transaction_are_refused_and_nothing_else_is_raised() 
     assert refusal.value.reason == "rlp-count"
 
 
-def test_admission_speaks_geths_words() -> None:
+def test_admission_errors_use_geths_wording() -> None:
     world = World()
     for _ in range(5):
         world.block(world.pay(ALICE, BOB, 0))
@@ -208,7 +208,7 @@ def test_admission_speaks_geths_words() -> None:
         priced.block(priced.pay(ALICE, BOB, 0, max_fee=4))
 
 
-def test_admission_tells_where_the_sender_stands() -> None:
+def test_admission_returns_next_nonce_funds_and_cost() -> None:
     world = World()
     early = world.bank.admit(world.pay(ALICE, BOB, 5, nonce=3, max_fee=2), world.state)
     assert early == Standing(next_nonce=0, funds=1_000_000, cost=2 * TRANSFER + 5)

@@ -1,4 +1,4 @@
-"""The directory: how somebody who has never spent gets a first sealed message."""
+"""Tests of the bank's name directory, which publishes public keys so that new accounts can get encrypted memos."""
 
 from typing import Any
 
@@ -35,7 +35,7 @@ def test_an_account_without_money_publishes_its_name_and_gets_a_sealed_message()
     assert open_sealed(detail.data, key=ALICE, **where) == b"welcome"
 
 
-def test_a_name_belongs_to_the_first_who_takes_it_for_ever() -> None:
+def test_name_stays_with_its_first_registrant() -> None:
     world = World()
     execution = world.block(register(world, ALICE, "bank"), register(world, BOB, "bank"))
     assert [receipt.succeeded for receipt in execution.receipts] == [True, False]
@@ -67,7 +67,7 @@ def test_a_registration_in_a_bad_block_leaves_no_trace() -> None:
 
 
 @pytest.mark.parametrize("name", ["", "A", "a b", "-a", "ä", "a" * 33, "a\n", "a\0"])
-def test_a_name_has_a_rule(name: str) -> None:
+def test_directory_refuses_invalid_names(name: str) -> None:
     with pytest.raises(Refused) as refusal:
         registration(name, ALICE.public_key)
     assert refusal.value.reason == "bad-name"
@@ -77,7 +77,7 @@ def test_a_name_has_a_rule(name: str) -> None:
     assert world.bank.query("whois", [name], world.state) is None
 
 
-def test_nobody_registers_for_somebody_else_or_sends_money_to_the_directory() -> None:
+def test_directory_refuses_foreign_keys_and_payments() -> None:
     world = World()
     with pytest.raises(Refused, match="not the sender's"):
         world.pay(ALICE, DIRECTORY_ADDRESS, 0, data=registration("bob", BOB.public_key))

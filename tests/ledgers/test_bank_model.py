@@ -1,4 +1,4 @@
-"""The bank against a model of twenty lines that does one transaction at a time on plain dictionaries."""
+"""Model-based test of the bank ledger against a simple reference that executes one transaction at a time."""
 
 from bank_world import CHAIN
 

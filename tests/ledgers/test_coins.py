@@ -1,4 +1,4 @@
-"""Coins: what may be spent, what may not, and who is told why."""
+"""Tests of the coins (UTXO) ledger: spending rules, signatures, fees, mempool, validator roll and queries."""
 
 import pytest
 from coins_world import ALICE, BOB, CAROL, CHAIN, FUNDS, MINER, World, alloc_of, first_coin, made, to
@@ -21,7 +21,7 @@ from raclette.primitives.signing import Ed25519Signer
 
 
 def pay(world: World, amount: int, *, fee: int = 0, coin: Coin | None = None) -> Transaction:
-    """Alice pays Bob, the change is hers."""
+    """Return a payment from Alice to Bob, with change to Alice."""
     raw, _ = sign_payment(ALICE, CHAIN, [coin or first_coin(ALICE)], BOB.address, amount, fee)
     return world.coins.decode(raw)
 
@@ -98,8 +98,8 @@ def test_an_output_is_spent_once() -> None:
     assert refused.value.reason == "unknown-output"
 
 
-def test_an_input_that_tells_a_lie_about_what_it_spends_is_refused() -> None:
-    """Amount and script stand in the input, so that sums can be checked without a state; a lie is found with one."""
+def test_input_that_misstates_its_output_is_refused() -> None:
+    """Inputs repeat amount and script, so that sums can be checked without state; the state exposes false ones."""
     world = World()
     for lie in (to(ALICE, 2_000_000), Output(1_000_000, lock_to(CAROL.address))):
         key = ALICE if lie.amount > 1_000_000 else CAROL
@@ -139,7 +139,7 @@ def test_an_amount_of_more_than_256_bits_is_no_amount() -> None:
     assert World().reason(unsigned([first_coin(ALICE)], [to(BOB, 2**256)])) == "rlp-integer"
 
 
-def test_no_program_signs_a_negative_amount() -> None:
+def test_signing_refuses_a_negative_amount() -> None:
     with pytest.raises(Misuse, match="an amount is from 0"):
         sign_spend(CHAIN, [first_coin(ALICE)], [Output(-1, lock_to(BOB.address))], [[ALICE]])
 
@@ -166,7 +166,7 @@ def test_a_signature_holds_on_one_chain_only() -> None:
 
 
 def test_a_signature_commits_to_every_output_every_input_and_every_amount() -> None:
-    """Whatever a stranger changes around a signature, the signature no longer holds."""
+    """Any change to the signed parts invalidates the signature."""
     coins, outputs = [first_coin(ALICE), first_coin(BOB)], [to(CAROL, 1_000_000), to(ALICE, 400_000)]
     body = body_hash(CHAIN, coins, outputs)
     unlocks = [unlock_with(key.sign_compact(sighash(body, index))) for index, key in enumerate((ALICE, BOB))]
@@ -258,7 +258,7 @@ def test_the_mempool_keeps_one_spender_of_an_outpoint_unless_another_pays_more()
     assert refused.value.reason == "unknown-output"
 
 
-def test_a_block_with_another_spender_of_an_outpoint_takes_mine_out_of_the_pool() -> None:
+def test_block_with_a_conflicting_spend_evicts_the_pooled_transaction() -> None:
     world = World()
     pool = Mempool(world.coins)
     mine, other = pay(world, 1), pay(world, 2)
@@ -292,8 +292,8 @@ def test_payments_from_change_wait_for_each_other_and_go_into_a_block_each() -> 
     assert (len(pool), pool.stats()["bytes"]) == (0, 0)
 
 
-def test_nothing_waits_for_an_output_that_the_payment_before_it_does_not_make() -> None:
-    """It would take the room of those who do, and cost nothing: whoever makes it up needs no money."""
+def test_mempool_refuses_a_child_that_misstates_its_parents_output() -> None:
+    """Such a transaction needs no funds, and would take the room of valid children."""
     world = World()
     pool = Mempool(world.coins)
     first = pay(world, 100)
@@ -319,7 +319,7 @@ def test_what_a_reorganisation_takes_out_of_the_chain_waits_again_in_its_order()
     assert Mempool(world.coins).returned(chain, world.state) == chain
 
 
-def test_who_waits_for_a_payment_that_leaves_the_pool_otherwise_leaves_too() -> None:
+def test_mempool_drops_children_of_a_dropped_transaction() -> None:
     world = World()
     pool = Mempool(world.coins)
     first, second, third = chain_of(world, 3)
@@ -332,7 +332,7 @@ def test_who_waits_for_a_payment_that_leaves_the_pool_otherwise_leaves_too() -> 
     assert len(pool) == 0
 
 
-def test_the_pool_holds_so_many_and_for_so_long() -> None:
+def test_mempool_limits_the_number_and_age_of_held_children() -> None:
     world = World()
     chain = chain_of(world, 4)
     pool = Mempool(world.coins, MempoolLimits(held_sender_max=2, age_max=10))
@@ -387,7 +387,7 @@ def test_an_owner_publishes_a_name_once_and_only_where_genesis_allows_it() -> No
     assert world.reason(sign_spend(CHAIN, [first_coin(ALICE)], stolen, [[ALICE]])) == "bad-registration"
 
 
-def test_nobody_enters_a_strangers_node_and_roll_outputs_hold_no_money() -> None:
+def test_invalid_roll_entries_and_funded_roll_outputs_are_refused() -> None:
     world = World()
     node = Ed25519Signer(b"\x07" * 32)
     stolen = roll_output(sign_entry(node, CHAIN, BOB.address))

@@ -1,4 +1,4 @@
-"""Coins pass the exam of a ledger."""
+"""Tests that the coins ledger passes the ledger conformance exam."""
 
 from dataclasses import replace
 
@@ -19,7 +19,7 @@ def test_coins_pass(beneficiary: bytes) -> None:
     check_ledger(lambda: Coins(CHAIN), replace(samples(), context=replace(samples().context, beneficiary=beneficiary)))
 
 
-def test_the_samples_are_what_they_say() -> None:
+def test_exam_samples_are_valid_and_invalid_as_declared() -> None:
     world = World()
     valid, invalid = ([world.coins.decode(raw) for raw in raws] for raws in (samples().valid, samples().invalid))
     execution = world.block(*valid, *invalid, strict=False)

@@ -1,4 +1,4 @@
-"""The stack script: two operations, no loop, and a reason for everything that does not work."""
+"""Tests of the coins ledger's stack script: two operations, no loops, and a reason code for every failure."""
 
 import pytest
 from coins_world import ALICE, BOB, CAROL
@@ -41,13 +41,13 @@ def sign(*keys: object) -> bytes:
     return unlock_with(*(key.sign_compact(DIGEST) for key in keys))  # type: ignore[attr-defined]
 
 
-def test_the_owner_of_an_address_opens_its_lock_and_nobody_else_does() -> None:
+def test_only_the_owner_of_an_address_opens_its_lock() -> None:
     assert run(sign(ALICE), lock_to(ALICE.address), DIGEST) == 1
     assert refusal(sign(BOB), lock_to(ALICE.address)) == "bad-signature"
     assert refusal(b"", lock_to(ALICE.address)) == "stack-underflow"
 
 
-def test_as_many_as_a_lock_may_name_can_sign_for_it() -> None:
+def test_lock_accepts_the_maximum_number_of_signatures() -> None:
     keys = [ALICE, BOB, CAROL, BOB] * (LOCK_SIGNATURES_MAX // 4)
     lock = lock_to(*(key.address for key in keys))
     assert signatures_of_lock(lock) == run(sign(*keys), lock, DIGEST) == LOCK_SIGNATURES_MAX
@@ -78,7 +78,7 @@ def test_a_script_that_takes_too_many_steps_is_refused() -> None:
 
 
 def test_an_unlocking_script_only_pushes() -> None:
-    """Otherwise it could satisfy itself, and be rewritten by whoever passes it on."""
+    """Otherwise it could satisfy itself, and any relaying node could rewrite it."""
     assert refusal(sign(BOB) + lock_to(BOB.address), b"") == "script-unlock"
 
 
@@ -103,7 +103,7 @@ def test_a_malformed_script_is_refused_where_it_breaks(script: bytes, reason: st
     assert refused.value.reason == reason
 
 
-def test_no_program_pushes_too_long_an_item() -> None:
+def test_push_refuses_an_oversized_item() -> None:
     with pytest.raises(Refused, match="81 bytes, at most 80"):
         push(bytes(ITEM_BYTES_MAX + 1))
 
@@ -120,7 +120,7 @@ def test_no_program_pushes_too_long_an_item() -> None:
         lock_to(*[ALICE.address] * (LOCK_SIGNATURES_MAX + 1)),
     ],
 )
-def test_a_lock_that_nobody_could_open_is_refused_when_it_is_made(lock: bytes) -> None:
+def test_unspendable_lock_is_refused_at_creation(lock: bytes) -> None:
     with pytest.raises(Refused) as refused:
         signatures_of_lock(lock)
     assert refused.value.reason == "lock-unspendable"
@@ -142,16 +142,14 @@ pieces = st.one_of(st.binary(max_size=ITEM_BYTES_MAX).map(push), st.just(CHECK),
 
 
 @given(st.lists(pieces, max_size=12))
-def test_a_script_has_one_reading(parts: list[bytes]) -> None:
+def test_parsed_script_encodes_to_the_same_bytes(parts: list[bytes]) -> None:
     script = b"".join(parts)
     read = [push(step.item) if step.opcode == DATA else CHECK for step in operations(script)]
     assert b"".join(read) == script
 
 
 @given(st.lists(pieces, max_size=12), st.lists(pieces, max_size=12))
-def test_whatever_is_pushed_and_checked_nobody_opens_a_lock_without_a_signature(
-    unlock: list[bytes], lock: list[bytes]
-) -> None:
-    """The machine on grammatical scripts: the only ones that succeed check nothing because they do nothing."""
+def test_no_lock_opens_without_a_signature(unlock: list[bytes], lock: list[bytes]) -> None:
+    """Among well-formed scripts without valid signatures, only the empty ones succeed."""
     if not refusal(b"".join(unlock), b"".join(lock)):
         assert unlock == lock == []

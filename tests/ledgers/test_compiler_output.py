@@ -1,4 +1,4 @@
-"""Files of compilers and contract tools: each is read, or refused with its cause."""
+"""Tests of reading the output of contract compilers and tools: each format is read, or refused with the cause."""
 
 import json
 

@@ -1,4 +1,4 @@
-"""The ledger of small programs: signed data in a list, and a rule that all peers share."""
+"""Tests of the data ledger: a list of signed entries, validated by a rule that all peers share."""
 
 from typing import Any
 
@@ -34,7 +34,7 @@ def run(ledger: Data, *raws: bytes) -> DictState:
     return state
 
 
-def test_the_past_is_a_sequence_and_knows_each_authors_part() -> None:
+def test_past_is_a_sequence_and_filters_by_author() -> None:
     ledger = make(None)
     state = run(
         ledger, *(signed(key, data) for key, data in ((ALICE, b"1"), (BOB, b"2"), (ALICE, b"3"), (ALICE, b"4")))
@@ -72,7 +72,7 @@ def test_a_second_copy_and_what_the_rule_forbids_are_refused_everywhere() -> Non
             ledger.execute(CONTEXT, [ledger.decode(raw)], state, strict=True)
 
 
-def test_a_rule_that_raises_says_no() -> None:
+def test_rule_that_raises_refuses_the_entry() -> None:
     def broken(entry: Entry, past: Past) -> bool:
         return len(past) / 0 > 1
 
@@ -138,8 +138,8 @@ def test_data_ledger_refuses_entries_nested_beyond_max_depth() -> None:
 
 
 @pytest.mark.parametrize("trouble", [StoreDamaged, StoreRefused])
-def test_what_a_node_cannot_read_says_nothing_about_an_entry(trouble: type[Exception]) -> None:
-    """Others can read it, and take the entry: who said no would leave their chain."""
+def test_store_error_in_a_rule_propagates(trouble: type[Exception]) -> None:
+    """Other nodes can read the state and accept the entry, so refusing it would fork this node off."""
 
     def reads(entry: Entry, past: Past) -> bool:
         raise trouble("table state")

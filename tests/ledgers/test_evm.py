@@ -1,4 +1,4 @@
-"""The ledger evm: what the bank does it does, too, and contracts run in the same blocks."""
+"""Tests of the evm ledger: transfers match the bank's, and contracts run in the same blocks."""
 
 import pytest
 from bank_world import ALICE, BOB, CAROL, CHAIN, MINER
@@ -18,7 +18,7 @@ from raclette.ledgers.evm.samples import sample_trades
 from raclette.primitives.errors import ConfigError, Refused
 from raclette.primitives.keys import AccountKey, checksum_address
 
-# Counts its calls in slot 0, logs the caller, and gives itself up where it is sent money.
+# Counts its calls in slot 0, logs the caller, and self-destructs when it is sent money.
 COUNTER = "341560075733ff5b6000546001016000553360206000a100"
 
 
@@ -67,14 +67,14 @@ def test_transfers_lead_to_the_banks_state_root(evm: Evm) -> None:
     assert root_of_state(world.state.entries) == root_of_state(state.entries)
 
 
-def test_who_has_code_is_told_at_once_that_it_can_send_nothing(evm: Evm) -> None:
+def test_admission_refuses_a_sender_with_code(evm: Evm) -> None:
     """EIP-3607: no block can ever contain it."""
     world = World(evm, **{checksum_address(CAROL.address): {"balance": 10**18, "code": "0x00"}})
     with pytest.raises(Refused, match="not an eoa"):
         evm.admit(evm.decode(send(CAROL, 1, BOB.address)), world.state)
 
 
-def test_a_contract_keeps_count_writes_events_and_goes_with_its_money(evm: Evm) -> None:
+def test_contract_stores_logs_and_self_destructs(evm: Evm) -> None:
     contract = bytes(19) + b"\x77"
     world = World(evm, **{"0x" + contract.hex(): {"code": "0x" + COUNTER, "storage": {"0x0": "0x2a"}, "balance": 7}})
     supply = evm.supply(world.state.entries.items())
@@ -89,7 +89,7 @@ def test_a_contract_keeps_count_writes_events_and_goes_with_its_money(evm: Evm) 
     assert evm.supply(world.state.entries.items()) == supply
 
 
-def test_a_question_changes_nothing_and_costs_nothing(evm: Evm) -> None:
+def test_call_changes_nothing_and_costs_nothing(evm: Evm) -> None:
     contract = bytes(19) + b"\x77"
     world = World(evm, **{"0x" + contract.hex(): {"code": "0x6001600055335f5260205ff3"}})
     before = dict(world.state.entries)
@@ -97,7 +97,7 @@ def test_a_question_changes_nothing_and_costs_nothing(evm: Evm) -> None:
     assert world.state.entries == before
 
 
-def test_a_question_tells_what_the_transaction_would_cost(evm: Evm) -> None:
+def test_call_reports_the_gas_of_the_transaction(evm: Evm) -> None:
     """Refunds included: the contract clears a word that genesis has set."""
     contract = bytes(19) + b"\x77"
     world = World(evm, **{"0x" + contract.hex(): {"code": "0x5f5f55", "storage": {"0x0": "0x1"}}})
@@ -113,7 +113,7 @@ def test_a_question_tells_what_the_transaction_would_cost(evm: Evm) -> None:
         ({"max_fee": 3}, "max fee per gas less than block base fee: address 0x.*, maxFeePerGas: 3, baseFee: 7"),
     ],
 )
-def test_an_impossible_question_is_refused(evm: Evm, fields: dict[str, int], said: str) -> None:
+def test_impossible_call_is_refused(evm: Evm, fields: dict[str, int], said: str) -> None:
     with pytest.raises(Refused, match=said):
         World(evm).call(BOB.address, base_fee=7, **fields)
 
@@ -127,7 +127,9 @@ def test_an_impossible_question_is_refused(evm: Evm, fields: dict[str, int], sai
         ({"fork": "Istanbul"}, 10**9, "up to 100000000"),
     ],
 )
-def test_rules_that_there_are_not_are_refused(parameters: dict[str, str], gas_limit: int, said: str) -> None:
+def test_unknown_forks_and_excessive_gas_limits_are_refused(
+    parameters: dict[str, str], gas_limit: int, said: str
+) -> None:
     with pytest.raises(ConfigError, match=said):
         Evm(CHAIN, parameters=parameters, gas_limit=gas_limit)
 

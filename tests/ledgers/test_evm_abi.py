@@ -1,4 +1,4 @@
-"""Calls, answers, events and errors of contracts. The other side of the comparison is eth-abi."""
+"""Tests of the contract ABI codec for calls, results, events and errors, compared with eth-abi."""
 
 from random import Random
 
@@ -14,7 +14,7 @@ from raclette.primitives.errors import DecodeError, Misuse
 
 
 def some_type(draw: Random, depth: int = 0):
-    """A name, and what makes a value of that type, often one at its ends."""
+    """Return a random type's name and a generator of its values, often boundary values."""
     kind = draw.randrange(6 if depth < 3 else 3)
     if kind in (3, 4):
         name, make = some_type(draw, depth + 1)
@@ -48,8 +48,8 @@ def test_values_have_the_bytes_that_ethereum_gives_them():
         assert decode(names, data) == values, names
 
 
-def test_whatever_the_data_say_there_is_a_value_or_a_decode_error():
-    """Words that look like lengths and offsets lead further than noise does."""
+def test_arbitrary_data_decode_or_raise_decode_error():
+    """Words that look like lengths and offsets reach deeper into the decoder than random bytes."""
     draw, read = Random(2), 0
     for _ in range(2_000):
         names = [some_type(draw)[0] for _ in range(draw.randint(1, 2))]
@@ -64,7 +64,7 @@ def test_whatever_the_data_say_there_is_a_value_or_a_decode_error():
         try:
             theirs = their_decode(names, data)
         except (DecodingError, InvalidPointer, UnicodeDecodeError):
-            continue  # they also refuse what stands behind a value's end, and strings that are no text
+            continue  # eth-abi also refuses trailing bytes, and strings that are not UTF-8
         assert encode(names, ours) == their_encode(names, theirs)
         read += 1
     assert read > 50
@@ -135,7 +135,7 @@ def interface():
     return Interface(ABI)
 
 
-def test_a_call_says_what_it_asks_for(interface):
+def test_call_data_are_encoded_and_decoded(interface):
     orders = [(SOMEBODY, 5), (SOMEBODY, 6)]
     data = interface.call("pay", orders)
     assert data[:4] == function_abi_to_4byte_selector(ABI[3])

@@ -1,4 +1,4 @@
-"""Questions that are answered at once: the answer is the one that all the gas would give."""
+"""Tests of the low-gas fast path for read-only EVM calls: it gives the same result as a call with full gas."""
 
 import pytest
 from evm_world import assemble
@@ -17,7 +17,7 @@ ROUNDS = "0 JUMPDEST 1 ADD DUP1 {} GT 2 JUMPI"  # so many, of 26 gas each
 
 
 def ask(text, machine="native"):
-    """(what is answered at once, what is answered in the end)"""
+    """Return the result of the fast path (None if it does not apply) and that of the full call."""
     evm = Evm(1, machine=machine_called(machine))
     codes = {CONTRACT: text, OTHER: "GAS" + ANSWER}
     state = DictState(
@@ -28,12 +28,12 @@ def ask(text, machine="native"):
 
 
 @pytest.mark.parametrize("text", ["7 5 SSTORE 5 SLOAD" + ANSWER, "0 0 REVERT", ROUNDS.format(1_000) + ANSWER])
-def test_what_is_answered_at_once_is_what_all_the_gas_gives(text):
+def test_fast_path_gives_the_result_of_the_full_call(text):
     soon, late = ask(text)
     assert soon == late
 
 
-def test_who_can_see_its_gas_or_needs_much_waits_for_all_of_it():
+def test_fast_path_skips_code_that_reads_gas_or_needs_much():
     forwarded = f"32 0 0 0 {int.from_bytes(OTHER)} 40000000 STATICCALL 32 0 RETURN"
     for text in ("GAS" + ANSWER, forwarded):
         soon, late = ask(text)
@@ -44,17 +44,17 @@ def test_who_can_see_its_gas_or_needs_much_waits_for_all_of_it():
     assert late.succeeded
 
 
-def test_a_slow_machine_is_not_waited_for():
+def test_fast_path_is_not_used_with_the_plain_machine():
     assert ask("7" + ANSWER, "plain")[0] is None
 
 
-def test_only_what_can_be_reached_counts():
-    """Behind the end of most contracts stand data, in which any byte may be."""
+def test_gas_analysis_ignores_unreachable_code():
+    """Most contracts end in data, which can contain any byte."""
     assert ignores_gas(assemble("STOP GAS"))
     assert not ignores_gas(assemble("STOP JUMPDEST GAS"))
     assert ignores_gas(bytes((0x61, 0x5A, 0xF1, 0x00)))  # PUSH2 of two such bytes
     assert not ignores_gas(bytes((0x60, 0x00, 0x5A)))
 
 
-def test_who_lends_itself_anothers_code_is_no_better_known_than_that():
+def test_delegated_code_is_assumed_to_read_gas():
     assert not ignores_gas(DELEGATION + OTHER)

@@ -1,4 +1,4 @@
-"""Calls and creations: who sees what, who pays, and what is undone."""
+"""Tests of EVM calls and contract creation: call context, gas, value transfers and reverts."""
 
 import pytest
 from evm_world import ALICE, BOB, assemble
@@ -18,12 +18,12 @@ def number(address):
 
 
 def call(kind, to, *, gas="GAS", value="", size=0):
-    """Words that call `to` without data, and take so many bytes of its output to the memory's beginning."""
+    """Return assembly that calls `to` without data, and copies `size` bytes of its output to memory offset 0."""
     return f"{size} 0 0 0 {value} {number(to)} {gas} {kind} "
 
 
 def test_each_kind_of_call_has_its_own_view(world):
-    """Who am I, who calls, with how much?"""
+    """Compares ADDRESS, CALLER and CALLVALUE."""
     here = world()
     mirror = here.contract("ADDRESS 0 MSTORE CALLER 32 MSTORE CALLVALUE 64 MSTORE 96 0 RETURN")
     seen = {}
@@ -93,7 +93,7 @@ def test_the_caller_keeps_a_64th_of_its_gas(world):
     assert not world(Fork.HOMESTEAD).run(call("CALL", BOB, gas="0xffffffff", value="0")).succeeded
 
 
-def test_who_gets_money_gets_gas_for_a_log_and_too_little_to_write(world):
+def test_call_stipend_allows_a_log_but_no_storage_write(world):
     """The stipend, which EIP-2200 protects."""
     here = world()
     for deed, succeeds in (("0 0 LOG0", 1), ("0 1 SSTORE", 0)):
@@ -128,8 +128,8 @@ def test_a_contract_is_made_at_an_address_that_can_be_foretold(world):
     assert here.send(factory).output[12:] == salted_address(factory, 7, b"")
 
 
-def test_what_moved_within_a_transaction_is_told_and_nothing_that_was_undone(world):
-    """What the outermost call itself brings stands in the transaction."""
+def test_result_lists_internal_transfers_except_reverted_ones(world):
+    """The value of the outermost call is not listed: it is in the transaction."""
     here = world()
     heir = here.contract(f"{number(BOB)} SELFDESTRUCT")
     factory = here.contract("7 0 0 0 CREATE2 0 0 5 CREATE", balance=5)
@@ -155,7 +155,7 @@ def test_addresses_of_contracts_are_ethereums():
     assert created_address(sender, 0).hex() == "cd234a471b72ba2f1ccf0a70fcaba648a5eecd8d"
 
 
-def test_no_contract_takes_anothers_place(world):
+def test_creation_at_an_occupied_address_fails(world):
     """The gas is gone, as if the code had failed."""
     here = world()
     taken = created_address(ALICE, 0)
@@ -165,8 +165,8 @@ def test_no_contract_takes_anothers_place(world):
         assert (here.send(None).error, here.send(None, nonce=1).succeeded) == ("address-taken", True)
 
 
-def test_code_that_may_not_stay(world):
-    """EIP-170, EIP-3541, EIP-3860, and code that nobody pays for."""
+def test_creation_refuses_oversized_reserved_or_unpaid_code(world):
+    """EIP-170, EIP-3541, EIP-3860, and too little gas to store the code."""
     here = world()
     assert here.send(None, data=assemble("24577 0 RETURN"), gas=10_000_000).error == "code-size"
     assert here.send(None, data=assemble("24577 0 RETURN"), gas=4_000_000).error == "out-of-gas"
@@ -180,7 +180,7 @@ def test_code_that_may_not_stay(world):
     assert (without.succeeded, without.output) == (True, b"")
 
 
-def test_an_account_can_lend_itself_a_contracts_code(world):
+def test_account_can_delegate_to_a_contracts_code(world):
     """EIP-7702: Bob's account counts, in its own storage, with a contract's code."""
     here = world(chain_id=7)
     counter = here.contract("0 SLOAD 1 ADD 0 SSTORE")

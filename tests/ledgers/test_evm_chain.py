@@ -1,5 +1,4 @@
-"""Contracts on a chain that changes its mind: after any reorganisation, restart and undo their storage is that of a
-chain that never saw the other branch. By Shanghai's rules, where a contract can go, and come back to its address."""
+"""Tests of contract storage across reorganisations and restarts: it equals that of a chain without the forks."""
 
 import random
 from dataclasses import replace
@@ -26,7 +25,7 @@ from raclette.store.memory import MemoryStore
 TIGHT = ChainLimits(
     layers_kept=4, flush_blocks=3, flush_keys=20, bodies_kept=2, side_layers_max=3, built_max=2, trie_nodes_max=8
 )
-# Writes a word when it is called, and goes when it is told anything.
+# Writes a slot when called, and self-destructs on any call data. By Shanghai's rules it can then be created again.
 PHOENIX = assemble("CALLDATASIZE 14 JUMPI NUMBER 1 ADD TIMESTAMP 7 AND SSTORE STOP JUMPDEST CALLER SELFDESTRUCT")
 INIT = assemble(f"0x{PHOENIX.hex()} 0 MSTORE {len(PHOENIX)} {32 - len(PHOENIX)} RETURN")
 NEST = bytes(19) + b"\x9e"
@@ -67,7 +66,7 @@ class Maker:
         self.chain = open_chain(MemoryStore(), self.waiting)
 
     def block(self, parent: Header) -> Block:
-        """Some call the nest, some the bird, and some frighten it away."""
+        """Build a block whose transactions create, call or self-destruct the contract."""
         state = self.chain.state(parent.hash)
         self.waiting.clear()
         for key in self.draw.sample(PEOPLE, self.draw.randrange(1, 4)):

@@ -1,4 +1,4 @@
-"""The contracts that come with Raclette, as people use them."""
+"""Tests of the bundled contracts: token, exchange, vaults and benchmarks."""
 
 from pathlib import Path
 
@@ -20,27 +20,27 @@ def test_what_is_compiled_belongs_to_its_source():
         assert contract_called(name).source == (FOLDER / f"{name}.sol").read_text("utf-8"), "make contracts"
 
 
-def test_who_asks_for_another_contract_hears_which_there_are():
+def test_unknown_contract_error_lists_the_bundled_ones():
     with pytest.raises(Misuse, match="no contract 'token'; accepted: Token, Exchange"):
         contract_called("token")
 
 
 class Desk:
-    """Contracts in a world, and what Alice and Bob ask of them."""
+    """A helper that deploys and calls contracts as Alice or Bob."""
 
     def __init__(self, world):
         self.world = world
         world.state.put(BOB, balance=1_000 * ETHER)
 
     def create(self, name, *arguments):
-        """The new contract, as `ask` wants it."""
+        """Deploy a contract; return (interface, address), as `ask` takes it."""
         contract = contract_called(name)
         data = contract.interface.creation(contract.code, *arguments)
         result = self.world.send(None, data=data, gas=5_000_000)
         return contract.interface, result.created
 
     def ask(self, contract, function, *arguments, sender=ALICE, value=0):
-        """(answer, events), or why not."""
+        """Call a function; return (result, events), or the reason for the failure."""
         interface, address = contract
         nonce = self.world.state.accounts[sender].nonce
         data = interface.call(function, *arguments)
@@ -83,7 +83,7 @@ def test_a_token_goes_where_its_holder_sends_it_or_lets_others_send_it(desk):
     assert desk.ask(token, "mint", BOB, 1, sender=BOB) == "only the owner mints"
 
 
-def test_an_exchange_has_a_price_and_its_fee_goes_to_who_filled_it(desk):
+def test_exchange_prices_swaps_and_pays_its_fee_to_liquidity_providers(desk):
     milk, cheese = desk.token("milk", alice=10**9, bob=10**6), desk.token("cheese", alice=10**9)
     exchange = desk.create("Exchange", milk[1], cheese[1])
     for token, who in ((milk, ALICE), (cheese, ALICE), (milk, BOB), (cheese, BOB)):
@@ -110,7 +110,7 @@ def test_an_exchange_has_a_price_and_its_fee_goes_to_who_filled_it(desk):
     assert desk.ask(milk, "balanceOf", ALICE)[0] >= 10**9 + 10**6 - back
 
 
-def test_who_sends_money_before_writing_it_down_is_robbed(desk):
+def test_reentrancy_drains_only_the_careless_vault(desk):
     robber = desk.create("Robber")
     for name, left in (("CarelessVault", 0), ("Vault", 5 * ETHER)):
         vault = desk.create(name)

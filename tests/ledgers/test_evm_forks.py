@@ -1,4 +1,4 @@
-"""Forks of a chain with contracts: by name, or as geth lists them, also later ones."""
+"""Tests of EVM hard fork schedules, given by name or in geth's genesis format, including future forks."""
 
 from dataclasses import replace
 from typing import Any
@@ -65,7 +65,7 @@ def test_each_date_is_part_of_the_chains_identity_where_contracts_depend_on_it()
 
 
 def test_a_type_of_transaction_is_valid_from_its_fork_on() -> None:
-    """Whoever decodes an old block has the same answer as whoever saw it new."""
+    """Decoding does not depend on the fork, so an old block decodes as it did when it was new."""
     ledger = Evm(CHAIN, parameters={"fork": {"istanbulBlock": 0, "berlinBlock": 5, "londonBlock": 10}})
     state = DictState(ledger.genesis({checksum_address(ALICE.address): {"balance": 10**18}}))
 
@@ -83,7 +83,7 @@ def test_a_type_of_transaction_is_valid_from_its_fork_on() -> None:
 
 
 def test_what_a_new_fork_forbids_leaves_the_pool() -> None:
-    """Osaka caps a transaction's gas. The pool keeps its order meanwhile; who builds a block leaves it out."""
+    """Osaka caps a transaction's gas. The pool keeps the transaction meanwhile; a proposer leaves it out."""
     forks = {"londonBlock": 0, "pragueTime": 0, "osakaTime": 100}
     ledger = Evm(CHAIN, parameters={"fork": forks, "movingBaseFee": True})
     state = DictState(ledger.genesis({checksum_address(ALICE.address): {"balance": 10**18}}))

@@ -1,4 +1,4 @@
-"""Two machines, one answer: and the one that is machine code stays within its memory, whatever strangers make it do."""
+"""Differential and memory-safety tests of the EVM implementations: they agree, and native code stays in bounds."""
 
 import ctypes
 import faulthandler
@@ -19,7 +19,7 @@ from raclette.primitives.randomness import Random
 
 
 def between_fences(function, item):
-    """What the function gives in a process whose regions end at pages that nobody may touch, or how that ended."""
+    """Run a function in a process whose memory regions end at guard pages; return its result or its death."""
     with Workers(function, 1) as workers:
         return next(workers.run(iter([item])))[1]
 
@@ -52,7 +52,7 @@ def test_py_evm_agrees_with_the_compiled_machine():
     assert run(Task(0, 40, "py-evm")) == []
 
 
-def test_a_block_that_shows_a_mistake_is_made_small():
+def test_shrinker_minimises_a_failing_block():
     def has_mistake(plot):
         return any(piece[-1:] == bytes([Op.SSTORE]) for owner in plot.owners for piece in owner.pieces)
 
@@ -71,8 +71,8 @@ def _create_deeply(gas):
     return world.run(code, gas=gas).succeeded
 
 
-def test_a_hundred_creations_end_one_after_the_other():
-    """Each notes its new code in the journal, with no other step between that would look for room."""
+def test_hundred_nested_creations_do_not_overflow_the_journal():
+    """Each adds its new code to the journal, with no step in between that checks for room."""
     assert between_fences(_create_deeply, 5_100_000) is True
 
 
@@ -84,7 +84,7 @@ def _fill_everything(machine):
     return result, world.state.storage
 
 
-def test_accounts_slots_logs_and_answers_find_room():
+def test_native_machine_grows_for_accounts_slots_logs_and_output():
     """600 accounts are met, as many slots written, half a megabyte is logged."""
     result, storage = between_fences(_fill_everything, "native")
     assert result.succeeded
@@ -101,7 +101,7 @@ def _quotient(a, b):
 
 
 def divide_in_all_ways(world, random, count):
-    """So many times: what the machine says, and what Python says."""
+    """Yield `count` pairs of the machine's results and Python's."""
     words = "CALLDATALOAD 32 CALLDATALOAD 0 CALLDATALOAD"
     ways = ("DIV", "MOD", "SDIV", "SMOD", "ADDMOD", "MULMOD")
     code = " ".join(f"64 {words} {way} {32 * place} MSTORE" for place, way in enumerate(ways)) + " 192 0 RETURN"

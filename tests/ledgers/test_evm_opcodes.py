@@ -1,4 +1,4 @@
-"""One opcode at a time. The last number pushed is on top, so "3 10 SUB" is 10 - 3."""
+"""Tests of single EVM opcodes. The last number pushed is on top, so "3 10 SUB" is 10 - 3."""
 
 import pytest
 from evm_world import ALICE, BOB, ETHER, MINER

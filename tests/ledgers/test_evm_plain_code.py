@@ -1,4 +1,4 @@
-"""Analysis of contract code in the plain machine."""
+"""Tests of the jump destination analysis of the pure-Python EVM."""
 
 from types import SimpleNamespace
 

@@ -1,4 +1,4 @@
-"""Contracts that are part of the machine: known answers, and what they refuse."""
+"""Tests of the EVM's precompiled contracts: known results, gas, and invalid inputs."""
 
 import hashlib
 import struct
@@ -29,7 +29,7 @@ def ask(number, data, fork=NEWEST):
     return precompile.gas(data), precompile.run(data)
 
 
-def test_each_fork_brought_its_own():
+def test_number_of_precompiles_per_fork():
     counts = {fork: len(precompiles_of(fork)) for fork in Fork}
     assert [counts[fork] for fork in (Fork.FRONTIER, Fork.BYZANTIUM, Fork.ISTANBUL, Fork.CANCUN, Fork.PRAGUE)] == [
         4,
@@ -41,8 +41,8 @@ def test_each_fork_brought_its_own():
     assert counts[Fork.OSAKA] == 18
 
 
-def test_a_contract_calls_one_and_pays(world):
-    """A call that it refuses takes all the gas that went with it."""
+def test_contract_pays_for_a_precompile_call(world):
+    """A failing precompile consumes all the gas that was passed to it."""
     here = world()
     ask_sha = "32 0 0 0 2 100 STATICCALL POP 0 MLOAD"
     assert here.top(ask_sha) == int.from_bytes(hashlib.sha256(b"").digest())
@@ -67,7 +67,7 @@ def test_ripemd_without_openssls_help(monkeypatch):
     assert ask(3, b"abc") == expected
 
 
-def test_the_signer_of_a_hash():
+def test_ecrecover_returns_the_signer():
     key = AccountKey(b"\1" * 32)
     r, s, parity = key.sign_recoverable(b"\5" * 32)
     data = b"\5" * 32 + words(27 + parity, r, s)
@@ -77,7 +77,7 @@ def test_the_signer_of_a_hash():
     assert ask(1, b"")[1] == b""
 
 
-def test_powers():
+def test_modexp_matches_known_results():
     """The examples of EIP-198 and EIP-7883."""
     field = 2**256 - 2**32 - 977
     assert ask(5, words(1, 32, 32) + b"\3" + words(field - 1, field), Fork.BERLIN) == (1_360, TRUE)
@@ -88,8 +88,8 @@ def test_powers():
     assert ask(5, words(1025, 1, 1))[1] is None
 
 
-def test_a_price_is_known_before_the_numbers_are_made():
-    """Lengths beyond everything: nobody can pay, and nobody waits."""
+def test_modexp_is_priced_before_its_operands_are_read():
+    """Huge lengths give an unpayable price at once, without any computation."""
     for fork in (Fork.BYZANTIUM, Fork.BERLIN, Fork.OSAKA):
         precompile = precompiles_of(fork)[(5).to_bytes(20)]
         assert precompile.gas(words(2**255, 2**255, 2**255)) > 2**255
@@ -116,7 +116,7 @@ def test_sums_and_products_on_bn254():
 
 
 def test_pairings_on_bn254():
-    """Twice one is one and one."""
+    """Checks e(2P, Q) = e(P, Q) * e(P, Q)."""
     two = ask(7, words(*G1, 2))[1]
     pairs = two + words(*G2) + words(*MINUS_G1, *G2) * 2
     assert ask(8, pairs) == (45_000 + 3 * 34_000, TRUE)
@@ -148,7 +148,7 @@ def test_blake2_compresses():
 
 
 def _inputs():
-    """(number, data) of those that the native machine has itself: some right, some nearly."""
+    """Yield (number, data) for the precompiles that the native machine implements: valid and almost valid."""
     draw = Random(1)
     points = [(0, 0), G1, MINUS_G1, (1, 3), (PRIME + 1, 2), (PRIME, 0)]
     for _ in range(3):
@@ -180,7 +180,7 @@ def test_what_the_native_machine_computes_itself_is_the_same():
     assert len(succeeded) == 9, "only copying never fails"
 
 
-def test_a_watched_machine_lets_the_native_one_do_what_is_slow():
+def test_traced_machine_delegates_slow_precompiles_to_the_native_one():
     here = World("native")
     quick = delegated(here.fork, lambda: here.make(here.fork, here.environment, here.state))
     for number, data in ((6, words(1, 2, 1, 2)), (7, words(1, 2, 3)), (7, words(1, 1)), (8, b""), (9, b"")):
@@ -198,7 +198,7 @@ def test_the_native_machine_asks_for_each_forks_price():
             assert short[0] == short[1]
 
 
-def test_signatures_of_phones():
+def test_p256_precompile_verifies_signatures():
     """P-256 (EIP-7951)."""
     key = ec.derive_private_key(5, ec.SECP256R1())
     r, s = utils.decode_dss_signature(key.sign(b"\5" * 32, ec.ECDSA(utils.Prehashed(SHA256()))))
@@ -227,8 +227,8 @@ def test_sums_products_and_pairings_on_bls12_381():
     assert len(ask(0x11, bytes(128))[1]) == 256
 
 
-def test_one_point_of_a_blobs_polynomial():
-    """A polynomial that is 5 everywhere: its commitment is five times the generator, and the quotient is nothing."""
+def test_kzg_point_evaluation_verifies_a_constant_polynomial():
+    """The polynomial is 5 everywhere: its commitment is five times the generator, and the quotient is zero."""
     commitment, nothing = (G1Point() * Scalar(5)).to_compressed_bytes(), G1Point.identity().to_compressed_bytes()
     name = b"\1" + hashlib.sha256(commitment).digest()[1:]
     gas, output = ask(10, name + words(77, 5) + commitment + nothing)

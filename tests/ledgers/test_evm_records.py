@@ -1,4 +1,4 @@
-"""What stands in the state for accounts and their storage is Ethereum's RLP."""
+"""Tests that EVM accounts and storage slots are stored in Ethereum's RLP encoding."""
 
 import pytest
 from hypothesis import example, given, settings

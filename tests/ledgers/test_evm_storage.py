@@ -1,4 +1,4 @@
-"""What writing costs, what comes back of it, and what is left of a contract."""
+"""Tests of EVM storage: gas and refunds, transient storage, self-destruct, and removal of empty accounts."""
 
 import pytest
 from evm_world import ALICE, BOB, ETHER, MINER
@@ -45,11 +45,11 @@ def test_a_slot_costs_the_difference_that_the_transaction_makes(world, code, bef
         (Fork.BERLIN, 2_100 + 100 + 100),
     ],
 )
-def test_writing_for_a_moment_was_priced_in_many_ways(world, fork, gas):
+def test_setting_and_clearing_a_slot_is_priced_by_fork(world, fork, gas):
     assert net_gas(world(fork), "1 0 SSTORE 0 0 SSTORE", storage={}) == gas
 
 
-def test_the_second_look_is_cheap(world):
+def test_warm_access_is_cheaper_than_cold_access(world):
     """EIP-2929; an access list pays for the first one beforehand (EIP-2930)."""
     here = world()
     assert here.gas("5 SLOAD") == 2_103
@@ -71,8 +71,8 @@ def test_transient_storage_forgets_with_the_transaction_and_with_a_revert(world)
             assert here.state.slot(caller, 0) == seen
 
 
-def test_a_contract_goes_only_in_the_transaction_that_made_it(world):
-    """EIP-6780: since Cancun it sends its money away, and stays."""
+def test_selfdestruct_removes_only_new_contracts_since_cancun(world):
+    """EIP-6780: an older contract sends its balance away, but stays."""
     heir = int.from_bytes(BOB)
     for fork, stays in ((Fork.SHANGHAI, False), (Fork.CANCUN, True)):
         here = world(fork)
@@ -101,8 +101,8 @@ def test_accounts_that_are_touched_and_empty_go(world):
     assert MINER not in here.state.accounts
 
 
-def test_who_was_not_there_has_nothing_to_wipe(world):
-    """The miner is met without money, which leaves nobody, and earns some later."""
+def test_account_that_never_existed_is_not_marked_as_wiped(world):
+    """The miner is first touched without a balance, which creates no account, and is credited later."""
     here = world()
     machine = here.make(here.fork, here.environment, here.state)
     assert machine.transact(here.message(BOB)).succeeded
@@ -110,7 +110,7 @@ def test_who_was_not_there_has_nothing_to_wipe(world):
     assert not machine.changes().accounts[MINER].wiped
 
 
-def test_who_asks_with_his_last_money_leaves_nobody_behind(world):
+def test_account_emptied_by_a_free_call_is_removed(world):
     here = world()
     here.state.put(BOB, balance=5)
     here.send(ALICE, sender=BOB, value=5, free=True)

@@ -1,4 +1,4 @@
-"""Tokens that change hands: what logs of each standard tell, and what those of nobody's standard do not."""
+"""Tests of recognising token transfers in logs: ERC-20, ERC-721, ERC-1155, and logs of no standard."""
 
 import pytest
 
@@ -25,7 +25,7 @@ SEVERAL = keccak256(b"TransferBatch(address,address,address,uint256[],uint256[])
         ((SEVERAL, TO, FROM, TO), encode(["uint256[]", "uint256[]"], [[7, 8], [5, 6]]), 1155, ((7, 5), (8, 6))),
     ],
 )
-def test_each_standard_says_whose_is_whose(topics, data, standard, parts):
+def test_transfer_logs_of_each_standard_are_parsed_and_indexed(topics, data, standard, parts):
     log = Log(TOKENS, topics, data)
     assert transfer_in(log) == Transfer(standard, ALICE, BOB, parts)
     ids = [token_id.to_bytes(32) if standard == 1155 else b"" for token_id, _ in parts]
@@ -35,7 +35,7 @@ def test_each_standard_says_whose_is_whose(topics, data, standard, parts):
     assert list(token_mentions(log, 3)) == expected
 
 
-def test_what_is_made_or_destroyed_has_one_holder():
+def test_mint_and_burn_mention_one_holder():
     made = Log(TOKENS, (PLAIN, ZERO_ADDRESS.rjust(32, b"\0"), TO), bytes(32))
     gone = Log(TOKENS, (PLAIN, FROM, ZERO_ADDRESS.rjust(32, b"\0")), bytes(32))
     assert [whom for kind, whom, _ in token_mentions(made, 0) if kind == HOLDER] == [BOB]

@@ -1,4 +1,4 @@
-"""What a transaction costs, who gets it, and why some are refused."""
+"""Tests of EVM transactions: gas costs, fee distribution, and reasons for refusal."""
 
 import pytest
 from evm_world import ALICE, BOB, ETHER, MINER, World
@@ -77,8 +77,8 @@ def test_a_refused_transaction_changes_nothing(world, fields, reason):
     assert machine.changes() == ({}, {})
 
 
-def test_a_contract_may_send_only_where_somebody_has_unlocked_it(world):
-    """EIP-3607. Its code is there all the same, and it pays as others do."""
+def test_contract_sends_transactions_only_if_unlocked(world):
+    """EIP-3607. An unlocked contract keeps its code and pays like any sender."""
     here = world(base_fee=1)
     contract = here.contract("CALLER EXTCODESIZE 0 MSTORE 32 0 RETURN", balance=ETHER)
     fields = {"sender": contract, "nonce": 1, "max_fee": 1}
@@ -99,7 +99,7 @@ def test_transactions_of_a_block_see_each_other_and_share_its_gas(world):
     assert machine.changes().accounts[BOB].account[:2] == (1, 0)
 
 
-def test_who_only_asks_has_what_he_sends_and_takes_no_gas_from_the_block(world):
+def test_free_call_is_given_its_value_and_uses_no_block_gas(world):
     here = world(gas_limit=200_000)
     counting = here.contract("SELFBALANCE 0 MSTORE 32 0 RETURN")
     lent = (Authorization(0, counting, 0, BOB),)
@@ -108,20 +108,20 @@ def test_who_only_asks_has_what_he_sends_and_takes_no_gas_from_the_block(world):
     assert [int.from_bytes(machine.transact(question).output) for _ in range(2)] == [7, 14]
 
 
-def test_a_question_without_gas_is_refused(world):
-    """Or there would be less than none when it begins, which is more than any loop can use."""
+def test_free_call_below_intrinsic_gas_is_refused(world):
+    """Otherwise it would start with negative gas, which acts as an unlimited amount."""
     assert world().send(BOB, gas=20_999, free=True) == "intrinsic-gas"
 
 
 def test_blobs_are_paid_for_by_themselves(world):
-    """EIP-4844: 131,072 gas each, at a price of their own, which nobody gets."""
+    """EIP-4844: 131,072 gas each, at a separate price; the fee is burnt."""
     here = world(blob_base_fee=3)
     blob = b"\1" * 32
     assert here.top("0 BLOBHASH", blobs=(blob,), max_blob_fee=3) == int.from_bytes(blob)
     assert here.balance(ALICE) == 1_000 * ETHER - 3 * 131_072
 
 
-def test_a_block_begins_with_calls_from_nobody_and_ends_with_new_money(world):
+def test_system_calls_and_credits_change_the_state(world):
     here = world()
     address = here.contract("CALLER 0 SSTORE 0 CALLDATALOAD 1 SSTORE")
     machine = here.make(here.fork, here.environment, here.state)
@@ -145,8 +145,8 @@ def test_forks_know_more_and_more_types():
     ]
 
 
-def test_who_signed_an_authorization_is_found_out():
-    """EIP-7702. A signature that anybody could write in another way leads to nobody."""
+def test_authorization_signer_is_recovered():
+    """EIP-7702. A malleable or invalid signature yields no authority."""
     bob = AccountKey(b"\2" * 32)
     digest = keccak256(b"\5" + rlp.encode([b"\7", ALICE, b""]))
     r, s, parity = bob.sign_recoverable(digest)
@@ -159,7 +159,7 @@ def test_who_signed_an_authorization_is_found_out():
 
 
 class Notes:
-    """A watcher that writes everything down."""
+    """A tracer that records every call and step."""
 
     def __init__(self):
         self.lines, self.depth = [], 0
@@ -174,7 +174,7 @@ class Notes:
         self.lines.append(f"{'  ' * frame.call.depth}= {ending.error} {ending.output.hex()}")
 
 
-def test_a_watcher_hears_of_every_call_and_opcode():
+def test_tracer_sees_every_call_and_opcode():
     here = World("plain")
     callee = here.contract("@0c")
     caller = here.contract(f"0 0 1 0 4 GAS STATICCALL 0 0 0 0 {int.from_bytes(callee)} 9 DELEGATECALL ADD")

@@ -1,4 +1,4 @@
-"""Entries on a full roll: with `rollByStake` accounts with more stake displace those with less."""
+"""Tests of a full validator roll: with `rollByStake`, accounts with more stake displace those with less."""
 
 from collections.abc import Iterable
 
@@ -106,14 +106,14 @@ def test_several_entries_of_a_block_displace_in_order_of_stake() -> None:
     assert [enter(3), enter(4), enter(5)] == [True, True, True]  # for 1 and 2, then 0
     assert members() == {KEYS[i].address for i in (3, 4, 5)}
     assert not enter(6)
-    # A place that becomes free is anybody's, and its new owner can be displaced like the others.
+    # Any account can take a freed place, and can then be displaced like the others.
     assert roll.change(KEYS[4].address, None)
     assert enter(1)
     assert enter(6)
     assert members() == {KEYS[i].address for i in (3, 5, 6)}
     assert enter(4)
     assert members() == {KEYS[i].address for i in (3, 4, 5)}
-    # Who changes its node keeps its place.
+    # An account that changes its node keeps its place.
     assert roll.change(KEYS[5].address, NODES[0].public_key)
     assert members() == {KEYS[i].address for i in (3, 4, 5)}
 

@@ -1,4 +1,4 @@
-"""The bank passes the exam of a ledger; ledgers that are wrong in one way each do not."""
+"""Tests of the ledger conformance exam: the bank passes, and ledgers with one fault each fail."""
 
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import replace
@@ -31,7 +31,7 @@ def test_the_bank_passes_where_the_beneficiary_is_a_sender() -> None:
 
 
 class Wrong(Bank):
-    """A bank to be broken. What it adds to a state goes through `touch`."""
+    """Base class of faulty banks; `touch` changes a balance directly."""
 
     def __init__(self) -> None:
         super().__init__(CHAIN)
@@ -67,7 +67,7 @@ class Remembers(Wrong):
 
 
 class Lenient(Wrong):
-    """Skips invalid transactions in somebody's block instead of refusing the block."""
+    """Skips invalid transactions in a received block instead of refusing the block."""
 
     def execute(
         self, context: BlockContext, transactions: Iterable[Transaction], state: StateWriter, *, strict: bool
@@ -125,7 +125,7 @@ class RefusesWhatWaits(Wrong):
 
 
 class WritesOnAdmission(Wrong):
-    """Admission counts."""
+    """Writes to the state during admission."""
 
     def admit(self, transaction: Transaction, state: StateReader) -> Standing:
         state.set(b"admitted", transaction.hash)  # type: ignore[attr-defined]
@@ -133,7 +133,7 @@ class WritesOnAdmission(Wrong):
 
 
 class Crashes(Wrong):
-    """Lets a stranger's bytes raise what they like."""
+    """Raises an error other than Refused on malformed input."""
 
     def decode(self, raw: bytes) -> Transaction:
         if raw[0] == 0:
@@ -142,7 +142,7 @@ class Crashes(Wrong):
 
 
 class Malleable(Wrong):
-    """Ignores what follows a transaction, so anybody can change its hash."""
+    """Ignores trailing bytes, so that a third party can change a transaction's hash."""
 
     def decode(self, raw: bytes) -> Transaction:
         decoded = super().decode(raw.rstrip(b"\x00"))
@@ -158,14 +158,14 @@ class OrderedGenesis(Wrong):
 
 
 class AnswersAnything(Wrong):
-    """Never says that a question is wrong."""
+    """Never raises on an invalid query."""
 
     def query(self, path: str, arguments: object, state: StateReader) -> Any:
         return None
 
 
 class KeepsAPenny(Wrong):
-    """Lets nobody send the last of his money, though a block would."""
+    """Refuses to admit a transaction that spends the whole balance, although a block would execute it."""
 
     def admit(self, transaction: Transaction, state: StateReader) -> Standing:
         standing = super().admit(transaction, state)
@@ -184,7 +184,7 @@ class NeverFills(Wrong):
 
 
 class ReadsOneWay(Wrong):
-    """Takes the first bytes of a number for all of it."""
+    """Reads only the first byte of the nonce."""
 
     def decode(self, raw: bytes) -> Transaction:
         try:
@@ -227,7 +227,9 @@ def test_a_wrong_ledger_fails_by_the_claim_it_breaks(wrong: Callable[[], Wrong],
         ("within_limits", "as many transactions, and bytes, as the chain allows"),
     ],
 )
-def test_a_chain_that_does_not_look_at_its_blocks_fails(part: str, claim: str, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_exam_fails_if_the_executor_skips_its_block_checks(
+    part: str, claim: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.setattr(Executor, part, lambda self, found, more: found)
     with pytest.raises(InvariantBroken, match=claim):
         check_ledger(make_bank, samples())
@@ -238,7 +240,7 @@ def test_the_exam_needs_samples_of_both_kinds() -> None:
         check_ledger(make_bank, replace(samples(), invalid=[]))
 
 
-def test_the_samples_are_what_they_say() -> None:
+def test_exam_samples_are_valid_and_invalid_as_declared() -> None:
     """An exam passes vacuously if its samples do: the invalid ones are refused, the valid ones move money."""
     world = World({ALICE: 10**6, BOB: 10**6})
     valid = [world.bank.decode(raw) for raw in samples().valid]

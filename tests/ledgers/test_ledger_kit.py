@@ -1,4 +1,4 @@
-"""A ledger of a few methods: what they do is in the book, what they refuse is not, and replicas cannot disagree."""
+"""Tests of the kit for custom ledgers: atomic actions, queries, and deterministic handling of errors and limits."""
 
 import sys
 from argparse import ArgumentParser
@@ -98,7 +98,7 @@ def test_what_could_differ_between_replicas_or_means_nothing_is_refused(data: by
     assert said in str(refused.value)
 
 
-def test_who_asks_wrongly_is_told_what_there_is() -> None:
+def test_invalid_query_or_parameter_error_lists_the_accepted_ones() -> None:
     _, state = run()
     with pytest.raises(Misuse, match="accepted are note, sum, balance, nonce, public_key, whois"):
         Counter(CHAIN).query("total", [], state)
@@ -149,7 +149,7 @@ def test_own_ledger_refuses_action_that_needs_too_much_memory_or_stack(action: l
 
 
 class Faulty(OwnLedger):
-    """Actions and questions that raise what a refusal rarely is."""
+    """A ledger whose actions and queries raise unusual exceptions."""
 
     name = "faulty"
 
@@ -207,7 +207,7 @@ def test_own_ledger_reports_failure_of_the_store_that_an_action_has_caught() -> 
 
 
 def test_user_code_has_the_same_room_in_each_thread() -> None:
-    """The limit of the stack is the process', and it must be as before afterwards."""
+    """The recursion limit is process-wide, and must be restored afterwards."""
     limit, switches = sys.getrecursionlimit(), sys.getswitchinterval()
 
     def nest(levels: int) -> int:

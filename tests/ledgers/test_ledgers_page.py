@@ -1,4 +1,4 @@
-"""docs/ledgers.md tells the truth: its code runs, its genesis is one, and no ledger or question is missing."""
+"""Tests of docs/ledgers.md: its code runs, its examples are valid, and it lists every ledger and query."""
 
 import json
 import re
@@ -46,7 +46,7 @@ def test_every_question_is_on_the_page(ledger: str, queries: dict[str, Any]) -> 
     assert [name for name in queries if not any(f"`{name}`" in row for row in rows)] == []
 
 
-def test_the_payment_on_the_page_is_one() -> None:
+def test_payment_example_on_the_page_runs() -> None:
     names: dict[str, Any] = {"alice": ALICE, "bob": BOB, "carol": CAROL, "parent_hash": bytes(32), "chain_id": CHAIN}
     exec(block("python"), names)
     spend = World().coins.decode(names["raw"]).detail

@@ -1,4 +1,4 @@
-"""Poll: who may vote, once, on what, when; and what anybody can read of it."""
+"""Tests of the poll ledger: eligibility, one vote per voter, open and secret elections, genesis and queries."""
 
 from dataclasses import replace
 from itertools import count
@@ -56,7 +56,7 @@ def test_poll_passes_the_exam(beneficiary: bytes) -> None:
 
 
 def test_poll_passes_the_exam_where_failures_are_kept() -> None:
-    """A ballot that fails is valid; what nobody can execute is a nonce that is not next."""
+    """A failing ballot is a valid transaction here; only one with the wrong nonce is invalid."""
     given = samples()
     parameters = {"elections": [DINNER, secret()], "keepFailed": True}
     late = [sign_action(key, chain_id=CHAIN, nonce=9, action=Vote(b"dinner", 0)) for key in (CAROL, DAVE)]
@@ -89,8 +89,8 @@ def test_a_ballot_that_fails_uses_its_nonce_and_the_next_one_counts(together: bo
     assert world.tally("lunch")["cast"] == 1
 
 
-def test_whoever_can_be_told_that_his_ballot_would_fail_is_told() -> None:
-    """A peer hands over what others may wait behind; a stranger's ballot is in nobody's way."""
+def test_mempool_refuses_failing_ballots_of_clients_but_takes_relayed_ones() -> None:
+    """Later transactions may wait for a relayed ballot's nonce; none wait for that of a non-voter."""
     world = World(keepFailed=True, organisers=[])
     pool = Mempool(world.poll)
     world.block(world.ask(BOB, Vote(b"dinner", 0)))
@@ -102,8 +102,8 @@ def test_whoever_can_be_told_that_his_ballot_would_fail_is_told() -> None:
         pool.add(world.ask(DAVE, Vote(b"dinner", 1)), world.state, relayed=True)
 
 
-def test_where_blocks_leave_failures_out_the_second_click_is_refused_and_the_next_ballot_counts() -> None:
-    """Chains whose genesis is older: an unused nonce would hold up all that follows."""
+def test_duplicate_ballot_is_refused_at_admission_without_keep_failed() -> None:
+    """On chains with an older genesis, an unused nonce would hold up all later transactions."""
     world = World(DINNER, {**DINNER, "id": "lunch"})
     pool = Mempool(world.poll)
     first, second, _ = clicks(world)
@@ -115,7 +115,7 @@ def test_where_blocks_leave_failures_out_the_second_click_is_refused_and_the_nex
     assert (world.tally("dinner")["cast"], world.tally("lunch")["cast"]) == (1, 1)
 
 
-# What may stand on a ballot paper
+# Texts of questions and choices
 
 # Persian with a joiner, a French hour with a no-break space, Japanese with its own space, and an emoji that is younger
 # than Python 3.11.
@@ -131,7 +131,7 @@ def test_a_ballot_paper_takes_every_script_whatever_the_version_of_python() -> N
         world.ask(ALICE, opening(choices=(b"this", "\u202etaht".encode())))
 
 
-def test_an_older_chain_takes_what_it_took() -> None:
+def test_older_chain_refuses_texts_that_need_every_script() -> None:
     with pytest.raises(ConfigError, match="this chain does not take"):
         World({**DINNER, "question": SCRIPTS[0]})
     with pytest.raises(Refused, match="this chain does not take"):
@@ -141,7 +141,7 @@ def test_an_older_chain_takes_what_it_took() -> None:
 # Open elections
 
 
-def test_each_voter_has_one_vote_and_everybody_reads_the_tally() -> None:
+def test_tally_counts_one_vote_per_voter() -> None:
     world = World()
     world.block(world.ask(ALICE, Vote(b"dinner", 0)), world.ask(BOB, Vote(b"dinner", 1)))
     world.block(world.ask(CAROL, Vote(b"dinner", 0)))
@@ -230,7 +230,7 @@ def test_an_organiser_may_open_and_vote_in_one_go_but_strangers_may_not_wait_in_
     assert len(pool) == 0
 
 
-# Secret ones
+# Secret elections
 
 
 def test_a_secret_election_shows_nothing_until_it_is_closed_and_revealed() -> None:
@@ -343,7 +343,7 @@ def test_an_action_decodes_to_itself_and_its_gas_is_known_before_it_is_signed(ac
 # Roll, genesis, questions
 
 
-def test_who_has_a_stake_enters_its_node_on_the_roll() -> None:
+def test_only_accounts_with_stake_enter_a_node_on_the_roll() -> None:
     world = World()
     node = Ed25519Signer(b"\x07" * 32)
 
@@ -382,8 +382,8 @@ def test_the_name_of_an_election_may_be_as_long_as_an_address() -> None:
 
 
 @pytest.mark.parametrize("parameters", [{}, {"keepFailed": True}], ids=["older", "new"])
-def test_what_is_left_of_an_address_is_no_election_and_harms_nobody(parameters: Any) -> None:
-    """Whoever votes in it is refused at the door, organisers too, and no block contains that."""
+def test_account_key_is_not_mistaken_for_an_election(parameters: Any) -> None:
+    """A vote in it is refused at admission, also an organiser's, and makes a block invalid."""
     world = World(**parameters)
     account = next(key for number in count(1) if (key := sample_key(number)).address[0] == 8).address
     world.block(beneficiary=account, reward=50)
@@ -443,7 +443,7 @@ def test_a_bad_question_is_misuse(path: str, arguments: list[Any]) -> None:
         world.poll.query(path, arguments, world.state)
 
 
-def test_what_nobody_has_heard_of_is_none() -> None:
+def test_queries_for_unknown_items_return_none() -> None:
     world = World()
     for path in ("tally", "election"):
         assert world.poll.query(path, ["none"], world.state) is None

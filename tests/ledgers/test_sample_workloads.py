@@ -1,4 +1,4 @@
-"""What simulated clients send: executable in order on every ledger, the same each time, each account's in order."""
+"""Tests of the simulator's sample workloads: deterministic, and executable in order on every ledger."""
 
 import pytest
 

@@ -1,4 +1,4 @@
-"""Built-in and custom ledgers declare themselves through one interface, and load only when used."""
+"""Tests of ledger traits: built-in and custom ledgers share one interface, and are imported only when used."""
 
 import subprocess
 import sys
