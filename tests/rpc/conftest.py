@@ -1,4 +1,4 @@
-"""One server for each test that asks for it."""
+"""Shared pytest fixture of the RPC tests: a fresh server for each test that requests it."""
 
 from collections.abc import Iterator
 

@@ -1,4 +1,4 @@
-"""A small bank chain behind a real RPC server on loopback: what the RPC's tests talk to.
+"""Test fixture for JSON-RPC: a small bank chain behind a real RPC server on loopback.
 
 The server runs in an event loop of its own thread, because web3's HTTP provider blocks. Everything that touches the
 chain goes through `World.do`, which runs it in that loop.
@@ -43,7 +43,7 @@ NODE_ID = bytes(range(32))
 MINER = b"\xaa" * 20
 ACCOUNTS = 5
 BALANCE = 100 * ETHER
-# What a block says beside Ethereum's fields: more than Ethereum allows, as simplex and senate do.
+# Extra data of each block: longer than Ethereum allows, as with simplex and senate.
 EXTRA_DATA = b"cheese" * 7
 T = TypeVar("T")
 
@@ -148,7 +148,7 @@ class FakeBackend:
         return describe_storage(self.store)
 
     def mine(self, *, on: Header | None = None, final: bool = False) -> Block:
-        """A block with what waits, adopted (and perhaps final)."""
+        """Build and adopt a block of the pooled transactions; finalise it if `final`."""
         parent = on or self.head
         block = self.chain.build(parent, Draft(parent.timestamp + 1, MINER, extra_data=EXTRA_DATA))
         self.chain.check(block)
@@ -308,7 +308,7 @@ class World:
         return done.result(20)
 
     def mine(self, *, final: bool = False) -> Block:
-        """A block with what waits."""
+        """Mine a block of the pooled transactions."""
         return self.do(lambda: self.backend.mine(final=final))
 
     def submit(self, raw: bytes) -> bytes:
@@ -317,7 +317,7 @@ class World:
 
 
 def serve(config: RpcConfig | None = None, backend: FakeBackend | None = None) -> Iterator[World]:
-    """For fixtures: a world, stopped at the end."""
+    """Yield a running server and stop it afterwards; for use in fixtures."""
     loop = asyncio.new_event_loop()
     thread = Thread(target=loop.run_forever, daemon=True)
     thread.start()

@@ -1,4 +1,4 @@
-"""Places for bodies that are answered: no client takes them all, and slow questions hold none."""
+"""Tests of RPC admission control: no client takes all request slots, and slow requests release theirs."""
 
 import asyncio
 
@@ -21,7 +21,7 @@ def test_admission_keeps_places_for_other_clients():
         busy = [asyncio.create_task(hold(admission, "a", done)) for _ in range(20)]
         await asyncio.sleep(0)
         async with asyncio.timeout(1), admission.place("b", 0):
-            with pytest.raises(QueueFull):  # 8 are answered, a quarter, and 12 wait: all that may
+            with pytest.raises(QueueFull):  # 8 are in flight (a quarter) and 12 wait: both limits are reached
                 async with admission.place("a", 0):
                     pass
         done.set()
@@ -32,7 +32,7 @@ def test_admission_keeps_places_for_other_clients():
     asyncio.run(run())
 
 
-def test_admission_turns_away_the_client_with_most_in_a_full_line():
+def test_admission_evicts_the_client_with_most_requests_from_a_full_queue():
     async def run():
         admission, done = Admission(RpcLimits(in_flight_max=8, waiting_max=12)), asyncio.Event()
         busy = [asyncio.create_task(hold(admission, "a", done)) for _ in range(20)]
@@ -54,7 +54,7 @@ def test_admission_turns_away_the_client_with_most_in_a_full_line():
     asyncio.run(run())
 
 
-def test_admission_gives_the_place_of_a_slow_question_to_the_next_body():
+def test_admission_frees_the_slot_of_a_slow_request():
     async def run():
         admission, done = Admission(RpcLimits(in_flight_max=1)), asyncio.Event()
         slow = [asyncio.create_task(hold(admission, "a", done, is_slow=True)) for _ in range(3)]

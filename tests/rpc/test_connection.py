@@ -1,4 +1,4 @@
-"""Connections and budgets of clients, without sockets: what is taken apart at once, what waits, who is cut."""
+"""Tests of RPC connection handling without sockets: input splitting, back-pressure, quotas and eviction."""
 
 import asyncio
 
@@ -18,7 +18,7 @@ PING = b"\x89\x80\0\0\0\0"
 
 
 class Transport:
-    """As the event loop has it."""
+    """A fake asyncio transport."""
 
     def __init__(self, peer="192.0.2.1"):
         self._peer, self.is_reading, self.is_over = peer, True, False
@@ -42,7 +42,7 @@ class Transport:
 
 
 class Inner(asyncio.Protocol):
-    """As uvicorn's: notes what it gets."""
+    """A stand-in for uvicorn's protocol that records what it receives."""
 
     def __init__(self):
         self.got = []
@@ -95,7 +95,7 @@ def test_connection_hands_on_no_frames_while_the_client_does_not_read():
     asyncio.run(run())
 
 
-def test_connections_of_one_client_share_the_time_before_a_turn():
+def test_connections_of_one_client_share_one_time_slice():
     async def run():
         now = [0.0]
         turns, clients = (

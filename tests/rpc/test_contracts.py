@@ -1,4 +1,4 @@
-"""Wallets and tools speak to contracts: web3.py where it has the words, raw requests where it has none."""
+"""Tests of the JSON-RPC methods for contracts, through web3.py where it supports them and raw requests otherwise."""
 
 import asyncio
 import json
@@ -42,11 +42,11 @@ def contract(number: int) -> str:
 
 COUNTER, NAMER, LOOP, ASKER, BOSS = map(contract, range(5))
 CODES = {
-    # Counts its calls in slot 0, and logs who called. Whoever sends money gets it back.
+    # Counts its calls in slot 0 and logs the caller. Reverts if it is sent money.
     COUNTER: "0x346010575f546001015f55335f5fa1005b5f5ffd",
     # Answers number, time, beneficiary, PREVRANDAO and base fee of the block, and the hash of the one before.
     NAMER: "0x435f5242602052416040524460605248608052600143034060a05260c05ff3",
-    # Calls the counter, and then once more with money that it has not got a use for.
+    # Calls the counter twice, the second time with money, which the counter refuses.
     BOSS: f"0x5f5f5f5f5f73{COUNTER[2:]}5af15f5f5f5f600173{COUNTER[2:]}5af100",
     # Never ends.
     LOOP: "0x5b5f56",
@@ -76,7 +76,7 @@ def _signed(world: World, to: str, key: int = 0, ahead: int = 0) -> str:
 
 
 def send(world: World, to: str, key: int = 0) -> dict[str, Any]:
-    """A transaction in a block of its own: its receipt."""
+    """Mine a transaction in a block of its own; return its receipt."""
     sent = call(world, "eth_sendRawTransaction", _signed(world, to, key))
     world.mine()
     receipt: dict[str, Any] = call(world, "eth_getTransactionReceipt", sent)
@@ -123,7 +123,7 @@ def test_code_and_storage_are_read_and_py_trie_accepts_their_proof(world: World)
         assert int.from_bytes(rlp.decode(held) if held else b"") == value
 
 
-def test_a_call_sees_the_block_or_what_its_asker_supposes(world: World) -> None:
+def test_call_sees_the_block_and_applies_overrides(world: World) -> None:
     world.mine()
     head = call(world, "eth_getBlockByNumber", "latest", False)
 
@@ -145,7 +145,7 @@ def test_a_call_sees_the_block_or_what_its_asker_supposes(world: World) -> None:
     )
 
 
-def test_at_pending_contracts_are_as_what_waits_will_leave_them(world: World) -> None:
+def test_pending_state_includes_pooled_contract_calls(world: World) -> None:
     before = int(call(world, "eth_getStorageAt", COUNTER, "0x0", "latest"), 16)
     call(world, "eth_sendRawTransaction", _signed(world, COUNTER))
     assert int(call(world, "eth_getStorageAt", COUNTER, "0x0", "pending"), 16) == before + 1
@@ -159,7 +159,7 @@ def test_at_pending_contracts_are_as_what_waits_will_leave_them(world: World) ->
     world.mine()
 
 
-def test_the_rules_of_a_chain_are_told_with_those_that_come_next(world: World) -> None:
+def test_eth_config_reports_current_and_future_forks(world: World) -> None:
     now = call(world, "eth_config")
     assert (now["next"], now["last"], now["current"]["activationTime"]) == (None, None, 0)
     assert now["current"]["precompiles"]["P256VERIFY"] == "0x" + "0" * 37 + "100"
@@ -236,7 +236,7 @@ def test_logs_are_found_by_address_topic_and_range(world: World) -> None:
     assert error(world, "eth_getLogs", {"blockHash": "0x" + "11" * 32})["message"] == "unknown block"
 
 
-def test_filters_tell_what_is_new_and_what_no_longer_counts(world: World) -> None:
+def test_filters_report_new_and_removed_items(world: World) -> None:
     logs = call(world, "eth_newFilter", {"address": COUNTER})
     blocks = call(world, "eth_newBlockFilter")
     waiting = call(world, "eth_newPendingTransactionFilter")
@@ -255,7 +255,7 @@ def test_filters_tell_what_is_new_and_what_no_longer_counts(world: World) -> Non
     assert error(world, "eth_getFilterChanges", logs) == {"code": -32000, "message": "filter not found"}
 
 
-def test_a_subscriber_hears_the_logs_that_he_wants(world: World) -> None:
+def test_log_subscription_reports_matching_and_removed_logs(world: World) -> None:
     async def run() -> Any:
         async with connect(world.ws_url) as client:
             for wanted in ({"address": NAMER}, {"address": [COUNTER]}):
@@ -268,11 +268,11 @@ def test_a_subscriber_hears_the_logs_that_he_wants(world: World) -> None:
             return subscription, receipt["logs"][0], [json.loads(await client.recv())["params"] for _ in range(2)]
 
     subscription, log, told = asyncio.run(asyncio.wait_for(run(), 20))
-    results = [log, {**log, "removed": True}]  # the second is no more, with its block
+    results = [log, {**log, "removed": True}]  # the second after its block was reorganised out
     assert told == [{"subscription": subscription, "result": result} for result in results]
 
 
-def test_an_account_borrows_code_and_the_transaction_says_who_allowed_it(world: World) -> None:
+def test_set_code_transaction_delegates_and_shows_its_authorizations(world: World) -> None:
     """EIP-7702."""
     allowed = {"chainId": CHAIN_ID, "address": NAMER, "nonce": 0}
     carol = Account.from_key(sample_key(7).secret)
@@ -294,8 +294,8 @@ def test_an_account_borrows_code_and_the_transaction_says_who_allowed_it(world: 
     assert call(world, "eth_feeHistory", "0x1", "latest", [50])["reward"] == [["0x0"]]
 
 
-def test_a_whole_node_answers_as_well() -> None:
-    """Not only the chain behind these tests."""
+def test_contract_methods_work_on_a_complete_node() -> None:
+    """The other tests of this file use a fake backend."""
     alloc: dict[str, Any] = {COUNTER: {"code": CODES[COUNTER], "storage": {"0x0": "0x1"}}}
     node = Blockchain(Genesis("nakamoto", "evm", CHAIN_ID, alloc=alloc))
     backend: Any = SimpleNamespace(view=node.view)
@@ -310,7 +310,7 @@ def test_a_whole_node_answers_as_well() -> None:
     assert int(gas["result"], 16) > 21_000
 
 
-def test_simulated_calls_build_on_each_other_and_on_what_is_supposed(world: World) -> None:
+def test_simulated_calls_build_on_each_other_and_on_overrides(world: World) -> None:
     rich, poor = "0x" + "c0" * 20, "0x" + "c1" * 20
     first = {
         "stateOverrides": {rich: {"balance": "0x3e8"}},
@@ -330,8 +330,8 @@ def test_simulated_calls_build_on_each_other_and_on_what_is_supposed(world: Worl
     assert failed[0]["calls"][0]["error"] == {"code": -32015, "message": "vm execution error: out of gas"}
 
 
-def test_who_bids_in_a_simulation_pays_and_what_the_machine_brings_can_be_elsewhere(world: World) -> None:
-    """SHA-256 answers at its new address, in a simulation and in a call; at the old one is nobody any more."""
+def test_simulation_charges_fees_and_moves_precompiles(world: World) -> None:
+    """SHA-256 answers at its new address, in a simulation and in a call; the old address is empty."""
     old, new, rich, miner = (f"0x{number:040x}" for number in (2, 0xABC, 0xC0FFEE, 0xCAFE))
     moved = {old: {"movePrecompileToAddress": new}}
     steps = [
@@ -357,8 +357,8 @@ def test_who_bids_in_a_simulation_pays_and_what_the_machine_brings_can_be_elsewh
     )
 
 
-def test_money_leaves_logs_in_a_simulation_where_it_has_moved(world: World) -> None:
-    """COUNTER refuses what BOSS sends it; its own log stands behind that of the money for BOSS."""
+def test_simulation_logs_value_transfers_that_were_not_reverted(world: World) -> None:
+    """COUNTER refuses what BOSS sends it; its own log follows the transfer log for BOSS."""
     asked = {"from": ALICE.address, "to": BOSS, "value": "0x5"}
     heir = {"code": "0x33ff", "balance": "0x7"}
     steps = [{"calls": [asked, {"from": ALICE.address, "to": NAMER}], "stateOverrides": {NAMER: heir}}]

@@ -1,4 +1,4 @@
-"""Requests like the one before: answered as ever, with less work."""
+"""Tests of the HTTP fast path for repeated requests on a connection: same answers and refusals, less work."""
 
 import json
 import socket
@@ -23,7 +23,7 @@ def head(size, host="localhost"):
 
 @pytest.fixture
 def ordinary(monkeypatch):
-    """How many requests went the ordinary way."""
+    """Record the requests that take the ordinary path."""
     seen, whole = [], RpcApp._http
     monkeypatch.setattr(RpcApp, "_http", lambda *of: (seen.append(of), whole(*of))[1])
     return seen
@@ -40,7 +40,7 @@ def client(ordinary):
 
 
 def ids(line, count):
-    """Of so many answers, in the order in which they come."""
+    """Read `count` answers and return their ids in order of arrival."""
     found, text = [], b""
     while len(found) < count:
         text += line.recv(10_000)
@@ -52,7 +52,7 @@ def ids(line, count):
     return found
 
 
-def test_the_second_request_goes_the_short_way_however_its_parts_arrive(client, ordinary):
+def test_second_request_takes_the_fast_path_however_it_is_split(client, ordinary):
     client.sendall(head(len(body(10))) + body(10))
     assert ids(client, 1) == [10]
     client.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
@@ -62,14 +62,14 @@ def test_the_second_request_goes_the_short_way_however_its_parts_arrive(client, 
     assert len(ordinary) == 1
 
 
-def test_requests_that_nobody_waits_for_are_answered_in_order(client):
+def test_pipelined_requests_are_answered_in_order(client):
     client.sendall(b"".join(head(len(body(number))) + body(number) for number in range(1, 6)))
     for number in range(6, 9):
         client.sendall(head(len(body(number))) + body(number))
     assert ids(client, 8) == list(range(1, 9))
 
 
-def test_a_body_that_comes_late_or_never_is_treated_as_ever(client):
+def test_late_body_is_answered_and_missing_body_times_out(client):
     whole = body(3)
     client.sendall(head(len(whole)))
     time.sleep(0.1)  # longer than a head waits for its body

@@ -1,4 +1,4 @@
-"""Shared files from a node: by exact hash, a few at a time, and nothing else of the machine."""
+"""Tests of shared file downloads: served by exact hash only, a limited number at a time, and no other files."""
 
 import os
 import socket
@@ -84,7 +84,7 @@ def test_node_sends_limited_number_of_files_at_once(client: httpx.Client, folder
 
 
 def test_downloads_of_one_client_wait_for_each_other(client: httpx.Client, folder: SharedFolder) -> None:
-    """As those of a class behind one address."""
+    """Many users can share one address, such as a school class."""
     stored = folder.add([CONTENT])
     for world in serve(RpcConfig(port=0, files=folder, limits=RpcLimits(downloads_max=1))):
         with ThreadPoolExecutor(6) as class_room:

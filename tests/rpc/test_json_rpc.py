@@ -1,4 +1,4 @@
-"""JSON-RPC 2.0 itself, with geth's codes and wording, over bare HTTP."""
+"""Tests of JSON-RPC 2.0 over plain HTTP: requests, batches, geth's error codes and wording, and raclette_ methods."""
 
 import re
 from threading import current_thread
@@ -216,7 +216,7 @@ def test_a_crash_inside_a_method_is_our_error_and_the_server_goes_on(world: Worl
     assert call(world, "eth_chainId") == hex(CHAIN_ID)
 
 
-def test_the_node_tells_its_state_under_its_own_names(world: World) -> None:
+def test_raclette_methods_report_the_nodes_state(world: World) -> None:
     block = world.mine(final=True)
     world.mine()
     status = call(world, "raclette_status")
@@ -252,7 +252,7 @@ def test_syncing_tells_where_the_node_is(world: World) -> None:
     assert call(world, "raclette_status")["syncing"] == {"starting": 1, "current": 5, "highest": 9}
 
 
-def test_the_ledgers_own_reads_are_there_by_name(world: World) -> None:
+def test_raclette_query_runs_ledger_queries_by_name(world: World) -> None:
     holder = "0x" + sample_key(1).address.hex()
     found = call(world, "raclette_query", "whois", ["sample-1"])
     assert found["address"].lower() == holder
@@ -268,7 +268,7 @@ def test_the_supply_is_the_sum_of_all_balances(world: World) -> None:
     assert (total["number"], total["supply"]) == (1, str(5 * 100 * 10**18))
 
 
-def test_state_that_is_no_longer_kept_is_said_so(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_pruned_state_error_names_the_oldest_kept_block(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
     world.backend.state = lambda block_hash: None  # type: ignore[method-assign]
     monkeypatch.setattr(type(world.backend), "oldest_state", 816)
     error = call(world, "eth_getBalance", "0x" + "11" * 20)
@@ -279,7 +279,7 @@ def test_state_that_is_no_longer_kept_is_said_so(world: World, monkeypatch: pyte
     )
 
 
-def test_old_states_are_made_beside_the_loop(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_old_states_are_rebuilt_outside_the_event_loop(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
     """Hundreds of blocks back, that takes a second: consensus would have to wait."""
     threads = []
     make = PastState.state

@@ -1,4 +1,4 @@
-"""Subscriptions for logs: found by what a log says, bounded for each client."""
+"""Tests of the index of log subscriptions: lookup by address and topic, and limits per client."""
 
 import pytest
 

@@ -1,4 +1,4 @@
-"""A chain whose base fee follows the demand: blocks, pool, wallets and the money that is burnt."""
+"""Tests of a moving base fee (EIP-1559): blocks, mempool order, fee estimates and burnt fees."""
 
 import asyncio
 from dataclasses import replace
@@ -25,7 +25,7 @@ TRANSFER = 21_000
 
 
 def chain(**rules: Any) -> FakeBackend:
-    """Blocks have room for two transfers, and aim at one."""
+    """Return a chain whose blocks have room for two transfers and a target of one."""
     parameters = {"movingBaseFee": True} | rules
     alloc = even_alloc(ACCOUNTS, BALANCE)
     return FakeBackend(
@@ -58,7 +58,7 @@ def send(world: FakeBackend, who: int, cap: int, tip: int = 0) -> bytes:
     )
 
 
-def test_who_cannot_pay_a_dearer_block_waits_for_a_cheaper_one() -> None:
+def test_transaction_below_the_base_fee_waits_for_a_cheaper_block() -> None:
     """EIP-1559: an eighth up after a full block, an eighth down after an empty one."""
     world = chain()
     patient = send(world, 1, cap=7_500, tip=1)
@@ -76,7 +76,7 @@ def test_who_cannot_pay_a_dearer_block_waits_for_a_cheaper_one() -> None:
     assert (last.header.base_fee, last.transaction_hashes) == (6_891, (patient,))
 
 
-def test_the_pool_prefers_who_pays_most_at_the_next_blocks_fee() -> None:
+def test_mempool_orders_by_effective_tip_at_the_next_base_fee() -> None:
     """A high tip under a low cap is worth little once the fee has risen."""
     world = chain()
     capped, free = send(world, 1, cap=8_000, tip=900), send(world, 2, cap=20_000, tip=800)
@@ -87,13 +87,13 @@ def test_the_pool_prefers_who_pays_most_at_the_next_blocks_fee() -> None:
     assert [waiting.hash for waiting in world.pool.best(2)] == [free, capped]
 
 
-def test_sample_clients_bid_for_fees_that_have_risen_long_since() -> None:
+def test_sample_transactions_bid_far_above_the_initial_base_fee() -> None:
     genesis = Genesis("pbft", "evm", CHAIN_ID, ledger_parameters={"movingBaseFee": True}, base_fee=8_000)
     fees = {ledger_of(genesis).decode(raw).detail.max_fee for raw in sample_transactions(genesis, Demand(3, 1, 2))}
     assert min(fees) > 1_000 * genesis.base_fee
 
 
-def test_what_is_burnt_is_nobodys_and_still_counted() -> None:
+def test_burnt_fees_are_not_paid_out_but_count_in_the_supply() -> None:
     for burns in (False, True):
         world = chain(burnBaseFee=burns)
         send(world, 1, cap=20_000, tip=5)
@@ -124,7 +124,7 @@ def test_wallets_are_told_the_next_blocks_fee() -> None:
     assert int(gas_price(context), 16) == 9_966, "after two full blocks more"
 
 
-def test_blocks_that_nobody_has_made_ask_what_they_would() -> None:
+def test_simulated_blocks_follow_the_base_fee_and_gas_limit_rules() -> None:
     world = chain(targetGasLimit=2 * TRANSFER + 50)
     moment = StateSnapshot(world.chain.state(world.head.hash), lambda number: bytes(32))
     ledger: Any = world.ledger

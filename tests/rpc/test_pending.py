@@ -1,4 +1,4 @@
-"""What waits, and the block that it would make: `pending`, and the pool as explorers look at it."""
+"""Tests of the `pending` block, the txpool methods, and other RPC methods about unconfirmed transactions."""
 
 import asyncio
 import json
@@ -65,7 +65,7 @@ def test_the_pending_block_is_made_once_however_many_ask_and_again_when_more_wai
     assert len(made) == 2
 
 
-def test_who_sends_and_waits_gets_the_receipt_with_the_next_block_or_the_hash_if_none_comes(world: World) -> None:
+def test_send_sync_returns_the_receipt_or_the_hash_on_timeout(world: World) -> None:
     with ThreadPoolExecutor(1) as someone:
         waiting = someone.submit(call, world, "eth_sendRawTransactionSync", transfer(0, 0), 5_000)
         while call(world, "txpool_status")["pending"] == "0x0":
@@ -106,7 +106,7 @@ def test_a_transaction_is_filled_in_and_needs_only_a_signature(world: World) -> 
     assert "without any data" in call(world, "eth_fillTransaction", {"from": ALICE})["message"]
 
 
-def test_a_node_says_since_when_it_has_what(world: World) -> None:
+def test_eth_capabilities_reports_the_oldest_available_blocks(world: World) -> None:
     found = call(world, "eth_capabilities")
     assert found["head"]["number"] == "0x0"
     assert found["state"] == found["blocks"] == {"disabled": False, "oldestBlock": "0x0"}
@@ -120,7 +120,7 @@ def test_a_node_says_since_when_it_has_what(world: World) -> None:
     }
 
 
-def test_a_subscriber_hears_when_the_node_catches_up_and_when_it_has(world: World, monkeypatch) -> None:
+def test_syncing_subscription_reports_start_and_end(world: World, monkeypatch) -> None:
     monkeypatch.setattr(feed, "SYNCING_LOOK_S", 0.01)
 
     async def run() -> None:

@@ -1,4 +1,4 @@
-"""Clients behind reverse proxies: which address a request counts for, and what a proxy's connections may hold."""
+"""Tests of clients behind reverse proxies: the address that a request counts for, and quotas of proxy connections."""
 
 import socket
 from contextlib import ExitStack
@@ -31,7 +31,7 @@ FUND = {"jsonrpc": "2.0", "id": 1, "method": "raclette_faucet", "params": ["0x" 
         (["127.0.0.1"], "127.0.0.1", b"127.0.0.1,203.0.113.9:443", "203.0.113.0/24"),
         (["10.0.0.0/29"], "10.0.0.5", b"127.0.0.1, 2001:db8::7, 10.0.0.6", "2001:db8::/64"),
         (["127.0.0.1"], "127.0.0.1", b"127.0.0.1", "127.0.0.1"),
-        # A loopback address is another machine's, or a trusted client's own word.
+        # A forwarded loopback address belongs to another machine, or was written by a trusted client itself.
         (["10.0.0.0/8"], "10.1.1.1", b"127.0.0.1", "10.1.1.0/24"),
         (["10.0.0.0/8", "127.0.0.1"], "127.0.0.1", b"127.0.0.1, 10.2.2.2", "127.0.0.1 (proxy)"),
         (["127.0.0.1"], "127.0.0.1", b"::ffff:127.0.0.1", "127.0.0.1"),

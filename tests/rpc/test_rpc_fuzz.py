@@ -1,4 +1,4 @@
-"""No body, however strange, gets anything but a well-formed answer: the dispatcher is fuzzed in place, without HTTP."""
+"""Fuzz tests of the JSON-RPC dispatcher, without HTTP: every body gets a well-formed answer."""
 
 import asyncio
 import json

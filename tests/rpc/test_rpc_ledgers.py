@@ -1,4 +1,4 @@
-"""The RPC over ledgers that are not the bank: what makes sense is answered, the rest is refused in words."""
+"""Tests of JSON-RPC on the coins and poll ledgers: applicable methods work, and the others give a clear error."""
 
 from collections.abc import Iterator
 from json import loads
@@ -88,7 +88,7 @@ def test_coins_answer_balances_outputs_and_the_supply(coins: World) -> None:
         ("eth_estimateGas", [{"from": WHO, "to": WHO, "value": "0x1"}]),
     ],
 )
-def test_what_only_accounts_have_is_refused_in_words_for_coins(coins: World, method: str, params: list[Any]) -> None:
+def test_account_methods_are_refused_on_the_coins_ledger(coins: World, method: str, params: list[Any]) -> None:
     assert error(coins, method, *params) == "the coins ledger has no accounts and transactions as Ethereum's"
 
 
@@ -115,8 +115,8 @@ def test_the_gas_of_a_ballot_is_estimated_and_what_is_none_is_refused(poll: Worl
     assert int(proof["balance"], 16) == BALANCE
 
 
-def test_half_a_character_that_somebody_has_written_keeps_nobody_from_reading_the_rest() -> None:
-    """A ledger of one's own takes JSON, which can name it. It cannot be sent as it is."""
+def test_lone_surrogates_are_replaced_in_results_and_errors() -> None:
+    """A custom ledger takes JSON, which can contain a lone surrogate; UTF-8 cannot encode one."""
     told = loads(b"".join(success(1, plain({"lines": ["lovely", "\ud800"], "\udfff": "Zo\u00eb"}))))
     assert told["result"] == {"lines": ["lovely", "?"], "?": "Zo\u00eb"}
     refused = loads(failure(1, refusal(Refused("taken", "\ud800 is somebody's"))))

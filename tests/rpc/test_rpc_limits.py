@@ -1,4 +1,4 @@
-"""What strangers can make the server do: bounded, and never down."""
+"""Tests of the RPC server's limits and guards: sizes, timeouts, connections, origins and host names."""
 
 import asyncio
 import json
@@ -123,7 +123,7 @@ def test_more_requests_than_can_wait_are_turned_away(tight: World) -> None:
     assert (refused.json()["id"], refused.json()["error"]["code"]) == (1, -32005)
 
 
-def test_a_page_of_a_strange_origin_is_not_answered(tight: World) -> None:
+def test_request_from_a_foreign_origin_is_refused(tight: World) -> None:
     for origin, status in (
         ("https://evil.example", 403),
         ("null", 403),
@@ -153,7 +153,7 @@ def test_a_browser_wallet_connects_without_an_option(world: World) -> None:
     assert not Guard(origins=(), vhosts=()).allows_origin("extension://x")
 
 
-def test_a_name_that_was_pointed_here_is_not_answered(tight: World) -> None:
+def test_unknown_host_name_is_refused_against_dns_rebinding(tight: World) -> None:
     for host, status in (("evil.example", 403), ("node.example:8545", 200), ("localhost", 200), ("192.168.1.7", 200)):
         response = httpx.post(tight.url, json=CHAIN_ID_CALL, headers={"host": host})
         assert response.status_code == status
@@ -171,7 +171,9 @@ def test_a_load_balancer_sees_that_the_node_lives(tight: World) -> None:
     assert httpx.get(tight.url, params={"method": "eth_chainId"}).status_code == 405
 
 
-def test_a_load_balancer_learns_whether_clients_may_come(tight: World, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_ready_endpoint_reports_the_condition_that_blocks_clients(
+    tight: World, monkeypatch: pytest.MonkeyPatch
+) -> None:
     assert httpx.get(f"{tight.url}/ready").status_code == 200
     low = {"name": "disk-low", "detail": "9 MiB free", "ready": True}
     behind = {"name": "behind", "detail": "12 blocks behind: at 3 of 15", "ready": False}
@@ -182,7 +184,7 @@ def test_a_load_balancer_learns_whether_clients_may_come(tight: World, monkeypat
     assert httpx.get(f"{tight.url}/live").status_code == 200
 
 
-def test_a_client_that_writes_before_it_reads_hears_why_it_is_refused(tight: World) -> None:
+def test_client_that_sends_an_oversized_body_before_reading_gets_413(tight: World) -> None:
     body = b" " * 4_000_000
     head = b"POST / HTTP/1.1\r\nHost: localhost\r\nContent-Type: application/json\r\nContent-Length: %d\r\n\r\n"
     with socket.create_connection((tight.host, tight.port), 10) as stubborn:
@@ -323,7 +325,7 @@ def test_too_many_connections_are_cut_at_once(tight: World) -> None:
 
 
 def test_an_idle_connection_makes_room_for_a_new_one(tight: World) -> None:
-    """It may stay for minutes otherwise: longer than clients keep theirs."""
+    """An idle connection may otherwise stay for minutes, longer than clients keep theirs."""
     with httpx.Client() as idle:
         assert idle.post(tight.url, json=CHAIN_ID_CALL).status_code == 200
         held = [socket.create_connection((tight.host, tight.port), 10) for _ in range(TIGHT.connections_max - 1)]
@@ -437,7 +439,7 @@ def test_full_filters_make_room_at_the_cost_of_the_client_with_most(monkeypatch:
     asyncio.run(run())
 
 
-def test_a_notice_that_cannot_be_told_is_the_only_one_that_is_lost(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_failing_notification_does_not_affect_later_ones(monkeypatch: pytest.MonkeyPatch) -> None:
     def show(header: Header) -> int:
         return {2: header.number}[header.number]
 
@@ -458,7 +460,7 @@ def test_a_notice_that_cannot_be_told_is_the_only_one_that_is_lost(monkeypatch: 
     assert asyncio.run(run()) == [b"2"]
 
 
-def test_guard_allows_pages_of_its_own_address_and_no_name_pointed_here() -> None:
+def test_guard_allows_its_own_origin_but_no_rebound_name() -> None:
     guard = Guard(origins=(), vhosts=("*", "node.example"))
     assert guard.allows_origin("http://192.0.2.7:8545", "192.0.2.7:8545")
     assert guard.allows_origin("https://Node.example", "node.example")

@@ -1,4 +1,4 @@
-"""docs/rpc.md is what the table of methods says, and its examples are requests that the server takes."""
+"""Tests that docs/rpc.md matches the method table, and that the server accepts its examples."""
 
 from pathlib import Path
 
@@ -9,13 +9,13 @@ from raclette.rpc.methods import method_table
 from raclette.rpc.reference import example, reference
 
 PAGE = Path(__file__).parents[2] / "docs" / "rpc.md"
-# Examples that stand for something only a signer, a subscriber, the owner of a filter or of a faucet has.
+# Examples that need more than a fresh server: a signature, a subscription, a filter or a faucet.
 NEED_MORE = {
     *("eth_sendRawTransaction", "eth_sendRawTransactionSync", "raclette_sendRawTransactions"),
     *("eth_subscribe", "eth_unsubscribe"),
     *("raclette_faucet", "eth_getFilterChanges", "eth_getFilterLogs"),
     *("eth_simulateV1", "debug_traceCall", "debug_traceTransaction"),  # contracts
-    *("ots_getBlockDetailsByHash", "erigon_getHeaderByHash"),  # a hash that there is
+    *("ots_getBlockDetailsByHash", "erigon_getHeaderByHash"),  # an existing hash
     *("ots_getInternalOperations", "ots_traceTransaction", "ots_getTransactionError"),
     *("debug_traceBlockByNumber", "debug_traceBlockByHash", "eth_config"),
     *("debug_storageRangeAt", "trace_call", "trace_filter"),

@@ -1,4 +1,4 @@
-"""Answers that span blocks while the chain moves on to another branch."""
+"""Tests of RPC answers that span several blocks during a reorganisation: logs, filters and total difficulty."""
 
 import asyncio
 from types import SimpleNamespace
@@ -41,7 +41,7 @@ class Chain(FakeBackend):
         return self.mine()
 
     def switch(self, length: int) -> list[Block]:
-        """A final branch of so many blocks takes the place of all there are."""
+        """Replace the whole chain with a final branch of `length` blocks."""
         blocks = [self.mine(on=self.genesis)]
         while len(blocks) < length:
             blocks.append(self.mine(on=blocks[-1].header, final=len(blocks) + 1 == length))
@@ -66,7 +66,7 @@ def test_logs_are_those_of_one_branch_also_if_another_wins_while_they_are_read()
     assert hashes(asyncio.run(search(chain.context, EVERYTHING))) == [hex_data(block.hash) for block in blocks]
 
 
-def test_a_filter_leaves_no_block_out_when_the_chain_has_forgotten_those_it_told() -> None:
+def test_block_filter_misses_no_block_after_its_last_ones_were_pruned() -> None:
     chain = Chain()
     blocks = BlockFilter(chain)
     old = [chain.log(), chain.log()]
@@ -77,7 +77,7 @@ def test_a_filter_leaves_no_block_out_when_the_chain_has_forgotten_those_it_told
     assert asyncio.run(blocks.changes(chain.context)) == []
 
 
-def test_a_filter_that_could_not_answer_tells_the_same_the_next_time(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_failed_filter_poll_loses_no_changes(monkeypatch: pytest.MonkeyPatch) -> None:
     chain = Chain()
     logs = LogFilter(chain, EVERYTHING)
     block = chain.log()
@@ -90,7 +90,7 @@ def test_a_filter_that_could_not_answer_tells_the_same_the_next_time(monkeypatch
 
 
 class Step(NamedTuple):
-    """What counts of a header here."""
+    """The fields of a header that these tests need."""
 
     number: int
     difficulty: int

@@ -1,4 +1,4 @@
-"""What transactions did, step by step: as geth once answered, and as one can write it down by hand."""
+"""Tests of transaction tracing (debug_ and trace_ methods) against recorded geth answers and worked examples."""
 
 import asyncio
 import json
@@ -40,7 +40,7 @@ ALICE = "0x" + sample_key(0).address.hex()
 
 
 @pytest.mark.parametrize("case", RECORDED, ids=lambda case: Path(case["source"]).stem)
-def test_geth_has_answered_the_same(case: dict[str, Any]) -> None:
+def test_trace_matches_the_recorded_answer_of_geth(case: dict[str, Any]) -> None:
     config, block = case["config"], case["context"]
     fork = {key: value for key, value in config.items() if key != "chainId"}
     rules = {"fork": fork, "allowUnprotected": True, "burnBaseFee": True, "movingBaseFee": True}
@@ -82,7 +82,7 @@ class Node:
         return answer["result"] if "result" in answer else answer["error"]["message"]
 
     def send(self, *names: str, gas: int = 200_000) -> list[str]:
-        """Alice calls each, all in one block: the transactions' hashes."""
+        """Call each contract from Alice in one block; return the transaction hashes."""
         sent = []
         for name in names:
             to = bytes.fromhex(self.at[name][2:])
@@ -145,8 +145,8 @@ def test_a_step_that_fails_says_why() -> None:
     assert found["sorry"]["returnValue"] == f"0x{1:064x}"
 
 
-def test_calls_are_told_with_logs_that_have_lasted_and_with_those_that_never_began() -> None:
-    """A log before a call, one after; the callee's is lost with it. Then the contract leaves all to its callee."""
+def test_call_tracer_omits_reverted_logs_and_lists_calls_that_never_began() -> None:
+    """One log precedes a call and one follows; the callee's is reverted. Then the contract self-destructs."""
     node = Node(
         caller="0 0 LOG0 0 0 0 0 0 {callee} GAS CALL 0 0 0 0 9 {callee} GAS CALL 5 0 0 LOG1 {callee} SELFDESTRUCT",
         callee="0 0 LOG0 0 0 REVERT",
@@ -169,7 +169,7 @@ def test_calls_are_told_with_logs_that_have_lasted_and_with_those_that_never_beg
     assert "calls" not in node("debug_traceTransaction", sent, options)
 
 
-def test_a_call_that_is_in_no_block_is_traced_on_what_is_supposed() -> None:
+def test_trace_call_applies_overrides_and_transaction_index() -> None:
     node = Node(counter="0 SLOAD 1 ADD 0 SSTORE")
     counter = node.at["counter"]
     supposed = {counter: {"stateDiff": {f"0x{0:064x}": f"0x{41:064x}"}}}
@@ -209,7 +209,7 @@ def test_what_cannot_be_traced_is_refused_in_geths_words() -> None:
     assert node("debug_traceTransaction", sent).startswith("missing trie node ")
 
 
-def test_who_keeps_every_state_traces_and_calls_and_proves_at_any_block(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_archive_node_traces_calls_and_proves_at_any_block(monkeypatch: pytest.MonkeyPatch) -> None:
     every = partial(ChainLimits, flush_blocks=1, history_depth=HISTORY_ALL, undo_depth=2)
     monkeypatch.setattr("raclette.chain.chain.ChainLimits", every)
     node = Node(counter="0 SLOAD 1 ADD DUP1 0 SSTORE 0 MSTORE 32 0 RETURN")
@@ -223,7 +223,7 @@ def test_who_keeps_every_state_traces_and_calls_and_proves_at_any_block(monkeypa
 
 
 def test_parity_lists_calls_with_their_places_in_the_tree() -> None:
-    """The caller sends one call that fails, one that never begins, and one to a precompile; then it is gone."""
+    """The caller makes a call that fails, one that never begins, and one to a precompile; then it self-destructs."""
     node = Node(
         caller="0 0 0 0 0 {callee} 9_000 CALL 0 0 0 0 9 {callee} 1 CALL 0 0 0 0 4 GAS STATICCALL {callee} SELFDESTRUCT",
         callee="0 0 0 0 0 0 0 CALL 7 JUMP",

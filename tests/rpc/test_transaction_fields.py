@@ -1,4 +1,4 @@
-"""Fields that JSON-RPC shows of each type of Ethereum transaction (execution-apis, `TransactionInfo`)."""
+"""Tests of the JSON-RPC fields of each type of Ethereum transaction (execution-apis, `TransactionInfo`)."""
 
 import pytest
 

@@ -1,4 +1,4 @@
-"""RPC beside consensus on one loop, with a clock that only work moves."""
+"""Tests of how RPC requests share the event loop with consensus, on a fake CPU clock."""
 
 import asyncio
 from collections.abc import Awaitable, Callable
@@ -85,7 +85,7 @@ def test_a_short_request_does_not_queue_behind_long_ones() -> None:
     run(story)
 
 
-def test_a_question_does_not_queue_behind_hundreds_of_batches_that_came_with_it() -> None:
+def test_short_request_does_not_queue_behind_hundreds_of_new_batches() -> None:
     async def story(clock: Clock, turns: LoopTimeBudget) -> None:
         async def steps(count: int) -> None:
             for _ in range(count):

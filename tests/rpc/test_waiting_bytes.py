@@ -1,4 +1,4 @@
-"""Answers and notifications that a client does not take: counted in bytes, for each client and for all."""
+"""Tests of the memory budget for answers and notifications that a client has not read, per client and in total."""
 
 import asyncio
 import json

@@ -1,4 +1,4 @@
-"""web3.py and eth-account as the clients, over real HTTP: what a wallet does works, and what it computes agrees."""
+"""Tests with web3.py and eth-account as clients over HTTP: wallet operations work, and hashes and proofs agree."""
 
 import httpx
 import pytest
@@ -33,7 +33,7 @@ def web3(world: World) -> Web3:
 
 
 def pay(web3: Web3, sender: LocalAccount, to: str, value: int, **fields: object) -> HexBytes:
-    """What a wallet does: nonce, fees and gas asked from the node, signed here."""
+    """Pay as a wallet does: get nonce, fees and gas from the node, and sign locally."""
     tip = web3.eth.max_priority_fee
     transaction = {
         "chainId": web3.eth.chain_id,
@@ -49,7 +49,7 @@ def pay(web3: Web3, sender: LocalAccount, to: str, value: int, **fields: object)
 
 
 def test_a_browser_wallet_is_answered_all_that_it_asks_first(world: World) -> None:
-    """On a chain without contracts, too. What MetaMask asks when it has been told of a network."""
+    """These are MetaMask's first requests to a new network; they work on a chain without contracts, too."""
     who, nowhere = wallet(0).address, "0x" + "b1" * 20
     questions = {
         "eth_chainId": [],
@@ -181,10 +181,8 @@ def _check_blocks(world: World, web3: Web3, later: int) -> None:
         assert len(raw) == 2 + 2 * block["size"]
 
 
-def test_a_block_that_says_more_than_ethereum_allows_is_read_with_and_without_a_middleware(
-    world: World, web3: Web3
-) -> None:
-    """simplex and senate write proofs there. A program that has web3.py's middleware for such chains keeps it."""
+def test_long_extra_data_is_readable_with_and_without_the_poa_middleware(world: World, web3: Web3) -> None:
+    """simplex and senate store proofs there. A program that uses web3.py's middleware for such chains still works."""
     world.mine()
     block = web3.eth.get_block("latest")
     assert (block["extraData"], block["consensusData"]) == (EXTRA_DATA[:32], "0x" + EXTRA_DATA.hex())  # type: ignore[typeddict-item]

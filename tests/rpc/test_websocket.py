@@ -1,4 +1,4 @@
-"""Over WebSocket: requests as over HTTP, and subscriptions; web3.py as the client, then a bare one for the edges."""
+"""Tests of JSON-RPC over WebSocket: requests and subscriptions, with web3.py and with a raw client for edge cases."""
 
 import asyncio
 import json
@@ -125,7 +125,7 @@ def test_subscribing_wrongly_is_an_error(tight: World) -> None:
 
 
 def test_a_connection_may_end_at_any_moment(world: World, caplog: pytest.LogCaptureFixture) -> None:
-    """While it is told of a block, while a goodbye is on its way, without any: nothing of it is an error of ours."""
+    """Connections end during a notification, with a close frame or without one; the server logs no error."""
 
     async def visit(number: int) -> None:
         client = await connect(world.ws_url, close_timeout=0.1)
