@@ -1,4 +1,4 @@
-"""Kernels do what their text says in Python, for every input, also where machine code alone would be undefined."""
+"""Tests of the kernel compiler (a Python subset to machine code): results are defined for every input."""
 
 import ctypes
 import sys
@@ -26,7 +26,7 @@ def cache(tmp_path_factory: pytest.TempPathFactory) -> Path:
 
 @pytest.fixture
 def module(tmp_path: Path, monkeypatch: pytest.MonkeyPatch):
-    """Makes a kernel module of its text."""
+    """Provide a function that makes a kernel module from source text."""
 
     def make(text: str) -> ModuleType:
         (tmp_path / "written_kernel.py").write_text(HEAD + text)
@@ -39,7 +39,7 @@ def module(tmp_path: Path, monkeypatch: pytest.MonkeyPatch):
 
 @pytest.fixture
 def compiled(module, cache: Path):
-    """A function of that name and so many integers, from the text of its module."""
+    """Provide a function that compiles source text and returns a named function of integer parameters."""
 
     def make(text: str, name: str, parameters: int):
         ir = translate([module(text)])
@@ -104,7 +104,7 @@ def pick(number: u64) -> u64:
     assert [pick(number) for number in (1, 2, 3, 4, 7, 8)] == [10, 20, 10, 0, 70, 70]
 
 
-def test_only_the_side_that_matters_is_looked_at(compiled) -> None:
+def test_conditionals_and_boolean_operators_short_circuit(compiled) -> None:
     text = """
 @exported
 def peek(at: u64) -> u64:
@@ -116,7 +116,7 @@ def peek(at: u64) -> u64:
     assert [peek(0), peek(ctypes.addressof(here))] == [9, 6]
 
 
-def test_what_machines_leave_undefined_has_a_result(compiled) -> None:
+def test_oversized_shifts_division_by_zero_and_bad_indexes_are_defined(compiled) -> None:
     text = """
 PRIMES = (2, 3, 5)
 
@@ -177,7 +177,7 @@ def mix(at: u64) -> u64:
     assert int.from_bytes(memory[size + 8 : size + 40], "little") == (swapped * wide + 1) % WORD
 
 
-def test_four_words_are_worked_on_side_by_side(compiled) -> None:
+def test_vector_lanes_compute_four_words_in_parallel(compiled) -> None:
     text = """
 @exported
 def weave(at: u64, more: u64) -> u64:
@@ -237,7 +237,7 @@ def test_large_entries_of_a_table_need_a_constant_index(module) -> None:
         translate([module("TABLE = (1 << 64 | 5, 7)\ndef read(a: u64) -> u64:\n    return u64(TABLE[a])\n")])
 
 
-def test_a_case_that_also_fits_all_others_does_so(compiled) -> None:
+def test_or_pattern_with_a_wildcard_matches_everything(compiled) -> None:
     text = "@exported\ndef f(a: u64) -> u64:\n    match a:\n        case 3:\n            return 30\n"
     f = compiled(text + "        case 1 | _:\n            return 5\n    return 9\n", "f", 1)
     assert [f(number) for number in (1, 2, 3)] == [5, 5, 30]

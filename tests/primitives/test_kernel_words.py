@@ -1,4 +1,4 @@
-"""Functions that a seed makes up mean the same compiled as in Python, where words wrap around."""
+"""Differential test of the kernel compiler: random functions give the same results compiled and interpreted."""
 
 import ctypes
 import operator
@@ -32,7 +32,7 @@ ANSWERS = {
 
 
 class Word:
-    """An integer of so many bits, by the rules that the language states."""
+    """A fixed-width integer that wraps around, as the kernel language specifies."""
 
     def __init__(self, value, bits):
         self.value, self.bits = int(value) % 2**bits, bits
@@ -81,7 +81,7 @@ PYTHON = {f"u{bits}": lambda value, bits=bits: Word(value, bits) for bits in WID
 
 
 class Author:
-    """Variables are `a64`, `b64`, `a256` …: a letter and a width."""
+    """A generator of random kernel functions. Variables are a letter and a width: `a64`, `b64`, `a256`."""
 
     def __init__(self, seed):
         self.random = Random(seed)
@@ -112,7 +112,7 @@ class Author:
         return f"({self.variable(bits, depth)} {random.choice(signs)} {self.value(bits, depth - 1)})"
 
     def variable(self, bits, depth):
-        """A value that has its width, as constants have not."""
+        """Return an expression of a fixed width, which a constant does not have."""
         return f"(a{bits} ^ {self.value(bits, depth - 1)})" if depth > 1 else f"b{bits}"
 
     def truth(self, depth):
@@ -175,7 +175,7 @@ class Author:
         return f"@exported\ndef {name}(x: u64, y: u64) -> u64:\n{body}\n    return {sums} ^ u64(a256 >> 190)\n"
 
 
-def test_what_a_seed_writes_means_the_same_as_in_python(tmp_path: Path, monkeypatch) -> None:
+def test_random_functions_compute_the_same_compiled_as_in_python(tmp_path: Path, monkeypatch) -> None:
     names = [f"f{seed}" for seed in range(FUNCTIONS)]
     texts = [Author(seed).function(name) for seed, name in enumerate(names)]
     (tmp_path / "made_up_kernel.py").write_text(HEAD + "\n".join(texts))

@@ -1,4 +1,4 @@
-"""A private key is found in whatever kind of file somebody kept it."""
+"""Tests of importing a private key from the file formats of other wallets and tools."""
 
 import json
 from hashlib import pbkdf2_hmac
@@ -90,7 +90,7 @@ def test_a_recovery_phrase_gives_its_first_account() -> None:
         ("{", "not JSON"),
     ],
 )
-def test_what_holds_no_key_says_why_and_repeats_nothing(text: str, said: str) -> None:
+def test_file_without_a_key_is_refused_without_echoing_its_content(text: str, said: str) -> None:
     with pytest.raises(Misuse) as caught:
         read_key(text, lambda: "fondue")
     assert said in str(caught.value)

@@ -1,4 +1,4 @@
-"""Account keys against eth-keys and published vectors."""
+"""Tests of account keys, signatures and addresses against eth-keys and published vectors."""
 
 import contextlib
 

@@ -1,4 +1,4 @@
-"""Keystores: ours and eth-account's are the same files."""
+"""Tests of encrypted keystores: compatibility with eth-account and older wallets, and damaged files."""
 
 import json
 import sys
@@ -104,14 +104,14 @@ def test_a_damaged_file_never_raises_anything_but_misuse(field: str, value: obje
         ("r", 1 << 20),
     ],
 )
-def test_cost_beyond_sense_is_refused_before_it_is_paid(parameter: str, value: float) -> None:
+def test_excessive_kdf_cost_is_refused_before_deriving(parameter: str, value: float) -> None:
     stored = fast()
     stored["crypto"]["kdfparams"][parameter] = value
     with pytest.raises(Misuse, match="kdfparams"):
         decrypt_key(stored, "correct horse")
 
 
-def test_wallets_differ_in_how_they_write_the_same_keystore() -> None:
+def test_keystore_opens_in_the_spellings_of_other_wallets() -> None:
     stored = fast()
     crypto = stored.pop("crypto")
     crypto["ciphertext"] = "0x" + crypto["ciphertext"].upper()
@@ -138,7 +138,7 @@ def test_a_keystore_of_2015_opens() -> None:
     [("", ""), (" two words ", " two words "), ("word", " word "), ("K\u00e4se", "Ka\u0308se"),
      ("Ka\u0308se", "K\u00e4se"), ("\ufb01sh", "\ufb01sh"), ("fish", "\ufb01sh")],
 )  # fmt: skip
-def test_a_passphrase_opens_what_it_closed_on_another_system(kept: str, typed: str) -> None:
+def test_passphrase_matches_across_unicode_forms_and_spaces(kept: str, typed: str) -> None:
     assert decrypt_key(sealed(KEY.secret, kept.encode()), typed).secret == KEY.secret
 
 

@@ -1,4 +1,4 @@
-"""Copies of objects that refer to each other in long chains."""
+"""Tests of deep-copying long chains of linked objects without exceeding the recursion limit."""
 
 from copy import deepcopy
 from itertools import pairwise

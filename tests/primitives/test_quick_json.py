@@ -1,4 +1,4 @@
-"""Large JSON is read by a quick parser, exactly where it reads what the careful one does."""
+"""Tests of the fast JSON parser for large files: it is used only where it agrees with the strict one."""
 
 import json
 
@@ -35,5 +35,5 @@ def test_plain_json_is_read_quickly() -> None:
         "",
     ],
 )
-def test_what_the_two_would_read_otherwise_is_left_to_the_careful_one(text: str) -> None:
+def test_fast_parser_leaves_ambiguous_input_to_the_strict_one(text: str) -> None:
     assert parse_quickly(text, 16) is None

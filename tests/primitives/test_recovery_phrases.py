@@ -1,4 +1,4 @@
-"""Recovery phrases as wallets print them and people copy them: the same account, or a refusal with its cause."""
+"""Tests of reading BIP-39 phrases and keys from pasted text: the right account, or a refusal with its cause."""
 
 import json
 

@@ -1,4 +1,4 @@
-"""Sealed memos: who reads them, and what becomes of copies."""
+"""Tests of encrypted (sealed) memos: only sender and receiver can read them, and copies do not decrypt."""
 
 import pytest
 from hypothesis import given, settings
@@ -36,7 +36,7 @@ def opened(
 
 @given(st.binary(max_size=300), st.integers(0, 2**64 - 1))
 @settings(max_examples=30)
-def test_receiver_and_sender_read_a_memo_and_nobody_else(text: bytes, nonce: int) -> None:
+def test_only_receiver_and_sender_can_read_a_memo(text: bytes, nonce: int) -> None:
     data = sealed(text, nonce)
     assert is_sealed(data)
     assert len(data) == len(text) + MEMO_OVERHEAD_BYTES
@@ -59,7 +59,7 @@ def test_a_memo_copied_into_another_transaction_does_not_open() -> None:
 
 
 def test_a_replaced_transaction_shares_no_key_with_the_one_it_replaces() -> None:
-    """Same nonce, other text: one key stream for both would show their difference to everybody."""
+    """Same nonce, different text: one key stream for both would reveal the XOR of the texts."""
     first, second = sealed(b"pay the rent"), sealed(b"buy the wine")
     assert first[5:38] != second[5:38]
     assert first[38:70] != second[38:70]

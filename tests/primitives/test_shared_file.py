@@ -1,4 +1,4 @@
-"""Records of shared files and their encryption: format 1 as chains keep it, and what strangers may write."""
+"""Tests of shared file records and their encryption: the stored format 1, and malformed records."""
 
 import json
 import os

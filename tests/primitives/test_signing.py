@@ -1,4 +1,4 @@
-"""Which signatures of nodes hold: every replica has to say the same, with whatever version of the library."""
+"""Tests of Ed25519 verification: all replicas must accept the same signatures, whatever the library's version."""
 
 from hashlib import sha512
 
@@ -11,14 +11,13 @@ ORDER = 2**252 + 27742317777372353535851937790883648493
 
 
 def test_a_signature_that_holds_only_up_to_the_cofactor_is_refused() -> None:
-    """RFC 8032, 5.1.7, leaves it open. Whoever has the key can make such a signature; a version of the library that
-    takes it would accept entries of the roll, and votes, that others refuse."""
+    """RFC 8032, 5.1.7, allows both. A key's owner can make such a signature, and split the nodes on it."""
     seed, digest = bytes(32), b"\x07" * 32
     author = Ed25519Signer(seed).public_key
     secret = int.from_bytes(sha512(seed).digest()[:32], "little") & 2**254 - 8 | 2**254
     point = crypto_scalarmult_ed25519_base_noclamp((5).to_bytes(32, "little"))
     odd, y = divmod(int.from_bytes(point, "little"), 2**255)
-    # The same point, and that with the one of order 2, (0, -1), added to it: (-x, -y).
+    # First the point itself, then its sum with the point of order 2, (0, -1), which is (-x, -y).
     for added, r in ((False, point), (True, ((1 - odd) * 2**255 + FIELD - y).to_bytes(32, "little"))):
         challenge = int.from_bytes(sha512(r + author + digest).digest(), "little")
         s = (5 + challenge * secret) % ORDER

@@ -1,4 +1,4 @@
-"""What people type and paste: one table of spellings for each kind of value, and what the others are told."""
+"""Tests of parsing typed or pasted addresses, node ids, amounts, numbers and names, and of the error messages."""
 
 import pytest
 
@@ -86,7 +86,7 @@ def test_an_amount_is_read_as_people_write_it(typed: str, wei: int) -> None:
         ("5 florin", "unknown unit 'florin'"),
     ],
 )
-def test_what_could_be_two_amounts_is_none_and_says_what_to_type(typed: str, said: str) -> None:
+def test_ambiguous_amount_is_refused_with_a_hint(typed: str, said: str) -> None:
     with pytest.raises(ConfigError, match="is not an amount") as caught:
         parse_amount(typed)
     assert said in str(caught.value)
@@ -103,7 +103,7 @@ def test_a_number_is_read_by_one_rule(typed: str, number: float | None) -> None:
     assert (found, type(found)) == (number, type(number))
 
 
-def test_a_name_that_cannot_be_leads_to_one_that_can() -> None:
+def test_invalid_name_gets_a_valid_suggestion() -> None:
     for typed, name in (("Bob", "bob"), (" My Savings ", "my-savings"), ("J\u00fcrgen_2", "jurgen-2"), ("\u738b", "")):
         assert as_name(typed) == name
     assert {"bbo", "bo", "bib", "bobb"} <= set(one_slip_away("bob"))

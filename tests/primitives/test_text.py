@@ -1,4 +1,4 @@
-"""Whatever an editor makes of a file, its text is the same; what cannot be read says why."""
+"""Tests of decoding and parsing TOML and JSON text: any editor's encoding works, and errors name line and cause."""
 
 import shlex
 
@@ -26,7 +26,7 @@ def test_a_text_is_the_same_however_it_was_saved(data: bytes) -> None:
 
 
 @pytest.mark.parametrize("encoding", ["cp1252", "latin-1", "utf-16-le", "utf-16-be"])
-def test_an_encoding_that_nothing_names_is_refused_with_line_and_remedy(encoding: str) -> None:
+def test_unmarked_encoding_is_refused_with_line_and_remedy(encoding: str) -> None:
     with pytest.raises(ConfigError, match=r"not UTF-8 \(line 2\): save it as UTF-8"):
         decode(b"seeds = [1]\r\n" + "title = 'Käse'".encode(encoding))
 
@@ -91,7 +91,7 @@ def test_a_mistake_in_json_names_its_line_and_its_cause(text: str, said: str) ->
         ('add "a \u201cb\u201d \u2013c" \u2014 \u22125', ["add", "a \u201cb\u201d \u2013c", "\u2014", "-5"]),
     ],
 )
-def test_typography_of_word_processors_is_typed_signs(line: str, words: list[str]) -> None:
+def test_typographic_quotes_and_dashes_become_ascii(line: str, words: list[str]) -> None:
     assert shlex.split(with_plain_signs(line), comments=True) == words
 
 

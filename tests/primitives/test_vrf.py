@@ -1,4 +1,4 @@
-"""The verifiable random function: the published vectors, one output for one input, and nothing else accepted."""
+"""Tests of the verifiable random function (RFC 9381): published vectors, unique outputs, and invalid proofs."""
 
 from typing import Any
 
@@ -101,7 +101,7 @@ def test_keys_and_gammas_outside_the_prime_order_group_are_refused(point: bytes)
     assert vrf.verify(KEY.public_key, b"alpha", point + PROOF[32:]) is None
 
 
-def test_a_response_written_in_a_second_way_is_refused() -> None:
+def test_non_canonical_response_is_refused() -> None:
     order = 2**252 + 27742317777372353535851937790883648493
     response = int.from_bytes(PROOF[48:], "little") + order
     assert vrf.verify(KEY.public_key, b"alpha", PROOF[:48] + response.to_bytes(32, "little")) is None
@@ -126,7 +126,7 @@ def test_outputs_of_many_inputs_are_uniform_bytes() -> None:
     assert sum((count - 30) ** 2 / 30 for count in counts) < 37.7
 
 
-# --- lots at the gate -------------------------------------------------------------------------------------------------
+# Lots (VRF outputs with their proofs), as the gate verifies them
 
 ALPHA = digest_of("test", 1)
 REAL = Ed25519Signer(bytes(range(32)))
