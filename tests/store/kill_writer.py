@@ -1,4 +1,4 @@
-"""The victim of test_kill.py: writes votes and blocks as a node does, and says on stdout what is safe.
+"""Child process of test_kill.py: writes votes and blocks as a node does, and reports each one that is synced.
 
 Usage: python kill_writer.py DIRECTORY. Prints "vote N" or "block N" once N is written and synced.
 """
@@ -25,7 +25,7 @@ def record_key(number: int, i: int) -> bytes:
 
 
 def value_of(number: int, i: int) -> bytes:
-    """What every record must hold: made from its place, so that a wrong one is seen."""
+    """Return a record's value, derived from its position so that a wrong one is detected."""
     return f"block {number} record {i} ".encode() * 4
 
 

@@ -1,4 +1,4 @@
-"""Files that keys, settings and states are written to: complete and on disk, or as they were."""
+"""Tests of atomic, durable writes of key, settings and state files: after a crash a file is either old or new."""
 
 import os
 import re
@@ -21,12 +21,12 @@ _OUTPUTS = {"cli/playback.py", "cli/scenarios.py", "cli/sim.py", "cli/testbed/re
 
 
 class PowerCut(BaseException):
-    """Nothing after it is executed."""
+    """A simulated power loss."""
 
 
 @pytest.fixture
 def calls(monkeypatch):
-    """What is asked of the system, in order; the process ends instead of call number `calls.last`."""
+    """Record the file system calls in order; raise PowerCut instead of call number `calls.last`."""
 
     class Calls(list):
         last = None
@@ -51,7 +51,7 @@ def calls(monkeypatch):
 
 
 def is_safe(path, calls):
-    """Was its content synced, then its name given, then its folder synced?"""
+    """Return whether the content was synced, then the file named, then its folder synced."""
     file, folder = path.stat().st_ino, path.parent.stat().st_ino
     named = max(index for index, (name, inode) in enumerate(calls) if name != "fsync" and inode == file)
     return ("fsync", file) in calls[:named] and ("fsync", folder) in calls[named:]

@@ -1,4 +1,4 @@
-"""kill -9 at random moments: nothing acknowledged is lost, nothing is half applied."""
+"""Crash test of the RocksDB store: after SIGKILL at any moment no synced write is lost and no batch is partial."""
 
 import signal
 import subprocess

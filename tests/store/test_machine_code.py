@@ -1,4 +1,4 @@
-"""Machine code is made once, however many start together."""
+"""Tests of the cache of compiled machine code: compiled once under a lock, and not trusted when damaged."""
 
 import fcntl
 import os
@@ -15,7 +15,7 @@ from raclette.primitives.kernel import keccak
 FIVE = "define i64 @five() { ret i64 5 }"
 
 
-def test_who_comes_while_another_compiles_waits_and_takes_what_that_one_made(tmp_path: Path) -> None:
+def test_concurrent_start_waits_for_the_first_compilation_and_reuses_it(tmp_path: Path) -> None:
     compiled: list[str] = []
 
     def compiling(who: str, meanwhile: Thread | None = None) -> str:

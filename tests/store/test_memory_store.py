@@ -1,4 +1,4 @@
-"""The store in memory: passes the exam, and crashes as a log on a disk would."""
+"""Tests of the in-memory store: it passes the store exam, and its crash model behaves like a write-ahead log."""
 
 import pytest
 

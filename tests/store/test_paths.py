@@ -1,4 +1,4 @@
-"""Paths as people write them in settings."""
+"""Tests of parsing paths in settings: home folder, variables, quotes, file URLs, and error messages."""
 
 from pathlib import Path
 
@@ -10,7 +10,7 @@ from raclette.store.paths import parse_path
 
 @pytest.fixture(autouse=True)
 def home(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
-    """A home folder, and another one to stand in."""
+    """Set a temporary home folder, and change to a separate working directory."""
     (tmp_path / "here").mkdir()
     monkeypatch.chdir(tmp_path / "here")
     monkeypatch.setenv("HOME", str(tmp_path))

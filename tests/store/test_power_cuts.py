@@ -1,4 +1,4 @@
-"""A power cut keeps what was synced, and of the rest any pages: the database opens, and nothing promised is missing."""
+"""Tests of simulated power loss, which drops any unsynced pages: the database opens and keeps all synced writes."""
 
 import os
 import shutil
@@ -19,7 +19,7 @@ PAGE = 4096
 
 
 class MemoryDisk:
-    """The simulator's."""
+    """The simulator's disk: a MemoryStore with its crash model."""
 
     def __init__(self) -> None:
         self.store = MemoryStore(crash_model=True)
@@ -83,7 +83,7 @@ class PageCache:
 
 
 @pytest.mark.parametrize("lost", ["the log", "half of the log", "what is in the log", "CURRENT"])
-def test_a_synced_vote_that_is_gone_is_never_taken_for_one_that_never_was(tmp_path: Path, lost: str) -> None:
+def test_missing_synced_vote_is_reported_as_damage(tmp_path: Path, lost: str) -> None:
     store = RocksStore(tmp_path / "db")
     store.write(batch_of((Table.CONSENSUS, b"vote", b"for block 7")))
     store.sync()

@@ -1,4 +1,4 @@
-"""Who only reads a database leaves it as it is, and is not misled by a node that writes to it."""
+"""Tests of read-only access to a database: it changes no file, and is consistent beside a running writer."""
 
 from pathlib import Path
 from threading import Event, Thread
@@ -31,7 +31,7 @@ def test_reading_changes_no_file_and_needs_no_right_to_write(tmp_path: Path) -> 
         db.chmod(0o755)
 
 
-def test_a_database_is_whole_to_who_reads_it_beside_a_busy_writer(tmp_path: Path) -> None:
+def test_reader_sees_an_intact_database_beside_a_busy_writer(tmp_path: Path) -> None:
     store = open_store(tmp_path / "db", 7, GENESIS)
     value, done = Random(1).bytes(3000), Event()
 

@@ -1,4 +1,4 @@
-"""The store on disk: the exam, durability across reopening, whose database it is, and what damage looks like."""
+"""Tests of the RocksDB store: the store exam, reopening, chain identity, locking, and detection of damage."""
 
 import itertools
 import os
@@ -138,7 +138,7 @@ def test_a_file_in_the_way_is_refused(tmp_path: Path) -> None:
 
 
 def flip(path: Path, where: float) -> None:
-    """Turn over one byte at a fraction of the file."""
+    """Invert one byte at a fraction of the file's length."""
     data = bytearray(path.read_bytes())
     data[int(len(data) * where)] ^= FLIP
     path.write_bytes(data)

@@ -1,4 +1,4 @@
-"""A database opens although the system's folders for temporary files are full or cannot be written."""
+"""Tests of opening a database when the system's temporary folders are full or read-only."""
 
 import errno
 import os

@@ -1,4 +1,4 @@
-"""Random operations against dictionaries, with reopening and crashes in between."""
+"""Model-based tests of the stores: random operations, reopening and crashes, compared with a dictionary."""
 
 from pathlib import Path
 from tempfile import TemporaryDirectory

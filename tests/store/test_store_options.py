@@ -1,4 +1,4 @@
-"""Settings of tables: they change how a database is stored, never what is in it."""
+"""Tests of table options: they change how a database is stored, never its content."""
 
 from pathlib import Path
 
@@ -16,7 +16,7 @@ ROWS = 300
 
 
 def chosen(options: TableOptions) -> StoreOptions:
-    """These for bodies."""
+    """Return store options with these for the bodies table."""
     return StoreOptions({**TABLE_OPTIONS, Table.BODIES: options})
 
 
@@ -42,7 +42,7 @@ def test_a_database_is_read_and_continued_under_every_other_setting(tmp_path: Pa
 
 @pytest.mark.parametrize("compression", Compression)
 def test_each_accepted_compression_makes_files_smaller(tmp_path: Path, compression: Compression) -> None:
-    """RocksDB stores blocks as they are where a library for them does not work, without a word."""
+    """RocksDB silently stores blocks uncompressed if a compression library does not work."""
     store = RocksStore(tmp_path, options=chosen(TableOptions(compression)))
     batch = Batch()
     for row in range(ROWS):

@@ -1,4 +1,4 @@
-"""`raclette db stats` and `check`: the figures mean what they say."""
+"""Tests of the statistics and table checks behind `raclette db stats` and `raclette db check`."""
 
 import shutil
 from dataclasses import replace
@@ -42,7 +42,7 @@ def test_stats_tell_keys_bytes_and_compression_of_each_table(tmp_path: Path) -> 
 
 
 def counts_in(path: Path) -> dict[str, dict[str, int | None]]:
-    """As another process reads them."""
+    """Return the statistics by table, as another process reads them."""
     reader = RocksStore(path, read_only=True)
     rows = {entry.table: entry.as_json() for entry in table_stats(reader)}
     reader.close()

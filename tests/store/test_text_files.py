@@ -1,4 +1,4 @@
-"""Files that people save as text."""
+"""Tests of reading text files that users edit, and that the source never depends on the locale's encoding."""
 
 import ast
 import re
@@ -26,7 +26,7 @@ def test_a_file_that_cannot_be_read_is_named_with_the_line(tmp_path: Path) -> No
     assert read_json(file) == {"a": "Käse"}
 
 
-# Where text is read that came with Raclette, that it wrote itself, or that the kernel has.
+# Modules that read only text that ships with Raclette, that it wrote itself, or that the kernel provides.
 _OWN = {
     "cli/app.py",
     "cli/benchmarks/all.py",
@@ -44,7 +44,7 @@ _OWN = {
 _TEXT_MODE = re.compile(r"[rwax]\+?t?")
 
 
-def test_nobody_reads_what_people_saved_in_another_way_or_writes_in_the_locale_s_encoding() -> None:
+def test_source_reads_user_files_through_text_files_and_names_every_encoding() -> None:
     source = Path(raclette.__file__).parent
     for path in source.rglob("*.py"):
         text, name = path.read_text("utf-8"), path.relative_to(source).as_posix()
