@@ -1,4 +1,4 @@
-"""What people do with `raclette.testing`, beside what docs/testing.md shows."""
+"""Tests of `raclette.testing`, the library for testing contracts, beyond the examples in docs/testing.md."""
 
 import asyncio
 import copy
@@ -64,7 +64,7 @@ def test_a_refusal_says_why_in_the_contracts_own_words(chain):
         strict.revertWithMessage.send(gas=21_200)
 
 
-def test_everybody_can_be_the_sender_but_has_to_pay(chain, token):
+def test_any_address_can_send_but_has_to_pay(chain, token):
     whale = chain.account(SOMEBODY)
     with pytest.raises(Refused, match="insufficient funds"):
         token.approve(chain.accounts[0], 5, sender=whale)
@@ -75,7 +75,7 @@ def test_everybody_can_be_the_sender_but_has_to_pay(chain, token):
     assert 0 < whale.balance < ETHER
 
 
-def test_values_are_pythons_and_addresses_are_text(chain, token):
+def test_contract_calls_take_python_values_and_text_addresses(chain, token):
     tuples = chain.deploy(TUPLE_CONTRACT_DATA)
     given = (1, [2, 3], [(4, [True, False], [str(chain.accounts[0]), token])])
     assert tuples.method(given) == (1, [2, 3], [(4, [True, False], [chain.accounts[0], token.address])])
@@ -89,13 +89,13 @@ def test_values_are_pythons_and_addresses_are_text(chain, token):
 
 
 def test_an_event_of_an_unknown_contract_is_told_as_it_stands_in_the_log(chain):
-    # Logs nothing, with the topic 1.
+    # Emits a log with topic 1 and no data.
     chain.account(SOMEBODY).code = bytes.fromhex("60015f5fa100")
     (event,) = chain.send(SOMEBODY).events
     assert (event.contract.lower(), event.name, event["topics"]) == (SOMEBODY, "", ((1).to_bytes(32),))
 
 
-def test_time_goes_on_when_somebody_says_so(chain):
+def test_chain_time_advances_only_by_mining_or_assignment(chain):
     before = chain.time
     chain.mine(3)
     assert chain.time == before + 3
@@ -105,7 +105,7 @@ def test_time_goes_on_when_somebody_says_so(chain):
         chain.time = before
 
 
-def test_a_test_can_go_on_with_the_chain_of_a_node():
+def test_chain_can_fork_the_state_of_a_node():
     node = World()
     address, token = node.create("Token", "Cheese", "CHS")
     node.send(to=address, data="0x" + token.call("mint", bytes.fromhex(SOMEBODY[2:]), 7).hex())
@@ -120,7 +120,7 @@ def test_a_test_can_go_on_with_the_chain_of_a_node():
     node.close()
 
 
-def test_nobody_can_undo_a_reset():
+def test_undoing_fails_after_a_reset():
     with Chain(accounts=1) as chain:
         with pytest.raises(Misuse, match="was reset meanwhile"), chain.undoing():
             chain.request("anvil_reset")

@@ -1,4 +1,4 @@
-"""What comes with `raclette[testing]`, and what is said where it is missing."""
+"""Tests of the `raclette[testing]` extra: the examples in docs/testing.md pass, and a missing library is named."""
 
 import re
 import sys
@@ -11,7 +11,7 @@ import raclette.testing
 PAGE = Path(__file__).parents[2] / "docs" / "testing.md"
 
 
-def test_what_the_page_says_passes(tmp_path):
+def test_examples_of_the_testing_page_pass(tmp_path):
     pieces = re.findall(r"```python\n# (\S+)\n(.*?)```", PAGE.read_text("utf-8"), re.DOTALL)
     assert len(pieces) == 3
     for name, text in pieces:

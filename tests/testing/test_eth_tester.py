@@ -1,4 +1,4 @@
-"""eth-tester's own exam of backends, on ours."""
+"""Tests of `RacletteBackend` with eth-tester's own test suite for backends."""
 
 import pytest
 from eth_tester import EthereumTester
@@ -44,7 +44,7 @@ def test_web3_understands_why_a_contract_refuses(eth_tester):
 
 
 class TestBackend(BaseTestBackendDirect):
-    """But for what py-evm alone can answer: errors of its own, and a history of fees whose blocks go backwards."""
+    """eth-tester's suite, without the tests specific to py-evm: its own errors, and its reversed fee history."""
 
     test_get_fee_history = test_get_fee_history_fails = None
     test_send_raw_transaction_invalid_rlp_transaction = test_send_raw_transaction_invalid_raw_transaction = None

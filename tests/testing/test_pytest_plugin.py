@@ -1,4 +1,4 @@
-"""The pytest plugin restores chains when a scope ends, and not before."""
+"""Tests of the pytest plugin: it restores chains when a fixture's scope ends, and not before."""
 
 import pytest
 
