@@ -1,7 +1,6 @@
-"""What web3.py's own tests of a node ask for, from a development chain: the contracts and blocks that
-`tests/integration` of its repository prepares for geth.
+"""Fixtures that run web3.py's own node tests against a development chain, which is restored for each test.
 
-Each test finds the chain as the first one did.
+They provide the contracts and blocks that `tests/integration` of web3.py's repository prepares for geth.
 """
 
 import asyncio
@@ -28,7 +27,7 @@ from raclette.dev.chain import DevChain
 from raclette.dev.opening import Plan, keys_of, make_genesis
 
 HERE = Path(__file__).parent
-# The tests know it: the letters of "web3py".
+# The chain id that the tests expect: the letters of "web3py".
 CHAIN_ID = 131277322940537
 # Tests for which transactions have to wait, and those that want blocks though nothing happens. For all others, each
 # transaction has a block at once.
@@ -43,9 +42,9 @@ CONTRACTS = {
     "panic_errors": PANIC_ERRORS_CONTRACT_DATA,
     "storage": STORAGE_CONTRACT_DATA,
 }
-# Of all tests, `make test` takes each so-many-th, and `make web3-tests` every one.
+# `make test` runs every EVERY-th test; `make web3-tests` runs all.
 EVERY = 31
-# What no answer of ours can mend.
+# Tests that fail with any node.
 KNOWN = {
     "test_invalid_eth_sign_typed_data": "web3.py waits for an error of its own, which no node's answer becomes",
     "AsyncEth::test_eth_sign_typed_data": "web3.py looks for names in the structure, and fails before it asks",
@@ -55,10 +54,10 @@ LOG_DOUBLE_WITH_INDEX, LOGGED = 9, (12345, 54321)
 
 
 def pytest_collection_modifyitems(items):
-    """Hears of all tests, wherever they are."""
+    """Mark and select this folder's tests; pytest passes the tests of all folders."""
     ours = [item for item in items if item.path.parent == HERE]
     for item in ours:
-        # web3.py's own, of requests that it gives up.
+        # web3.py causes this warning itself, for requests that it abandons.
         item.add_marker(pytest.mark.filterwarnings("ignore:coroutine .* was never awaited"))
         for name, reason in KNOWN.items():
             if name in item.nodeid:
@@ -80,7 +79,7 @@ def pytest_pyfunc_call(pyfuncitem):
 
 @pytest.fixture(autouse=True)
 def nobody_else(monkeypatch):
-    """Some tests ask for files of `https://web3.py`, and expect to get none. Nothing leaves this machine."""
+    """Block all connections except loopback: some tests request `https://web3.py` and expect a failure."""
     find, connect = socket.getaddrinfo, socket.socket.connect
 
     def find_here(host, *rest, **more):
@@ -146,7 +145,7 @@ def loop():
 
 @pytest.fixture
 def async_w3(chain, loop, request):
-    """Over the wire that the test's file names."""
+    """Provide a client with the transport that the test module names in `WIRE`."""
     if request.module.WIRE == "websocket":
         provider = WebSocketProvider(chain.world.url.replace("http", "ws"), request_timeout=10)
     else:

@@ -1,4 +1,4 @@
-"""web3.py's own tests of a node, over HTTP: all but those that stop and start geth's servers and find it friends."""
+"""web3.py's own node tests over HTTP, except those for geth's admin methods (servers and peers)."""
 
 from web3._utils import module_testing as theirs
 from web3._utils.module_testing.web3_module import AsyncWeb3ModuleTest

@@ -1,4 +1,4 @@
-"""web3.py's own tests of a node, over a WebSocket."""
+"""web3.py's own node tests over WebSocket."""
 
 from web3._utils import module_testing as theirs
 from web3._utils.module_testing.persistent_connection_provider import PersistentConnectionProviderTest
