@@ -9,12 +9,15 @@ import pytest
 from raclette.chain.validator_registry import Member
 from raclette.lab.hunt.trial import planted
 from raclette.node.node import Node
+from raclette.primitives.errors import ConfigError
 from raclette.primitives.units import MILLISECOND, SECOND
+from raclette.protocols.pbft.lab import invariants as pbft_invariants
 from raclette.protocols.pbft.quorum import Committee
 from raclette.protocols.senate.lab.invariants import _weights_in
 from raclette.sim.checkers import EngineInvariants
 from raclette.sim.config import SimConfig, Workload
 from raclette.sim.faults import Crash
+from raclette.sim.harness.invariants import OnNodes
 from raclette.sim.liars import LiarSpec
 from raclette.sim.liars.adversary import NamedLies
 from raclette.sim.simulate import Simulation, simulate
@@ -88,3 +91,9 @@ def test_senate_invariants_weigh_by_the_aged_stakes() -> None:
     assert aged is not None
     assert aged != chain.head
     assert _weights_in(replica, chain.head, bytes(32)) == {aged.hash: 4}
+
+
+def test_default_invariant_with_a_hook_that_is_never_called_is_refused(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(pbft_invariants, "ON_NODES", OnNodes({"leaders": pbft_invariants.Leaders}))
+    with pytest.raises(ConfigError, match="'leaders' has the hook said; expected only after and sample"):
+        Simulation(SMALL)

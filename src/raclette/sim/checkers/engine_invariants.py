@@ -12,6 +12,7 @@ from typing import Any
 from raclette.engine.effects import Broadcast, Effect, Finalize, Persist, Publish, Send
 from raclette.engine.events import Event
 from raclette.node.node import Node
+from raclette.primitives.errors import ConfigError
 from raclette.primitives.units import SECOND
 from raclette.sim.checkers.contract import Base, Subject
 from raclette.sim.harness.checker import Checker, Violation
@@ -128,7 +129,11 @@ class Invariant(_AroundEngines):
     """Checker `name` with one `invariant` for all honest nodes; it calls the hooks `after` and `sample`."""
 
     def __init__(self, subject: Subject, name: str, invariant: Checker) -> None:
+        """Raise ConfigError if the invariant has another hook."""
         super().__init__(subject)
+        for hook in ("said", "finalized"):
+            if _hooks([invariant], hook):
+                raise ConfigError(f"ON_NODES: invariant {name!r} has the hook {hook}; expected only after and sample")
         self.name = name
         self.invariant = invariant
         invariant.sampled = True

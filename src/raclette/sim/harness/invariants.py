@@ -191,9 +191,10 @@ class Evidence(Checker):
     def after(self, replica: Replica, event: Event, effects: tuple[Effect, ...]) -> None:
         for effect in effects:
             if isinstance(effect, Accuse) and effect.evidence and replica.honest:
-                self._check(replica, effect)
+                self.check(replica, effect)
 
-    def _check(self, replica: Replica, effect: Accuse) -> None:
+    def check(self, replica: Replica, effect: Accuse) -> None:
+        """Raise Violation unless the evidence of this accusation is sound."""
         world = replica.world
         try:
             claims = replica.engine.check_evidence(effect.evidence)
@@ -237,9 +238,10 @@ class VoteLog(NamedTuple):
 class OnNodes(NamedTuple):
     """The part of a protocol's invariants that whole nodes check by default: `ON_NODES` in its `lab.invariants`.
 
-    `watched` holds invariants by the name of their checker. The other fields serve the general checkers `certificates`
-    (default: the genesis committee's quorum), `memory`, `bounded-views` and `evidence`. `views_max` takes the parsed
-    parameters, the committee's seats and the ns that a network needs to recover.
+    `watched` holds invariants by the name of their checker; they may have the hooks `after` and `sample`. The other
+    fields serve the general checkers `certificates` (default: the genesis committee's quorum), `memory`,
+    `bounded-views` and `evidence`. `views_max` takes the parsed parameters, the committee's seats and the ns that a
+    network needs to recover.
     """
 
     watched: Mapping[str, Callable[[], Checker]] = MappingProxyType({})

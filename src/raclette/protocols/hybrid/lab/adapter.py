@@ -23,6 +23,7 @@ from raclette.protocols.hybrid.lab.claim import Claim, snail_of
 from raclette.protocols.hybrid.lab.invariants import (
     ClaimedAgreement,
     ClaimedFinality,
+    ClaimedInnocence,
     ClaimedValidity,
     Days,
     Evidence,
@@ -172,7 +173,7 @@ class Hybrid(Adapter):
     def checkers(self) -> list[Checker]:
         claim = self._claim = Claim()
         checks = [ClaimedAgreement(claim), ClaimedFinality(claim), Days(claim), Honesty(claim), Evidence(claim)]
-        return [claim, *checks, Records(), ClaimedValidity(claim), Memory()]
+        return [claim, *checks, ClaimedInnocence(claim), Records(), ClaimedValidity(claim), Memory()]
 
     def round_of(self, message: Message) -> int | None:
         """Return the inner engine's round, or an entry's day; snail blocks have none."""

@@ -15,10 +15,9 @@ from raclette.engine.effects import Accuse, Effect
 from raclette.engine.events import Event
 from raclette.engine.message import Message
 from raclette.primitives import signing
-from raclette.primitives.errors import DecodeError
 from raclette.primitives.hashing import sha256
 from raclette.protocols.hybrid.committee_schedule import Day, Entry, Schedule
-from raclette.protocols.hybrid.evidence import check_evidence, decode_inner
+from raclette.protocols.hybrid.evidence import decode_inner
 from raclette.protocols.hybrid.fruit_pool import WAITING_MAX
 from raclette.protocols.hybrid.lab.claim import Claim, snail_of
 from raclette.protocols.hybrid.log import AHEAD_MAX, HELD_MAX
@@ -91,20 +90,8 @@ def record_depth(snail: SnailChain, day: int, number: int) -> int:
     return found
 
 
-class ClaimedAgreement(Agreement):
-    """Agreement, checked while the assumptions hold."""
-
-    def __init__(self, claim: Claim) -> None:
-        super().__init__()
-        self.claim = claim
-
-    def finalized(self, replica: Replica, block: Block, certificate: bytes) -> None:
-        if self.claim.holds:
-            super().finalized(replica, block, certificate)
-
-
-class ClaimedFinality(FinalityKept):
-    """Permanence of finality, checked while the assumptions hold."""
+class _Claimed(Checker):
+    """Mixin that checks a general invariant only while the assumptions hold."""
 
     def __init__(self, claim: Claim) -> None:
         super().__init__()
@@ -114,17 +101,21 @@ class ClaimedFinality(FinalityKept):
         if self.claim.holds:
             super().after(replica, event, effects)
 
-
-class ClaimedValidity(Validity):
-    """Validity, checked while the assumptions hold: after a fork a transaction may be final twice."""
-
-    def __init__(self, claim: Claim) -> None:
-        super().__init__()
-        self.claim = claim
-
     def finalized(self, replica: Replica, block: Block, certificate: bytes) -> None:
         if self.claim.holds:
             super().finalized(replica, block, certificate)
+
+
+class ClaimedAgreement(_Claimed, Agreement):
+    """Agreement, checked while the assumptions hold."""
+
+
+class ClaimedFinality(_Claimed, FinalityKept):
+    """Permanence of finality, checked while the assumptions hold."""
+
+
+class ClaimedValidity(_Claimed, Validity):
+    """Validity, checked while the assumptions hold: after a fork a transaction may be final twice."""
 
 
 class Certificates(invariants.Certificates):
@@ -245,34 +236,18 @@ class Honesty(Checker):
             raise Violation("days", detail, replica.number)
 
 
-class Evidence(Innocence):
-    """Invariant: evidence is valid, and no honest node accuses another honest one."""
+class Evidence(_Claimed, invariants.Evidence):
+    """Invariant: evidence about entries is sound, and that of an inner engine names a known day."""
 
-    def __init__(self, claim: Claim) -> None:
-        self.claim = claim
+    def check(self, replica: Replica, effect: Accuse) -> None:
+        if effect.reason == "equivocation-entry":
+            super().check(replica, effect)
+        elif snail_of(replica).elected_at(decode_inner(effect.evidence)[0]) is None:
+            raise Violation("evidence", f"{effect.reason}: of no day", replica.number)
 
-    def after(self, replica: Replica, event: Event, effects: tuple[Effect, ...]) -> None:
-        if not replica.honest or not self.claim.holds:
-            return
-        world = replica.world
-        for effect in effects:
-            if not isinstance(effect, Accuse):
-                continue
-            if effect.reason == "equivocation-entry":
-                self._check(replica, effect)
-            elif effect.evidence and replica.engine.snail.chain.elected_at(decode_inner(effect.evidence)[0]) is None:
-                raise Violation("evidence", f"{effect.reason}: of no day", replica.number)
-            if effect.peer in world.ids and world.ids.index(effect.peer) not in world.liars:
-                what = "no-false-accusation"
-                raise Violation(what, f"{replica.name} accuses an honest replica: {effect.reason}", replica.number)
 
-    def _check(self, replica: Replica, effect: Accuse) -> None:
-        try:
-            claims = check_evidence(replica.chain.chain_id, effect.evidence)
-        except DecodeError as fault:
-            raise Violation("evidence", f"{effect.reason}: {fault}", replica.number) from fault
-        if not all(replica.world.signatures.holds(claim) for claim in claims):
-            raise Violation("evidence", f"{effect.reason}: a false signature", replica.number)
+class ClaimedInnocence(_Claimed, Innocence):
+    """Absence of false accusations, checked while the assumptions hold."""
 
 
 class Records(Checker):
