@@ -9,7 +9,7 @@ import uvloop
 from raclette.dev.backend import DevBackend
 from raclette.dev.chain import DevChain
 from raclette.dev.clock import DevClock
-from raclette.dev.opening import Plan, keys_of, make_genesis, methods_of
+from raclette.dev.rpc_table import Plan, keys_of, make_genesis, methods_of
 from raclette.explorer import Explorer
 from raclette.ledgers.evm.contracts import contract_called
 from raclette.rpc.config import RpcConfig

@@ -11,9 +11,9 @@ from dev_world import NOW, World
 
 from raclette.dev.chain import DevChain
 from raclette.dev.clock import DevClock
-from raclette.dev.fork.beginning import begin
+from raclette.dev.fork.genesis import begin
 from raclette.dev.fork.node import OtherNode
-from raclette.dev.opening import Plan
+from raclette.dev.rpc_table import Plan
 from raclette.dev.start import StartOptions, start
 
 

@@ -14,7 +14,7 @@ from raclette.cli.dev_screen import shown, told
 from raclette.dev.chain import DevChain
 from raclette.dev.clock import DevClock
 from raclette.dev.impersonation import stamp
-from raclette.dev.opening import Plan, keys_of, make_genesis, methods_of
+from raclette.dev.rpc_table import Plan, keys_of, make_genesis, methods_of
 from raclette.dev.view import DevView
 from raclette.ledgers.evm.abi import encode
 from raclette.ledgers.evm.contracts import contract_called
@@ -507,7 +507,7 @@ def test_a_dump_has_all_that_anvil_requires(world):
 
 
 def test_reset_of_a_long_chain_begins_another_one_with_the_same_settings(world, monkeypatch):
-    monkeypatch.setattr("raclette.dev.about.WAY_BACK_MAX", 2)
+    monkeypatch.setattr("raclette.dev.info_methods.WAY_BACK_MAX", 2)
     genesis = world.ask("eth_getBlockByNumber", "0x0", False)["hash"]
     world.ask("evm_setBlockGasLimit", 5_000_000)
     world.send(to=SOMEBODY, value="0x5")

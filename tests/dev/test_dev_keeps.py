@@ -17,11 +17,11 @@ from raclette.chain.transaction import sign_transaction, sign_transfer
 from raclette.dev.batched_store import BatchedStore
 from raclette.dev.chain import DevChain
 from raclette.dev.clock import DevClock
-from raclette.dev.examination import open_chain
+from raclette.dev.inspection import open_chain
 from raclette.dev.plan import Plan, keys_of, make_genesis
 from raclette.dev.records import BY_HAND
-from raclette.dev.saved import fingerprint, place_for, read, restore, unpack, write
 from raclette.dev.start import StartOptions, start
+from raclette.dev.state_files import fingerprint, place_for, read, restore, unpack, write
 from raclette.dev.view import DevView
 from raclette.exams.store import check_store
 from raclette.ledgers.evm.records import read_account, read_code

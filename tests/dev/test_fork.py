@@ -10,10 +10,10 @@ import pytest
 from dev_world import World
 from fork_world import Between, continued, reopened
 
-from raclette.dev.fork.memory import Memory, shared_file
+from raclette.dev.fork.disk_cache import Memory, shared_file
 from raclette.dev.fork.node import Elsewhere
-from raclette.dev.opening import Plan
-from raclette.dev.saved import write
+from raclette.dev.rpc_table import Plan
+from raclette.dev.state_files import write
 from raclette.primitives.errors import ConfigError
 from raclette.primitives.units import ETHER
 
@@ -413,7 +413,7 @@ def test_several_processes_keep_what_they_know_in_one_file_and_old_ones_make_roo
     second.keep([(b"b", b"2")])
     assert Memory(file).known == {b"a": b"1", b"b": b"2"}
     os.utime(file, (1, 1))
-    monkeypatch.setattr("raclette.dev.fork.memory.FOLDER_BYTES_MAX", file.stat().st_size + 1)
+    monkeypatch.setattr("raclette.dev.fork.disk_cache.FOLDER_BYTES_MAX", file.stat().st_size + 1)
     newer = shared_file(1, 8, b"\x5c" * 32)
     Memory(newer).keep([(b"a", b"1")])
     shared_file(1, 9, b"\x5d" * 32)

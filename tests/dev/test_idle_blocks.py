@@ -13,7 +13,7 @@ from raclette.dev import branches
 from raclette.dev.backend import DevBackend
 from raclette.dev.chain import DevChain
 from raclette.dev.clock import DevClock
-from raclette.dev.opening import Plan, make_genesis
+from raclette.dev.rpc_table import Plan, make_genesis
 from raclette.ledgers.evm.simulated_calls import HISTORY_ADDRESS
 from raclette.node.host import NewHead
 from raclette.store.memory import MemoryStore

@@ -2,7 +2,7 @@
 
 import pytest
 
-from raclette.lab.audit.books import PaidBlock, compute_books
+from raclette.lab.audit.balances import PaidBlock, compute_books
 from raclette.lab.audit.run import AuditRun, Plan
 from raclette.lab.audit.wallets import Payment
 from raclette.protocols import PROTOCOLS

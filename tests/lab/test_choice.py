@@ -15,7 +15,7 @@ from raclette.lab.compare import Comparison
 from raclette.lab.compare import choice as choice_module
 from raclette.lab.compare.choice import PLACES, Curve, Load, Outcome, Place, Trial, Trouble
 from raclette.lab.compare.choice_picture import spread
-from raclette.lab.compare.choice_words import advice, table, write_page
+from raclette.lab.compare.choice_report import advice, table, write_page
 from raclette.lab.compare.plan import Job
 from raclette.lab.compare.run import run_job
 from raclette.lab.compare.steady import steady_mean

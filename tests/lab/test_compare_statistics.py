@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 
 from raclette.lab.compare import CASES, Comparison, Job, Row, summarise
-from raclette.lab.compare.manual import PAGE, README, renew
+from raclette.lab.compare.docs_page import PAGE, README, renew
 from raclette.lab.compare.page import answer, figures, trouble, write_numbers
 from raclette.lab.compare.run import PERCENTS, latency_quantiles, run_job
 from raclette.lab.compare.timeouts import timeout_of

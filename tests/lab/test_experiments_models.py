@@ -16,10 +16,10 @@ from raclette.lab.experiments.ghost import longest_chain_share, measure
 from raclette.lab.experiments.gossip import flood_theory, push_theory
 from raclette.lab.experiments.mining_policy import optimal
 from raclette.lab.experiments.optimal_selfish import execute, profitable_from
+from raclette.lab.experiments.propagation_model import spread
 from raclette.lab.experiments.published import require
 from raclette.lab.experiments.reference import beside, page, sources, told, write_report
 from raclette.lab.experiments.selfish import revenue
-from raclette.lab.experiments.spreading import spread
 from raclette.lab.experiments.tree_delay import grow
 from raclette.protocols.pbft.lab.costs import COSTS
 from raclette.sim.pow import run_pow

@@ -29,7 +29,7 @@ def test_signed_block_compares_certificates_with_the_votes_that_were_sent(
     world.start()
     world.submit(b"tx")
     if is_right:
-        assert world.run_until(lambda: world.everybody_has([b"tx"]), 1_000)
+        assert world.run_until(lambda: world.included_everywhere([b"tx"]), 1_000)
         assert all(replica.height == 1 for replica in world.replicas)
     else:
         with pytest.raises(Violation, match="votes for another block"):

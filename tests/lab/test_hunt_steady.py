@@ -15,7 +15,7 @@ from raclette.lab.hunt.engines.steady import draw_steady
 from raclette.lab.hunt.engines.steps import Crash, LinkFaults
 from raclette.lab.hunt.tactics import TACTICS
 from raclette.lab.mutants.registry import find_mutant
-from raclette.protocols.patience import Patience
+from raclette.protocols.timeouts import Patience
 from raclette.sim.harness.adapter import find_adapter
 
 TIMEOUT = {"view_timeout_ms": 100, "view_timeout_cap_ms": 1_600, "batch_delay_ms": 0}

@@ -40,4 +40,4 @@ def test_each_voter_has_the_whole_branch_when_everybody_crashes(protocol: str) -
         world.restart(place)
     world.heal()
     assert world.run_until(lambda: all(replica.height >= 3 for replica in world.alive), ms=5_000)
-    assert world.everybody_has(world.submitted)
+    assert world.included_everywhere(world.submitted)

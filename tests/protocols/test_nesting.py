@@ -44,7 +44,7 @@ def test_blocks_carry_what_the_engine_around_says(protocol: str) -> None:
     for name in (b"a", b"b", b"c"):
         world.submit(name)
         world.run_for(500)
-    assert world.everybody_has(world.submitted)
+    assert world.included_everywhere(world.submitted)
     blocks = world.finals(3)
     assert len(blocks) >= 3
     for block in blocks:

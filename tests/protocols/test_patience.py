@@ -7,8 +7,8 @@ from worlds import StoryWorld
 
 from raclette.engine.message import Message
 from raclette.protocols.committee import Committee
-from raclette.protocols.patience import SLOW_MAX, Patience
 from raclette.protocols.pbft.messages import NewView, Prepare, PrePrepare, ViewChange
+from raclette.protocols.timeouts import SLOW_MAX, Patience
 from raclette.sim.harness.replica import Replica
 
 
@@ -29,7 +29,7 @@ def test_after_a_long_outage_patience_is_short_again_within_a_few_blocks(
     world.heal()
     for number in range(4):
         world.submit(b"after %d" % number)
-        assert world.run_until(lambda: world.everybody_has(world.submitted), 40 * base)
+        assert world.run_until(lambda: world.included_everywhere(world.submitted), 40 * base)
     assert all(replica.engine.status()[f"{unit}_ms"] == base for replica in world.replicas)
 
 
@@ -42,7 +42,7 @@ def test_timeout_stays_long_enough_for_slow_messages(protocol: str, unit: str, b
     for number in range(8):
         world.submit(b"payment %d" % number)
         before = world.elapsed_ms
-        assert world.run_until(lambda: world.everybody_has(world.submitted), 60_000)
+        assert world.run_until(lambda: world.included_everywhere(world.submitted), 60_000)
         waits.append(world.elapsed_ms - before)
         world.run_for(5_000)
     assert median(waits) == 3_000
@@ -72,7 +72,7 @@ def test_faulty_primaries_cannot_raise_the_cap_of_view_timeouts() -> None:
 
     world.overhear, world.twist = overhear, twist
     world.submit(b"payment")
-    assert world.run_until(lambda: world.everybody_has(world.submitted), 10_000)
+    assert world.run_until(lambda: world.included_everywhere(world.submitted), 10_000)
     assert repeated
     assert {replica.engine.status()["view_timeout_ms"] for replica in world.replicas} == {400}
 

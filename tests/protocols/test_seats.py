@@ -105,7 +105,7 @@ def test_a_heavy_leader_that_is_down_costs_one_timeout_where_leaders_alternate(p
         world = World(protocol, 4, weights=[9, 9, 9, 9], alternate=alternate)
         world.crash(0)
         world.submit(b"pay bob")
-        return world.run_until(lambda: world.everybody_has([b"pay bob"]), 3_000)
+        return world.run_until(lambda: world.included_everywhere([b"pay bob"]), 3_000)
 
     assert waited(alternate=True)
     assert not waited(alternate=False)
@@ -161,7 +161,7 @@ def test_a_committee_with_seats_decides_and_proves_it(protocol: str, weights: tu
     for number in range(6):
         world.submit(b"pay %d" % number)
         world.run_for(400)
-    assert world.everybody_has(world.submitted)
+    assert world.included_everywhere(world.submitted)
     assert not world.accusations
     committee = committee_of(*weights)
     for block in world.finals(len(weights)):
@@ -197,7 +197,7 @@ def test_a_silent_member_counts_as_many_faults_as_it_has_seats(protocol: str) ->
     for number in range(4):
         world.submit(b"pay %d" % number)
         world.run_for(1_500)
-    assert world.run_until(lambda: world.everybody_has(world.submitted), 10_000)
+    assert world.run_until(lambda: world.included_everywhere(world.submitted), 10_000)
 
 
 @pytest.mark.parametrize("protocol", PROTOCOLS)
@@ -210,7 +210,7 @@ def test_one_member_may_be_more_than_the_faults_that_are_survived(protocol: str)
     assert all(replica.height == 0 for replica in world.alive)
     world.restart(2)
     world.submit(b"pay bob")
-    assert world.run_until(lambda: world.everybody_has([b"pay bob"]), 20_000)
+    assert world.run_until(lambda: world.included_everywhere([b"pay bob"]), 20_000)
 
 
 @pytest.mark.parametrize("protocol", PROTOCOLS)
@@ -221,7 +221,7 @@ def test_few_members_with_many_seats_are_enough(protocol: str) -> None:
     for place in (0, 1, 4, 5):
         world.crash(place)
     world.submit(b"pay bob")
-    assert world.run_until(lambda: world.everybody_has([b"pay bob"]), 20_000)
+    assert world.run_until(lambda: world.included_everywhere([b"pay bob"]), 20_000)
     block = world.finals(2)[0]
     claims = world[2].engine.check_certificate(block.header, world[2].chain.certificate(block.hash))
     assert [claim.author for claim in claims] == [world.ids[2], world.ids[3]]
@@ -241,7 +241,7 @@ def test_members_with_seats_restart_from_their_records(protocol: str) -> None:
     for place in range(4):
         world.restart(place)
     world.submit(*world.submitted)
-    assert world.run_until(lambda: world.everybody_has(world.submitted), 15_000)
+    assert world.run_until(lambda: world.included_everywhere(world.submitted), 15_000)
     assert not world.accusations
 
 

@@ -68,7 +68,7 @@ def play_all(protocol: str, seeds: int) -> None:
 @pytest.mark.parametrize("protocol", PROTOCOLS)
 def test_liars_with_at_most_f_seats_break_nothing(protocol: str, seed: int) -> None:
     world = play(protocol, seed)
-    assert world.run_until(lambda: world.everybody_has(world.submitted), PATIENCE_MS)
+    assert world.run_until(lambda: world.included_everywhere(world.submitted), PATIENCE_MS)
     liars = {world.ids[number] for number in world.liars}
     accused = {effect.peer for place, effect in world.accusations if world[place].number not in world.liars}
     assert accused <= liars

@@ -49,7 +49,7 @@ def test_blocks_follow_the_one_that_the_committee_starts_from(protocol: str) -> 
     world = World(protocol, first=FIRST, observers=1)
     assert heights(world) == [FIRST] * 5
     busy(world, 6)
-    assert world.everybody_has(world.submitted)
+    assert world.included_everywhere(world.submitted)
     assert world[0].height >= FIRST + 6
     assert [block.number for block in world.finals(4)] == list(range(FIRST + 1, world[4].height + 1))
     assert not world.accusations
@@ -90,11 +90,11 @@ def test_the_first_leader_is_replaced_before_anything_is_prepared(protocol: str)
     leader = world.ids.index(bytes.fromhex(world[0].engine.status()["leader"][2:]))
     world.crash(leader)
     busy(world, 4)
-    assert world.run_until(lambda: world.everybody_has(world.submitted), 10_000)
+    assert world.run_until(lambda: world.included_everywhere(world.submitted), 10_000)
     assert all(replica.engine.status()["view"] > 0 for replica in world.alive)
     world.restart(leader)
     busy(world, 2, "more")
-    assert world.run_until(lambda: world.everybody_has(world.submitted), 10_000)
+    assert world.run_until(lambda: world.included_everywhere(world.submitted), 10_000)
     assert len(set(heights(world))) == 1
 
 
@@ -139,7 +139,7 @@ def test_everybody_restarts_from_records_and_goes_on(protocol: str, kept: int | 
     assert min(heights(world)) >= FIRST + 1
     assert min(before) >= FIRST + 2
     world.submit(*world.submitted)
-    assert world.run_until(lambda: world.everybody_has(world.submitted), 15_000)
+    assert world.run_until(lambda: world.included_everywhere(world.submitted), 15_000)
     assert not [effect for _, effect in world.accusations]
 
 
@@ -160,7 +160,7 @@ def test_what_proves_the_first_block_is_not_read(protocol: str) -> None:
         replica.handle(Started(replica.clock))
     world.run_for(5_000)
     busy(world, 2)
-    assert world.run_until(lambda: world.everybody_has(world.submitted), 10_000)
+    assert world.run_until(lambda: world.included_everywhere(world.submitted), 10_000)
     assert not world.accusations
     assert world.refused == 0
 

@@ -32,7 +32,7 @@ _OWN = {
     "cli/benchmarks/all.py",
     "cli/dev.py",
     "cli/network.py",
-    "lab/compare/manual.py",
+    "lab/compare/docs_page.py",
     "lab/experiments/published.py",
     "lab/mutants/page.py",
     "lab/scenario/library.py",

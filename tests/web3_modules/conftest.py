@@ -24,7 +24,7 @@ from web3._utils.contract_sources.contract_data.storage_contract import STORAGE_
 from web3._utils.module_testing.utils import RequestMocker
 
 from raclette.dev.chain import DevChain
-from raclette.dev.opening import Plan, keys_of, make_genesis
+from raclette.dev.rpc_table import Plan, keys_of, make_genesis
 
 HERE = Path(__file__).parent
 # The chain id that the tests expect: the letters of "web3py".

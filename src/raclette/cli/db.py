@@ -308,7 +308,7 @@ def _verify(store: RocksStore, genesis: Genesis) -> Iterator[str]:
 def _open_subject(store: RocksStore, genesis: Genesis) -> CheckedChain:
     """Open the chain as its node would. Raises StoreDamaged."""
     if genesis.protocol == "dev":
-        from raclette.dev.examination import open_chain
+        from raclette.dev.inspection import open_chain
 
         # Manual state changes made before abandoned blocks are not stored.
         return CheckedChain(open_chain(store, genesis, store.path.parent), store, sides=False)

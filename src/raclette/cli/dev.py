@@ -209,9 +209,9 @@ def dev(
 
     from raclette.cli.dev_screen import Screen
     from raclette.dev.backend import DevBackend
-    from raclette.dev.opening import LIMITS, Plan, methods_of
-    from raclette.dev.saved import fingerprint
+    from raclette.dev.rpc_table import LIMITS, Plan, methods_of
     from raclette.dev.start import StartOptions
+    from raclette.dev.state_files import fingerprint
     from raclette.rpc.config import RpcConfig
     from raclette.rpc.server import RpcServer
     from raclette.store.shared_folder import served_folder
@@ -251,7 +251,7 @@ def dev(
 
 def _read_block(text: str) -> int | str | None:
     from raclette.chain.genesis import UINT64_MAX, quantity
-    from raclette.dev.fork.beginning import TAGS
+    from raclette.dev.fork.genesis import TAGS
 
     word = text.strip().lower().replace("_", "").replace(",", "")
     if word in TAGS or not word:
@@ -274,7 +274,7 @@ def _open(options: "StartOptions", screen: "Screen") -> "DevChain":
 
 def _write(state: Path, chain: "DevChain", began: str) -> Path:
     """Save the state and return the file, which has another name if another program changed `state` since `began`."""
-    from raclette.dev.saved import place_for, write
+    from raclette.dev.state_files import place_for, write
     from raclette.store.files import write_file
 
     place = place_for(state, began)

@@ -14,7 +14,7 @@ from rich.text import Text
 from raclette.chain.ledger import Transaction
 from raclette.cli.output import console, print_json, readable
 from raclette.dev.chain import DevChain, Mined
-from raclette.dev.fork.origin import Origin
+from raclette.dev.fork.remote_state import Origin
 from raclette.dev.plan import keys_of
 from raclette.ledgers.evm.contract import Result
 from raclette.primitives.amounts import format_amount

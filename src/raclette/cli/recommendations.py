@@ -30,7 +30,7 @@ def choose(
 ) -> None:
     """Measure and print the recommendations; `rate` is the required throughput, or 0. Raises ConfigError."""
     from raclette.lab.compare.choice import effort, in_order, measure_all, orders_of
-    from raclette.lab.compare.choice_words import (
+    from raclette.lab.compare.choice_report import (
         HEAD,
         TROUBLE_HEAD,
         advice,

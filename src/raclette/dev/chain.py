@@ -23,7 +23,7 @@ from raclette.dev.branches import Branches
 from raclette.dev.clock import DevClock
 from raclette.dev.console import listen
 from raclette.dev.fork.ledger import ForkLedger
-from raclette.dev.fork.origin import Origin
+from raclette.dev.fork.remote_state import Origin
 from raclette.dev.idle_blocks import IdleRun
 from raclette.dev.ledger import DevLedger, Edits
 from raclette.dev.records import (

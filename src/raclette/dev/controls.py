@@ -9,8 +9,19 @@ import orjson
 
 from raclette.dev.backend import DevBackend
 from raclette.dev.chain import DevChain
-from raclette.dev.kinds import BLOCKS, CHAIN_ID, GAS, NUMBER, REPLACEMENTS, TIME, TIME_MAX, WANTED, Replacement, Wanted
-from raclette.dev.naming import publish
+from raclette.dev.method_prefixes import publish
+from raclette.dev.parameter_types import (
+    BLOCKS,
+    CHAIN_ID,
+    GAS,
+    NUMBER,
+    REPLACEMENTS,
+    TIME,
+    TIME_MAX,
+    WANTED,
+    Replacement,
+    Wanted,
+)
 from raclette.dev.signing import Signing
 from raclette.primitives.errors import Refused
 from raclette.rpc.errors import invalid_parameters, refusal, server_error

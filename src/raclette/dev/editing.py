@@ -4,9 +4,9 @@ from typing import Any
 
 from raclette.dev.backend import DevBackend
 from raclette.dev.chain import DevChain
-from raclette.dev.kinds import ANYTHING, NONCE, NUMBER
-from raclette.dev.naming import publish
-from raclette.dev.saved import dump, load
+from raclette.dev.method_prefixes import publish
+from raclette.dev.parameter_types import ANYTHING, NONCE, NUMBER
+from raclette.dev.state_files import dump, load
 from raclette.dev.tokens import set_allowance, set_holding
 from raclette.ledgers.evm.records import read_account
 from raclette.primitives.errors import Misuse

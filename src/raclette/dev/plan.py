@@ -7,7 +7,7 @@ from typing import Any
 
 from raclette.chain.genesis import GAS_LIMIT_DEFAULT, Genesis
 from raclette.dev.accounts import PATH, PHRASE, derive_keys
-from raclette.dev.saved import Saved
+from raclette.dev.state_files import Saved
 from raclette.ledgers import evm
 from raclette.ledgers.evm.forks import NEWEST
 from raclette.ledgers.evm.standard_contracts import common_contracts

@@ -10,8 +10,8 @@ from raclette.chain.ledger import Transaction
 from raclette.chain.transaction import ACCESS_LIST, DYNAMIC_FEE, LEGACY, SET_CODE, sign_transaction
 from raclette.dev.backend import DevBackend
 from raclette.dev.impersonation import stamp
-from raclette.dev.kinds import ANYTHING
-from raclette.dev.naming import publish
+from raclette.dev.method_prefixes import publish
+from raclette.dev.parameter_types import ANYTHING
 from raclette.primitives.errors import Refused
 from raclette.primitives.hashing import keccak256
 from raclette.primitives.keys import AccountKey, checksum_address

@@ -11,8 +11,8 @@ from raclette.chain.header import Header
 from raclette.engine.contract import ChainView, Draft
 from raclette.primitives.errors import InvalidCertificate, PeerFault
 from raclette.primitives.units import SECOND
+from raclette.protocols.certified import Decided
 from raclette.protocols.core import CommitteeCore, FinalisingCore
-from raclette.protocols.decided import Decided
 
 ProofT = TypeVar("ProofT")
 

@@ -13,7 +13,7 @@ from weakref import WeakSet
 
 from raclette.chain.ledger import StateReader
 from raclette.dev.chain import DevChain
-from raclette.dev.opening import Plan, keys_of
+from raclette.dev.rpc_table import Plan, keys_of
 from raclette.dev.start import StartOptions
 from raclette.ledgers.evm.abi import Interface, reason_of
 from raclette.ledgers.evm.compiled import Compiled, compiled_in, contracts_in, interface_in

@@ -13,7 +13,7 @@ import orjson
 
 from raclette.dev.backend import DevBackend, Mode
 from raclette.dev.chain import DevChain, Mined
-from raclette.dev.opening import LIMITS, keys_of, methods_of
+from raclette.dev.rpc_table import LIMITS, keys_of, methods_of
 from raclette.dev.signing import Signing
 from raclette.dev.snapshots import Point
 from raclette.dev.start import StartOptions, start

@@ -8,10 +8,10 @@ from raclette.chain.validator_registry import MEMBERS_MAX
 from raclette.engine.effects import Adopt, Effect, Fetch, Publish, Send
 from raclette.primitives.errors import InvalidCertificate
 from raclette.protocols.ballot import polls
-from raclette.protocols.ballot.book import ROUNDS_MAX
 from raclette.protocols.ballot.certificate import decode_certificate, encode_certificate, make_certificate
 from raclette.protocols.ballot.engine import ANSWERS_MAX, Answers
 from raclette.protocols.ballot.messages import Elected, Question
+from raclette.protocols.ballot.vote_store import ROUNDS_MAX
 from raclette.protocols.ballot.voter import WINDOW
 from raclette.protocols.ballot.weights import register_of
 

@@ -8,7 +8,6 @@ from hypothesis import strategies as st
 from raclette.chain.header import Header
 from raclette.engine.message import Message
 from raclette.primitives.errors import DecodeError, InvalidCertificate
-from raclette.protocols.ballot.book import ROUNDS_MAX
 from raclette.protocols.ballot.certificate import (
     CERTIFICATE_BYTES_MAX,
     decode_certificate,
@@ -18,6 +17,7 @@ from raclette.protocols.ballot.certificate import (
 from raclette.protocols.ballot.codec import BALLOTS_MAX, VOTE_BYTES_MAX, Codec
 from raclette.protocols.ballot.messages import Ballots, Question, Vote
 from raclette.protocols.ballot.rules import extra_data
+from raclette.protocols.ballot.vote_store import ROUNDS_MAX
 
 CODEC = Codec(7)
 HASHES = st.binary(min_size=32, max_size=32)

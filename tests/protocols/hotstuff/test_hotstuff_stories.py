@@ -13,7 +13,7 @@ from raclette.lab.mutants import find_mutant
 from raclette.primitives.errors import InvalidCertificate
 from raclette.protocols.hotstuff.messages import Decision, Proposal, Standpoint, Timeout, Vote
 from raclette.protocols.kit import Quorum
-from raclette.protocols.kit.learning import extra_data
+from raclette.protocols.kit.finalisation import extra_data
 from raclette.protocols.records import BODY
 
 DELTA_MS = 50
@@ -32,9 +32,9 @@ def test_a_block_is_final_five_hops_after_it_was_proposed() -> None:
     world.run_for(50)
     world.submit(b"pay bob")
     world.run_for(49)
-    assert not world.everybody_has([b"pay bob"])
+    assert not world.included_everywhere([b"pay bob"])
     world.run_for(1)
-    assert world.everybody_has([b"pay bob"])
+    assert world.included_everywhere([b"pay bob"])
 
 
 def test_a_dead_leader_costs_its_view_and_no_block() -> None:
@@ -42,7 +42,7 @@ def test_a_dead_leader_costs_its_view_and_no_block() -> None:
     world.crash(2)
     world.submit(b"pay bob")
     world.run_for(20 * DELTA_MS)
-    assert world.everybody_has([b"pay bob"])
+    assert world.included_everywhere([b"pay bob"])
     assert any(isinstance(message, Timeout) for message in world[0].sent)
 
 
@@ -61,7 +61,7 @@ def test_a_lock_that_one_replica_alone_knows_is_not_lost() -> None:
     world.heal()
     world.submit(b"second")
     world.run_for(40 * DELTA_MS)
-    assert world.everybody_has([b"first", b"second"])
+    assert world.included_everywhere([b"first", b"second"])
     assert world[0].chain.canonical(1).hash == locked.word.block_hash
 
 
@@ -90,7 +90,7 @@ def test_who_proposes_out_of_turn_does_not_silence_the_leader() -> None:
         world[place].handle(Received(world.now, world.ids[3], lie))
     world.submit(b"pay bob")
     world.run_for(2 * DELTA_MS)
-    assert world.everybody_has([b"pay bob"])
+    assert world.included_everywhere([b"pay bob"])
 
 
 @pytest.mark.parametrize("replicas", [2, 4])
@@ -112,7 +112,7 @@ def test_when_all_restart_in_a_view_that_is_given_up_their_own_words_count(repli
     world.heal()
     world.submit(b"pay bob")
     world.run_for(100 * DELTA_MS)
-    assert world.everybody_has([b"pay bob"])
+    assert world.included_everywhere([b"pay bob"])
 
 
 def test_a_latecomer_and_an_observer_have_every_block() -> None:
@@ -123,7 +123,7 @@ def test_a_latecomer_and_an_observer_have_every_block() -> None:
         world.run_for(20 * DELTA_MS)
     world.restart(0)
     world.run_for(40 * DELTA_MS)
-    assert world.everybody_has(world.submitted)
+    assert world.included_everywhere(world.submitted)
     assert not [message for message in world[4].sent if message.claims()]
 
 
@@ -145,7 +145,7 @@ def test_who_is_behind_asks_for_the_newest_block_alone() -> None:
     assert len(asked) < 4 * len(world[0].engine.certificates)
     world.heal()
     world.run_for(40 * DELTA_MS)
-    assert world.everybody_has(world.submitted)
+    assert world.included_everywhere(world.submitted)
 
 
 def test_who_was_still_patient_tells_the_next_leader_of_its_lock_too() -> None:
@@ -181,7 +181,7 @@ def test_delta_keeps_what_it_learnt_until_blocks_are_final(replicas: int, absent
         world.crash(place)
     for number in range(2):
         world.submit(b"payment %d" % number)
-        assert world.run_until(lambda: world.everybody_has(world.submitted), ms=100 * hop_ms)
+        assert world.run_until(lambda: world.included_everywhere(world.submitted), ms=100 * hop_ms)
 
 
 def test_delta_that_forgets_with_the_first_certificate_decides_nothing() -> None:
@@ -201,7 +201,7 @@ def test_absent_leaders_do_not_make_delta_longer() -> None:
     for place in range(1, 6):
         world.crash(place)
     world.submit(b"pay bob")
-    assert world.run_until(lambda: world.everybody_has([b"pay bob"]), ms=2 * 5 * 4 * DELTA_MS)
+    assert world.run_until(lambda: world.included_everywhere([b"pay bob"]), ms=2 * 5 * 4 * DELTA_MS)
     assert world[0].engine.delta_ms == DELTA_MS
 
 

@@ -10,8 +10,8 @@ from raclette.chain.header import Header
 from raclette.engine.effects import Effect
 from raclette.lab.mutants import find_mutant
 from raclette.primitives.units import SECOND
-from raclette.protocols.hybrid import learning
-from raclette.protocols.hybrid.learning import ANCESTORS_KEPT, BRANCH_BYTES_MAX, BRANCHES_MAX, Branch, Branches
+from raclette.protocols.hybrid import deep_branches
+from raclette.protocols.hybrid.deep_branches import ANCESTORS_KEPT, BRANCH_BYTES_MAX, BRANCHES_MAX, Branch, Branches
 from raclette.protocols.hybrid.messages import SnailBlock, SnailBlocks, SnailQuestion
 
 
@@ -44,7 +44,7 @@ def teach(here: Lone, there: Lone, blocks: int = 1) -> list[Effect]:
 @pytest.fixture
 def short(monkeypatch: pytest.MonkeyPatch) -> None:
     """A branch of more than a dozen blocks takes two passes."""
-    monkeypatch.setattr(learning, "BRANCH_BYTES_MAX", 8 * 1024)
+    monkeypatch.setattr(deep_branches, "BRANCH_BYTES_MAX", 8 * 1024)
 
 
 @pytest.mark.usefixtures("short")

@@ -187,7 +187,7 @@ def test_timeout_of_the_example_grows_with_the_delay(hop_ms, patience_ms) -> Non
     world.delay = (hop_ms, hop_ms)
     for payment in (b"pay bob", b"pay eve"):
         world.submit(payment)
-        assert world.run_until(lambda: world.everybody_has(world.submitted), ms=50 * hop_ms)
+        assert world.run_until(lambda: world.included_everywhere(world.submitted), ms=50 * hop_ms)
 
 
 def test_kit_is_woken_by_the_first_honest_replica_that_gives_up() -> None:

@@ -7,7 +7,7 @@ from typing import Any
 from worlds import StoryWorld
 
 from raclette.primitives.units import MILLISECOND
-from raclette.protocols.kit.learning import extra_data
+from raclette.protocols.kit.finalisation import extra_data
 from raclette.protocols.mysticeti.messages import Ref, Vertex
 
 
@@ -125,7 +125,7 @@ def payment_ms(world: StoryWorld, seconds: int) -> list[int]:
     while world.elapsed_ms < seconds * 1_000:
         payment, begun = b"payment %d" % len(took), world.now
         world.submit(payment)
-        world.run_until(lambda payment=payment: world.everybody_has([payment]), ms=600_000)
+        world.run_until(lambda payment=payment: world.included_everywhere([payment]), ms=600_000)
         took.append((world.now - begun) // MILLISECOND)
         world.run_for(20)
     return sorted(took)

@@ -11,8 +11,8 @@ from worlds import StoryWorld
 from raclette.engine.events import Pending, Received
 from raclette.primitives.units import MILLISECOND, SECOND
 from raclette.protocols.mysticeti import engine
-from raclette.protocols.mysticeti.intake import SECONDS_MAX
 from raclette.protocols.mysticeti.messages import Ref, Vertex, Want
+from raclette.protocols.mysticeti.vertex_requests import SECONDS_MAX
 
 LIAR = 3
 
@@ -49,7 +49,7 @@ def test_reference_to_unknown_author_stops_no_replica() -> None:
     # Not refused: in a network with older versions, others take it later, and refer to it.
     assert world[0].engine._ref(lie) in world[0].engine.arrivals
     world.submit(b"pay eve")
-    assert world.run_until(lambda: world.everybody_has([b"pay eve"]), ms=1_000)
+    assert world.run_until(lambda: world.included_everywhere([b"pay eve"]), ms=1_000)
 
 
 def test_payments_are_fast_beside_liar_that_hides_vertices() -> None:
@@ -77,7 +77,7 @@ def test_hidden_chain_is_fetched_with_one_question() -> None:
     world.delay = (5, 5)
     wants = world.messages["want"]
     world.submit(b"pay eve")
-    assert world.run_until(lambda: world.everybody_has([b"pay eve"]), ms=1_000)
+    assert world.run_until(lambda: world.included_everywhere([b"pay eve"]), ms=1_000)
     assert all(liar._ref(vertex) in world[1].engine.graph for vertex in chain)
     assert world.messages["want"] - wants < 8
 
@@ -115,7 +115,7 @@ def test_lost_seals_are_repeated_though_no_eighth_block_exists(monkeypatch: pyte
     world.restart(2)
     world.heal()
     world.submit(b"after")
-    assert world.run_until(lambda: world.everybody_has([b"after"]), ms=5_000)
+    assert world.run_until(lambda: world.included_everywhere([b"after"]), ms=5_000)
 
 
 def test_chain_goes_on_after_more_absent_leaders_than_rounds_may_lack_seals(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -125,8 +125,8 @@ def test_chain_goes_on_after_more_absent_leaders_than_rounds_may_lack_seals(monk
     world.crash(LIAR)
     for number in range(10):
         world.submit(b"pay %d" % number)
-        world.run_until(lambda: world.everybody_has(world.submitted), ms=10_000)
-    assert world.everybody_has(world.submitted)
+        world.run_until(lambda: world.included_everywhere(world.submitted), ms=10_000)
+    assert world.included_everywhere(world.submitted)
     assert world[0].engine.reached > world[0].engine.committee.seats
 
 

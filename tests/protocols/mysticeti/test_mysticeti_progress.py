@@ -24,7 +24,7 @@ def test_votes_for_a_leader_are_waited_for(near_ms: int, far_ms: int) -> None:
 
     Spoilers(world, distance_ms)
     world.submit(b"pay bob")
-    assert world.run_until(lambda: world.everybody_has([b"pay bob"]), ms=100 * far_ms)
+    assert world.run_until(lambda: world.included_everywhere([b"pay bob"]), ms=100 * far_ms)
 
 
 def test_who_hears_of_two_rounds_at_once_speaks_in_both() -> None:
@@ -34,7 +34,7 @@ def test_who_hears_of_two_rounds_at_once_speaks_in_both() -> None:
     for number in range(3):
         world.submit(b"pay %d" % number)
         world.run_for(300)
-    assert world.everybody_has(world.submitted)
+    assert world.included_everywhere(world.submitted)
     rounds = world[0].engine.graph.rounds
     assert all(set(range(7)) == set(rounds[round]) for round in range(1, world[0].engine.reached))
 
@@ -62,4 +62,4 @@ def test_what_honest_vertices_stand_on_is_asked_for_whatever_liars_refer_to() ->
         for place in (1, 2):
             world[place].handle(Received(world.now, world.ids[3], bait))
     world.submit(b"pay eve")
-    assert world.run_until(lambda: world.everybody_has([b"pay eve"]), ms=3_000)
+    assert world.run_until(lambda: world.included_everywhere([b"pay eve"]), ms=3_000)

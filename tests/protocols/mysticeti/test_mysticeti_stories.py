@@ -46,7 +46,7 @@ def test_a_leaders_vertex_is_decided_three_hops_after_it_was_said() -> None:
     world.run_for(29)
     assert not any(replica.height for replica in world.replicas)
     world.run_for(1)
-    assert world.everybody_has([b"pay bob"])
+    assert world.included_everywhere([b"pay bob"])
 
 
 def test_who_has_spoken_and_hears_nobody_says_it_again() -> None:
@@ -58,7 +58,7 @@ def test_who_has_spoken_and_hears_nobody_says_it_again() -> None:
     assert not any(replica.height for replica in world.replicas)
     world.heal()
     world.run_for(20 * PATIENCE_MS)
-    assert world.everybody_has([b"pay bob"])
+    assert world.included_everywhere([b"pay bob"])
 
 
 def test_more_than_slow_links_carry_is_ordered_late_and_not_never() -> None:
@@ -76,7 +76,7 @@ def test_a_clock_that_stands_still_makes_nobody_speak_without_end() -> None:
     world[0].skew = -10_000 * MILLISECOND
     busy(world, 2)
     assert world[0].engine.reached < 100
-    assert world.everybody_has(world.submitted)
+    assert world.included_everywhere(world.submitted)
 
 
 def test_the_slots_of_a_dead_leader_are_skipped() -> None:
@@ -84,7 +84,7 @@ def test_the_slots_of_a_dead_leader_are_skipped() -> None:
     world.crash(2)
     busy(world, 10)
     world.run_for(10 * PATIENCE_MS)
-    assert world.everybody_has(world.submitted)
+    assert world.included_everywhere(world.submitted)
     dead = world.ids[2]
     assert not any(world[0].chain.canonical(number).extra_data.startswith(dead) for number in range(1, world[0].height))
 
@@ -97,7 +97,7 @@ def test_two_vertices_of_one_author_split_nobody_and_convict_it() -> None:
     world.run_for(10 * PATIENCE_MS)
     world.submit(*world.submitted)
     world.run_for(10 * PATIENCE_MS)
-    assert world.everybody_has(world.submitted)
+    assert world.included_everywhere(world.submitted)
     proofs = [effect.evidence for _, effect in world.accusations if effect.evidence]
     assert proofs
     assert {effect.peer for _, effect in world.accusations} == {world.ids[1]}
@@ -160,7 +160,7 @@ def test_a_replica_that_was_away_takes_part_again() -> None:
     world.crash(1)
     busy(world, 5, b"without one")
     world.run_for(20 * PATIENCE_MS)
-    assert world.everybody_has(world.submitted)
+    assert world.included_everywhere(world.submitted)
 
 
 def test_who_returns_over_slow_links_is_not_told_everything_again_and_again() -> None:
@@ -229,7 +229,7 @@ def test_everybody_restarts_and_nothing_is_lost(replicas: int) -> None:
     busy(world, 3, b"after")
     world.submit(*world.submitted)
     world.run_for(10 * PATIENCE_MS)
-    assert world.everybody_has(world.submitted)
+    assert world.included_everywhere(world.submitted)
 
 
 def test_the_graph_forgets_what_is_in_order() -> None:
@@ -254,7 +254,7 @@ def test_transactions_that_come_too_late_for_any_leader_keep_nobody_busy() -> No
     world.heal()
     before = world[1].engine.round
     world.run_for(30 * PATIENCE_MS)
-    assert world.everybody_has(world.submitted)
+    assert world.included_everywhere(world.submitted)
     assert world[1].engine.round < before + 8
 
 
@@ -268,7 +268,7 @@ def test_seals_that_come_before_the_graph_are_not_lost() -> None:
 
     world.drops = on_link
     world.submit(b"pay bob")
-    assert world.run_until(lambda: world.everybody_has([b"pay bob"]), ms=PATIENCE_MS)
+    assert world.run_until(lambda: world.included_everywhere([b"pay bob"]), ms=PATIENCE_MS)
     assert world[0].chain.certificate(world[0].chain.finalized.hash)
 
 
@@ -308,7 +308,7 @@ def test_who_waits_for_seals_says_its_own_again(monkeypatch: pytest.MonkeyPatch)
     busy(world, 1, b"after")
     world.submit(*world.submitted)
     world.run_for(20 * PATIENCE_MS)
-    assert world.everybody_has(world.submitted)
+    assert world.included_everywhere(world.submitted)
 
 
 @pytest.mark.parametrize("ahead_ms", [0, 5])
@@ -325,7 +325,7 @@ def test_a_liar_that_leads_first_does_not_date_all_blocks(ahead_ms: int) -> None
     for place in (0, 2, 3):
         world[place].handle(Received(world.now, world.ids[1], forge(liar, 1, year, ())))
     world.run_for(5 * PATIENCE_MS)
-    assert world.everybody_has([b"pay bob"])
+    assert world.included_everywhere([b"pay bob"])
     assert 1 in honest.graph.authors(1)
     assert honest.final.timestamp <= full.header.timestamp + 1
 
@@ -346,7 +346,7 @@ def test_a_clock_that_leads_first_does_not_date_all_blocks_while_somebody_is_lat
     world.restart(2)
     world.submit(*payments)
     world.run_for(20 * PATIENCE_MS)
-    assert world.everybody_has(payments)
+    assert world.included_everywhere(payments)
     assert world[0].engine.final.timestamp <= begun + 3
 
 

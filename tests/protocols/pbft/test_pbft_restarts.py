@@ -131,7 +131,7 @@ def test_a_liar_cannot_hold_up_the_chain_with_a_certificate_whose_block_only_it_
         return sender.place == 3 and message.kind in ("sync", "pre-prepare", "committed")
 
     world.drops = hides
-    assert world.run_until(lambda: world.everybody_has([b"pay bob"]), 5_000)
+    assert world.run_until(lambda: world.included_everywhere([b"pay bob"]), 5_000)
     assert {replica.view for replica in world.replicas} == {2}
     assert not any(replica.engine.core.wanted for replica in world.replicas)
 
@@ -151,5 +151,5 @@ def test_a_replica_that_was_given_anothers_database_speaks_for_itself() -> None:
     world.restart(2)
     world.heal()
     world.submit(b"pay bob")
-    assert world.run_until(lambda: world.everybody_has([b"pay bob"]), 200)
+    assert world.run_until(lambda: world.included_everywhere([b"pay bob"]), 200)
     assert not world.accusations

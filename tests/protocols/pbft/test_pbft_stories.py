@@ -28,7 +28,7 @@ def test_a_request_is_final_everywhere_after_three_phases(replicas: int) -> None
     world = World(replicas, seed=2)
     world.submit(b"pay bob")
     world.run_for(60)
-    assert world.everybody_has([b"pay bob"])
+    assert world.included_everywhere([b"pay bob"])
     assert all(replica.height == 1 and replica.view == 0 for replica in world.replicas)
 
 
@@ -39,7 +39,7 @@ def test_a_single_request_waits_for_messages_only() -> None:
     world.run_for(50)
     world.submit(b"pay bob")
     world.run_for(3)
-    assert world.everybody_has([b"pay bob"])
+    assert world.included_everywhere([b"pay bob"])
 
 
 def test_requests_that_come_while_a_block_is_in_flight_share_a_block() -> None:
@@ -47,7 +47,7 @@ def test_requests_that_come_while_a_block_is_in_flight_share_a_block() -> None:
     for number in range(200):
         world.submit(b"request %d" % number)
     world.run_for(200)
-    assert world.everybody_has(world.submitted)
+    assert world.included_everywhere(world.submitted)
     assert world[0].height <= 4
 
 
@@ -62,7 +62,7 @@ def test_several_blocks_are_in_flight_at_once() -> None:
     assert world[2].engine.core.prepared.rank == (0, 3)
     world.heal()
     world.run_for(1_000)
-    assert world.everybody_has(world.submitted)
+    assert world.included_everywhere(world.submitted)
 
 
 def test_a_primary_that_does_not_gather_still_asks_for_more_only_now_and_then() -> None:
@@ -74,7 +74,7 @@ def test_a_primary_that_does_not_gather_still_asks_for_more_only_now_and_then() 
     assert 100 < world.events < 1_000
     world.heal()
     world.run_for(1_000)
-    assert world.everybody_has([b"pay bob"])
+    assert world.included_everywhere([b"pay bob"])
 
 
 def test_a_block_may_be_committed_before_its_ancestors_and_takes_them_along() -> None:
@@ -124,7 +124,7 @@ def test_an_equivocating_primary_is_convicted_by_its_own_signatures() -> None:
         check_evidence(committee, accused[0].evidence + b"\x00")
     world.submit(b"after")
     world.run_for(10_000)
-    assert world.everybody_has([b"after"])
+    assert world.included_everywhere([b"after"])
 
 
 def test_a_proposal_on_the_wrong_parent_or_by_the_wrong_author_is_refused() -> None:
@@ -212,7 +212,7 @@ def test_the_primary_stops_at_the_high_mark_until_a_checkpoint_is_stable() -> No
     assert all(replica.height == 8 for replica in world.replicas)
     world.heal()
     world.run_for(400_000)
-    assert world.everybody_has(world.submitted)
+    assert world.included_everywhere(world.submitted)
 
 
 def test_votes_beyond_the_window_are_not_kept() -> None:
@@ -241,7 +241,7 @@ def test_a_prepared_request_outlives_the_primary_that_proposed_it() -> None:
     world.run_until(lambda: world[1].view == 1, 5_000)
     world.heal()
     world.run_for(5_000)
-    assert world.everybody_has([b"pay bob"])
+    assert world.included_everywhere([b"pay bob"])
     assert world[1].finalized[0] == before
     assert world[2].view == 1
 
@@ -251,7 +251,7 @@ def test_a_request_that_nobody_prepared_is_ordered_by_the_next_primary() -> None
     world.crash(0)
     world.submit(b"pay bob")
     world.run_for(5 * BASE_TIMEOUT_MS)
-    assert world.everybody_has([b"pay bob"])
+    assert world.included_everywhere([b"pay bob"])
     assert all(replica.view == 1 for replica in world.alive)
 
 
@@ -261,7 +261,7 @@ def test_view_changes_pass_over_as_many_dead_primaries_as_may_fail() -> None:
     world.crash(1)
     world.submit(b"pay bob")
     world.run_for(10 * BASE_TIMEOUT_MS)
-    assert world.everybody_has([b"pay bob"])
+    assert world.included_everywhere([b"pay bob"])
     assert {replica.view for replica in world.alive} == {2}
 
 
@@ -335,7 +335,7 @@ def test_the_view_timeout_doubles_up_to_its_cap_and_falls_back_after_progress() 
     world.settle()
     world.run_for(10_000)
     blocks(world, 16, b"calm")
-    assert world.everybody_has(world.submitted)
+    assert world.included_everywhere(world.submitted)
     assert {timer.view_timeout_ms for timer in timers} == {400}
 
 
@@ -374,7 +374,7 @@ def test_a_replica_that_crashes_between_its_record_and_its_message_says_the_same
     assert said[0] in repeated
     world.heal()
     world.run_for(3_000)
-    assert world.everybody_has([b"a"])
+    assert world.included_everywhere([b"a"])
 
 
 def test_a_prepared_block_survives_the_crash_of_everybody() -> None:
@@ -405,7 +405,7 @@ def test_everybody_may_crash_at_the_high_mark_before_a_checkpoint_is_stable() ->
         world.restart(place)
     world.submit(b"after")
     world.run_for(3_000)
-    assert world.everybody_has([b"after"])
+    assert world.included_everywhere([b"after"])
 
 
 def test_everybody_may_restart_in_the_middle_of_a_view_change() -> None:
@@ -422,7 +422,7 @@ def test_everybody_may_restart_in_the_middle_of_a_view_change() -> None:
         assert world[place].view == views[place]
     world.settle()
     world.run_for(20_000)
-    assert world.everybody_has([b"a"])
+    assert world.included_everywhere([b"a"])
 
 
 def test_a_laggard_fetches_what_it_missed_and_votes_again() -> None:
@@ -436,7 +436,7 @@ def test_a_laggard_fetches_what_it_missed_and_votes_again() -> None:
     world.crash(1)
     world.submit(b"with its help")
     world.run_for(5_000)
-    assert world.everybody_has([b"with its help"])
+    assert world.included_everywhere([b"with its help"])
 
 
 def test_f_plus_one_voices_beyond_the_window_make_a_replica_ask() -> None:
@@ -504,7 +504,7 @@ def test_requests_commit_in_spite_of_heavy_loss() -> None:
     for number in range(20):
         world.submit(b"request %d" % number)
         world.run_for(200)
-    assert world.run_until(lambda: world.everybody_has(world.submitted), 60_000)
+    assert world.run_until(lambda: world.included_everywhere(world.submitted), 60_000)
     assert agreed(world)
 
 

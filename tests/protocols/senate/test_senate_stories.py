@@ -45,7 +45,7 @@ def settle(world: World, count: int, ms: int = 30_000) -> bool:
     """Submit, and wait until everybody has it."""
     for number in range(count):
         world.submit(TX[number])
-        if not world.run_until(lambda: world.everybody_has(world.submitted), ms // count):
+        if not world.run_until(lambda: world.included_everywhere(world.submitted), ms // count):
             return False
     return True
 
@@ -148,7 +148,7 @@ def test_a_winner_who_enters_and_writes_nothing_costs_a_round() -> None:
     world.run_for(300)
     assert all(replica.height == 0 for replica in world.replicas)
     world.heal()
-    assert world.run_until(lambda: world.everybody_has(TX[:1]), 20_000)
+    assert world.run_until(lambda: world.included_everywhere(TX[:1]), 20_000)
 
 
 def test_what_one_senator_may_have_committed_outlives_its_round() -> None:
@@ -360,7 +360,7 @@ def test_what_is_false_by_itself_is_refused_with_its_reason(lie: str, kind: str,
             break
     assert reason in world.reasons()
     world.heal()
-    assert world.run_until(lambda: world.everybody_has(TX[:1]), 20_000)
+    assert world.run_until(lambda: world.included_everywhere(TX[:1]), 20_000)
 
 
 def test_a_ticket_that_was_never_drawn_does_not_pass_the_gate() -> None:

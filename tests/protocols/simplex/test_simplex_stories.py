@@ -34,7 +34,7 @@ def test_a_transaction_is_final_everywhere_in_the_first_iteration(replicas: int)
     world = World(replicas, seed=2)
     world.submit(b"pay bob")
     world.run_for(60)
-    assert world.everybody_has([b"pay bob"])
+    assert world.included_everywhere([b"pay bob"])
     assert all(replica.height == 1 and core_of(world, replica.place).iteration == 2 for replica in world.replicas)
 
 
@@ -47,7 +47,7 @@ def test_a_block_is_final_three_hops_after_it_was_proposed() -> None:
     world.run_for(29)
     assert not any(replica.height for replica in world.replicas)
     world.run_for(1)
-    assert world.everybody_has([b"pay bob"])
+    assert world.included_everywhere([b"pay bob"])
 
 
 def test_the_next_block_is_proposed_two_hops_after_the_one_before() -> None:
@@ -80,7 +80,7 @@ def test_a_dead_leader_costs_three_delta_and_leaves_no_gap_in_the_chain() -> Non
     world.run_for(3 * DELTA_MS - 5)
     assert world[0].height == 0
     world.run_for(50)
-    assert world.everybody_has([b"pay bob"])
+    assert world.included_everywhere([b"pay bob"])
     block = world[0].chain.canonical(1)
     assert block is not None
     assert iteration_of(block) == 2
@@ -110,7 +110,7 @@ def test_whoever_voted_for_the_dummy_block_does_not_finalize_that_iteration() ->
     )
     world.heal()
     world.run_for(2_000)
-    assert world.everybody_has([b"pay bob"])
+    assert world.included_everywhere([b"pay bob"])
 
 
 def test_a_notarized_block_that_was_not_finalized_becomes_final_with_a_block_above_it() -> None:
@@ -119,7 +119,7 @@ def test_a_notarized_block_that_was_not_finalized_becomes_final_with_a_block_abo
     world.drops = lambda sender, receiver, message: message.kind == "finalize" and getattr(message, "iteration", 0) == 1
     world.submit(b"pay bob")
     world.run_for(3 * DELTA_MS)
-    assert world.everybody_has([b"pay bob"])
+    assert world.included_everywhere([b"pay bob"])
     chain = world[0].chain
     assert chain.finalized.number == 2
     first, second = chain.canonical(1), chain.canonical(2)
@@ -198,7 +198,7 @@ def test_a_vote_for_a_block_and_one_for_the_dummy_block_are_no_offence() -> None
     world.run_for(5 * DELTA_MS)
     world.heal()
     world.run_for(1_000)
-    assert world.everybody_has([b"a"])
+    assert world.included_everywhere([b"a"])
     assert world.accusations == []
 
 
@@ -256,7 +256,7 @@ def test_an_honest_leader_after_the_network_is_healed_commits_its_block() -> Non
     assert not any(replica.height for replica in world.replicas)
     world.heal()
     world.run_for(3_000)
-    assert world.everybody_has([b"a"])
+    assert world.included_everywhere([b"a"])
     assert agreed(world)
 
 
@@ -265,7 +265,7 @@ def test_delta_grows_on_a_slow_network_and_comes_back_on_a_fast_one() -> None:
     world.delay = (150, 200)
     world.submit(b"a")
     world.run_for(20_000)
-    assert world.everybody_has([b"a"])
+    assert world.included_everywhere([b"a"])
     assert max(replica.engine.status()["delta_ms"] for replica in world.replicas) > 20
     world.delay = (1, 5)
     for number in range(12):
@@ -312,7 +312,7 @@ def test_when_all_crash_a_notarized_block_and_its_proof_are_found_again() -> Non
     world.heal()
     world.submit(b"b")
     world.run_for(3_000)
-    assert world.everybody_has([b"a", b"b"])
+    assert world.included_everywhere([b"a", b"b"])
     first = world[0].chain.canonical(1)
     assert first is not None
     assert first.hash == notarized
@@ -339,7 +339,7 @@ def test_a_crash_between_a_notarization_and_the_step_it_leads_to_leaves_nobody_b
     assert any(isinstance(message, FinalizeVote) and message.iteration == 1 for message in sleeper.sent)
     world.heal()
     world.run_for(1_000)
-    assert world.everybody_has([b"a"])
+    assert world.included_everywhere([b"a"])
 
 
 def test_a_crash_between_a_notarization_and_the_step_after_dummy_does_not_finalize() -> None:
@@ -439,7 +439,7 @@ def test_a_replica_that_slept_catches_up_with_blocks_and_proofs() -> None:
     assert world[1].height >= 5
     world.restart(0)
     world.run_for(3_000)
-    assert world.everybody_has(world.submitted)
+    assert world.included_everywhere(world.submitted)
     assert agreed(world)
     assert world[0].height == world[1].height
 

@@ -54,7 +54,7 @@ def explorer(
 async def _measure(blocks: int, viewers: int, *, tell: bool) -> dict[str, Any]:
     from raclette.dev.backend import DevBackend
     from raclette.dev.chain import DevChain
-    from raclette.dev.opening import Plan, make_genesis
+    from raclette.dev.rpc_table import Plan, make_genesis
 
     backend = DevBackend(DevChain(make_genesis(Plan())))
     for step in range(10):
@@ -79,7 +79,7 @@ async def _measure(blocks: int, viewers: int, *, tell: bool) -> dict[str, Any]:
 async def _pay(backend: "DevBackend") -> tuple[str, str]:
     """Submit one transaction; return its hash and sender."""
     from raclette.chain.transaction import sign_transaction
-    from raclette.dev.opening import keys_of
+    from raclette.dev.rpc_table import keys_of
 
     key, other = keys_of(backend.dev.genesis)[:2]
     chain_id = backend.dev.genesis.chain_id

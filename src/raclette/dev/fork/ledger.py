@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING, Any
 
 from raclette.chain.genesis import Genesis
 from raclette.chain.ledger import BlockContext, Execution, StateReader, StateWriter, Transaction
-from raclette.dev.fork.origin import Origin
+from raclette.dev.fork.remote_state import Origin
 from raclette.dev.fork.state import ForkedState
 from raclette.dev.ledger import DevLedger
 from raclette.ledgers.evm.contract import Message, Result

@@ -7,7 +7,7 @@ contract cannot be listed, so one extra key stands for all of them and is delete
 from raclette.chain.ledger import StateReader
 from raclette.chain.state import StateJournal
 from raclette.chain.storage_keys import SLOT_KEY_BYTES, is_slot
-from raclette.dev.fork.origin import Origin
+from raclette.dev.fork.remote_state import Origin
 from raclette.ledgers.bank.directory import is_account_key
 from raclette.ledgers.evm.contract import EMPTY_CODE_HASH, AccountRecord
 from raclette.ledgers.evm.records import encode_account

@@ -9,7 +9,7 @@ from raclette.primitives.errors import InvalidCertificate, InvariantBroken, Misu
 from raclette.primitives.question import Question
 from raclette.primitives.spelling import accepted_are
 from raclette.primitives.units import HOUR
-from raclette.protocols.kit.forms import ITEMS_MAX
+from raclette.protocols.kit.field_encodings import ITEMS_MAX
 from raclette.protocols.kit.replica import Replica
 from raclette.protocols.kit.words import BlockWord, Quorum, Word
 

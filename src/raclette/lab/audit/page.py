@@ -6,7 +6,7 @@ from typing import Any
 
 import orjson
 
-from raclette.lab.audit.books import AMOUNTS
+from raclette.lab.audit.balances import AMOUNTS
 from raclette.lab.audit.run import Audited
 from raclette.lab.figures import Axis, Figure, Line
 from raclette.lab.report.document import Document

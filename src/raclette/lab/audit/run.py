@@ -7,7 +7,7 @@ from typing import Any
 
 from raclette.chain.presets import SAMPLE_BALANCE, sample_key
 from raclette.chain.transaction import GAS_PER_TRANSACTION
-from raclette.lab.audit.books import Books, PaidBlock, compute_books
+from raclette.lab.audit.balances import Books, PaidBlock, compute_books
 from raclette.lab.audit.wallets import WALLETS, Funds, Payment, check_ledger
 from raclette.ledgers import traits_of
 from raclette.node.view import NodeView

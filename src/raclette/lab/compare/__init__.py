@@ -1,8 +1,8 @@
 """Comparison of protocols on the same workload and network, with and without faults."""
 
+from raclette.lab.compare.finality import FinalWatch
 from raclette.lab.compare.plan import CASES, Case, Comparison, Job, jobs_of
 from raclette.lab.compare.run import Row, is_by_depth, run_comparison, summarise
-from raclette.lab.compare.watch import FinalWatch
 
 __all__ = [
     "CASES",

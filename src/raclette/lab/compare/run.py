@@ -4,9 +4,9 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import asdict, dataclass, field, replace
 from typing import Any
 
+from raclette.lab.compare.finality import FinalWatch
 from raclette.lab.compare.plan import Comparison, Job, aftermath, case_of, jobs_of
 from raclette.lab.compare.timeouts import timeout_of
-from raclette.lab.compare.watch import FinalWatch
 from raclette.lab.report.statistics import Estimate, mean
 from raclette.lab.scenario.metrics import METRICS
 from raclette.lab.workers import Died, WorkerDied, each

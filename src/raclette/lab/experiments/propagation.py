@@ -13,8 +13,8 @@ the tail longer, which is why such short intervals have a wider tolerance.
 from math import inf
 
 from raclette.lab.experiments.contract import Experiment, Paper, Parameter, Progress, Result, Row, Settings
+from raclette.lab.experiments.propagation_model import Spread, spread
 from raclette.lab.experiments.published import published
-from raclette.lab.experiments.spreading import Spread, spread
 from raclette.lab.experiments.statistics import compare, ends
 from raclette.lab.figures import Axis, Figure, Layer, Line, Points
 from raclette.lab.report.statistics import mean

@@ -10,8 +10,8 @@ from math import exp, sqrt
 from raclette.lab.experiments.chain_growth import growth, growth_error
 from raclette.lab.experiments.contract import Experiment, Paper, Parameter, Progress, Result, Row, Settings
 from raclette.lab.experiments.plots import having, points
+from raclette.lab.experiments.propagation_model import Spread, spread
 from raclette.lab.experiments.published import published, require
-from raclette.lab.experiments.spreading import Spread, spread
 from raclette.lab.experiments.statistics import SIGMAS, binomial_tolerance, bound, compare, ends, point_seed, wilson
 from raclette.lab.experiments.tree_delay import grow
 from raclette.lab.figures import Axis, Figure, Line

@@ -15,10 +15,10 @@ from pydantic import BaseModel, ValidationError
 from pydantic_core import ErrorDetails
 
 from raclette.lab.scenario.engine import check_light
+from raclette.lab.scenario.errors import all_mistakes
 from raclette.lab.scenario.instant import check_instant
 from raclette.lab.scenario.library import library_text, scenario_names
 from raclette.lab.scenario.metrics import check_metrics
-from raclette.lab.scenario.mistakes import all_mistakes
 from raclette.lab.scenario.model import Scenario
 from raclette.lab.scenario.resolve import refuse_beyond, resolve
 from raclette.lab.scenario.section import KEYED, ScenarioError, join

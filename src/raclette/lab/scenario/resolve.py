@@ -4,11 +4,11 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Any
 
-from raclette.lab.scenario.claims import too_many
 from raclette.lab.scenario.faults import FaultPlan, plan_faults
 from raclette.lab.scenario.model import Liars, Scenario
 from raclette.lab.scenario.nodes import STREAM_LIARS, STREAM_POWER, STREAM_STAKE, choose, divide, set_shares
 from raclette.lab.scenario.section import ScenarioError
+from raclette.lab.scenario.tolerance import too_many
 from raclette.lab.scenario.values import parse_duration, parse_share
 from raclette.primitives.errors import ConfigError
 from raclette.primitives.randomness import Random

@@ -24,12 +24,12 @@ UNREACHABLE_SECONDS = 60.0
 
 def in_random_order(addresses: Collection[PeerAddress], random: Random) -> Iterator[PeerAddress]:
     """Yield each address once; every other draw is by network, so many keys in few networks gain little."""
-    everybody = random.sample(list(addresses), len(addresses))
+    shuffled = random.sample(list(addresses), len(addresses))
     groups: dict[str, list[PeerAddress]] = {}
-    for address in everybody:
+    for address in shuffled:
         groups.setdefault(_network(address.host), []).append(address)
     seen: set[PeerAddress] = set()
-    for pair in zip(everybody, _in_turn(random.sample(list(groups.values()), len(groups))), strict=True):
+    for pair in zip(shuffled, _in_turn(random.sample(list(groups.values()), len(groups))), strict=True):
         for address in pair:
             if address not in seen:
                 seen.add(address)

@@ -5,7 +5,7 @@ candidates at low difficulty; after a window every enrolled voter signs one vote
 elected, and its votes are its certificate. The rules are numbered in `spec/ballot.md`; code cites them as BAL-1,
 BAL-2...
 
-Files: `weights` (voters and their weights), `rules` (candidate validity), `mining`, `book` (stored votes), `election`
+Files: `weights` (voters and their weights), `rules` (candidate validity), `mining`, `vote_store`, `election`
 (vote counting), `certificate`, `tree` (fork choice by accumulated weight), `evidence` (double votes), `messages`,
 `codec`, `records` (persistent state), `engine` (the state machine).
 

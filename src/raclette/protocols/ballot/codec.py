@@ -9,9 +9,9 @@ from raclette.primitives.errors import DecodeError, InvalidCertificate, Misuse
 from raclette.primitives.immutable import Immutable
 from raclette.primitives.rlp import Encodable, Item, as_bytes, as_list, int_to_bytes
 from raclette.primitives.signing import NODE_ID_BYTES, SIGNATURE_BYTES, Claim
-from raclette.protocols.ballot.book import ROUNDS_MAX
 from raclette.protocols.ballot.certificate import CERTIFICATE_BYTES_MAX, Certificate, claims_of, decode_certificate
 from raclette.protocols.ballot.messages import Ballots, Candidate, Elected, Question, Vote, vote_digest
+from raclette.protocols.ballot.vote_store import ROUNDS_MAX
 from raclette.protocols.wire import expect, frame, read, u64
 
 CANDIDATE, VOTE, BALLOTS, ELECTED, QUESTION = range(1, 6)

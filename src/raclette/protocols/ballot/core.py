@@ -6,11 +6,11 @@ from raclette.engine.contract import EngineSetup
 from raclette.engine.effects import Accuse
 from raclette.primitives.errors import Misuse
 from raclette.primitives.units import MILLISECOND
-from raclette.protocols.ballot.book import ROUNDS_MAX
 from raclette.protocols.ballot.codec import Codec
 from raclette.protocols.ballot.election import is_decisive
 from raclette.protocols.ballot.messages import Candidate, Vote
 from raclette.protocols.ballot.parameters import Parameters
+from raclette.protocols.ballot.vote_store import ROUNDS_MAX
 from raclette.protocols.ballot.weights import Register, register_of
 from raclette.protocols.core import EngineCore
 

@@ -12,7 +12,6 @@ from raclette.chain.header import Header
 from raclette.engine.effects import Accuse, Fetch, Publish
 from raclette.primitives.errors import FalseBody, InvalidBlock, InvalidCertificate, InvalidHeader, NotYet, UnknownParent
 from raclette.primitives.units import MILLISECOND, SECOND
-from raclette.protocols.ballot.book import HEIGHTS_KEPT, ROUNDS_KEPT, ROUNDS_MAX, Book
 from raclette.protocols.ballot.certificate import Certificate, check_certificate, make_certificate
 from raclette.protocols.ballot.core import Core
 from raclette.protocols.ballot.election import Votes, tally
@@ -21,6 +20,7 @@ from raclette.protocols.ballot.messages import Vote
 from raclette.protocols.ballot.phases import agreed, is_confirmation
 from raclette.protocols.ballot.rules import CandidateRules, claimed_ms
 from raclette.protocols.ballot.tree import BallotTree
+from raclette.protocols.ballot.vote_store import HEIGHTS_KEPT, ROUNDS_KEPT, ROUNDS_MAX, Book
 from raclette.protocols.ballot.weights import Register
 
 # How long a vote waits for its candidate, which is asked for meanwhile.

@@ -11,7 +11,7 @@ from raclette.chain.block import Block
 from raclette.primitives import rlp
 from raclette.primitives.errors import DecodeError
 from raclette.primitives.rlp import as_bytes, as_list, bytes_to_int, int_to_bytes
-from raclette.protocols.ballot.book import ROUNDS_MAX
+from raclette.protocols.ballot.vote_store import ROUNDS_MAX
 from raclette.protocols.records import BODY, read_records
 
 VOTE = b"vote/"

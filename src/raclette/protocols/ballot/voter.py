@@ -10,7 +10,6 @@ from raclette.chain.header import Header
 from raclette.engine.effects import Broadcast, CancelTimer, Persist, Publish, Send, SetTimer
 from raclette.primitives.units import MILLISECOND
 from raclette.protocols.ballot import records
-from raclette.protocols.ballot.book import HEIGHTS_KEPT
 from raclette.protocols.ballot.codec import BALLOTS_MAX
 from raclette.protocols.ballot.core import Core
 from raclette.protocols.ballot.election import Votes, is_split, still_possible, support
@@ -18,6 +17,7 @@ from raclette.protocols.ballot.messages import Ballots, Vote
 from raclette.protocols.ballot.phases import agreed, is_confirmation, locked
 from raclette.protocols.ballot.polls import Polls, Standing
 from raclette.protocols.ballot.records import Restored
+from raclette.protocols.ballot.vote_store import HEIGHTS_KEPT
 from raclette.protocols.ballot.weights import Register
 
 WINDOW = "ballot/window"

@@ -16,7 +16,7 @@ from raclette.primitives.errors import InvalidCertificate
 from raclette.protocols.hotstuff.messages import Again, Decision, Proposal, Standpoint, Timeout, Vote
 from raclette.protocols.hotstuff.parameters import VIEW_DELTAS, Parameters
 from raclette.protocols.kit import Hash, Quorum, Replica, Word, parse_parameters
-from raclette.protocols.kit.speech import WINDOW
+from raclette.protocols.kit.messaging import WINDOW
 
 
 class HotStuffEngine(Replica):

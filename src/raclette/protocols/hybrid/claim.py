@@ -6,7 +6,7 @@ from fractions import Fraction
 from raclette.protocols.committee import VALIDATORS_MAX
 from raclette.protocols.declaration import Claim, Values, check_third
 from raclette.protocols.hybrid.parameters import Parameters
-from raclette.protocols.odds import by_lot
+from raclette.protocols.probabilities import by_lot
 
 # The accepted chance that a third of a committee is Byzantine, under the best mining strategy.
 CHANCE = 1e-3

@@ -15,8 +15,8 @@ from raclette.primitives.errors import DecodeError, InvalidCertificate, Misuse
 from raclette.primitives.hashing import HASH_BYTES
 from raclette.primitives.rlp import Item, as_bytes, as_list, bytes_to_int, int_to_bytes
 from raclette.primitives.signing import NODE_ID_BYTES, SIGNATURE_BYTES, Claim
+from raclette.protocols.certified import read_decided
 from raclette.protocols.committee import VALIDATORS_MAX
-from raclette.protocols.decided import read_decided
 from raclette.protocols.hybrid.committee_schedule import Day
 from raclette.protocols.hybrid.fruits import FRUIT_BYTES_MAX, FRUITS_MAX, Fruit
 from raclette.protocols.hybrid.messages import (

@@ -20,7 +20,7 @@ from raclette.primitives import rlp
 from raclette.primitives.errors import DecodeError, InvalidHeader
 from raclette.primitives.signing import Claim
 from raclette.primitives.units import MILLISECOND
-from raclette.protocols.decided import DecidingEngine, check_clock, check_follows
+from raclette.protocols.certified import DecidingEngine, check_clock, check_follows
 from raclette.protocols.handlers import Handler, IgnorePeer
 from raclette.protocols.hybrid import day, log, snail
 from raclette.protocols.hybrid.codec import Codec, Running

@@ -19,9 +19,9 @@ from raclette.protocols.hybrid.committee_schedule import Day, Entry, Rules, Sche
 from raclette.protocols.hybrid.core import Core
 from raclette.protocols.hybrid.day import LAG, check_handover, day_of, marked, orderer
 from raclette.protocols.hybrid.evidence import encode_evidence
-from raclette.protocols.hybrid.held import HELD_MAX as HELD_MAX
-from raclette.protocols.hybrid.held import HeldBlocks
 from raclette.protocols.hybrid.messages import Logged, Signed, Unproven, entry_digest
+from raclette.protocols.hybrid.pending_blocks import HELD_MAX as HELD_MAX
+from raclette.protocols.hybrid.pending_blocks import HeldBlocks
 from raclette.protocols.hybrid.proofs import PROOFS_KEPT, Proofs
 from raclette.protocols.hybrid.records import Proof, claims_of, decode_proof, encode_proof
 from raclette.protocols.hybrid.snail_chain import SnailChain

@@ -12,7 +12,7 @@ from raclette.chain.block import Block
 from raclette.chain.header import Header
 from raclette.engine.message import Message, carries_block
 from raclette.primitives.signing import Claim, digest_of
-from raclette.protocols.decided import Decided
+from raclette.protocols.certified import Decided
 from raclette.protocols.hybrid.committee_schedule import Day, Entry
 from raclette.protocols.hybrid.fruits import Fruit
 

@@ -12,8 +12,8 @@ from raclette.protocols import PROTOCOLS
 from raclette.protocols.committee import VALIDATORS_MAX, ValidatorList, cautions_of, has_quorum
 from raclette.protocols.hybrid.fruits import FRESHNESS_MAX, FRUITS_PER_BLOCK_MAX
 from raclette.protocols.nakamoto.parameters import cautions_of_difficulty
-from raclette.protocols.odds import by_blocks, by_lot, by_reorganisation
 from raclette.protocols.parameters import ProtocolParameters
+from raclette.protocols.probabilities import by_blocks, by_lot, by_reorganisation
 
 # HYB-61. A tenth of the hash power wins a third of this many seats in one election of 10**8, even with withholding; of
 # 8 seats, in 7 of 100. More members would cost too many votes.
@@ -54,7 +54,7 @@ class Parameters(ProtocolParameters):
         description="BFT protocol that a committee runs.",
         json_schema_extra=lambda schema: schema.update(enum=[*inner_protocols()]),
     )
-    # The paper's csize. A third of the seats may lie; how many honest miners that takes: `odds.by_blocks`.
+    # The paper's csize. A third of the seats may lie; how many honest miners that takes: `probabilities.by_blocks`.
     committee_size: int = Field(
         8,
         ge=1,

@@ -16,14 +16,14 @@ from raclette.primitives.units import SECOND
 from raclette.protocols import nakamoto
 from raclette.protocols.hybrid.committee_schedule import Rules, Schedule
 from raclette.protocols.hybrid.core import Core
+from raclette.protocols.hybrid.deep_branches import Branch, Branches, block_bytes
 from raclette.protocols.hybrid.fruit_pool import WAITING_MAX, FruitRules
 from raclette.protocols.hybrid.fruits import Claim, Fruit, body_root, is_block
-from raclette.protocols.hybrid.growth import Growth
-from raclette.protocols.hybrid.learning import Branch, Branches, block_bytes
 from raclette.protocols.hybrid.messages import Complaint, FreshFruit, SnailBlock, SnailBlocks, SnailQuestion
-from raclette.protocols.hybrid.questions import Questions
 from raclette.protocols.hybrid.records import COMPLAINTS_MAX, Proof, encode_records
 from raclette.protocols.hybrid.snail_chain import SnailChain, check_shape, snail_genesis
+from raclette.protocols.hybrid.snail_freshness import Growth
+from raclette.protocols.hybrid.snail_requests import Questions
 from raclette.protocols.nakamoto.mining import REFRESH
 from raclette.protocols.records import damaged
 

@@ -15,10 +15,10 @@ from raclette.primitives.errors import Misuse
 from raclette.primitives.immutable import Immutable
 from raclette.primitives.rlp import Item, as_bytes, int_to_bytes
 from raclette.primitives.signing import SIGNATURE_BYTES, Claim, Signer, digest_of
+from raclette.protocols.certified import Decided, read_decided
 from raclette.protocols.committee import Committee, decode_sender
-from raclette.protocols.decided import Decided, read_decided
+from raclette.protocols.kit.field_encodings import HEADER_BYTES_MAX, Form, Forms
 from raclette.protocols.kit.finality import Finality, Proves
-from raclette.protocols.kit.forms import HEADER_BYTES_MAX, Form, Forms
 from raclette.protocols.kit.words import Note, Word
 from raclette.protocols.wire import expect, frame, read
 

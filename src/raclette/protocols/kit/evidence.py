@@ -10,7 +10,7 @@ from raclette.protocols.kit.codec import Codec
 from raclette.protocols.kit.words import Word
 
 if TYPE_CHECKING:
-    from raclette.protocols.kit.speech import Speaker
+    from raclette.protocols.kit.messaging import Speaker
 
 
 def evidence_of(codec: Codec, first: Word, second: Word) -> bytes:

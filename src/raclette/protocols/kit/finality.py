@@ -8,8 +8,8 @@ from raclette.primitives import rlp
 from raclette.primitives.errors import DecodeError, InvalidCertificate
 from raclette.primitives.rlp import as_bytes, as_list
 from raclette.primitives.signing import Claim
-from raclette.protocols.decided import last_descendant
-from raclette.protocols.kit.forms import HEADER_BYTES_MAX, Form
+from raclette.protocols.certified import last_descendant
+from raclette.protocols.kit.field_encodings import HEADER_BYTES_MAX, Form
 from raclette.protocols.kit.words import claims_in
 
 # Maximum headers in a certificate. Deeper blocks get none and are synced together with their descendants.

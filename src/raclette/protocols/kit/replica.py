@@ -36,13 +36,13 @@ from raclette.engine.vote_counting import Ballot
 from raclette.primitives.errors import InvalidHeader, NotYet, PeerFault
 from raclette.primitives.units import MILLISECOND
 from raclette.protocols.blocks import build_block
+from raclette.protocols.certified import DecidingEngine, check_clock, check_follows
 from raclette.protocols.committee import CommitteeParameters
-from raclette.protocols.decided import DecidingEngine, check_clock, check_follows
-from raclette.protocols.helping import Helping
-from raclette.protocols.kit.learning import Learner, Settled, extra_data
-from raclette.protocols.kit.speech import WINDOW
+from raclette.protocols.kit.finalisation import Learner, Settled, extra_data
+from raclette.protocols.kit.messaging import WINDOW
 from raclette.protocols.kit.words import BlockWord, Note, Quorum, Word, message
-from raclette.protocols.patience import Patience
+from raclette.protocols.retransmission import Helping
+from raclette.protocols.timeouts import Patience
 
 # Name of the kit's own retransmission timer.
 REPEAT = "say again"

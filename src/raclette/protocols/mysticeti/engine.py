@@ -20,20 +20,20 @@ from raclette.primitives.errors import DecodeError, InvalidHeader
 from raclette.primitives.hashing import ZERO_HASH
 from raclette.primitives.rlp import as_bytes
 from raclette.primitives.units import MILLISECOND, SECOND
-from raclette.protocols.decided import check_follows
+from raclette.protocols.certified import check_follows
 from raclette.protocols.kit import Quorum, Replica, Word, parse_parameters
+from raclette.protocols.kit.finalisation import Settled, extra_data
 from raclette.protocols.kit.finality import Shown
-from raclette.protocols.kit.learning import Settled, extra_data
-from raclette.protocols.kit.speech import WINDOW
+from raclette.protocols.kit.messaging import WINDOW
 from raclette.protocols.mysticeti import contents
 from raclette.protocols.mysticeti.arrivals import Arrivals
 from raclette.protocols.mysticeti.committer import Committer
 from raclette.protocols.mysticeti.graph import Graph
-from raclette.protocols.mysticeti.intake import Intake
 from raclette.protocols.mysticeti.messages import Ref, Seal, Vertex, Want
 from raclette.protocols.mysticeti.order import Order, place_of, slot_of
 from raclette.protocols.mysticeti.pace import Pace
 from raclette.protocols.mysticeti.parameters import Parameters
+from raclette.protocols.mysticeti.vertex_requests import Intake
 
 # MYS-34: every block at a multiple of this is sealed, even if later ones become final with it.
 MILESTONE = 8

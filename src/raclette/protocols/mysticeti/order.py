@@ -12,7 +12,7 @@ from raclette.engine.effects import Adopt, Finalize
 from raclette.primitives.errors import InvariantBroken
 from raclette.primitives.signing import NODE_ID_BYTES
 from raclette.protocols.core import CommitteeCore
-from raclette.protocols.kit.learning import ROUND_BYTES, extra_data
+from raclette.protocols.kit.finalisation import ROUND_BYTES, extra_data
 from raclette.protocols.mysticeti.committer import Committer, Slot
 from raclette.protocols.mysticeti.graph import Graph
 from raclette.protocols.mysticeti.messages import Ref

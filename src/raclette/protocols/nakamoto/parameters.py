@@ -8,8 +8,8 @@ from typing import Annotated, Any, ClassVar, Literal
 from pydantic import Field, model_validator
 
 from raclette.primitives.units import ETHER
-from raclette.protocols.odds import by_reorganisation
 from raclette.protocols.parameters import ProtocolParameters
+from raclette.protocols.probabilities import by_reorganisation
 
 # A tenth of the hash power replaces a block so deep once in a thousand years, at five seconds a block; one that is 6
 # deep, as some call final, every few hours.

@@ -25,8 +25,8 @@ from raclette.primitives.rlp import (
     list_prefix,
 )
 from raclette.primitives.signing import SIGNATURE_BYTES, Claim
+from raclette.protocols.certified import last_descendant, read_decided, read_header
 from raclette.protocols.committee import OWN_BYTES, decode_sender, decode_votes, encode_signed, encode_votes
-from raclette.protocols.decided import last_descendant, read_decided, read_header
 from raclette.protocols.pbft.messages import (
     CheckpointVote,
     Commit,

@@ -5,12 +5,12 @@ what it lacks. Answers are bounded per peer and period.
 """
 
 from raclette.protocols.blocks import import_block
-from raclette.protocols.helping import Helping, StatusBackoff
 from raclette.protocols.pbft.checkpoints import Checkpoints
 from raclette.protocols.pbft.core import Core
 from raclette.protocols.pbft.finality import Finality
 from raclette.protocols.pbft.messages import Committed, PbftMessage, PrePrepare, Status
 from raclette.protocols.pbft.records import Restored
+from raclette.protocols.retransmission import Helping, StatusBackoff
 
 # Heights for which one answer repeats our votes, in pipelines.
 HELP_PIPELINES = 2

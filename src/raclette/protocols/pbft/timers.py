@@ -5,9 +5,9 @@ They are derived from the state after each event, never set inside a rule, so th
 
 from raclette.engine.effects import CancelTimer, SetTimer
 from raclette.primitives.units import MILLISECOND
-from raclette.protocols.patience import Patience
 from raclette.protocols.pbft.core import Core
 from raclette.protocols.pbft.messages import Prepare, Vote
+from raclette.protocols.timeouts import Patience
 
 VIEW = "view"
 BATCH = "batch"

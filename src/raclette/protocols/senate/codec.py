@@ -15,7 +15,7 @@ from raclette.primitives.hashing import sha256
 from raclette.primitives.immutable import Immutable
 from raclette.primitives.rlp import Encodable, Item, as_bytes, as_list, bytes_to_int, int_to_bytes
 from raclette.primitives.signing import LOT_BYTES, NODE_ID_BYTES, SIGNATURE_BYTES, Claim, Lot
-from raclette.protocols.decided import read_decided
+from raclette.protocols.certified import read_decided
 from raclette.protocols.senate.messages import (
     Candidate,
     Commit,

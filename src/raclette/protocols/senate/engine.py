@@ -20,7 +20,7 @@ from raclette.primitives.hashing import ZERO_HASH
 from raclette.primitives.signing import Claim
 from raclette.primitives.units import MILLISECOND
 from raclette.protocols.blocks import import_block
-from raclette.protocols.decided import DecidingEngine, check_clock, check_follows
+from raclette.protocols.certified import DecidingEngine, check_clock, check_follows
 from raclette.protocols.handlers import Handler, IgnorePeer
 from raclette.protocols.parameters import parse_parameters
 from raclette.protocols.senate import records, timers

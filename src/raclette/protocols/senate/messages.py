@@ -9,7 +9,7 @@ from typing import ClassVar, NamedTuple, TypeAlias
 from raclette.chain.block import Block
 from raclette.chain.header import Header
 from raclette.primitives.signing import Claim, Lot
-from raclette.protocols.decided import Decided
+from raclette.protocols.certified import Decided
 
 Votes: TypeAlias = tuple[tuple[bytes, bytes], ...]
 

@@ -7,8 +7,8 @@ from typing import Any, ClassVar, Literal
 
 from pydantic import Field, model_validator
 
-from raclette.protocols.odds import by_lot
 from raclette.protocols.parameters import ProtocolParameters
+from raclette.protocols.probabilities import by_lot
 from raclette.protocols.senate.seats import MULTINOMIAL, RESIDUAL
 
 # A justification names a quorum of seats and a frame must hold it; votes grow with the square of the owners.

@@ -13,8 +13,8 @@ from raclette.primitives.errors import DecodeError, InvalidCertificate, Misuse
 from raclette.primitives.immutable import Immutable
 from raclette.primitives.rlp import Encodable, Item, as_bytes, as_list, bytes_to_int, int_to_bytes
 from raclette.primitives.signing import SIGNATURE_BYTES, Claim
+from raclette.protocols.certified import last_descendant, read_decided
 from raclette.protocols.committee import Votes, decode_sender, decode_votes, encode_votes
-from raclette.protocols.decided import last_descendant, read_decided
 from raclette.protocols.simplex.messages import Finalized, Notarized, Proposal, Status, Vote, make_vote
 from raclette.protocols.simplex.statements import DUMMY_HASH, EXTRA_BYTES, Certificate, Committee, Phase, iteration_of
 from raclette.protocols.wire import expect, frame, read, u64

@@ -20,7 +20,7 @@ from raclette.engine.message import Message
 from raclette.engine.vote_counting import Ballot
 from raclette.primitives.errors import InvalidHeader
 from raclette.primitives.signing import Claim
-from raclette.protocols.decided import DecidingEngine, check_clock, check_follows
+from raclette.protocols.certified import DecidingEngine, check_clock, check_follows
 from raclette.protocols.handlers import Handler, IgnorePeer
 from raclette.protocols.parameters import parse_parameters
 from raclette.protocols.simplex import records, timers

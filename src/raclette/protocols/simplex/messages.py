@@ -9,7 +9,7 @@ from typing import ClassVar, TypeAlias
 from raclette.chain.block import Block
 from raclette.chain.header import Header
 from raclette.primitives.signing import Claim
-from raclette.protocols.decided import Decided
+from raclette.protocols.certified import Decided
 from raclette.protocols.simplex.statements import DUMMY_HASH, Certificate, Phase, iteration_of
 
 

@@ -5,7 +5,7 @@ Answers are bounded per peer and period.
 """
 
 from raclette.protocols.blocks import import_block
-from raclette.protocols.helping import Helping, StatusBackoff
+from raclette.protocols.retransmission import Helping, StatusBackoff
 from raclette.protocols.simplex.core import Core
 from raclette.protocols.simplex.finality import Finality
 from raclette.protocols.simplex.messages import Finalized, SimplexMessage, Status

@@ -5,10 +5,10 @@ They are derived from the state after each event, never set inside a rule, so th
 
 from raclette.engine.effects import CancelTimer, SetTimer
 from raclette.primitives.units import MILLISECOND
-from raclette.protocols.patience import Patience
 from raclette.protocols.simplex.core import Core
 from raclette.protocols.simplex.messages import Vote
 from raclette.protocols.simplex.statements import Phase
+from raclette.protocols.timeouts import Patience
 
 ITERATION = "iteration"
 FILL = "fill"

@@ -184,7 +184,7 @@ def find_adapter(protocol: str) -> Adapter:
     """Create the protocol's own adapter, or a generic one. Raise ConfigError for an unknown protocol."""
     # Imported here because both are subclasses of `Adapter`.
     from raclette.protocols.kit.lab.adapter import Kit
-    from raclette.sim.harness.plain import Plain
+    from raclette.sim.harness.fallback_adapter import Plain
 
     entry = find_protocol(protocol)
     own = entry.lab("adapter")

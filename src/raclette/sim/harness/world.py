@@ -171,7 +171,7 @@ class EngineWorld:
     def __getitem__(self, place: int) -> Replica:
         return self.instances[place]
 
-    def everybody_has(self, transactions: Iterable[bytes]) -> bool:
+    def included_everywhere(self, transactions: Iterable[bytes]) -> bool:
         """Return whether these transactions are on the canonical chain of every running honest replica."""
         wanted = list(transactions)
         return all(transaction in instance.chain.included for instance in self.alive for transaction in wanted)

@@ -134,7 +134,7 @@ def _ask_patience(case: Case, dialect: Dialect, weights: Sequence[int]) -> None:
     world.heal()
     for number in range(dialect.blocks_after_loss(case.read)):
         world.submit(b"found %d" % number)
-        if not world.run_until(lambda: world.everybody_has(world.submitted), 100 * TIMEOUT_MS):
+        if not world.run_until(lambda: world.included_everywhere(world.submitted), 100 * TIMEOUT_MS):
             fail(f"block {world[0].height + 1} does not come, though nothing is lost any more")
     world.run_for(TIMEOUT_MS)
     dialect.check_log(world, case.read)
@@ -187,10 +187,10 @@ def _ask_certificates(case: Case, engine: Any, dialect: Dialect, weights: Sequen
 
 
 def _subsets(weights: Sequence[int], random: Random) -> list[tuple[int, ...]]:
-    everybody = range(len(weights))
+    members = range(len(weights))
     if len(weights) <= ALL_SUBSETS_MAX:
-        return [chosen for count in range(len(weights) + 1) for chosen in combinations(everybody, count)]
-    return [tuple(sorted(random.sample(everybody, random.between(0, len(weights))))) for _ in range(SUBSETS)]
+        return [chosen for count in range(len(weights) + 1) for chosen in combinations(members, count)]
+    return [tuple(sorted(random.sample(members, random.between(0, len(weights))))) for _ in range(SUBSETS)]
 
 
 def _votes(signers: Sequence[int]) -> tuple[tuple[int, bytes], ...]:
@@ -213,9 +213,9 @@ def _ask_chains(case: Case, engine: Any, dialect: Dialect, given: Any) -> None:
     headers = [dialect.header(_child(GENESIS, EPOCH_S), case.ids[0], 1)]
     for number in range(longest + 1):
         headers.append(dialect.header(_child(headers[-1], EPOCH_S), case.ids[0], number + 2))
-    everybody = _votes(range(case.nodes))
+    all_votes = _votes(range(case.nodes))
     for above, taken in ((longest, True), (longest + 1, False)):
-        certificate = dialect.certificate(engine, everybody, headers[1 : above + 1])
+        certificate = dialect.certificate(engine, all_votes, headers[1 : above + 1])
         proves = _signers(case, engine, headers[0], certificate) is not None
         expect(f"a certificate {above} headers above its block, at most {longest}", proves, taken)
 

@@ -110,7 +110,7 @@ class Waits(Checker):
         for payment, sent in list(self.waiting.items()):
             if sent > elapsed:
                 break
-            if payment in included and world.everybody_has((payment,)):
+            if payment in included and world.included_everywhere((payment,)):
                 self.latency[payment] = (elapsed - sent) // MILLISECOND
                 del self.waiting[payment]
 

@@ -108,16 +108,16 @@ class PollModel(Accounts):
         rules = setting.parameters
         self.keeps_failed = bool(rules.get("keepFailed"))
         self.every_script = bool(rules.get("everyScript"))
-        everybody = [address(place) for place in range(ACCOUNTS) if text_of(place) in setting.alloc]
+        funded = [address(place) for place in range(ACCOUNTS) if text_of(place) in setting.alloc]
         named = {text_of(place): address(place) for place in range(ACCOUNTS)}
-        self.organisers = [named[text] for text in rules["organisers"]] if "organisers" in rules else everybody
+        self.organisers = [named[text] for text in rules["organisers"]] if "organisers" in rules else funded
         self.elections: dict[str, Vote] = {}
         names = [given["id"] for given in rules.get("elections", ())]
         for given in rules.get("elections", ()):
             times = given.get("opens", 0), given.get("closes", NEVER), given.get("reveals", 0)
             organiser = named[given["organiser"]] if "organiser" in given else b""
             election = Vote(given["id"], given["question"], tuple(given["choices"]), *times, organiser)
-            voters = everybody if given["voters"] == "alloc" else [named[text] for text in given["voters"]]
+            voters = funded if given["voters"] == "alloc" else [named[text] for text in given["voters"]]
             election.ballots = dict.fromkeys(voters, ("enrolled", None))
             self.elections[election.name] = election
             self.refuses |= not election.is_sound(every_script=self.every_script)

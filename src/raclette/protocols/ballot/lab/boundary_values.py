@@ -230,8 +230,8 @@ def _ask_election(poll: Poll, parent: Header, roll: Sequence[Member], random: Ra
     proved: dict[bytes, Fraction] = {}
     cast: list[Vote] = []
     head = parent
-    everybody = [*(member.node_id for member in roll), b"\x0d" * 32]
-    for voter in random.sample(everybody, len(everybody)):
+    signers = [*(member.node_id for member in roll), b"\x0d" * 32]
+    for voter in random.sample(signers, len(signers)):
         block = favourite if random.chance(3, 4) else random.choice(blocks)
         poll.show(poll.vote(voter, block))
         if voter in weights:

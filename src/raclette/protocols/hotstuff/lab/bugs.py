@@ -12,7 +12,7 @@ from raclette.primitives.signing import SIGNATURE_BYTES
 from raclette.protocols.committee import Committee, Votes
 from raclette.protocols.hotstuff.engine import HotStuffEngine
 from raclette.protocols.hotstuff.messages import Again, Decision, Proposal, Standpoint, Timeout, Vote
-from raclette.protocols.kit import Quorum, forms
+from raclette.protocols.kit import Quorum, field_encodings
 
 _on_quorum = HotStuffEngine.on_quorum
 _on_proposal = HotStuffEngine.on_proposal
@@ -129,7 +129,7 @@ MUTANTS: tuple[Mutant, ...] = (
         "a certificate with any number of signers counts",
         source="HotStuff implementations that do not verify the threshold of a QC (Twins' catalogue)",
         invariants=SAFETY,
-        swaps=(Swap(forms, "decode_votes", _any_number),),
+        swaps=(Swap(field_encodings, "decode_votes", _any_number),),
     ),
     mutant(
         "H6",

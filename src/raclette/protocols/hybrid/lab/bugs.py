@@ -18,9 +18,9 @@ from raclette.protocols.hybrid import fruit_pool as fruit_rules
 from raclette.protocols.hybrid import fruits, log, records
 from raclette.protocols.hybrid.committee_schedule import Day, Schedule
 from raclette.protocols.hybrid.day import DayFrame
+from raclette.protocols.hybrid.deep_branches import Branch, Branches
 from raclette.protocols.hybrid.fruit_pool import FruitRules
 from raclette.protocols.hybrid.fruits import Fruit
-from raclette.protocols.hybrid.learning import Branch, Branches
 from raclette.protocols.hybrid.log import Log
 from raclette.protocols.hybrid.records import Proof
 from raclette.protocols.hybrid.snail import Snail

@@ -1,8 +1,8 @@
 """Hunt adapter for protocols built on the kit; lies and invariants are derived from the message declarations."""
 
 from raclette.protocols.kit.lab.invariants import Evidence, Quorums
+from raclette.sim.harness.fallback_adapter import OneWord, Plain
 from raclette.sim.harness.invariants import Agreement, FinalityKept, Validity
-from raclette.sim.harness.plain import OneWord, Plain
 from raclette.sim.harness.slots import IDLE_UNITS as CLOCKED_IDLE_UNITS
 from raclette.sim.harness.slots import SignedRounds, Slots, slots_of
 from raclette.sim.harness.world import Checker, EngineWorld, Violation

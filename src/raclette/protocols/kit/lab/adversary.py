@@ -13,7 +13,7 @@ from raclette.primitives.hashing import HASH_BYTES
 from raclette.primitives.randomness import Random
 from raclette.primitives.signing import Claim
 from raclette.protocols.kit import BlockWord, Note, Quorum, Word
-from raclette.protocols.kit.forms import hashes_of
+from raclette.protocols.kit.field_encodings import hashes_of
 from raclette.protocols.kit.replica import Standing
 from raclette.protocols.kit.words import quorums_in, told
 from raclette.sim.harness.adversary import FAR, Adversary, Position

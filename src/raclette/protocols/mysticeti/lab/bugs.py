@@ -6,14 +6,14 @@ from typing import Any
 from raclette.lab.mutants.contract import Mutant
 from raclette.lab.mutants.planting import PROGRESS, SAFETY, Swap, mutant
 from raclette.protocols.committee import Committee
-from raclette.protocols.kit.speech import SAID, Speaker
+from raclette.protocols.kit.messaging import SAID, Speaker
 from raclette.protocols.mysticeti.committer import Committer, Slot, Verdict
 from raclette.protocols.mysticeti.engine import MysticetiEngine
 from raclette.protocols.mysticeti.graph import Graph
-from raclette.protocols.mysticeti.intake import Intake
 from raclette.protocols.mysticeti.messages import Ref, Vertex
 from raclette.protocols.mysticeti.order import Order
 from raclette.protocols.mysticeti.pace import Pace
+from raclette.protocols.mysticeti.vertex_requests import Intake
 
 _init = Committee.__init__
 _restore = Speaker._restore

@@ -124,7 +124,7 @@ class Nakamoto(Adapter):
         if len(heads) > 1:
             self._nudge(world)
             return f"{len(heads)} different heads"
-        if world.everybody_has(world.submitted):
+        if world.included_everywhere(world.submitted):
             return ""
         missing = [tx for tx in world.submitted if any(tx not in r.chain.included for r in world.alive)]
         return f"{len(missing)} transactions are not executed everywhere"

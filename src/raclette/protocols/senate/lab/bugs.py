@@ -9,7 +9,7 @@ from raclette.lab.mutants.contract import ON_STAKE, Mutant
 from raclette.lab.mutants.planting import PROGRESS, SAFETY, Swap, mutant
 from raclette.primitives.hashing import sha256
 from raclette.primitives.signing import Claim, Lot
-from raclette.protocols.decided import Decided
+from raclette.protocols.certified import Decided
 from raclette.protocols.senate import seats
 from raclette.protocols.senate.codec import Codec, reason_of
 from raclette.protocols.senate.engine import SenateEngine

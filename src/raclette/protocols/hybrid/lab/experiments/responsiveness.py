@@ -86,7 +86,7 @@ def _heard(said: Mapping[bytes, int], weights: Mapping[bytes, int], needed: int,
 
 def measure(protocol: str, delay_ms: int, interval_s: int, count: int, seed: int) -> list[Wait]:
     """Run whole nodes and return each transaction's wait."""
-    from raclette.lab.compare.watch import FinalWatch
+    from raclette.lab.compare.finality import FinalWatch
     from raclette.sim.config import SimConfig, Workload
     from raclette.sim.models import NetworkSpec
     from raclette.sim.simulate import Simulation, view_of

@@ -12,7 +12,7 @@ import orjson
 from raclette.chain.genesis import quantity
 from raclette.chain.storage_keys import slot_key
 from raclette.dev.fork.node import Declined, Elsewhere, plain
-from raclette.dev.fork.origin import Origin
+from raclette.dev.fork.remote_state import Origin
 from raclette.dev.fork.state import ForkedState
 from raclette.node.view import NodeView
 from raclette.primitives.errors import ConfigError

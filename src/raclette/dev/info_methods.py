@@ -13,10 +13,10 @@ from raclette.chain.next_block_fees import terms_after
 from raclette.dev.backend import DevBackend
 from raclette.dev.chain import DevChain
 from raclette.dev.console import overhear
-from raclette.dev.fork.beginning import begin
+from raclette.dev.fork.genesis import begin
 from raclette.dev.fork.node import Elsewhere, OtherNode
-from raclette.dev.kinds import ANYTHING
-from raclette.dev.naming import publish
+from raclette.dev.method_prefixes import publish
+from raclette.dev.parameter_types import ANYTHING
 from raclette.dev.plan import Plan, make_genesis
 from raclette.ledgers.evm.overrides import suppose
 from raclette.primitives.errors import ConfigError

@@ -6,10 +6,10 @@ from raclette.chain.block import Block
 from raclette.chain.chain import Chain
 from raclette.chain.genesis import Genesis, make_genesis_block
 from raclette.chain.trie_nodes import root_of_state
+from raclette.dev.fork.disk_cache import Memory
+from raclette.dev.fork.fork_block import place_in
 from raclette.dev.fork.ledger import ForkLedger
-from raclette.dev.fork.memory import Memory
-from raclette.dev.fork.origin import Origin
-from raclette.dev.fork.place import place_in
+from raclette.dev.fork.remote_state import Origin
 from raclette.dev.ledger import DevLedger
 from raclette.dev.records import recall
 from raclette.store.contract import Store

@@ -13,9 +13,9 @@ from threading import local
 from typing import Any, Final, TypeVar, cast
 
 from raclette.chain.storage_keys import code_key, is_slot, slot_key
-from raclette.dev.fork.memory import Memory
+from raclette.dev.fork.disk_cache import Memory
+from raclette.dev.fork.fork_block import Place
 from raclette.dev.fork.node import Call, Declined, Elsewhere, OtherNode
-from raclette.dev.fork.place import Place
 from raclette.ledgers.bank.account import encode_integer
 from raclette.ledgers.bank.directory import is_account_key
 from raclette.ledgers.evm.contract import EMPTY_CODE_HASH, AccountRecord, Message

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from raclette.protocols.odds import by_blocks, by_lot, by_reorganisation
+from raclette.protocols.probabilities import by_blocks, by_lot, by_reorganisation
 
 ROOT = Path(__file__).parents[2]
 # Blocks in hand that are told apart below: more than 200 are as rare as (1/3)^200.

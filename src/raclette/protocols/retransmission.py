@@ -12,8 +12,8 @@ from raclette.engine.effects import Send
 from raclette.engine.message import Message
 from raclette.primitives.errors import InvalidCertificate
 from raclette.primitives.signing import Claim
+from raclette.protocols.certified import Decided
 from raclette.protocols.core import CommitteeCore
-from raclette.protocols.decided import Decided
 
 StatusT = TypeVar("StatusT")
 DecidedT = TypeVar("DecidedT", bound=Decided)

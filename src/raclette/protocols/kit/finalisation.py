@@ -10,9 +10,9 @@ from raclette.chain.header import Header
 from raclette.engine.effects import Adopt, Finalize, Publish
 from raclette.primitives.signing import NODE_ID_BYTES
 from raclette.protocols.blocks import import_announced, import_block, import_synced
-from raclette.protocols.decided import Decided
+from raclette.protocols.certified import Decided
 from raclette.protocols.kit.finality import Shown
-from raclette.protocols.kit.speech import WINDOW, Speaker
+from raclette.protocols.kit.messaging import WINDOW, Speaker
 from raclette.protocols.kit.words import claims_in
 
 ROUND_BYTES = 8

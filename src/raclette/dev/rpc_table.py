@@ -7,13 +7,13 @@ server = RpcServer(backend, RpcConfig(port=0, limits=LIMITS), methods_of(backend
 
 from collections.abc import Callable
 
-from raclette.dev.about import About
 from raclette.dev.backend import DevBackend
+from raclette.dev.block_building import Drafting
 from raclette.dev.controls import Controls
-from raclette.dev.drafting import Drafting
 from raclette.dev.editing import Editing
-from raclette.dev.fork.past import Past
-from raclette.dev.naming import lend_names
+from raclette.dev.fork.forwarding import Past
+from raclette.dev.info_methods import About
+from raclette.dev.method_prefixes import lend_names
 from raclette.dev.plan import LIMITS, Plan, keys_of, make_genesis
 from raclette.dev.signing import Signing
 from raclette.rpc.methods import method_table

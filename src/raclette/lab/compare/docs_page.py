@@ -1,6 +1,6 @@
 """The generator of the measured parts of docs/compare.md and README.md.
 
-`python -m raclette.lab.compare.manual FOLDER...`, run in the repository, reads folders that `raclette compare --out`
+`python -m raclette.lab.compare.docs_page FOLDER...`, run in the repository, reads folders that `raclette compare --out`
 wrote. A comparison renews the table and README's medians; `--which` renews the picture and its sentences, and
 `--which --full` the sentences about the large places.
 """

@@ -7,10 +7,10 @@ from typing import Any
 
 from raclette.chain.genesis import GAS_LIMIT_MIN, Genesis
 from raclette.chain.header import ADDRESS_BYTES
-from raclette.dev.fork.memory import Memory, shared_file
+from raclette.dev.fork.disk_cache import Memory, shared_file
+from raclette.dev.fork.fork_block import KEY, Place
 from raclette.dev.fork.node import OtherNode
-from raclette.dev.fork.origin import Origin
-from raclette.dev.fork.place import KEY, Place
+from raclette.dev.fork.remote_state import Origin
 from raclette.dev.plan import Plan, make_genesis
 from raclette.ledgers.evm.fork_schedule import timetable_of
 from raclette.ledgers.evm.forks import NEWEST, Fork

@@ -21,8 +21,8 @@ from raclette.chain.transaction import CHAIN_ID_MAX
 from raclette.chain.validator_registry import read_roll
 from raclette.dev.chain import DevChain
 from raclette.dev.foreign_state import accounts_in, hex_in, parse_state
-from raclette.dev.fork.place import place_in
-from raclette.dev.kinds import TIME_MAX
+from raclette.dev.fork.fork_block import place_in
+from raclette.dev.parameter_types import TIME_MAX
 from raclette.ledgers.bank.directory import is_account_key, read_entry
 from raclette.ledgers.evm.contract import EMPTY_CODE_HASH
 from raclette.ledgers.evm.records import decode_account, encode_account, read_code
