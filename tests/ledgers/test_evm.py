@@ -127,9 +127,7 @@ def test_impossible_call_is_refused(evm: Evm, fields: dict[str, int], said: str)
         ({"fork": "Istanbul"}, 10**9, "up to 100000000"),
     ],
 )
-def test_unknown_forks_and_excessive_gas_limits_are_refused(
-    parameters: dict[str, str], gas_limit: int, said: str
-) -> None:
+def test_evm_refuses_bad_fork_or_gas_limit(parameters: dict[str, str], gas_limit: int, said: str) -> None:
     with pytest.raises(ConfigError, match=said):
         Evm(CHAIN, parameters=parameters, gas_limit=gas_limit)
 

@@ -227,9 +227,7 @@ def test_a_wrong_ledger_fails_by_the_claim_it_breaks(wrong: Callable[[], Wrong],
         ("within_limits", "as many transactions, and bytes, as the chain allows"),
     ],
 )
-def test_exam_fails_if_the_executor_skips_its_block_checks(
-    part: str, claim: str, monkeypatch: pytest.MonkeyPatch
-) -> None:
+def test_exam_fails_if_executor_skips_block_checks(part: str, claim: str, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(Executor, part, lambda self, found, more: found)
     with pytest.raises(InvariantBroken, match=claim):
         check_ledger(make_bank, samples())

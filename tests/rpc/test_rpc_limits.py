@@ -171,9 +171,7 @@ def test_a_load_balancer_sees_that_the_node_lives(tight: World) -> None:
     assert httpx.get(tight.url, params={"method": "eth_chainId"}).status_code == 405
 
 
-def test_ready_endpoint_reports_the_condition_that_blocks_clients(
-    tight: World, monkeypatch: pytest.MonkeyPatch
-) -> None:
+def test_ready_endpoint_names_the_blocking_condition(tight: World, monkeypatch: pytest.MonkeyPatch) -> None:
     assert httpx.get(f"{tight.url}/ready").status_code == 200
     low = {"name": "disk-low", "detail": "9 MiB free", "ready": True}
     behind = {"name": "behind", "detail": "12 blocks behind: at 3 of 15", "ready": False}
