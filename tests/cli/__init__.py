@@ -1,1 +1,1 @@
-"""Tests of the command line. A package, so that its conftest is not taken for another room's."""
+"""Tests of the command line. A package, so that its conftest does not clash with that of another folder."""

@@ -1,4 +1,4 @@
-"""A wallet whose keys open fast, and a node with the first sample accounts."""
+"""Fixtures for the command-line tests: a shell, a wallet with fast key derivation, and an in-process node."""
 
 from collections.abc import Iterator
 from pathlib import Path
@@ -12,7 +12,7 @@ from raclette.cli import wallet_folder as purse
 from raclette.cli.wallet_folder import Wallet
 from raclette.primitives.keystore import SCRYPT_WORK_FAST
 
-# Before any test file imports one of them: help lists them in the order in which they come.
+# Load before any test file imports a command, since help lists commands in import order.
 commands.load()
 
 
@@ -24,7 +24,7 @@ def shell(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Shell:
 
 @pytest.fixture
 def people(shell: Shell, tmp_path: Path) -> Wallet:
-    """alice and bob, who are sample accounts 0 and 1; alice acts where nobody is named."""
+    """A wallet with alice (the default account) and bob, the sample accounts 0 and 1."""
     found = Wallet(tmp_path / "wallet")
     for index, name in enumerate(("alice", "bob")):
         found.keep(name, sample_key(index), PASSPHRASE)

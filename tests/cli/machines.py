@@ -1,4 +1,4 @@
-"""Machines that are folders of this one: stand-ins for ssh and systemd that run the same commands here."""
+"""Fake ssh and systemd programs that simulate remote machines as local folders."""
 
 import os
 import signal
@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-# Carries tunnels, and runs the command with the machine's own home directory. With -f it goes on alone.
+# Forwards ports and runs the command in the fake machine's home directory. With -f it runs in the background.
 SSH = """#!{python}
 import os, socket, subprocess, sys, threading
 words = sys.argv[1:]
@@ -69,8 +69,7 @@ echo $! > "{folder}/$name.pid"
 
 @contextmanager
 def stand_ins(folder: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[None]:
-    """Inside, `ssh user@host` is a shell in the folder `host`, which has Raclette where pip puts it. What was started
-    is killed at the end."""
+    """Make `ssh user@host` open a shell in the folder `host`; kill the started processes on exit."""
     tools = folder / "tools"
     tools.mkdir(parents=True)
     for name, text in {"ssh": SSH, "systemctl": SYSTEMCTL, "loginctl": "#!/bin/sh\n"}.items():
@@ -86,6 +85,6 @@ def stand_ins(folder: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[None]:
 
 
 def install(home: Path) -> None:
-    """`raclette` for one user."""
+    """Install `raclette` for one user, where pip would put it."""
     (home / ".local" / "bin").mkdir(parents=True)
     (home / ".local" / "bin" / "raclette").symlink_to(Path(sys.executable).with_name("raclette"))

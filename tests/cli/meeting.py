@@ -1,4 +1,4 @@
-"""Trackers and nodes that a page starts in terminals of their own, in a thread of this process."""
+"""In-process trackers and nodes for documentation pages that start them in separate terminals."""
 
 import asyncio
 import time
@@ -17,7 +17,7 @@ START_S = 60
 
 
 class Meeting:
-    """One event loop for all of them. Each listens at a free port."""
+    """Trackers and nodes on one event loop in a background thread, each on a free port."""
 
     def __init__(self) -> None:
         self.tracker = ""
@@ -38,7 +38,7 @@ class Meeting:
         self.tracker = f"127.0.0.1:{host.transport.port}"
 
     def start_node(self, file: Path) -> str:
-        """As `raclette node --config FILE`, once it is linked with all others. Returns where its RPC is."""
+        """Start a node like `raclette node --config FILE`, wait for all links and return its RPC URL."""
         config = load_config(NodeConfigFile, file)
         network = config.network.model_copy(update={"listen": "127.0.0.1:0"})
         config = config.model_copy(update={"network": network})
@@ -57,7 +57,7 @@ class Meeting:
             time.sleep(0.01)
 
     def close(self) -> None:
-        """End all, the last first."""
+        """Stop all nodes and trackers in reverse order."""
         self._do(self._stack.aclose())
         self._loop.call_soon_threadsafe(self._loop.stop)
         self._thread.join(START_S)

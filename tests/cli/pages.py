@@ -1,8 +1,7 @@
-"""README and the pages under docs, as somebody reads them who types what they say.
+"""Parser for the commands and files shown in the README and the pages under docs.
 
-A line to type begins with "$ ", in a block of code. What stands behind "  # " is for people, but for two things: how
-long it takes ("about 3 minutes"; without it: a second or two), and "exit code 1" where that is right. A block whose
-first line is "# mine.toml" is that file.
+A command begins with "$ " in a code block. A remark after "  # " is ignored except for a duration ("about 3 minutes";
+default: a second or two) and an expected "exit code 1". A block whose first line is "# mine.toml" is that file.
 """
 
 import re
@@ -24,7 +23,7 @@ SECONDS = {"second": 1, "minute": 60, "hour": 3600}
 
 
 class Line(NamedTuple):
-    """What a page tells one to type."""
+    """A command shown on a page."""
 
     place: str
     text: str
@@ -36,7 +35,7 @@ class Line(NamedTuple):
 
     @property
     def seconds(self) -> int:
-        """How long it takes; 0: not worth a word."""
+        """The stated duration in seconds; 0 if none is stated."""
         told = re.search(r"\babout (\d+) (second|minute|hour)s?\b", self.remark)
         return int(told[1]) * SECONDS[told[2]] if told else 0
 
@@ -47,7 +46,7 @@ class Line(NamedTuple):
 
 
 def typed(page: Path) -> Iterator[Line]:
-    """Its lines to type, in order."""
+    """Yield the commands in a page's code blocks, in order."""
     text = page.read_text(encoding="utf-8")
     for block in BLOCK.finditer(text):
         number = text.count("\n", 0, block.start(1)) + 1
@@ -58,7 +57,7 @@ def typed(page: Path) -> Iterator[Line]:
 
 
 def mentioned(page: Path) -> Iterator[Line]:
-    """Commands with what belongs to them, in running text and tables."""
+    """Yield the commands with arguments that a page mentions in text and tables."""
     text = page.read_text(encoding="utf-8")
     prose = BLOCK.sub(lambda block: "\n" * block[0].count("\n"), text)
     for found in re.finditer(r"`(raclette [a-z][^`…]* [^`…]+)`", prose):
@@ -66,7 +65,7 @@ def mentioned(page: Path) -> Iterator[Line]:
 
 
 def write_files(page: Path, folder: Path) -> None:
-    """Those that the page shows."""
+    """Write the files that the page shows into `folder`."""
     for block in BLOCK.finditer(page.read_text(encoding="utf-8")):
         if named := re.match(r"# ([\w-]+\.\w+)\b", block[1]):
             (folder / named[1]).write_text(block[1], encoding="utf-8")
@@ -78,7 +77,7 @@ def _commands() -> Mapping[tuple[str, ...], Any]:
 
 
 def parse(words: list[str]) -> tuple[tuple[str, ...], dict[str, Any]]:
-    """Which command it is, and what its parameters are by name. Raises what the command itself would tell."""
+    """Return the command's path and its parameters by name. Raises the command's own usage errors."""
     known = _commands()
     path = max((tuple(words[:n]) for n in range(3) if tuple(words[:n]) in known), key=len)
     command, rest = known[path], words[len(path) :]

@@ -1,4 +1,4 @@
-"""The command line as a function of its words, and a node that puts every transaction into a block at once."""
+"""Helpers that run the command line in process, and a node that mines every transaction at once."""
 
 import asyncio
 import json
@@ -21,12 +21,12 @@ from raclette.live.faucet import Faucet, GrantBook, load_account_key
 
 PASSPHRASE = "fondue"
 
-# The commands are put together once; that takes longer than most of them.
+# Cache the command tree: building it takes longer than running most commands.
 testing._get_command = cache(testing._get_command)
 
 
 class Outcome:
-    """What a command did."""
+    """Exit code and output of a command."""
 
     def __init__(self, code: int, out: str, err: str) -> None:
         self.code, self.out, self.err = code, out, err
@@ -45,7 +45,7 @@ class Shell:
             "RACLETTE_WALLET": str(wallet),
             "RACLETTE_PASSPHRASE": PASSPHRASE,
             "RACLETTE_FILES": str(wallet.with_name("files")),
-            "RACLETTE_RPC": "http://127.0.0.1:9",  # nobody listens on the discard port
+            "RACLETTE_RPC": "http://127.0.0.1:9",  # the discard port, where no server listens
             "COLUMNS": "80",
         }
 
@@ -75,8 +75,7 @@ class MiningBackend(FakeBackend):
 
 @contextmanager
 def up_here(ledger: str, folder: Path, shell: Shell) -> Iterator[str]:
-    """What `raclette up --ledger ...` starts, but one node in this process, and the shell uses it. Gives what `up` says
-    of it."""
+    """Start the chain of `raclette up --ledger ...` on one in-process node for `shell`; yield `up`'s usage hints."""
     funded = traits_of(ledger).has_payments
     plan = NetworkPlan(
         folder,

@@ -1,4 +1,4 @@
-"""Who owned what on one chain begins the next one."""
+"""Tests of carrying the accounts of one chain into the genesis alloc of a new one."""
 
 import json
 from pathlib import Path

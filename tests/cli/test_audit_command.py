@@ -1,4 +1,4 @@
-"""`raclette audit`: a table for people, JSON for programs, and the verdict in the exit code."""
+"""Tests of `raclette audit`: its table, JSON output and exit code."""
 
 from cli.shell import Shell
 from raclette.lab.mutants.planting import Swap, swapped

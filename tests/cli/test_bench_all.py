@@ -1,4 +1,4 @@
-"""`raclette bench all`: one table of figures, goals and references, made of what the other commands say."""
+"""Tests of `raclette bench all`, which collects the other benchmarks' figures, goals and references in one table."""
 
 from typing import Any
 
@@ -9,7 +9,7 @@ from raclette.cli.benchmarks import all as bench_all
 from raclette.cli.benchmarks.speed_page import WHERE, page
 
 
-def test_figures_stand_beside_goals_and_one_command_serves_several_rows(
+def test_bench_all_compares_with_goals_and_runs_each_command_once(
     shell: Shell, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     asked: list[str] = []
@@ -45,8 +45,8 @@ def test_figures_stand_beside_goals_and_one_command_serves_several_rows(
     assert "18.2 times hashlib" in shown
 
 
-def test_every_figure_is_one_that_its_command_measures(shell: Shell) -> None:
-    """The commands themselves are run, where they take little."""
+def test_bench_all_runs_a_real_benchmark_and_rejects_unknown_rows(shell: Shell) -> None:
+    """Only a cheap benchmark is run."""
     outcome = shell("bench", "all", "--only", "version", "--json")
     (row,) = outcome.json["rows"]
     assert row["figure"] > 0

@@ -1,4 +1,4 @@
-"""`raclette bench evm`: ratios and figures, for programs and for people."""
+"""Tests of `raclette bench evm`: its rates and ratios, as JSON and as text."""
 
 import pytest
 
@@ -8,8 +8,8 @@ from raclette.lab.ethereum import slowest, speed
 SMALL = ("bench", "evm", "--transactions", "1", "--seconds", "0.1")
 
 
-def test_all_machines_do_the_same_work(shell: Shell) -> None:
-    """Nothing of it fails: whatever does not run as meant would raise."""
+def test_bench_evm_runs_every_workload_on_every_implementation(shell: Shell) -> None:
+    """A workload that does not execute as intended would raise."""
     found = shell(*SMALL, "--json").json
     assert set(found["works"]) == {"transfers", *speed.GOALS}
     for work in found["works"].values():
@@ -20,7 +20,7 @@ def test_all_machines_do_the_same_work(shell: Shell) -> None:
     assert rates == sorted(rates)
 
 
-def test_without_py_evm_it_says_what_to_install(shell: Shell, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_bench_evm_says_how_to_install_py_evm(shell: Shell, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(speed, "find_spec", lambda _: None)
     monkeypatch.setattr(slowest, "measure_slowest", lambda _: {"MULMOD": 150.0, "ADD": 600.0})
     outcome = shell(*SMALL)

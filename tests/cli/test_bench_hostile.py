@@ -1,4 +1,4 @@
-"""`raclette bench hostile`: it runs, and each load of peers is what a node has to read."""
+"""Tests of `raclette bench hostile`: it runs, and its peer loads send frames that a node can parse."""
 
 import asyncio
 

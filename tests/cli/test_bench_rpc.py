@@ -1,4 +1,4 @@
-"""`raclette bench rpc`: figures of a real `raclette dev`, and of what it is compared with."""
+"""Tests of `raclette bench rpc`, which compares a real `raclette dev` process with Anvil."""
 
 import shutil
 import sys
@@ -12,8 +12,8 @@ KINDS = ("transfers", "token_transfers", "token_balances")
 WORKS = {f"{kind}{how}" for kind in KINDS for how in ("", "_in_batches")}
 
 
-def test_both_get_the_same_requests_and_are_compared(shell: Shell, tmp_path) -> None:
-    """Here the other one is a second `raclette dev`, behind a script, as npm's anvil is."""
+def test_bench_rpc_compares_both_nodes_on_the_same_requests(shell: Shell, tmp_path) -> None:
+    """A second `raclette dev` stands in for Anvil, behind a wrapper script like npm's."""
     anvil = tmp_path / "anvil"
     anvil.write_text(f'#!/bin/sh\n"{sys.executable}" -m raclette dev "$@"\n')
     anvil.chmod(0o755)
@@ -24,7 +24,7 @@ def test_both_get_the_same_requests_and_are_compared(shell: Shell, tmp_path) -> 
         assert work["per_s"] > 0
 
 
-def test_without_anvil_it_says_what_to_install(shell: Shell, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_bench_rpc_says_how_to_install_anvil(shell: Shell, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(shutil, "which", lambda _: None)
     monkeypatch.setattr(rpc_pace, "measure", lambda count, anvil: {"transfers": {"per_cpu_s": 1234.5, "per_s": 99.0}})
     outcome = shell("bench", "rpc")

@@ -1,4 +1,4 @@
-"""`raclette bench suite`: its tests hold on a chain in process, and its table says what they cost."""
+"""Tests of `raclette bench suite`: its cases pass on an in-process chain, and its table reports their CPU time."""
 
 import itertools
 from types import SimpleNamespace

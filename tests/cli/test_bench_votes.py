@@ -1,4 +1,4 @@
-"""`raclette bench votes`: figures for programs, one digest for both kernels, one line for what cannot be run."""
+"""Tests of `raclette bench votes`: JSON figures, equal digests for both kernels, and one-line errors."""
 
 import pytest
 
@@ -8,11 +8,11 @@ from raclette.cli.benchmarks.simulator import heapq_seconds_per_event
 
 @pytest.fixture(autouse=True)
 def _short_loop(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Nobody reads the figures here."""
+    """Shorten the calibration loop; the figures do not matter here."""
     monkeypatch.setattr(heapq_seconds_per_event, "__defaults__", (2_000,))
 
 
-def test_both_kernels_bring_the_same_votes_and_say_how_fast(shell: Shell) -> None:
+def test_bench_votes_gives_equal_digests_on_both_kernels(shell: Shell) -> None:
     results = []
     for kernel in ("reference", "fast"):
         outcome = shell("bench", "votes", "--nodes", "7", "--blocks", "2", "--kernel", kernel, "--json")
@@ -28,13 +28,13 @@ def test_both_kernels_bring_the_same_votes_and_say_how_fast(shell: Shell) -> Non
         assert all(result[key] >= 0 for key in measured)
 
 
-def test_every_vote_by_itself_for_people(shell: Shell) -> None:
+def test_bench_votes_prints_text_for_the_policy_every(shell: Shell) -> None:
     outcome = shell("bench", "votes", "--nodes", "4", "--blocks", "1", "--policy", "every", "--kernel", "reference")
     assert outcome.code == 0
     assert "PBFT, 4 replicas, 1 block, policy every, reference kernel" in outcome.out
 
 
-def test_what_is_unknown_is_one_line(shell: Shell) -> None:
+def test_bench_votes_rejects_unknown_policy_and_kernel(shell: Shell) -> None:
     assert "policy: 'some' is unknown; accepted are every, quorum" in shell.refusal(
         2, "bench", "votes", "--policy", "some"
     )

@@ -1,4 +1,4 @@
-"""The page about the command line is what the commands say, and the commands say enough."""
+"""Tests that docs/cli.md is current and that every command has help, examples, `--json` and exit codes."""
 
 import os
 import shlex
@@ -41,17 +41,17 @@ def test_every_command_has_examples_that_parse() -> None:
     assert root.name == "raclette"
 
 
-def test_every_command_speaks_json() -> None:
+def test_every_command_has_a_json_option() -> None:
     for path, command in commands():
         options = {option for parameter in command.params for option in parameter.opts}
         assert hasattr(command, "commands") or path in PROCESSES or "--json" in options, path
 
 
-def test_every_command_says_what_it_does_and_swallows_nothing() -> None:
+def test_every_command_has_help_without_markup_brackets() -> None:
     for path, command in commands():
         assert command.help, path
         for parameter in command.params:
-            # The help's mark-up takes text in square brackets for a style, and swallows it.
+            # The help renderer treats text in square brackets as a style and drops it.
             assert "[" not in (parameter.help or ""), (path, parameter.name)
 
 
@@ -63,7 +63,7 @@ def test_every_error_of_ours_has_a_documented_exit_code() -> None:
 
 
 @pytest.mark.parametrize("words", [("frobnicate",), ("send",), ("send", "bob", "1", "--colour", "red"), ("db", "mend")])
-def test_what_is_no_command_has_exit_code_2(shell: Shell, words: tuple[str, ...]) -> None:
+def test_usage_error_has_exit_code_2(shell: Shell, words: tuple[str, ...]) -> None:
     outcome = shell(*words)
     assert (outcome.code, outcome.out) == (2, "")
 

@@ -1,4 +1,4 @@
-"""The wallet's verbs on a chain of coins: as on the bank, though there are no accounts to keep."""
+"""Tests of the wallet commands on the UTXO ledger (`coins`), where they behave as on the bank ledger."""
 
 from collections.abc import Iterator, Sequence
 
@@ -45,7 +45,7 @@ def test_a_newcomer_gets_coins_and_a_name(shell: Shell, till: World) -> None:
 
 
 class SlowBackend(MiningBackend):
-    """Makes its first block when the pool is looked at for the third time."""
+    """Backend that mines its first block when the mempool is read for the third time."""
 
     looks = 0
 
@@ -68,7 +68,7 @@ def test_a_second_payment_waits_for_the_change_of_the_first_and_never_replaces_i
         assert shell("balance", "bob", "--json").json == {"bob": str(BALANCE + 3 * ETHER)}
 
 
-def test_what_coins_cannot_carry_is_one_line(shell: Shell, till: World) -> None:
+def test_coins_ledger_refuses_zero_amounts_and_messages(shell: Shell, till: World) -> None:
     assert "the amount is 0; expected at least 1 wei" in shell.refusal(5, "send", "bob", "0")
     assert "carries no messages: send without" in shell.refusal(5, "send", "bob", "1", "--message", "hi")
     assert "raclette balance shows received payments" in shell.refusal(5, "inbox")

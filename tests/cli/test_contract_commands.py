@@ -1,4 +1,4 @@
-"""Contracts from the command line: deployed, asked, told."""
+"""Tests of `raclette deploy` and `raclette call`: compiler output, function signatures and argument parsing."""
 
 import asyncio
 import json
@@ -23,7 +23,7 @@ def evm(shell: Shell) -> Iterator[World]:
         yield world
 
 
-def test_a_token_is_deployed_and_moves(shell: Shell, people: Wallet, evm: World) -> None:
+def test_token_is_deployed_minted_and_transferred(shell: Shell, people: Wallet, evm: World) -> None:
     token = shell("deploy", "Token", "Emmental", "EMM", "--json").json
     assert (token["succeeded"], token["block"]) == (True, 1)
     at = token["address"]
@@ -42,7 +42,7 @@ def test_a_token_is_deployed_and_moves(shell: Shell, people: Wallet, evm: World)
     assert "the call returned no data" in shell.refusal(5, "call", "bob", "balanceOf(address)(uint256)", "bob")
 
 
-def test_what_compilers_write_is_read(shell: Shell, people: Wallet, evm: World, tmp_path: Path) -> None:
+def test_deploy_reads_hardhat_foundry_and_solc_output(shell: Shell, people: Wallet, evm: World, tmp_path: Path) -> None:
     vault = contract_called("Vault")
     code, file = "0x" + vault.code.hex(), tmp_path / "out.json"
     hardhat = {"contractName": "Vault", "abi": [], "bytecode": code}
@@ -75,18 +75,18 @@ def test_a_ledger_without_contracts_says_so(shell: Shell, people: Wallet, node: 
         ("function f(bytes memory data, uint x) external returns (uint y);", "f(bytes,uint256)", "uint256"),
     ],
 )
-def test_functions_are_read_as_people_have_them(typed: str, signature: str, returned: str) -> None:
+def test_function_signature_is_parsed_in_short_and_solidity_form(typed: str, signature: str, returned: str) -> None:
     entry = function_of(typed)
     assert (entry.signature, " ".join(part.type for part in entry.outputs)) == (signature, returned)
 
 
 @pytest.mark.parametrize("typed", ["", "f", "f(", "f(uint", "f(number)", "f(uint))"])
-def test_what_is_no_function_is_refused(typed: str) -> None:
+def test_malformed_function_signature_is_refused(typed: str) -> None:
     with pytest.raises(Misuse):
         function_of(typed)
 
 
-def test_values_are_read_as_people_write_them() -> None:
+def test_call_arguments_are_parsed_from_text() -> None:
     async def find(who: str) -> bytes:
         return {"bob": b"\xb0" * 20}[who]
 

@@ -1,4 +1,4 @@
-"""What docs/contracts.md shows to programs and nodes, taken at its word."""
+"""Tests that the Python program and the genesis file shown in docs/contracts.md work."""
 
 import json
 import re

@@ -1,4 +1,4 @@
-"""`raclette db`: statistics and examination of real databases, whole and damaged."""
+"""Tests of `raclette db`: statistics, indexing and verification of intact and damaged databases."""
 
 import json
 from pathlib import Path
@@ -70,7 +70,7 @@ def edit(data: Path, table: Table, change: bytes | None) -> bytes:
     return key
 
 
-def test_the_index_is_completed_and_made_anew(shell: Shell, data: Path) -> None:
+def test_db_index_completes_and_rebuilds_the_index(shell: Shell, data: Path) -> None:
     assert shell("db", "index", str(data), "--json").json["blocks"] == BLOCKS + 1
     assert "; 0 of them are new" in shell("db", "index", str(data / "db")).out
     again = shell("db", "index", str(data), "--again", "--json").json
@@ -109,7 +109,7 @@ def test_statistics_leave_empty_what_an_older_version_has_not_counted(shell: She
     assert "reads and writes are not known" in shell("db", "stats", str(data)).out
 
 
-def test_statistics_of_a_running_node_are_asked_of_it(
+def test_db_stats_queries_a_running_node(
     shell: Shell, node: World, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     assert "keeps its data in memory" in shell("db", "stats").out
@@ -124,7 +124,7 @@ def test_statistics_of_a_running_node_are_asked_of_it(
     store.close()
 
 
-def test_a_whole_database_is_verified_with_the_genesis_nearby(shell: Shell, data: Path) -> None:
+def test_db_check_verifies_an_intact_database_with_the_nearby_genesis(shell: Shell, data: Path) -> None:
     outcome = shell("db", "check", str(data), "--json")
     assert outcome.code == 0
     assert outcome.json["ok"]

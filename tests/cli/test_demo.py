@@ -1,4 +1,4 @@
-"""The demo itself is typed by README; here is what becomes of its folder."""
+"""Tests of when `raclette demo` keeps its folder. The demo itself runs with the README's commands."""
 
 from contextlib import suppress
 from pathlib import Path
@@ -11,7 +11,7 @@ from raclette.primitives.errors import ConfigError, RacletteError
 
 
 def folder_after(error: RacletteError | None) -> Path:
-    """That of a demo which has written a log, and ended so."""
+    """Return the folder of a demo that wrote a log and ended with `error`."""
     with suppress(RacletteError), kept_if_it_fails(None) as folder:
         (folder / "log").write_text("what happened")
         if error is not None:
@@ -19,7 +19,7 @@ def folder_after(error: RacletteError | None) -> Path:
     return folder
 
 
-def test_logs_are_kept_only_if_somebody_will_read_them(capsys: pytest.CaptureFixture[str]) -> None:
+def test_demo_keeps_logs_only_after_a_failed_run(capsys: pytest.CaptureFixture[str]) -> None:
     folder = folder_after(LoadFailed("2 of 9 transactions were not committed"))
     assert str(folder) in capsys.readouterr().err
     (folder / "log").unlink()

@@ -1,4 +1,4 @@
-"""`raclette dev` as a command: what it says, what it keeps, what it refuses."""
+"""Tests of the `raclette dev` command: its output, saved state and usage errors."""
 
 import json
 import socket
@@ -21,7 +21,7 @@ def test_the_first_screen_fits_and_warns(shell: Shell) -> None:
     assert max(map(len, said.splitlines())) <= 80
 
 
-def test_a_phrase_gives_the_accounts_that_wallets_find_and_a_slip_is_told(shell: Shell) -> None:
+def test_dev_derives_accounts_from_a_mnemonic_and_rejects_a_typo(shell: Shell) -> None:
     """BIP-39's own example, whose first account is known."""
     phrase = "abandon " * 11 + "about"
     ready = shell(*START, "--json", "--mnemonic", phrase.upper(), "--accounts", "1").json
@@ -38,7 +38,7 @@ def test_secrets_come_from_variables(shell: Shell) -> None:
 
 
 @pytest.mark.skipif(sys.platform != "linux", reason="other systems keep their list of processes to themselves")
-def test_secret_argument_leaves_the_list_of_processes() -> None:
+def test_dev_hides_a_secret_argument_from_the_process_list() -> None:
     code = (
         "from raclette.cli.dev import hide_argument; hide_argument('a b'); hide_argument('none'); "
         "print(open('/proc/self/cmdline').read().split(chr(0))[3:])"
@@ -57,15 +57,15 @@ def test_a_taken_port_is_named(shell: Shell) -> None:
     assert "--port names another" in said
 
 
-def test_blocks_come_by_themselves_or_not_at_all(shell: Shell) -> None:
+def test_dev_mines_on_an_interval_or_on_request(shell: Shell) -> None:
     lines = shell("dev", "--port", "0", "--seconds", "0.5", "--json", "--block-time", "0.02").out.splitlines()
     assert [json.loads(line)["event"] for line in lines[:2]] == ["ready", "block"]
     assert "blocks when asked for" in shell(*START, "--no-mining").out
     assert "exclude each other" in shell.refusal(2, *START, "--no-mining", "--block-time", "1")
 
 
-def test_every_block_has_its_line_up_to_the_last(shell: Shell) -> None:
-    """They are printed together, a few times a second."""
+def test_dev_prints_every_block_up_to_the_last(shell: Shell) -> None:
+    """Blocks are printed in batches, a few times a second."""
     lines = shell("dev", "--port", "0", "--seconds", "0.2", "--block-time", "0.03").out.splitlines()
     numbers = [int(line.split()[1]) for line in lines if line.startswith("block ")]
     assert len(numbers) > 1
@@ -73,13 +73,13 @@ def test_every_block_has_its_line_up_to_the_last(shell: Shell) -> None:
     assert lines[-1] == "stopped"
 
 
-def test_another_chain_is_named_by_its_node(shell: Shell) -> None:
+def test_dev_rejects_invalid_fork_options(shell: Shell) -> None:
     assert "--fork-block needs --fork URL" in shell.refusal(2, *START, "--fork-block", "5")
     assert "cannot be used with --fork" in shell.refusal(2, *START, "--fork", "127.0.0.1:1", "--timestamp", "5")
     assert "invalid fork URL" in shell.refusal(2, *START, "--fork", "ftp://127.0.0.1/KEY")
 
 
-def test_a_folder_goes_on_with_its_chain_only(shell: Shell, tmp_path: Path) -> None:
+def test_dev_folder_resumes_only_its_own_chain(shell: Shell, tmp_path: Path) -> None:
     mine = (*START, "--json", "--folder", str(tmp_path / "mine"))
     first = shell(*mine, "--accounts", "2").json
     assert shell(*mine).json["accounts"] == first["accounts"]
@@ -87,8 +87,8 @@ def test_a_folder_goes_on_with_its_chain_only(shell: Shell, tmp_path: Path) -> N
     assert "has another chain" in shell.refusal(2, *mine, "--accounts", "3")
 
 
-def test_a_state_is_written_at_the_end_and_read_at_the_beginning(shell: Shell, tmp_path: Path) -> None:
-    """Also one that began with Anvil's, which has addresses in small letters."""
+def test_dev_saves_state_on_exit_and_loads_it_on_start(shell: Shell, tmp_path: Path) -> None:
+    """Includes a state that began as Anvil's, which has lower-case addresses."""
     file, rich = tmp_path / "state.json", "0x" + "5b" * 20
     account = {"nonce": 1, "balance": "0x7", "code": "0x00", "storage": {"0x0": "0x" + "00" * 31 + "2a"}}
     anvil = tmp_path / "anvil.json"

@@ -1,4 +1,4 @@
-"""Links that strangers write on a chain: what is fetched, and from where. No test leaves this machine."""
+"""Tests of the downloader for untrusted links on a chain: address checks, redirects and TLS. All stay local."""
 
 import asyncio
 import ssl
@@ -61,13 +61,13 @@ def hello(request: httpx.Request) -> httpx.Response:
 
 
 def moved_to(*places: str) -> Callable[[httpx.Request], httpx.Response]:
-    """One redirect after the other, then the file."""
+    """Return a handler that redirects to each of `places` in turn, then serves the file."""
     rest = list(places)
     return lambda request: httpx.Response(302, headers={"location": rest.pop(0)}) if rest else hello(request)
 
 
 def test_download_connects_to_address_that_was_checked(monkeypatch: pytest.MonkeyPatch) -> None:
-    """What name servers, proxies and password files say later has no effect."""
+    """Later DNS answers, proxy settings and password files have no effect."""
     monkeypatch.setenv("HTTPS_PROXY", "http://10.0.0.1:3128")
     web = Web(hello)
     assert web.fetch("https://files.example:8443/a?b=c#d") == b"hello"
@@ -181,7 +181,7 @@ def certificate_for(name: str, folder: Path) -> Path:
 
 
 def test_https_checks_certificate_for_name_in_link(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    """The connection goes to an IP address; a server on this machine stands for the one of the link."""
+    """The connection goes to an IP address; a local server stands in for the link's host."""
     certificate = certificate_for("files.example", tmp_path)
     monkeypatch.setenv("SSL_CERT_FILE", str(certificate))
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)

@@ -1,4 +1,4 @@
-"""A node votes with an account's money from the block on that says so, whatever the ledger."""
+"""Tests of `raclette enroll`: registering a node to vote with an account's stake, and leaving, on several ledgers."""
 
 from pathlib import Path
 from typing import Any
@@ -14,7 +14,7 @@ from raclette.cli.wallet_folder import Wallet
 
 
 class Staked(MiningBackend):
-    """On a chain where stake votes. With `blocks_come` each look at its status finds one block more."""
+    """Backend of a proof-of-stake chain. With `blocks_come`, each status request mines a block."""
 
     blocks_come = False
 
@@ -67,7 +67,7 @@ def test_enroll_leave_reports_when_node_can_be_switched_off(
     assert "--drain waits for a block" in shell.refusal(2, "enroll", "--leave", "--drain", "--no-wait")
 
 
-def test_where_no_money_votes_nobody_enrols(shell: Shell, people: Wallet, node: Any, tmp_path: Path) -> None:
+def test_enroll_is_refused_without_stake_or_node_key(shell: Shell, people: Wallet, node: Any, tmp_path: Path) -> None:
     shell("node", "--id", RACLETTE_NODE__DATA_DIR=str(tmp_path))
     assert "which does not use stake" in shell.refusal(5, "enroll", str(tmp_path / "node.key"))
     assert "accepted: the key of a node, or --leave" in shell.refusal(2, "enroll")

@@ -1,4 +1,4 @@
-"""Data on a chain from the command line: signed, added once, and read by everybody."""
+"""Tests of `raclette add` and `raclette entries` on the signed-data ledger."""
 
 from cli.shell import MiningBackend, Shell, World, serve
 from raclette.chain.genesis import Genesis, even_alloc
@@ -6,7 +6,7 @@ from raclette.cli.entries import _read, _shown
 from raclette.cli.wallet_folder import Wallet
 
 
-def test_what_is_added_is_read_by_everybody(shell: Shell, people: Wallet) -> None:
+def test_entries_lists_added_data_and_duplicates_are_refused(shell: Shell, people: Wallet) -> None:
     for world in serve(backend=MiningBackend(Genesis("pbft", "data", 4242, alloc=even_alloc(2, 10**18)))):
         shell.env["RACLETTE_RPC"] = world.url
         assert shell("entries").out == "no entries\n"

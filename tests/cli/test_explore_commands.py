@@ -1,4 +1,4 @@
-"""Simulation, benchmarks and lists: the shape of what programs get, at tiny sizes."""
+"""Tests of the output of `raclette protocols`, `ledgers`, `sim` and `bench`, at tiny sizes."""
 
 import json
 from pathlib import Path
@@ -50,7 +50,7 @@ def test_protocols_shows_the_parameters_of_a_named_module(
 
 
 @pytest.mark.parametrize("protocol", ["pbft", "nakamoto"])
-def test_a_simulation_is_one_object_and_the_same_again(shell: Shell, protocol: str) -> None:
+def test_sim_prints_one_json_object_and_is_deterministic(shell: Shell, protocol: str) -> None:
     words = ("sim", "--protocol", protocol, "--nodes", "4", "--seed", "3", "--seconds", "2", "--transactions", "5")
     first, second = shell(*words, "--json"), shell(*words, "--json")
     assert first.code == 0
@@ -61,7 +61,7 @@ def test_a_simulation_is_one_object_and_the_same_again(shell: Shell, protocol: s
     assert second.json["digest"] == first.json["digest"]
 
 
-def test_a_simulation_for_people_with_a_log_and_a_picture(shell: Shell, tmp_path: Path) -> None:
+def test_sim_prints_text_and_writes_log_and_diagram(shell: Shell, tmp_path: Path) -> None:
     log, diagram = tmp_path / "run.log", tmp_path / "run.svg"
     outcome = shell("sim", "--seconds", "1", "--transactions", "2", "--log", str(log), "--diagram", str(diagram))
     assert outcome.code == 0
@@ -70,7 +70,7 @@ def test_a_simulation_for_people_with_a_log_and_a_picture(shell: Shell, tmp_path
     assert diagram.read_text().startswith("<")
 
 
-def test_what_cannot_be_simulated_is_one_line(shell: Shell, tmp_path: Path) -> None:
+def test_sim_rejects_bad_options_in_one_line(shell: Shell, tmp_path: Path) -> None:
     assert "accepted are nakamoto, pbft" in shell.refusal(2, "sim", "--protocol", "frobnicate")
     assert "accepted" in shell.refusal(2, "sim", "--network", "frobnicate")
     missing = str(tmp_path / "no" / "run.log")
@@ -86,7 +86,7 @@ def test_what_cannot_be_simulated_is_one_line(shell: Shell, tmp_path: Path) -> N
         (("sim", "--nodes", "10", "--blocks", "1"), {"events_per_s"}),
     ],
 )
-def test_a_benchmark_is_one_object_with_absolute_and_ratio(
+def test_bench_prints_rate_and_ratio_as_json(
     shell: Shell, words: tuple[str, ...], keys: set[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setitem(measure.__kwdefaults__, "loop_events", 2_000)
@@ -96,7 +96,7 @@ def test_a_benchmark_is_one_object_with_absolute_and_ratio(
     assert shell("bench", *words).code == 0
 
 
-def test_a_simulation_of_three_says_so_to_people_and_programs(shell: Shell) -> None:
+def test_sim_warns_that_three_validators_tolerate_no_fault(shell: Shell) -> None:
     words = ("sim", "--nodes", "3", "--seconds", "1", "--transactions", "1")
     said = shell(*words)
     assert "note: validators 3: one faulty validator can split or stop the chain" in said.err
@@ -118,10 +118,10 @@ def test_a_run_opens_in_the_browser_and_stays_as_a_file(
     assert "was not written by Raclette" in shell.refusal(2, *words)
 
 
-def test_where_there_is_no_browser_one_is_told_where_the_page_is(
+def test_explore_prints_the_page_path_without_a_browser(
     shell: Shell, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """As on a server to which one has come by SSH. What the hunt finds is shown in the same way."""
+    """As on a server reached by SSH. Findings of a hunt are shown in the same way as simulations."""
     monkeypatch.chdir(tmp_path)
     none = dict.fromkeys(("DISPLAY", "WAYLAND_DISPLAY", "BROWSER"))
     said = shell("hunt", "pbft", "--mutant", "P1", "--replay", "1", "--explore", **none)

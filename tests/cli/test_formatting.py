@@ -1,4 +1,4 @@
-"""Facts in words: whose turn it is, in every state of every protocol."""
+"""Tests of the text that names the current leader, for the status of every protocol."""
 
 from typing import Any
 

@@ -1,4 +1,4 @@
-"""Lists of machines as people and their programs keep them."""
+"""Tests of parsing host lists: plain text, CSV, hosts files, Ansible inventories and address ranges."""
 
 import pytest
 

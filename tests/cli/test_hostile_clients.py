@@ -1,4 +1,4 @@
-"""Loads of `raclette bench hostile` by RPC clients: each is what a node has to answer."""
+"""Tests that each RPC load of `raclette bench hostile` sends requests that a node answers."""
 
 import asyncio
 from collections.abc import Iterator

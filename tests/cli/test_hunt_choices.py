@@ -1,4 +1,4 @@
-"""`--tactic` and `--without` of `raclette hunt` and `raclette explore`, and interruptions while shrinking."""
+"""Tests of `--tactic` and `--without` in `raclette hunt` and `explore`, and of interruptions while shrinking."""
 
 import json
 import re

@@ -1,4 +1,4 @@
-"""What `raclette hunt` and `raclette mutants` print, write and exit with."""
+"""Tests of the output, files and exit codes of `raclette hunt` and `raclette mutants`."""
 
 import json
 from pathlib import Path
@@ -49,7 +49,7 @@ def test_a_mutant_that_is_caught_ends_with_0_and_names_its_replay(shell: Shell, 
     assert "everything held" in shell("hunt", "pbft", "--replay", str(found.json["seed"])).out
 
 
-def test_a_mutant_that_gets_away_ends_with_1(shell: Shell, here: Path) -> None:
+def test_uncaught_mutant_has_exit_code_1(shell: Shell, here: Path) -> None:
     assert shell("hunt", "pbft", "--mutant", "H2", "--seeds", "1", "--jobs", "1", "--json").code == 1
 
 
@@ -88,5 +88,5 @@ def test_the_table_of_mutants_has_a_row_for_each(shell: Shell) -> None:
         (("mutants", "pbft", "--only", "P1", "--only", "P99"), "did you mean"),
     ],
 )
-def test_what_cannot_be_hunted_is_refused(shell: Shell, words: tuple[str, ...], names: str) -> None:
+def test_hunt_rejects_unknown_protocols_mutants_and_files(shell: Shell, words: tuple[str, ...], names: str) -> None:
     assert names in shell.refusal(2, *words)

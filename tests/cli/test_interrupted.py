@@ -1,4 +1,4 @@
-"""Ctrl-C, SIGTERM and a closed terminal end a command at once, with what it had found."""
+"""Tests of interruption: Ctrl-C, SIGTERM and a closed terminal end a command at once, with its partial results."""
 
 import asyncio
 import json
@@ -21,10 +21,10 @@ SMALL = ("quiet-pbft", "--set", "workload.count=1", "--set", "stop.seconds=1")
 
 
 @pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGTERM, signal.SIGHUP])
-def test_finished_seeds_are_told_and_kept(
+def test_interrupted_sim_reports_and_keeps_finished_seeds(
     shell: Shell, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, number: signal.Signals
 ) -> None:
-    # Whoever runs the tests with nohup, or in the background, has it ignored.
+    # The signal is ignored if the tests run under nohup or in the background.
     signal.signal(number, signal.default_int_handler if number == signal.SIGINT else signal.SIG_DFL)
     before = signal.getsignal(signal.SIGTERM)
     run = running.run_seed
@@ -43,7 +43,7 @@ def test_finished_seeds_are_told_and_kept(
     assert signal.getsignal(signal.SIGTERM) is before
 
 
-def test_no_mutant_is_called_uncaught_that_nobody_hunted(shell: Shell, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_interrupted_mutants_omits_untried_ones(shell: Shell, monkeypatch: pytest.MonkeyPatch) -> None:
     asked: list[int] = []
 
     def stop(protocol: str, seed: int, mutant: str = "", **choices: object) -> Outcome:
@@ -58,7 +58,7 @@ def test_no_mutant_is_called_uncaught_that_nobody_hunted(shell: Shell, monkeypat
     assert (hunt.code, hunt.out, hunt.err) == (130, "", "interrupted: 0 seeds had ended\n")
 
 
-def test_a_sweep_says_how_it_goes_on(shell: Shell, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_interrupted_sweep_says_how_to_resume(shell: Shell, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     def stop(*_: object) -> None:
         raise KeyboardInterrupt
 
@@ -69,7 +69,7 @@ def test_a_sweep_says_how_it_goes_on(shell: Shell, tmp_path: Path, monkeypatch: 
     assert f"0 of 2 runs are kept in {out}, and the same command goes on from there" in outcome.err
 
 
-def test_a_testbed_tells_how_far_it_was(shell: Shell, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_interrupted_testbed_reports_its_progress(shell: Shell, monkeypatch: pytest.MonkeyPatch) -> None:
     async def until_told(*words: Any) -> None:
         words[-1]("   1.2 s  4 transactions are not executed")
         os.kill(os.getpid(), signal.SIGTERM)
@@ -80,7 +80,7 @@ def test_a_testbed_tells_how_far_it_was(shell: Shell, monkeypatch: pytest.Monkey
     assert (outcome.code, outcome.err) == (130, "interrupted: 1.2 s  4 transactions are not executed\n")
 
 
-def test_what_processes_did_is_told_though_the_simulation_was_interrupted(
+def test_testbed_reports_process_results_if_the_simulation_is_interrupted(
     shell: Shell, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     fork = {"checker": "agreement", "time_ms": 7, "node": 2, "detail": "two blocks at height 3"}
@@ -99,7 +99,7 @@ def test_what_processes_did_is_told_though_the_simulation_was_interrupted(
     assert "the simulator's had not" in outcome.err
 
 
-def test_an_experiment_tells_how_far_it_was(shell: Shell, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_interrupted_experiment_reports_its_progress(shell: Shell, monkeypatch: pytest.MonkeyPatch) -> None:
     def half(settings: Any, progress: Any) -> None:
         progress(0.5, "replicas")
         raise KeyboardInterrupt

@@ -1,4 +1,4 @@
-"""`raclette join`: a node on a machine that knows nothing but another node's address."""
+"""Tests of `raclette join`, which sets up a node from just the address of another node or a tracker."""
 
 import asyncio
 import json
@@ -37,14 +37,14 @@ HERE, ELSEWHERE = PeerAddress(b"h" * 32, "127.0.0.1", 7001), PeerAddress(b"e" * 
 
 
 def make_genesis(folder: Path, **plan: Any) -> Path:
-    """Of a new network."""
+    """Create a network and return the path of its genesis file."""
     create_network(folder, Plan([Machine("10.0.0.1", 7045)], **plan), lambda: PASSPHRASE)
     return folder / "genesis.json"
 
 
 @contextmanager
 def served(genesis: Path, chain: ChainIdentity | None = None, role: Role = Role.NODE) -> Iterator[str]:
-    """A transport that answers as a node with this file does, in a thread. Gives its address."""
+    """Run a transport in a thread that answers like a node with this genesis file; yield its address."""
     chain = chain or chain_identity(read_genesis(genesis))
     loop = asyncio.new_event_loop()
     thread = threading.Thread(target=loop.run_forever)
@@ -127,7 +127,7 @@ def test_tracker_of_another_chain_changes_nothing(
     assert {path.name for path in tmp_path.iterdir()} == {"ann", "bread", "cheese", "wallet"}
 
 
-def test_tracker_says_where_a_genesis_file_comes_from_and_keeps_to_its_chain(
+def test_tracker_refuses_a_missing_or_foreign_genesis(
     tmp_path: Path, shell: Shell, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.chdir(tmp_path)
@@ -139,7 +139,7 @@ def test_tracker_says_where_a_genesis_file_comes_from_and_keeps_to_its_chain(
     assert "chain" in shell.refusal(3, "tracker", "--config", "tracker.toml")
 
 
-def test_chain_whose_votes_stand_in_genesis_needs_machines_beside_a_tracker(
+def test_new_network_with_fixed_validators_needs_hosts_beside_a_tracker(
     tmp_path: Path, shell: Shell, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.chdir(tmp_path)
@@ -161,7 +161,7 @@ def test_join_leaves_out_loopback_addresses_of_another_machine() -> None:
 def test_join_stores_nothing_if_the_chain_is_another(
     tmp_path: Path, shell: Shell, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """One that does not fit the fingerprint, or the node's own word; one that a folder does not hold."""
+    """The genesis differs from the fingerprint, from the hash that the node announces, or from the folder's chain."""
     work = tmp_path / "work"
     work.mkdir()
     monkeypatch.chdir(work)
@@ -230,8 +230,7 @@ def test_join_has_one_line_and_an_exit_code_for_each_cause(
 
 @pytest.mark.live
 def test_new_machine_joins_a_network_with_one_command_and_is_paid(tmp_path: Path) -> None:
-    """Real processes. The command gets an address and nothing else; ports come from the environment, since others may
-    use the usual ones here."""
+    """Real processes; the command gets only an address. Ports come from the environment: the defaults may be taken."""
     rpc = f"127.0.0.1:{free_port()}"
     env = os.environ | {
         "RACLETTE_WALLET": str(tmp_path / "wallet"),

@@ -1,4 +1,4 @@
-"""A network in a folder: it goes on as it was, and says what it misses instead of making it anew in silence."""
+"""Tests of resuming a network from its folder: settings persist, and missing keys or databases are reported."""
 
 import os
 import subprocess
@@ -22,12 +22,12 @@ def plan(folder: Path, nodes: int = 4, **values: object) -> NetworkPlan:
 
 
 def contents(folder: Path) -> dict[str, bytes]:
-    """Every file but the databases', which their owners write."""
+    """Return the content of every file outside the databases, which the nodes write."""
     files = (file for file in folder.rglob("*") if file.is_file() and "db" not in file.parts)
     return {str(file.relative_to(folder)): file.read_bytes() for file in files}
 
 
-def test_what_is_not_said_is_as_it_was(tmp_path: Path) -> None:
+def test_resumed_network_keeps_settings_that_are_not_given(tmp_path: Path) -> None:
     rich = preset_alloc("10_rich_man")
     first = PersistentNetwork(plan(tmp_path, 3, protocol="simplex", ledger="coins", alloc=rich))
     again = as_kept(NetworkPlan(tmp_path, nodes=4, protocol="pbft", faucet=FAUCET_COINS), {"folder", "seconds"})
@@ -47,7 +47,7 @@ def test_a_network_keeps_the_chain_id_that_it_was_given(tmp_path: Path) -> None:
 
 
 def test_the_explorer_calls_people_nodes_and_faucet_by_name(tmp_path: Path) -> None:
-    """Unless nobody has a name: nodes of older versions know no such line."""
+    """Without named accounts the key is left out, since older nodes do not know it."""
     network = PersistentNetwork(plan(tmp_path / "named", 1, people={"alice": bytes(20)}, faucet=FAUCET_COINS))
     names = load_config(NodeConfigFile, tmp_path / "named" / "node-0" / "node.toml").rpc.names
     assert [name.partition("=")[0] for name in names] == ["alice", "node-0", "faucet"]
@@ -56,8 +56,8 @@ def test_the_explorer_calls_people_nodes_and_faucet_by_name(tmp_path: Path) -> N
     assert "names" not in (tmp_path / "plain" / "node-0" / "node.toml").read_text("utf-8")
 
 
-def test_a_new_chain_with_contracts_makes_blocks_while_nobody_sends_anything(tmp_path: Path) -> None:
-    """Unless its maker says otherwise, or it is an older one, or blocks are mined anyway."""
+def test_new_evm_network_makes_idle_blocks(tmp_path: Path) -> None:
+    """Unless the user disables them, the network is an older one, or the protocol mines anyway."""
 
     def interval(name: str, **values: object) -> object:
         return PersistentNetwork(plan(tmp_path / name, 1, **values)).genesis.protocol_parameters.get("idle_interval_ms")
@@ -70,7 +70,7 @@ def test_a_new_chain_with_contracts_makes_blocks_while_nobody_sends_anything(tmp
         interval("new", ledger="evm", parameters=never)
 
 
-def test_a_lost_key_is_told_and_too_many_are_refused_before_anything_is_written(tmp_path: Path) -> None:
+def test_network_reports_a_lost_key_and_refuses_to_start_without_a_quorum(tmp_path: Path) -> None:
     first = PersistentNetwork(plan(tmp_path, faucet=FAUCET_COINS))
     assert first.notes == []
     (tmp_path / "node-2" / "node.key").unlink()
@@ -85,7 +85,7 @@ def test_a_lost_key_is_told_and_too_many_are_refused_before_anything_is_written(
     assert contents(tmp_path) == before
 
 
-def test_a_lost_database_or_faucet_is_told(tmp_path: Path) -> None:
+def test_network_reports_a_lost_database_or_faucet_key(tmp_path: Path) -> None:
     PersistentNetwork(plan(tmp_path, faucet=FAUCET_COINS))
     for name in ("node-0", "node-1", "node-3"):
         (tmp_path / name / "db").mkdir()
@@ -114,7 +114,7 @@ def test_a_running_network_is_left_alone(shell: Shell, tmp_path: Path) -> None:
     assert contents(tmp_path) == before
 
 
-def test_two_cannot_start_in_one_folder(tmp_path: Path) -> None:
+def test_network_folder_can_be_claimed_only_once(tmp_path: Path) -> None:
     with claimed(tmp_path), pytest.raises(StoreRefused, match="another `raclette up` has it"), claimed(tmp_path):
         pass
     with claimed(tmp_path):
@@ -123,7 +123,7 @@ def test_two_cannot_start_in_one_folder(tmp_path: Path) -> None:
 
 @pytest.mark.live
 def test_a_process_ends_with_the_one_that_started_it(tmp_path: Path) -> None:
-    """Whatever ends its parent, the pipe to its standard input ends, too."""
+    """However the parent ends, the pipe to the child's standard input closes."""
     tracker = PersistentNetwork(plan(tmp_path)).tracker
     words = [sys.executable, "-m", "raclette", "tracker", "--config", str(tracker.folder / "tracker.toml")]
     child = subprocess.Popen([*words, "--end-with-input"], stdin=subprocess.PIPE, stderr=subprocess.PIPE)
@@ -134,7 +134,7 @@ def test_a_process_ends_with_the_one_that_started_it(tmp_path: Path) -> None:
     assert child.returncode == 0
 
 
-def test_a_long_log_is_put_aside(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_long_log_is_rotated(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(network, "LOG_BYTES_MAX", 10)
     process = LocalProcess("node-0", tmp_path, [])
     process.keep_log_short()  # none yet

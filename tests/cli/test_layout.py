@@ -1,4 +1,4 @@
-"""Tables give way between words, never within them, and only where a person looks."""
+"""Tests of table layout: columns wrap between words, never within them, and only on a terminal."""
 
 from io import StringIO
 
@@ -11,10 +11,10 @@ NAMES = ["name", "ballot-double-spenders"]
 WORDS = ["what it shows", "The same money in both halves of a divided vote"]
 
 
-def test_columns_give_way_between_words_and_long_texts_get_the_room() -> None:
+def test_columns_wrap_between_words_and_long_texts_get_the_room() -> None:
     assert column_widths([NAMES, WORDS], 100) == [22, 47]
     assert column_widths([NAMES, WORDS], 50) == [22, 28]
-    assert column_widths([NAMES, ["会議の名前"]], 40) == [22, 10]  # wide letters take two places
+    assert column_widths([NAMES, ["会議の名前"]], 40) == [22, 10]  # wide characters take two columns
     assert column_widths([NAMES, WORDS], 25) is None
     counts = ["held", "20 of 20"]
     assert column_widths([counts, WORDS], 15) == [5, 10]
@@ -22,7 +22,7 @@ def test_columns_give_way_between_words_and_long_texts_get_the_room() -> None:
 
 
 def table(monkeypatch: pytest.MonkeyPatch, columns: str) -> list[str]:
-    """A table as it looks on a terminal of so many columns; in a pipe if there is no number."""
+    """Render a table for a terminal of `columns` columns, or for a pipe if that is empty."""
     monkeypatch.delenv("COLUMNS", raising=False)
     if columns:
         monkeypatch.setenv("COLUMNS", columns)
@@ -33,7 +33,7 @@ def table(monkeypatch: pytest.MonkeyPatch, columns: str) -> list[str]:
 
 
 def test_a_table_is_whole_at_any_width(monkeypatch: pytest.MonkeyPatch) -> None:
-    assert len(table(monkeypatch, "")) == 3  # a program reads one line a row
+    assert len(table(monkeypatch, "")) == 3  # one line per row in a pipe
     folded, listed = table(monkeypatch, "50"), table(monkeypatch, "20")
     assert max(map(len, folded)) <= 50
     assert listed[0].startswith("name")

@@ -1,4 +1,4 @@
-"""`raclette load`: what a network of processes takes of its ledger's transactions, and what it sends for them."""
+"""Tests of `raclette load`: transactions committed and bytes sent by a network of processes, and its errors."""
 
 import asyncio
 from contextlib import asynccontextmanager
@@ -9,7 +9,7 @@ from cli.shell import Shell
 from raclette.cli import load
 
 
-def test_a_ledger_that_is_not_there_is_named(shell: Shell) -> None:
+def test_load_rejects_an_unknown_ledger(shell: Shell) -> None:
     said = shell.refusal(2, "load", "--ledger", "gold")
     assert said == "--ledger: 'gold' is unknown; accepted are bank, coins, poll, data, evm, or a gold.py of your own"
 
@@ -19,8 +19,8 @@ def test_several_receivers_need_a_ledger_that_has_them(shell: Shell) -> None:
     assert said == "workload.outputs: does not apply to the ledger 'poll'; accepted with coins"
 
 
-def test_a_load_of_which_something_is_refused_ends_at_once(monkeypatch: pytest.MonkeyPatch) -> None:
-    """What the same account has signed after it would never be committed."""
+def test_load_ends_at_the_first_refused_transaction(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Later transactions of the same account would never be committed."""
 
     class Node:
         async def call(self, method, raws):
@@ -43,7 +43,7 @@ def test_payments_of_four_outputs_are_committed_and_their_bytes_counted(shell: S
     result = shell("load", *words).json
     assert (result["transactions"], result["ledger"], result["protocol"]) == (120, "coins", "pbft")
     assert 200 < result["transaction_bytes"] < 300
-    # Every node hears of every transaction from somebody.
+    # Each transaction reaches the other nodes, by gossip or with a block.
     assert result["bytes"]["transactions"] + result["bytes"].get("block-transactions", 0) > 120 * 200
     assert result["messages"]["commit"] >= result["height"] * 3
     assert 0 < result["p50_ms"] <= result["p99_ms"]

@@ -1,4 +1,4 @@
-"""Looking at a node: the same facts for people and for programs."""
+"""Tests of the commands that query a node (`status`, `peers`, `block`, `votes`, `leader`), as text and as JSON."""
 
 import json
 
@@ -9,7 +9,7 @@ from raclette.cli.wallet_folder import Wallet
 
 
 @pytest.mark.parametrize("command", ["status", "peers", "block", "votes", "leader"])
-def test_json_is_one_line_of_json_and_people_get_text(shell: Shell, node: World, command: str) -> None:
+def test_query_commands_print_one_json_line_or_text(shell: Shell, node: World, command: str) -> None:
     programs, person = shell(command, "--json"), shell(command)
     assert programs.code == person.code == 0
     assert len(programs.out.splitlines()) == 1
@@ -28,7 +28,7 @@ def test_protocols_that_count_votes_otherwise_say_so(
     assert told in shell("votes").out
 
 
-def test_status_fits_a_glance_and_says_it_in_words(shell: Shell, people: Wallet, node: World) -> None:
+def test_status_is_short_and_readable(shell: Shell, people: Wallet, node: World) -> None:
     shell("send", "bob", "1")
     lines = shell("status").out.splitlines()
     assert len(lines) <= 15
@@ -40,7 +40,7 @@ def test_status_fits_a_glance_and_says_it_in_words(shell: Shell, people: Wallet,
     assert "." not in "".join(said)
 
 
-def test_all_of_status_names_what_is_inside_with_dots_and_cuts_nothing(shell: Shell, node: World) -> None:
+def test_status_all_prints_dotted_keys_and_full_values(shell: Shell, node: World) -> None:
     lines = dict(line.split(maxsplit=1) for line in shell("status", "--all").out.splitlines() if len(line.split()) > 1)
     status = shell("status", "--json").json
     assert lines["finalized.hash"].strip() == status["finalized"]["hash"]
@@ -108,12 +108,12 @@ def test_a_block_is_found_by_number_hash_and_tag(shell: Shell, people: Wallet, n
     assert "transactions  " in shell("block", "1").out
 
 
-def test_a_block_that_is_not_there(shell: Shell, node: World) -> None:
+def test_block_reports_a_missing_block(shell: Shell, node: World) -> None:
     assert shell.refusal(5, "block", "99") == "there is no block 99"
     outcome = shell("block", "99", "--json")
     assert (outcome.code, json.loads(outcome.out)) == (5, None)
 
 
 @pytest.mark.parametrize("which", ["newest", "-1", "0x" + "ab" * 31, "1.5", "٣"])
-def test_what_names_no_block(shell: Shell, which: str) -> None:
+def test_block_rejects_an_invalid_identifier(shell: Shell, which: str) -> None:
     assert "is not a block; accepted: a number, a 0x-hash, latest" in shell.refusal(2, "block", which)

@@ -1,4 +1,4 @@
-"""`raclette mine`: a block now, or why there is none."""
+"""Tests of `raclette mine`: it requests a block, or reports why the node refuses."""
 
 from collections.abc import Iterator
 
@@ -18,7 +18,7 @@ def dev() -> Iterator[DevWorld]:
     world.close()
 
 
-def test_mine_shows_the_block_and_tells_programs_all_of_it(shell: Shell, node: World) -> None:
+def test_mine_prints_the_block_as_text_and_json(shell: Shell, node: World) -> None:
     assert shell("mine").out.startswith("block 1: 0 transactions\n")
     found = shell("mine", "--json").json
     assert (found["block"]["number"], found["miner"]) == ("0x2", None)
@@ -36,7 +36,7 @@ def test_mine_has_the_exit_code_of_a_refusal(shell: Shell, node: World, monkeypa
     assert "pbft makes blocks by votes" in shell.refusal(5, "mine")
 
 
-def test_send_does_not_wait_for_a_block_that_only_a_command_makes(
+def test_send_does_not_wait_if_blocks_are_mined_on_request(
     shell: Shell, people: Wallet, node: World, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(node.backend, "consensus", lambda: {"protocol": "nakamoto", "mines_on_request": True})

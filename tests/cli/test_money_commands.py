@@ -1,4 +1,4 @@
-"""Sending, reading, registering: against a node that puts each transaction into a block at once."""
+"""Tests of `raclette send`, `balance`, `inbox` and `register` against a node that mines each transaction at once."""
 
 import re
 
@@ -16,7 +16,7 @@ from raclette.primitives.spelling import bare
 from raclette.primitives.units import ETHER
 
 
-def test_a_letter_reaches_its_reader_and_nobody_else(shell: Shell, people: Wallet, node: World) -> None:
+def test_message_is_readable_only_by_sender_and_receiver(shell: Shell, people: Wallet, node: World) -> None:
     sent = shell("send", "bob", "2.5", "--message", "for the cheese", "--json").json
     assert sent["succeeded"]
     assert sent["block"] == 1
@@ -26,7 +26,7 @@ def test_a_letter_reaches_its_reader_and_nobody_else(shell: Shell, people: Walle
     assert letter["sender"] == checksum_address(sample_key(0).address)
     people.keep("carol", sample_key(2), "fondue")
     assert shell("inbox", "--from", "carol", "--json").json == []
-    assert "for the cheese" in shell("inbox").out  # who wrote it can read it too
+    assert "for the cheese" in shell("inbox").out  # the sender can read it too
 
 
 def test_balances_are_exact_and_fees_are_paid(shell: Shell, people: Wallet, node: World) -> None:
@@ -43,14 +43,14 @@ def test_a_name_of_the_directory_can_be_paid_and_written_to(shell: Shell, people
     assert shell("balance", "sample-3", "--json").json == {"sample-3": str(BALANCE + ETHER)}
 
 
-def test_an_address_without_a_public_key_gets_coins_but_no_letter(shell: Shell, people: Wallet, node: World) -> None:
+def test_address_without_a_public_key_gets_coins_but_no_message(shell: Shell, people: Wallet, node: World) -> None:
     stranger = checksum_address(sample_key(99).address)
     assert "published no public key" in shell.refusal(5, "send", stranger, "1", "-m", "hello")
     assert shell("send", stranger, "1").code == 0
     assert shell("balance", stranger, "--json").json == {stranger: str(ETHER)}
 
 
-def test_registering_makes_a_stranger_reachable_by_name(shell: Shell, people: Wallet, node: World) -> None:
+def test_register_makes_an_account_reachable_by_name(shell: Shell, people: Wallet, node: World) -> None:
     shell("wallet", "new", "eve")
     shell("send", "eve", "5")
     assert shell("register", "eve-of-zurich", "--from", "eve", "--json").json["succeeded"]
@@ -63,7 +63,7 @@ def test_a_name_is_taken_once(shell: Shell, people: Wallet, node: World) -> None
     assert shell.refusal(5, "register", "sample-1", "--from", "eve") == "the name 'sample-1' is already taken"
 
 
-def test_what_the_node_refuses_is_told_in_its_words(shell: Shell, people: Wallet, node: World) -> None:
+def test_send_prints_the_nodes_refusal(shell: Shell, people: Wallet, node: World) -> None:
     said = shell.refusal(5, "send", "bob", "10000000000")
     assert re.fullmatch(r"insufficient funds: 100 at hand, 10000000000[.\d]* needed", said)
 
@@ -71,19 +71,19 @@ def test_what_the_node_refuses_is_told_in_its_words(shell: Shell, people: Wallet
 @pytest.mark.parametrize(
     "amount", ["", "-1", "1e3", "nan", "1,5", "0x10", "1.0000000000000000001", "1_000", "٣", "9" * 61]
 )
-def test_what_is_no_amount_is_refused_before_anything_is_sent(shell: Shell, people: Wallet, amount: str) -> None:
+def test_invalid_amount_is_refused_before_sending(shell: Shell, people: Wallet, amount: str) -> None:
     said = shell.refusal(2, "send", "bob", amount)
     assert "is not an amount; accepted: a number like 1.5, at most 18 decimals" in said
 
 
-def test_a_name_that_nobody_has(shell: Shell, people: Wallet, node: World) -> None:
+def test_unknown_recipient_is_refused_with_a_suggestion(shell: Shell, people: Wallet, node: World) -> None:
     assert shell.refusal(2, "send", "nobody", "1").startswith("unknown recipient 'nobody' (searched ")
     assert "digits; expected 40" in shell.refusal(2, "balance", "0x12")
     for typed, meant in (("Bob", "bob"), (" alcie", "alice"), ("sampel-3", "sample-3"), ("Sample 3", "sample-3")):
         assert shell.refusal(2, "send", typed, "1").endswith(f'and the peers); did you mean "{meant}"?')
 
 
-def test_letters_of_another_encoding_are_refused_before_anything_is_sent(shell: Shell, people: Wallet) -> None:
+def test_non_utf8_arguments_are_refused_before_sending(shell: Shell, people: Wallet) -> None:
     latin_1 = b"caf\xe9".decode(errors="surrogateescape")
     for words in (("send", "bob", "1", "-m", latin_1), ("balance", latin_1)):
         assert "is not UTF-8 text: the terminal or script" in shell.refusal(2, *words)
@@ -109,12 +109,12 @@ def test_no_node_there_is_one_line_and_exit_code_4(shell: Shell, people: Wallet,
 
 
 @pytest.mark.parametrize("url", ["localhost", "ftp://x", "http://", "http://[", "http://a b"])
-def test_an_address_that_is_none_is_one_line(shell: Shell, url: str) -> None:
+def test_invalid_rpc_url_is_a_one_line_error(shell: Shell, url: str) -> None:
     assert "no JSON-RPC answer from" in shell.refusal(4, "status", "--rpc", url)
 
 
-def test_a_letter_cannot_steer_the_readers_terminal(shell: Shell, people: Wallet, node: World) -> None:
-    """What steers it is written out; the letters, spaces and joiners of every script stay."""
+def test_inbox_escapes_terminal_control_characters(shell: Shell, people: Wallet, node: World) -> None:
+    """Control characters are escaped; the letters, spaces and joiners of every script are kept."""
     ordinary = "\u6771\u4eac\u3000\u99c5 \u0645\u06cc\u200c\u062e\u0648\u0627\u0647\u0645 \U0001fa77"
     hostile = f"[/bold] \x1b]0;owned\x07 \x1b[2J \u202egnp.exe {ordinary}"
     shell("send", "bob", "1", "-m", hostile)

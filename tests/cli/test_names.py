@@ -1,4 +1,4 @@
-"""Whom a name means: the wallet's own, then the chain's directory, then what the tracker knows of peers."""
+"""Tests of name resolution: the wallet first, then the chain's directory, then the tracker's peers."""
 
 from cli.shell import BALANCE, Shell, World
 from raclette.chain.presets import sample_key
@@ -10,7 +10,7 @@ PRINTER = sample_key(40)
 
 
 def peer(index: int, *, account: bool = True) -> dict[str, object]:
-    """As a tracker's client shows a record."""
+    """Return a peer record in the form that the tracker client reports."""
     key = sample_key(index)
     shown = {"account": checksum_address(key.address), "account_key": "0x" + key.public_key.hex()}
     return {"name": "x", "node_id": "ab" * 32, "host": "127.0.0.1", "port": 1} | (
@@ -36,12 +36,12 @@ def test_the_directory_comes_before_the_tracker_and_the_wallet_before_both(
         assert shell("balance", name, "--json").json == {name: str(BALANCE + ETHER)}
 
 
-def test_a_name_that_leads_nowhere_is_one_line(shell: Shell, people: Wallet, node: World) -> None:
+def test_unresolvable_name_is_a_one_line_error(shell: Shell, people: Wallet, node: World) -> None:
     node.backend.known_peers["mute"] = peer(40, account=False)
     for name in ("mute", "nobody-at-all", "?!"):
         assert "directory and the peers" in shell.refusal(2, "send", name, "1")
 
 
-def test_letters_show_the_names_of_the_directory(shell: Shell, people: Wallet, node: World) -> None:
+def test_inbox_shows_names_from_the_directory(shell: Shell, people: Wallet, node: World) -> None:
     assert shell("send", "sample-3", "1", "-m", "hello").code == 0
     assert "alice to sample-3, 1" in shell("inbox").out

@@ -1,4 +1,4 @@
-"""`raclette new protocol` and `new ledger`: what they write works as it is, and says what to type next."""
+"""Tests of `raclette new protocol` and `new ledger`: the generated module works, and the exam detects faults in it."""
 
 import sys
 from pathlib import Path
@@ -13,7 +13,7 @@ from raclette.primitives.units import SECOND
 
 @pytest.fixture(autouse=True)
 def here(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
-    """An empty folder, where somebody begins."""
+    """An empty working directory."""
     monkeypatch.chdir(tmp_path)
     monkeypatch.setattr(sys, "path", list(sys.path))
     return tmp_path
@@ -32,7 +32,7 @@ def test_a_new_module_passes_its_exam(kind: str, shell: Shell, here: Path) -> No
     assert "agora" in shell(f"{kind}s").out
 
 
-def test_nothing_is_overwritten_and_no_name_of_pythons_taken(shell: Shell, here: Path) -> None:
+def test_new_module_refuses_existing_files_and_reserved_names(shell: Shell, here: Path) -> None:
     (here / "test_agora.py").write_text("mine")
     assert shell.refusal(2, "new", "protocol", "agora").startswith("test_agora.py exists")
     assert not (here / "agora.py").exists()
@@ -55,7 +55,7 @@ def test_people_use_a_new_ledger_from_the_command_line(shell: Shell, here: Path)
 def test_exam_fails_a_protocol_whose_timeout_does_not_adapt(
     shell: Shell, here: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """Only the latency of payments shows it: nothing else is asked here."""
+    """Only payment latency reveals the fault, so the other exam questions are disabled."""
     monkeypatch.setattr(progress, "PATIENCE_MIN", 10 * SECOND)
     monkeypatch.setattr(exams, "questions", lambda *setup, **more: iter(()))
     monkeypatch.setattr(exams, "_of_kit", lambda protocol: iter(()))
@@ -70,14 +70,14 @@ def test_exam_fails_a_protocol_whose_timeout_does_not_adapt(
     assert outcome.json["progress"][-1]["hop_ms"] == 300
 
 
-def test_an_exam_ignores_nothing_that_was_said(shell: Shell) -> None:
+def test_exam_rejects_inapplicable_or_unknown_options(shell: Shell) -> None:
     assert "accepted with a protocol" in shell.refusal(2, "exam", "bank", "--set", "names=1")
     assert "--without: accepted with a protocol" in shell.refusal(2, "exam", "bank", "--without", "agreement")
     assert "unknown invariant 'agrement'" in shell.refusal(2, "exam", "pbft", "--without", "agrement")
     assert "config.protocol.names: unknown key" in shell.refusal(2, "exam", "pbft", "--set", "names=1", "--json")
 
 
-def test_a_broken_protocol_is_told_what_where_and_how(shell: Shell, here: Path) -> None:
+def test_exam_reports_the_exception_and_location_in_a_broken_protocol(shell: Shell, here: Path) -> None:
     shell("new", "protocol", "agora")
     text = (here / "agora.py").read_text()
     (here / "agora.py").write_text(
@@ -90,8 +90,8 @@ def test_a_broken_protocol_is_told_what_where_and_how(shell: Shell, here: Path) 
     assert "look: " not in outcome.out, "what the question was about has nothing to do with it"
 
 
-def test_what_depends_on_the_computer_is_no_ledger(shell: Shell, here: Path) -> None:
-    """Within one process all would agree, and the first real network would not. So the exam starts two."""
+def test_exam_fails_a_nondeterministic_ledger(shell: Shell, here: Path) -> None:
+    """Replicas in one process would agree while a real network would not, so the exam starts two processes."""
     shell("new", "ledger", "visitors")
     text = (here / "visitors.py").read_text()
     for wrong in ("int(__import__('time').time())", "list({who, line, 'a', 'b', 'c'})"):
@@ -100,7 +100,7 @@ def test_what_depends_on_the_computer_is_no_ledger(shell: Shell, here: Path) -> 
         assert told.json["exams"][0]["wrong"]["what"].startswith("two processes diverge from transaction 0")
 
 
-def test_other_machines_get_ones_own_protocol_with_their_folders(shell: Shell, here: Path) -> None:
+def test_new_network_copies_custom_modules_into_node_folders(shell: Shell, here: Path) -> None:
     shell("new", "protocol", "agora")
     (here / "agora").mkdir()
     (here / "agora.py").rename(here / "agora" / "__init__.py")

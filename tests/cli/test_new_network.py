@@ -1,4 +1,4 @@
-"""From four machines to a chain of one's own: `raclette new network`, and docs/network.md as somebody follows it."""
+"""Tests of `raclette new network`, and of the commands in docs/network.md on four simulated machines."""
 
 import asyncio
 import os
@@ -33,12 +33,12 @@ START_S = 60
 
 
 def commands(page: str) -> list[str]:
-    """What the page tells one to type."""
+    """Return the commands that the page shows."""
     return [line[2:] for line in page.splitlines() if line.startswith("$ ")]
 
 
 def test_the_page_shows_the_genesis_file_that_is_written(tmp_path: Path, shell: Shell) -> None:
-    """All of it, so that somebody can write one by hand; the values are other ones each time."""
+    """The page shows the whole file, so that users can write one by hand; values that vary per run are masked."""
     shown = re.findall(r"```json\n(.*?)```", PAGE.read_text(), re.DOTALL)
     (tmp_path / "shown.json").write_text(shown[0])
     load_genesis(tmp_path / "shown.json")
@@ -86,8 +86,8 @@ def test_each_protocol_and_ledger_gets_a_genesis_in_which_every_machine_counts(t
         assert [account["address"] for account in accounts] == list(people)
 
 
-def test_parameters_are_the_new_chains(tmp_path: Path, shell: Shell) -> None:
-    """Blocks that are to come half as often cost twice the work from the first on."""
+def test_new_network_writes_parameters_into_the_genesis(tmp_path: Path, shell: Shell) -> None:
+    """Doubling the block interval doubles the initial difficulty."""
     work = {}
     for seconds in (5, 10):
         folder = tmp_path / f"every-{seconds}"
@@ -100,8 +100,8 @@ def test_parameters_are_the_new_chains(tmp_path: Path, shell: Shell) -> None:
     assert work[10] == 2 * work[5]
 
 
-def test_machines_are_written_as_people_write_them(tmp_path: Path, shell: Shell) -> None:
-    """With a login, a port, brackets or none; a friend sends a node id and keeps the key."""
+def test_new_network_accepts_common_host_notations(tmp_path: Path, shell: Shell) -> None:
+    """Hosts may have a login, a port or brackets; another operator gives only a node id and keeps the key."""
     friend = "ab" * 32
     hosts = f"alice@10.0.0.1, http://node.example:7000/ [fd00::3]:7001;fd00::4,{friend}@10.0.0.5"
     found = shell("new", "network", str(tmp_path / "cheese"), "--hosts", hosts, "--json").json
@@ -172,7 +172,7 @@ def test_start_reports_a_node_that_does_not_start(tmp_path: Path, shell: Shell, 
     assert ("journalctl --user -u cheese-1" in done.stdout) != fails
 
 
-def test_nothing_is_overwritten_and_nothing_is_left_of_what_cannot_be(tmp_path: Path, shell: Shell) -> None:
+def test_new_network_overwrites_nothing_and_leaves_nothing_on_error(tmp_path: Path, shell: Shell) -> None:
     words = ("new", "network", str(tmp_path / "cheese"), "--hosts")
     assert "named twice" in shell.refusal(2, *words, "10.0.0.1,10.0.0.1")
     assert shell(*words, "10.0.0.1:x,a_b:99999,10.0.0.2,4").err.count("accepted") == 3
@@ -196,7 +196,7 @@ def test_a_node_without_a_genesis_says_where_one_comes_from(
 
 
 class Follower:
-    """Types what the page says. Addresses are ports of this machine, and its folders stand for machines."""
+    """Runner of the page's commands. Local ports stand in for addresses, and folders for machines."""
 
     def __init__(self, folder: Path, shell: Shell) -> None:
         self.folder, self.shell = folder, shell
@@ -206,7 +206,7 @@ class Follower:
         shell.env["RACLETTE_RPC"] = f"http://127.0.0.1:{self.tunnel}"
 
     def type(self, line: str) -> str:
-        """What the command prints, which must succeed."""
+        """Run a command, which must succeed, and return its output."""
         if line.startswith("export "):
             name, _, value = line.removeprefix("export ").partition("=")
             self.shell.env[name] = value
@@ -222,7 +222,7 @@ class Follower:
         return done.out
 
     def move_ports(self) -> None:
-        """Of the files that were written: others may use the usual ones here."""
+        """Replace the ports in the written files, since the default ones may be taken."""
         for number, port in enumerate(self.clients, start=1):
             name = f"cheese-{number}" if number <= MACHINES else "cheese-new"
             file = self.folder / "cheese" / name / "node.toml"
@@ -230,7 +230,7 @@ class Follower:
             file.write_text(text.replace(f"0.0.0.0:{PEER_PORT}", f"127.0.0.1:{self.peers[-1]}"))
 
     def wait_for(self, number: int, peers: int, height: int = 0) -> None:
-        """Until that machine's node has so many peers and that block, and no longer says that it joins."""
+        """Wait until node `number` has `peers` peers, has reached `height` and has finished joining."""
 
         def is_there(status: dict[str, Any]) -> bool:
             return status["peers"] >= peers and status["height"] >= height and status["condition"] != JOINING
@@ -249,7 +249,7 @@ class Follower:
 
 
 @pytest.mark.live
-def test_who_follows_the_page_gets_a_chain_on_four_machines(
+def test_network_page_starts_a_chain_on_four_machines(
     tmp_path: Path, shell: Shell, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.chdir(tmp_path)

@@ -1,4 +1,4 @@
-"""Reports repeat the command that made them, as it can be typed again."""
+"""Tests of reconstructing a command line from its parsed options, as reports quote it."""
 
 import shlex
 

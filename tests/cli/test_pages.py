@@ -1,4 +1,4 @@
-"""What README and the pages under docs tell people to type is there, and works."""
+"""Tests that the commands, names and links in the README and the pages under docs exist."""
 
 import re
 from pathlib import Path
@@ -18,7 +18,7 @@ each_page = pytest.mark.parametrize("page", PAGES, ids=lambda page: page.stem)
 
 
 def find_named(path: tuple[str, ...], said: dict[str, Any], shell: Shell) -> None:
-    """What a line names. Raises ConfigError for what there is not."""
+    """Look up the scenario, experiment, protocol and ledger of a command. Raises ConfigError for unknown ones."""
     match path:
         case ("sim" | "testbed" | "sweep",) if said["file"]:
             find_scenario(said, shell)
@@ -34,7 +34,7 @@ def find_named(path: tuple[str, ...], said: dict[str, Any], shell: Shell) -> Non
 
 
 def find_scenario(said: dict[str, Any], shell: Shell) -> None:
-    """With the values that the line puts into it; of a sweep's, the first."""
+    """Check the scenario with the values that the command sets; for a sweep, the first value of each axis."""
     first = [re.sub("[:,].*", "", axis) for axis in said.get("over") or ()]
     values = [word for pair in (*(said["put"] or ()), *first) for word in ("--set", pair)]
     checked = shell("scenarios", "check", said["file"], *values, *["--beyond"] * said["beyond"])
@@ -43,7 +43,7 @@ def find_scenario(said: dict[str, Any], shell: Shell) -> None:
 
 
 def mistake_in(line: Line, shell: Shell) -> str:
-    """What is wrong with a line, or nothing. WORDS in capitals stand for names."""
+    """Return what is wrong with a command, or "". WORDS in capitals are placeholders."""
     words = line.words
     if words[0] == "make" and not re.search(rf"^{words[1]}:", (ROOT / "Makefile").read_text(), re.MULTILINE):
         return f"{line.place}: no target {words[1]}"
@@ -59,19 +59,19 @@ def mistake_in(line: Line, shell: Shell) -> str:
 
 
 def headings(page: Path) -> set[str]:
-    """As links name them."""
+    """Return the page's headings as link anchors."""
     found = re.findall(r"^#+ (.*)$", page.read_text(encoding="utf-8"), re.MULTILINE)
     return {re.sub(r"[^\w -]", "", heading.lower()).replace(" ", "-") for heading in found}
 
 
-def test_every_page_leads_to_the_words() -> None:
-    """Who knows Python but no consensus research stumbles on each."""
+def test_every_page_links_to_the_glossary() -> None:
+    """Python programmers who are new to consensus need it on every page."""
     assert [page.name for page in PAGES if page.stem != "words" and "words.md" not in page.read_text("utf-8")] == []
 
 
 @each_page
-def test_what_a_page_names_is_there(page: Path, shell: Shell, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    """Commands with their options, scenarios, experiments, protocols; pages and files that it leads to."""
+def test_page_references_exist(page: Path, shell: Shell, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    """Covers commands and their options, scenarios, experiments, protocols, and linked pages and files."""
     monkeypatch.chdir(tmp_path)
     write_files(page, tmp_path)
     for line in typed(page):

@@ -1,7 +1,7 @@
-"""Who types what a page says, line by line in one folder, gets what it promises.
+"""Tests that run the commands of each documentation page in order, in one folder.
 
-CI types what takes no time worth a word, with a node in this process for `raclette up`. `make pages` starts the network
-that the page starts, and types what takes seconds, too; `make pages ALL=1` everything.
+CI runs the commands without a stated duration, with an in-process node for `raclette up`. `make pages` starts the real
+network and also runs those that take seconds; `make pages ALL=1` runs everything.
 """
 
 import json
@@ -29,14 +29,14 @@ from raclette.cli import recipients
 
 ASKED = os.environ.get("RACLETTE_PAGES", "")
 SECONDS_MAX = {"": 0, "quick": 59, "all": math.inf}[ASKED]
-# What needs more than this machine: others, a cluster, somebody at a terminal.
+# Options that need other machines, a cluster or an interactive terminal.
 MORE = {"--hosts", "--scheduler", "--watch"}
-# Its lines are for four machines; tests/cli/test_new_network.py types them, with folders for machines.
+# This page needs four machines; tests/cli/test_new_network.py runs it, with folders for machines.
 ELSEWHERE = {"network"}
 
 
 class Reader:
-    """Somebody with a shell in an empty folder."""
+    """Runner of a page's commands, with a shell in an empty folder."""
 
     def __init__(self, folder: Path, shell: Shell) -> None:
         self._folder, self._shell = folder, shell
@@ -44,7 +44,7 @@ class Reader:
         self._meeting: Meeting | None = None
 
     def type(self, line: Line) -> str:
-        """What went wrong, or nothing."""
+        """Run a command and return what went wrong, or ""."""
         words = line.words
         if words[0] == "export":
             name, _, value = words[1].partition("=")
@@ -69,7 +69,7 @@ class Reader:
         return "" if done.code == line.exit_code else f"exit code {done.code}\n{done.err or done.out}"
 
     def _meet(self, words: list[str]) -> str:
-        """A tracker, or a node that joins it. The first node is the one that other commands ask."""
+        """Start a tracker, or a node that joins it. Later commands use the first node."""
         if self._meeting is None:
             self._meeting = Meeting()
             self._network.callback(self._meeting.close)
@@ -85,7 +85,7 @@ class Reader:
         return ""
 
     def _answer(self, *words: str) -> str:
-        """A command that asks for a name, an amount and a message."""
+        """Run a command that prompts for a name, an amount and a message."""
         with pytest.MonkeyPatch.context() as patch:
             patch.setattr(recipients, "is_terminal", lambda: True)
             done = self._shell(*words, typed="ben\n2.5\nfor the cheese\n")
@@ -104,7 +104,7 @@ class Reader:
 
 @contextmanager
 def dev_here() -> Iterator[None]:
-    """What `raclette dev` starts, in this process, where web3.py looks for a node."""
+    """Start the chain of `raclette dev` in this process, and point web3.py at it."""
     world = DevWorld()
     try:
         with pytest.MonkeyPatch.context() as patch:
@@ -116,7 +116,7 @@ def dev_here() -> Iterator[None]:
 
 @contextmanager
 def network(words: list[str], shell: Shell) -> Iterator[None]:
-    """What `raclette up` starts."""
+    """Run `raclette up` as a subprocess, and point `shell` at it."""
     command = [sys.executable, "-m", "raclette", "up", *words, "--rpc-port", "0", "--json"]
     with subprocess.Popen(command, stdout=subprocess.PIPE, text=True) as running:
         try:
@@ -129,7 +129,7 @@ def network(words: list[str], shell: Shell) -> Iterator[None]:
 
 
 def is_for_us(line: Line) -> bool:
-    """Ours, and neither too long nor for machines that are not here."""
+    """Return whether the test runs this line: a supported command that is short enough and needs only this machine."""
     words = line.words
     near = words[1:3] == ["new", "network"] or not MORE & set(words)
     return words[0] in ("export", "raclette", "python") and near and line.seconds <= SECONDS_MAX
@@ -138,7 +138,7 @@ def is_for_us(line: Line) -> bool:
 @pytest.mark.parametrize(
     "page",
     [
-        # What this page makes is examined in tests/cli/test_new_module.py, too.
+        # tests/cli/test_new_module.py also tests the modules that this page creates.
         pytest.param(page, id=page.stem, marks=pytest.mark.long if page.stem == "extending" and not ASKED else ())
         for page in PAGES
         if page.stem not in ELSEWHERE

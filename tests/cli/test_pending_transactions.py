@@ -1,4 +1,4 @@
-"""Transactions that wait for a block: no error, and not sent twice."""
+"""Tests of pending transactions in the wallet commands: waiting is no error, and retries do not pay twice."""
 
 import asyncio
 from collections.abc import Iterator
@@ -24,7 +24,7 @@ NO_QUORUM = {"name": "no-quorum", "detail": REASON, "helps": "Start them.", "rea
 
 
 class HaltedBackend(FakeBackend):
-    """Takes transactions and makes no blocks; its node knows why."""
+    """Backend that accepts transactions, makes no blocks and reports a missing quorum."""
 
     conditions: Any = (NO_QUORUM,)
 
@@ -90,7 +90,7 @@ def test_send_again_sends_a_second_payment(shell: Shell, people: Wallet, quick: 
         assert _waiting(world) == 2
 
 
-def test_send_names_change_that_waits(shell: Shell, people: Wallet, quick: None) -> None:
+def test_send_reports_that_its_change_is_still_pending(shell: Shell, people: Wallet, quick: None) -> None:
     for _ in _serve(shell, "coins"):
         shell("send", "bob", "3")
         said = shell.refusal(REFUSED, "send", "bob", "4")
@@ -118,7 +118,7 @@ def test_send_compares_the_message_and_the_receiver(shell: Shell, people: Wallet
         assert _waiting(world) == 4
 
 
-def test_deploy_and_call_do_not_repeat_what_waits(shell: Shell, halted_evm: World) -> None:
+def test_deploy_and_call_do_not_repeat_a_pending_transaction(shell: Shell, halted_evm: World) -> None:
     token = shell("deploy", "Token", "Brie", "BRI", "--json")
     assert (token.code, token.json["waits"]) == (WAITS, REASON)
     shell.refusal(REFUSED, "deploy", "Token", "Brie", "BRI")
@@ -173,8 +173,7 @@ PAYMENT_HASH = "0x" + keccak256(PAYMENT).hex()
 
 
 class BreakingNode:
-    """A node whose answers to `method` fail with the errors of a list, one after another; then it answers again. It
-    knows the transactions of `known`."""
+    """Fake node whose `method` raises each of `failures` once. `known` says whether it has the transaction."""
 
     url = "http://node"
 
@@ -246,7 +245,7 @@ def test_node_that_has_forgotten_a_payment_gets_the_same_again(quick: None) -> N
 
 
 def test_killed_send_is_continued_by_the_next_one(shell: Shell, halted: World, monkeypatch: pytest.MonkeyPatch) -> None:
-    """Whether the node had got the payment or not; and a new payment of a script comes after a long pause."""
+    """Holds whether or not the node received the payment. After a long pause, an equal payment counts as a new one."""
     call = RpcClient.call
 
     async def dies(client: RpcClient, method: str, *parameters: Any) -> Any:

@@ -1,4 +1,4 @@
-"""Voting from the command line: open and secret elections, one vote each, and tallies that anybody can read."""
+"""Tests of the voting commands: open and secret elections, one vote per voter, and public tallies."""
 
 import asyncio
 from collections.abc import Iterator
@@ -37,7 +37,7 @@ def booth(shell: Shell, people: Wallet) -> Iterator[World]:
         yield world
 
 
-def test_everybody_votes_once_and_the_tally_is_everybodys(shell: Shell, booth: World) -> None:
+def test_each_voter_votes_once_and_the_tally_is_public(shell: Shell, booth: World) -> None:
     assert shell("vote", "dinner", "fondue", "--json").json["succeeded"]
     assert "Invalid/duplicate vote" in shell.refusal(5, "vote", "dinner", "raclette")
     assert shell("vote", "dinner", "fondue", "--from", "bob").code == 0
@@ -65,7 +65,7 @@ def test_a_sealed_vote_shows_nothing_and_is_revealed_later(shell: Shell, booth: 
 
 
 def test_each_sealed_vote_has_a_salt_of_its_own(shell: Shell, people: Wallet, booth: World) -> None:
-    """So a rehearsal from the same genesis file opens no vote. Only the folder that has the seed reveals it."""
+    """So a rehearsal with the same genesis exposes no vote. Only the wallet folder with the seed can reveal it."""
     assert shell("vote", "board", "Bo").code == 0
     (kept,) = (people.folder / "ballots").iterdir()
     key, held, seed = sample_key(0), bytes.fromhex(kept.name), bytes.fromhex(kept.read_text())
@@ -85,7 +85,7 @@ def test_reveal_opens_votes_of_versions_without_seeds(tmp_path: Path) -> None:
     assert list(read_salts(tmp_path, key, 4242, b"board", bytes(32))) == [former]
 
 
-def test_seed_of_a_vote_that_cannot_be_read_is_no_lost_vote(tmp_path: Path) -> None:
+def test_unreadable_vote_seed_raises_instead_of_counting_as_missing(tmp_path: Path) -> None:
     key, path = sample_key(0), tmp_path / "ballots" / bytes(32).hex()
     keep_seed(tmp_path, bytes(32), bytes(32))
     assert len(list(read_salts(tmp_path, key, 7, b"board", bytes(32)))) == 2
@@ -98,7 +98,7 @@ def test_seed_of_a_vote_that_cannot_be_read_is_no_lost_vote(tmp_path: Path) -> N
         next(read_salts(tmp_path, key, 7, b"board", bytes(32)))
 
 
-def test_what_cannot_be_voted_on_is_one_line(shell: Shell, people: Wallet, booth: World) -> None:
+def test_invalid_votes_and_reveals_are_one_line_errors(shell: Shell, people: Wallet, booth: World) -> None:
     assert "there are: dinner, board" in shell.refusal(5, "vote", "lunch", "soup")
     assert "there are: dinner, board" in shell.refusal(5, "tally", "lunch")
     assert "accepted: raclette, fondue" in shell.refusal(5, "vote", "dinner", "pizza")
@@ -108,9 +108,8 @@ def test_what_cannot_be_voted_on_is_one_line(shell: Shell, people: Wallet, booth
     assert "nothing to reveal: it has not voted" in shell.refusal(5, "reveal", "board")
 
 
-def test_a_choice_is_what_it_looks_like(shell: Shell, booth: World) -> None:
-    """Accents that are written apart, as PDFs and file names of macOS have them, make no other choice, nor do
-    capitals."""
+def test_choices_ignore_unicode_normalisation_and_case(shell: Shell, booth: World) -> None:
+    """Decomposed accents, as in PDFs and macOS file names, and capitals do not make a different choice."""
     together, apart = "Cr\u00e8me br\u00fbl\u00e9e", "Cre\u0300me bru\u0302le\u0301e"
     opening = ("open-election", "dessert", "Which one?", "-v", "alice", "-v", "bob", "-c", together, "-c")
     assert "a choice appears twice" in shell.refusal(5, *opening, f"{apart} ")
@@ -151,7 +150,7 @@ def test_the_console_votes(shell: Shell, booth: World) -> None:
 
 
 class MinedClient:
-    """A chain with a block every 15 seconds, as a node tells of it."""
+    """Fake RPC client of a chain with a block every 15 seconds."""
 
     async def call(self, method: str, block: str, full: bool) -> dict[str, str]:
         number = 50 if block == "latest" else int(block, 16)
@@ -162,7 +161,7 @@ class MinedClient:
     ("closes", "said"),
     [(52, "in 1 block, in about 15 s"), (91, "in 40 blocks, in about 10 minutes"), (10_051, "in about 42 hours")],
 )
-def test_on_a_mined_chain_the_end_is_told_by_the_pace_of_its_blocks(closes: int, said: str) -> None:
+def test_election_end_is_estimated_from_the_block_rate_of_a_mined_chain(closes: int, said: str) -> None:
     asked = {"phase": "voting", "height": 50, "closes": closes, "idle_seconds": 1}
     assert said in str(asyncio.run(ending_of(cast(RpcClient, MinedClient()), asked)))
 

@@ -1,4 +1,4 @@
-"""Ports of processes on one machine: two who choose at once never choose the same."""
+"""Tests of local port allocation: concurrent processes never get the same port."""
 
 import os
 import socket
@@ -38,7 +38,7 @@ def test_another_process_chooses_others_until_the_first_has_ended(tmp_path: Path
     assert later.take() in theirs
 
 
-def test_a_port_that_somebody_listens_on_is_passed_over(tmp_path: Path) -> None:
+def test_port_pool_skips_a_port_in_use(tmp_path: Path) -> None:
     first = PortPool(tmp_path / "a").take()
     with socket.socket() as taken:
         taken.bind(("127.0.0.1", first))
@@ -47,7 +47,7 @@ def test_a_port_that_somebody_listens_on_is_passed_over(tmp_path: Path) -> None:
 
 
 def test_programs_that_claim_at_once_get_different_ports(tmp_path: Path) -> None:
-    """Before either of them listens."""
+    """The ports differ even before either program listens."""
     first = PortPool(tmp_path / "free").take()
     one, other = PortPool(tmp_path), PortPool(tmp_path)
     assert one.claim(first) != other.claim(first)
@@ -64,7 +64,7 @@ def test_port_is_claimed_without_lock_where_the_folder_of_locks_is_unusable(tmp_
 def test_folder_that_others_could_have_made_is_not_used(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, kind: str
 ) -> None:
-    """Both its name and that of a lock are known to all users of the machine."""
+    """The names of the folder and of its locks are predictable for all users of the machine."""
     folder, target = tmp_path / f"raclette-ports-{os.getuid()}", tmp_path / "target"
     target.mkdir(mode=0o700)
     if kind == "link":

@@ -1,4 +1,4 @@
-"""The clients beside which `raclette bench live` measures consensus."""
+"""Tests of the RPC clients that load the nodes during `raclette bench live`."""
 
 import time
 from contextlib import contextmanager
@@ -20,6 +20,6 @@ def test_readers_ask_again_and_again_until_they_are_stopped() -> None:
         assert readers.answered == answered
 
 
-def test_a_ledger_that_nobody_measures_is_refused_before_anything_starts(shell: Shell) -> None:
+def test_bench_live_refuses_an_unsupported_ledger_before_starting(shell: Shell) -> None:
     said = shell.refusal(2, "bench", "live", "--ledger", "poll")
     assert said == "nothing is measured on the ledger 'poll'; accepted: bank, evm"

@@ -1,4 +1,4 @@
-"""Whom one can pay: the list at a prompt, and the names of the tracker's peers in other commands."""
+"""Tests of choosing a recipient: the list at the prompt of `send`, and tracker peers' names in other commands."""
 
 from typing import Any
 
@@ -10,14 +10,14 @@ from raclette.cli import recipients as payees
 from raclette.cli.wallet_folder import Wallet
 from raclette.primitives.keys import checksum_address
 
-# Whose account only the tracker knows.
+# An account that only the tracker knows.
 ANN = sample_key(5)
 NODE_ID = "01" * 32
 
 
 @pytest.fixture
 def tracked(node: World, monkeypatch: pytest.MonkeyPatch) -> World:
-    """The node has a link with ann, who has told the tracker her account."""
+    """A node linked to the peer ann, whose account is registered at the tracker."""
     account = {"account": "0x" + ANN.address.hex(), "account_key": "0x" + ANN.public_key.hex()}
     peer = {"name": "ann", "node_id": NODE_ID, "host": "10.0.0.1", "port": 7045}
     link = {"node_id": NODE_ID, "name": "ann", "address": "10.0.0.1:7045", "round_trip_us": 1_250}
@@ -32,13 +32,13 @@ def test_peers_show_address_round_trip_and_account(shell: Shell, tracked: World)
     assert checksum_address(ANN.address)[:10] in shown
 
 
-def test_peers_tell_programs_where_they_are_and_whom_to_pay(shell: Shell, tracked: World) -> None:
+def test_peers_json_has_address_round_trip_and_account(shell: Shell, tracked: World) -> None:
     peer = next(peer for peer in shell("peers", "--json").json if peer["nodeId"] == "0x" + NODE_ID)
     assert (peer["address"], peer["roundTripUs"]) == ("10.0.0.1:7045", 1_250)
     assert peer["account"] == checksum_address(ANN.address)
 
 
-def test_send_asks_nothing_before_it_knows_who_pays(
+def test_send_needs_a_sender_before_it_prompts(
     shell: Shell, people: Wallet, tracked: World, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(payees, "is_terminal", lambda: True)
@@ -46,7 +46,7 @@ def test_send_asks_nothing_before_it_knows_who_pays(
     assert "name the account with --from" in shell.refusal(2, "send")
 
 
-def test_send_asks_whom_how_much_and_what(
+def test_send_prompts_for_recipient_amount_and_message(
     shell: Shell, people: Wallet, tracked: World, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     assert "accepted: NAME AMOUNT" in shell.refusal(2, "send")

@@ -1,4 +1,4 @@
-"""`raclette register NAME --fund 25`: a newcomer without a coin gets its first money and its name."""
+"""Tests of `raclette register NAME --fund 25`, which funds an empty account from the faucet and registers its name."""
 
 import pytest
 
@@ -11,7 +11,7 @@ from raclette.primitives.units import ETHER
 
 @pytest.fixture
 def faucet(node: World) -> World:
-    """The node of sample account 4, whose 100 coins are for newcomers: 30 each, 50 a day."""
+    """A node whose faucet is sample account 4 with 100 coins: at most 30 per request and 50 per day."""
     backend = node.backend
     limits = FaucetLimits(request_max=30 * ETHER, day_max=50 * ETHER)
 
@@ -46,7 +46,7 @@ def test_a_newcomer_without_a_coin_gets_money_and_a_name(shell: Shell, people: W
         ("0", 5, "the amount is 0"),
     ],
 )
-def test_what_cannot_be_given_is_one_line(
+def test_register_refuses_an_invalid_faucet_amount(
     shell: Shell, people: Wallet, faucet: World, amount: str, code: int, says: str
 ) -> None:
     people.keep("erin", sample_key(77), PASSPHRASE)

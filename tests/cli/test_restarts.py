@@ -1,4 +1,4 @@
-"""Which failures of a node end it with the exit code after which services start it again."""
+"""Tests of which node failures end with the exit code that makes a service manager restart the node."""
 
 import errno
 import os

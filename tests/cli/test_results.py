@@ -1,4 +1,4 @@
-"""Where results go is looked at before the work, and what is there is ours or stays."""
+"""Tests of output folders: they are checked before a run, and only Raclette's own files are overwritten."""
 
 import errno
 import sys
@@ -49,13 +49,13 @@ def test_a_new_report_takes_the_place_of_an_old_one_and_of_nothing_else(tmp_path
         ("scenario.toml", "x = 1", "another"),
     ],
 )
-def test_files_of_somebody_else_are_never_written_over(tmp_path: Path, name: str, text: str, said: str) -> None:
+def test_report_never_overwrites_foreign_files(tmp_path: Path, name: str, text: str, said: str) -> None:
     (tmp_path / name).write_text(text)
     with pytest.raises(ConfigError, match=rf"--out .*: holds .*{said}.*; accepted is another folder"):
         report_for(tmp_path, scenario="nodes = 4")
 
 
-def test_results_that_cannot_be_written_at_the_end_are_told_all_the_same(
+def test_results_are_printed_if_they_cannot_be_written(
     shell: Shell, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     def full(*_: object, **__: object) -> None:
@@ -68,7 +68,7 @@ def test_results_that_cannot_be_written_at_the_end_are_told_all_the_same(
     assert "No space left on device; the results are not kept there" in outcome.err
 
 
-def test_what_comes_with_the_extra_is_named_before_the_work(
+def test_missing_lab_extra_is_reported_before_the_run(
     shell: Shell, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     for module in ("matplotlib", "textual", "numpy", "pyarrow"):

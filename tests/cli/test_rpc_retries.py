@@ -1,4 +1,4 @@
-"""Our own client, when the node hangs up at the wrong moment."""
+"""Tests of the RPC client's retries when the node closes the connection before answering."""
 
 import asyncio
 from collections.abc import Awaitable, Callable
@@ -16,8 +16,7 @@ Timeline = Callable[[RpcClient], Awaitable[Any]]
 
 
 def told(story: Timeline, answers: dict[str, Any], *, broken: int) -> tuple[Any, list[str]]:
-    """What `story` returns, and the methods that arrived at a node which hears the first `broken` requests and hangs up
-    without a word."""
+    """Return the result of `story` and the methods received by a node that drops the first `broken` requests."""
     heard: list[str] = []
 
     async def serve(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
@@ -43,7 +42,7 @@ def told(story: Timeline, answers: dict[str, Any], *, broken: int) -> tuple[Any,
     return asyncio.run(run()), heard
 
 
-def test_a_question_that_met_a_closing_connection_is_asked_again() -> None:
+def test_rpc_client_retries_a_query_after_a_closed_connection() -> None:
     result, heard = told(lambda client: client.call("eth_chainId"), {"eth_chainId": {"result": "0x1"}}, broken=2)
     assert (result, heard) == ("0x1", ["eth_chainId"] * 3)
     result, heard = told(lambda client: client.call("eth_chainId"), {}, broken=9)
@@ -68,7 +67,7 @@ def test_a_repeated_transaction_that_had_arrived_is_a_success(why: str) -> None:
     assert isinstance(unknown, RpcError), "refused for a reason of its own"
 
 
-def test_money_is_asked_for_once() -> None:
+def test_rpc_client_does_not_retry_a_faucet_request() -> None:
     result, heard = told(lambda client: client.call("raclette_faucet", "0x1", "0x1"), {}, broken=1)
     assert isinstance(result, Unreachable)
     assert heard == ["raclette_faucet"]

@@ -1,4 +1,4 @@
-"""Several programs that send from one account at the same moment."""
+"""Tests of nonce selection when several programs send from one account concurrently."""
 
 import asyncio
 from typing import Any
@@ -12,7 +12,7 @@ SENDER = bytes(20)
 
 
 class SlowNode:
-    """A node that refuses used nonces in `words`. Each answer comes after all requests of the moment were read."""
+    """Fake node that refuses used nonces with `words`. It answers only after reading all concurrent requests."""
 
     def __init__(self, words: str) -> None:
         self.words = words
@@ -47,7 +47,7 @@ def test_each_of_several_senders_gets_a_nonce(words: str) -> None:
 
 
 @pytest.mark.parametrize(("words", "tries"), [("insufficient funds", 1), ("nonce too low", NONCE_TRIES)])
-def test_sender_hears_of_a_refusal_that_a_nonce_does_not_help(words: str, tries: int) -> None:
+def test_send_next_raises_if_a_new_nonce_does_not_help(words: str, tries: int) -> None:
     node, signed = SlowNode(words), []
 
     def sign(nonce: int) -> bytes:

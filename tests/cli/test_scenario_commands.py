@@ -1,4 +1,4 @@
-"""`raclette sim FILE` and `raclette scenarios`: what they print, write and end with."""
+"""Tests of the output, files and exit codes of `raclette sim FILE` and `raclette scenarios`."""
 
 import json
 from html import unescape
@@ -20,7 +20,7 @@ def file(tmp_path: Path) -> str:
     return str(tmp_path / "small.toml")
 
 
-def test_a_scenario_of_one_seed_is_its_report_and_more(shell: Shell, file: str) -> None:
+def test_sim_json_of_one_seed_has_the_run_report_and_metrics(shell: Shell, file: str) -> None:
     outcome = shell("sim", file, "--seed", "3", "--json")
     assert outcome.code == 0
     found = outcome.json
@@ -59,7 +59,7 @@ def test_a_log_and_a_picture_of_one_seed(shell: Shell, file: str, tmp_path: Path
     assert "one (--seed)" in shell.refusal(2, "sim", file, "--seeds", "2", "--log", str(log))
 
 
-def test_more_liars_than_claimed_need_beyond_and_the_report_says_so(shell: Shell, tmp_path: Path) -> None:
+def test_sim_needs_beyond_for_more_faulty_nodes_than_tolerated(shell: Shell, tmp_path: Path) -> None:
     path = tmp_path / "liars.toml"
     path.write_text(LIARS)
     said = shell.refusal(2, "sim", str(path))
@@ -74,7 +74,7 @@ def test_more_liars_than_claimed_need_beyond_and_the_report_says_so(shell: Shell
     assert "1 run broke a property, the file expects 'holds'" in text
 
 
-def test_a_fork_is_shown_with_who_made_it_and_no_checker_drowns_the_others(shell: Shell, tmp_path: Path) -> None:
+def test_sim_blames_a_fork_and_limits_violations_per_checker(shell: Shell, tmp_path: Path) -> None:
     liars = 'liars=[{kind="equivocate", nodes=[0,3,4,5,6], lie_percent=100, open_percent=0}]'
     small = ("nodes=13", "workload.count=8", "stop.seconds=2", "stop.settle='1s'")
     values = [word for value in (liars, *small) for word in ("--set", value)]
@@ -129,13 +129,13 @@ def test_a_race_shows_theory_beside_what_was_measured(shell: Shell, tmp_path: Pa
     assert found["runs"][0]["attack"]["groups"]["attacker"]["hash_share"] == 0.42
 
 
-def test_a_race_is_nothing_for_processes_or_the_screen(shell: Shell) -> None:
+def test_mining_race_is_refused_on_a_testbed_and_with_watch(shell: Shell) -> None:
     said = shell.refusal(2, "testbed", *RACE)
     assert said == 'fidelity: "instant" has no nodes that could be processes; accepted on a testbed is "full"'
     assert 'fidelity: "instant"; accepted with --log' in shell.refusal(2, "sim", *RACE, "--seed", "1", "--watch")
     assert shell("scenarios", "check", *RACE, "--json").json["on_processes"] is False
 
 
-def test_a_value_on_the_command_line_is_read_by_one_rule() -> None:
+def test_set_values_are_parsed_by_one_rule() -> None:
     typed = ["a=.5", "b=+5", "c=1e3", "d=[1, 2]", "e=pbft", "f='1'", "g=true", "h=1_000", "i=５"]
     assert list(read_values(typed).values()) == [0.5, 5, 1000, [1, 2], "pbft", "1", True, 1000, "５"]

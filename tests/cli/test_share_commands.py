@@ -1,4 +1,4 @@
-"""Files shared by their hash: stored and served, fetched, checked, decrypted and deleted."""
+"""Tests of `raclette share`, `get` and `unshare`: storing, serving, verifying, decrypting and deleting files."""
 
 from collections.abc import Iterator
 from hashlib import sha256
@@ -24,7 +24,7 @@ on_each_ledger = pytest.mark.parametrize("node", ["bank", "data", "evm"], indire
 
 @pytest.fixture
 def node(request: pytest.FixtureRequest, shell: Shell, people: Wallet, tmp_path: Path) -> Iterator[World]:
-    """A node that serves alice's folder; readers have another one. The working directory is that of the readers."""
+    """A node that serves alice's folder of shared files. Readers use another folder and the working directory."""
     folder = tmp_path / "stored"
     genesis = Genesis("pbft", getattr(request, "param", "data"), 4242, alloc=even_alloc(3, 10**18))
     for world in serve(RpcConfig(port=0, files=SharedFolder(folder)), MiningBackend(genesis)):
@@ -49,13 +49,13 @@ def here(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
 
 
 def add_record(world: World, record: SharedFile) -> str:
-    """What a stranger may write; returns its entry. Only on the ledger data."""
+    """Submit a file record from an untrusted account and return its entry. Needs the data ledger."""
     raw = sign_entry(sample_key(2), chain_id=4242, data=record.encode())
     return "0x" + world.submit(raw).hex()
 
 
 def elsewhere(tmp_path: Path) -> dict[str, str]:
-    """The variable of another machine, which has no shared files."""
+    """Return the environment of another machine, which has no shared files."""
     return {FOLDER_VARIABLE: str(tmp_path / "elsewhere")}
 
 
@@ -90,7 +90,7 @@ def test_get_decrypts_for_readers_only(
 def test_file_that_does_not_match_its_hash_is_not_written(
     shell: Shell, node: World, scan: Path, here: Path, tmp_path: Path
 ) -> None:
-    """Whatever is there is neither replaced nor joined by a part of the false one."""
+    """An existing file is not replaced, and no partial download is left."""
     for options in ((), ("--for", "bob")):
         shared = shell("share", str(scan), *options, "--json").json
         stored = Path(shared["stored"])
@@ -149,10 +149,10 @@ def test_link_that_ends_with_slash_gets_hash(shell: Shell, node: World, scan: Pa
     assert shared["link"] == f"{node.url}/files/{shared['sha256']}"
 
 
-def test_link_of_stranger_reaches_private_address_only_if_allowed(
+def test_untrusted_link_reaches_private_address_only_if_allowed(
     shell: Shell, node: World, here: Path, tmp_path: Path
 ) -> None:
-    """Another node of this machine has the file; the one that is asked does not."""
+    """The link points to another local node that has the file; the queried node does not."""
     folder = SharedFolder(tmp_path / "other")
     digest, size, _ = folder.add([CONTENT])
     for other in serve(RpcConfig(port=0, files=folder)):
@@ -163,7 +163,7 @@ def test_link_of_stranger_reaches_private_address_only_if_allowed(
         assert (here / "scan.dcm").read_bytes() == CONTENT
 
 
-def test_name_in_record_is_only_a_name(shell: Shell, node: World, here: Path, tmp_path: Path) -> None:
+def test_get_ignores_an_unsafe_file_name_in_a_record(shell: Shell, node: World, here: Path, tmp_path: Path) -> None:
     digest, size, _ = SharedFolder(tmp_path / "stored").add([b"hello"])
     record = SharedFile(digest, size, name="../\x1b[2J")
     for name in (
@@ -195,7 +195,7 @@ def test_entries_of_data_are_fetched_by_number(shell: Shell, node: World, scan: 
     assert "there is no entry 2" in shell.refusal(5, "get", "2")
 
 
-def test_what_cannot_be_shared_or_fetched_is_refused(shell: Shell, node: World, people: Wallet, tmp_path: Path) -> None:
+def test_share_and_get_refuse_invalid_arguments(shell: Shell, node: World, people: Wallet, tmp_path: Path) -> None:
     assert "a folder; accepted: a file" in shell.refusal(2, "share", str(tmp_path))
     assert "no such file" in shell.refusal(2, "share", str(tmp_path / "missing"))
     (tmp_path / "scan").write_text("x")
@@ -210,7 +210,7 @@ def test_what_cannot_be_shared_or_fetched_is_refused(shell: Shell, node: World, 
 
 
 def test_public_key_of_reader_is_enough(shell: Shell, node: World, people: Wallet, scan: Path, here: Path) -> None:
-    """On the ledger data, which has no directory: the reader's own wallet shows it."""
+    """The data ledger has no directory of keys, so the key comes from the reader's own wallet."""
     key = next(one["publicKey"] for one in shell("wallet", "list", "--json").json if one["name"] == "bob")
     (people.folder / "bob.json").rename(here / "bob.json")
     shared = shell("share", str(scan), "--for", key, "--json").json

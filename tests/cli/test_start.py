@@ -1,17 +1,17 @@
-"""A command starts fast because it imports what it needs, and nothing else. Modules are counted, not seconds."""
+"""Tests that commands import only what they need, for a fast start. They count modules, not seconds."""
 
 import subprocess
 import sys
 from pathlib import Path
 
-# What no list of commands and no help needs.
+# Modules that the command list and the help of common commands must not import.
 HEAVY = {
     *("gmpy2", "httpx", "llvmlite", "numpy", "pydantic", "raclette.lab", "raclette.ledgers.evm"),
     *("raclette.live", "raclette.protocols", "raclette.sim", "starlette"),
 }
-# What no help at all needs, whatever the command does later.
+# Modules that no help may import, even if the command itself needs them.
 HEAVIEST = {"httpx", "llvmlite", "matplotlib", "numpy", "raclette.lab", "raclette.sim"}
-# What no tracker needs and, but for RPC, no node that does not mine: LLVM alone would take 40 MB of each.
+# Modules that a tracker does not need, nor (except RPC) a node that does not mine. LLVM alone costs 40 MB each.
 FOREIGN = {"httpx", "llvmlite", "numpy", "raclette.lab", "raclette.rpc", "raclette.sim"}
 PROGRAM = """
 import json, sys
@@ -35,7 +35,7 @@ print(*sys.modules, file=sys.stderr)
 """
 
 
-def test_help_imports_no_world_and_a_tracker_no_miner(tmp_path: Path) -> None:
+def test_help_and_tracker_import_no_heavy_modules(tmp_path: Path) -> None:
     done = subprocess.run([sys.executable, "-c", PROGRAM], capture_output=True, text=True, check=True, cwd=tmp_path)
     assert done.stdout.startswith("raclette ")
     assert "Publish an account's name" in done.stdout, "the list of commands"

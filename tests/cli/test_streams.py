@@ -1,4 +1,4 @@
-"""What is printed where a terminal or pipe holds fewer letters than we have."""
+"""Tests of output to streams with a limited encoding, and of `~` in path options."""
 
 import json
 import sys
@@ -14,7 +14,7 @@ from raclette.cli.streams import prepare_streams
 @pytest.mark.parametrize(
     ("encoding", "said"), [("latin-1", "Käse -> 1... \\u5976"), ("ascii", "K\\u00e4se -> 1... \\u5976")]
 )
-def test_letters_that_do_not_fit_are_spelled_out(encoding: str, said: str, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_unencodable_characters_are_escaped(encoding: str, said: str, monkeypatch: pytest.MonkeyPatch) -> None:
     pipe = BytesIO()
     monkeypatch.setattr(sys, "stdout", TextIOWrapper(pipe, encoding=encoding))
     prepare_streams()
@@ -35,4 +35,4 @@ def test_an_option_s_tilde_is_the_home_folder(monkeypatch: pytest.MonkeyPatch, t
         return out
 
     assert command(out=Path("~/report")) == tmp_path / "report"
-    assert command(out=Path("a$b")) == Path("a$b")  # a shell has read it already
+    assert command(out=Path("a$b")) == Path("a$b")  # the shell has already expanded variables

@@ -1,4 +1,4 @@
-"""`raclette sweep`: the grid of the papers, and what is left when it is interrupted."""
+"""Tests of `raclette sweep`: the parameter grids of the papers, and resuming after an interruption."""
 
 import json
 from pathlib import Path
@@ -33,7 +33,7 @@ def test_revenue_against_share_by_gamma_beside_equation_8(shell: Shell, tmp_path
     assert "By the formula the attack pays from 0.333 on." in page
 
 
-def test_what_had_finished_is_not_run_again(shell: Shell, tmp_path: Path) -> None:
+def test_sweep_does_not_repeat_finished_runs(shell: Shell, tmp_path: Path) -> None:
     out = tmp_path / "spends"
     words = ["sweep", "double-spend-race", "--over", "confirmations=1,3", "--seeds", "2", *SMALL, "--out", str(out)]
     words += ["--metric", "success-rate"]
@@ -48,14 +48,14 @@ def test_what_had_finished_is_not_run_again(shell: Shell, tmp_path: Path) -> Non
     assert "Rosenfeld" in (out / "figures" / "success-rate.csv").read_text()
 
 
-def test_a_value_that_cannot_be_is_refused_before_anything_runs(shell: Shell, tmp_path: Path) -> None:
+def test_sweep_refuses_an_invalid_value_before_running(shell: Shell, tmp_path: Path) -> None:
     out = tmp_path / "none"
     said = shell.refusal(2, "sweep", "selfish-race", "--over", "gamma=0,2", "--out", str(out))
     assert "attacker.gamma: 2; accepted is a share from 0 to 1" in said
     assert not out.exists()
 
 
-def test_a_majority_is_swept_only_beyond(shell: Shell, tmp_path: Path) -> None:
+def test_sweep_needs_beyond_for_a_majority_attacker(shell: Shell, tmp_path: Path) -> None:
     words = ("sweep", "selfish-race", "--over", "attacker.share=0.4,0.55", "--seeds", "1", *SMALL)
     assert "accepted is less than half" in shell.refusal(2, *words, "--out", str(tmp_path / "a"))
     assert shell(*words, "--out", str(tmp_path / "b"), "--beyond", "--json").json["runs"] == 2

@@ -1,4 +1,4 @@
-"""Sweep folders that commit 9ad5288a made, before network defaults and metric definitions changed.
+"""Tests of resuming sweep folders of commit 9ad5288a, from before network defaults and metric definitions changed.
 
 Each folder's `sweep.json` has its command. It ran in `/`, since the working directory is part of a cell's name.
 """

@@ -1,4 +1,4 @@
-"""Each command, option and function in the tables of docs/systems.md is run: here, or by the test that is named."""
+"""Tests that each command, option and function in the tables of docs/systems.md runs, here or in a named test."""
 
 import re
 import shlex
@@ -23,7 +23,7 @@ from raclette.protocols import PROTOCOLS, find_protocol
 
 PAGE = ROOT / "docs" / "systems.md"
 SPAN = re.compile("`([^`]+)`")
-# What is typed for a command that needs more than the row says, after `raclette`.
+# Full arguments, after `raclette`, for commands that need more than the row shows.
 TYPED = {
     "raclette lab run ballot-quorum --out figures": "lab run ballot-quorum --set nodes=4 --set liars=1 --set blocks=5 "
     "--set quorum=0.7 --set confirmations=1",
@@ -58,12 +58,12 @@ ELSEWHERE = {
     "pip wheel --no-deps .": "pyproject.toml",
     "make test": "Makefile",
 }
-# Words that say what a command prints or asks, and the design's own commands.
+# Code spans that are a command's output or prompts, or commands of the original designs.
 NO_COMMAND = {"a", "d", "q", "data_crit", "tracker.py", "distributed_voting.py", "node.toml"}
 
 
 class Row(NamedTuple):
-    """Of a table: its heading, and the code in its cells."""
+    """A table row: its heading and the code spans in its cells."""
 
     design: str
     said: list[str]
@@ -79,7 +79,7 @@ def rows() -> Iterator[Row]:
 
 
 class Author:
-    """Types what a row says, on one small network."""
+    """Runner of the rows' commands on one small network."""
 
     def __init__(self, folder: Path, shell: Shell, monkeypatch: pytest.MonkeyPatch) -> None:
         self._folder, self._shell = folder, shell
@@ -88,7 +88,7 @@ class Author:
         self._tests = "".join(file.read_text("utf-8") for file in (ROOT / "tests" / "lab").glob("test_*.py"))
 
     def run(self, code: str) -> bool:
-        """Does it work? False also if it is nothing that this test knows."""
+        """Return whether the code works; False also if this test does not recognise it."""
         name = re.sub(r"\(.*", "", code)
         if code in NO_COMMAND:
             return True

@@ -1,4 +1,4 @@
-"""The folder of `raclette up` without --folder."""
+"""Tests of the temporary folder of `raclette up` without `--folder`: it is deleted unless it holds a user's key."""
 
 import shutil
 from pathlib import Path
@@ -16,7 +16,7 @@ from raclette.primitives.keystore import SCRYPT_WORK_FAST
 
 @pytest.fixture
 def used(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> list[Any]:
-    """Functions that use the wallet while the network runs; afterwards also its folder."""
+    """A list of callbacks that use the wallet while the network runs; the network's folder is appended afterwards."""
     monkeypatch.setenv("HOME", str(tmp_path))
     uses: list[Any] = []
 

@@ -1,4 +1,4 @@
-"""A scenario on real processes gives what the simulator gives, and is judged as sharply."""
+"""Tests of `raclette testbed`: real processes agree with the simulator and are checked for the same properties."""
 
 import asyncio
 import json
@@ -81,10 +81,8 @@ def test_a_scenario_runs_on_processes_and_in_the_simulator_and_both_agree(tmp_pa
 
 @pytest.mark.long
 @pytest.mark.live
-def test_hosts_over_ssh_run_the_same_and_a_network_that_stays_up(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    """The folder begins at the home directory, and pip has put the program where SSH's shell does not look."""
+def test_testbed_and_up_run_on_hosts_over_ssh(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    """The folder is relative to the home directory, and pip installed the program outside the PATH of SSH's shell."""
     ports = [free_port() for _ in range(3)]
     while ports[-1] - ports[0] != 2:  # a node has three ports in a row
         ports = [*ports[1:], free_port()]
@@ -112,7 +110,7 @@ def test_hosts_over_ssh_run_the_same_and_a_network_that_stays_up(
         assert (ready["event"], len(ready["nodes"])) == ("ready", 1)
 
 
-def test_what_cannot_be_done_is_said(tmp_path: Path) -> None:
+def test_testbed_reports_unsupported_faults_as_skipped(tmp_path: Path) -> None:
     nodes = [LocalNode(f"n{i}", tmp_path, bytes(31) + bytes([i + 1]), "127.0.0.1") for i in range(2)]
     faults: list[Fault] = [
         Partition(SECOND, ((0,), (1,)), SECOND),
@@ -127,14 +125,14 @@ def test_what_cannot_be_done_is_said(tmp_path: Path) -> None:
     assert [each.what for each in not_done(config)] == ["liar n03: twins", "topology regular"]
 
 
-def test_churn_takes_one_after_another(tmp_path: Path) -> None:
+def test_churn_restarts_nodes_one_after_another(tmp_path: Path) -> None:
     nodes = [LocalNode(f"n{i}", tmp_path, bytes(31) + bytes([i + 1]), "127.0.0.1") for i in range(3)]
     plan = FaultPlan([Churn(0, 5 * SECOND, 2 * SECOND)], nodes, Loopback())
     assert [at for at, _ in plan.acts] == [0, 2, 2, 4, 4, 5]
 
 
 def seen(blocks: list[tuple[int, int]], heads: list[int], finals: list[tuple[int, int]]) -> Verdicts:
-    """`blocks` as (parent, height); the head of each node; (node, block) called final."""
+    """Build verdicts from `blocks` as (parent, height), each node's head, and `finals` as (node, block)."""
     record = RunRecord("pbft", 1, len(heads), honest=[True] * len(heads))
     record.blocks = [BlockRecord(str(i), parent, height, 0, i, 1, 1, 1) for i, (parent, height) in enumerate(blocks)]
     record.heads = [HeadChange(1, node, head, 0) for node, head in enumerate(heads)]
@@ -147,7 +145,7 @@ def seen(blocks: list[tuple[int, int]], heads: list[int], finals: list[tuple[int
 FORK = [(-1, 0), (0, 1), (0, 1), (1, 2)]
 
 
-def test_a_call_that_comes_out_otherwise_than_planned_is_seen_from_outside() -> None:
+def test_testbed_detects_an_unexpected_call_outcome() -> None:
     class Client:
         async def call(self, method: str, name: str) -> dict[str, str] | None:
             return {"0x01": {"status": "0x1"}, "0x02": {"status": "0x0"}}.get(name)
@@ -173,7 +171,7 @@ def test_a_head_that_leaves_its_final_block_breaks_finality() -> None:
     assert [violation["checker"] for violation in verdicts.violations] == ["finality-kept"]
 
 
-def test_a_repeated_transaction_and_a_standstill_are_found_and_a_fork_without_finality_is_none() -> None:
+def test_testbed_detects_duplicates_and_stalls_but_allows_unfinalised_forks() -> None:
     verdicts = seen(FORK, [3, 2], [])
     verdicts.agreement()
     verdicts.exactly_once()

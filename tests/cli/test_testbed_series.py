@@ -1,4 +1,4 @@
-"""`raclette testbed --over` and `--profile`, with the simulator in the place of processes."""
+"""Tests of `raclette testbed --over` and `--profile`, with the simulator in place of processes."""
 
 import csv
 import time
@@ -26,13 +26,13 @@ Runs = list[tuple[int, int]]
 
 @pytest.fixture(autouse=True)
 def _no_pictures(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Those of sweeps, and of runs side by side, have tests of their own."""
+    """Skip the sweep and side-by-side reports, which have their own tests."""
     monkeypatch.setattr("raclette.lab.report.sweep.write_sweep_report", lambda *_, **__: None)
     monkeypatch.setattr("raclette.lab.report.side_by_side.write_side_by_side", lambda *_, **__: None)
 
 
 def simulated(config: SimConfig) -> RunResult:
-    """What processes would give."""
+    """Return a simulated run in the form of a run on processes."""
     simulation = Simulation(config, record=True)
     report = {key: value for key, value in simulation.run().to_json().items() if key not in UNSEEN}
     assert simulation.record is not None
@@ -41,7 +41,7 @@ def simulated(config: SimConfig) -> RunResult:
 
 @pytest.fixture
 def runs(monkeypatch: pytest.MonkeyPatch) -> Runs:
-    """(nodes, seed) of each run that was begun; those with 3 nodes and seed 2 fail until there are five."""
+    """(nodes, seed) of each started run. The run with 3 nodes and seed 2 fails until five runs have started."""
     begun: Runs = []
 
     async def run(bed: Any, config: SimConfig, folder: Path, profiles: Path | None, *rest: Any) -> RunResult:
@@ -187,7 +187,7 @@ def test_network_asks_each_node_for_a_profile_of_its_own(tmp_path: Path) -> None
 
 @pytest.fixture
 def one_run() -> RunResult:
-    """Of two nodes."""
+    """A simulated run of two nodes."""
     return simulated(SimConfig(nodes=2, workload=Workload(count=2), duration=10**9))
 
 

@@ -1,4 +1,4 @@
-"""The emulator carries packets as the scenario's network model says; an inventory is read with care."""
+"""Tests of the testbed's networking: the packet emulator, network namespaces, inventories and SSH hosts."""
 
 import asyncio
 import re
@@ -97,7 +97,7 @@ def test_a_slow_uplink_sends_one_packet_after_another() -> None:
     asyncio.run(run())
 
 
-def test_a_partition_shuts_one_way_until_it_is_undone_and_control_is_never_disturbed() -> None:
+def test_partition_blocks_one_direction_until_undone_and_spares_control() -> None:
     async def run() -> None:
         bench = Bench()
         bench.emulator.listen()
@@ -137,7 +137,7 @@ def test_an_impaired_link_repeats_packets_and_a_slowed_one_is_late() -> None:
     asyncio.run(run())
 
 
-def test_what_is_no_packet_for_a_node_is_dropped() -> None:
+def test_emulator_drops_malformed_packets() -> None:
     async def run() -> None:
         bench = Bench()
         bench.emulator.listen()
@@ -152,7 +152,7 @@ def test_what_is_no_packet_for_a_node_is_dropped() -> None:
     asyncio.run(run())
 
 
-def test_a_network_survives_its_trip_to_the_emulator() -> None:
+def test_network_spec_round_trips_through_json() -> None:
     for spec in (NetworkSpec("wan"), NetworkSpec("regions", table=internet_2019(), counts=(1, 2, 0, 0, 0, 0))):
         assert network_from_json(asdict(spec)) == spec
 
@@ -175,10 +175,8 @@ def test_addresses_are_different_for_every_node() -> None:
         ("tun", "/dev/net/tun"),
     ],
 )
-def test_what_namespaces_lack_is_named_and_nothing_else_keeps_them_away(
-    lacks: str, said: str, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    """What decides whether the test below runs."""
+def test_namespaces_name_the_missing_prerequisite(lacks: str, said: str, monkeypatch: pytest.MonkeyPatch) -> None:
+    """`why_not` also decides whether the next test runs."""
     monkeypatch.setattr("sys.platform", "darwin" if lacks == "linux" else "linux")
     monkeypatch.setattr("shutil.which", lambda name: None if lacks == "ip" else f"/sbin/{name}")
     monkeypatch.setattr("os.geteuid", lambda: 1_000 if lacks == "root" else 0)
@@ -241,7 +239,7 @@ address = "10.0.0.3"
 """
 
 
-def test_nodes_take_turns_over_the_hosts_as_long_as_there_are_slots(tmp_path: Path) -> None:
+def test_nodes_are_placed_round_robin_within_the_hosts_slots(tmp_path: Path) -> None:
     path = tmp_path / "inventory.toml"
     path.write_text(INVENTORY)
     hosts = read_inventory(path).hosts
@@ -270,7 +268,7 @@ def test_the_inventory_of_the_page_has_room_for_the_scenario_beside_it(tmp_path:
     assert len(place_nodes(read_inventory(tmp_path / "inventory.toml").hosts, nodes)) == nodes
 
 
-def test_all_mistakes_of_an_inventory_are_told_at_once(tmp_path: Path) -> None:
+def test_inventory_errors_are_reported_together(tmp_path: Path) -> None:
     path = tmp_path / "inventory.toml"
     path.write_text(
         'controll = "10.0.0.1"\n'
@@ -320,7 +318,7 @@ def test_a_host_is_written_as_for_ssh(ssh: str, words: tuple[str, ...], address:
 
 
 def test_hosts_find_each_other_where_the_tracker_is_behind_a_firewall(tmp_path: Path) -> None:
-    """Each is told the others' addresses, unless somebody chose who is to link with whom."""
+    """Each node gets the others' addresses, unless the plan specifies a topology."""
     inventory = Inventory.model_validate({"control": "10.0.0.1", "hosts": ["a@10.0.0.2", "fd00::3"]})
 
     async def peers(neighbours: str) -> list[tuple[str, ...]]:
@@ -363,7 +361,7 @@ def test_host_folder_that_other_users_can_change_gets_no_keys(
 
 
 def test_few_connections_log_in_to_a_host_at_once(monkeypatch: pytest.MonkeyPatch) -> None:
-    """As sshd's MaxStartups wants it; another host has its own."""
+    """The limit respects sshd's MaxStartups and applies per host."""
     now, most = Counter[str](), Counter[str]()
 
     async def connect(host: Host, command: str, content: bytes) -> None:

@@ -1,4 +1,4 @@
-"""What a transaction did, as people read it."""
+"""Tests of `raclette trace`, which prints the calls and steps of a transaction."""
 
 import re
 from collections.abc import Iterator
@@ -25,7 +25,7 @@ def evm(shell: Shell) -> Iterator[World]:
 
 
 def send(world: World, to: bytes | None, data: bytes) -> str:
-    """Also what will fail, which no wallet sends. The transaction's hash."""
+    """Submit a transaction, even one that fails (which wallets do not send), and return its hash."""
     nonce = world.backend.next_nonce(ALICE.address)
     raw = sign_transaction(ALICE, chain_id=CHAIN_ID, nonce=nonce, to=to, data=data, gas=2_000_000, max_fee=7)
     return "0x" + world.submit(raw).hex()
@@ -38,7 +38,7 @@ def deploy(world: World, name: str, *values: Value) -> tuple[bytes, str]:
     return address, send(world, None, contract.interface.creation(contract.code, *values))
 
 
-def test_a_failed_trade_is_told_with_names_values_and_reasons(shell: Shell, evm: World) -> None:
+def test_trace_shows_names_values_and_reasons_of_a_failed_trade(shell: Shell, evm: World) -> None:
     (first, _), (second, _) = (deploy(evm, "Token", name, "X") for name in ("One", "Two"))
     shop, _ = deploy(evm, "Exchange", first, second)
     token, exchange = (contract_called(name).interface for name in ("Token", "Exchange"))
@@ -57,7 +57,7 @@ def test_a_failed_trade_is_told_with_names_values_and_reasons(shell: Shell, evm:
     ]
 
 
-def test_steps_are_told_and_programs_get_all_of_it(shell: Shell, evm: World) -> None:
+def test_trace_prints_steps_and_json(shell: Shell, evm: World) -> None:
     _, made = deploy(evm, "Token", "Fondue", "FON")
     assert "creates Token(Fondue, FON) at Token" in shell("trace", made).out
     _, first, *_, last = shell("trace", made, "--steps").out.splitlines()

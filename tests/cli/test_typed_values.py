@@ -1,4 +1,4 @@
-"""Values typed for a chain: signed as they were typed, or refused with the cause."""
+"""Tests of parsing command-line data for signing: it is signed exactly as typed, or refused with the cause."""
 
 from typing import Any
 

@@ -1,4 +1,4 @@
-"""`raclette up`: a network that stays up, a wallet that works at once, a folder that goes on."""
+"""Tests of `raclette up`: the running network, its status table, its ready-made wallet and resuming its folder."""
 
 import asyncio
 import json
@@ -40,8 +40,8 @@ def make(name: str = "node-0", **values: Any) -> NodeSample:
     return NodeSample(name, "http://127.0.0.1:8545", 1234567, answers=values.pop("answers", True), **values)
 
 
-def test_miners_are_late_for_seconds_when_their_machine_gets_busy(tmp_path: Path) -> None:
-    """Four times slower from one block to the next; `hybrid` orders nothing while eight blocks take 24 intervals."""
+def test_difficulty_adapts_within_seconds_when_the_machine_gets_busy(tmp_path: Path) -> None:
+    """The hash rate drops to a quarter at once; `hybrid` orders nothing while eight blocks take 24 intervals."""
     given = PersistentNetwork(NetworkPlan(tmp_path, nodes=1, protocol="hybrid", accounts=1)).genesis.protocol_parameters
     work = {name: given[name] for name in ("difficulty_rule", "initial_difficulty", "block_interval_s", "half_life_s")}
     parent = Header(parent_hash=bytes(32), number=0, timestamp=1_000, difficulty=work["initial_difficulty"])
@@ -56,7 +56,7 @@ def test_miners_are_late_for_seconds_when_their_machine_gets_busy(tmp_path: Path
     assert found - 1_000 < 24
 
 
-def test_a_row_tells_everything_on_80_columns() -> None:
+def test_status_row_fits_80_columns() -> None:
     text = drawn(
         make(
             height=123_456,
@@ -76,7 +76,7 @@ def test_a_row_tells_everything_on_80_columns() -> None:
     assert "difficulty 4,194,304" in drawn(make(turn={"difficulty": 1 << 22}))
 
 
-def test_a_node_that_died_leaves_its_last_words() -> None:
+def test_status_table_shows_the_last_log_line_of_a_dead_node() -> None:
     text = drawn(make(), NodeSample("node-1", "", None, answers=False, last_line="port \x1b[2J in use"))
     assert "ended" in text
     assert "node-1: port \\x1b[2J in use" in text
@@ -98,11 +98,11 @@ BLOCK = "2026-12-18T18:46:19Z [info     ] new-head   hash=ff5f number=48"
         (BLOCK, 0, 10**9, "stopped on request"),
     ],
 )
-def test_the_last_block_is_no_reason_to_end(log: str, exit_code: int | None, free: int, why: str) -> None:
+def test_why_ended_names_the_cause_of_an_exit(log: str, exit_code: int | None, free: int, why: str) -> None:
     assert why_ended(log, exit_code, free).startswith(why)
 
 
-def test_what_is_wrong_with_a_node_stands_below_the_table() -> None:
+def test_node_problems_are_listed_below_the_table() -> None:
     text = drawn(make(condition="level"), make("node-1", condition="behind", detail="755 blocks behind"))
     assert "node-1 is behind: 755 blocks behind" in text
     assert "level" not in text
@@ -117,7 +117,7 @@ def plan(folder: Path, **values: Any) -> NetworkPlan:
     return NetworkPlan(folder, **{"nodes": 2, "accounts": 10} | values)
 
 
-def test_a_folder_goes_on_with_the_same_network_only(tmp_path: Path) -> None:
+def test_folder_resumes_only_the_same_network(tmp_path: Path) -> None:
     async def genesis(**values: Any) -> Any:
         return PersistentNetwork(plan(tmp_path, **values)).genesis
 
@@ -129,8 +129,8 @@ def test_a_folder_goes_on_with_the_same_network_only(tmp_path: Path) -> None:
             asyncio.run(genesis(**other))
 
 
-def test_a_starting_chain_has_its_owners_and_nobody_else(tmp_path: Path) -> None:
-    """Under stake one owner is one voter: the others follow until they are paid and enter the roll."""
+def test_preset_genesis_has_only_its_own_accounts(tmp_path: Path) -> None:
+    """Under proof of stake one owner is one voter; the other nodes follow until they are funded and enrolled."""
 
     async def genesis() -> Any:
         told = plan(tmp_path, protocol="senate", ledger="coins", nodes=3, accounts=1, alloc=preset_alloc("genic"))
@@ -141,12 +141,12 @@ def test_a_starting_chain_has_its_owners_and_nobody_else(tmp_path: Path) -> None
     assert owner["node"].startswith("0x")
 
 
-def test_a_starting_chain_that_nobody_knows_is_refused(shell: Shell) -> None:
+def test_up_refuses_an_unknown_preset(shell: Shell) -> None:
     said = shell.refusal(2, "up", "--start", "poor")
     assert said == "no starting chain 'poor'; accepted: bank, genic, 10_rich_man, 100_rich_man"
 
 
-def test_what_it_prints_is_what_one_types(tmp_path: Path) -> None:
+def test_up_prints_commands_that_fit_its_wallet(tmp_path: Path) -> None:
     async def told(accounts: int) -> str:
         folder = tmp_path / str(accounts)
         network = PersistentNetwork(plan(folder, accounts=accounts))
@@ -170,10 +170,10 @@ VERBS_FOR = {
 
 
 @pytest.mark.parametrize("ledger", LEDGERS)
-def test_what_it_suggests_works_on_its_ledger(
+def test_commands_suggested_by_up_work_on_each_ledger(
     ledger: str, shell: Shell, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """Word for word, in order, and then the examples in the help of its verbs."""
+    """Runs the suggestions verbatim and in order, then the help examples of the ledger's commands."""
     monkeypatch.chdir(tmp_path)
     (tmp_path / "members.csv").write_text("name\nbob\ncarol\n")
     shown = {path: example_lines(command) for path, command in commands()}
@@ -185,7 +185,7 @@ def test_what_it_suggests_works_on_its_ledger(
             assert done.code == 0, (command, done.err)
 
 
-def test_what_cannot_be_started_is_one_line(shell: Shell) -> None:
+def test_up_rejects_unknown_ledger_and_protocol(shell: Shell) -> None:
     assert "'frobnicate' is unknown; accepted are bank" in shell.refusal(2, "up", "--ledger", "frobnicate")
     assert "accepted are nakamoto, " in shell.refusal(2, "up", "--protocol", "frobnicate", "--json")
 
@@ -213,7 +213,7 @@ def test_a_network_stays_up_serves_a_wallet_and_ends_when_told(shell: Shell, tmp
         while status["transactions"] == 0:
             status = json.loads(running.stdout.readline())
         height = status["nodes"][0]["height"]
-        while status["nodes"][0]["height"] == height:  # nobody sends anything now
+        while status["nodes"][0]["height"] == height:  # wait for an idle block
             status = json.loads(running.stdout.readline())
         assert [node["answers"] for node in status["nodes"]] == [True] * 4
         assert len({node["turn"]["view"] for node in status["nodes"]}) == 1
@@ -222,7 +222,7 @@ def test_a_network_stays_up_serves_a_wallet_and_ends_when_told(shell: Shell, tmp
         assert running.wait(20) == 0
     outcome = shell("db", "check", str(tmp_path / "net" / "node-3"), "--json")
     assert outcome.json["chain_verified"]
-    assert shell("status").code == 4  # nobody is left
+    assert shell("status").code == 4  # all nodes have stopped
 
 
 @pytest.mark.parametrize(("nodes", "cores", "is_told"), [(4, 1, False), (32, 2, False), (33, 2, True), (64, 8, False)])

@@ -1,4 +1,4 @@
-"""Lists of voters, and elections with more than the ledger takes at once."""
+"""Tests of parsing voter lists, and of elections with more voters than fit into one transaction."""
 
 from pathlib import Path
 

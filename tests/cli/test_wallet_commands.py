@@ -1,4 +1,4 @@
-"""Accounts on disk: made, imported, listed, chosen; and what is said when that cannot be."""
+"""Tests of `raclette wallet`: creating, importing, exporting, listing and choosing accounts, and its errors."""
 
 import json
 from pathlib import Path
@@ -22,7 +22,7 @@ def test_a_new_account_is_a_keystore_that_other_wallets_open(shell: Shell, tmp_p
     assert shell("wallet", "list", "--json").json == [made]
 
 
-def test_a_key_is_shown_to_who_insists_and_never_to_a_log(
+def test_wallet_export_shows_the_key_only_after_confirmation(
     shell: Shell, people: Wallet, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     key = "0x" + sample_key(0).secret.hex()
@@ -56,12 +56,12 @@ def test_a_name_that_is_taken_is_refused_before_a_passphrase_is_asked_for(shell:
 
 
 @pytest.mark.parametrize("name", ["", "Alice", "../alice", "a b", "a" * 33, "-a"])
-def test_a_name_that_is_no_name_is_refused(shell: Shell, tmp_path: Path, name: str) -> None:
+def test_wallet_refuses_an_invalid_account_name(shell: Shell, tmp_path: Path, name: str) -> None:
     assert "is not an account name; accepted: 1 to 32 of a-z" in shell.refusal(2, "wallet", "new", "--", name)
     assert not list(tmp_path.rglob("*.json"))
 
 
-def test_nobody_there_to_type_a_passphrase(shell: Shell) -> None:
+def test_wallet_new_fails_without_a_passphrase(shell: Shell) -> None:
     outcome = shell("wallet", "new", "alice", RACLETTE_PASSPHRASE=None)
     assert outcome.code == 2
     assert "no passphrase: type it, or set $RACLETTE_PASSPHRASE" in outcome.err
@@ -77,7 +77,7 @@ def test_a_passphrase_is_typed_twice_and_never_shown(shell: Shell) -> None:
 def test_a_private_key_file_is_imported(shell: Shell, tmp_path: Path) -> None:
     file = tmp_path / "key.txt"
     file.write_text("0x" + sample_key(7).secret.hex() + "\n")
-    made = shell("wallet", "import", "carol", "~/key.txt", "--json", HOME=str(tmp_path)).json  # in quotes, say
+    made = shell("wallet", "import", "carol", "~/key.txt", "--json", HOME=str(tmp_path)).json  # a quoted ~
     assert made["address"] == checksum_address(sample_key(7).address)
 
 
@@ -102,7 +102,7 @@ def test_a_keystore_of_another_wallet_is_imported(shell: Shell, tmp_path: Path) 
 
 
 def test_several_keystores_are_imported_at_once_with_any_passphrase(shell: Shell, tmp_path: Path) -> None:
-    """Enter alone is a passphrase, too; so is a variable that is set to nothing."""
+    """An empty line is a valid passphrase, and so is an empty environment variable."""
     files = [tmp_path / f"key {index}" for index in range(2)]
     for index, file in enumerate(files):
         file.write_text(json.dumps(Account.encrypt(sample_key(index).secret, "", kdf="scrypt", iterations=2)))
@@ -147,7 +147,7 @@ def test_files_that_are_no_keystores_are_named_and_the_others_work(
 
 
 def test_a_keystore_that_was_copied_into_the_wallet_can_be_used(shell: Shell, people: Wallet, tmp_path: Path) -> None:
-    """Under the name that geth gave it, or any other; and with a passphrase that is empty."""
+    """The file may have geth's name or any other, and an empty passphrase."""
     key, other = sample_key(3), sample_key(4)
     for name, copied, change in (
         (f"UTC--2016-03-22T12-57-55.920751759Z--{key.address.hex()}", key, {"address": ""}),

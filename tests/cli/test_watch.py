@@ -1,4 +1,4 @@
-"""The live view shows the run as it is, obeys its keys, and changes nothing."""
+"""Tests of the simulator's live terminal view: its drawing, its keys, and that it does not change the run."""
 
 import asyncio
 
@@ -43,13 +43,13 @@ def test_the_tree_shows_a_fork_below_the_branch_of_most_heads() -> None:
     assert lines[3].split() == ["2"]
 
 
-def test_a_reorganisation_is_news_once() -> None:
+def test_watch_reports_a_reorganisation_once() -> None:
     record = forked()
     assert [line.split("  ")[-1] for line in drawing.news(record, 10, 2)] == ["node 1 gave up 1 block(s) for height 3"]
     assert drawing.news(record, 10, 3) == []
 
 
-def test_a_fault_is_told_without_brackets_and_without_what_it_does_not_do() -> None:
+def test_watch_describes_faults_without_brackets_or_unset_fields() -> None:
     record = forked()
     record.faults = [stretch_of(Partition(5, ((0, 1), (2,)), 4)), stretch_of(Crash(6, 1, lasting=2))]
     told = [line.split("  ")[-1] for line in drawing.news(record, 9, 4)]
@@ -80,7 +80,7 @@ def test_watching_runs_to_the_end_and_gives_the_same_report() -> None:
     asyncio.run(look_on())
 
 
-def test_time_flows_by_itself_until_it_is_stopped() -> None:
+def test_watch_advances_time_until_it_is_stopped() -> None:
     async def look_on() -> None:
         app = WatchApp(Simulation(CONFIG, record=True), "silence")
         async with app.run_test(size=(100, 30)) as pilot:

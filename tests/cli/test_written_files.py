@@ -1,4 +1,4 @@
-"""Files and texts for other programs: private, and quoted for the shell, systemd and the terminal."""
+"""Tests of generated files and output: private permissions, and quoting for the shell, systemd and the terminal."""
 
 import stat
 
@@ -51,7 +51,7 @@ def test_unit_keeps_percent_signs_and_is_private(tmp_path):
     assert (mode(unit), mode(tmp_path / "start")) == (0o600, 0o600)
 
 
-def test_console_and_json_escape_what_a_terminal_obeys(capsys):
+def test_console_and_json_escape_terminal_control_characters(capsys):
     console.print("a\x1b]0;title\x07 \x9b2J b", markup=False)
     print_json({"a": "\x1b\x9b2J\u202e"})
     told = capsys.readouterr().out
