@@ -1,8 +1,8 @@
-// What people do with ethers 6.
+// Compatibility checks with ethers 6.
 import * as ethers from "ethers";
 import { chain, check, equal, failure, holds, key, Trial, url, websocket } from "./trial.mjs";
 
-// Without `cacheTimeout` it takes the same nonce again within a quarter of a second, by which time there is a block.
+// Without `cacheTimeout`, ethers reuses a nonce for a quarter of a second, although a block has been mined by then.
 const provider = new ethers.JsonRpcProvider(url, undefined, { cacheTimeout: -1, pollingInterval: 200 });
 const live = new ethers.WebSocketProvider(websocket);
 const wallet = new ethers.Wallet(key, provider);

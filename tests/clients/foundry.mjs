@@ -1,4 +1,4 @@
-// What people do with cast, forge and chisel; and Anvil as a fork of the chain.
+// Compatibility checks with cast, forge and chisel, and with Anvil as a fork of the chain.
 import { execFile, spawn } from "node:child_process";
 import { createServer } from "node:net";
 import { promisify } from "node:util";

@@ -12,7 +12,7 @@ export default {
   // Without `path` Hardhat downloads it.
   solidity: { version: "0.8.39", path: createRequire(import.meta.url).resolve("solc/soljson.js") },
   networks: { tried: { type: "http", url: process.env.RPC ?? "http://127.0.0.1:8545", accounts } },
-  // Five, if nobody says so: on a network that sleeps, half a minute.
+  // The default of five confirmations takes half a minute on an idle network.
   ignition: { requiredConfirmations: 1 },
   paths: { tests: "hardhat", artifacts: "artifacts" },
 };

@@ -1,11 +1,11 @@
-// What people do with Hardhat 3: tests, deployments with Ignition, and every one of its helpers for networks.
+// Compatibility checks with Hardhat 3: tests, deployments with Ignition, and all of its network helpers.
 import { execFile } from "node:child_process";
 import { rmSync } from "node:fs";
 import { promisify } from "node:util";
 import { network } from "hardhat";
 import { chain, check, equal, holds } from "./trial.mjs";
 
-// What Ignition remembers of another chain of this id.
+// Ignition's deployment records of an earlier chain with this id.
 rmSync("ignition/deployments", { recursive: true, force: true });
 const hardhat = async (...words) => (await promisify(execFile)("hardhat", words)).stdout;
 

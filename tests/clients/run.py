@@ -1,7 +1,7 @@
-"""The tools that people use for Ethereum, against chains of ours or Anvil: `make clients`.
+"""Compatibility tests of Ethereum tools against Raclette's chains or Anvil: `make clients`.
 
-Each script says a line for each thing that it tries, `ok …` or `NO …: why`. What is in this folder is copied to
-build/clients, where npm puts the tools, too.
+Each script prints a line per check, `ok …` or `NO …: why`. This folder is copied to build/clients, where npm also
+installs the tools.
 """
 
 import json
@@ -30,12 +30,12 @@ CONTRACTS = ROOT / "src" / "raclette" / "ledgers" / "evm" / "contracts"
 BUILD = ROOT / "build" / "clients"
 PAGE = "page"
 SCRIPTS = ("ethers", "viem", "viem-test", "wallet", "hardhat", "foundry", PAGE)
-# What a network lets nobody do, or the page starts no network for.
+# These need development-only RPC methods, or (the page) start no network.
 NOT_ON_NETWORKS = ("viem-test", PAGE)
 OURS = ("dev", "up")
 # A fork is a development chain that continues another one.
 CHAINS = (*OURS, "fork", "anvil")
-# Of a program that was started, until it answers; of all that one script tries.
+# Timeouts in seconds: until a started program answers, and for one whole script.
 START_S, SCRIPT_S = 60, 600
 
 
@@ -51,9 +51,9 @@ def prepare() -> None:
 
 
 def environment(**more: str) -> dict[str, str]:
-    """With the tools on the path, and the compiler from npm in the place of one to be downloaded."""
+    """Return an environment with the tools on the PATH and npm's solc instead of a downloaded one."""
     modules = BUILD / "node_modules"
-    # Foundry's own programs: what npm puts on the path starts them, and says that all went well, whatever they say.
+    # Use Foundry's binaries directly: npm's wrappers report success whatever the binaries return.
     folders = [*modules.glob("@foundry-rs/*/bin"), modules / ".bin", Path(sys.executable).parent, os.environ["PATH"]]
     return os.environ | {"PATH": os.pathsep.join(map(str, folders)), "FOUNDRY_SOLC": str(BUILD / "solc.cjs")} | more
 
@@ -69,7 +69,7 @@ def started(*command: str) -> Iterator[subprocess.Popen[str]]:
 
 @contextmanager
 def chain(name: str) -> Iterator[dict[str, str]]:
-    """Where it answers, and the key of somebody rich."""
+    """Start a chain; yield its RPC URL and the key of a funded account."""
     if name == "anvil":
         port = free_port()
         with started("anvil", "--port", str(port), "--silent"):
@@ -103,7 +103,7 @@ def wait_for(url: str) -> None:
 
 
 def tried(script: str, **where: str) -> tuple[int, int]:
-    """How many things worked, and how many did not; of these it says why."""
+    """Run a script, print its failures, and return the numbers of passed and failed checks."""
     command = ["node", f"{script}.mjs"]
     done = subprocess.run(
         command, cwd=BUILD, env=environment(**where), stdout=subprocess.PIPE, text=True, timeout=SCRIPT_S
@@ -118,7 +118,7 @@ def tried(script: str, **where: str) -> tuple[int, int]:
 
 
 def typed_page(url: str) -> tuple[int, int]:
-    """Type what docs/tools.md says, in an empty folder, but for what installs and starts."""
+    """Run the commands of docs/tools.md in an empty folder, except those that install or start something."""
     folder = BUILD / PAGE
     shutil.rmtree(folder, ignore_errors=True)
     lines = ["set -eo pipefail"]
@@ -147,7 +147,7 @@ def typed_page(url: str) -> tuple[int, int]:
 
 
 def put_compilers(folder: Path) -> Path:
-    """Where Hardhat keeps those that it has downloaded, there are the ones from npm."""
+    """Put npm's compilers into a Hardhat download cache, and return its path."""
     cache = folder / "cache"
     solc = BUILD / "node_modules" / "solc"
     version = json.loads((solc / "package.json").read_text())["version"]
@@ -162,7 +162,7 @@ def put_compilers(folder: Path) -> Path:
 
 
 def main(names: list[str]) -> int:
-    """Try the scripts named, or all, with the chains named, or ours. The exit code."""
+    """Run the named scripts (default: all) on the named chains (default: Raclette's); return the exit code."""
     if unknown := set(names) - {*CHAINS, *SCRIPTS}:
         sys.exit(f"no {', '.join(unknown)}; accepted: {', '.join((*CHAINS, *SCRIPTS))}")
     chains = [name for name in names if name in CHAINS] or OURS

@@ -1,5 +1,5 @@
 #!/usr/bin/env node
-// The compiler from npm, started as the program of that name: Foundry and Hardhat would download that one.
+// Wrapper that runs npm's compiler as the `solc` program, which Foundry and Hardhat would otherwise download.
 const { readFileSync } = require("node:fs");
 
 if (process.argv.includes("--version")) {

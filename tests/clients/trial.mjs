@@ -1,11 +1,11 @@
-// What the scripts of all tools share: a chain to ask, a contract to try, and one line for each thing tried.
+// Helpers for all tools' scripts: the chain under test, a test contract, and one output line per check.
 import { readFileSync } from "node:fs";
 
 export const { RPC: url, KEY: key, TRIED: chain } = process.env;
 export const websocket = url.replace("http", "ws");
 const compiled = JSON.parse(readFileSync(new URL("out/Trial.sol/Trial.json", import.meta.url)));
 export const Trial = { abi: compiled.abi, bytecode: compiled.bytecode.object };
-// Much for a busy machine; what has not happened by then will not.
+// A timeout that is generous even on a busy machine.
 const PATIENCE_MS = 120_000;
 
 export async function check(name, work) {

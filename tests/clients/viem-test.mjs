@@ -1,4 +1,4 @@
-// Every action of viem's test client, in the words of Anvil, of Hardhat's node and of Ganache.
+// Compatibility checks of every action of viem's test client, in its Anvil, Hardhat and Ganache modes.
 import { createTestClient, defineChain, http, parseAbi, parseEther, publicActions, walletActions, zeroAddress } from "viem";
 import { generatePrivateKey, privateKeyToAccount } from "viem/accounts";
 import { readFileSync } from "node:fs";
@@ -6,7 +6,7 @@ import { check, equal, holds, key, url } from "./trial.mjs";
 
 const account = privateKeyToAccount(key);
 const stranger = () => privateKeyToAccount(generatePrivateKey()).address;
-// PUSH0 SLOAD PUSH0 MSTORE PUSH1 32 PUSH0 RETURN: answers what is in its first slot.
+// PUSH0 SLOAD PUSH0 MSTORE PUSH1 32 PUSH0 RETURN: returns the value of slot 0.
 const bytecode = "0x5f545f5260205ff3";
 const word = (number) => "0x" + number.toString(16).padStart(64, "0");
 
@@ -123,7 +123,7 @@ for (const mode of ["anvil", "hardhat", "ganache"]) {
     }
     equal(await client.getAutomine(), true);
   });
-  // What waits, with automatic blocks switched off in words that each chain knows.
+  // Pending transactions, with automatic mining disabled by a method that every chain knows.
   const waiting = async (work) => {
     await client.request({ method: "evm_setAutomine", params: [false] });
     try {

@@ -1,4 +1,4 @@
-// What people do with viem 2.
+// Compatibility checks with viem 2.
 import { createPublicClient, createWalletClient, decodeEventLog, defineChain, http, parseAbiItem, webSocket, zeroHash } from "viem";
 import { generatePrivateKey, privateKeyToAccount } from "viem/accounts";
 import { chain as kind, check, equal, failure, holds, key, Trial, url, websocket } from "./trial.mjs";
@@ -16,11 +16,11 @@ const mined = async (hash, more = {}) => asks.waitForTransactionReceipt({ hash: 
 const pay = (fields = {}) => sends.sendTransaction({ to: other, value: 1n, ...fields });
 const note = (number, text) => sends.writeContract({ address, abi, functionName: "note", args: [number, text] });
 const read = (functionName, args = [], more = {}) => asks.readContract({ address, abi, functionName, args, ...more });
-// What `watch` hears once `act` has happened.
+// Return what `watch` reports after `act`.
 const hear = (watch, act) =>
   new Promise((resolve, reject) => {
     const stop = watch((heard) => (stop?.(), clearInterval(again), resolve(heard)), reject);
-    // Again: the first time may be too early for who has to subscribe.
+    // Repeat: the first attempt may come before the subscription is active.
     const again = setInterval(() => act().catch(reject), 2_000);
     setTimeout(() => act().catch(reject), 400);
   });

@@ -1,4 +1,4 @@
-// What a browser wallet such as MetaMask asks, as the extension that it is: by hand, and from Chromium if that is here.
+// Checks of the requests of a browser wallet such as MetaMask: sent directly, and from Chromium if it is installed.
 import { spawn, spawnSync } from "node:child_process";
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { createServer } from "node:http";
@@ -58,13 +58,13 @@ await check("a token is added and sent", async () => {
   await send({ to: token, data: encodeFunctionData({ abi, functionName: "mint", args: [me, 5n] }) });
   const read = async (functionName, args = []) => ask("eth_call", { to: token, data: encodeFunctionData({ abi: erc20Abi, functionName, args }) }, "latest");
   equal([Number(await read("decimals")), Number(await read("balanceOf", [me]))], [18, 5]);
-  // Is it a collection of pictures (ERC-165)? A token does not understand the question.
+  // ERC-165 check for an NFT collection, which an ERC-20 token does not support.
   await failure(() => ask("eth_call", { to: token, data: "0x01ffc9a780ac58cd" + "0".repeat(56) }, "latest"));
   equal((await send({ to: token, data: encodeFunctionData({ abi: erc20Abi, functionName: "transfer", args: [friend, 2n] }) })).logs.length, 1);
 });
 await check("a web page is kept out", async () => equal((await post("eth_chainId", [], "https://example.com")).status, 403));
 
-// The same first questions from a real browser. Its extension tells what it was answered.
+// The same initial requests from a real browser, whose extension reports the answers.
 const chromium = ["chromium", "chromium-browser"].find((name) => spawnSync(name, ["--version"]).status === 0);
 if (chromium)
   await check("an extension in Chromium", async () => {
@@ -97,7 +97,7 @@ if (chromium)
       server?.close();
       if (browser?.exitCode === null)
         await new Promise((resolve) => browser.removeAllListeners("exit").on("exit", resolve).kill());
-      // Its helpers may write for a moment longer.
+      // The browser's helper processes may write for a moment longer.
       rmSync(home, { recursive: true, force: true, maxRetries: 10, retryDelay: 200 });
     }
   });
