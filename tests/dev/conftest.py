@@ -1,4 +1,4 @@
-"""One chain for each test that asks for it."""
+"""Fixture that gives each test its own development chain."""
 
 import pytest
 from dev_world import World

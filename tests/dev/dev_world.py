@@ -1,4 +1,4 @@
-"""A development chain behind a real server on loopback, as `raclette dev` starts it."""
+"""Test helper: a development chain behind a real RPC server on loopback, as `raclette dev` starts it."""
 
 import asyncio
 from threading import Thread
@@ -19,10 +19,10 @@ NOW = 1_800_000_000
 
 
 class World:
-    """`ask` is a client; an error of the server is its message."""
+    """A served development chain. `ask` makes an RPC call and returns the result or the error message."""
 
     def __init__(self, dev=None):
-        self.seconds = NOW  # what the machine's clock says
+        self.seconds = NOW  # the fake system time
         self.told = []
         self.dev = dev or DevChain(make_genesis(Plan(timestamp=NOW)), clock=DevClock(lambda: self.seconds))
         self.backend = DevBackend(self.dev, self.told.append)
@@ -51,18 +51,18 @@ class World:
         return int(self.ask(method, *params), 16)
 
     def send(self, **fields):
-        """The receipt, or why there is none."""
+        """Send a transaction and return its receipt or the error message."""
         answer = self.ask("eth_sendTransaction", {"from": self.accounts[0], **fields})
         return self.ask("eth_getTransactionReceipt", answer) if answer.startswith("0x") else answer
 
     def create(self, name, *arguments):
-        """A contract that comes with Raclette: its address, and what it understands."""
+        """Deploy a contract bundled with Raclette and return its address and interface."""
         contract = contract_called(name)
         data = "0x" + contract.interface.creation(contract.code, *arguments).hex()
         return self.send(data=data)["contractAddress"], contract.interface
 
     def mine_every(self, seconds):
-        """Finer than `evm_setIntervalMining`."""
+        """Mine at an interval, with finer resolution than `evm_setIntervalMining`."""
         self._loop.call_soon_threadsafe(self.backend.mine_every, seconds)
 
     def close(self):

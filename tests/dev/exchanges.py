@@ -1,8 +1,8 @@
-"""What nodes of Ethereum were asked, and have answered, asked of a development chain: `make rpc-tests FOLDER=…`.
+"""Replay of recorded Ethereum JSON-RPC exchanges against a development chain: `make rpc-tests FOLDER=…`.
 
-The folder is a copy of github.com/ethereum/execution-apis: recorded exchanges, and the chain on which they took place.
-That chain is executed here first, by the newest rules from its first block on. So its hashes are others, which are
-translated both ways, and some amounts of gas.
+The folder is a copy of github.com/ethereum/execution-apis: recorded exchanges and the chain on which they took place.
+That chain is first executed here, under the newest rules from its first block on. Its hashes therefore differ and are
+translated both ways; some gas amounts differ, too.
 """
 
 import json
@@ -27,17 +27,17 @@ VERDICTS = {
     "words": "an error with the right code and other words",
     "wrong": "an error instead of a result, no error, or another code",
 }
-# What a block has from those before it, and from who has made it.
+# Block fields that depend on earlier blocks or on the block's author.
 ROOTS = {
     *("hash", "blockHash", "parentHash", "stateRoot", "receiptsRoot", "transactionsRoot", "parentBeaconBlockRoot"),
     *("sha3Uncles", "size", "difficulty", "extraData", "mixHash", "nonce"),
 }
-# Differences that are told of each exchange.
+# Differences printed per exchange.
 SHOWN = 5
 
 
 def read_chain(folder):
-    """A development chain with the same blocks and the same accounts in the end; and its hashes, by theirs."""
+    """Return a development chain with the recorded blocks and final accounts, and its hashes by the recorded ones."""
     theirs = json.loads((folder / "tests" / "genesis.json").read_text())
     alloc = {"0x" + address.removeprefix("0x"): entry for address, entry in theirs["alloc"].items()}
     data, position, blocks = (folder / "tests" / "chain.rlp").read_bytes(), 0, []
@@ -71,14 +71,14 @@ def read_chain(folder):
 
 
 def translate(text, words):
-    """With other hashes."""
+    """Replace hashes in `text` according to `words`."""
     for word in filter(text.__contains__, words):
         text = text.replace(word, words[word])
     return text
 
 
 def differences(want, got, place=""):
-    """(where, what) of each."""
+    """Yield (path, description) for each difference."""
     if isinstance(want, dict) and isinstance(got, dict):
         for key in sorted(want.keys() | got.keys()):
             yield from differences(want.get(key), got.get(key), f"{place}.{key}")
@@ -90,7 +90,7 @@ def differences(want, got, place=""):
 
 
 def judge(want, got, *, only_form):
-    """(one of `VERDICTS`, what differs)."""
+    """Return (a key of `VERDICTS`, the differences)."""
     if "error" in want or "error" in got:
         code = [answer.get("error", {}).get("code") for answer in (want, got)]
         found = list(differences(want.get("error"), got.get("error")))
@@ -101,8 +101,7 @@ def judge(want, got, *, only_form):
 
 
 def replay(folder, only=""):
-    """Ask for all exchanges with `only` in their names, and say what differs. How many there are of each verdict, by
-    method."""
+    """Replay the exchanges with `only` in their names and print differences; return verdict counts by method."""
     dev, hashes = read_chain(folder)
     back = {ours: theirs for theirs, ours in hashes.items()}
     world, counts = World(dev), defaultdict(Counter)
@@ -128,7 +127,7 @@ def replay(folder, only=""):
 
 
 def main(folder, only=""):
-    """1 if an answer was wrong."""
+    """Print the verdicts; return 1 if an answer was wrong."""
     counts = replay(Path(folder), only)
     total = sum(counts.values(), Counter())
     for method, verdicts in counts.items():

@@ -1,4 +1,4 @@
-"""A chain that continues the one of another world: two servers on loopback."""
+"""Test helpers for forks: a development chain that continues another one, and a proxy between the two servers."""
 
 import asyncio
 import json
@@ -28,7 +28,7 @@ class ForkWorld(World):
 
 
 def continued(url, file, block="latest", told=None, **plan):
-    """A world after that block of the node at `url`. `file` is its memory, `told` hears what it says."""
+    """Return a fork of the node at `url` after `block`. `file` is its cache; `told` collects its messages."""
     tell = (told if told is not None else []).append
 
     async def make():
@@ -43,8 +43,7 @@ def continued(url, file, block="latest", told=None, **plan):
 
 
 class Between:
-    """Passes requests on to a node and counts them, unless `trouble` has another answer: called with the calls of a
-    request, it returns status, headers and JSON, or None."""
+    """Recording proxy to a node. `trouble(calls)` may return (status, headers, JSON) to answer in its place."""
 
     def __init__(self, url):
         self.asked = []  # the methods of each request
@@ -86,7 +85,7 @@ class Between:
 
 
 def reopened(home, **options):
-    """As `raclette dev` starts it, with a memory of its own."""
+    """Start a chain as `raclette dev` does, with its own cache folder."""
     with pytest.MonkeyPatch.context() as patch:
         patch.setenv("XDG_CACHE_HOME", str(home / "cache"))
         return ForkWorld(asyncio.run(start(StartOptions(**options))))

@@ -1,4 +1,4 @@
-"""What people do with a development chain, through the RPC, by the names that their tools use."""
+"""Tests of the development chain's RPC methods, under the names that Anvil and Hardhat use."""
 
 import gzip
 import json
@@ -26,7 +26,7 @@ from raclette.primitives.units import ETHER, GWEI
 from raclette.rpc.methods import method_table
 
 SOMEBODY = "0x" + "5b" * 20
-# Answers what stands in slot 0.
+# Code that returns the value of slot 0.
 TELLER = "0x5f545f5260205ff3"
 
 
@@ -39,14 +39,14 @@ def test_the_accounts_are_those_that_every_tool_knows(world):
     assert world.ask("web3_clientVersion").startswith("anvil")  # or Hardhat's helpers would refuse
 
 
-def test_the_page_names_what_there_is(world):
+def test_dev_page_names_only_existing_methods(world):
     page = (Path(__file__).parents[2] / "docs" / "dev.md").read_text("utf-8")
     named = set(re.findall(r"`((?:evm|anvil|hardhat)_\w+)`", page))
     assert len(named) > 20
     assert not named - methods_of(world.backend).methods.keys()
 
 
-def test_no_node_of_a_network_has_any_of_this():
+def test_network_nodes_have_no_development_methods():
     names = method_table().methods
     assert not [name for name in names if name.startswith(("evm_", "anvil_", "hardhat_", "personal_"))]
     assert not {"eth_sendTransaction", "eth_sign"} & set(names)
@@ -62,7 +62,7 @@ def test_each_transaction_has_a_block_at_once(world):
     assert world.number("eth_call", {"to": address, "data": "0x" + token.call("totalSupply").hex()}) == 7
 
 
-def test_a_block_can_be_drafted_that_nobody_adopts(world):
+def test_build_block_returns_a_draft_without_adopting_it(world):
     world.ask("evm_setAutomine", False)
     waiting = world.ask("eth_sendTransaction", {"from": world.accounts[0], "to": SOMEBODY, "value": "0x1"})
     raw = world.ask("eth_getRawTransactionByHash", waiting)
@@ -104,7 +104,7 @@ def test_blob_transactions_are_taken_with_their_blobs_and_kept_without(world):
     assert world.ask("eth_feeHistory", 1, "latest", [])["blobGasUsedRatio"] == [1 / 9]
 
 
-def test_blocks_by_hand_hold_what_waits(world):
+def test_manual_mining_includes_pending_transactions(world):
     assert world.ask("evm_setAutomine", False)
     hashes = [world.ask("eth_sendTransaction", {"to": SOMEBODY, "value": hex(value)}) for value in (1, 2, 3)]
     assert world.number("eth_blockNumber") == 0
@@ -115,7 +115,7 @@ def test_blocks_by_hand_hold_what_waits(world):
     assert world.number("eth_getBalance", SOMEBODY) == 3
 
 
-def test_all_that_waits_can_be_forgotten_and_fees_go_where_one_says(world):
+def test_dev_drops_all_transactions_and_pays_fees_to_the_chosen_coinbase(world):
     assert (world.ask("hardhat_getAutomine"), world.ask("evm_setAutomine", False)) == (True, True)
     world.ask("eth_sendTransaction", {"to": SOMEBODY, "value": "0x1"})
     world.ask("anvil_dropAllTransactions")
@@ -128,7 +128,7 @@ def test_all_that_waits_can_be_forgotten_and_fees_go_where_one_says(world):
     assert "insufficient funds" in world.send(**{"from": SOMEBODY}, to=FACTORY)
 
 
-def test_time_goes_where_somebody_wants_it(world):
+def test_dev_clock_can_be_advanced_and_set(world):
     def mined():
         world.ask("evm_mine")
         return int(world.ask("eth_getBlockByNumber", "latest", False)["timestamp"], 16)
@@ -146,22 +146,22 @@ def test_time_goes_where_somebody_wants_it(world):
     first, _, last = (int(world.ask("eth_getBlockByNumber", hex(n), False)["timestamp"], 16) for n in (6, 7, 8))
     assert last - first == 120
     assert world.ask("evm_mine", {"timestamp": NOW + 50_000, "blocks": 2}) == "0x0"
-    assert world.ask("anvil_mine", "0x2", "0x0") is None  # as viem asks who has no interval in mind
+    assert world.ask("anvil_mine", "0x2", "0x0") is None  # viem's call when no interval is given
     assert (world.number("eth_blockNumber"), mined()) == (12, NOW + 50_004)
 
 
-def test_blocks_keep_a_distance_in_time_if_somebody_wants_it(world):
+def test_dev_block_timestamp_and_mining_intervals_can_be_set(world):
     world.ask("anvil_setBlockTimestampInterval", 12)
     world.ask("anvil_mine", 2)
     assert int(world.ask("eth_getBlockByNumber", "latest", False)["timestamp"], 16) == NOW + 24
     assert [world.ask("anvil_removeBlockTimestampInterval") for _ in range(2)] == [True, False]
-    world.ask("evm_setIntervalMining", 5_000)  # as Hardhat counts
+    world.ask("evm_setIntervalMining", 5_000)  # milliseconds, as in Hardhat
     assert world.ask("anvil_getIntervalMining") == 5
     assert world.ask("evm_setIntervalMining", 12)
     assert world.ask("anvil_getAutomine") is False
 
 
-def test_one_can_go_back_to_any_moment_and_do_so_again(world):
+def test_dev_reverts_to_any_snapshot_repeatedly(world):
     def balance():
         return world.number("eth_getBalance", SOMEBODY)
 
@@ -174,7 +174,7 @@ def test_one_can_go_back_to_any_moment_and_do_so_again(world):
         lost = world.send(to=SOMEBODY, value="0x5")
         assert balance() == 105
         assert world.ask("evm_revert", second)
-        assert (balance(), world.number("eth_blockNumber")) == (100, 3)  # what was done by hand is back, too
+        assert (balance(), world.number("eth_blockNumber")) == (100, 3)  # the state edit is restored, too
         assert world.ask("eth_getTransactionByHash", lost["transactionHash"]) is None
     assert world.ask("evm_revert", first)
     assert (balance(), world.number("eth_blockNumber")) == (0, 0)
@@ -184,7 +184,7 @@ def test_one_can_go_back_to_any_moment_and_do_so_again(world):
     assert world.number("eth_getTransactionCount", world.accounts[0]) == 0
 
 
-def test_what_is_changed_by_hand_counts_at_once_and_in_the_next_block(world):
+def test_state_edits_apply_at_once_and_in_the_next_block(world):
     assert world.ask("hardhat_setCode", SOMEBODY, TELLER)
     for word in (41, 42):
         assert world.ask("hardhat_setStorageAt", SOMEBODY, "0x0", "0x" + word.to_bytes(32).hex())
@@ -200,8 +200,8 @@ def test_what_is_changed_by_hand_counts_at_once_and_in_the_next_block(world):
     assert [world.number("eth_call", {"to": SOMEBODY}, block) for block in ("0x0", "0x1", "0x2")] == [42, 43, 43]
 
 
-def test_blocks_come_again_on_the_ground_on_which_they_were_built():
-    """A snapshot leads back to blocks that were forgotten together with what had been done by hand before them."""
+def test_revert_restores_blocks_with_their_state_edits():
+    """Reverting to a snapshot brings back rolled-back blocks and the state edits that preceded them."""
     genesis = make_genesis(Plan(timestamp=NOW))
     chain = DevChain(genesis)
     chain.mine()
@@ -222,7 +222,7 @@ def test_blocks_come_again_on_the_ground_on_which_they_were_built():
     assert (again.head, read_account(again.state, b"\x5b" * 20).balance) == (head, 5)
 
 
-def test_a_block_that_comes_again_has_not_been_changed_yet(world):
+def test_block_mined_again_after_revert_has_no_later_edits(world):
     moment = world.ask("evm_snapshot")
     for _ in range(2):
         world.ask("evm_mine")
@@ -231,7 +231,7 @@ def test_a_block_that_comes_again_has_not_been_changed_yet(world):
         world.ask("evm_revert", moment)
 
 
-def test_a_trace_begins_with_what_was_changed_by_hand(world):
+def test_trace_starts_from_the_edited_state(world):
     world.ask("anvil_setCode", SOMEBODY, TELLER)
     world.ask("anvil_setStorageAt", SOMEBODY, 0, 42)
     called = world.send(to=SOMEBODY)["transactionHash"]
@@ -247,7 +247,7 @@ def test_the_base_fee_can_be_chosen_once_and_goes_on_from_there(world):
     assert 7 * 10**9 <= fee < 7.01 * 10**9  # an eighth less after a block that was nearly empty
 
 
-def test_one_can_speak_for_others_even_for_contracts(world):
+def test_dev_impersonates_accounts_and_contracts(world):
     address, _ = world.create("Token", "Cheese", "CHS")
     pay = {"from": address, "to": SOMEBODY, "value": "0x5"}
     assert "unknown account" in world.send(**pay)
@@ -286,7 +286,7 @@ def test_a_transaction_can_be_signed_without_being_sent(world):
 
 
 def test_an_account_may_run_the_code_of_a_contract(world):
-    """EIP-7702: it signs who is to be trusted, and sends that along."""
+    """EIP-7702: the account signs an authorisation for the contract and includes it in a transaction."""
     trusted = {"chainId": 31_337, "address": FACTORY, "nonce": 1}
     signed = Account.sign_authorization(trusted, keys_of(world.dev.genesis)[0].secret)
     numbers = {"chainId": 31_337, "nonce": 1, "yParity": signed.y_parity, "r": signed.r, "s": signed.s}
@@ -295,7 +295,7 @@ def test_an_account_may_run_the_code_of_a_contract(world):
     assert world.ask("eth_getCode", world.accounts[0], "latest") == "0xef0100" + FACTORY[2:].lower()
 
 
-def test_nobody_speaks_for_others_from_outside(world):
+def test_raw_transaction_cannot_impersonate_an_account(world):
     victim = bytes.fromhex(world.accounts[1][2:])
     fields = {"chain_id": 31_337, "nonce": 0, "max_fee": 10**10, "max_priority_fee": 0, "gas": 21_000}
     raw = stamp(victim, **fields, to=victim, value=1, data=b"", access_list=())
@@ -303,7 +303,7 @@ def test_nobody_speaks_for_others_from_outside(world):
     assert world.number("eth_getTransactionCount", world.accounts[1]) == 0
 
 
-def test_the_factory_that_scripts_expect_is_there(world):
+def test_create2_factory_is_predeployed(world):
     """Its caller sends a salt of 32 bytes, and code; the address follows from both (EIP-1014)."""
     data = "0x" + bytes(32).hex() + contract_called("Sieve").code.hex()
     made = world.ask("eth_call", {"to": FACTORY, "data": data})
@@ -311,7 +311,7 @@ def test_the_factory_that_scripts_expect_is_there(world):
     assert world.ask("eth_getCode", made, "latest") != "0x"
 
 
-def test_the_contract_that_libraries_ask_many_questions_is_there(world):
+def test_multicall_is_predeployed(world):
     made, multicall = world.create("Multicall")
     assert world.ask("eth_getCode", MULTICALL, "latest") == world.ask("eth_getCode", made, "latest")
     question = [bytes.fromhex(MULTICALL[2:]), False, multicall.call("getChainId")]
@@ -319,7 +319,7 @@ def test_the_contract_that_libraries_ask_many_questions_is_there(world):
     assert answer.endswith(hex(31_337)[2:])
 
 
-def test_a_state_moves_to_another_chain(world):
+def test_dumped_state_can_be_loaded_after_a_reset(world):
     address, token = world.create("Token", "Cheese", "CHS")
     world.send(to=address, data="0x" + token.call("mint", bytes.fromhex(SOMEBODY[2:]), 7).hex())
     packed = world.ask("anvil_dumpState")
@@ -333,11 +333,11 @@ def test_a_state_moves_to_another_chain(world):
 
 
 def read(mined):
-    """A block as people see it."""
+    """Return the printed text of a mined block."""
     return "".join(part.text for part in shown(mined))
 
 
-def test_every_line_says_what_happened_and_why_not(world):
+def test_dev_log_shows_created_contracts_and_revert_reasons(world):
     address, token = world.create("Token", "Cheese", "CHS")
     data = "0x" + token.call("mint", bytes.fromhex(SOMEBODY[2:]), 7).hex()
     assert world.send(**{"from": world.accounts[1]}, to=address, data=data)["status"] == "0x0"
@@ -349,8 +349,8 @@ def test_every_line_says_what_happened_and_why_not(world):
     assert told(failed)["transactions"][0]["failure"] == "execution reverted: only the owner mints"
 
 
-def test_newest_blocks_can_be_forgotten_or_replaced(world):
-    """As networks do it: what was in them is gone, unless it is in the new ones, too."""
+def test_dev_rolls_back_and_reorganises_the_newest_blocks(world):
+    """As on a real network, transactions of the removed blocks are gone unless the new blocks include them."""
     world.send(to=SOMEBODY, value="0x1")
     lost, before = world.send(to=SOMEBODY, value="0x2"), world.ask("eth_getBlockByNumber", "0x2", False)["hash"]
     again = {"from": world.accounts[0], "to": SOMEBODY, "value": "0x7"}
@@ -363,8 +363,8 @@ def test_newest_blocks_can_be_forgotten_or_replaced(world):
     assert "there are 1" in world.ask("anvil_rollback", 2)
 
 
-def test_the_next_block_is_as_somebody_wants_it(world):
-    world.ask("anvil_setCode", SOMEBODY, "0x445f5260205ff3")  # answers PREVRANDAO
+def test_dev_sets_randomness_gas_limit_and_time_of_the_next_block(world):
+    world.ask("anvil_setCode", SOMEBODY, "0x445f5260205ff3")  # returns PREVRANDAO
     word, gas = "0x" + "5c" * 32, 60_000_000
     assert world.ask("hardhat_setPrevRandao", word) is True
     assert world.ask("evm_setBlockGasLimit", hex(gas)) is True
@@ -387,7 +387,7 @@ def test_a_lower_gas_limit_is_for_blocks_to_come(world):
     assert again.head == world.dev.head
 
 
-def test_gas_can_be_free_and_accounts_others():
+def test_dev_supports_free_gas_and_another_derivation_path():
     free = World(DevChain(make_genesis(Plan(timestamp=NOW, base_fee=0, path="m/44'/60'/1'/0"))))
     assert (free.number("eth_gasPrice"), free.accounts[0]) == (0, "0x8c8d35429f74ec245f8ef2f4fd1e551cff97d650")
     free.ask("anvil_impersonateAccount", SOMEBODY)
@@ -409,7 +409,7 @@ def test_a_chain_can_get_another_id_and_still_knows_what_was_signed_before(world
     assert "transaction underpriced" in world.send(to=SOMEBODY, value="0x1")
 
 
-def test_a_chain_with_another_id_opens_again_whatever_its_contracts_have_made_of_the_old_one(world):
+def test_dev_reopens_after_a_chain_id_change_with_the_old_id_in_storage(world):
     world.ask("anvil_setCode", SOMEBODY, "0x465f55")  # keeps the chain's id in slot 0
     world.send(to=SOMEBODY)
     world.ask("anvil_setChainId", 5)
@@ -417,7 +417,7 @@ def test_a_chain_with_another_id_opens_again_whatever_its_contracts_have_made_of
     assert again.ledger.slot(bytes.fromhex(SOMEBODY[2:]), 0, again.state) == 31_337
 
 
-def test_tokens_come_from_nowhere_too(world):
+def test_dev_sets_erc20_balances_and_allowances(world):
     address, token = world.create("Token", "Cheese", "CHS")
     owner, spender = SOMEBODY, world.accounts[1]
 
@@ -431,8 +431,8 @@ def test_tokens_come_from_nowhere_too(world):
     assert "no ordinary token" in world.ask("anvil_dealERC20", owner, SOMEBODY, 1)
 
 
-def test_what_contracts_say_to_the_console_stands_beside_their_transaction(world):
-    """As `console.log("%s has %d", who, 7)` is compiled; the contract passes on what it hears. Words steer nothing."""
+def test_console_log_is_printed_with_its_transaction(world):
+    """The contract forwards a compiled `console.log("%s has %d", who, 7)`. Control characters are escaped."""
     console = "000000000000000000636f6e736f6c652e6c6f67"
     world.ask("anvil_setCode", SOMEBODY, "0x365f5f375f5f365f73" + console + "5afa00")
     for types, values in (
@@ -447,7 +447,7 @@ def test_what_contracts_say_to_the_console_stands_beside_their_transaction(world
     assert told(world.told[-1])["transactions"][0]["console"] == ["\x1b[2J true"]
 
 
-def test_what_contracts_say_while_they_are_asked_is_heard_once(world):
+def test_console_log_is_printed_once_for_an_estimate_and_a_call(world):
     said = []
     world.backend.on_words = said.append
     world.ask("anvil_setCode", SOMEBODY, "0x365f5f375f5f365f73000000000000000000636f6e736f6c652e6c6f675afa00")
@@ -457,7 +457,7 @@ def test_what_contracts_say_while_they_are_asked_is_heard_once(world):
     assert said == [["7"]]
 
 
-def test_an_interrupted_chain_goes_on_with_what_was_done_by_hand():
+def test_reopened_chain_keeps_state_edits_and_clock():
     clock, genesis = DevClock(lambda: NOW), make_genesis(Plan(timestamp=NOW))
     first = DevChain(genesis, clock=clock)
     first.mine()
@@ -486,7 +486,7 @@ def test_estimate_without_a_block_suffices_in_the_next_one(world):
         assert world.ask("eth_getTransactionReceipt", sent)["status"] == "0x1"
 
 
-def test_pending_shows_each_change_by_hand_at_once(world):
+def test_pending_block_shows_each_state_edit_at_once(world):
     world.ask("anvil_setBlockTimestampInterval", 12)  # the next block has the same time and hash whatever changes
     assert world.number("eth_getBalance", SOMEBODY, "pending") == 0
     for balance in (5, 6):

@@ -1,4 +1,4 @@
-"""What a development chain keeps in its folder and in a state file, also when it is killed."""
+"""Tests of development chain persistence: its folder and state files, also after a kill between two writes."""
 
 import asyncio
 import gzip
@@ -37,11 +37,11 @@ CONTRACT = bytes.fromhex(next(iter(common_contracts()))[2:])
 
 
 class Killed(BaseException):
-    """The process has ended."""
+    """Simulated end of the process."""
 
 
 class Dying(MemoryStore):
-    """Lets `left` more writes through."""
+    """Store that raises `Killed` after `left` more writes."""
 
     left = 10**9
 
@@ -131,7 +131,7 @@ def test_dev_opens_folder_and_state_file_of_an_earlier_version(tmp_path: Path) -
         folder.store.close()
 
 
-def test_dev_store_passes_the_exam_while_writes_are_put_off() -> None:
+def test_batched_store_passes_the_store_exam() -> None:
     check_store(lambda: BatchedStore(MemoryStore()))
     store = BatchedStore(MemoryStore())
     first, second = Batch(), Batch()
@@ -180,7 +180,7 @@ def test_dev_folder_keeps_settings_and_waiting_transactions(tmp_path) -> None:
     last.store.close()
 
 
-def test_dev_chain_with_changes_by_hand_is_no_damage() -> None:
+def test_dev_chain_with_state_edits_passes_verification() -> None:
     store = MemoryStore()
     dev = open_dev(store)
     for balance in range(3):
@@ -287,7 +287,7 @@ def test_folder_with_another_program_s_database_is_refused(name: str, tmp_path: 
     assert [path.name for path in tmp_path.iterdir()] == [name]
 
 
-def test_each_change_by_hand_writes_only_itself_and_survives_a_restart() -> None:
+def test_each_state_edit_is_written_incrementally_and_survives_a_restart() -> None:
     written = []
 
     class Counting(MemoryStore):
@@ -332,8 +332,8 @@ def test_search_for_logs_decodes_no_header_without_them(monkeypatch: pytest.Monk
     assert len(decoded) <= 2
 
 
-def test_remarks_that_are_no_key_of_their_account_are_no_keys() -> None:
-    """Besu's genesis files have `privateKey` as a remark, which people shorten or replace."""
+def test_private_key_field_is_ignored_unless_it_matches_its_account() -> None:
+    """Besu's genesis files have `privateKey` as a comment, which users shorten or replace."""
     key = PAYER.secret.hex()
     remarks = ("0x" + key, "0X" + key.upper(), key, key[1:], "see the safe", 5, "", OTHER.secret.hex(), "0" * 64)
     for remark in remarks:

@@ -1,4 +1,4 @@
-"""Answers that others have recorded, compared with ours: see `exchanges`."""
+"""Tests of `exchanges`, the tool that compares recorded JSON-RPC answers with those of a development chain."""
 
 import json
 
@@ -16,7 +16,7 @@ def exchange(folder, name, method, parameters, **answer):
 
 
 def test_recorded_answers_are_compared_with_those_on_the_same_chain(tmp_path, capsys):
-    """Theirs has one block; its hash is another here, and nobody notices."""
+    """The recorded chain has one block, whose hash differs here and is translated."""
     rich = "0x" + "5b" * 20
     theirs = Header(parent_hash=b"\7" * 32, number=1, timestamp=10, gas_limit=30_000_000, base_fee=10**9)
     exchange(tmp_path, "known", "eth_getBlockTransactionCountByHash", ["0x" + theirs.hash.hex()], result="0x0")

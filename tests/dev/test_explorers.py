@@ -1,4 +1,4 @@
-"""What explorers ask: as Otterscan's page asks it, with numbers as numbers, of a chain that somebody goes back on."""
+"""Tests of the RPC methods for block explorers, called as Otterscan does (with JSON numbers), also after a revert."""
 
 import pytest
 
@@ -14,7 +14,7 @@ INDEX = "this node has no address index: set index = true under [node] in node.t
 
 @pytest.fixture
 def token(world):
-    """Of the first account, which has 100, and gave 7 of them away. In blocks 1 to 3."""
+    """A token of which the first account mints 100 and transfers 7, in blocks 1 to 3."""
     address, interface = world.create("Token", "Cheese", "CHZ")
     for name, arguments in (("mint", (world.accounts[0], 100)), ("transfer", (SOMEBODY, 7))):
         assert world.send(to=address, data=say(interface, name, *arguments))["status"] == "0x1"
@@ -30,7 +30,7 @@ def hashes(page):
     return [each["hash"] for each in page["txs"]]
 
 
-def test_a_page_of_otterscans_about_a_block(world, token):
+def test_otterscan_block_details_and_transactions(world, token):
     assert world.ask("ots_getApiLevel") == 8
     assert world.ask("erigon_getHeaderByNumber", 3)["number"] == "0x3"
     assert world.ask("erigon_getHeaderByNumber", 9) == "block header not found: 9"
@@ -54,7 +54,7 @@ def test_a_page_of_otterscans_about_a_block(world, token):
     assert world.ask("ots_getBlockTransactions", 3, 1, 25)["receipts"] == []
 
 
-def test_an_account_page_after_page_in_both_directions(world, token):
+def test_account_transactions_are_paged_in_both_directions(world, token):
     for _ in range(4):
         world.send(to=SOMEBODY, value="0x1")  # blocks 4 to 7
     everything = world.ask("ots_searchTransactionsBefore", SOMEBODY, 0, 25)
@@ -77,7 +77,7 @@ def test_an_account_page_after_page_in_both_directions(world, token):
     assert world.ask("ots_getTransactionBySenderAndNonce", world.accounts[0], 7) is None
 
 
-def test_tokens_that_change_hands_and_who_has_them(world, token):
+def test_token_transfers_and_holders_are_listed(world, token):
     moved = world.ask("raclette_tokenTransfers", token)["transfers"]
     assert [(each["from"], each["to"], each["value"]) for each in moved] == [
         (world.accounts[0], SOMEBODY, "0x7"),
@@ -98,7 +98,7 @@ def test_tokens_that_change_hands_and_who_has_them(world, token):
 
 
 def test_a_contract_with_several_kinds_of_tokens(world):
-    """ERC-1155. This one tells of five more of kind 7 whenever it is called, and says that everybody has nine."""
+    """ERC-1155. On each call the contract logs a mint of five tokens of id 7, and returns a balance of nine."""
     holder = world.accounts[3]
     told = f"{int(holder, 16)} 0 0 {int.from_bytes(SINGLE)} 64 0 LOG4"
     code = assemble(f"7 0 MSTORE 5 32 MSTORE {told} 9 0 MSTORE 32 0 RETURN")
@@ -114,7 +114,7 @@ def test_a_contract_with_several_kinds_of_tokens(world):
         assert row == {name: other, "id": "0x7", "balance": "0x9"}
 
 
-def test_who_has_made_a_contract_and_what_moved_within_a_transaction(world, token):
+def test_otterscan_contract_creator_and_internal_operations(world, token):
     made = world.ask("ots_getContractCreator", token)
     assert made["creator"] == world.accounts[0]
     assert world.ask("eth_getTransactionReceipt", made["hash"])["contractAddress"] == token
@@ -145,7 +145,7 @@ def test_why_a_transaction_failed(world, token):
     assert b"more than there is" in bytes.fromhex(told[2:])
 
 
-def test_who_goes_back_sees_nothing_of_what_is_no_more(world, token):
+def test_index_omits_reverted_transactions(world, token):
     moment = world.ask("evm_snapshot")
     gone = world.send(to=SOMEBODY, value="0x1")["transactionHash"]
     assert gone in hashes(world.ask("ots_searchTransactionsBefore", SOMEBODY, 0, 25))
@@ -156,7 +156,7 @@ def test_who_goes_back_sees_nothing_of_what_is_no_more(world, token):
     assert len(hashes(world.ask("ots_searchTransactionsBefore", world.accounts[1], 0, 25))) == 1
 
 
-def test_a_node_that_is_far_behind_says_so_and_takes_its_time(world):
+def test_index_far_behind_the_head_reports_its_progress(world):
     world.backend.index.on_demand = False
     world.ask("anvil_mine", 150)
     said = world.ask("ots_searchTransactionsBefore", SOMEBODY, 0, 25)
@@ -165,7 +165,7 @@ def test_a_node_that_is_far_behind_says_so_and_takes_its_time(world):
     assert world.ask("ots_searchTransactionsBefore", SOMEBODY, 0, 25)["txs"] == []
 
 
-def test_without_an_index_it_is_said_what_turns_it_on(world):
+def test_missing_index_error_names_the_setting(world):
     world.backend.index = None
     for method in ("ots_searchTransactionsBefore", "ots_searchTransactionsAfter"):
         assert world.ask(method, SOMEBODY, 0, 25) == INDEX

@@ -1,4 +1,4 @@
-"""Chains that continue another one: its node is a second development chain, or something between that misbehaves."""
+"""Tests of forking a chain. The upstream node is a second development chain, behind a proxy that injects faults."""
 
 import os
 import re
@@ -22,7 +22,7 @@ SOMEBODY = "0x" + "5b" * 20
 
 @pytest.fixture(scope="module")
 def other():
-    """A chain with a token, of which somebody gets 7 in block 2."""
+    """The upstream chain, with a token of which one account gets 7 in block 2."""
     world = World()
     world.token, world.interface = world.create("Token", "Cheese", "CHS")
     world.minted = mint(world, world, 7)
@@ -54,7 +54,7 @@ def holdings(world, other, block="latest"):
     return world.number("eth_call", {"to": other.token, "data": data}, block)
 
 
-def test_a_chain_goes_on_where_the_other_one_was(other, fork):
+def test_fork_continues_from_the_upstream_head(other, fork):
     assert (fork.number("eth_blockNumber"), fork.number("eth_chainId")) == (2, 31_337)
     assert holdings(fork, other) == 7
     assert mint(fork, other, 5)["blockNumber"] == "0x3"
@@ -71,7 +71,7 @@ def test_a_chain_can_go_on_from_the_very_first_block(other, tmp_path):
     fork.close()
 
 
-def test_what_was_before_comes_from_the_other_node_word_for_word(other, fork):
+def test_fork_forwards_queries_about_earlier_blocks_unchanged(other, fork):
     mint(fork, other, 5)
     for method, *params in (
         ("eth_getBlockByNumber", "0x2", True),
@@ -92,7 +92,7 @@ def test_what_was_before_comes_from_the_other_node_word_for_word(other, fork):
     assert [log["blockNumber"] for log in logs] == ["0x2", "0x3"]
 
 
-def test_what_the_other_chain_does_later_is_not_ours(other, fork):
+def test_fork_ignores_later_upstream_blocks(other, fork):
     moment = other.ask("evm_snapshot")
     later = mint(other, other, 100)
     assert holdings(fork, other) == 7
@@ -111,7 +111,7 @@ def test_blocks_and_transactions_named_by_hash_are_asked_for_once(other, between
     questions = {
         ("eth_getBlockByHash", block["hash"], True): 1,
         ("eth_getTransactionReceipt", block["transactions"][0]): 1,
-        # These answers do not say of which block they are.
+        # These answers do not include the block's number.
         ("eth_getBlockTransactionCountByHash", block["hash"]): 2,
         ("eth_getUncleCountByBlockHash", block["hash"]): 1,
     }
@@ -123,7 +123,7 @@ def test_blocks_and_transactions_named_by_hash_are_asked_for_once(other, between
         assert len(between.asked) == requests, question
 
 
-def test_traces_of_calls_see_what_was_changed_by_hand_after_the_first_block(fork):
+def test_fork_call_traces_see_state_edits(fork):
     fork.ask("anvil_setCode", SOMEBODY, "0x600760005260206000f3")  # returns 7
     told = fork.ask("trace_call", {"to": SOMEBODY}, ["trace"], "latest")
     assert told["output"] == f"0x{7:064x}"
@@ -150,7 +150,7 @@ def test_filters_fees_and_values_cover_both_chains(other, fork):
     assert (history["oldestBlock"], history["baseFeePerGas"][:3]) == ("0x1", fees)
 
 
-def test_a_refusal_of_one_question_is_no_rate_limit(other, between, fork):
+def test_fork_does_not_retry_an_ordinary_error_as_a_rate_limit(other, between, fork):
     for error in (
         {"code": -32005, "message": "query returned more than 10000 results"},
         {"code": 3, "message": "execution reverted: rate limit exceeded", "data": "0x"},
@@ -161,7 +161,7 @@ def test_a_refusal_of_one_question_is_no_rate_limit(other, between, fork):
         assert len(between.asked) == 1
 
 
-def test_a_block_that_the_other_chain_replaces_does_not_mix_two_states(other, between, fork):
+def test_fork_detects_an_upstream_reorganisation(other, between, fork):
     answer = {"jsonrpc": "2.0", "result": {"hash": "0x" + "77" * 32, "number": "0x0"}}
 
     def replaced(calls):
@@ -189,8 +189,8 @@ def test_a_node_that_names_no_final_block_is_seldom_asked_for_it(other, between,
     assert [len(calls) for calls in between.asked] == [3, 3, 2, 3, 2, 2, 2, 3]
 
 
-def test_nothing_is_asked_twice_and_everything_at_once(other, between, fork, tmp_path):
-    """An unknown contract takes two requests: what it touches is asked for together with it."""
+def test_fork_caches_and_batches_upstream_requests(other, between, fork, tmp_path):
+    """An unknown contract takes two requests: the state that it touches is fetched together with it."""
     begun = len(between.asked)
     mint(fork, other, 5)
     assert len(between.asked) - begun <= 3
@@ -205,7 +205,7 @@ def test_nothing_is_asked_twice_and_everything_at_once(other, between, fork, tmp
 
 
 def test_contracts_find_the_hashes_of_blocks_before(other, fork):
-    """The code answers BLOCKHASH of the number that it is given."""
+    """The code returns BLOCKHASH of its argument."""
     fork.ask("anvil_setCode", SOMEBODY, "0x5f35405f5260205ff3")
     fork.ask("evm_mine")
     for number in (0, 1, 2):
@@ -213,8 +213,8 @@ def test_contracts_find_the_hashes_of_blocks_before(other, fork):
         assert found == other.ask("eth_getBlockByNumber", hex(number), False)["hash"]
 
 
-def test_what_is_gone_here_stays_gone(other, fork):
-    """Though the other chain still has it."""
+def test_fork_does_not_refetch_locally_deleted_state(other, fork):
+    """The upstream chain still has that state."""
     assert holdings(fork, other) == 7
     data = "0x" + other.interface.call("transfer", bytes.fromhex(other.accounts[1][2:]), 7).hex()
     fork.ask("anvil_impersonateAccount", SOMEBODY)
@@ -226,13 +226,13 @@ def test_what_is_gone_here_stays_gone(other, fork):
     assert fork.ask("eth_getCode", other.token, "latest") == "0x"
 
 
-def test_no_proof_is_given_of_what_our_state_root_does_not_know(other, fork):
+def test_fork_refuses_proofs_of_state_outside_its_root(other, fork):
     mint(fork, other, 5)
     assert fork.ask("eth_getProof", fork.accounts[0], [], "latest")["nonce"] == "0x3"
     assert "in no state root of ours" in fork.ask("eth_getProof", other.token, ["0x0"], "latest")
 
 
-def test_a_busy_node_is_asked_again_when_it_says(other, between, tmp_path, monkeypatch):
+def test_fork_retries_a_busy_node_and_honours_retry_after(other, between, tmp_path, monkeypatch):
     monkeypatch.setattr("raclette.dev.fork.node.PAUSE_S", 0.01)
     told, busy = [], [(429, {"retry-after": "1"}, {}), (503, {}, {}), (200, {}, {"error": {"code": -32005}})]
     between.trouble = lambda calls: busy.pop(0) if busy else None
@@ -260,7 +260,7 @@ def test_a_node_that_takes_few_calls_at_once_gets_them_one_by_one(other, between
         ((200, {}, [{"id": 0, "result": "one"}, {"id": 1, "result": {"number": 7}}]), "sent an invalid result"),
     ],
 )
-def test_why_there_is_no_beginning_is_said_in_one_line_without_secrets(between, tmp_path, answer, said):
+def test_fork_start_errors_are_one_line_without_secrets(between, tmp_path, answer, said):
     between.trouble = lambda calls: answer
     secret = between.url.replace("//", "//me:password@") + "/v3/KEY?token=TOKEN"
     with pytest.raises(Elsewhere, match=re.escape(said)) as wrong:
@@ -269,8 +269,8 @@ def test_why_there_is_no_beginning_is_said_in_one_line_without_secrets(between, 
     assert not [word for word in ("password", "KEY", "TOKEN", "\x1b", "\n") if word in str(wrong.value)]
 
 
-def test_a_state_that_the_other_node_has_forgotten_is_named(other, between, fork):
-    """The transaction that needs it may be sent again when there is a better node."""
+def test_fork_reports_pruned_upstream_state(other, between, fork):
+    """The transaction that needs it can be sent again once a node has the state."""
     gone = {"code": -32000, "message": "missing trie node 5b5b (path )"}
     between.trouble = lambda calls: (200, {}, [{"id": index, "error": gone} for index in range(len(calls))])
     pay = {"from": fork.accounts[0], "to": SOMEBODY, "value": "0x5"}
@@ -281,7 +281,7 @@ def test_a_state_that_the_other_node_has_forgotten_is_named(other, between, fork
 
 
 def test_a_chain_in_a_folder_goes_on_without_the_other_node(other, between, tmp_path):
-    """What it has seen is kept with it; for the rest somebody has to name a node, and the right one."""
+    """Fetched state is kept in the folder; other state needs the URL of a node of the same chain."""
     secret = between.url + "/v3/KEY"
     first = reopened(tmp_path, url=secret, folder=tmp_path / "mine", plan=Plan(accounts=1))
     mint(first, other, 5)
@@ -300,7 +300,7 @@ def test_a_chain_in_a_folder_goes_on_without_the_other_node(other, between, tmp_
     assert b"KEY" not in kept
 
 
-def test_a_chain_in_a_folder_asks_the_other_node_again_where_its_memory_was_deleted(other, tmp_path):
+def test_fork_refetches_state_after_its_cache_was_deleted(other, tmp_path):
     folder = tmp_path / "chain"
     first = reopened(tmp_path, folder=folder, url=other.url)
     mint(first, other, 5)
@@ -311,7 +311,7 @@ def test_a_chain_in_a_folder_asks_the_other_node_again_where_its_memory_was_dele
     again.close()
 
 
-def test_a_saved_state_has_what_changed_and_goes_where_it_belongs(other, between, tmp_path):
+def test_saved_fork_state_has_its_changes_and_loads_only_into_a_fork(other, between, tmp_path):
     first = continued(between.url, tmp_path / "memory.db", accounts=1)
     mint(first, other, 5)
     first.ask("anvil_setStorageAt", other.token, "0x0", "0x" + "00" * 32)
@@ -325,7 +325,7 @@ def test_a_saved_state_has_what_changed_and_goes_where_it_belongs(other, between
     assert "and this chain does not" in other.ask("anvil_loadState", packed)
 
 
-def test_a_damaged_memory_is_named_and_left_out(other, between, tmp_path):
+def test_damaged_fork_cache_is_reported_and_ignored(other, between, tmp_path):
     file, told = tmp_path / "memory.db", []
     continued(between.url, file).close()
     with sqlite3.connect(file) as database:
@@ -339,8 +339,8 @@ def test_a_damaged_memory_is_named_and_left_out(other, between, tmp_path):
     assert [line.split(" (")[0] for line in told] == [f"{file} is damaged and left out; delete it"] * 2
 
 
-def test_one_chain_gives_way_to_another_and_back(other, between, fork, world):
-    """As viem's `reset` and Hardhat's helpers ask, of a chain that began alone."""
+def test_reset_switches_between_a_plain_chain_and_a_fork(other, between, fork, world):
+    """Uses the calls of viem's `reset` and Hardhat's helpers, on a chain that did not start as a fork."""
     assert world.ask("anvil_nodeInfo")["forkConfig"]["forkUrl"] is None
     assert "jsonRpcUrl is missing" in world.ask("anvil_reset", {"forking": {"blockNumber": 1}})
     assert world.ask("anvil_reset", {"forking": {"blockNumber": None}}) is None
@@ -360,7 +360,7 @@ def test_one_chain_gives_way_to_another_and_back(other, between, fork, world):
     assert (world.number("eth_blockNumber"), world.ask("eth_getCode", other.token, "latest")) == (0, "0x")
 
 
-def test_whatever_a_development_chain_can_do_works_on_what_came_from_elsewhere(other, fork):
+def test_development_methods_work_on_forked_state(other, fork):
     moment = fork.ask("evm_snapshot")
     assert fork.ask("anvil_dealERC20", SOMEBODY, other.token, 100) is None
     minted = mint(fork, other, 5)["transactionHash"]
@@ -378,7 +378,7 @@ def test_whatever_a_development_chain_can_do_works_on_what_came_from_elsewhere(o
     assert "there are 1" in fork.ask("anvil_rollback", 2)
 
 
-def test_a_reorganisation_goes_back_once_also_if_its_transactions_are_from_somebody_unknown(other, fork):
+def test_fork_reorg_rolls_back_once_even_with_an_unfetched_sender(other, fork):
     stranger = "0x" + "5c" * 20
     other.ask("anvil_setBalance", stranger, hex(ETHER))
     fork.ask("anvil_mine", "0x3")
@@ -388,8 +388,8 @@ def test_a_reorganisation_goes_back_once_also_if_its_transactions_are_from_someb
     assert fork.number("eth_getBalance", SOMEBODY, "0x5") == 1
 
 
-def test_who_waits_for_a_node_hears_so_and_not_for_ever(other, between, tmp_path, monkeypatch):
-    """Others are answered meanwhile."""
+def test_fork_reports_a_slow_upstream_and_times_out(other, between, tmp_path, monkeypatch):
+    """Other requests are answered meanwhile."""
     told, silence = [], Event()
     fork = continued(between.url, tmp_path / "memory.db", told=told)
     monkeypatch.setattr("raclette.dev.fork.node.SLOW_S", 0.02)
@@ -405,7 +405,7 @@ def test_who_waits_for_a_node_hears_so_and_not_for_ever(other, between, tmp_path
     fork.close()
 
 
-def test_several_processes_keep_what_they_know_in_one_file_and_old_ones_make_room(tmp_path, monkeypatch):
+def test_fork_cache_is_shared_between_processes_and_evicts_old_files(tmp_path, monkeypatch):
     monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path))
     file = shared_file(1, 7, b"\x5b" * 32)
     first, second = Memory(file), Memory(file)
@@ -420,7 +420,7 @@ def test_several_processes_keep_what_they_know_in_one_file_and_old_ones_make_roo
     assert [each.name for each in file.parent.glob("*.db")] == [newer.name]
 
 
-def test_contracts_of_an_old_block_find_the_rules_of_their_time(between, tmp_path):
+def test_fork_of_an_old_block_uses_the_hard_fork_of_its_time(between, tmp_path):
     """Ethereum's block 12,300,000 had neither a base fee nor PUSH0."""
     word = "0x" + "5b" * 32
     block = {"number": hex(12_300_000), "hash": word, "parentHash": word, "timestamp": "0x607f0000"}

@@ -1,4 +1,4 @@
-"""Empty blocks that `hardhat_mine` appends in bulk are the blocks that mining one by one gives."""
+"""Tests of bulk mining: the empty blocks of `hardhat_mine` equal those mined one by one, also after reverts."""
 
 import asyncio
 import random
