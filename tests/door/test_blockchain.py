@@ -1,4 +1,4 @@
-"""One program keeps a chain: add, mine, verify, save, load; and nothing false gets in by any of these doors."""
+"""Tests of the library class `Blockchain`: adding data, mining, verifying, saving, loading and rejecting bad input."""
 
 import json
 import math
@@ -26,7 +26,7 @@ BOB = Identity(bytes(31) + b"b")
 
 
 def one_each(record: Record, past: History) -> bool:
-    """Everybody names one cheese."""
+    """Allow one record per author, which must name a cheese."""
     return isinstance(record.value["cheese"], str) and next(past.by(record.author), None) is None
 
 
@@ -44,7 +44,7 @@ def grown(blocks: int = 3) -> Blockchain:
     return chain
 
 
-def test_data_waits_is_mined_and_is_there() -> None:
+def test_added_data_is_pending_until_mined() -> None:
     chain = make()
     assert chain.mine_block() is None, "nothing waits"
     answer = chain.add_data({"cheese": "gruyere"})
@@ -61,7 +61,7 @@ def test_data_waits_is_mined_and_is_there() -> None:
         chain.get_data(2)
 
 
-def test_the_rule_is_asked_about_what_waits_too() -> None:
+def test_rule_is_checked_against_pending_records_too() -> None:
     chain = make()
     assert chain.add_data({"cheese": "gruyere"})
     for value in ({"cheese": "vacherin"}, {"cheese": 5}, {"milk": 1}, ["cheese"], 7, None):
@@ -74,7 +74,7 @@ def test_the_rule_is_asked_about_what_waits_too() -> None:
     assert len(chain.get_data()) == 1
 
 
-def test_a_value_has_one_form() -> None:
+def test_non_canonical_json_entry_is_invalid() -> None:
     chain = Blockchain(valid=one_each)
     spaced = sign_entry(ALICE.account, chain_id=chain.genesis.chain_id, data=b'{"cheese": "x"}')
     assert chain.submit(spaced).status is Status.INVALID
@@ -82,12 +82,12 @@ def test_a_value_has_one_form() -> None:
 
 
 class Milk(StrEnum):
-    """A text that has a name, too."""
+    """An enum whose members are strings."""
 
     COW = "cow"
 
 
-def test_a_value_comes_back_equal_or_is_refused_with_its_place() -> None:
+def test_value_round_trips_or_is_refused_with_its_path() -> None:
     chain = Blockchain()
     plain = {"": [None, True, -0.5, 1e300, 2**64 - 1, -(2**63), "Käse 🧀", {"a": {}}], "milk": Milk.COW}
     chain.add_data(plain)
@@ -130,7 +130,7 @@ def test_blocks_go_from_one_chain_to_another() -> None:
     assert ours.head == theirs.head
 
 
-def test_the_longer_branch_wins_and_what_it_lacks_waits_again() -> None:
+def test_longer_branch_wins_and_dropped_records_become_pending() -> None:
     ours, theirs = (Blockchain(identity=who) for who in (ALICE, BOB))
     ours.add_data("lonely")
     ours.mine_block()
@@ -145,7 +145,7 @@ def test_the_longer_branch_wins_and_what_it_lacks_waits_again() -> None:
 
 
 def test_a_peer_with_another_rule_of_the_same_name_makes_blocks_that_are_refused() -> None:
-    """Which is why the rule belongs to the program, not to the peer."""
+    """This is why the rule belongs to the program, not to the peer."""
 
     def anything(record: Record, past: History) -> bool:
         return True
@@ -165,7 +165,7 @@ def test_a_peer_with_another_rule_of_the_same_name_makes_blocks_that_are_refused
     assert honest.head == fine.header
 
 
-def test_a_block_of_the_future_comes_too_early() -> None:
+def test_block_with_a_future_timestamp_gets_retry() -> None:
     chain, other = make(parameters={"future_limit_s": 15}), make(BOB, parameters={"future_limit_s": 15})
     other._now = chain._clock() + 10**9 * 3600
     other.add_data({"cheese": "x"})
@@ -213,7 +213,7 @@ TWISTS: dict[str, Twist] = {
 
 
 @pytest.mark.parametrize("twist", TWISTS.values(), ids=TWISTS.keys())
-def test_a_document_that_lies_gives_no_chain(twist: Twist) -> None:
+def test_load_json_rejects_a_tampered_chain(twist: Twist) -> None:
     file = json.loads(grown().to_json())
     twist(file)
     with pytest.raises((InvalidBlock, DecodeError)):
@@ -229,7 +229,7 @@ def test_a_document_that_lies_gives_no_chain(twist: Twist) -> None:
     ]
     + [grown(1).to_json().replace('"transactions": [', '"transactions": [7, ')],
 )
-def test_what_is_no_document_is_a_decode_error(text: str) -> None:
+def test_load_json_raises_decode_error_on_malformed_input(text: str) -> None:
     with pytest.raises(DecodeError):
         Blockchain.load_json(text)
 
@@ -280,7 +280,7 @@ def test_other_ledgers_take_their_own_transactions() -> None:
         Blockchain(genesis, valid=one_each)
 
 
-def test_a_hundred_blocks_in_a_row_are_no_trouble_for_the_clock() -> None:
+def test_hundred_blocks_in_quick_succession_have_valid_timestamps() -> None:
     chain = grown(100)
     assert len(chain) == 101
     assert chain.verify_chain()
@@ -301,7 +301,7 @@ def test_damage_is_found() -> None:
 
 
 def test_the_rewards_of_a_long_chain_are_added_up_once(monkeypatch: pytest.MonkeyPatch) -> None:
-    """An explorer asks for those of any block, while the node has votes to cast."""
+    """An explorer may ask for the total at any block while the node needs its time for voting."""
     asked = []
 
     def reward(engine: object, number: int) -> int:
@@ -351,7 +351,7 @@ def test_a_block_of_several_values_has_them_all() -> None:
 
 
 def test_threads_mine_on_one_chain() -> None:
-    """Searching a nonce holds up no other thread; of blocks on one parent the first becomes the head."""
+    """The nonce search blocks no other thread; among blocks on one parent, the first becomes the head."""
     chain = Blockchain()
     parent = chain.get_last_hash()
     with ThreadPoolExecutor(4) as pool:

@@ -1,4 +1,4 @@
-"""docs/library.md does what it says: its code runs, in order, as one program."""
+"""Test that the code blocks of docs/library.md run, in order, as one program."""
 
 import re
 from pathlib import Path

@@ -1,4 +1,4 @@
-"""Peers of a small program: live nodes that find each other, agree on the data, and end cleanly."""
+"""Tests of the library class `Peer`: live nodes that connect, agree on the data and shut down cleanly."""
 
 import asyncio
 import threading
@@ -27,7 +27,7 @@ def values(peer: Peer) -> list[Any]:
 
 
 def settles(peer: Peer, condition: Callable[[], bool]) -> bool:
-    """For what no new head announces, such as links."""
+    """Poll for a condition that no new head signals, such as a change of links."""
     deadline = time.monotonic() + 20
     while not condition() and time.monotonic() < deadline:
         peer.wait_until(condition, timeout=0.05)
@@ -44,7 +44,7 @@ def group(*names: str) -> Iterator[list[Peer]]:
         yield peers
 
 
-def test_what_one_adds_all_have() -> None:
+def test_data_added_by_one_peer_reaches_all() -> None:
     with group("alice", "bob", "carol") as (alice, bob, carol):
         answer = carol.add_data({"cheese": "gruyere"})
         assert answer
@@ -59,7 +59,7 @@ def test_what_one_adds_all_have() -> None:
         assert bob.query("count") == 1
 
 
-def test_who_comes_late_gets_all_and_who_left_gets_the_rest() -> None:
+def test_late_or_reconnected_peer_catches_up() -> None:
     with group("alice", "bob") as (alice, bob):
         for number in range(5):
             assert bob.wait(alice.add_data(number))
@@ -93,7 +93,7 @@ def test_many_threads_may_add_at_once() -> None:
         def all_is_there() -> bool:
             return all(set(range(40)) <= set(values(peer)) for peer in (alice, bob))
 
-        # Two last blocks of the same work are a draw, which lasts until somebody has a reason to mine.
+        # Two tips of equal work are a tie, which lasts until a peer has new data to mine.
         for more in range(40, 60):
             if alice.wait_until(all_is_there, timeout=3):
                 break
@@ -164,7 +164,7 @@ def test_another_rule_is_another_chain() -> None:
         assert bob.peers == []
 
 
-def test_whom_one_cannot_reach_is_said() -> None:
+def test_peer_reports_connection_and_setup_errors() -> None:
     with Peer("alice") as alice:
         with Peer("gone") as gone:
             address = gone.address
@@ -181,7 +181,7 @@ def test_whom_one_cannot_reach_is_said() -> None:
         assert len([thread for thread in threading.enumerate() if thread.name.startswith("miner-")]) == 1
 
 
-def test_a_rule_that_asks_its_own_peer_says_no_instead_of_waiting_for_ever() -> None:
+def test_rule_that_calls_its_own_peer_rejects_instead_of_deadlocking() -> None:
     peers: list[Peer] = []
 
     def curious(record: Record, past: History) -> bool:
@@ -192,7 +192,7 @@ def test_a_rule_that_asks_its_own_peer_says_no_instead_of_waiting_for_ever() -> 
         assert alice.add_data(1).status is Status.INVALID
 
 
-def test_who_waits_for_an_answer_hears_that_the_peer_is_closed() -> None:
+def test_pending_call_raises_when_the_peer_is_closed() -> None:
     background, begun = Background("alice"), threading.Event()
 
     async def endless() -> None:

@@ -1,4 +1,4 @@
-"""Peers of a program find each other: through a tracker, and through the peers that they know."""
+"""Tests of peer discovery in the library API: through a tracker and through already connected peers."""
 
 from typing import Any
 
