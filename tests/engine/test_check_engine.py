@@ -1,4 +1,4 @@
-"""The exam passes engines that keep the contract and fails those that do not."""
+"""Tests of `check_engine`: it passes engines that keep the engine contract and rejects those that break it."""
 
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
@@ -41,7 +41,7 @@ def test_an_engine_with_a_hidden_counter_is_not_pure() -> None:
         check_engine(Impure, parameters)
 
 
-def test_an_engine_whose_codec_trips_over_garbage_fails() -> None:
+def test_exam_rejects_engine_whose_decoder_raises_other_errors() -> None:
     class Fragile(PbftEngine):
         def decode(self, payload: bytes) -> Message:
             if len(payload) == 40:
@@ -72,7 +72,7 @@ def test_an_engine_that_swallows_unknown_parameters_fails() -> None:
         check_engine(lenient, parameters)
 
 
-def test_an_engine_whose_votes_add_up_otherwise_when_handed_over_together_fails() -> None:
+def test_exam_rejects_engine_that_miscounts_batched_votes() -> None:
     class Careless(PbftEngine):
         def handle(self, event: Event) -> tuple[Effect, ...]:
             return super().handle(event._replace(votes=event.votes[:1]) if isinstance(event, Gathered) else event)
@@ -81,7 +81,7 @@ def test_an_engine_whose_votes_add_up_otherwise_when_handed_over_together_fails(
         check_engine(Careless, parameters)
 
 
-def test_an_engine_that_says_more_of_a_vote_than_the_message_does_fails() -> None:
+def test_exam_rejects_engine_whose_ballot_depends_on_the_receiver() -> None:
     class Biased(PbftEngine):
         def ballot(self, message: Message) -> Ballot | None:
             ballot = super().ballot(message)
@@ -91,7 +91,7 @@ def test_an_engine_that_says_more_of_a_vote_than_the_message_does_fails() -> Non
         check_engine(Biased, parameters)
 
 
-def test_an_engine_that_counts_a_vote_for_somebody_else_fails() -> None:
+def test_exam_rejects_engine_that_attributes_a_vote_to_another_author() -> None:
     class Generous(PbftEngine):
         def ballot(self, message: Message) -> Ballot | None:
             ballot = super().ballot(message)
@@ -122,8 +122,8 @@ def test_an_engine_whose_verdict_on_a_header_depends_on_its_past_fails() -> None
 
 
 @pytest.mark.long
-def test_an_engine_that_breaks_at_the_end_of_a_range_fails() -> None:
-    """Nobody has chosen this value yet, but a genesis may."""
+def test_exam_rejects_engine_that_fails_at_a_parameter_bound() -> None:
+    """No configuration uses this value yet, but a genesis may."""
 
     def narrow(setup: EngineSetup) -> PbftEngine:
         engine = PbftEngine(setup)
@@ -144,8 +144,8 @@ def test_an_engine_that_signs_and_keeps_no_record_fails() -> None:
         check_engine(Forgetful, parameters)
 
 
-def test_an_engine_that_mixes_up_what_it_says_only_in_trouble_fails() -> None:
-    """Its first leader has to be silent before anybody changes the view."""
+def test_exam_rejects_engine_that_misdecodes_view_changes() -> None:
+    """View changes occur only if the first leader is silent."""
 
     class Confused(PbftEngine):
         def decode(self, payload: bytes) -> Message:

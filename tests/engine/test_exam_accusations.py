@@ -1,4 +1,4 @@
-"""The exam notices who convicts a liar only if its words come in the right order."""
+"""Tests that the exam rejects engines that detect equivocation in only one message order."""
 
 from collections.abc import Sequence
 from typing import Any
@@ -15,7 +15,7 @@ from raclette.protocols.simplex.statements import Phase
 
 @pytest.fixture(scope="module")
 def world() -> ExamWorld:
-    """The first leader falls silent, so that the others give up its turns."""
+    """A run whose first leader is silent, so that the others skip its iterations."""
 
     def parameters(ids: Sequence[bytes]) -> dict[str, Any]:
         return {"validators": ["0x" + node_id.hex() for node_id in ids], "delta_ms": 100}
@@ -25,12 +25,12 @@ def world() -> ExamWorld:
     return world
 
 
-def test_simplex_convicts_in_any_order(world: ExamWorld) -> None:
+def test_simplex_detects_equivocation_in_any_order(world: ExamWorld) -> None:
     check_accusations(world)
 
 
-def test_who_compares_in_one_order_only_fails(world: ExamWorld, monkeypatch: pytest.MonkeyPatch) -> None:
-    """Who has given an iteration up may not finalize it, nor the other way round."""
+def test_exam_rejects_order_dependent_conflict_check(world: ExamWorld, monkeypatch: pytest.MonkeyPatch) -> None:
+    """A replica must not both give up and finalize an iteration, in either order."""
 
     def contradicts(first: Phase, first_hash: bytes, second: Phase, second_hash: bytes) -> bool:
         return (first, second) == (Phase.DUMMY, Phase.FINALIZED)
@@ -40,7 +40,7 @@ def test_who_compares_in_one_order_only_fails(world: ExamWorld, monkeypatch: pyt
         check_accusations(world)
 
 
-def test_evidence_that_convicts_in_one_order_only_fails(world: ExamWorld, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_exam_rejects_evidence_valid_in_one_order_only(world: ExamWorld, monkeypatch: pytest.MonkeyPatch) -> None:
     def careless(first: Vote, second: Vote) -> bytes:
         return evidence.encode_evidence(first, second if first.phase <= second.phase else first)
 

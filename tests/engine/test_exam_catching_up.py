@@ -1,4 +1,4 @@
-"""The exam's part about catching up passes those who take true blocks only, and always, and fails the others."""
+"""Tests of the exam's catch-up checks: an engine must accept every valid block, accept no other, and retry fetches."""
 
 from collections.abc import Sequence
 from typing import Any
@@ -26,12 +26,12 @@ def examine(engine: type[PbftEngine]) -> None:
     check_catching_up(exam)
 
 
-def test_pbft_catches_up_whatever_it_is_told() -> None:
+def test_pbft_catches_up_despite_invalid_answers() -> None:
     examine(PbftEngine)
 
 
-def test_who_condemns_a_header_for_a_false_body_fails() -> None:
-    """Bitcoin's CVE-2012-2459: one false list of transactions, and the true block was lost for good."""
+def test_exam_rejects_engine_that_bans_header_after_bad_body() -> None:
+    """Bitcoin's CVE-2012-2459: one invalid transaction list made nodes reject the valid block permanently."""
 
     class Unforgiving(PbftEngine):
         def __init__(self, setup: EngineSetup) -> None:
@@ -50,7 +50,7 @@ def test_who_condemns_a_header_for_a_false_body_fails() -> None:
         examine(Unforgiving)
 
 
-def test_who_remembers_a_certificate_without_its_block_fails() -> None:
+def test_exam_rejects_engine_that_caches_certificates_without_their_block() -> None:
     class Hasty(PbftEngine):
         def __init__(self, setup: EngineSetup) -> None:
             super().__init__(setup)
@@ -65,7 +65,7 @@ def test_who_remembers_a_certificate_without_its_block_fails() -> None:
         examine(Hasty)
 
 
-def test_who_asks_only_once_fails() -> None:
+def test_exam_rejects_engine_that_never_retries_a_fetch() -> None:
     class Shy(PbftEngine):
         has_asked = False
 

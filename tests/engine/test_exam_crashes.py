@@ -1,4 +1,4 @@
-"""The exam crashes engines between two effects, and notices what they forget."""
+"""Tests of the exam's crash checks: it crashes engines between two effects and detects lost records."""
 
 from collections.abc import Sequence
 from functools import partial
@@ -20,7 +20,7 @@ def parameters(ids: Sequence[bytes]) -> dict[str, Any]:
 
 
 def crash(factory: EngineFactory, told: EngineFactory = make_engine) -> None:
-    """Let engines that `told` has made live through the histories; those that come back are the factory's."""
+    """Record runs of engines from `told`, and check crashes after which `factory` restarts them."""
     worlds = [ExamWorld(told, parameters, silent=silent) for silent in (None, 0)]
     for world in worlds:
         world.run()
@@ -31,7 +31,7 @@ def crash(factory: EngineFactory, told: EngineFactory = make_engine) -> None:
     ("record", "claim"),
     [("vote", "does not equivocate"), ("prepared", "stays final"), ("view", "does not equivocate")],
 )
-def test_an_engine_that_does_not_read_a_record_again_fails(record: str, claim: str) -> None:
+def test_exam_rejects_engine_that_ignores_a_record_on_restart(record: str, claim: str) -> None:
     def forgetful(setup: EngineSetup) -> PbftEngine:
         kept = {key: value for key, value in setup.records.items() if key.split(b"/")[0] != record.encode()}
         return PbftEngine(setup._replace(records=kept))
@@ -40,7 +40,7 @@ def test_an_engine_that_does_not_read_a_record_again_fails(record: str, claim: s
         crash(forgetful)
 
 
-def test_an_engine_that_writes_down_what_it_has_said_only_afterwards_fails() -> None:
+def test_exam_rejects_engine_that_persists_after_sending() -> None:
     class Hasty(PbftEngine):
         def handle(self, event: Event) -> tuple[Effect, ...]:
             return tuple(sorted(super().handle(event), key=lambda effect: isinstance(effect, Persist)))

@@ -1,4 +1,4 @@
-"""The exam notices who counts somebody twice that stands in a list twice."""
+"""Tests that the exam rejects engines that count a duplicate list entry twice towards a quorum."""
 
 from collections.abc import Sequence
 from typing import Any

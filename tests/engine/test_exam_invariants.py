@@ -1,4 +1,4 @@
-"""The exam of a named protocol runs that protocol's own invariants and adversary."""
+"""Tests that the exam of a named protocol runs that protocol's own invariants and adversary."""
 
 from functools import partial
 

@@ -1,4 +1,4 @@
-"""The exam notices whose head depends on what came first."""
+"""Tests that the exam rejects engines whose head or decisions depend on the order of messages."""
 
 from collections.abc import Sequence
 
@@ -16,7 +16,7 @@ from raclette.protocols.nakamoto.waiting import Waiting, WaitingRoom
 
 @pytest.fixture(scope="module")
 def worlds() -> list[ExamWorld]:
-    """In the second one nobody hears one miner, so that another chain grows there."""
+    """Two runs; in the second one miner is silent, so that a different chain grows."""
     parameters = {"time_refresh_ms": 200, "initial_difficulty": 16, "minimum_difficulty": 8}
     worlds = [ExamWorld(make_engine, parameters, silent=silent) for silent in (None, 0)]
     for world in worlds:
@@ -28,7 +28,7 @@ def test_nakamoto_finds_the_heaviest_branch_in_any_order(worlds: list[ExamWorld]
     check_orders(*worlds)
 
 
-def test_who_forgets_what_waits_for_its_parent_fails(worlds: list[ExamWorld], monkeypatch: pytest.MonkeyPatch) -> None:
+def test_exam_rejects_engine_that_drops_orphan_blocks(worlds: list[ExamWorld], monkeypatch: pytest.MonkeyPatch) -> None:
     def forget(self: WaitingRoom, parent_hash: bytes) -> list[Waiting]:
         return []
 
@@ -37,7 +37,7 @@ def test_who_forgets_what_waits_for_its_parent_fails(worlds: list[ExamWorld], mo
         check_orders(*worlds)
 
 
-def test_who_follows_what_came_last_fails(worlds: list[ExamWorld], monkeypatch: pytest.MonkeyPatch) -> None:
+def test_exam_rejects_latest_block_as_head(worlds: list[ExamWorld], monkeypatch: pytest.MonkeyPatch) -> None:
     def latest(self: BlockTree, entry: Entry) -> Entry:
         return entry
 
@@ -46,8 +46,8 @@ def test_who_follows_what_came_last_fails(worlds: list[ExamWorld], monkeypatch: 
         check_orders(*worlds)
 
 
-def test_who_drops_what_is_said_of_the_next_height_fails(monkeypatch: pytest.MonkeyPatch) -> None:
-    """What the others say of it comes early to whoever decides the last one a little late."""
+def test_exam_rejects_engine_that_drops_messages_of_the_next_height(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Such messages arrive early at a replica that decides the previous height slightly late."""
     parameters = {"seats": 10, "entry_window_ms": 20, "round_timeout_ms": 1_000}
 
     def roll(ids: Sequence[bytes]) -> tuple[Member, ...]:

@@ -1,4 +1,4 @@
-"""The exam notices what a signature leaves out: whoever passes the message on could make another one of it."""
+"""Tests that the exam detects message fields that no signature covers, which a relaying peer could alter."""
 
 from collections.abc import Sequence
 from typing import Any
@@ -15,7 +15,7 @@ from raclette.protocols.pbft.statement import Statement
 
 
 def examine() -> None:
-    """What replicas say when their first leader has fallen silent."""
+    """Check the signatures of the messages that replicas send when their first leader is silent."""
 
     def parameters(ids: Sequence[bytes]) -> dict[str, Any]:
         return {"validators": ["0x" + node_id.hex() for node_id in ids], "checkpoint_interval": 4, "window": 16}
@@ -27,12 +27,12 @@ def examine() -> None:
     check_signatures(world[1].engine, messages, world.signatures.holds)
 
 
-def test_pbft_signs_all_that_it_says() -> None:
+def test_pbft_signatures_cover_whole_messages() -> None:
     examine()
 
 
 @pytest.mark.parametrize("forgotten", ["view", "height", "kind"])
-def test_a_vote_that_could_be_another_is_noticed(forgotten: str, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_exam_detects_an_unsigned_vote_field(forgotten: str, monkeypatch: pytest.MonkeyPatch) -> None:
     whole = Committee.prepare_digest
 
     def partial(self: Committee, statement: Statement) -> bytes:
@@ -45,8 +45,8 @@ def test_a_vote_that_could_be_another_is_noticed(forgotten: str, monkeypatch: py
         examine()
 
 
-def test_a_proof_that_could_be_taken_out_of_a_word_is_noticed(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Who leaves a view says which block it holds prepared. Without that the next leader may put another one there."""
+def test_exam_detects_an_unsigned_certificate_in_a_view_change(monkeypatch: pytest.MonkeyPatch) -> None:
+    """A view change names the sender's prepared block; without it the next leader could propose another one."""
     whole = Codec.view_change_content
 
     def partial(self: Codec, view: int, checkpoint: Certificate | None, prepared: Certificate | None) -> bytes:
