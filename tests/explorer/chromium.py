@@ -1,4 +1,4 @@
-"""A page in headless Chromium, driven by its own protocol over two pipes: no port, no driver to install."""
+"""Driver for a page in headless Chromium, over the DevTools protocol on two pipes: no port, nothing to install."""
 
 import json
 import os
@@ -7,7 +7,7 @@ import subprocess
 from typing import Any
 
 CHROMIUM = shutil.which("chromium") or shutil.which("google-chrome") or shutil.which("chrome")
-# The browser's own services look nothing up: only this machine has names.
+# Disable the browser's background services, and resolve no host name but localhost.
 FLAGS = (
     "--headless --disable-gpu --disable-quic --no-first-run --disable-background-networking --disable-component-update "
     "--disable-sync --host-resolver-rules='MAP * ~NOTFOUND, EXCLUDE localhost, EXCLUDE 127.0.0.1'"
@@ -16,7 +16,7 @@ FLAGS = (
 
 
 class Page:
-    """Ends with its browser. `errors` are what its scripts threw."""
+    """A page in a browser of its own. `errors` collects the exceptions of its scripts."""
 
     def __init__(self, folder: Any, *, width: int = 1200, height: int = 900) -> None:
         assert CHROMIUM is not None
@@ -37,7 +37,7 @@ class Page:
         self.call("Page.enable")
 
     def call(self, method: str, **parameters: Any) -> Any:
-        """Ask the browser, and wait for its answer."""
+        """Send a DevTools command and return its result."""
         self._number += 1
         asked = {"id": self._number, "method": method, "params": parameters}
         if self._session:
@@ -50,23 +50,23 @@ class Page:
         return said["result"]
 
     def open(self, address: str) -> None:
-        """Until it is loaded."""
+        """Navigate to `address` and wait until it is loaded."""
         self.call("Page.navigate", url=address)
         self.ask("new Promise(done => document.readyState === 'complete' ? done() : addEventListener('load', done))")
 
     def ask(self, script: str) -> Any:
-        """The value of an expression, or of the promise that it is."""
+        """Evaluate an expression and return its value, awaiting it if it is a promise."""
         answer = self.call("Runtime.evaluate", expression=script, awaitPromise=True, returnByValue=True)
         assert "exceptionDetails" not in answer, answer
         return answer["result"].get("value")
 
     def press(self, key: str) -> None:
-        """A key, by its name."""
+        """Press and release the named key."""
         self.call("Input.dispatchKeyEvent", type="keyDown", key=key)
         self.call("Input.dispatchKeyEvent", type="keyUp", key=key)
 
     def close(self) -> None:
-        """Send the browser home."""
+        """Terminate the browser."""
         self._browser.terminate()
         self._browser.wait()
         os.close(self._out)

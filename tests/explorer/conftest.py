@@ -1,4 +1,4 @@
-"""A development chain with a story: alice pays bob, and makes a token."""
+"""Fixture for the explorer tests: a development chain with one payment and one token contract."""
 
 import pytest
 from dev_world import World

@@ -1,4 +1,4 @@
-"""The same pages over chains that other protocols decide, here simulated: why a block stands, and who signed it."""
+"""Tests of the explorer's consensus pages on simulated chains: why a block is final, and its signers."""
 
 import asyncio
 import re
@@ -23,7 +23,7 @@ from raclette.sim.simulate import Simulation, view_of
 
 
 class Visitor:
-    """Reads the explorer of a simulated node."""
+    """Client of a simulated node's explorer."""
 
     def __init__(self, view, **settings):
         backend = SimpleNamespace(view=view, host_info=lambda: {"name": "node-0"})
@@ -51,19 +51,19 @@ def test_a_block_is_final_because_a_quorum_signed_it(protocol):
     assert told.count("has signed") >= 3
     told = visitor.read("consensus")
     assert "Signatures" in told
-    # Nobody was, however many have led in turn.
+    # No leader was replaced; regular rotation does not count.
     assert ("Leaders replaced so far 0" in told) is (protocol in ("pbft", "simplex", "hotstuff"))
     assert ("Current leader" in told) is (protocol != "mysticeti")
 
 
 @pytest.mark.parametrize(("protocol", "witness"), [("hotstuff", 1), ("mysticeti", 0)])
-def test_who_contradicts_itself_is_named_with_the_proof(protocol, witness):
-    """In hotstuff only leaders hear votes, so not every node holds the proof."""
+def test_explorer_names_an_equivocator_with_the_proof(protocol, witness):
+    """In hotstuff only leaders receive votes, so not every node holds the proof."""
     told = run(protocol, witness, liars={3: LiarSpec("equivocate", (("lie_percent", 100),))}).read("consensus")
     assert "signed two conflicting messages. Its own signatures prove it" in told
 
 
-def test_an_elected_block_names_its_rivals_and_who_voted_for_whom():
+def test_elected_block_shows_its_rivals_and_their_voters():
     visitor = run("ballot", blocks=4, duration=SECOND)
     told = visitor.read("block/2")
     assert "stood for election" in told
@@ -71,14 +71,14 @@ def test_an_elected_block_names_its_rivals_and_who_voted_for_whom():
     assert "4 votes" in visitor.read("consensus")
 
 
-def test_a_committee_of_another_day_is_not_measured_by_that_of_now():
-    """Hybrid: two of four vouch for a block, and that is enough."""
+def test_hybrid_block_is_judged_by_the_committee_of_its_day():
+    """Two of the four nodes sign the block, which is that committee's quorum."""
     told = run("hybrid").read("block/1")
     assert "The committee of its day has agreed" in told
     assert "2 are needed" in told
 
 
-def test_accounts_have_the_names_that_people_here_use():
+def test_explorer_shows_configured_and_registered_account_names():
     simulation = Simulation(SimConfig(nodes=4, seed=5, workload=Workload(count=3)))
     simulation.run()
     visitor = Visitor(view_of(simulation.world.hosts[0]), names={sample_key(1).address: "alice"})
@@ -87,7 +87,7 @@ def test_accounts_have_the_names_that_people_here_use():
     assert "registered as sample-1" in visitor.read(f"account/0x{sample_key(1).address.hex()}")
 
 
-def test_the_wait_for_finality_is_measured_while_somebody_looks():
+def test_stopwatch_measures_time_from_acceptance_to_finality():
     clock = iter([1.0, 3.5, 4.0]).__next__
     watch = Stopwatch(clock)
     sent = SimpleNamespace(hash=b"a")
@@ -101,7 +101,7 @@ def test_the_wait_for_finality_is_measured_while_somebody_looks():
     assert watch.seconds == 3.0
 
 
-def test_a_mined_block_is_as_safe_as_what_lies_on_it():
+def test_mined_block_shows_its_reversal_risk():
     visitor = run("nakamoto", blocks=6, duration=SECOND)
     assert "with 25 % of the hash power" in visitor.read("block/1")
     assert "Hashes for a block" in visitor.read("consensus")
@@ -129,7 +129,7 @@ def test_the_chance_to_undo_a_block_is_that_of_the_paper():
         ("evm", "", "called"),
     ],
 )
-def test_every_ledger_has_its_own_words(ledger, place, told):
+def test_explorer_pages_work_for_every_ledger(ledger, place, told):
     visitor = run("pbft", ledger=ledger)
     assert told in visitor.read(place)
     seen, waiting = set(), [place]

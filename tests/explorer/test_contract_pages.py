@@ -1,4 +1,4 @@
-"""Contracts on the explorer's pages: what they say, what one can ask them, and that a text is what was compiled."""
+"""Tests of the explorer's contract pages: decoded calls, call forms, and source verification."""
 
 import json
 import re
@@ -10,7 +10,7 @@ from raclette.ledgers.evm.contracts import contract_called
 from raclette.ledgers.evm.metadata import digest_of_file, notes_digest, proven_sources
 from raclette.primitives.hashing import keccak256
 
-# Answers 7 to everybody, in the way of a compiler: creation code, what stays, and the digest of the compiler's notes.
+# A contract that always returns 7, laid out like compiler output: creation code, runtime code and metadata digest.
 SOURCE = "// seven, always\n"
 NOTES = json.dumps({"sources": {"contracts/Seven.sol": {"keccak256": "0x" + keccak256(SOURCE.encode()).hex()}}})
 RUNTIME = bytes.fromhex("60075f5260205ff3") + b"\x64ipfs\x58\x22\x12\x20" + digest_of_file(NOTES.encode()) + b"\x00\x33"
@@ -33,7 +33,7 @@ def test_a_payment_in_tokens_reads_like_one_in_coins(world):
     assert "State changes" in words(page)
 
 
-def test_a_contract_answers_in_a_form(world):
+def test_contract_form_calls_a_view_function(world):
     query = urlencode({"function": "balanceOf(address)", "0": world.accounts[5]})
     told = words(world.visit(f"/account/{world.token}?{query}"))
     assert re.search(r"balanceOf\(address\) (\w+ )?0 ", told), told
@@ -41,7 +41,7 @@ def test_a_contract_answers_in_a_form(world):
     assert "There is no account 'nobody'" in words(world.visit(f"/account/{world.token}?{query}"))
 
 
-def test_what_costs_something_is_prepared_and_left_to_the_wallet(world):
+def test_contract_form_prepares_a_transaction_for_the_wallet(world):
     before = world.number("eth_blockNumber")
     query = urlencode({"function": "mint(address,uint256)", "0": world.accounts[1], "1": "5"})
     page = world.visit(f"/account/{world.token}?{query}")
@@ -50,13 +50,13 @@ def test_what_costs_something_is_prepared_and_left_to_the_wallet(world):
     assert world.number("eth_blockNumber") == before
 
 
-def test_names_from_contracts_stay_text(world):
+def test_names_from_contracts_are_html_escaped(world):
     page = world.visit(f"/account/{world.token}?function=name()")
     assert "&lt;b&gt;Cheese&lt;/b&gt;" in page.text
     assert "<b>Cheese" not in page.text
 
 
-def test_a_refusal_is_told_in_the_words_of_the_contract(world):
+def test_explorer_shows_the_revert_reason(world):
     bob = bytes.fromhex(world.accounts[1][2:])
     receipt = call(world, "transfer", bob, 10**30, gas="0x30000")
     told = words(world.visit(f"/transaction/{receipt['transactionHash']}"))
@@ -64,13 +64,13 @@ def test_a_refusal_is_told_in_the_words_of_the_contract(world):
     assert re.search(r"sent 0x709979…79C8 1,000,000,000,000 CHS It failed", words(world.visit()))
 
 
-def test_a_symbol_does_not_turn_around_what_stands_beside_it(world):
+def test_token_symbol_cannot_reverse_text_direction(world):
     address, _ = world.create("Token", "Cheese", "\u202eSHC")
     page = world.visit(f"/account/{address}?function=symbol()")
     assert "Its token SHC" in words(page)
 
 
-def test_a_file_tells_what_a_contract_understands_and_proves_its_source(world):
+def test_uploaded_artifact_supplies_the_abi_and_verifies_the_source(world):
     address = world.send(data="0x" + CREATION.hex())["contractAddress"]
     assert "No ABI is known" in words(world.visit(f"/account/{address}"))
     files = [("files", ("Seven.json", json.dumps(ARTIFACT))), ("files", ("Seven.sol", SOURCE))]
@@ -81,20 +81,20 @@ def test_a_file_tells_what_a_contract_understands_and_proves_its_source(world):
     assert "contracts/Seven.sol // seven, always" in page
 
 
-def test_another_text_is_not_what_was_compiled():
+def test_changed_source_or_metadata_fails_verification():
     assert proven_sources(RUNTIME, NOTES, {"a": SOURCE}) == {"contracts/Seven.sol": SOURCE}
     assert proven_sources(RUNTIME, NOTES, {"a": SOURCE + " "}) == {}
     assert proven_sources(RUNTIME, NOTES + " ", {"a": SOURCE}) == {}
     assert notes_digest(contract_called("Token").code[:8]) is None
 
 
-def test_a_file_that_is_none_is_refused_with_the_reason(world):
+def test_upload_without_a_contract_is_refused_with_the_reason(world):
     answer = world._client.post("/explorer/contracts", files=[("files", ("a.json", "{}"))])
     assert answer.status_code == 400
     assert "a.json has no contract with code" in words(answer)
 
 
-def test_an_account_shows_its_tokens_and_what_it_did_and_a_token_who_has_it(world):
+def test_explorer_shows_token_balances_activity_and_holders(world):
     call(world, "mint", bytes.fromhex(world.accounts[3][2:]), 3 * 10**18)
     page = words(world.visit(f"/account/{world.accounts[3]}"))
     assert re.search(r"CHS 0x\w+…\w+ : 3 CHS", page)

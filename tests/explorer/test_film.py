@@ -1,4 +1,4 @@
-"""A run as a film: what people are told of it, and a page that opens anywhere."""
+"""Tests of the film, a self-contained page that replays a simulated run: its narration, data and controls."""
 
 import json
 import re
@@ -42,7 +42,7 @@ def crash():
     return film_of("pbft-crash")
 
 
-def test_the_story_of_a_crashed_leader_is_told_in_its_order(crash):
+def test_film_narrates_a_leader_crash_in_order(crash):
     film, _ = crash
     assert turns(film) == [
         "Node 2 finalises block 1: it can no longer be reverted.",
@@ -65,7 +65,7 @@ def test_a_block_of_the_film_says_what_was_paid(crash):
     assert all(re.fullmatch(r"Account \d+ paid [\d,]+ wei to account \d+", sentence) for sentence in told)
 
 
-def test_a_pool_that_hides_its_blocks_stands_on_them_alone_until_it_shows_them():
+def test_film_shows_withheld_blocks_only_at_the_attacker_until_published():
     changes = {"liars[0].confirmations": 2, "stop.blocks": 12, "stop.settle": "1s", "checkers": ["agreement"]}
     film, _ = film_of("nakamoto-majority", changes)
     first, *_ = hidden = [text for text in turns(film) if "withholds it" in text]
@@ -76,16 +76,16 @@ def test_a_pool_that_hides_its_blocks_stands_on_them_alone_until_it_shows_them()
     assert scenes.known_to(0)[block] < shown[0].time <= min(scenes.known_to(node)[block] for node in range(1, 5))
 
 
-def test_a_graph_is_shown_as_the_chain_that_comes_out():
-    """Its vertices are told, and are no blocks."""
+def test_film_shows_a_dag_as_the_resulting_chain():
+    """The DAG's vertices are narrated but not drawn as blocks."""
     film, _ = film_of("mysticeti-equivocate", {"workload.count": 4, "stop.seconds": 1})
     blocks = film.scenes.blocks[1:]
     assert [block.parent for block in blocks] == [block.height - 1 for block in blocks]
     assert any("references the proposals that it has seen" in step.text for step in film.steps)
 
 
-def test_a_lie_that_nobody_heard_is_told_all_the_same():
-    """The hunt draws such runs: this one's liar speaks into a broken line."""
+def test_film_narrates_an_equivocation_that_was_not_delivered():
+    """The hunt generates such runs; in this one the Byzantine node sends over a broken link."""
     tactic = tactic_of("pbft", 3)
     replay, recorder = Replay(tactic, tactic.draw("pbft", 123)), FilmRecorder()
     film = film_finding(replay, run_schedule(tactic, replay.schedule, sink=recorder), recorder, "")
@@ -93,7 +93,7 @@ def test_a_lie_that_nobody_heard_is_told_all_the_same():
 
 
 def test_ten_thousand_nodes_are_shown_by_region_and_none_is_lost():
-    """Two blocks of one height travel from two regions, and everybody goes on from the one that came first."""
+    """Two blocks of one height spread from two regions, and each node follows the one that it received first."""
     nodes, mine = 10_000, [node % 3 == 0 for node in range(10_000)]
     near, far = (
         [SECOND + 1_000_000 * (1 + node % 90 + 200 * (here is not home)) for node, here in enumerate(mine)]
@@ -119,14 +119,14 @@ def test_ten_thousand_nodes_are_shown_by_region_and_none_is_lost():
     assert last == {0: {1: sum(mine)}, 1: {2: nodes - sum(mine)}}
 
 
-def test_without_a_network_too_the_attacker_stands_on_what_it_hides():
+def test_film_of_a_mining_race_shows_the_attacker_on_its_withheld_block():
     film, _ = film_of("selfish-race", {"attacker.blocks": 40, "checkers": ["common-prefix"]})
     hidden = next(step for step in film.steps if "withholds it" in step.text)
     stands = [stand for stand in film.scenes.heads if stand.time == hidden.time]
     assert [(stand.actor, stand.block) for stand in stands] == [(0, hidden.block)]
 
 
-def test_of_too_many_messages_those_about_blocks_and_turning_points_stay(crash, monkeypatch):
+def test_film_keeps_block_messages_when_it_drops_excess_messages(crash, monkeypatch):
     film, _ = crash
     monkeypatch.setattr("raclette.explorer.film.page.HEARD_MAX", 60)
     data = data_of(draw_film(film))
@@ -137,7 +137,7 @@ def test_of_too_many_messages_those_about_blocks_and_turning_points_stay(crash, 
     assert sum(1 for role, _ in kept if data["roles"][role]["name"] == "new block") >= len(proposals)
 
 
-def test_what_people_write_stays_text_in_the_page_and_in_its_data():
+def test_film_escapes_user_text_in_the_page_and_its_data():
     title = "</script><script>alert('x')</script><!--"
     film, _ = film_of("selfish-race", {"attacker.blocks": 200, "checkers": ["common-prefix"]}, title=title, intro=title)
     page = draw_film(film)
@@ -156,11 +156,11 @@ def test_without_scripts_the_page_has_the_turning_points_and_a_picture(crash):
 
 
 @pytest.mark.skipif(CHROMIUM is None, reason="needs Chromium")
-def test_by_keys_and_clicks_one_is_shown_what_happened(crash, tmp_path):
+def test_film_responds_to_keys_and_clicks(crash, tmp_path):
     (tmp_path / "run.html").write_text(draw_film(crash[0]))
     page = Page(tmp_path / "profile")
     try:
-        # Who wants nothing to move is led straight to each turning point.
+        # With reduced motion, the page jumps straight to each turning point.
         page.call("Emulation.setEmulatedMedia", features=[{"name": "prefers-reduced-motion", "value": "reduce"}])
         page.open((tmp_path / "run.html").as_uri())
         told = "document.getElementById('now').textContent"

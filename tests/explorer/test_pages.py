@@ -1,4 +1,4 @@
-"""What people find on the explorer's pages, read as they are without any script."""
+"""Tests of the explorer's pages: content without scripts, search, access control and live updates."""
 
 import re
 from html import unescape
@@ -8,7 +8,7 @@ from chromium import CHROMIUM, Page
 
 
 def words(page):
-    """What stands there, without its markup."""
+    """Return the page's text without markup."""
     return re.sub(r"\s+", " ", unescape(re.sub(r"<[^>]*>", " ", page.text)))
 
 
@@ -23,8 +23,8 @@ def test_a_payment_is_told_in_a_sentence_with_links(world):
     assert "21,000 gas" in told
 
 
-def test_every_link_leads_somewhere(world):
-    """Whoever clicks through all pages meets none that is missing or broken."""
+def test_explorer_has_no_broken_links(world):
+    """Crawls every page that is reachable from the front page."""
     seen, waiting = set(), [""]
     while waiting:
         place = waiting.pop()
@@ -57,7 +57,7 @@ def test_the_search_finds_a_transaction_by_its_hash(world):
 
 
 @pytest.mark.parametrize("place", ["/nothing", "/block/99", "/block/x", "/transaction/0x12", "/search?q=<script>"])
-def test_what_is_not_there_is_said_on_a_page(world, place):
+def test_explorer_answers_unknown_paths_with_a_404_page(world, place):
     page = world.visit(place)
     assert page.status_code == 404
     assert "<script>" not in page.text
@@ -69,7 +69,7 @@ def test_a_browser_at_the_bare_address_is_led_to_the_explorer_and_a_health_check
     assert world._client.get("/").status_code == 200
 
 
-def test_strangers_are_kept_out_as_from_the_methods(world):
+def test_explorer_refuses_foreign_origins_and_hosts(world):
     assert world.visit(origin="https://evil.example").status_code == 403
     assert world.visit(host="evil.example").status_code == 403
 
@@ -79,7 +79,7 @@ def test_a_query_has_a_bounded_number_of_fields(world):
     assert found == [303, 400]
 
 
-def test_whoever_stays_sees_the_next_block(world):
+def test_live_stream_delivers_the_next_block(world):
     with world._client.stream("GET", "/explorer/live", timeout=20) as page:
         lines = page.iter_lines()
         assert next(lines).startswith("retry")
@@ -88,7 +88,7 @@ def test_whoever_stays_sees_the_next_block(world):
         assert next(line for line in lines if pan in line)
 
 
-def test_what_waits_can_be_read(world):
+def test_explorer_lists_pending_and_queued_transactions(world):
     world.ask("evm_setAutomine", False)
     try:
         world.ask("eth_sendTransaction", {"from": world.accounts[4], "to": world.accounts[1], "value": hex(10**18)})
@@ -100,7 +100,7 @@ def test_what_waits_can_be_read(world):
 
 
 @pytest.mark.skipif(CHROMIUM is None, reason="no Chromium")
-def test_the_next_block_does_not_disturb_whoever_reads(world, tmp_path):
+def test_live_update_keeps_focus_and_scroll_position(world, tmp_path):
     page = Page(tmp_path, width=500)
     try:
         page.open(world.url + "/explorer")

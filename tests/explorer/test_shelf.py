@@ -1,4 +1,4 @@
-"""Whose word counts for a contract's name: the operator's and the code's for everybody, a visitor's for himself."""
+"""Tests of trust in contract artifacts: the operator's and verified ones are public, a visitor's stay private."""
 
 import asyncio
 import json
@@ -28,7 +28,7 @@ def artifact(name="Forged", abi=FORGED_ABI, code=CREATION, **more):
 
 
 def post(world, client, address, *files):
-    """As the form of a contract's page does."""
+    """Upload files as the form on a contract's page does."""
     told = client.post(
         world.url + "/explorer/contracts",
         data={"back": f"account/{address}"},
@@ -37,7 +37,7 @@ def post(world, client, address, *files):
     assert told.status_code == 303, told.text
 
 
-def test_code_matches_only_where_the_compiler_left_room():
+def test_code_match_ignores_only_immutables_and_library_addresses():
     token = contract_called("Token")
     runtime = token.code[-2_000:]
     assert is_made_by(token.code, runtime)
@@ -51,7 +51,7 @@ def test_code_matches_only_where_the_compiler_left_room():
     assert is_made_by(b"\0" + library % bytes(20), library % (b"a" * 20))
 
 
-def test_explorer_shows_a_visitors_names_to_him_alone(world):
+def test_explorer_shows_uploaded_names_only_to_the_uploader(world):
     address = world.send(data="0x" + CREATION.hex())["contractAddress"]
     with httpx.Client() as visitor, httpx.Client() as other:
         post(world, visitor, address, ("a.json", artifact()))
@@ -61,7 +61,7 @@ def test_explorer_shows_a_visitors_names_to_him_alone(world):
         assert "claim" not in other.get(page).text
 
 
-def test_shelf_keeps_for_everybody_what_the_code_proves(tmp_path, monkeypatch):
+def test_artifact_index_keeps_artifacts_verified_by_the_code(tmp_path, monkeypatch):
     notes = json.dumps({"settings": {"compilationTarget": {"a.sol": "Seven"}}, "output": {"abi": ABI}, "sources": {}})
     old = notes_digest(RUNTIME)
     code = RUNTIME.replace(old, digest_of_file(notes.encode()))
@@ -75,7 +75,7 @@ def test_shelf_keeps_for_everybody_what_the_code_proves(tmp_path, monkeypatch):
     assert ArtifactIndex(keep=tmp_path).find(code) is None
 
 
-def test_shelf_trusts_the_operators_files_and_not_those_of_earlier_visitors(tmp_path):
+def test_artifact_index_trusts_operator_files_but_not_earlier_uploads(tmp_path):
     text = artifact()
     (tmp_path / f"Forged-{shelves._digest(text)}.json").write_text(text)
     assert ArtifactIndex(keep=tmp_path).find(RUNTIME) is None

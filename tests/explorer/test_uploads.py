@@ -1,4 +1,4 @@
-"""Forms with files, as browsers, curl and hostile clients send them."""
+"""Tests of parsing multipart forms with files, as browsers, curl and hostile clients send them."""
 
 import pytest
 
@@ -34,6 +34,6 @@ def test_read_form_keeps_the_last_part_of_a_file_name():
         (_part(b'name="a"', b"", b"X: " + b"a" * PART_HEADER_BYTES_MAX + b"\r\n") + b"--x--", "bytes of them"),
     ],
 )
-def test_read_form_refuses_what_is_too_much(body, said):
+def test_read_form_refuses_malformed_or_oversized_bodies(body, said):
     with pytest.raises(ConfigError, match=said):
         read_form(body)
