@@ -1,4 +1,4 @@
-"""A simulated mesh for the gossip machine: latency, loss, crashes; payloads are their ids."""
+"""A simulated network for the gossip tests, with latency, loss and crashes. Each item's payload is its id."""
 
 from collections.abc import Callable
 from heapq import heappop, heappush
@@ -44,7 +44,7 @@ class Mesh:
         self._events: list[tuple[int, int, Callable[[], None]]] = []
         self._sequence = 0
         for index, name in enumerate(self.names):
-            # A ring keeps it in one piece, chords make it small.
+            # The ring keeps the graph connected; random chords reduce its diameter.
             self.link(name, self.names[(index + 1) % count])
             for _ in range(degree // 2 - 1):
                 self.link(name, self.random.choice(self.names))
@@ -67,13 +67,13 @@ class Mesh:
             self.later(2 * SECOND, lambda other=other: self.feed(other, PeerDown(self.now, name)))  # type: ignore[misc]
 
     def publish(self, name: bytes, *ids: bytes) -> None:
-        """A node makes items."""
+        """Publish new items at a node."""
         for item in ids:
             self.got[name][item] = 1
         self.feed(name, Publish(self.now, Topic.TRANSACTIONS, ids))
 
     def later(self, delay: int, action: Callable[[], None]) -> None:
-        """Schedule."""
+        """Schedule `action` after `delay`."""
         self._sequence += 1
         heappush(self._events, (self.now + delay, self._sequence, action))
 
@@ -86,7 +86,7 @@ class Mesh:
         self.now = end
 
     def feed(self, name: bytes, event: Event) -> None:
-        """An event happens to a node; carry its effects out."""
+        """Deliver an event to a node and carry out its effects."""
         node = self.nodes.get(name)
         if node is None:
             return
@@ -130,5 +130,5 @@ class Mesh:
         self.later(delay, fire)
 
     def missing(self, items: list[bytes]) -> int:
-        """(node, item) pairs not delivered among the living."""
+        """Count the (node, item) pairs not delivered, among running nodes."""
         return sum(1 for name in self.nodes for item in items if item not in self.got[name])

@@ -1,4 +1,4 @@
-"""Plumtree in a mesh: everyone gets everything, the tree emerges, breaks and heals, strangers are bounded."""
+"""Tests of Plumtree gossip: complete delivery, forming and repairing the tree, and limits on untrusted peers."""
 
 from mesh import Mesh
 
@@ -54,7 +54,7 @@ def copies_per_node(mesh: Mesh, start: int, count: int) -> float:
     return (mesh.copies - before) / (count * (len(mesh.nodes) - 1))
 
 
-def test_everyone_gets_everything_and_copies_fall_towards_one() -> None:
+def test_gossip_reaches_all_nodes_and_copies_fall_towards_one() -> None:
     mesh = Mesh(50, 8, seed=4)
     first = copies_per_node(mesh, 0, 50)
     for round_number in range(1, 4):
@@ -66,7 +66,7 @@ def test_everyone_gets_everything_and_copies_fall_towards_one() -> None:
 
 
 def test_a_full_mesh_with_many_sources_settles_to_direct_sending() -> None:
-    """What a shared tree cannot do: it is pruned everywhere at once, and grafted together again."""
+    """A single shared tree cannot do this: it is pruned everywhere at once and then grafted together again."""
     mesh = Mesh(4, 2, seed=4)
     for one in mesh.names:
         for other in mesh.names:
@@ -118,7 +118,7 @@ def test_a_crash_in_the_tree_is_repaired_without_losing_an_item() -> None:
     assert mesh.missing(items) == 0
 
 
-def test_a_newcomer_is_told_what_waits_and_takes_part() -> None:
+def test_new_node_is_offered_pending_items_and_joins_the_gossip() -> None:
     mesh = Mesh(10, 4, seed=3)
     old = traffic(mesh, 0, 20)
     mesh.run(10)
@@ -141,13 +141,13 @@ def linked(limits: GossipLimits | None = None, peers: int = 3) -> Gossip:
 STRICT = GossipLimits({TX: TopicLimits(batch_delay=5 * MILLISECOND), BLOCKS: TopicLimits(batch_items=1)})
 
 
-def test_a_sender_of_duplicates_is_pruned_and_learns_by_which_way_they_came() -> None:
+def test_sender_of_duplicates_is_pruned_for_their_route_only() -> None:
     """Leitão et al. 2007, algorithm 1."""
     node, (block,) = linked(STRICT), ids(0, 1)
     assert node.handle(GotItems(0, b"peer0", BLOCKS, (block,))) == (Deliver(b"peer0", BLOCKS, (block,)),)
     prune = SendControl((b"peer1",), Verb.PRUNE, BLOCKS, (block,))
     assert node.handle(GotItems(0, b"peer1", BLOCKS, (block,))) == (prune,)
-    # Now we are told the same about what came from peer 0: the rest of our links stays as it was.
+    # A prune for an item that came from peer 0 affects only that route; the other links stay eager.
     node.handle(GotPrune(0, b"peer2", BLOCKS, (block,)))
     assert node.eager(BLOCKS, b"peer0") == (b"peer1",)
     assert node.lazy(BLOCKS, b"peer0") == (b"peer2",)
@@ -161,7 +161,7 @@ def test_batches_are_deduplicated_by_item_not_by_frame() -> None:
     assert node.handle(GotItems(0, b"peer1", TX, (b, c))) == ()
 
 
-def test_the_first_item_leaves_at_once_and_the_next_ones_together_without_going_back() -> None:
+def test_first_item_is_sent_at_once_and_later_ones_batched_without_echo() -> None:
     node, (a, b, c, d) = linked(), ids(0, 4)
     first = node.handle(Publish(0, TX, (a,)))
     assert SendItems((b"peer0", b"peer1", b"peer2"), TX, (a,)) in first
@@ -186,7 +186,7 @@ def test_an_announced_item_that_does_not_come_is_grafted_from_one_announcer_afte
     assert node.stats()["blocks"]["missing"] == 0
 
 
-def test_what_came_by_another_way_is_neither_asked_for_nor_delivered() -> None:
+def test_item_learned_elsewhere_is_neither_requested_nor_delivered() -> None:
     node, (a, b) = linked(), ids(0, 2)
     (timer,) = node.handle(GotIHave(0, b"peer0", TX, (a,)))
     assert isinstance(timer, SetTimer)
@@ -195,7 +195,7 @@ def test_what_came_by_another_way_is_neither_asked_for_nor_delivered() -> None:
     assert node.handle(GotItems(2, b"peer0", TX, (a, b))) == ()
 
 
-def test_a_graft_is_passed_on_to_who_holds_the_items_however_old() -> None:
+def test_graft_is_answered_even_for_items_no_longer_in_the_seen_set() -> None:
     node, (known, forgotten) = linked(), ids(0, 2)
     node.handle(GotItems(0, b"peer1", BLOCKS, (known,)))
     node.handle(GotPrune(0, b"peer0", BLOCKS, (known,)))
@@ -212,7 +212,7 @@ def test_our_own_item_can_be_published_again() -> None:
     assert SendItems((b"peer0", b"peer1", b"peer2"), TX, (item,)) in again
 
 
-def test_a_flood_of_inventions_by_one_stranger_stays_bounded_and_crowds_nobody_out() -> None:
+def test_flood_of_fake_ids_is_bounded_and_leaves_room_for_other_peers() -> None:
     topic = TopicLimits(seen_max=2_000)
     limits = GossipLimits({TX: topic}, control_ids_max=500, missing_max=1_000, missing_peer_max=300)
     node = linked(limits)
@@ -228,7 +228,7 @@ def test_a_flood_of_inventions_by_one_stranger_stays_bounded_and_crowds_nobody_o
     assert node.stats()["transactions"]["missing"] == 310
 
 
-def test_strangers_without_a_link_change_nothing() -> None:
+def test_events_from_unlinked_peers_are_ignored() -> None:
     node, (item,) = linked(), ids(0, 1)
     for event in (GotIHave(0, b"who", TX, (item,)), GotGraft(0, b"who", TX, (item,)), GotPrune(0, b"who", TX, (item,))):
         assert node.handle(event) == ()
