@@ -1,4 +1,4 @@
-"""What holds for the tests of every room."""
+"""Configuration for all tests: Hypothesis profiles, collection order and speed settings."""
 
 from pathlib import Path
 
@@ -11,21 +11,20 @@ from raclette.primitives.gc_tuning import collect_seldom
 
 HERE = Path(__file__).parent
 
-# However slow the machine, the same examples give the same answer; `--hypothesis-profile search` draws new ones.
+# Deterministic examples without deadlines, for slow machines too; `--hypothesis-profile search` draws new ones.
 settings.register_profile("same", deadline=None, suppress_health_check=[HealthCheck.too_slow], derandomize=True)
 settings.register_profile("search", settings.get_profile("same"), derandomize=False)
 settings.load_profile("same")
 
 
 def pytest_sessionstart() -> None:
-    """Hypothesis would parse all of Raclette for constants to draw: it takes seconds in each worker, and then examples
-    depend on which modules a worker has imported."""
+    """Stop Hypothesis from parsing Raclette for constants: it costs seconds and makes examples depend on imports."""
     if settings.get_current_profile_name() == "same":
         providers.is_local_module_file = lambda path: False
 
 
 def pytest_collection(session: pytest.Session) -> None:
-    """In a fresh clone the first process that reads a file compiles it for all: each begins somewhere else."""
+    """Start each worker's collection at another folder, so that in a fresh clone each file is compiled only once."""
     worker = getattr(session.config, "workerinput", None)
     if worker and session.config.args == [HERE.name]:
         rooms = sorted(str(path) for path in HERE.iterdir() if path.is_dir() or path.match("test_*.py"))
@@ -39,6 +38,6 @@ def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
 
 
 def pytest_collection_finish() -> None:
-    """An eighth of the suite's time otherwise goes into looking for garbage, and a part into hashes."""
+    """Reduce garbage collection (an eighth of the suite's time otherwise) and enable compiled hashing."""
     collect_seldom()
     hash_quickly()

@@ -1,4 +1,4 @@
-"""The examples run as they stand in the folder, and say what they promise."""
+"""Tests that the programs in examples/ run unchanged and print what they promise."""
 
 import asyncio
 import runpy
@@ -32,7 +32,7 @@ Example = Callable[..., str]
 
 @pytest.fixture
 def example(monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]) -> Example:
-    """Runs one in this process, and gives what it prints."""
+    """A function that runs an example in this process and returns its output."""
 
     def run_here(name: str, *arguments: str) -> str:
         monkeypatch.setattr(sys, "argv", [name, *arguments])
@@ -77,12 +77,12 @@ def test_pay_with_web3_on_a_real_network(tmp_path: Path) -> None:
 
 
 def said_at(prompt: str, *lines: str) -> str:
-    """What a person types, line by line."""
+    """Join the lines into input for the program's prompts."""
     return "".join(line + "\n" for line in (prompt, *lines))
 
 
 def voters(name: str, *arguments: str) -> subprocess.Popen[str]:
-    """The voting program, with a person at its prompt."""
+    """Start the voting program with pipes for its input and output."""
     words = [sys.executable, str(EXAMPLES / "voting.py"), name, *arguments]
     return subprocess.Popen(words, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
 

@@ -1,4 +1,4 @@
-"""Every protocol and every ledger passes its exam, with what `raclette exam` examines it with."""
+"""Tests that every built-in protocol and ledger passes its conformance exam, as `raclette exam` runs it."""
 
 import pytest
 
@@ -15,7 +15,7 @@ def test_every_protocol_passes(name: str) -> None:
 @pytest.mark.long
 @pytest.mark.parametrize("name", PROTOCOLS)
 def test_every_protocol_passes_with_other_parameters(name: str) -> None:
-    """As `raclette exam` asks."""
+    """The full exam, as `raclette exam` runs it."""
     examine(name)
 
 

@@ -1,4 +1,4 @@
-"""The `lab` packages of protocols and ledgers, which a node must never load."""
+"""Test that a node never imports the `lab` packages of protocols and ledgers."""
 
 import subprocess
 import sys

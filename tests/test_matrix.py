@@ -1,7 +1,7 @@
-"""Every protocol with every ledger, in the simulator and as real processes: nobody is told what the other one is.
+"""Tests of every protocol with every ledger, simulated and as real processes; neither may depend on the other.
 
-The pairs come from the registries, so a protocol or ledger that is added is walked too. Simulated, all of them run with
-the suite; as processes only `LIVE`, the others with `make matrix` (about five minutes).
+The pairs come from the registries, so new protocols and ledgers are covered. The suite simulates all of them; as
+processes it runs only `LIVE`, and `make matrix` the others (about five minutes).
 """
 
 import asyncio
@@ -18,10 +18,10 @@ from raclette.sim.config import Workload
 from raclette.sim.faults import Crash
 
 PAIRS = [(protocol, ledger) for protocol in PROTOCOLS for ledger in LEDGERS]
-# Each ledger but `bank`, which most tests have, on what is quick: ballot's window alone takes longer.
+# Each ledger but `bank`, which most tests use, on a fast protocol: ballot's voting window alone takes longer.
 LIVE = (("senate", "coins"), ("pbft", "poll"), ("simplex", "data"), ("pbft", "evm"))
 COUNT = 24
-# Each account twice and more: nonces go up, change is spent again.
+# Each account sends at least twice, so nonces increase and change is spent again.
 ACCOUNTS = 9
 
 
@@ -50,7 +50,7 @@ def test_every_ledger_runs_as_processes_with_the_suite() -> None:
 def test_as_processes_all_agree(protocol: str, ledger: str, tmp_path: Path) -> None:
     if (protocol, ledger) not in LIVE and not os.environ.get("RACLETTE_MATRIX"):
         pytest.skip("with `make matrix`")
-    # The suite asks whether the ledger runs, `make matrix` whether four agree: a process takes a second to start.
+    # The suite checks that the ledger runs, `make matrix` that four nodes agree: a process takes a second to start.
     nodes = 4 if os.environ.get("RACLETTE_MATRIX") else 2
     run = asyncio.run(run_on_processes(config(protocol, ledger, nodes=nodes), tmp_path, Loopback()))
     assert run.report["violations"] == []

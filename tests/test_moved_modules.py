@@ -1,4 +1,4 @@
-"""Former import paths give the very modules that have moved."""
+"""Tests that former import paths are aliases of the moved modules."""
 
 import runpy
 import sys

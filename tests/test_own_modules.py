@@ -1,4 +1,4 @@
-"""Somebody's own protocol or ledger lies in the folder where he works, in one of $RACLETTE_PATH, or in a package."""
+"""Tests of loading custom protocols and ledgers from the working directory, $RACLETTE_PATH or a package."""
 
 import sys
 from collections.abc import Iterator
@@ -71,7 +71,7 @@ def sample_transactions(genesis, demand):
 
 @pytest.fixture(autouse=True)
 def here(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Path]:
-    """An empty folder, in which somebody works."""
+    """An empty working directory."""
     monkeypatch.chdir(tmp_path)
     monkeypatch.delenv(extensions.PATH_VARIABLE, raising=False)
     monkeypatch.setattr(sys, "path", list(sys.path))
@@ -79,7 +79,7 @@ def here(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Path]:
     extensions._installed.cache_clear()
 
 
-def test_a_protocol_in_the_current_folder_is_one_like_others(here: Path) -> None:
+def test_protocol_in_the_working_directory_is_listed_and_runs(here: Path) -> None:
     (here / "mine.py").write_text(MINE)
     assert protocol_names()[-1] == "mine"
     assert find_protocol("mine").description == "Ours, by another name"
@@ -87,7 +87,7 @@ def test_a_protocol_in_the_current_folder_is_one_like_others(here: Path) -> None
     assert (report.protocol, report.agreed, report.transactions) == ("mine", True, 3)
 
 
-def test_a_package_may_lie_in_a_folder_of_the_path(here: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_protocol_package_is_found_on_raclette_path(here: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     folder = here / "elsewhere" / "mine"
     folder.mkdir(parents=True)
     (folder / "__init__.py").write_text("from .engine import Mine as make_engine, Parameters\n")
@@ -112,14 +112,14 @@ def test_an_installed_package_has_an_entry_point(here: Path, monkeypatch: pytest
     assert find_ledger("rind") is None
 
 
-def test_of_ones_own_protocol_no_bugs_are_known(here: Path) -> None:
+def test_custom_protocol_has_no_mutants(here: Path) -> None:
     (here / "mine.py").write_text(MINE)
     with pytest.raises(ConfigError, match="mine has no known bugs to plant"):
         find_mutant("mine", "P5")
 
 
-def test_nothing_runs_because_a_genesis_names_it(here: Path) -> None:
-    """What is no protocol by its text stays text, and nothing is looked for elsewhere."""
+def test_protocol_name_in_a_genesis_runs_no_unrelated_module(here: Path) -> None:
+    """A file whose source defines no protocol is not imported, and no other location is searched."""
     (here / "trap.py").write_text("open('sprung', 'w').close()\n")
     for name in ("trap", "../trap", "json", "raclette.protocols.pbft", "__main__", ""):
         with pytest.raises(ConfigError, match="is unknown"):
@@ -139,7 +139,7 @@ def test_nothing_runs_because_a_genesis_names_it(here: Path) -> None:
         ("def make_machine(setup): ...", r"mine\.py has no make_engine\(\), so it is no protocol; "),
     ],
 )
-def test_what_cannot_be_used_is_told_with_file_and_cause(here: Path, text: str, said: str) -> None:
+def test_broken_module_is_reported_with_file_and_cause(here: Path, text: str, said: str) -> None:
     (here / "mine.py").write_text(text)
     with pytest.raises(ConfigError, match=said) as told:
         find_protocol("mine")
@@ -159,7 +159,7 @@ def test_a_file_that_cannot_be_a_module_is_told_why(here: Path) -> None:
         find_protocol("./my_own.py")
 
 
-def test_who_claims_to_bear_no_liars_is_not_hunted_with_some(here: Path) -> None:
+def test_hunt_respects_a_protocols_declared_fault_tolerance(here: Path) -> None:
     (here / "mine.py").write_text(MINE)
     assert too_many("mine", [0], 4, ()) == ""
     assert "2 of 6 nodes lie; mine tolerates 1" in too_many("mine", [0, 1], 6, ())
@@ -172,7 +172,7 @@ def test_who_claims_to_bear_no_liars_is_not_hunted_with_some(here: Path) -> None
     assert all(run.nodes - run.observers >= 6 for run in runs if run.liars)
 
 
-def test_where_nobody_lies_a_majority_is_enough_and_the_hunt_knows_it(here: Path) -> None:
+def test_hunt_accepts_majority_quorums_of_a_crash_fault_protocol(here: Path) -> None:
     text = Path(example.__file__).read_text().replace("    patience_ms", "    bears_liars = False\n    patience_ms")
     (here / "meek.py").write_text(text)
     borders = find_tactic("borders", "")
@@ -192,7 +192,7 @@ def test_a_timer_of_a_nanosecond_stops_the_run_with_its_name(here: Path) -> None
         check_engine(find_protocol("hasty").make, lambda ids: {"validators": ["0x" + one.hex() for one in ids]})
 
 
-def test_who_comes_too_late_for_a_ledger_is_not_the_networks_fault(here: Path) -> None:
+def test_transaction_refused_after_losing_a_race_is_no_violation(here: Path) -> None:
     (here / "race.py").write_text(RACE.replace("WHO", "who"))
     report = simulate(SimConfig(ledger="race", duration=SECOND, workload=Workload(count=3)))
     assert report.agreed, report.violations
@@ -200,8 +200,8 @@ def test_who_comes_too_late_for_a_ledger_is_not_the_networks_fault(here: Path) -
     assert find_ledger("race")(1).usage() == ["raclette do take THING"]
 
 
-def test_a_ledger_that_refuses_by_mistake_is_told_the_mistake(here: Path) -> None:
-    """A float, say: every replica refuses it, so all else goes well."""
+def test_ledger_exam_reports_a_refusal_caused_by_a_bug(here: Path) -> None:
+    """With a float, for example, every replica refuses the transaction, so no other check fails."""
     (here / "race.py").write_text(RACE.replace("WHO", "0.5"))
     with pytest.raises(InvariantBroken, match=r"but got take: ConfigError: the cup is 0\.5; accepted: integers"):
         examine("race")

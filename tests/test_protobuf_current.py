@@ -1,4 +1,4 @@
-"""The generated code beside each `.proto` was made from what stands there now."""
+"""Test that the generated code beside each `.proto` file matches its current source."""
 
 from hashlib import sha256
 from pathlib import Path

@@ -1,4 +1,4 @@
-"""`import raclette` is the one door: light, complete, explained."""
+"""Tests of the public API in `import raclette`: lazily loaded, complete and documented."""
 
 import ast
 import inspect
@@ -69,7 +69,7 @@ def test_an_unknown_name_is_an_attribute_error() -> None:
     assert not hasattr(raclette, "import_everything")
 
 
-def test_the_door_is_wide_enough_for_a_node_and_a_simulation() -> None:
+def test_public_api_suffices_for_a_node_and_a_simulation() -> None:
     signer = raclette.Ed25519Signer(bytes(32))
     genesis = raclette.Genesis(
         protocol="pbft",

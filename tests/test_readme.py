@@ -1,4 +1,4 @@
-"""Numbers and lists in README come from the code or from the page that measured them; metadata agrees."""
+"""Tests that the README's numbers and lists match the code and the measurements, and that metadata is consistent."""
 
 import re
 import tomllib

@@ -1,4 +1,4 @@
-"""Code outside the folder of a protocol or ledger reads its declaration, and does not select by its name."""
+"""Tests that code outside a protocol's or ledger's folder uses its declaration instead of selecting by its name."""
 
 import ast
 import re
