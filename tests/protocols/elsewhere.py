@@ -1,4 +1,4 @@
-"""What a test's function gives in another process, where sets have another order."""
+"""Helper that runs a test's function in another process with a different hash seed, and so another set order."""
 
 import os
 import subprocess
@@ -7,7 +7,7 @@ from collections.abc import Callable
 
 
 def elsewhere(function: Callable[[], str]) -> str:
-    """The function has a name in its module."""
+    """Return the result of a module-level function, run in a new process."""
     module = function.__module__
     there = os.environ | {"PYTHONHASHSEED": "4711", "PYTHONPATH": os.pathsep.join(sys.path)}
     program = f"import {module}; print({module}.{function.__name__}(), end='')"

@@ -1,5 +1,5 @@
-"""The hunt's world of engines for the two BFT engines that other engines may run: a committee with seats, a first block
-above zero, an engine around. Whatever a story does, the hunt's checkers of agreement look on."""
+"""Test harness for the two BFT engines that can be nested: weighted seats, a first block above zero and an outer
+engine. The hunt's agreement checkers run in every test."""
 
 from collections.abc import Sequence
 from typing import Any
@@ -27,7 +27,7 @@ class World(StoryWorld):
         self, protocol: str, replicas: int = 4, *, first: int = 0, frame: Frame = ALONE, **options: Any
     ) -> None:
         make = find_protocol(protocol).make
-        # The other checkers count heads, not seats.
+        # The other checkers count members, not seats.
         checkers = find_adapter(protocol).checkers()[:3] if options.get("weights") else None
         super().__init__(
             protocol,
@@ -65,8 +65,8 @@ class World(StoryWorld):
 
 
 class Marking:
-    """An engine around: each block carries its parent's number as nonce and `digest`; a node that has not yet `heard`
-    of the digest cannot judge it; `ends` is the number of a block that is wanted whether or not transactions wait."""
+    """A mock outer engine: each block carries `digest`, and its parent's number as nonce. Until `heard` is set, headers
+    cannot be judged. Block number `ends` is wanted even without transactions."""
 
     def __init__(self, digest: bytes = b"\xd1" * 32, *, heard: bool = True, ends: int = 0) -> None:
         self.digest = digest
@@ -75,11 +75,9 @@ class Marking:
         self.asked = 0
 
     def mark(self, parent: Header, now: int) -> Mark:
-        """See the class."""
         return Mark(self.digest, parent.number.to_bytes(8, "big"))
 
     def check(self, header: Header, parent: Header, now: int) -> None:
-        """See the class."""
         self.asked += 1
         if not self.heard:
             raise NotYet("header-seal", "not heard of")
@@ -87,9 +85,9 @@ class Marking:
             raise InvalidHeader("header-seal", "another mark")
 
     def worth(self, block: Block) -> bool:
-        """The last one need not have transactions."""
+        """Accept blocks with transactions, and the last block without."""
         return bool(block.transactions) or block.number == self.ends
 
     def wanted(self, parent: Header) -> bool:
-        """The last one."""
+        """Return whether the next block is the last one."""
         return parent.number + 1 == self.ends

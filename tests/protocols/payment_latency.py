@@ -1,4 +1,4 @@
-"""Payment latency in a world of engines with constant delay and offline members."""
+"""Helper that measures payment latency in a world of engines with constant delay and offline members."""
 
 from raclette.lab.hunt.engines.latency import Conditions, Latency, PaymentRun
 from raclette.sim.harness.adapter import find_adapter

@@ -1,4 +1,4 @@
-"""Whoever chooses parameters, or takes up a chain that has them, is told what they do not bear."""
+"""Tests of the warnings about unsafe protocol parameters."""
 
 from collections.abc import Mapping
 from typing import Any
@@ -18,8 +18,8 @@ def told(protocol: str, parameters: Mapping[str, Any], validators: int = 4) -> l
 
 
 @pytest.mark.parametrize("protocol", PROTOCOLS)
-def test_what_a_new_genesis_says_is_safe(protocol: str) -> None:
-    """But for ballot, whose quorum of a third bears no fault, and which stops with a higher one where few are up."""
+def test_cautions_are_absent_for_new_genesis(protocol: str) -> None:
+    """Except for ballot: its quorum of a third tolerates no fault, and a higher one stalls if few are online."""
     fresh = find_protocol(protocol).parameters.written_out({})
     assert told(protocol, fresh) == (["quorum 1/3"] if protocol == "ballot" else [])
 
@@ -50,7 +50,7 @@ def test_what_a_new_genesis_says_is_safe(protocol: str) -> None:
         ("simplex", {"idle_interval_ms": 200}, []),
     ],
 )
-def test_less_is_told_by_its_name(protocol: str, parameters: dict[str, Any], names: list[str]) -> None:
+def test_cautions_name_each_unsafe_parameter(protocol: str, parameters: dict[str, Any], names: list[str]) -> None:
     assert told(protocol, parameters) == names
 
 

@@ -1,4 +1,4 @@
-"""Clocks that were ahead and are right again stop no chain, whichever its protocol; a quorum outweighs a clock."""
+"""Tests that every protocol recovers from clocks that ran ahead, and that a quorum overrides a node's own clock."""
 
 from dataclasses import replace
 from typing import Any
@@ -68,7 +68,7 @@ def test_a_newcomer_whose_clock_is_right_follows_a_quorum_whose_clocks_are_ahead
 
 
 def test_miners_stopped_one_after_another_take_each_others_last_blocks() -> None:
-    """NAK-33: whoever stopped first lacks blocks from the future, and sees them with a right clock."""
+    """NAK-33: the miner that stopped first lacks future-dated blocks, and receives them with a correct clock."""
     ahead = [SkewClock(at=SECOND // 2, node=node, lasting=39 * SECOND // 2, skew=HOUR) for node in range(NODES)]
     stops = [Crash(at=(15 + node) * SECOND, node=node, lasting=(6 - node) * SECOND) for node in range(NODES)]
     workload = Workload(count=25, interval=SECOND)
@@ -77,7 +77,7 @@ def test_miners_stopped_one_after_another_take_each_others_last_blocks() -> None
 
 
 @pytest.mark.long
-def test_a_node_for_which_blocks_were_cheap_hears_of_the_chain_that_outweighs_them() -> None:
+def test_hybrid_node_that_mined_cheap_blocks_with_fast_clock_rejoins_heavier_chain() -> None:
     """HYB-7, HYB-9: with its clock an hour ahead it mined many more blocks than the others, and stayed with them."""
     ahead = SkewClock(at=5 * SECOND, node=1, lasting=20 * SECOND, skew=HOUR)
     safe = {"block_interval_s": 1, "committee_size": 128, "stable_depth": 20}

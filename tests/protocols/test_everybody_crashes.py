@@ -1,4 +1,4 @@
-"""Whoever votes for a block promises all that it stands on: when everybody has crashed, there is nobody else to ask."""
+"""Tests that a voter persists all ancestors of the block it votes for: after all replicas crash, no peer has them."""
 
 from typing import Any
 
@@ -7,7 +7,7 @@ from worlds import StoryWorld
 
 from raclette.engine.message import Message
 
-# By protocol: is this a word without which blocks are certified, and never final?
+# By protocol: matches the messages without which blocks are certified but never final.
 DECIDES = {
     "hotstuff": lambda said: said.kind == "vote" and said.round % 2 == 0,
     "simplex": lambda said: said.kind == "finalize",
@@ -15,14 +15,14 @@ DECIDES = {
 
 
 def everybody_learns_of(blocks: int, world: StoryWorld) -> bool:
-    """Voters and others."""
+    """Run until all replicas, voters or not, have this many blocks; return False on timeout."""
     return world.run_until(lambda: {len(one.chain._blocks) for one in world.replicas} == {blocks + 1}, ms=1_000)
 
 
 @pytest.mark.parametrize("protocol", DECIDES)
-def test_each_voter_has_the_whole_branch_when_everybody_crashes(protocol: str) -> None:
-    """Three blocks, each voted for by another quorum. Who was not in it has the block from others, and votes for the
-    next. Of those who come back nobody has voted for all three."""
+def test_voter_keeps_whole_branch_after_all_replicas_crash(protocol: str) -> None:
+    """Three blocks, each certified by a different quorum. The replica outside it fetches the block and votes for the
+    next. No restarted replica has voted for all three."""
     world = StoryWorld(protocol, seed=3)
     unheard = {1: 2, 2: 1, 3: 0}
 

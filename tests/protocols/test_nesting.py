@@ -1,4 +1,4 @@
-"""An engine around another says what blocks carry, which may be empty, and when nobody can tell yet."""
+"""Tests of nested engines: the outer engine sets header marks, requests empty blocks and defers validation."""
 
 from dataclasses import replace
 
@@ -15,7 +15,7 @@ from raclette.primitives.errors import InvalidHeader, NotYet
 from raclette.primitives.hashing import ZERO_HASH
 
 
-def test_a_draft_says_what_both_fields_hold() -> None:
+def test_draft_sets_mix_hash_and_nonce() -> None:
     chain = LightChain()
     header = chain.build(chain.genesis, Draft(1, mix_hash=b"\1" * 32, nonce=b"\2" * 8)).header
     assert (header.mix_hash, header.nonce) == (b"\1" * 32, b"\2" * 8)
@@ -23,7 +23,7 @@ def test_a_draft_says_what_both_fields_hold() -> None:
     assert (header.mix_hash, header.nonce) == (ZERO_HASH, ZERO_NONCE) == UNMARKED
 
 
-def test_alone_both_fields_are_zero_and_only_transactions_are_worth_a_block() -> None:
+def test_standalone_frame_has_zero_marks_and_wants_only_blocks_with_transactions() -> None:
     chain = LightChain()
     plain = chain.build(chain.genesis, Draft(1))
     ALONE.check(plain.header, chain.genesis, 0)
@@ -38,7 +38,7 @@ def test_alone_both_fields_are_zero_and_only_transactions_are_worth_a_block() ->
 
 
 @pytest.mark.parametrize("protocol", PROTOCOLS)
-def test_blocks_carry_what_the_engine_around_says(protocol: str) -> None:
+def test_nested_blocks_carry_mark_of_outer_engine(protocol: str) -> None:
     frame = Marking()
     world = World(protocol, frame=frame, observers=1)
     for name in (b"a", b"b", b"c"):
@@ -89,8 +89,8 @@ def test_an_idle_committee_makes_the_block_that_is_wanted_and_no_more(protocol: 
 
 
 @pytest.mark.parametrize("protocol", PROTOCOLS)
-def test_a_silent_leader_who_owes_the_wanted_block_is_replaced(protocol: str) -> None:
-    """Nobody but the engine around says that there is work: the timers run on its word."""
+def test_nested_silent_leader_is_replaced_when_a_block_is_wanted(protocol: str) -> None:
+    """Only the outer engine reports pending work, which must start the timers."""
     frame = Marking(ends=1)
     world = World(protocol, frame=frame)
     world.run_for(0)
@@ -102,7 +102,7 @@ def test_a_silent_leader_who_owes_the_wanted_block_is_replaced(protocol: str) ->
 
 
 @pytest.mark.parametrize("protocol", PROTOCOLS)
-def test_a_proposal_that_nobody_can_judge_yet_waits_and_accuses_nobody(protocol: str) -> None:
+def test_nested_proposal_that_cannot_be_judged_yet_waits_without_accusation(protocol: str) -> None:
     frame = Marking(heard=False)
     world = World(protocol, frame=frame)
     world.submit(b"a")
@@ -122,7 +122,7 @@ def test_a_proposal_that_nobody_can_judge_yet_waits_and_accuses_nobody(protocol:
 
 
 @pytest.mark.parametrize("protocol", PROTOCOLS)
-def test_who_never_can_judge_loses_patience(protocol: str) -> None:
+def test_nested_replica_times_out_if_proposal_can_never_be_judged(protocol: str) -> None:
     frame = Marking(heard=False)
     world = World(protocol, frame=frame)
     effects = [effect for replica in world.replicas for effect in replica.engine.handle(Pending(world.now))]

@@ -1,4 +1,4 @@
-"""What is absent in a genesis means what it always meant; a new genesis writes out what is better."""
+"""Tests of parameter defaults: an old genesis keeps its meaning, and a new one writes out the better values."""
 
 import json
 from dataclasses import replace
@@ -21,7 +21,7 @@ from raclette.sim.config import make_genesis as make_simulated
 from raclette.store.database import open_store
 
 MEMBERS = [bytes((number,)) * 32 for number in range(4)]
-# Protocols whose new geneses say more than their makers do, and what that was when it was absent.
+# Protocols whose new genesis writes out parameters, and the value of each when it is absent.
 BEFORE: dict[str, dict[str, Any]] = {
     "hybrid": {
         "committee_size": 8,
@@ -37,12 +37,12 @@ BEFORE: dict[str, dict[str, Any]] = {
 each_fresh = pytest.mark.parametrize("name", BEFORE)
 
 
-def test_every_protocol_that_writes_something_out_is_known_here() -> None:
+def test_all_protocols_with_new_defaults_are_covered_here() -> None:
     assert {name for name, protocol in PROTOCOLS.items() if protocol.parameters.fresh} == set(BEFORE)
 
 
 @each_fresh
-def test_a_genesis_of_before_keeps_its_rules_and_a_new_one_says_its_own(name: str, tmp_path: Path) -> None:
+def test_old_genesis_keeps_its_defaults_and_new_one_writes_out_its_own(name: str, tmp_path: Path) -> None:
     model = PROTOCOLS[name].parameters
     needed = {"validators": ["0x" + MEMBERS[0].hex()]} if "validators" in model.model_fields else {}
     old = parse_parameters(model, needed)
@@ -57,7 +57,7 @@ def test_a_genesis_of_before_keeps_its_rules_and_a_new_one_says_its_own(name: st
 
 
 @each_fresh
-def test_a_program_goes_on_with_the_chain_that_it_has(name: str, tmp_path: Path) -> None:
+def test_program_reopens_chain_with_its_original_genesis(name: str, tmp_path: Path) -> None:
     new = make_genesis(None, name, None, MEMBERS)
     former = make_genesis(None, name, None, MEMBERS, written_out=False)
     ledger = make_ledger(new, None)
@@ -68,7 +68,7 @@ def test_a_program_goes_on_with_the_chain_that_it_has(name: str, tmp_path: Path)
         assert recall_genesis(folder, new, former, ledger) == genesis
 
 
-def test_a_program_goes_on_with_a_chain_of_which_some_values_were_written_out(tmp_path: Path) -> None:
+def test_program_reopens_chain_with_partly_written_out_genesis(tmp_path: Path) -> None:
     """Before `ema` a new genesis of `hybrid` named its committees, and a fixed difficulty."""
     new = make_genesis(None, "hybrid", None, MEMBERS)
     former = make_genesis(None, "hybrid", None, MEMBERS, written_out=False)
@@ -105,7 +105,7 @@ def test_peer_keeps_ledger_rules_of_the_chain_in_its_folder(tmp_path: Path) -> N
         assert new.add_data(value).reason.startswith("too-deep")
 
 
-def test_a_network_s_folder_goes_on_whatever_its_genesis_writes_out(tmp_path: Path) -> None:
+def test_network_folder_keeps_its_old_genesis(tmp_path: Path) -> None:
     plan = NetworkPlan(tmp_path, nodes=1, protocol="hybrid", accounts=1)
     network = PersistentNetwork(plan)
     text = network.genesis.to_json()
@@ -116,7 +116,7 @@ def test_a_network_s_folder_goes_on_whatever_its_genesis_writes_out(tmp_path: Pa
     assert PersistentNetwork(plan).genesis == old
 
 
-def test_who_wants_complaints_to_elect_says_how_long_members_wait() -> None:
+def test_hybrid_complain_ms_excludes_election_interval() -> None:
     assert "election_interval" not in Parameters.written_out({"complain_ms": 3_000})
     assert Parameters.written_out({"committee_size": 5})["election_interval"] == 5
     assert Parameters.written_out({"fruits": 2, "freshness": 20})["stable_depth"] == 10

@@ -1,4 +1,4 @@
-"""How many nodes of a new chain may be offline, against a simulation of the draw and the default parameters."""
+"""Tests of how many nodes of a new chain may be offline, against simulated draws and the default parameters."""
 
 from fractions import Fraction
 from pathlib import Path

@@ -1,4 +1,4 @@
-"""Patience with a leader: what an outage has made of it is forgotten as soon as the network decides again."""
+"""Tests of adaptive leader timeouts: they grow with outages and delay, and shrink once blocks are final again."""
 
 from statistics import median
 
@@ -17,9 +17,7 @@ from raclette.sim.harness.replica import Replica
     ("protocol", "unit", "base", "lost"),
     [("pbft", "view_timeout", 100, "commit"), ("simplex", "delta", 40, "vote")],
 )
-def test_after_a_long_outage_patience_is_short_again_within_a_few_blocks(
-    protocol: str, unit: str, base: int, lost: str
-) -> None:
+def test_timeout_resets_within_a_few_blocks_after_long_outage(protocol: str, unit: str, base: int, lost: str) -> None:
     """Dozens of leaders were given up, though the cap is reached after two."""
     world = StoryWorld(protocol, **{f"{unit}_ms": base, f"{unit}_cap_ms": 4 * base})
     world.withhold(lost)

@@ -1,4 +1,4 @@
-"""Chances that are too small to be drawn: the same by another way, and the same as on the pages that state them."""
+"""Tests of failure probabilities too small to sample, against independent calculations and the tables in spec/."""
 
 import re
 import subprocess
@@ -39,7 +39,7 @@ def test_a_withholding_miner_s_chance_is_the_same_step_by_step(share: str, block
     assert step_by_step(float(Fraction(share)), blocks, wanted) == pytest.approx(float(exact), rel=1e-9)
 
 
-def test_withholding_gains_more_than_its_share_suggests_and_half_the_power_has_everything() -> None:
+def test_withholding_beats_lottery_odds_and_half_the_power_always_wins() -> None:
     tenth = Fraction(1, 10)
     assert by_blocks(tenth, 128, 43) > 500 * by_lot(tenth / (1 - tenth), 128, 43)
     assert by_blocks(Fraction(1, 2), 128, 128) == by_blocks(tenth, 8, 0) == by_lot(tenth, 8, 0) == 1
@@ -61,7 +61,7 @@ def race(share: float, blocks: int) -> float:
 
 
 @pytest.mark.parametrize(("share", "blocks"), [("1/10", 4), ("1/4", 8), ("1/5", 20)])
-def test_a_reorganisation_is_as_likely_find_by_find(share: str, blocks: int) -> None:
+def test_reorganisation_odds_match_stepwise_calculation(share: str, blocks: int) -> None:
     exact = by_reorganisation(Fraction(share), blocks)
     assert race(float(Fraction(share)), blocks) == pytest.approx(float(exact), rel=1e-6)
     assert by_reorganisation(Fraction(1, 2), blocks) == 1
@@ -81,7 +81,7 @@ def same(printed: str, exact: Fraction) -> bool:
     return float(printed) == pytest.approx(float(exact), rel=0.05)
 
 
-def test_hybrid_s_page_states_what_a_committee_bears() -> None:
+def test_hybrid_spec_committee_table_matches_calculation() -> None:
     (head,), found = rows("hybrid", r"\| seats go to \|"), rows("hybrid", r"\| (?:blocks|fruits) \| \d")
     shares = [share_of(text) for text in head[2:]]
     assert len(found) == 8
@@ -93,7 +93,7 @@ def test_hybrid_s_page_states_what_a_committee_bears() -> None:
             assert same(printed, exact), (kind, seats, share)
 
 
-def test_hybrid_s_page_states_how_deep_is_stable() -> None:
+def test_hybrid_spec_stable_depth_table_matches_calculation() -> None:
     (head,), found = rows("hybrid", r"\| `stable_depth` \|"), rows("hybrid", r"\| \d+ \|")
     assert [int(depth) for depth, *_ in found] == [4, 8, 12, 16, 20, 32]
     for depth, *cells in found:
@@ -101,7 +101,7 @@ def test_hybrid_s_page_states_how_deep_is_stable() -> None:
             assert same(printed, by_reorganisation(share, int(depth))), (depth, share)
 
 
-def test_senate_s_page_states_what_its_seats_bear() -> None:
+def test_senate_spec_seat_table_matches_calculation() -> None:
     (head,), found = rows("senate", r"\| N \|"), rows("senate", r"\| \d+ \|")
     shares = [share_of(text.removeprefix("a = ")) for text in head[1:]]
     assert "301" in {seats for seats, *_ in found}
@@ -110,7 +110,7 @@ def test_senate_s_page_states_what_its_seats_bear() -> None:
             assert same(printed, by_lot(share, int(seats), (int(seats) - 1) // 3 + 1)), (seats, share)
 
 
-def test_the_command_on_hybrid_s_page_says_what_follows() -> None:
+def test_hybrid_spec_command_prints_documented_output() -> None:
     command, printed = re.findall(r'(?m)^\$ python -c "(.*)"\n(.*)$', (ROOT / "spec" / "hybrid.md").read_text())[0]
     run = subprocess.run([sys.executable, "-c", command], capture_output=True, text=True, check=True, timeout=60)
     assert run.stdout.strip() == printed

@@ -1,5 +1,5 @@
-"""What no engine takes, whichever its protocol: garbage, too much of it, bad parameters, damaged records. It is refused
-with our own errors only, and what was wrong is named."""
+"""Tests that engines refuse garbage, oversized messages, bad parameters and damaged records with Raclette's own errors,
+which name the cause."""
 
 from typing import Any, Protocol
 
@@ -122,7 +122,7 @@ def test_a_damaged_record_stops_the_engine_and_is_named(protocol: str, key: byte
 
 @pytest.mark.parametrize("protocol", ["pbft", "simplex", "senate"])
 def test_a_block_is_only_too_early_if_nothing_else_is_wrong_with_it(protocol: str) -> None:
-    """Who is told `NotYet` keeps the block and asks again; a block that will never do is refused at once."""
+    """On `NotYet` the caller keeps the block and retries; a block that can never be valid is refused at once."""
     engine = lone_engine(protocol)
     parent = engine.core.chain.genesis
 

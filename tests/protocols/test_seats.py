@@ -1,4 +1,4 @@
-"""Committees whose members own several seats: what is counted is seats, never heads."""
+"""Tests of weighted committees: quorums, leaders and thresholds count seats, not members."""
 
 from itertools import combinations, groupby
 
@@ -36,7 +36,7 @@ def committee_of(*weights: int) -> Committee:
 
 
 @pytest.mark.parametrize("weights", SPREADS)
-def test_two_quorums_share_more_seats_than_liars_can_own_and_the_honest_suffice_for_one(
+def test_weighted_quorums_intersect_in_honest_seat_and_honest_seats_suffice(
     weights: tuple[int, ...],
 ) -> None:
     committee = committee_of(*weights)
@@ -50,7 +50,7 @@ def test_two_quorums_share_more_seats_than_liars_can_own_and_the_honest_suffice_
 
 
 @pytest.mark.parametrize("weights", SPREADS)
-def test_a_certificate_names_as_few_as_are_a_quorum(weights: tuple[int, ...]) -> None:
+def test_certificate_has_fewest_signers_that_form_a_quorum(weights: tuple[int, ...]) -> None:
     committee = committee_of(*weights)
     for voters in subsets(committee.size):
         if committee.weigh(voters) < committee.quorum:
@@ -85,7 +85,7 @@ def test_leaders_go_round_the_seats() -> None:
 
 
 def test_leaders_that_alternate_lead_as_often_and_leave_room_for_others() -> None:
-    """Whoever owns less than half of the seats leads twice in a row at most."""
+    """A member with less than half of the seats leads at most twice in a row."""
     for weights in SPREADS:
         turns = Committee(ids(len(weights)), 7, weights, alternate=True).turns
         assert sorted(turns) == sorted(committee_of(*weights).turns)
@@ -111,7 +111,7 @@ def test_a_heavy_leader_that_is_down_costs_one_timeout_where_leaders_alternate(p
     assert not waited(alternate=False)
 
 
-def test_equal_weights_are_no_weights() -> None:
+def test_unit_weights_equal_unweighted_committee() -> None:
     plain, same = Committee(ids(5), 7), committee_of(1, 1, 1, 1, 1)
     assert (plain.equal, same.equal, committee_of(2, 2).equal) == (True, True, False)
     assert (plain.quorum, plain.faults, plain.turns) == (same.quorum, same.faults, same.turns)
@@ -191,7 +191,7 @@ def test_simplex_leaders_lead_as_often_as_they_have_seats() -> None:
 
 @pytest.mark.parametrize("protocol", PROTOCOLS)
 def test_a_silent_member_counts_as_many_faults_as_it_has_seats(protocol: str) -> None:
-    """Seven seats, so two may fail: a member with two is no more than that, whoever leads."""
+    """Two of seven seats may fail: a silent member with two is tolerated, whichever member leads."""
     world = World(protocol, 6, weights=[2, 1, 1, 1, 1, 1])
     world.crash(0)
     for number in range(4):
@@ -201,7 +201,7 @@ def test_a_silent_member_counts_as_many_faults_as_it_has_seats(protocol: str) ->
 
 
 @pytest.mark.parametrize("protocol", PROTOCOLS)
-def test_one_member_may_be_more_than_the_faults_that_are_survived(protocol: str) -> None:
+def test_one_crashed_heavy_member_can_halt_the_chain(protocol: str) -> None:
     """Four of five are up, with four of seven seats: too few, until the fifth is back with three."""
     world = World(protocol, 5, weights=[1, 1, 3, 1, 1])
     world.crash(2)
@@ -248,7 +248,7 @@ def test_members_with_seats_restart_from_their_records(protocol: str) -> None:
 # --- the rules that count f+1 -------------------------------------------------------------------------------------
 
 
-def test_a_view_is_followed_that_more_seats_have_left_than_liars_own() -> None:
+def test_pbft_joins_view_change_of_more_than_f_seats() -> None:
     """PBFT-35, PBFT-75: one member with three of seven seats is enough, two with one each are not."""
     world = World("pbft", 5, weights=[3, 1, 1, 1, 1])
     core = world[1].engine.core
@@ -283,7 +283,7 @@ def test_votes_beyond_the_window_count_by_seats() -> None:
     assert votes(0) == ["status"]
 
 
-def test_simplex_wakes_up_when_more_seats_gave_up_than_liars_own() -> None:
+def test_simplex_starts_timer_after_dummy_votes_of_more_than_f_seats() -> None:
     """SIM-54, SIM-75."""
     world = World("simplex", 5, weights=[3, 1, 1, 1, 1])
 
@@ -315,7 +315,7 @@ def test_a_member_never_decides_alone_below_a_quorum_of_seats() -> None:
 
 @pytest.mark.parametrize("protocol", PROTOCOLS)
 def test_a_certificate_of_another_committees_seats_is_refused(protocol: str) -> None:
-    """Enough heads, too few seats."""
+    """Enough signers, too few seats."""
     plain = World(protocol, 5)
     plain.submit(b"a")
     plain.run_for(300)

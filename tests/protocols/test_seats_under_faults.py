@@ -1,5 +1,5 @@
-"""Drawn schedules: members with several seats, liars who own at most f of them, a first block of any number, an engine
-around; loss, partitions, crashes and restarts. Agreement is watched throughout; in the end everything is executed."""
+"""Randomised tests of weighted and nested committees under loss, partitions, crashes and liars with at most f seats.
+The first block has any number. Agreement is checked throughout; in the end all transactions are executed."""
 
 from collections.abc import Mapping, Sequence
 from typing import Any

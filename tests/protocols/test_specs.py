@@ -1,4 +1,4 @@
-"""The pages under spec/ and the code hold each other: every rule is cited, every citation is a rule."""
+"""Tests that spec/ matches the code: every rule is cited, and every citation names a rule."""
 
 import re
 from functools import cache
@@ -57,7 +57,7 @@ def test_every_rule_is_cited_by_the_code_and_every_citation_is_a_rule(name: str)
 
 
 def test_whatever_is_cited_elsewhere_is_a_rule_too() -> None:
-    """In a checker, a test, a page, a decision."""
+    """Covers checkers, tests, examples and docs."""
     everywhere = cited("src") | cited("tests") | cited("examples") | cited("spec", "md") | cited("docs", "md")
     assert everywhere == {rule for name in PAGES for rule in rules(name)}
 

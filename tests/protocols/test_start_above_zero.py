@@ -1,4 +1,4 @@
-"""Committees that begin on a block of any number, as those do that another engine elects for a while."""
+"""Tests of committees that start from a block above genesis, as those elected by an outer engine do."""
 
 from dataclasses import replace
 
@@ -124,7 +124,7 @@ def test_a_prepared_block_outlives_the_first_primary() -> None:
 
 @pytest.mark.parametrize("kept", [None, 0])
 @pytest.mark.parametrize("protocol", PROTOCOLS)
-def test_everybody_restarts_from_records_and_goes_on(protocol: str, kept: int | None) -> None:
+def test_all_replicas_restart_from_records_and_continue(protocol: str, kept: int | None) -> None:
     world = World(protocol, first=FIRST, seed=3)
     busy(world, 2)
     world.withhold("commit", "finalize")
@@ -144,7 +144,7 @@ def test_everybody_restarts_from_records_and_goes_on(protocol: str, kept: int | 
 
 
 @pytest.mark.parametrize("protocol", PROTOCOLS)
-def test_what_proves_the_first_block_is_not_read(protocol: str) -> None:
+def test_certificate_of_first_block_is_ignored(protocol: str) -> None:
     """It is another engine's, or another committee's: it might not parse, or parse and prove nothing here."""
     world = World(protocol, first=FIRST)
     other = World(protocol, first=FIRST - 1, seed=9)
@@ -178,7 +178,7 @@ def test_checkpoints_move_the_window_on_from_the_first_block() -> None:
 
 
 @pytest.mark.parametrize("protocol", PROTOCOLS)
-def test_who_was_away_from_the_beginning_catches_up(protocol: str) -> None:
+def test_replica_offline_from_the_start_catches_up(protocol: str) -> None:
     world = World(protocol, first=FIRST)
     world.crash(3)
     busy(world, 6)
@@ -187,7 +187,7 @@ def test_who_was_away_from_the_beginning_catches_up(protocol: str) -> None:
     assert world.run_until(lambda: world[3].height == world[2].height, 20_000)
 
 
-def test_what_is_said_to_be_prepared_at_or_below_the_first_block_is_ignored() -> None:
+def test_pbft_ignores_prepared_certificate_at_or_below_first_block() -> None:
     world = World("pbft", first=FIRST)
     core = world[0].engine.core
     digest = core.committee.prepare_digest(Statement(0, FIRST, b"\7" * 32))

@@ -1,6 +1,6 @@
-"""The hunt's world of engines, set up for stories about a protocol; and one engine alone.
+"""Test harnesses for protocols: a world of engines for scripted tests, and a single engine.
 
-Whatever a story does, the hunt's checkers look on.
+The hunt's checkers run in every scripted test.
 """
 
 from collections.abc import Iterable, Sequence
@@ -15,7 +15,7 @@ from raclette.protocols import find_protocol
 from raclette.sim.harness.adapter import find_adapter
 from raclette.sim.harness.world import Checker, EngineWorld
 
-# Small and fast, so that a story sees view changes, checkpoints and rounds within a second.
+# Small and fast, so that a test sees view changes, checkpoints and rounds within a second.
 PARAMETERS: dict[str, dict[str, Any]] = {
     "pbft": {
         "view_timeout_ms": 400,
@@ -39,8 +39,8 @@ PARAMETERS: dict[str, dict[str, Any]] = {
 
 
 class StoryWorld(EngineWorld):
-    """Places 0..n-1 are the replicas, then come the second instances of `twins`, then observers. `liars` are those whom
-    a story makes say what an honest replica would not. What stands in `parameters` differs from PARAMETERS."""
+    """A world with replicas at places 0..n-1, then the second instances of `twins`, then observers. `liars` are the
+    replicas that a test makes misbehave. `parameters` override PARAMETERS."""
 
     def __init__(
         self,
@@ -75,7 +75,7 @@ class StoryWorld(EngineWorld):
         self.start()
 
 
-# Who is who to an engine alone, which is the first.
+# Committee of `lone_engine`; the engine is the first member.
 IDS = [bytes((number + 1,)) * 32 for number in range(7)]
 
 

@@ -1,4 +1,4 @@
-"""One ballot engine on a light chain, other voters as keys in the test's hand, and time as the test says."""
+"""Test harness for one ballot engine on a light chain; the test signs for the other voters and controls time."""
 
 from collections.abc import Mapping
 from typing import Any
@@ -26,7 +26,7 @@ PENNILESS = b"\x88" * 32
 
 
 class AnySeal:
-    """Every nonce counts."""
+    """A seal check that accepts every nonce."""
 
     def holds(self, header: Header, target: int) -> bool:
         return True
@@ -38,12 +38,12 @@ def voter_id(number: int) -> bytes:
 
 
 def account_of(number: int) -> bytes:
-    """Its account."""
+    """Return the account of a voter."""
     return bytes((0xA0 + number,)) * 20
 
 
 class OneVoter:
-    """The engine, what it has persisted, and what it last said. All have the same stake unless `stakes` says more."""
+    """An engine with its disk and its latest effects. Stakes are equal unless `stakes` overrides them."""
 
     def __init__(self, voters: int = 3, *, stakes: Mapping[int, int] | None = None, **parameters: Any) -> None:
         self.parameters = {"initial_difficulty": 1, "candidates": 1, **parameters}
@@ -60,7 +60,7 @@ class OneVoter:
         self.boot()
 
     def boot(self) -> None:
-        """A process begins on what is on disk."""
+        """Start a new engine from the records on disk."""
         signer = SIGNATURES.signer(voter_id(0))
         setup = EngineSetup(self.parameters, self.chain, signer, account_of(0), dict(self.disk.records))
         self.engine = make_engine(setup, seal_check=AnySeal())
@@ -68,11 +68,11 @@ class OneVoter:
 
     @property
     def now(self) -> int:
-        """In ns."""
+        """The current time in ns."""
         return self.now_ms * MILLISECOND
 
     def feed(self, event: Event) -> list[Effect]:
-        """Let it react; the chain follows."""
+        """Pass an event to the engine and apply its effects to chain and disk."""
         self.effects = list(feed(self.engine, self.chain, event))
         for effect in self.effects:
             if isinstance(effect, Persist):
@@ -98,41 +98,41 @@ class OneVoter:
         return block
 
     def candidate(self, block: Block, certificate: bytes = b"") -> list[Effect]:
-        """It arrives."""
+        """Deliver a candidate block."""
         message = self.engine.core.codec.make_candidate(block.header, certificate)
         return self.hear(message.with_block(block))
 
     def hear(self, message: Message, peer: bytes = PEER) -> list[Effect]:
-        """Through the wire, as from a peer."""
+        """Encode, decode and deliver a peer's message."""
         decoded = self.engine.decode(self.engine.encode(message))
         if isinstance(decoded, Candidate) and isinstance(message, Candidate) and message.block is not None:
             decoded = decoded.with_block(message.block)
         return self.feed(Received(self.now, peer, decoded))
 
     def sync(self, block: Block, certificate: bytes = b"") -> list[Effect]:
-        """It arrives by sync."""
+        """Deliver a block through sync."""
         return self.feed(BlockReceived(self.now, PEER, block, certificate))
 
     def vote(self, node_id: bytes, block: Block, *, round_number: int = 0) -> Vote:
-        """Signed by anybody."""
+        """Return a vote signed by `node_id`."""
         codec = self.engine.core.codec
         unsigned = codec.make_vote(block.number, round_number, block.hash, node_id, b"")
         signature = SIGNATURES.signer(node_id).sign(unsigned.claim.digest)
         return codec.make_vote(block.number, round_number, block.hash, node_id, signature)
 
     def say(self, *numbers: int, block: Block, round_number: int = 0) -> list[Effect]:
-        """These voters vote for it, one after the other; the effects of all."""
+        """Deliver these voters' votes for the block in order; return all effects."""
         heard: list[Effect] = []
         for number in numbers:
             heard += self.hear(self.vote(voter_id(number), block, round_number=round_number))
         return heard
 
     def wait(self, ms: int) -> None:
-        """Time passes; nothing fires."""
+        """Advance the clock without firing timers."""
         self.now_ms += ms
 
     def fire(self, name: str) -> list[Effect]:
-        """A timer."""
+        """Fire the named timer."""
         return self.feed(TimerFired(self.now, name))
 
     @property
@@ -142,22 +142,22 @@ class OneVoter:
 
     @property
     def own_votes(self) -> list[Vote]:
-        """What it has just said as a voter."""
+        """The votes that the engine published in response to the last event."""
         said = [effect.message for effect in self.effects if isinstance(effect, Publish)]
         return [vote for vote in said if isinstance(vote, Vote) and vote.voter == voter_id(0)]
 
     def refused(self, reason: str) -> int:
-        """How often something was, for this reason."""
+        """Return the number of refusals for this reason."""
         return int(self.engine.status()["refused"].get(reason, 0))
 
 
 def accusations(effects: list[Effect]) -> list[tuple[bytes, str]]:
-    """Whom and why."""
+    """Return (peer, reason) of each accusation."""
     return [(effect.peer, effect.reason) for effect in effects if isinstance(effect, Accuse)]
 
 
 def delay_of(effects: list[Effect], name: str) -> int | None:
-    """Of the timer last set under that name, in ms."""
+    """Return the delay in ms of the last timer set under this name."""
     delays = [effect.delay // MILLISECOND for effect in effects if isinstance(effect, SetTimer) and effect.name == name]
     return delays[-1] if delays else None
 

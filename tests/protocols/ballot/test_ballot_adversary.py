@@ -1,4 +1,4 @@
-"""What strangers and liars can make honest voters do: send much, wait long, look guilty. They cannot."""
+"""Tests of ballot under attack: traffic amplification, stalling and framing of honest voters."""
 
 import pytest
 from ballot_world import PEER, STRANGER, OneVoter, accusations, delay_of, voter_id
@@ -17,7 +17,7 @@ from raclette.protocols.ballot.weights import register_of
 
 
 def candidates(world: OneVoter, *miners: int) -> list[Block]:
-    """On genesis, heard; lower hashes first."""
+    """Deliver one candidate on genesis per miner; return them sorted by hash."""
     blocks = [world.block(world.chain.genesis, miner, 500) for miner in miners]
     world.wait(1_000)
     for block in blocks:
@@ -26,14 +26,14 @@ def candidates(world: OneVoter, *miners: int) -> list[Block]:
 
 
 def certificate(world: OneVoter, block: Block, *voters: int, round_number: int = 0) -> bytes:
-    """By these voters, with their weight."""
+    """Encode a certificate of these voters, with their total weight."""
     weights = register_of(world.chain.roll).weights
     votes = [world.vote(voter_id(number), block, round_number=round_number) for number in voters]
     return encode_certificate(make_certificate(sum(weights[vote.voter] for vote in votes), round_number, votes))
 
 
 def answers(effects: list[Effect]) -> list[Effect]:
-    """Certificates sent."""
+    """Return the effects that send a certificate."""
     return [effect for effect in effects if isinstance(effect, Send) and isinstance(effect.message, Elected)]
 
 
@@ -41,7 +41,7 @@ def answers(effects: list[Effect]) -> list[Effect]:
 
 
 def test_a_question_asked_again_at_once_is_not_answered_again() -> None:
-    """BAL-43: fifty bytes would be answered with three hundred thousand, as fast as anybody can ask."""
+    """BAL-43: otherwise each query of 50 bytes would get a reply of 300,000, at any rate."""
     world = OneVoter(4)
     (block,) = candidates(world, 1)
     world.say(0, 1, block=block)
@@ -64,8 +64,8 @@ def test_a_peer_gets_few_answers_in_a_period() -> None:
 # --- votes ------------------------------------------------------------------------------------------------------------
 
 
-def test_a_second_vote_for_a_candidate_nobody_knows_convicts_and_is_not_handed_on() -> None:
-    """BAL-19: its voter may be no voter where that candidate stands, and then whoever handed it on would be accused."""
+def test_ballot_double_vote_for_unknown_candidate_convicts_and_is_not_relayed() -> None:
+    """BAL-19: its signer may be no voter on that candidate's branch, so a relaying node would be accused."""
     world = OneVoter(9)
     (block,) = candidates(world, 1)
     world.say(1, block=block)
@@ -84,8 +84,8 @@ def test_two_votes_for_unknown_candidates_convict_and_only_the_first_is_asked_fo
     assert accusations(effects) == [(voter_id(1), "equivocation-vote")]
 
 
-def test_a_false_height_is_charged_to_the_messenger_unless_a_voter_signed_it() -> None:
-    """BAL-18 before BAL-19: names cost nothing."""
+def test_ballot_false_vote_height_accuses_the_relay_unless_a_voter_signed_it() -> None:
+    """BAL-18 before BAL-19: new identities cost nothing."""
     world = OneVoter(9)
     (block,) = candidates(world, 1)
     codec = world.engine.core.codec
@@ -97,8 +97,8 @@ def test_a_false_height_is_charged_to_the_messenger_unless_a_voter_signed_it() -
         assert accusations(world.hear(vote)) == [accused]
 
 
-def test_there_are_no_rounds_below_one_half() -> None:
-    """BAL-32: who votes in each of them for another candidate would contradict himself nowhere."""
+def test_ballot_has_no_rounds_with_quorum_below_one_half() -> None:
+    """BAL-32: a voter could vote for a different candidate in each round without equivocating."""
     world = OneVoter(4)
     (block,) = candidates(world, 1)
     assert not world.say(1, 2, 3, block=block, round_number=1)
@@ -140,9 +140,9 @@ def test_a_heavier_candidate_on_another_branch_takes_nothing_from_this_one() -> 
     assert {vote.block_hash for vote in shown.votes} == {ours.hash}
 
 
-def test_who_fills_the_room_for_candidates_keeps_nobody_from_counting_votes(monkeypatch: pytest.MonkeyPatch) -> None:
-    """BAL-40. Flooded with other candidates each, voters would vote for blocks that the others refuse: the height would
-    never end."""
+def test_ballot_counts_votes_when_candidate_limit_is_reached(monkeypatch: pytest.MonkeyPatch) -> None:
+    """BAL-40: voters flooded with different candidates would vote for blocks that the others refuse, and the height
+    would never end."""
     monkeypatch.setattr(polls, "CANDIDATES_MAX", 2)
     world = OneVoter(4, quorum="2/3")
     candidates(world, 1, 1, 2)
@@ -158,7 +158,7 @@ def test_who_fills_the_room_for_candidates_keeps_nobody_from_counting_votes(monk
     assert world.head == elected.hash
 
 
-def test_a_certificate_with_a_second_vote_makes_nobody_hand_on_what_he_would_be_accused_of() -> None:
+def test_ballot_does_not_relay_double_vote_found_in_certificate() -> None:
     """BAL-18, BAL-19: on the other branch the liar has spent its stake, so there it is no voter."""
     world = OneVoter(4)
     ours, theirs = candidates(world, 1, 2)

@@ -1,4 +1,4 @@
-"""Ballot on the wire: what is said survives it, and what strangers damage never does more than be refused."""
+"""Tests of the ballot codec: round trips, canonical encodings and rejection of corrupt bytes."""
 
 import pytest
 from ballot_world import OneVoter, voter_id
@@ -36,7 +36,7 @@ HEADERS = st.builds(
 
 @st.composite
 def certificates(draw: st.DrawFn, height: int) -> bytes:
-    """In the right form; what they prove is another matter."""
+    """Draw a well-formed certificate, which need not be valid."""
     voters = draw(st.lists(HASHES, min_size=1, max_size=8, unique=True))
     hashes = draw(st.lists(HASHES, min_size=1, max_size=3))
     number = draw(st.integers(0, ROUNDS_MAX))
@@ -49,7 +49,7 @@ def certificates(draw: st.DrawFn, height: int) -> bytes:
 
 @st.composite
 def messages(draw: st.DrawFn) -> Message:
-    """Of every kind."""
+    """Draw a message of any kind."""
     kind = draw(st.integers(0, 4))
     if kind == 0:
         return draw(VOTES)
@@ -74,7 +74,7 @@ def test_every_message_survives_the_wire(message: Message) -> None:
 
 @settings(max_examples=300)
 @given(messages(), st.data())
-def test_damaged_bytes_are_refused_or_say_something_else_in_one_way_only(message: Message, data: st.DataObject) -> None:
+def test_ballot_corrupt_message_is_refused_or_canonical(message: Message, data: st.DataObject) -> None:
     payload = bytearray(CODEC.encode(message))
     for _ in range(data.draw(st.integers(1, 3))):
         place = data.draw(st.integers(0, len(payload) - 1))
@@ -105,7 +105,7 @@ def test_garbage_is_no_certificate(data: bytes) -> None:
         (b"\x05\xc1\x01", "rlp-count"),
     ],
 )
-def test_what_has_no_such_form_says_why(payload: bytes, reason: str) -> None:
+def test_ballot_malformed_message_is_refused_with_reason(payload: bytes, reason: str) -> None:
     with pytest.raises(DecodeError) as caught:
         CODEC.decode(payload)
     assert caught.value.reason == reason
@@ -134,7 +134,7 @@ def test_a_vote_of_another_chain_height_or_round_has_another_digest() -> None:
     assert len({vote.claim.digest for vote in votes}) == 4
 
 
-def test_the_engine_speaks_the_same_language() -> None:
+def test_ballot_engine_round_trips_a_vote() -> None:
     world = OneVoter()
     vote: Vote = world.vote(voter_id(1), world.block(world.chain.genesis, 1, 500))
     assert world.engine.decode(world.engine.encode(vote)) == vote

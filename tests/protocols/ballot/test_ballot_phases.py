@@ -1,4 +1,4 @@
-"""Voting version 2: weights by stake, two phases, the hardest candidate; and networks whose members stay offline."""
+"""Tests of ballot voting version 2: stake weights, two phases, the hardest candidate and offline members."""
 
 from typing import Any
 
@@ -26,7 +26,7 @@ def new_chain(voters: int, **changes: Any) -> OneVoter:
 
 
 def candidates(world: OneVoter, count: int) -> list[Block]:
-    """Equally hard ones, the preferred one last, so that each is admitted."""
+    """Deliver candidates of equal difficulty, the preferred one last, so that each is admitted."""
     blocks = sorted(
         (world.block(world.chain.genesis, miner, 500) for miner in range(1, count + 1)), key=lambda b: b.hash
     )
@@ -108,7 +108,7 @@ def split(world: OneVoter, first: tuple[int, ...], second: tuple[int, ...]) -> t
 
 
 def blank(world: OneVoter, *voters: int, round_number: int = 1) -> None:
-    """These confirm no candidate."""
+    """Deliver blank votes (confirming no candidate) from these voters."""
     codec = world.engine.core.codec
     for number in voters:
         vote = codec.make_vote(1, round_number, world.chain.genesis.hash, voter_id(number), bytes(64))

@@ -1,4 +1,4 @@
-"""Ballot's rules as stories: one voter, others' keys in our hand, and what it makes of what it hears."""
+"""Scripted tests of ballot's rules on one engine: weights, voting, certificates, fork choice and rounds."""
 
 from typing import Any
 
@@ -63,7 +63,7 @@ def test_money_that_is_split_among_many_names_weighs_more() -> None:
     assert 3 * sum(register.weights[name.node_id] for name in names) > 2 * register.total
 
 
-def test_who_owns_nothing_has_no_vote_and_ties_go_by_account() -> None:
+def test_ballot_member_without_stake_has_no_vote_and_ties_go_by_account() -> None:
     members = [Member(bytes((n,)) * 32, bytes((9 - n,)) * 20, 0 if n == 4 else 100) for n in range(5)]
     register = register_of(members)
     assert register.size == 4
@@ -88,7 +88,7 @@ def test_a_voter_waits_for_the_window_and_votes_for_the_earliest_claim() -> None
     assert [vote.block_hash for vote in world.own_votes] == [early.hash]
 
 
-def test_a_claim_earlier_than_the_clock_bears_out_counts_at_its_bound() -> None:
+def test_ballot_implausibly_early_time_claim_is_clamped() -> None:
     world = OneVoter(claim_bound_ms=2_000)
     honest, false = world.block(world.chain.genesis, 1, 1_500), world.block(world.chain.genesis, 2, 1)
     world.wait(2_000)
@@ -141,7 +141,7 @@ def test_without_candidates_the_window_stays_open_and_a_short_one_follows_the_fi
     assert len(world.own_votes) == 1
 
 
-def test_a_vote_is_on_disk_before_it_is_said() -> None:
+def test_ballot_persists_vote_before_publishing_it() -> None:
     world = voted()
     kinds = [type(effect) for effect in world.effects]
     assert kinds.index(Persist) < kinds.index(Publish)
@@ -188,7 +188,7 @@ def test_a_second_vote_is_a_proof_of_guilt_and_does_not_count() -> None:
     assert [effect for effect in effects if isinstance(effect, Publish)], "everybody gets to see the proof"
     assert world.refused("second-vote") == 1
     assert world.engine.polls.book.get(1, 0, voter_id(1)).block_hash == one.hash  # type: ignore[union-attr]
-    # Told once more, it is no news.
+    # A repeat of the vote has no effect.
     assert not world.say(1, block=other)
 
 
@@ -215,7 +215,7 @@ def test_a_repeated_vote_is_ignored() -> None:
 
 
 @pytest.mark.parametrize(("node_id", "reason"), [(STRANGER, "stranger-ballot"), (PENNILESS, "unweighted-ballot")])
-def test_a_ballot_of_a_stranger_or_of_one_who_owns_nothing_is_refused(node_id: bytes, reason: str) -> None:
+def test_ballot_refuses_vote_of_non_member_or_without_stake(node_id: bytes, reason: str) -> None:
     world = OneVoter()
     block = world.block(world.chain.genesis, 1, 500)
     world.wait(1_000)
@@ -251,11 +251,11 @@ def certified(world: OneVoter, *voters: bytes, round_number: int = 0, weight: in
 
 
 def show(world: OneVoter, block_hash: bytes, certificate: bytes) -> list[object]:
-    """As a peer does."""
+    """Deliver a certificate from a peer."""
     return list(world.hear(world.engine.core.codec.make_elected(1, block_hash, certificate)))
 
 
-def test_a_certificate_elects_at_who_has_heard_no_vote() -> None:
+def test_ballot_certificate_elects_without_prior_votes() -> None:
     world = OneVoter(4)
     shown = certified(world, voter_id(1), voter_id(2))
     assert [effect for effect in show(world, *shown) if isinstance(effect, Adopt)]
@@ -278,7 +278,7 @@ def test_a_certificate_with_a_repeated_signer_cannot_be_read() -> None:
         ((voter_id(1), voter_id(2)), 9_999, "certificate-weight"),
     ],
 )
-def test_a_false_certificate_costs_whoever_shows_it(voters: tuple[bytes, ...], weight: int | None, reason: str) -> None:
+def test_ballot_accuses_sender_of_bad_certificate(voters: tuple[bytes, ...], weight: int | None, reason: str) -> None:
     world = OneVoter(4)
     shown = certified(world, *voters, weight=weight)
     assert accusations(show(world, *shown)) == [(PEER, reason)]  # type: ignore[arg-type]
@@ -311,7 +311,7 @@ def test_strictly_more_than_the_quorum_must_have_voted() -> None:
     assert world.chain.finalized.number == 0, "a third makes nothing final"
 
 
-def test_weight_decides_not_heads() -> None:
+def test_ballot_elects_by_weight_not_by_voter_count() -> None:
     """Voters 8 and 9 of ten are of the middle band: 25 each, against 10."""
     world = OneVoter(10, stakes={8: 900, 9: 1_000})
     many, rich = (world.block(world.chain.genesis, miner, 500) for miner in (1, 2))
@@ -342,7 +342,7 @@ def test_with_two_thirds_the_elected_is_final_and_exactly_two_thirds_are_not_eno
     assert [effect.block_hash for effect in effects if isinstance(effect, Finalize)] == [block.hash]
 
 
-def test_two_thirds_of_the_heads_without_the_weight_elect_nobody() -> None:
+def test_ballot_two_thirds_of_voters_without_the_weight_elect_no_block() -> None:
     world = OneVoter(4, quorum="2/3", stakes={3: 900})
     block = world.block(world.chain.genesis, 1, 500)
     world.wait(1_000)
@@ -379,7 +379,7 @@ def block_on(world: OneVoter, parent: Block) -> Block:
     return world.block(parent.header, 3, 2_000)
 
 
-def test_a_heavier_certificate_below_what_is_in_memory_lifts_the_head_with_it() -> None:
+def test_ballot_heavier_certificate_below_tree_root_adds_to_head_weight() -> None:
     """BAL-29. After a restart the tree begins at the head; late votes for an ancestor lie below it."""
     genesis = Header(parent_hash=bytes(32), number=0, timestamp=1)
     chain = [genesis]
@@ -398,8 +398,8 @@ def test_a_heavier_certificate_below_what_is_in_memory_lifts_the_head_with_it() 
     assert tree.head == rival.hash
 
 
-def test_a_certificate_of_long_ago_that_is_shown_again_is_no_news(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Anybody may show it, and it would take a walk through the whole chain to weigh it again."""
+def test_ballot_ignores_replayed_old_certificate(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Any peer can replay it, and weighing it again would walk the whole chain."""
     monkeypatch.setattr("raclette.protocols.ballot.tree.WINDOW", 3)
     chain = [Header(parent_hash=bytes(32), number=0, timestamp=1)]
     for number in range(1, 9):
@@ -464,7 +464,7 @@ def test_the_certificate_that_is_missing_below_a_certified_block_is_asked_for() 
     assert world.head == child.hash
 
 
-def test_who_repeats_old_votes_is_told_who_was_elected() -> None:
+def test_ballot_answers_stale_votes_with_the_certificate() -> None:
     world = OneVoter(4)
     block = world.block(world.chain.genesis, 1, 500)
     world.wait(1_000)
@@ -480,7 +480,7 @@ def test_who_repeats_old_votes_is_told_who_was_elected() -> None:
 def split(
     world: OneVoter, first: tuple[int, ...], second: tuple[int, ...], *, second_ms: int = 600
 ) -> tuple[bytes, bytes]:
-    """Two candidates, and who voted for which; the world's own voter votes for the earlier, which is the first."""
+    """Deliver two candidates and the votes for each; the engine votes for the first, which is earlier."""
     one, other = world.block(world.chain.genesis, 1, 500), world.block(world.chain.genesis, 2, second_ms)
     world.wait(1_000)
     world.candidate(one)
@@ -492,7 +492,7 @@ def split(
     return one.hash, other.hash
 
 
-def test_a_split_vote_is_repeated_for_the_only_one_that_may_have_been_elected() -> None:
+def test_ballot_split_vote_is_repeated_for_the_only_possible_winner() -> None:
     """Nine voters, two of 25 and seven of 10: 120. More than 80 must agree; at most 13 lie."""
     world = OneVoter(9, quorum="2/3", stakes={7: 200, 8: 300})
     one, _ = split(world, (1, 2, 3, 4, 8), (5, 6, 7))
@@ -503,7 +503,7 @@ def test_a_split_vote_is_repeated_for_the_only_one_that_may_have_been_elected() 
     assert [(vote.round, vote.block_hash) for vote in world.own_votes] == [(1, one)]
 
 
-def test_a_vote_for_a_candidate_from_the_future_has_been_cast_all_the_same() -> None:
+def test_ballot_counts_vote_for_future_candidate_as_cast() -> None:
     """A rich miner's clock was an hour ahead for a moment. The chain does not wait for that hour."""
     world = OneVoter(9, quorum="2/3", stakes={7: 200, 8: 300})
     one, _ = split(world, (1, 2, 3, 4, 8), (5, 6, 7), second_ms=3_600_000)
@@ -522,8 +522,8 @@ def test_while_two_may_have_been_elected_a_voter_waits_for_more_votes() -> None:
     assert world.engine.voter.round == 0
 
 
-def test_a_voter_who_comes_late_votes_in_the_round_that_others_wait_in() -> None:
-    """BAL-35. Round 0 elected nobody; in round 1 two may have been elected, because few have voted there yet."""
+def test_ballot_late_voter_joins_the_round_that_others_wait_in() -> None:
+    """BAL-35. Round 0 elected no block; in round 1 two may have been elected, as few have voted there yet."""
     world = OneVoter(9, quorum="1/2", faults="0/1", stakes={7: 200, 8: 300})
     one, other = map(world.chain.block, split(world, (1, 2, 3, 4, 5), (6, 7, 8)))  # 60 against 60 of 120
     assert one is not None
@@ -535,7 +535,7 @@ def test_a_voter_who_comes_late_votes_in_the_round_that_others_wait_in() -> None
     assert [vote.round for vote in world.own_votes] == [1]
 
 
-def test_who_has_no_vote_repeats_what_it_has_heard() -> None:
+def test_ballot_non_voter_rebroadcasts_received_votes() -> None:
     """BAL-31: two parts of the network may have no other link."""
     world = OneVoter(9, quorum="2/3", stakes={7: 200, 8: 300})
     world.engine.core.active = False
@@ -548,7 +548,7 @@ def test_who_has_no_vote_repeats_what_it_has_heard() -> None:
     assert not world.own_votes
 
 
-def test_where_voters_are_merely_away_the_round_waits_for_them() -> None:
+def test_ballot_round_waits_for_offline_voters() -> None:
     world = voted(quorum="2/3")
     for _ in range(5):
         world.wait(30_000)
@@ -562,7 +562,7 @@ def test_where_voters_are_merely_away_the_round_waits_for_them() -> None:
     assert world.chain.finalized.hash == block.hash
 
 
-def test_patience_doubles_up_to_its_cap() -> None:
+def test_ballot_round_timeout_doubles_up_to_its_cap() -> None:
     world = voted(quorum="2/3")
     delays = []
     for _ in range(6):
@@ -609,13 +609,13 @@ def test_a_candidate_of_another_difficulty_or_without_its_time_is_refused() -> N
         ({"round_ms": 40_000}, "round_cap_ms is below round_ms"),
     ],
 )
-def test_parameters_that_cannot_be_are_refused_with_their_path(parameters: dict[str, Any], said: str) -> None:
+def test_ballot_refuses_invalid_parameters_with_their_path(parameters: dict[str, Any], said: str) -> None:
     with pytest.raises(ConfigError) as caught:
         OneVoter(3, **parameters)
     assert said in str(caught.value)
 
 
-def test_a_claim_of_evidence_for_one_candidate_convicts_nobody() -> None:
+def test_ballot_refuses_evidence_of_two_votes_for_one_candidate() -> None:
     from raclette.primitives.errors import DecodeError
     from raclette.protocols.ballot.evidence import encode_evidence
     from raclette.protocols.ballot.messages import Vote

@@ -1,4 +1,4 @@
-"""Ballot in whole nodes: it goes on, agrees, convicts, and forks only where the page says that it may."""
+"""Tests of ballot in simulated full nodes: progress, agreement, evidence, and forks only with a low quorum."""
 
 from fractions import Fraction
 from typing import Any
@@ -30,7 +30,7 @@ def run(seconds: int = 20, **changes: Any) -> tuple[Simulation, SimReport]:
 
 
 @pytest.mark.parametrize("quorum", ["1/3", "2/3"])
-def test_a_quiet_network_elects_a_block_a_window_and_pays_everybody(quorum: str) -> None:
+def test_ballot_elects_one_block_per_window_and_executes_all_payments(quorum: str) -> None:
     simulation, report = run(13, parameters={"quorum": quorum})
     assert report.agreed
     assert report.transactions == 30
@@ -49,14 +49,14 @@ def test_the_same_seed_gives_the_same_run() -> None:
     assert run(4, seed=3)[1].to_json() == run(4, seed=3)[1].to_json()
 
 
-def test_who_votes_twice_is_convicted_and_the_others_go_on() -> None:
+def test_ballot_convicts_double_voter_and_continues() -> None:
     _, report = run(13, nodes=10, liars={4: LiarSpec.of("equivocate", open_percent=100)}, parameters={"quorum": "2/3"})
     assert report.agreed
     assert report.evidence >= 1
     assert report.height > 10
 
 
-def test_voters_who_crash_all_at_once_find_their_votes_and_candidates_again() -> None:
+def test_ballot_recovers_votes_and_candidates_after_all_voters_crash() -> None:
     faults = tuple(Crash(at=5 * SECOND + node, node=node, lasting=2 * SECOND) for node in range(7))
     _, report = run(14, faults=faults, parameters={"quorum": "2/3"})
     assert report.agreed
@@ -65,7 +65,7 @@ def test_voters_who_crash_all_at_once_find_their_votes_and_candidates_again() ->
 
 
 @pytest.mark.long
-def test_the_network_falls_apart_and_only_a_low_quorum_loses_what_it_wrote() -> None:
+def test_ballot_two_thirds_quorum_loses_no_block_in_partition() -> None:
     """The world of the experiment `ballot-quorum`, for ten blocks."""
     share = liar_share(12, 2)
 
@@ -80,7 +80,7 @@ def test_the_network_falls_apart_and_only_a_low_quorum_loses_what_it_wrote() -> 
 
 
 @pytest.mark.long
-def test_two_halves_of_a_third_each_write_two_chains_and_one_is_lost() -> None:
+def test_ballot_one_third_quorum_forks_in_partition() -> None:
     config = config_of(Fraction(1, 3), nodes=12, liars=2, faults=Fraction(0), apart=6, blocks=10, seed=3)
     found = Spenders(config, (1,)).found()
     assert found.stale > 0, "the price of a low quorum"

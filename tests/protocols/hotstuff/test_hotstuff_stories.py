@@ -1,4 +1,4 @@
-"""What Malkhi and Nayak 2023 claim, and what our pacemaker adds, each told as a story of a few replicas."""
+"""Scripted tests of HotStuff-2 (Malkhi and Nayak 2023) and of its pacemaker, on a few replicas."""
 
 from dataclasses import replace
 from typing import Any
@@ -49,7 +49,7 @@ def test_a_dead_leader_costs_its_view_and_no_block() -> None:
 def test_a_lock_that_one_replica_alone_knows_is_not_lost() -> None:
     """Section 4: after a view that failed the leader waits for one Delta, and hears of the highest certificate."""
     world = world_of(seed=4)
-    # The votes of view 1 reach the leader of view 2 alone, and nobody hears what it makes of them.
+    # The votes of view 1 reach only the leader of view 2, whose certificate reaches no other replica.
     world.drops = lambda sender, receiver, message: (
         (isinstance(message, Vote) and receiver.place != 2) or (sender.place == 2 and not isinstance(message, Vote))
     )
@@ -66,9 +66,9 @@ def test_a_lock_that_one_replica_alone_knows_is_not_lost() -> None:
 
 
 @pytest.mark.parametrize(("below", "is_final"), [(3, True), (1, False)])
-def test_only_who_has_seen_the_first_certificate_may_vote_for_the_second(below: int, is_final: bool) -> None:
-    """A certified block can be proposed again: then the next one may stand on it by its older certificate, and whoever
-    votes for that is not locked on the newer. In between another branch may have been certified, and go on."""
+def test_hotstuff_commit_proof_needs_child_justified_by_the_same_certificate(below: int, is_final: bool) -> None:
+    """A certified block can be proposed again and extended by its older certificate; voters for that child are not
+    locked on the newer one. In between, another branch may have been certified and may continue."""
     world = world_of()
     engine = world[0].engine
     header = world.genesis
@@ -81,7 +81,7 @@ def test_only_who_has_seen_the_first_certificate_may_vote_for_the_second(below: 
             engine.proves(proof)
 
 
-def test_who_proposes_out_of_turn_does_not_silence_the_leader() -> None:
+def test_hotstuff_out_of_turn_proposal_does_not_block_the_leader() -> None:
     world = world_of(seed=5, liars=[3])
     liar, genesis = world[3].engine, world.genesis
     block = world[3].chain.build(genesis, Draft(genesis.timestamp, extra_data=extra_data(world.ids[3], 1)))
@@ -94,8 +94,8 @@ def test_who_proposes_out_of_turn_does_not_silence_the_leader() -> None:
 
 
 @pytest.mark.parametrize("replicas", [2, 4])
-def test_when_all_restart_in_a_view_that_is_given_up_their_own_words_count(replicas: int) -> None:
-    """Each has said TIMEOUT, and none will say it again: with f replicas dead nobody could do without its own."""
+def test_hotstuff_counts_own_timeouts_after_all_replicas_restart(replicas: int) -> None:
+    """Each has sent TIMEOUT and will not send it again; with f replicas down, each needs its own for a quorum."""
     world = world_of(replicas, seed=6)
     world.withhold("vote", "timeout")
     dead = [3] if replicas == 4 else []
@@ -127,8 +127,8 @@ def test_a_latecomer_and_an_observer_have_every_block() -> None:
     assert not [message for message in world[4].sent if message.claims()]
 
 
-def test_who_is_behind_asks_for_the_newest_block_alone() -> None:
-    """What is below comes with it. Each certificate that it heard of once cost two questions, at each event."""
+def test_hotstuff_lagging_replica_fetches_only_the_newest_block() -> None:
+    """Ancestors come with it. Regression: each known certificate cost two requests at every event."""
     world = world_of(seed=3)
     world.crash(0)
     for number in range(3):
@@ -148,9 +148,9 @@ def test_who_is_behind_asks_for_the_newest_block_alone() -> None:
     assert world.included_everywhere(world.submitted)
 
 
-def test_who_was_still_patient_tells_the_next_leader_of_its_lock_too() -> None:
-    """The leader of view 3 shows its certificate to replica 1 alone, just before the others lose patience, helps them
-    to give up, and is heard no more. None of them can do without the vote of replica 1 in view 4."""
+def test_hotstuff_replica_that_did_not_time_out_sends_its_lock_to_next_leader() -> None:
+    """The leader of view 3 sends its certificate only to replica 1 just before the others time out, completes their
+    timeout quorum and goes silent. View 4 then needs the vote of replica 1."""
     world = world_of(seed=3, liars=[3], repeat_ms=10_000)
     world.delay = (5, 5)
     world.submit(b"first")
@@ -173,7 +173,7 @@ def test_who_was_still_patient_tells_the_next_leader_of_its_lock_too() -> None:
 
 
 @pytest.mark.parametrize(("replicas", "absent", "hop_ms"), [(4, 0, 400), (4, 1, 210), (4, 1, 1_500)])
-def test_delta_keeps_what_it_learnt_until_blocks_are_final(replicas: int, absent: int, hop_ms: int) -> None:
+def test_hotstuff_keeps_increased_delta_until_blocks_are_final(replicas: int, absent: int, hop_ms: int) -> None:
     """Blocks need two views in a row that last long enough. Constant hops of 4 to 30 Delta, and above its cap."""
     world = world_of(replicas, seed=1, repeat_ms=1_000)
     world.delay = (hop_ms, hop_ms)
@@ -184,7 +184,7 @@ def test_delta_keeps_what_it_learnt_until_blocks_are_final(replicas: int, absent
         assert world.run_until(lambda: world.included_everywhere(world.submitted), ms=100 * hop_ms)
 
 
-def test_delta_that_forgets_with_the_first_certificate_decides_nothing() -> None:
+def test_hotstuff_stalls_if_delta_resets_at_first_certificate() -> None:
     """The planted bug H7, which the hunt finds with constant delays (tactic `steady`)."""
     with find_mutant("hotstuff", "H7").plant():
         world = world_of(seed=1)

@@ -1,4 +1,4 @@
-"""What the snail chain says about days: elections, records, complaints, closings. HYB-10 to HYB-17."""
+"""Tests of hybrid's committee schedule: elections, records, complaints and forced closings (HYB-10 to HYB-17)."""
 
 from collections.abc import Sequence
 
@@ -49,7 +49,7 @@ def entry(day: int, number: int, *, ends: bool = False, signers: Sequence[bytes]
     return Said(Entry(day, number, b"%32d" % number, ends, b""), tuple(signers))
 
 
-def test_the_first_day_is_that_of_genesis_and_the_next_one_is_elected_after_as_many_blocks_as_there_are_seats() -> None:
+def test_schedule_elects_second_day_after_as_many_blocks_as_seats() -> None:
     assert FIRST.day.seats == tuple(IDS[:4])
     before = grow(FIRST, 5)
     assert before.day.number == 1
@@ -80,7 +80,7 @@ def test_a_recorded_end_settles_the_day_before_and_only_then_is_another_elected(
     assert grow(settled, 5).day.number == 3
 
 
-def test_a_day_whose_end_nobody_records_is_closed_behind_its_highest_record() -> None:
+def test_schedule_closes_day_without_recorded_end_at_its_highest_record() -> None:
     schedule = grow(grow(FIRST, 2), 1, entry(1, 4))
     schedule = grow(schedule, 3)
     assert RULES.cut(schedule.day) == 6 + 2 + 3
@@ -137,7 +137,7 @@ def timetable(interval: int, **parameters: int) -> Rules:
     return Rules(parse_parameters(Parameters, given), LOG)
 
 
-def test_who_chooses_when_to_complain_chooses_no_committee() -> None:
+def test_schedule_fixed_election_interval_defeats_timed_complaints() -> None:
     """An attacker with a third of the seats but one, and one honest complaint: it waits for a window that suits it."""
     random, evil, honest = Random(7), b"e" * 32, b"h" * 32
     seats = (evil,) * 33 + tuple(hash_of(number) for number in range(67))
@@ -164,13 +164,13 @@ def test_who_chooses_when_to_complain_chooses_no_committee() -> None:
     assert bad(8, strikes=True) == bad(8, strikes=False) < len(chains) // 20
 
 
-def test_a_timetable_waits_for_a_whole_committee_and_for_one_hand_over_at_a_time() -> None:
+def test_schedule_fixed_interval_waits_for_full_committee_and_one_handover_at_a_time() -> None:
     rules, schedule, elected = timetable(4), FIRST, list[int]()
     for number in range(1, 60):
         schedule = rules.step(schedule, hash_of(number), Said(), lambda number=number: seats(number)[:number])  # type: ignore[misc]
         if schedule.day.elected == number:
             elected.append(number)
-    # Six seats need six blocks. Nobody signs an end, so each day is closed by force 8 blocks after the next election.
+    # Six seats need six blocks. No end is signed, so each day is closed by force 8 blocks after the next election.
     assert elected == [8, 20, 32, 44, 56]
     assert all(past is not None and past.forced for past in map(schedule.end_of, range(1, 5)))
 
@@ -196,13 +196,13 @@ def test_a_false_record_makes_its_block_invalid(said: Said, reason: str) -> None
     assert refusal.value.reason == reason
 
 
-def test_who_is_in_charge_follows_from_the_last_block_and_what_is_settled() -> None:
+def test_schedule_active_day_follows_from_last_block_and_settled_ends() -> None:
     schedule = grow(grow(FIRST, 2), 1, entry(1, 4))
     schedule = grow(schedule, 11)
     first = schedule.find(1)
     assert first is not None
     assert schedule.end_of(1) is not None
-    # Inside the closed log its own day; behind its end the next one; on another block nobody.
+    # Inside the closed log: its own day. At its end: the next day. On any other block: None.
     inside, behind = in_charge(schedule, (3, b"%32d" % 3), first), in_charge(schedule, (4, b"%32d" % 4), first)
     assert inside is not None
     assert inside.number == 1

@@ -1,4 +1,4 @@
-"""A member that stops ordering for a while, because its snail chain is old, goes on in the same day where it was."""
+"""Tests that a hybrid member that paused because its snail chain was stale resumes the same day where it stopped."""
 
 from raclette.node.node import Node
 from raclette.primitives.units import MILLISECOND, SECOND
@@ -19,7 +19,7 @@ def engine_of(host: Host) -> HybridEngine:
     return engine
 
 
-def test_a_pause_within_a_day_loses_no_promise_and_no_time() -> None:
+def test_hybrid_pause_within_a_day_keeps_inner_state_and_view() -> None:
     """HYB-37."""
     workload = Workload(count=100, interval=200 * MILLISECOND)
     run = Simulation(SimConfig(protocol="hybrid", parameters=PARAMETERS, workload=workload, duration=25 * SECOND))
@@ -41,7 +41,7 @@ def test_a_pause_within_a_day_loses_no_promise_and_no_time() -> None:
     report = run.finish()
     assert report.agreed
     assert report.transactions == 100
-    assert resumed >= 4  # or nothing has been shown
+    assert resumed >= 4  # otherwise the test proves nothing
     assert {engine_of(host).status()["day"] for host in run.world.hosts} == {1}
-    # Views change where a leader fails, not where everybody pauses.
+    # Views change when a leader fails, not when all members pause.
     assert {engine_of(host).status()["inner"]["view"] for host in run.world.hosts if engine_of(host).run} <= {0, 1}

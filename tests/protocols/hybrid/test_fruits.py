@@ -1,4 +1,4 @@
-"""Fruits: one search for two, claims without bodies, the window, and bytes that strangers damage."""
+"""Tests of hybrid's fruits: 2-for-1 mining, encoding, the freshness window and seat elections."""
 
 from dataclasses import replace
 
@@ -96,7 +96,7 @@ class Branch:
         return refusal(fruit, self.tip.number + 1, freshness, self.window(freshness).get, included)
 
 
-# One search for two.
+# 2-for-1 mining.
 
 
 @pytest.mark.parametrize("k", [1, 4, FRUITS_PER_BLOCK_MAX])
@@ -136,7 +136,7 @@ def test_the_lottery_does_not_prefer_better_hashes() -> None:
         assert abs(sum(half) - len(half) / k) <= 4 * (len(half) * 3 / 16) ** 0.5
 
 
-def test_a_fruit_without_the_lottery_is_no_block_and_a_lottery_without_work_neither() -> None:
+def test_fruit_seal_needs_both_work_and_lottery_win() -> None:
     parent, records = Header(bytes(32), 0, 0), (Claim(MINER, bytes(32), 0).encode(),)
     seal: SealCheck = FruitSeal(HashSeal(), 4)
     headers = [header_on(parent, records, nonce) for nonce in range(600)]
@@ -160,7 +160,7 @@ def test_targets_of_fruits_are_k_times_as_large_and_stay_within_the_hashes() -> 
             is_block(Header(bytes(32), 0, 0), k)
 
 
-def test_a_fruit_is_as_hard_as_the_block_it_hangs_from_says_and_not_as_it_says_itself() -> None:
+def test_fruit_difficulty_comes_from_the_block_it_points_to() -> None:
     parent = Header(bytes(32), 0, 0)
     records = (Claim(MINER, parent.hash, 0).encode(),)
     easy = [Fruit.of(replace(header_on(parent, records, nonce), difficulty=1), records) for nonce in range(200)]
@@ -168,10 +168,10 @@ def test_a_fruit_is_as_hard_as_the_block_it_hangs_from_says_and_not_as_it_says_i
     assert sum(fruit.has_work(2, 4, HashSeal()) for fruit in easy) > 50
 
 
-# What a fruit shows.
+# Contents and encoding of a fruit.
 
 
-def test_a_body_is_committed_to_so_that_the_claim_shows_without_the_rest() -> None:
+def test_fruit_body_root_commits_to_claim_separately() -> None:
     records = (b"claim", b"one", b"two")
     assert body_root(records) == keccak256(keccak256(b"claim") + keccak256(rlp.encode([b"one", b"two"])))
     assert len({body_root(records), body_root((b"claim", b"two", b"one")), body_root((b"claim",))}) == 3
@@ -179,7 +179,7 @@ def test_a_body_is_committed_to_so_that_the_claim_shows_without_the_rest() -> No
         body_root(())
 
 
-def test_a_fruit_of_other_records_or_of_an_odd_header_is_the_callers_mistake() -> None:
+def test_fruit_of_mismatched_records_or_invalid_header_raises_misuse() -> None:
     parent, records = Header(bytes(32), 0, 0), (Claim(MINER, bytes(32), 0).encode(), b"x")
     header = header_on(parent, records)
     assert Fruit.of(header, records).pointer == bytes(32)
@@ -190,7 +190,7 @@ def test_a_fruit_of_other_records_or_of_an_odd_header_is_the_callers_mistake() -
             Fruit.of(odd, records)
 
 
-def test_one_proof_of_work_has_one_name() -> None:
+def test_fruit_hash_is_unique_per_proof_of_work() -> None:
     """What the seal leaves open (the mix hash) cannot be written into a fruit."""
     fruit = Branch(3).fruit(1)
     assert Fruit.decode(fruit.encode()).header.mix_hash == bytes(32)
@@ -208,9 +208,7 @@ def test_every_fruit_survives_the_wire_and_is_small(fruit: Fruit) -> None:
 
 @settings(max_examples=300)
 @given(FRUITS, st.data())
-def test_damaged_bytes_are_refused_or_another_fruit_with_its_own_single_encoding(
-    fruit: Fruit, data: st.DataObject
-) -> None:
+def test_fruit_corrupt_encoding_is_refused_or_canonical(fruit: Fruit, data: st.DataObject) -> None:
     damaged = bytearray(fruit.encode())
     for _ in range(data.draw(st.integers(1, 3))):
         damaged[data.draw(st.integers(0, len(damaged) - 1))] ^= data.draw(st.integers(1, 255))
@@ -252,7 +250,7 @@ def test_the_largest_fruit_fits_and_a_byte_more_is_refused() -> None:
         Fruit.decode(bytes(FRUIT_BYTES_MAX + 1))
 
 
-def test_a_usual_value_written_out_is_refused() -> None:
+def test_fruit_with_explicit_default_value_is_refused() -> None:
     fruit = Branch(2).fruit(1)
     items = rlp.decode_list(fruit.encode())
     items[1] = bytes(20)
@@ -352,7 +350,7 @@ def test_the_window_ends_at_genesis() -> None:
 # Seats.
 
 
-def test_who_publishes_a_hoard_before_an_election_does_not_take_the_committee() -> None:
+def test_fruits_hoarded_until_an_election_win_only_their_share_of_seats() -> None:
     """Eight fruits against a thousand: as the last of the chain they would have every seat of eight."""
     branch = Branch(12)
     segment = [branch.fruit(place % 8, place) for place in range(1_000)]

@@ -1,4 +1,4 @@
-"""One log, whatever a leader, a crash, a reorganisation of the snail chain or a stopped clock does: single engines.
+"""Tests of finality on single hybrid engines: faulty leaders, crashes, snail reorganisations and stopped clocks.
 
 With four seats, `stable_depth` 2 and `patience` 2 the second day is elected at snail block 4; the first one is cut at 8
 and closed at 10.
@@ -45,7 +45,7 @@ def tick(lone: Lone) -> list[Effect]:
 
 
 def signed(lone: Lone, block: Block, member: bytes) -> Signed:
-    """The word of a member of day 1."""
+    """Return the signed entry of a member of day 1 for this block."""
     first = lone.engine.snail.chain.schedule().find(1)
     assert first is not None
     entry = first.entry(block.number, block.hash, ends=False)
@@ -159,7 +159,7 @@ def test_small_member_announces_final_blocks_to_a_member_that_waits_for_proofs()
 
 
 def test_lone_member_takes_its_own_signature_for_a_proof() -> None:
-    """HYB-22: nobody else can ever prove anything there."""
+    """HYB-22: a committee of one has no other signer."""
     alone = Lone(validators=["0x" + IDS[0].hex()])
     block = block_of(alone, 1, 1)
     order(alone, block)
@@ -205,7 +205,7 @@ def test_restarted_member_signs_nothing_before_a_snail_block_is_found() -> None:
 
 
 def test_member_takes_the_proof_of_its_block_from_the_snail_chain() -> None:
-    """HYB-25: a liar may record the last block of a committee that is gone, and show the proof to nobody."""
+    """HYB-25: a liar may record the last block of a retired committee and withhold the proof from all peers."""
     here, liar = Lone(IDS[0]), Lone(IDS[3])
     block = block_of(here, 1, 1)
     order(here, block)
@@ -217,7 +217,7 @@ def test_member_takes_the_proof_of_its_block_from_the_snail_chain() -> None:
 
 
 def test_member_repeats_after_the_cut_what_it_signed_before() -> None:
-    """HYB-26: those who mine can record it only if they hear of it. It signs nothing new."""
+    """HYB-26: miners can record it only if they receive it. The member signs nothing new."""
     here, miner = Lone(IDS[0]), Lone(IDS[1])
     first = block_of(here, 1, 1)
     order(here, first)

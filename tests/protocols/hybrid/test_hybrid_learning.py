@@ -1,4 +1,4 @@
-"""How a node learns a snail branch that leaves its own far below the head."""
+"""Tests of how a hybrid node downloads a snail branch that forks far below its head."""
 
 from dataclasses import replace
 

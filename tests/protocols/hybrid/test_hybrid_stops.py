@@ -1,4 +1,4 @@
-"""HYB-24: the end of a day (the paper's stop) counts with signatures of a third of its members, and of nobody else."""
+"""Tests that the end of a hybrid day (the paper's stop) needs signatures of a third of its members only (HYB-24)."""
 
 import pytest
 from test_hybrid_strangers import IDS, STRANGER, WORLD, Lone, accused, block_of
@@ -12,7 +12,7 @@ SHOWN_BY = IDS[3]
 
 
 def show(here: Lone, end: Block, signers: tuple[bytes, ...], *, ends: bool = True) -> list[Effect]:
-    """Somebody shows the block that ends day 1, with these signatures."""
+    """Deliver the block that ends day 1, with these signatures."""
     day = here.engine.snail.chain.schedule().find(1)
     assert day is not None
     entry = day.entry(1, end.hash, ends=ends)

@@ -1,4 +1,4 @@
-"""One engine by itself, with what strangers, liars and crashes may bring: found by reading the code as an adversary."""
+"""Tests of a single hybrid engine against input from non-members and Byzantine members, and against crashes."""
 
 from collections.abc import Iterable
 from dataclasses import replace
@@ -41,7 +41,7 @@ from raclette.protocols.nakamoto.mining import MINE
 WORLD = IdealSignatures(b"strangers")
 IDS = [bytes((number + 1,)) * 32 for number in range(4)]
 STRANGER = bytes((99,)) * 32
-# A difficulty of 1 holds for every nonce, so a story mines what it wants.
+# A difficulty of 1 holds for every nonce, so a test can mine any block.
 PARAMETERS = {
     "validators": ["0x" + node_id.hex() for node_id in IDS],
     "committee_size": 4,
@@ -115,7 +115,7 @@ def sent(effects: Iterable[Effect], kind: type) -> list[object]:
 
 
 def answer(asked: Lone, asker: Lone, effects: Iterable[Effect]) -> list[Effect]:
-    """Carry questions and answers to and fro until nobody asks any more."""
+    """Exchange requests and replies until no request is left."""
     log: list[Effect] = []
     questions = sent(effects, SnailQuestion)
     while questions:
@@ -129,7 +129,7 @@ def answer(asked: Lone, asker: Lone, effects: Iterable[Effect]) -> list[Effect]:
 
 
 def test_a_branch_that_is_longer_than_an_answer_is_learned_page_by_page() -> None:
-    """HYB-7. Each page began at the fork again, so whoever had mined more than a page alone never came back."""
+    """HYB-7. Regression: each page restarted at the fork, so a node more than a page away never rejoined."""
     here, there = Lone(IDS[0]), Lone(IDS[1])
     here.mine(200)
     blocks = there.mine(300)
@@ -155,7 +155,7 @@ def test_a_branch_without_enough_work_is_kept_nowhere_and_one_with_enough_is_tak
     assert (len(snail.chain), len(snail._branches)) == (402, 0)
 
 
-def test_a_branch_beside_the_tree_is_judged_by_its_headers() -> None:
+def test_hybrid_validates_headers_of_branch_outside_the_tree() -> None:
     """HYB-9: its author is accused as of a branch in the tree; what comes too early is no fault."""
     here, there = Lone(IDS[0]), Lone(IDS[1])
     here.mine(100)
@@ -176,7 +176,7 @@ def test_a_branch_beside_the_tree_is_judged_by_its_headers() -> None:
 
 
 def test_a_proof_lists_no_more_signers_than_a_committee_has_seats() -> None:
-    """HYB-23, HYB-50: anybody can make a hundred keys, and each signature costs us a check."""
+    """HYB-23, HYB-50: keys are free, and each signature costs a verification."""
     here = Lone()
     entry = here.engine.snail.chain.schedule().day.entry(1, block_of(here, 1, 1).hash, ends=False)
     proof = Proof(entry, tuple((bytes((number,)) * 32, bytes(64)) for number in range(5)))
@@ -190,7 +190,7 @@ def test_a_proof_lists_no_more_signers_than_a_committee_has_seats() -> None:
         here.engine.decode(here.engine.encode(SnailBlock(Block(snail, records), ())))
 
 
-def test_whoever_fills_the_places_of_waiting_blocks_gives_them_up_to_others() -> None:
+def test_hybrid_full_waiting_buffer_evicts_blocks_of_its_largest_users() -> None:
     """HYB-24: eight peers with eight blocks each leave room for a ninth."""
     log = Lone().engine.log
     proof = Proof(Entry(9, 1, bytes(32), False, bytes(32)), ())
@@ -209,7 +209,7 @@ def test_whoever_fills_the_places_of_waiting_blocks_gives_them_up_to_others() ->
     assert set(lowest.values()) == {1}
 
 
-def test_nobody_sends_more_answers_than_were_asked() -> None:
+def test_hybrid_ignores_unrequested_snail_blocks() -> None:
     """HYB-7."""
     here, there = Lone(IDS[0]), Lone(IDS[1])
     blocks = there.mine(3)
@@ -228,9 +228,9 @@ def test_nobody_sends_more_answers_than_were_asked() -> None:
     assert again.engine.snail.chain.head.hash == blocks[-1].hash
 
 
-def test_who_follows_another_branch_is_not_accused_for_the_committee_that_it_elected() -> None:
-    """After a partition the first words of either side are about seats that the other has not heard of. Whoever was
-    banned for them could not say what heals it."""
+def test_hybrid_does_not_accuse_peer_for_committee_of_another_branch() -> None:
+    """After a partition each side's first messages concern seats unknown to the other. A node banned for them could not
+    send the blocks that heal the partition."""
     here = Lone()
     here.mine(12)
     day = here.engine.snail.chain.schedule().day
@@ -247,9 +247,9 @@ def test_who_follows_another_branch_is_not_accused_for_the_committee_that_it_ele
     assert here.engine.log._signed == {}
 
 
-def test_words_about_a_day_that_two_branches_elected_convict_nobody() -> None:
-    """HYB-21, HYB-27: a reorganisation that replaces an election, deeper than the protocol bears, would otherwise make
-    liars of honest members."""
+def test_hybrid_entries_under_different_elections_are_no_equivocation() -> None:
+    """HYB-21, HYB-27: otherwise a reorganisation that replaces an election, deeper than the protocol tolerates, would
+    make honest members look like equivocators."""
     here = Lone()
     day = here.engine.snail.chain.schedule().day
     ours, same_day = day.entry(1, bytes(32), ends=False), day.entry(1, b"\x01" * 32, ends=False)
@@ -280,7 +280,7 @@ def logged(
     return Logged(block.header, encode_proof(proof), claims_of(lone.chain.chain_id, proof), block)
 
 
-def test_a_member_repeats_its_word_for_the_election_that_it_gave_it_for() -> None:
+def test_hybrid_member_repeats_signature_under_its_original_election() -> None:
     """HYB-21: a reorganisation replaces the election of its day. It signed its block as one of the new committee's, and
     as the end of that one's day; had it a seat there, too, it would soon have contradicted itself."""
     here, there = Lone(), Lone(IDS[1])
@@ -300,9 +300,9 @@ def test_a_member_repeats_its_word_for_the_election_that_it_gave_it_for() -> Non
     assert [word.entry for word in said if isinstance(word, Signed)] == [day.entry(1, block.hash, ends=False)]
 
 
-def test_a_miner_records_nothing_of_a_day_that_its_branch_gave_to_others() -> None:
-    """HYB-13: what is final was ordered by an election that has been replaced. No block with it counts, and everybody
-    would have mined such blocks for ever."""
+def test_hybrid_miner_records_no_entry_of_a_replaced_election() -> None:
+    """HYB-13: the final block was ordered under a replaced election. A snail block that records it is invalid, and all
+    miners would have mined such blocks for ever."""
     here, there = Lone(), Lone(IDS[1])
     for block in there.mine(3):
         here.hear(IDS[1], SnailBlock(block, ()))
@@ -332,7 +332,7 @@ def test_a_complaint_is_repeated_as_long_as_its_cause_lasts() -> None:
     assert [effect for effect in here.hear(IDS[1], said) if isinstance(effect, Publish)] == []
 
 
-def test_snail_blocks_that_a_node_had_taken_stand_after_a_restart_whatever_its_clock_says_then() -> None:
+def test_hybrid_keeps_snail_blocks_after_restart_with_clock_set_back() -> None:
     here = Lone()
     (block,) = here.mine(60)[-1:]
     here.now -= 25 * SECOND
@@ -347,8 +347,8 @@ def block_of(lone: Lone, day: int, elected: int) -> Block:
     return lone.chain.build(lone.chain.genesis, draft)
 
 
-def test_a_member_restarted_behind_an_end_that_nobody_proved_goes_on_with_its_day() -> None:
-    """HYB-34, HYB-51: without its vote the others might never be sure of the end."""
+def test_hybrid_member_restarted_after_unproven_end_resumes_its_day() -> None:
+    """HYB-34, HYB-51: without its vote the others might never finalise the end."""
     here = Lone()
     here.mine(7)
     assert here.engine.run is not None
@@ -363,7 +363,7 @@ def test_a_member_restarted_behind_an_end_that_nobody_proved_goes_on_with_its_da
     assert again.engine.validators() == tuple(IDS)
 
 
-def test_a_member_for_whom_a_day_begins_again_remembers_what_it_said(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_hybrid_member_keeps_its_votes_when_a_day_reopens(monkeypatch: pytest.MonkeyPatch) -> None:
     """HYB-35: on one branch of the snail chain the day was closed by force, and on the one that won it goes on."""
     here = Lone()
     engine, first = here.engine, here.engine.day
@@ -381,7 +381,7 @@ def test_a_member_for_whom_a_day_begins_again_remembers_what_it_said(monkeypatch
     assert said.items() <= engine.run.records().items()
 
 
-def test_a_member_that_has_a_block_without_its_proof_asks_whoever_shows_what_follows() -> None:
+def test_hybrid_member_requests_missing_proof_from_sender_of_next_block() -> None:
     """HYB-26. Found by the hunt (seed 60311): a member restarted with a block of its inner engine, whose proof it had
     missed. It held all that followed, and fetched again and again what it had."""
     here = Lone(timeout_ms=1_000)
@@ -402,9 +402,9 @@ def test_a_member_that_has_a_block_without_its_proof_asks_whoever_shows_what_fol
     assert tick() + tick() == []
 
 
-def test_a_record_that_may_yet_be_replaced_saves_no_entry_of_a_day_that_is_cut() -> None:
-    """HYB-15. Were the newest snail block replaced by one without the record, the day would be closed without it, and
-    whoever had taken the entry would stand alone."""
+def test_hybrid_unstable_record_does_not_finalize_entry_of_cut_day() -> None:
+    """HYB-15. If the newest snail block were replaced by one without the record, the day would close without the entry,
+    and a node that had finalised it would be forked."""
     here, there = Lone(), Lone(IDS[1])
     block = block_of(here, 1, 1)
     blocks = there.mine(7)
@@ -421,7 +421,7 @@ def test_a_record_that_may_yet_be_replaced_saves_no_entry_of_a_day_that_is_cut()
     assert here.engine.log.final.hash == block.hash
 
 
-def test_a_proof_that_waited_for_the_one_before_it_does_not_outlive_its_day() -> None:
+def test_hybrid_waiting_proof_expires_when_its_day_is_cut() -> None:
     """HYB-15. A liar shows the proof of block 2 in time and that of block 1 when the day is cut: the snail chain has an
     entry for block 1 alone, and closes the day behind it."""
     here, there = Lone(), Lone(IDS[1])
@@ -439,7 +439,7 @@ def test_a_proof_that_waited_for_the_one_before_it_does_not_outlive_its_day() ->
     assert here.engine.log.final.hash == first.hash
 
 
-def test_of_two_blocks_for_one_place_a_restarted_member_takes_up_that_of_the_later_day() -> None:
+def test_hybrid_restarted_member_prefers_block_of_later_day_at_same_height() -> None:
     """HYB-28, HYB-51: the other one was given up when its day was closed below it; its record stays until the place
     is final."""
     here = Lone()
@@ -453,7 +453,7 @@ def test_of_two_blocks_for_one_place_a_restarted_member_takes_up_that_of_the_lat
     assert again.engine.log.tip.hash == ordered.hash
 
 
-def test_a_fruit_that_hangs_beside_the_branch_is_not_kept_nor_passed_on() -> None:
+def test_hybrid_drops_fruit_that_points_to_a_side_branch() -> None:
     """HYB-43: a block beside the branch may be cheap, and so would be all fruits that hang from it."""
     here, there = Lone(fruits=1), Lone(IDS[1], fruits=1)
     ours = here.mine(3)

@@ -1,6 +1,6 @@
-"""Whole nodes: days that follow each other, committees that vanish, come back, or fall silent.
+"""Tests of hybrid in simulated full nodes: committee handovers, and committees that crash, return or go silent.
 
-Replay a story: each runs from the seed in its config.
+Each test is reproducible from the seed in its config.
 """
 
 from typing import Any, NamedTuple
@@ -22,7 +22,7 @@ QUICK = {"committee_size": 5, "stable_depth": 2, "patience": 6, "block_interval_
 
 
 class Story(NamedTuple):
-    """A run and what came of it."""
+    """A simulation and its report."""
 
     simulation: Simulation
     result: SimReport
@@ -101,7 +101,7 @@ def test_each_day_another_committee_orders_and_all_follow_one_log(inner: str, fr
         assert all(seats.get(day.number, day.seats) == day.seats for day in schedule.days())
 
 
-def test_a_day_ends_though_nobody_pays_anything() -> None:
+def test_hybrid_day_ends_without_transactions() -> None:
     run = simulate(count=1)
     engine = engines(run)[0]
     assert days_of_log(engine)[-1] >= 4
@@ -123,12 +123,12 @@ def test_when_a_whole_committee_vanishes_the_next_one_goes_on_behind_what_is_rec
     assert any(not end.forced for end in settled)
     assert days_of_log(survivors[0])[-1] > settled[0].day
     checkers = {violation["checker"] for violation in run.result.violations}
-    assert checkers <= {"liveness"}  # whoever is down for good has not settled
+    assert checkers <= {"liveness"}  # permanently crashed nodes do not catch up
 
 
 @pytest.mark.parametrize("seed", [3, pytest.param(5, marks=pytest.mark.long)])
-def test_a_committee_that_was_away_signs_nothing_before_it_knows_that_its_day_is_over(seed: int) -> None:
-    """Found by this story: three of four came back together, still a quorum of day 1, on a snail chain of long ago."""
+def test_hybrid_returning_committee_signs_nothing_for_its_expired_day(seed: int) -> None:
+    """Regression: three of four returned together, still a quorum of day 1, on a stale snail chain."""
     away = tuple(Crash(3 * SECOND, node, "clean", 60 * SECOND) for node in range(3))
     run = simulate(seed=seed, inner="simplex", nodes=8, committee=4, faults=away, seconds=100)
     assert run.result.agreed
@@ -147,7 +147,7 @@ def test_a_node_with_an_empty_disk_learns_the_snail_chain_first_and_then_the_log
     assert days_of_log(newcomer) == days_of_log(other)
 
 
-def test_a_restart_of_everybody_loses_nothing_that_was_ordered() -> None:
+def test_hybrid_restart_of_all_nodes_loses_no_ordered_block() -> None:
     down = tuple(Crash(15 * SECOND, node, "lose", 3 * SECOND) for node in range(5))
     run = simulate(faults=down)
     assert run.result.agreed
@@ -155,7 +155,7 @@ def test_a_restart_of_everybody_loses_nothing_that_was_ordered() -> None:
 
 
 @pytest.mark.long
-def test_what_an_inner_engine_orders_on_top_of_the_end_is_not_of_the_log() -> None:
+def test_hybrid_log_excludes_blocks_ordered_after_end_of_day() -> None:
     """Found by a drawn schedule: the end was final first, and the block on top of it a moment later."""
     crashes = (
         Crash(32 * SECOND, 2, "clean", 14 * SECOND),

@@ -1,4 +1,4 @@
-"""What a protocol gets from the kit, shown with its smallest one. Its exam: tests/cli/test_new_module.py."""
+"""Tests of the protocol kit, using its example protocol. The example's exam is in tests/cli/test_new_module.py."""
 
 from dataclasses import replace
 
@@ -45,7 +45,7 @@ def test_every_field_of_a_word_is_signed() -> None:
     assert len(digests) == 4
 
 
-def test_a_word_is_on_disk_before_it_leaves_and_is_never_contradicted_after_a_crash() -> None:
+def test_kit_persists_word_before_sending_and_never_contradicts_it_after_crash() -> None:
     before = replica()
     assert before.say(Vote(5, BLOCK))
     effects = before.take_effects()
@@ -67,7 +67,7 @@ def test_kit_repeats_a_word_without_encoding_it(monkeypatch) -> None:
     assert engine.take_effects() == ()
 
 
-def test_who_contradicts_himself_is_accused_with_both_words() -> None:
+def test_kit_accuses_equivocator_with_both_words() -> None:
     engine = replica()
     engine.handle(Started(NOW))
     first, second = signed(Vote(1, BLOCK), 2), signed(Vote(1, OTHER), 2)
@@ -81,8 +81,8 @@ def test_who_contradicts_himself_is_accused_with_both_words() -> None:
     assert not convicts(engine, IDS[2], b"rumour")
 
 
-def test_who_waits_in_vain_says_again_less_and_less_often() -> None:
-    """Where links or processors are slow against `repeat_ms`, nobody would get on for all that is said again."""
+def test_kit_retransmission_backs_off() -> None:
+    """If links or processors are slow relative to `repeat_ms`, retransmissions would prevent progress."""
     world = StoryWorld("hotstuff", repeat_ms=10)
     world.submit(b"pay bob", to=[0])
     world.isolate(0)
@@ -91,7 +91,7 @@ def test_who_waits_in_vain_says_again_less_and_less_often() -> None:
     assert 10 <= repeated <= 20, "not 200"
 
 
-def test_a_quorum_of_less_than_a_quorum_is_not_read() -> None:
+def test_kit_refuses_certificate_below_quorum() -> None:
     engine = replica()
     votes = [signed(Vote(1, BLOCK), author) for author in range(3)]
     quorums = [engine.hear(vote) for vote in votes]
@@ -104,7 +104,7 @@ def test_a_quorum_of_less_than_a_quorum_is_not_read() -> None:
         form.read(form.write(replace(whole, votes=whole.votes[:2])))
 
 
-def test_a_field_that_cannot_travel_is_named_when_the_protocol_is_made() -> None:
+def test_kit_names_unencodable_field_at_construction() -> None:
     @message
     class Odd(Note):
         share: float
@@ -125,7 +125,7 @@ def test_kit_names_a_missing_round(monkeypatch: pytest.MonkeyPatch) -> None:
         replica().is_current(1)
 
 
-def test_a_value_that_its_field_cannot_have_is_named_before_it_is_signed() -> None:
+def test_kit_names_invalid_field_value_before_signing() -> None:
     for word, said in (
         (Vote(-1, BLOCK), "Vote.round is -1; accepted is an int from 0"),
         (Vote(1, BLOCK[:20]), "Vote.block_hash is .*; accepted is a Hash: 32 bytes"),
@@ -134,7 +134,7 @@ def test_a_value_that_its_field_cannot_have_is_named_before_it_is_signed() -> No
             replica().say(word)
 
 
-def test_a_field_may_have_any_name_that_means_nothing_else() -> None:
+def test_kit_accepts_any_unreserved_field_name() -> None:
     @message
     class Vouch(Word):
         block: Hash

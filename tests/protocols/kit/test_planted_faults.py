@@ -1,4 +1,4 @@
-"""The exam says what is wrong with a protocol of somebody's own. Each fault is one that people make."""
+"""Tests that the exam reports common mistakes in custom protocols written with the kit."""
 
 from functools import partial
 
@@ -21,7 +21,7 @@ def world(factory, silent=None) -> ExamWorld:
 
 
 def worlds(factory):
-    """How to make one; and a normal one and one in which somebody falls silent, which have run."""
+    """Return a world factory and two finished runs: a normal one, and one with a silent replica."""
     make = partial(world, factory)
     normal, degraded = make(), make(silent=0)
     normal.run()
@@ -29,7 +29,7 @@ def worlds(factory):
     return make, normal, degraded
 
 
-def test_a_lock_that_is_not_written_down_is_missed_after_a_crash() -> None:
+def test_exam_finds_lock_that_is_not_persisted() -> None:
     class Forgetful(Tomme):
         def keep(self, note):
             pass
@@ -38,7 +38,7 @@ def test_a_lock_that_is_not_written_down_is_missed_after_a_crash() -> None:
         check_crashes(*worlds(Forgetful))
 
 
-def test_who_waits_only_for_leaders_that_it_has_heard_waits_for_ever() -> None:
+def test_exam_finds_engine_that_never_times_out_a_silent_leader() -> None:
     class Polite(Tomme):
         def over(self, name, since, ms):
             return bool(self.heard(Proposal, self.round)) and super().over(name, since, ms)

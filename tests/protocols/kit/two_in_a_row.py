@@ -1,10 +1,8 @@
-"""What somebody from outside wrote with the kit, in an afternoon: two votes in a row.
+"""Sample custom protocol written with the kit, which finalises after certificates in two consecutive rounds.
 
-Each block carries the votes for the one before it.
-
-A leader in turn proposes on the highest certified block that it knows. A replica votes unless it knows a higher one. If
-blocks of two rounds in a row are certified, one on the other, the lower is final: all who voted for the upper know its
-certificate, and vote for nothing that stands on less.
+Each block carries the votes for its parent. Rotating leaders propose on the highest certified block they know; a
+replica votes unless it knows a higher one. If a block and its child are certified in consecutive rounds, the block is
+final: all voters for the child know its certificate and vote for nothing that extends a lower one.
 """
 
 from pydantic import Field

@@ -1,4 +1,4 @@
-"""Liars whose vertices are made by hand."""
+"""Byzantine Mysticeti replicas for tests, with hand-made vertices."""
 
 from collections.abc import Callable
 from dataclasses import replace
@@ -12,7 +12,7 @@ from raclette.protocols.mysticeti.messages import Ref, Vertex
 
 
 def forge(liar: Any, round: int, like: Vertex, parents: tuple[Ref, ...]) -> Vertex:
-    """A vertex in good form, of the liar's engine."""
+    """Return a well-formed vertex signed by the liar's engine."""
     header = replace(like.header, number=round, extra_data=extra_data(liar.node_id, round))
     block = replace(like.block, header=header)
     made: Vertex = liar.codec.sign(Vertex(round, header, parents, False, block=block), liar.signer)
@@ -20,10 +20,9 @@ def forge(liar: Any, round: int, like: Vertex, parents: tuple[Ref, ...]) -> Vert
 
 
 class Spoilers:
-    """The world's liars. They sit beside everybody, so they are always first; and they refer to all but the first
-    leader of a round, so that whoever has heard them needs one vertex less, and has one vote less.
+    """Liars whose vertices arrive first and omit the round's first leader: a quorum with them has one vote less.
 
-    Another vertex takes `distance_ms`, by sender, receiver and round. A liar's own is held back for `held_ms`, by round
+    Other vertices take `distance_ms`, by sender, receiver and round. A liar's own is held back for `held_ms`, by round
     and receiver.
     """
 
@@ -47,7 +46,7 @@ class Spoilers:
         world.drops, world.overhear = on_link, self.overhear
 
     def overhear(self, replica: Any, message: Any) -> None:
-        """One of them listens for all."""
+        """Record vertices; the first liar listens for all."""
         if isinstance(message, Vertex) and replica.number == min(self.world.liars):
             refs = self.heard.setdefault(message.round, {})
             ref = replica.engine._ref(message)
@@ -57,7 +56,7 @@ class Spoilers:
                 self.speak(message, message.round + 1)
 
     def speak(self, like: Vertex, round: int) -> None:
-        """Once a round, when a quorum of the one before is known."""
+        """Send one vertex per liar and round, once a quorum of the previous round is known."""
         world, below = self.world, self.heard.get(round - 1, {})
         quorum = len(world.replicas)
         chosen = {author: below[author] for author in sorted(below) if author != (round - 1) % len(world.ids)}

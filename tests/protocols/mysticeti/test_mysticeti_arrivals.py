@@ -1,4 +1,4 @@
-"""Vertices that come before what they stand on."""
+"""Tests of Mysticeti's buffer for vertices that arrive before their parents."""
 
 from types import SimpleNamespace
 from typing import Any
@@ -21,7 +21,7 @@ class Story:
         self.arrivals = Arrivals(self.graph)
 
     def arrive(self, ref: Ref, *parents: Ref) -> list[Ref]:
-        """What can go into the graph then."""
+        """Add a vertex; return those that then enter the graph."""
         vertex: Any = SimpleNamespace(parents=parents)
         ready = []
         for one, whole in self.arrivals.add(ref, vertex):
@@ -34,7 +34,7 @@ def vertex(round: int, author: int = HONEST) -> Ref:
     return Ref(round, author, round.to_bytes(16, "big") + author.to_bytes(16, "big"))
 
 
-def test_each_enters_the_graph_once_and_after_what_it_refers_to() -> None:
+def test_arrivals_release_each_vertex_once_after_its_parents() -> None:
     story = Story()
     assert story.arrive(vertex(3), vertex(2), vertex(1)) == []
     assert story.arrive(vertex(2), vertex(1)) == []
@@ -42,7 +42,7 @@ def test_each_enters_the_graph_once_and_after_what_it_refers_to() -> None:
     assert story.arrive(vertex(1)) == [vertex(1), vertex(2), vertex(3)]
 
 
-def test_what_waits_for_something_too_old_to_matter_waits_no_longer() -> None:
+def test_arrivals_release_vertex_whose_missing_parent_is_pruned() -> None:
     """A replica that lacked one old vertex never took part again."""
     story = Story()
     assert story.arrive(vertex(2), vertex(1)) == []
@@ -51,8 +51,8 @@ def test_what_waits_for_something_too_old_to_matter_waits_no_longer() -> None:
     assert story.arrive(vertex(2), *freed.parents) == [vertex(2)]
 
 
-def test_a_liar_that_refers_to_what_never_was_does_not_hide_what_is_missing() -> None:
-    """One asks for the oldest first, and for so many at most."""
+def test_arrivals_request_real_parents_despite_fake_references() -> None:
+    """The oldest missing vertices are requested first, up to a limit."""
     story = Story()
     for round in (50, 51):
         story.arrive(vertex(round, LIAR), *(vertex(1, round * PARENTS_MAX + number) for number in range(PARENTS_MAX)))
@@ -62,15 +62,15 @@ def test_a_liar_that_refers_to_what_never_was_does_not_hide_what_is_missing() ->
     assert vertex(51) in wanted
 
 
-def test_what_a_liar_refers_to_is_not_looked_through_at_each_event() -> None:
-    """A hundred vertices, each with hundreds of parents that never were, cost everybody 0.3 s a message."""
+def test_arrivals_index_of_fake_references_is_bounded() -> None:
+    """Regression: 100 vertices with hundreds of nonexistent parents each cost every replica 0.3 s per message."""
     story = Story()
     for round in range(100, 200):
         story.arrive(vertex(round, LIAR), *(vertex(1, round * PARENTS_MAX + number) for number in range(PARENTS_MAX)))
     assert len(story.arrivals._children) < 3 * PARENTS_MAX
 
 
-def test_what_is_remembered_of_many_parents_is_enough_to_enter_the_graph() -> None:
+def test_arrivals_release_vertices_with_many_parents() -> None:
     story = Story()
     parents = [vertex(1, author) for author in range(20)]
     for round in range(10, 30):
@@ -79,7 +79,7 @@ def test_what_is_remembered_of_many_parents_is_enough_to_enter_the_graph() -> No
     assert set(entered) == {*parents, *(vertex(round) for round in range(10, 30))}
 
 
-def test_nobody_is_asked_for_the_sake_of_what_was_given_up(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_arrivals_do_not_request_parents_of_evicted_vertices(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(arrivals, "WAITING_MAX", 2)
     story = Story()
     for round in (2, 4, 6):

@@ -1,4 +1,4 @@
-"""Lies that nobody can prove, outages and long absences: payments are final soon after, and no replica stops."""
+"""Tests that Mysticeti keeps finalising payments despite unprovable misbehaviour, outages and long absences."""
 
 from dataclasses import replace
 from itertools import pairwise
@@ -165,7 +165,7 @@ def test_replica_takes_few_vertices_that_only_their_author_refers_to() -> None:
     like, made = engine.graph.vertices[said(world, top)[0].digest], []
 
     def grow(round: int) -> Ref:
-        """A vertex that nobody else has, on others."""
+        """Make a private vertex with private parents in all lower rounds."""
         below = [grow(lower) for lower in range(top - 6, round)]
         header = replace(like.header, timestamp=like.header.timestamp + 1 + len(made))
         made.append(forge(liar, round, replace(like, header=header), (*said(world, round - 1), *below)))

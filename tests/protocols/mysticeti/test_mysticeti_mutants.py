@@ -1,4 +1,4 @@
-"""Planted bugs are found by the hunt, in schedules that are harmless to the engine without them."""
+"""Tests that the hunt finds Mysticeti's planted bugs, with seeds that the correct engine passes."""
 
 import pytest
 

@@ -1,7 +1,7 @@
-"""Liars that say nothing false can keep every slot open for good, where the others speak too soon or pass over rounds.
+"""Tests of Mysticeti's liveness: valid Byzantine vertices can keep all slots open if replicas hurry or skip rounds.
 
-That they may pass over them is a fault of Mysticeti as published: Qiu, Xiao and Shao, "Mechanized Safety and Liveness
-Proofs for the Mysticeti Consensus Protocol under the LiDO-DAG Framework" (IEEE S&P 2026).
+Skipping rounds is a fault of Mysticeti as published: Qiu, Xiao and Shao, "Mechanized Safety and Liveness Proofs for the
+Mysticeti Consensus Protocol under the LiDO-DAG Framework" (IEEE S&P 2026).
 """
 
 import pytest
@@ -27,7 +27,7 @@ def test_votes_for_a_leader_are_waited_for(near_ms: int, far_ms: int) -> None:
     assert world.run_until(lambda: world.included_everywhere([b"pay bob"]), ms=100 * far_ms)
 
 
-def test_who_hears_of_two_rounds_at_once_speaks_in_both() -> None:
+def test_mysticeti_replica_that_receives_two_rounds_at_once_skips_neither() -> None:
     """Replica 4 hears of every second round only when the others are through with the next."""
     world = StoryWorld("mysticeti", 7, seed=2, liars=[5, 6], leaders=7)
     Spoilers(world, held_ms=lambda round, receiver: 30 if receiver == 4 and round % 2 == 0 else 0)
@@ -39,7 +39,7 @@ def test_who_hears_of_two_rounds_at_once_speaks_in_both() -> None:
     assert all(set(range(7)) == set(rounds[round]) for round in range(1, world[0].engine.reached))
 
 
-def test_what_honest_vertices_stand_on_is_asked_for_whatever_liars_refer_to() -> None:
+def test_mysticeti_fetches_parents_of_honest_vertices_despite_fake_references() -> None:
     """A liar shows replica 0 alone a vertex on a hidden one. To the others it shows vertices that refer to hundreds
     that never were, and are older: they asked for these, and never took in anything of replica 0 again."""
     world = StoryWorld("mysticeti", seed=2, liars=[3])

@@ -1,4 +1,4 @@
-"""What Babel et al. 2024 claim, and what one chain, crashes and absence add, each told as a story of a few replicas."""
+"""Scripted tests of Mysticeti (Babel et al. 2024), and of its single chain, crash recovery and catch-up."""
 
 from collections import Counter
 from dataclasses import replace
@@ -32,7 +32,7 @@ def world_of(replicas: int = 4, **options: Any) -> StoryWorld:
 
 
 def busy(world: StoryWorld, count: int, name: bytes = b"pay") -> None:
-    """A transaction after the other."""
+    """Submit `count` transactions, one after the other."""
     for number in range(count):
         world.submit(b"%s %d" % (name, number))
         world.run_for(PATIENCE_MS)
@@ -49,7 +49,7 @@ def test_a_leaders_vertex_is_decided_three_hops_after_it_was_said() -> None:
     assert world.included_everywhere([b"pay bob"])
 
 
-def test_who_has_spoken_and_hears_nobody_says_it_again() -> None:
+def test_mysticeti_retransmits_lost_vertices() -> None:
     """Each has said a vertex that the others lack, and may not say another before it hears theirs."""
     world = world_of(seed=2)
     world.drops = lambda sender, receiver, message: message.kind == "vertex" and message.round == 3
@@ -61,16 +61,16 @@ def test_who_has_spoken_and_hears_nobody_says_it_again() -> None:
     assert world.included_everywhere([b"pay bob"])
 
 
-def test_more_than_slow_links_carry_is_ordered_late_and_not_never() -> None:
-    """What everybody repeated, and told each other as help, once filled the links for good."""
+def test_mysticeti_orders_load_above_link_capacity_eventually() -> None:
+    """Regression: retransmissions and catch-up messages saturated the links permanently."""
     slow = Lan(20 * MILLISECOND, 400_000)
     work = {"blocks": 24, "items": 230, "item_bytes": 8, "pace": 40 * MILLISECOND}
     run = run_engines(protocol="mysticeti", nodes=10, network=slow, deadline=120 * SECOND, kernel="reference", **work)
     assert sum(decision.items for decision in run.decisions) == 24 * 230
 
 
-def test_a_clock_that_stands_still_makes_nobody_speak_without_end() -> None:
-    """One that is set back does, until the time has come again that it has shown."""
+def test_mysticeti_stopped_clock_causes_no_endless_rounds() -> None:
+    """A clock that is set back stands still until real time reaches the value it last showed."""
     world = world_of(1, seed=2)
     busy(world, 2)
     world[0].skew = -10_000 * MILLISECOND
@@ -89,8 +89,8 @@ def test_the_slots_of_a_dead_leader_are_skipped() -> None:
     assert not any(world[0].chain.canonical(number).extra_data.startswith(dead) for number in range(1, world[0].height))
 
 
-def test_two_vertices_of_one_author_split_nobody_and_convict_it() -> None:
-    """Each of the others refers to one of them at most, and nobody needs to know which is the true one."""
+def test_mysticeti_equivocation_convicts_author_and_causes_no_fork() -> None:
+    """Each other replica refers to at most one of them, and none needs to know which is the true one."""
     world = world_of(seed=5, twins=[1])
     world.submit(*(b"left %d" % number for number in range(9)), to=[1])
     world.submit(*(b"right %d" % number for number in range(9)), to=[4])
@@ -104,8 +104,8 @@ def test_two_vertices_of_one_author_split_nobody_and_convict_it() -> None:
     assert all(world.signatures.holds(claim) for proof in proofs for claim in check_evidence(world[0].engine, proof))
 
 
-def test_a_reference_that_lies_about_round_or_author_leads_nowhere() -> None:
-    """Else one vertex could stand for a quorum of supporters, and a single liar certify what nobody supports."""
+def test_mysticeti_reference_with_false_round_or_author_does_not_resolve() -> None:
+    """Otherwise one vertex could count as a quorum of supporters, and one liar could certify an unsupported vertex."""
     world = world_of(seed=6, liars=[3])
     world.drops = lambda sender, receiver, message: receiver.place == 3
     busy(world, 2)
@@ -120,9 +120,9 @@ def test_a_reference_that_lies_about_round_or_author_leads_nowhere() -> None:
     assert lie.claim.digest not in engine.graph.vertices
 
 
-def test_what_a_liar_refers_to_below_the_first_round_dates_no_block() -> None:
-    """There is nothing. Whoever happened to have a vertex with that digest took its time for the block's, so one liar
-    had the others finalise different blocks."""
+def test_mysticeti_reference_below_first_round_does_not_affect_block_time() -> None:
+    """No vertex exists there. Regression: a replica that had a vertex with that digest used its time for the block, so
+    one liar made the others finalise different blocks."""
     world = world_of(seed=2, liars=[1])
     world.delay = (10, 10)
     world.drops = lambda sender, receiver, message: sender.place == 1
@@ -163,8 +163,8 @@ def test_a_replica_that_was_away_takes_part_again() -> None:
     assert world.included_everywhere(world.submitted)
 
 
-def test_who_returns_over_slow_links_is_not_told_everything_again_and_again() -> None:
-    """It asks again long before the first answer can be there. On slow processors it would never be done listening."""
+def test_mysticeti_catch_up_over_slow_links_sends_few_duplicates() -> None:
+    """It repeats its request long before the first reply arrives; a slow processor would never finish the replies."""
     world = world_of(seed=7)
     world.crash(0)
     busy(world, 60)
@@ -184,7 +184,7 @@ def test_who_returns_over_slow_links_is_not_told_everything_again_and_again() ->
     assert world[0].height > 50
 
 
-def test_who_has_been_handed_enough_makes_nobody_search_the_graph(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_mysticeti_stops_searching_graph_at_reply_limit(monkeypatch: pytest.MonkeyPatch) -> None:
     """One message may name hundreds of vertices, and below each of them may lie thousands."""
     monkeypatch.setattr(engine, "HANDED_MAX", 10)
     world = world_of(seed=7)
@@ -217,7 +217,7 @@ def test_restarts_leave_no_bodies_behind() -> None:
 
 
 @pytest.mark.parametrize("replicas", [1, 2, 4])
-def test_everybody_restarts_and_nothing_is_lost(replicas: int) -> None:
+def test_mysticeti_restart_of_all_replicas_loses_nothing(replicas: int) -> None:
     world = world_of(replicas, seed=8)
     busy(world, 3, b"before")
     world.submit(b"under way")
@@ -232,7 +232,7 @@ def test_everybody_restarts_and_nothing_is_lost(replicas: int) -> None:
     assert world.included_everywhere(world.submitted)
 
 
-def test_the_graph_forgets_what_is_in_order() -> None:
+def test_mysticeti_prunes_ordered_rounds() -> None:
     world = world_of(seed=9, depth=8)
     busy(world, 40)
     rounds = world[0].engine.graph.rounds
@@ -241,7 +241,7 @@ def test_the_graph_forgets_what_is_in_order() -> None:
     assert world[0].engine.graph.horizon > 0
 
 
-def test_transactions_that_come_too_late_for_any_leader_keep_nobody_busy() -> None:
+def test_mysticeti_transactions_too_late_for_any_leader_cause_no_extra_rounds() -> None:
     """What one replica says is heard when no leader can bring it into order any more. It made rounds go on until a
     block without transactions was due."""
     world = world_of(depth=8)
@@ -291,8 +291,8 @@ def test_a_crash_between_certificates_leaves_no_gap_below_the_last() -> None:
     assert len(certified) > 4
 
 
-def test_who_waits_for_seals_says_its_own_again(monkeypatch: pytest.MonkeyPatch) -> None:
-    """One crashed between a block and its SEAL. Everybody was too far ahead to speak, so no other block ever came."""
+def test_mysticeti_replica_waiting_for_seals_retransmits_its_own(monkeypatch: pytest.MonkeyPatch) -> None:
+    """A replica crashed between a block and its SEAL. All were too far ahead to propose, so no block followed."""
     world = world_of(seed=2)
     world.crash(3)
     world.withhold("seal")
@@ -312,8 +312,8 @@ def test_who_waits_for_seals_says_its_own_again(monkeypatch: pytest.MonkeyPatch)
 
 
 @pytest.mark.parametrize("ahead_ms", [0, 5])
-def test_a_liar_that_leads_first_does_not_date_all_blocks(ahead_ms: int) -> None:
-    """It refers to nobody in round 1, so nobody else's clock counts; and time never runs backwards."""
+def test_mysticeti_lying_first_leader_cannot_set_block_time(ahead_ms: int) -> None:
+    """Its vertex of round 1 has no parents, so no other clock counts; and block time never decreases."""
     world = world_of(seed=2, liars=[1])
     world.drops = lambda sender, receiver, message: sender.place == 1
     honest, liar = world[0].engine, world[1].engine
@@ -330,8 +330,8 @@ def test_a_liar_that_leads_first_does_not_date_all_blocks(ahead_ms: int) -> None
     assert honest.final.timestamp <= full.header.timestamp + 1
 
 
-def test_a_clock_that_leads_first_does_not_date_all_blocks_while_somebody_is_late() -> None:
-    """Not all begin at the same moment. After a moment's patience, the others took that clock's word for good."""
+def test_mysticeti_fast_clock_of_first_leader_does_not_set_block_time() -> None:
+    """Replicas start at different times. Regression: after a short wait the others adopted the fast clock's time."""
     world = world_of(seed=2, liars=[1])
     begun = world.now // SECOND
     world[1].skew = YEAR_S * SECOND
@@ -350,8 +350,8 @@ def test_a_clock_that_leads_first_does_not_date_all_blocks_while_somebody_is_lat
     assert world[0].engine.final.timestamp <= begun + 3
 
 
-def test_liars_with_few_seats_date_no_block() -> None:
-    """They are two of the three to whom a leader refers, and have two seats of seven."""
+def test_mysticeti_liars_with_few_seats_cannot_set_block_time() -> None:
+    """They are two of the three authors that a leader refers to, and have two seats of seven."""
     world = world_of(5, seed=2, liars=[3, 4], weights=[3, 1, 1, 1, 1])
     world.drops = lambda sender, receiver, message: not sender.honest
     honest = world[0].engine
@@ -378,7 +378,7 @@ def test_liars_with_few_seats_date_no_block() -> None:
 
 
 @pytest.mark.parametrize("seed", [2, 5])
-def test_who_comes_back_with_an_empty_disk_in_quiet_times_does_not_contradict_itself(seed: int) -> None:
+def test_mysticeti_replica_with_wiped_disk_does_not_equivocate_when_idle(seed: int) -> None:
     """It spoke again in the rounds that it had forgotten, and was convicted."""
     world = world_of(seed=seed, checkers=[])
     busy(world, 5)

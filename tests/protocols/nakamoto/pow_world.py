@@ -1,4 +1,4 @@
-"""The engine world for tests of proof of work, on chains that execute nothing: any block is valid unless forbidden."""
+"""Test harness for proof of work, on chains that execute nothing: any block is valid unless forbidden."""
 
 from collections.abc import Iterator, Mapping
 from dataclasses import replace

@@ -1,4 +1,4 @@
-"""Difficulty: the published vectors, stability under changing power, and clocks that lie."""
+"""Tests of difficulty adjustment: published ASERT vectors, changing hash power and false timestamps."""
 
 from dataclasses import replace
 from typing import Any

@@ -1,4 +1,4 @@
-"""The difficulty rule `ema`: pauses, miners that come and leave, even intervals, false timestamps, rounding."""
+"""Tests of the difficulty rule `ema`: pauses, changing hash power, even intervals, false timestamps and rounding."""
 
 from collections.abc import Callable, Iterator
 from math import log

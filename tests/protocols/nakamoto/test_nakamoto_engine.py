@@ -1,4 +1,4 @@
-"""The engine as a machine: blocks in, heads and searches out."""
+"""Tests of a single Nakamoto engine: header checks, early and orphan blocks, head selection, finality and mining."""
 
 from dataclasses import replace
 from typing import Any, ClassVar
@@ -97,7 +97,7 @@ def test_a_header_that_breaks_one_rule_is_refused_by_that_rule(changes: dict[str
     assert node.chain.head == GENESIS
 
 
-def test_a_cheaper_claim_with_its_own_work_done_does_not_buy_an_easier_block() -> None:
+def test_nakamoto_refuses_block_mined_at_lower_claimed_difficulty() -> None:
     """The difficulty is read from the rule, never from the sender: real hashes, a difficulty of one."""
     node = lone_node(
         parameters={"difficulty_rule": "fixed", "initial_difficulty": 1 << 30}, active=False, seal=HashSeal()
@@ -120,7 +120,7 @@ def test_real_work_counts_and_its_seal_covers_everything_but_the_nonce() -> None
     assert sum(HashSeal().holds(each, target_of(64)) for each in others) < 20
 
 
-def test_an_ideal_nonce_is_worth_nothing_elsewhere() -> None:
+def test_ideal_seal_is_valid_only_for_its_header_and_world() -> None:
     header = Header(GENESIS.hash, 1, EPOCH_S + 5)
     assert SEAL.holds(SEAL.seal(header), 0)
     assert not SEAL.holds(replace(SEAL.seal(header), timestamp=1), 0)
@@ -168,7 +168,7 @@ def test_a_block_from_the_future_waits_and_is_judged_again_when_its_time_has_com
     assert node.chain.head == block.header
 
 
-def test_the_room_for_early_blocks_is_small_and_far_futures_do_not_enter() -> None:
+def test_nakamoto_bounds_early_blocks_and_drops_far_future_ones() -> None:
     node, forge = follower()
     node.give(forge.block(GENESIS, after_s=10_000), now=EPOCH)
     assert node.engine.status()["early"] == 0
@@ -289,7 +289,7 @@ def test_a_restarted_engine_takes_up_where_the_chain_stands() -> None:
     assert again.give(top := forge.block(side[2])) == (Adopt(top.hash),)
 
 
-def test_depth_makes_final_only_where_the_chain_says_so() -> None:
+def test_nakamoto_finalizes_by_depth_only_if_configured() -> None:
     node, forge = follower(finality_depth=3)
     chain = forge.branch(GENESIS, 6)
     finals = [of(Finalize, node.give(block)) for block in chain]
@@ -308,7 +308,7 @@ def test_depth_makes_final_only_where_the_chain_says_so() -> None:
         assert of(Finalize, never.give(block)) == []
 
 
-def test_depth_makes_final_though_it_is_deeper_than_what_is_in_memory() -> None:
+def test_nakamoto_finalizes_at_depth_beyond_memory_window() -> None:
     """NAK-6: with more than 2,048 nothing ever was."""
     node, forge = follower(finality_depth=20)
     node.engine._tree._window = 4
@@ -319,7 +319,7 @@ def test_depth_makes_final_though_it_is_deeper_than_what_is_in_memory() -> None:
     assert node.chain.finalized == chain[9].header
 
 
-def test_a_block_of_long_ago_that_is_told_again_is_not_weighed_again() -> None:
+def test_nakamoto_does_not_reweigh_replayed_old_block() -> None:
     """It costs nothing to repeat it, and would cost a walk through the whole chain."""
     node, forge = follower()
     node.engine._tree._window = 4
@@ -367,7 +367,7 @@ def test_a_newcomer_is_not_bound_by_the_first_branch_that_it_is_shown() -> None:
     assert of(Finalize, node.give(late[1], now=now + 29 * SECOND)) == [Finalize(public[7].hash, b"")]
 
 
-def test_finality_waits_for_what_stayed_not_for_what_left() -> None:
+def test_nakamoto_common_ancestors_keep_their_age_for_finality_after_reorg() -> None:
     """The part of the branch below a fork keeps its age when the head changes sides."""
     node, forge = follower(finality_depth=2, block_interval_s=10)
     trunk = forge.branch(GENESIS, 3)
@@ -434,7 +434,7 @@ def test_a_nonce_that_proves_nothing_publishes_nothing_and_mining_goes_on() -> N
 
 
 def test_only_a_valid_block_stops_the_search() -> None:
-    """The mistake to avoid: a stranger's shout of "mining complete" that stops others."""
+    """An invalid or unconnected block from a peer must not stop the miner."""
     node = miner()
     forge = Forge(node)
     invalid = Block(replace(forge.block(GENESIS).header, nonce=bytes(8)))
@@ -491,7 +491,7 @@ def test_without_empty_blocks_a_miner_waits_for_a_transaction() -> None:
     assert node.search is None
 
 
-def test_without_empty_blocks_a_draw_of_two_branches_is_ended_by_one() -> None:
+def test_nakamoto_ends_tie_with_one_empty_block_when_mine_empty_is_off() -> None:
     """The miner whose head has the lower hash begins at once, the other one after two seconds (NAK-53)."""
     forge = Forge(miner(mine_empty=False))
     full = {"transactions_root": b"t" * 32}
@@ -527,7 +527,7 @@ def test_transactions_end_the_wait_of_a_miner_in_a_draw() -> None:
     assert node.search is not None
 
 
-def test_a_chain_that_runs_ahead_of_the_clock_is_not_mined_until_it_may_be() -> None:
+def test_nakamoto_pauses_mining_while_median_time_exceeds_future_limit() -> None:
     """More than a block a second drives the median ahead; a candidate beyond the limit would be refused by all."""
     node = miner(future_limit_s=3)
     forge = Forge(node)
@@ -547,8 +547,8 @@ def test_a_chain_that_runs_ahead_of_the_clock_is_not_mined_until_it_may_be() -> 
     assert node.search.header.timestamp == EPOCH_S + 34
 
 
-def test_a_chain_made_by_clocks_that_were_ahead_is_mined_with_a_rest_on_each_head() -> None:
-    """The least time that a block may have is never too early (NAK-31), and nobody races ahead of it (NAK-24)."""
+def test_nakamoto_mines_chain_dated_in_future_with_pause_per_block() -> None:
+    """A block's minimum timestamp is never too early (NAK-31), and miners do not race ahead of it (NAK-24)."""
     node = miner()
     forge = Forge(node)
     ahead = forge.branch(GENESIS, 11, after_s=HOUR // SECOND)
@@ -653,7 +653,7 @@ def test_messages_survive_the_wire_without_their_body() -> None:
 
 @settings(max_examples=150)
 @given(data=st.binary(max_size=700), cut=st.integers(0, 700), at=st.integers(0, 699))
-def test_what_strangers_send_decodes_or_is_refused_with_our_own_error(data: bytes, cut: int, at: int) -> None:
+def test_nakamoto_corrupt_message_is_refused_or_canonical(data: bytes, cut: int, at: int) -> None:
     node, forge = follower()
     good = node.engine.encode(BlockAnnouncement(forge.block(GENESIS).header))
     flipped = bytearray(good)
@@ -666,7 +666,7 @@ def test_what_strangers_send_decodes_or_is_refused_with_our_own_error(data: byte
         assert node.engine.encode(message) == payload
 
 
-def test_no_certificate_is_ever_accepted_and_nobody_is_a_validator() -> None:
+def test_nakamoto_has_no_certificates_and_no_validators() -> None:
     node, _ = follower()
     for certificate in (b"", b"proof"):
         with pytest.raises(InvalidCertificate):
@@ -675,14 +675,14 @@ def test_no_certificate_is_ever_accepted_and_nobody_is_a_validator() -> None:
     assert not node.engine.needs_certificate
 
 
-def test_a_timer_of_nobody_and_a_message_of_nobody_change_nothing() -> None:
+def test_nakamoto_ignores_unknown_timer() -> None:
     node = miner()
     before = node.engine.status()
     assert node.handle(TimerFired(EPOCH, "somebody else's")) == ()
     assert node.engine.status() == before
 
 
-def test_the_status_tells_people_what_is_going_on() -> None:
+def test_nakamoto_status_reports_hash_rate_head_and_difficulty() -> None:
     chain = FakeChain()
     node = lone_node(parameters=EASY, chain=chain)
     node.handle(Started(EPOCH))

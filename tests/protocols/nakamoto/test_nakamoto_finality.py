@@ -1,4 +1,4 @@
-"""NAK-35: a miner that is cut off makes nothing final, however long it is alone."""
+"""Tests that a partitioned miner finalises no block, however long it is isolated (NAK-35)."""
 
 import pytest
 from pow_world import GENESIS, Forge, Node
@@ -13,7 +13,7 @@ DEPTH = 5
 
 
 def grow(node: Node, forge: Forge, parent: Block | Header, seconds: int, power: float = 1.0) -> Block:
-    """Blocks as they come with so much of the hash power that finds the first one in an interval of 10 seconds."""
+    """Deliver blocks mined with `power`, as a share of the hash power that finds the first block in 10 seconds."""
     header = parent.header if isinstance(parent, Block) else parent
     end = header.timestamp + seconds
     while header.timestamp < end:
@@ -64,7 +64,7 @@ def test_nakamoto_makes_nothing_final_with_about_half_of_the_power(power: float)
     assert node.chain.head == others.header, "the halves find together"
 
 
-def test_nakamoto_takes_a_lasting_loss_of_power_for_the_usual_after_a_day() -> None:
+def test_nakamoto_resumes_finality_a_day_after_lasting_loss_of_power() -> None:
     node, forge = start("fixed", interval=600)
     shared = grow(node, forge, GENESIS, 4_000)
     alone = grow(node, forge, shared, 2_000, 0.25)

@@ -1,4 +1,4 @@
-"""Which branch is the chain."""
+"""Tests of Nakamoto fork choice: the heaviest chain and GHOST."""
 
 from collections.abc import Callable
 from copy import deepcopy

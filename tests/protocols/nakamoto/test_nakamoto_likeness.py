@@ -1,4 +1,4 @@
-"""What a nakamoto engine says of its state: enough to foretell its answers, and no more."""
+"""Tests of the Nakamoto engine's `likeness`: a state fingerprint that holds exactly what determines its behaviour."""
 
 from dataclasses import replace
 from hashlib import sha256
@@ -67,13 +67,13 @@ def after(*blocks: Block, **settings: Any) -> Node:
     return node
 
 
-def test_two_newcomers_are_alike_whatever_their_names() -> None:
+def test_likeness_of_fresh_engines_ignores_node_id() -> None:
     assert isinstance(Node("alice").engine, Comparable)
     assert Node("alice").engine.likeness() == Node("bob").engine.likeness() is not None
     assert Node("alice").engine.likeness() != Node("bob", reward=7).engine.likeness()
 
 
-def test_the_order_of_blocks_shows_where_it_decides() -> None:
+def test_likeness_reflects_block_order_only_where_it_matters() -> None:
     first, second, third = branches()
     forth, back = after(first, second), after(second, first)
     assert forth.engine.likeness() != back.engine.likeness()  # a draw: each keeps what it saw first
@@ -93,7 +93,7 @@ def test_rival_branch_shows_only_if_empty_blocks_are_not_mined() -> None:
         assert (nodes[0].engine.likeness() == nodes[1].engine.likeness()) == mine_empty
 
 
-def test_an_orphan_shows_and_is_forgotten_with_its_parent() -> None:
+def test_likeness_reflects_orphan_until_its_parent_arrives() -> None:
     first, second, third = branches()
     whole = after(second, third)
     waiting = after(third)
@@ -104,7 +104,7 @@ def test_an_orphan_shows_and_is_forgotten_with_its_parent() -> None:
 
 
 @pytest.mark.parametrize("reason", ["early", "invalid", "waits", "finality"])
-def test_an_engine_that_the_clock_may_change_is_like_no_other(reason: str) -> None:
+def test_likeness_is_none_while_state_depends_on_the_clock(reason: str) -> None:
     first = branches()[0]
     node = Node("erin", finality_depth=3 if reason == "finality" else 0)
     if reason == "early":

@@ -1,4 +1,4 @@
-"""Several miners on a network: they agree, part, and agree again."""
+"""Tests of several Nakamoto miners on a network: agreement, partitions, block shares and difficulty."""
 
 from typing import Any
 
@@ -28,7 +28,7 @@ def test_miners_agree_on_all_but_the_last_blocks(fork_choice: str, seed: int) ->
     assert 90 < lowest < 150
     deep = {header.hash for node in world.instances if (header := node.chain.canonical(lowest - 6))}
     assert len(deep) == 1
-    # Sometimes: the claim is idle unless there were forks.
+    # The assertion above proves nothing unless there were forks.
     assert sum(node.engine.status()["reorganisations"] for node in world.instances) > 0
     assert not world.accusations
 

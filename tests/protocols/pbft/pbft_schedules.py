@@ -1,4 +1,4 @@
-"""Schedules, message by message, in which a known bug breaks agreement. Run with the honest engine they pass.
+"""Scripted PBFT schedules in which a known bug breaks agreement; the correct engine passes them.
 
 Each takes the engine's factory, so that `test_pbft_mutants` can run them with a bug planted.
 """

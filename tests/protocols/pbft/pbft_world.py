@@ -1,4 +1,4 @@
-"""A world for stories about PBFT."""
+"""Test harness for scripted PBFT tests."""
 
 from typing import Any
 
@@ -6,7 +6,7 @@ from worlds import StoryWorld
 
 
 class World(StoryWorld):
-    """Of PBFT's engines."""
+    """A world of PBFT engines."""
 
     def __init__(self, replicas: int = 4, **options: Any) -> None:
         super().__init__("pbft", replicas, **options)

@@ -1,4 +1,4 @@
-"""The wire and the records: strict, bounded, and refused with our own errors only."""
+"""Tests of PBFT's message and record encoding, quorum sizes and header checks."""
 
 import pytest
 from hypothesis import given, settings
@@ -45,7 +45,7 @@ def test_votes_survive_the_wire(view: int, height: int, block_hash: bytes, sende
 @given(
     view=U64, block_hash=HASHES, signatures=st.tuples(SIGNATURES, SIGNATURES), spoilt=st.binary(min_size=3, max_size=3)
 )
-def test_a_vote_like_the_last_one_is_read_as_strictly(
+def test_pbft_cached_vote_decoding_is_as_strict_as_uncached(
     view: int, block_hash: bytes, signatures: tuple[bytes, bytes], spoilt: bytes
 ) -> None:
     statement = Statement(view, 5, block_hash)

@@ -1,4 +1,4 @@
-"""Planted bugs are found, and the schedules that find them are harmless to the engine without the bug."""
+"""Tests that scripted schedules expose PBFT's planted bugs, and that the correct engine passes them."""
 
 import pytest
 from pbft_schedules import SCHEDULES

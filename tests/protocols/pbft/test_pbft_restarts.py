@@ -1,5 +1,5 @@
-"""What a replica must still know after a restart, when a liar has led it astray before. Each message is handed over by
-hand, signed by those who could have said it."""
+"""Tests of the state that a PBFT replica must keep across a restart, also after a liar has misled it. Messages are
+delivered by hand, signed by replicas that could have sent them."""
 
 from copy import deepcopy
 from typing import Any
@@ -17,7 +17,7 @@ OTHERS = (0, 1, 2)
 
 
 class Script:
-    """Replica 3 of four hears only what the story tells it."""
+    """A world in which replica 3 of four receives only the messages that the test delivers."""
 
     def __init__(self) -> None:
         self.world = World(liars=[1])
@@ -28,7 +28,7 @@ class Script:
         return self.world[3].engine.core
 
     def block(self, parent: Header, author: int, text: bytes) -> Block:
-        """By the chain of replica 0."""
+        """Build a block on the chain of replica 0."""
         chain, world = self.world[0].chain, self.world
         world.submitted[text] = None
         chain.submit(text)
@@ -46,7 +46,7 @@ class Script:
         self.tell(PrePrepare.of(core.own_prepare(view, block.number, block.hash, view), block.header, block))
 
     def votes(self, phase: str, view: int, block: Block) -> list[Any]:
-        """Of the three others."""
+        """Return the votes of the three other replicas."""
         cores = [self.world[place].engine.core for place in OTHERS]
         return [getattr(core, f"own_{phase}")(view, block.number, block.hash, core.me) for core in cores]
 
@@ -60,7 +60,7 @@ class Script:
         return Committed(block.header, proof, codec.finality_claims(block.header, proof), block)
 
     def new_view(self, view: int, *prepared: Certificate | None) -> None:
-        """What the others show in their VIEW-CHANGEs."""
+        """Deliver a NEW-VIEW whose VIEW-CHANGEs carry these prepared certificates."""
         cores = [self.world[place].engine.core for place in OTHERS]
         changes = [core.own_view_change(view, None, best, core.me) for core, best in zip(cores, prepared, strict=True)]
         self.tell(self.world[view].engine.core.own_new_view(view, tuple(changes)))
@@ -70,7 +70,7 @@ class Script:
         self.world.restart(3)
 
 
-def test_a_base_that_comes_late_gets_no_vote_of_a_replica_that_has_voted_elsewhere_before_a_restart() -> None:
+def test_pbft_restarted_replica_does_not_vote_for_late_conflicting_base() -> None:
     """PBFT-15: the liar gave others another base, on which they committed."""
     script = Script()
     first = script.block(script.world.genesis, 0, b"first")
@@ -89,10 +89,10 @@ def test_a_base_that_comes_late_gets_no_vote_of_a_replica_that_has_voted_elsewhe
     assert script.core.tip == other.header
 
 
-def test_replicas_that_have_only_the_chain_go_on_in_the_view_that_decided_its_last_block() -> None:
-    """Somebody has copied an observer's database to all of them. In view 0 they stand on genesis, and so they would in
-    every later view, for nothing is prepared."""
-    world = World(checkers=())  # who forgets his promises may break them
+def test_pbft_replicas_without_records_resume_in_view_of_last_block() -> None:
+    """An observer's database was copied to all replicas. In view 0 their base is genesis, and it would be in every
+    later view, since nothing is prepared."""
+    world = World(checkers=())  # replicas without their records may contradict earlier votes
     world.submit(b"first")
     world.run_for(100)
     world.crash(0)
@@ -109,7 +109,7 @@ def test_replicas_that_have_only_the_chain_go_on_in_the_view_that_decided_its_la
 
 
 def test_a_liar_cannot_hold_up_the_chain_with_a_certificate_whose_block_only_it_still_has() -> None:
-    """It alone saw that block 1 was prepared, and showed that to nobody in the next view. Then the others restart."""
+    """Only the liar saw block 1 prepared, and it withheld that in the next view. Then the others restart."""
     world = World(liars=[3], seed=2)
     world.drops = lambda sender, receiver, message: (
         (message.kind == "prepare" and receiver.place != 3) or message.kind in ("commit", "status")
@@ -136,7 +136,7 @@ def test_a_liar_cannot_hold_up_the_chain_with_a_certificate_whose_block_only_it_
     assert not any(replica.engine.core.wanted for replica in world.replicas)
 
 
-def test_a_replica_that_was_given_anothers_database_speaks_for_itself() -> None:
+def test_pbft_replica_with_copied_database_sends_its_own_view_change() -> None:
     """In the middle of a view change, when each has its own VIEW-CHANGE on disk."""
     world = World()
     world.withhold("new-view", "status")

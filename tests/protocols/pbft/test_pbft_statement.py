@@ -1,4 +1,4 @@
-"""Every field of a statement is signed, and is carried by votes, proposals, certificates and evidence."""
+"""Tests that every field of a PBFT statement is signed and carried by votes, proposals, certificates and evidence."""
 
 import pytest
 from worlds import IDS

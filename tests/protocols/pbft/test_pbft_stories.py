@@ -1,4 +1,4 @@
-"""The claims of Castro & Liskov 1999, section 4, each told as a story of a few replicas."""
+"""Scripted tests of PBFT (Castro & Liskov 1999, section 4) on a few replicas."""
 
 import pytest
 from pbft_schedules import only
@@ -65,7 +65,7 @@ def test_several_blocks_are_in_flight_at_once() -> None:
     assert world.included_everywhere(world.submitted)
 
 
-def test_a_primary_that_does_not_gather_still_asks_for_more_only_now_and_then() -> None:
+def test_pbft_zero_batch_delay_causes_no_busy_loop() -> None:
     """`batch_delay_ms` 0 once made a timer of no time at all: while a block was in flight, virtual time stood still."""
     world = World(4, seed=2, batch_delay_ms=0)
     world.withhold("commit")
@@ -152,7 +152,7 @@ def draft_like(world: World, author: int) -> Draft:
     return Draft(timestamp=world.now // 10**9, extra_data=world.ids[author])
 
 
-def test_a_block_from_the_future_waits_and_is_nobodys_fault() -> None:
+def test_pbft_future_block_waits_without_accusation() -> None:
     world = World(4, seed=6)
     world.isolate(0)
     world.run_for(1_000)  # a block of its parent's second is never early
@@ -246,7 +246,7 @@ def test_a_prepared_request_outlives_the_primary_that_proposed_it() -> None:
     assert world[2].view == 1
 
 
-def test_a_request_that_nobody_prepared_is_ordered_by_the_next_primary() -> None:
+def test_pbft_next_primary_orders_unprepared_request() -> None:
     world = World(4, seed=9)
     world.crash(0)
     world.submit(b"pay bob")
@@ -350,7 +350,7 @@ def test_f_plus_one_view_changes_pull_a_replica_along_before_its_timer() -> None
         assert lagging.core.view == (0 if place == 1 else 5)
 
 
-def test_one_liar_cannot_make_anybody_change_the_view() -> None:
+def test_pbft_single_view_change_message_does_not_change_the_view() -> None:
     world = World(4, seed=13)
     world[1].engine.view_changing.start(1_000_000)
     change = world[1].engine.core.view_changes[1]
@@ -361,7 +361,7 @@ def test_one_liar_cannot_make_anybody_change_the_view() -> None:
 # --- 4.5, 4.6: restarts, loss, laggards ---------------------------------------------------------------------------
 
 
-def test_a_replica_that_crashes_between_its_record_and_its_message_says_the_same_later() -> None:
+def test_pbft_restarted_replica_repeats_the_same_prepare() -> None:
     world = World(4, seed=14)
     world.withhold("prepare")
     world.submit(b"a")
@@ -377,7 +377,7 @@ def test_a_replica_that_crashes_between_its_record_and_its_message_says_the_same
     assert world.included_everywhere([b"a"])
 
 
-def test_a_prepared_block_survives_the_crash_of_everybody() -> None:
+def test_pbft_prepared_block_survives_crash_of_all_replicas() -> None:
     world = World(4, seed=15)
     world.withhold("commit", "status")
     world.submit(b"pay bob")
@@ -392,8 +392,8 @@ def test_a_prepared_block_survives_the_crash_of_everybody() -> None:
     assert all(replica.finalized[0] == before for replica in world.replicas)
 
 
-def test_everybody_may_crash_at_the_high_mark_before_a_checkpoint_is_stable() -> None:
-    """Nobody remembers a CHECKPOINT then; if nobody said it again, the window would never move on."""
+def test_pbft_recovers_from_crash_of_all_replicas_at_high_water_mark() -> None:
+    """All CHECKPOINT votes are then lost; unless they are resent, the window never advances."""
     world = World(4, seed=15, checkpoint_interval=4, window=8)
     world.drops = only({"checkpoint": ()})
     blocks(world, 8)
@@ -408,7 +408,7 @@ def test_everybody_may_crash_at_the_high_mark_before_a_checkpoint_is_stable() ->
     assert world.included_everywhere([b"after"])
 
 
-def test_everybody_may_restart_in_the_middle_of_a_view_change() -> None:
+def test_pbft_recovers_from_restart_of_all_replicas_during_view_change() -> None:
     world = World(4, seed=15)
     world.withhold("new-view", "status")
     world.crash(0)
@@ -439,7 +439,7 @@ def test_a_laggard_fetches_what_it_missed_and_votes_again() -> None:
     assert world.included_everywhere([b"with its help"])
 
 
-def test_f_plus_one_voices_beyond_the_window_make_a_replica_ask() -> None:
+def test_pbft_f_plus_one_votes_beyond_window_trigger_status_request() -> None:
     """P9: silence above the high mark would leave it behind for ever."""
     world = World(4, seed=16)
     world.isolate(3)
@@ -454,7 +454,7 @@ def test_f_plus_one_voices_beyond_the_window_make_a_replica_ask() -> None:
     assert [message.kind for message in world[3].sent] == ["status"]
 
 
-def test_a_commit_certificate_of_a_later_view_is_a_way_into_it() -> None:
+def test_pbft_replica_enters_later_view_on_its_commit_certificate() -> None:
     world = World(4, seed=17)
     world.drops = lambda sender, receiver, message: (
         (sender.place == 3) != (receiver.place == 3) or (sender.place == 0 and message.kind == "pre-prepare")
@@ -529,7 +529,7 @@ def test_a_status_is_answered_once_per_peer_and_period() -> None:
 
 
 def test_a_replica_that_stays_stuck_asks_less_and_less_often() -> None:
-    """Else one whose processor is slow drowns in answers that it has no time to read."""
+    """Otherwise a replica with a slow processor is overloaded by the replies."""
     world = World(4, seed=20)
     blocks(world, 3)
     world.isolate(3)
@@ -545,7 +545,7 @@ def test_a_replica_that_stays_stuck_asks_less_and_less_often() -> None:
     assert 1 <= asked(32) <= 4
 
 
-def test_state_is_written_before_it_is_spoken_of() -> None:
+def test_pbft_persists_votes_before_sending_them() -> None:
     """In each answer, the records of a vote precede it; and no vote leaves without one."""
     world = World(4, seed=21)
     world.trace = []

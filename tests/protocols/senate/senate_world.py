@@ -1,4 +1,4 @@
-"""A world for stories about the senate."""
+"""Test harness for scripted senate tests."""
 
 from typing import Any
 
@@ -20,9 +20,9 @@ class World(StoryWorld):
         return work
 
     def leader(self, round_number: int = 0) -> Replica:
-        """Of the height that everybody works on."""
+        """Return the leader of this round at the current height."""
         return self[self.ids.index(self.work().senate.leader(round_number))]
 
     def reasons(self) -> list[str]:
-        """What somebody was accused of."""
+        """Return the reasons of all accusations."""
         return [effect.reason for _, effect in self.accusations]

@@ -1,4 +1,4 @@
-"""What a stranger, a holder or a bad network can make of true signatures: nobody honest looks guilty, nothing grows."""
+"""Tests that misuse of valid signatures in senate neither frames honest holders nor grows their state."""
 
 from dataclasses import replace
 from typing import TypeVar
@@ -20,7 +20,7 @@ THIEF = 3
 
 
 def accused(world: World, message: Message, *, place: int = 0, peer: bytes = b"") -> list[tuple[bytes, str]]:
-    """Whom this holder accuses, and why, when the thief (or `peer`) hands it this message; the gate has let it pass."""
+    """Deliver a verified message from THIEF (or `peer`); return the new accusations as (peer, reason)."""
     before = len(world.accusations)
     replica = world[place]
     replica.handle(Received(world.now, peer or world.ids[THIEF], message))
@@ -28,7 +28,7 @@ def accused(world: World, message: Message, *, place: int = 0, peer: bytes = b""
 
 
 def holds(world: World, message: Message) -> bool:
-    """Does the gate let it pass?"""
+    """Return whether all signatures of the message are valid."""
     return all(world.signatures.holds(claim) for claim in message.claims())
 
 
@@ -38,7 +38,7 @@ def of_kind(world: World, kind: type[M]) -> list[M]:
 
 
 def locked() -> World:
-    """Everybody is locked, nobody has decided, and the first round is over."""
+    """Return a world in which all holders are locked, none has decided, and the first round is over."""
     world = World(4)
     world.withhold("commit", "committed")
     world.submit(b"pay")
@@ -46,7 +46,7 @@ def locked() -> World:
     return world
 
 
-def test_a_lock_that_was_thinned_out_on_the_way_is_the_messengers() -> None:
+def test_senate_accuses_relay_of_lock_with_removed_votes() -> None:
     """SENATE-25: a TIMEOUT signs which lock it has, and not whose PREPAREs show it."""
     world = locked()
     victim = next(place for place in (1, 2) if any(isinstance(m, Timeout) and m.lock for m in world[place].sent))
@@ -60,7 +60,7 @@ def test_a_lock_that_was_thinned_out_on_the_way_is_the_messengers() -> None:
 
 
 def late_proposal() -> tuple[World, Proposal]:
-    """One above round 0."""
+    """Return a world and its proposal of round 1."""
     world = World(4)
     world.withhold("prepare", "commit", "committed")
     world.submit(b"pay")
@@ -68,8 +68,8 @@ def late_proposal() -> tuple[World, Proposal]:
     return world, next(message for message in of_kind(world, Proposal) if message.round == 1)
 
 
-def test_another_justification_does_not_fit_behind_a_leaders_signature() -> None:
-    """SENATE-24. Else whoever holds TIMEOUTs of another quorum, or of none, could make the leader look guilty."""
+def test_senate_proposal_signature_covers_justification() -> None:
+    """SENATE-24. Otherwise a peer with TIMEOUTs of another quorum, or of none, could frame the leader."""
     world, proposal = late_proposal()
     core = world[0].engine.core
     justification = proposal.justification
@@ -82,8 +82,8 @@ def test_another_justification_does_not_fit_behind_a_leaders_signature() -> None
     assert not holds(world, forged)
 
 
-def test_two_proposals_convict_with_the_reasons_that_were_signed() -> None:
-    """SENATE-5: evidence holds for anybody, in a round that has a justification too."""
+def test_senate_evidence_of_two_justified_proposals_verifies() -> None:
+    """SENATE-5: any node can verify the evidence, also in a round with a justification."""
     world, proposal = late_proposal()
     core = world[0].engine.core
     header = replace(proposal.header, timestamp=proposal.header.timestamp + 1)
@@ -98,7 +98,7 @@ def test_two_proposals_convict_with_the_reasons_that_were_signed() -> None:
     assert {claim.author for claim in claims} == {proposal.sender}
 
 
-def test_senators_drawn_into_a_timeout_say_it_again() -> None:
+def test_senate_retransmits_timeouts_of_holders_that_joined_a_timeout() -> None:
     """SENATE-36: no transaction waits with two of four, and what they said at once is lost; the quorum needs both."""
     world = World(7)
     quiet, others, blocks = (1, 2), (0, 3), ("proposal", "candidate")
@@ -113,8 +113,8 @@ def test_senators_drawn_into_a_timeout_say_it_again() -> None:
     assert world.run_until(lambda: all(world.work(place).round for place in others), 1_000)
 
 
-def test_blocks_of_the_next_height_are_few_however_many_speak() -> None:
-    """SENATE-53: a block may be large, and whoever is a little early says it again."""
+def test_senate_bounds_buffered_blocks_of_next_height() -> None:
+    """SENATE-53: a block may be large, and a sender that is slightly early retransmits it."""
     world = World(EARLY_BLOCKS_MAX + 4)
     world.submit(b"pay")
     assert world.run_until(lambda: bool(of_kind(world, Candidate)), 5_000)
@@ -133,7 +133,7 @@ def test_blocks_of_the_next_height_are_few_however_many_speak() -> None:
     assert kinds.count("commit") == len(world.ids) - 1
 
 
-def test_a_made_up_name_is_charged_to_whoever_brings_it() -> None:
+def test_senate_accuses_relay_of_vote_by_unknown_key() -> None:
     """SENATE-55: keys cost nothing, and a score for each would push out those that matter."""
     world = World(4)
     core = world[0].engine.core

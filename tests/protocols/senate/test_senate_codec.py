@@ -1,4 +1,4 @@
-"""The wire, the records and the parameters: strict, bounded, and refused with our own errors only."""
+"""Tests of senate's message and record encoding and of its parameters."""
 
 import pytest
 from hypothesis import given, settings
@@ -95,7 +95,7 @@ def test_round_changes_survive_the_wire(height: int, justification: Justificatio
 
 @settings(max_examples=100)
 @given(justification=justifications(), place=st.integers(0, 10_000), bit=st.integers(0, 7))
-def test_a_damaged_message_is_refused_or_means_what_it_says(justification: Justification, place: int, bit: int) -> None:
+def test_senate_corrupt_message_is_refused_or_canonical(justification: Justification, place: int, bit: int) -> None:
     payload = bytearray(CODEC.encode(CODEC.make_round_change(5, justification)))
     payload[place % len(payload)] ^= 1 << bit
     try:
@@ -136,5 +136,5 @@ def test_records_are_read_back_and_damage_is_named() -> None:
 
 
 @pytest.mark.parametrize(("seats", "malicious", "faults"), [(10, -1, 3), (10, 2, 2), (1, -1, 0), (100, -1, 33)])
-def test_t_is_the_most_that_n_allows_unless_less_is_asked(seats: int, malicious: int, faults: int) -> None:
+def test_senate_fault_bound_defaults_to_the_maximum(seats: int, malicious: int, faults: int) -> None:
     assert lone_engine("senate", seats=seats, malicious=malicious).core.parameters.faults == faults

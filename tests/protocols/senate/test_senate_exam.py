@@ -1,4 +1,4 @@
-"""The engine passes the exam that every engine must pass, with very unequal stakes, too."""
+"""Tests that the senate engine passes the engine exam, also with very unequal stakes."""
 
 from collections.abc import Sequence
 
@@ -11,7 +11,7 @@ from raclette.protocols.senate import make_engine
 
 @pytest.mark.parametrize("stakes", [(1, 10, 100, 1_000), pytest.param((0, 5, 7, 0), marks=pytest.mark.long)])
 def test_the_engine_passes_the_exam(stakes: tuple[int, ...]) -> None:
-    """Where one holder owns a quorum, nobody else could give it a block that it has voted for and lost in a crash."""
+    """If one holder owns a quorum, no peer can supply a block that it voted for and lost in a crash."""
 
     def roll(ids: Sequence[bytes]) -> tuple[Member, ...]:
         return tuple(Member(node, node[:20], stake) for node, stake in zip(ids, stakes, strict=True))

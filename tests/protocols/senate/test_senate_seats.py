@@ -1,4 +1,4 @@
-"""Seats follow stake, exactly; tickets too; nothing rounds."""
+"""Tests that senate seats and tickets are drawn in proportion to stake, in exact arithmetic."""
 
 from collections import Counter
 from math import prod
@@ -21,7 +21,7 @@ def holders(*stakes: int) -> tuple[Member, ...]:
 
 @settings(max_examples=100)
 @given(total=st.integers(1, 2**200), count=st.integers(1, 30))
-def test_points_are_in_the_stake(total: int, count: int) -> None:
+def test_drawn_points_are_deterministic_and_below_total_stake(total: int, count: int) -> None:
     points = draw_points(b"seed", total, count)
     assert len(points) == count
     assert all(0 <= point < total for point in points)
@@ -39,7 +39,7 @@ def test_a_hash_beyond_the_last_whole_multiple_is_skipped() -> None:
     assert len(kept) < 50
 
 
-def test_whoever_stands_on_the_point_owns_the_seat() -> None:
+def test_seat_goes_to_holder_whose_stake_range_contains_the_point() -> None:
     members = holders(3, 0, 1, 2)
     owners = [members.index(next(m for m in members if m.node_id == node)) for node in walk_seats(members, range(6))]
     assert owners == [0, 0, 0, 2, 3, 3]
@@ -53,7 +53,7 @@ def test_stakes_beyond_the_precision_of_floats_are_kept_apart() -> None:
     assert owners == [0, 1, 2, 2]
 
 
-def test_seats_of_one_holder_are_one_voice_of_their_number() -> None:
+def test_holder_weight_is_its_number_of_seats() -> None:
     senate = Senate(holders(1, 2, 3), b"seed", 10)
     assert sum(senate.weights.values()) == len(senate.seats) == 10
     assert senate.owners == tuple(sorted(Counter(senate.seats).items()))
@@ -109,7 +109,7 @@ def test_residual_draw_lets_each_owner_lead_once_before_any_leads_again() -> Non
         assert leaders[:4] == leaders[4:]
 
 
-def test_nobody_sits_without_a_stake() -> None:
+def test_holder_without_stake_gets_no_seat() -> None:
     empty = Senate(holders(0, 0), b"seed", 10)
     assert empty.seats == ()
     assert empty.leader(3) == b""
@@ -159,7 +159,7 @@ def test_the_best_ticket_follows_stake_over_many_draws() -> None:
     assert chi_square(fair) < 16.3 < chi_square(naive)
 
 
-def test_who_splits_a_holding_wins_as_often() -> None:
+def test_splitting_a_stake_does_not_change_ticket_odds() -> None:
     """The least of two tickets of stake 1 is distributed as one of stake 2: 6,000 duels, 4 standard deviations."""
     random, wins, duels = Random(3), 0, 6_000
     for _ in range(duels):

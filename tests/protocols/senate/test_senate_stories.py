@@ -1,4 +1,4 @@
-"""Stories of holders, directors, leaders and senators, each one claim of spec/senate.md."""
+"""Scripted tests of the senate protocol, each for one claim of spec/senate.md."""
 
 from dataclasses import replace
 from typing import Any
@@ -25,7 +25,7 @@ TX = [b"pay %d" % number for number in range(20)]
 
 
 def lying(world: World, name: str, *kinds: str) -> None:
-    """Let the world's liars tell this lie to everybody."""
+    """Make the world's liars send this lie to all replicas."""
     adversaries: dict[int, SenateAdversary] = {}
 
     def adversary(replica: Replica) -> SenateAdversary:
@@ -42,7 +42,7 @@ def lying(world: World, name: str, *kinds: str) -> None:
 
 
 def settle(world: World, count: int, ms: int = 30_000) -> bool:
-    """Submit, and wait until everybody has it."""
+    """Submit transactions one by one; return whether all replicas finalised each in time."""
     for number in range(count):
         world.submit(TX[number])
         if not world.run_until(lambda: world.included_everywhere(world.submitted), ms // count):
@@ -141,7 +141,7 @@ def test_senate_timeouts_stay_below_their_cap_after_repeated_outages() -> None:
     assert timers.vote > 200 * MILLISECOND
 
 
-def test_a_winner_who_enters_and_writes_nothing_costs_a_round() -> None:
+def test_senate_director_without_candidate_costs_a_round() -> None:
     world = World(4)
     world.withhold("candidate")
     world.submit(TX[0])
@@ -151,7 +151,7 @@ def test_a_winner_who_enters_and_writes_nothing_costs_a_round() -> None:
     assert world.run_until(lambda: world.included_everywhere(TX[:1]), 20_000)
 
 
-def test_what_one_senator_may_have_committed_outlives_its_round() -> None:
+def test_senate_locked_block_outlives_its_round() -> None:
     """SENATE-27: locks everywhere, COMMITs nowhere; the next leader proposes the locked block again."""
     world = World(4)
     world.withhold("commit", "committed")
@@ -165,7 +165,7 @@ def test_what_one_senator_may_have_committed_outlives_its_round() -> None:
     assert {replica.finalized[0] for replica in world.replicas} == {lock.block_hash}
 
 
-def test_a_senator_remembers_its_lock_across_a_crash_of_everybody() -> None:
+def test_senate_lock_survives_crash_of_all_holders() -> None:
     world = World(4)
     world.withhold("commit", "committed")
     world.submit(TX[0])
@@ -182,7 +182,7 @@ def test_a_senator_remembers_its_lock_across_a_crash_of_everybody() -> None:
 
 
 def test_a_block_from_the_future_waits_until_its_time_has_come() -> None:
-    """SENATE-19. One clock is slow, and nobody can do without its owner."""
+    """SENATE-19. One holder's clock is slow, and the quorum needs that holder."""
     world = World(4, clock_drift_s=1, round_timeout_ms=8_000, round_timeout_cap_ms=8_000)
     world.crash(0)
     world[3].skew = -3 * SECOND
@@ -234,7 +234,7 @@ def test_a_holder_that_hears_of_a_decision_before_the_votes_says_commit_too() ->
     assert world.run_until(lambda: all(world[place].height == 1 for place in (0, 1)), 50)
 
 
-def test_a_power_cut_makes_nobody_deny_a_commit() -> None:
+def test_senate_holder_does_not_contradict_its_commit_after_power_cut() -> None:
     """SENATE-29, 30: holder 2 has no lock, only the final block, to remember its COMMIT by."""
     world = World(4)
     lost = {"committed", "sync"}
@@ -287,8 +287,8 @@ def test_a_crash_before_the_first_word_in_a_round_leaves_the_holder_in_it() -> N
     assert work.is_open
 
 
-def test_who_missed_the_last_block_before_a_quiet_time_asks_for_it() -> None:
-    """SENATE-54: no transaction waits, nobody repeats anything, and the announcement is long over."""
+def test_senate_idle_holder_requests_missed_last_block() -> None:
+    """SENATE-54: no transaction waits, nothing is retransmitted, and the announcement is long over."""
     world = World(5)
     lost = next(place for place in range(5) if place != world.leader().place)
     world.isolate(lost)
@@ -322,8 +322,8 @@ def test_an_inquiry_is_answered_seldom_and_to_holders_only() -> None:
         ("forgotten-lock", ("timeout",), "amnesia"),
     ],
 )
-def test_who_contradicts_himself_is_convicted(lie: str, kinds: tuple[str, ...], reason: str) -> None:
-    """SENATE-5, SENATE-26: with evidence that holds for anybody."""
+def test_senate_convicts_equivocating_holder(lie: str, kinds: tuple[str, ...], reason: str) -> None:
+    """SENATE-5, SENATE-26: with evidence that any node can verify."""
     for liar in range(4):
         world = World(4, liars=[liar])
         lying(world, lie, *kinds)
@@ -348,7 +348,7 @@ def test_who_contradicts_himself_is_convicted(lie: str, kinds: tuple[str, ...], 
 @pytest.mark.parametrize(
     ("lie", "kind", "reason"), [("false-senate", "candidate", "false-senate"), ("own-lock", "timeout", "bad-lock")]
 )
-def test_what_is_false_by_itself_is_refused_with_its_reason(lie: str, kind: str, reason: str) -> None:
+def test_senate_refuses_false_senate_and_forged_lock_with_reason(lie: str, kind: str, reason: str) -> None:
     for liar in range(4):
         world = World(4, liars=[liar])
         lying(world, lie, kind)
@@ -363,7 +363,7 @@ def test_what_is_false_by_itself_is_refused_with_its_reason(lie: str, kind: str,
     assert world.run_until(lambda: world.included_everywhere(TX[:1]), 20_000)
 
 
-def test_a_ticket_that_was_never_drawn_does_not_pass_the_gate() -> None:
+def test_senate_refuses_forged_ticket() -> None:
     world = World(4, liars=[0])
     lying(world, "false-ticket", "candidate", "entry")
     assert settle(world, 4)
@@ -374,7 +374,7 @@ def test_a_ticket_that_was_never_drawn_does_not_pass_the_gate() -> None:
 
 
 def told(world: World, message: Message) -> list[str]:
-    """What holder 0 accuses somebody of when it hears this (the gate has let it pass)."""
+    """Deliver a verified message to holder 0; return the reasons of its new accusations."""
     before = len(world.accusations)
     world[0].handle(Received(world[0].clock, world.ids[1], message))
     return [effect.reason for _, effect in world.accusations[before:]]
@@ -388,7 +388,7 @@ STRANGER = b"\xcc" * 32
 
 
 def test_the_ticket_of_a_spent_holding_is_refused() -> None:
-    """SENATE-6: a true ticket of somebody who is not on the roll."""
+    """SENATE-6: a valid ticket of a node that is not on the roll."""
     world = World(4)
     core, work = world[0].engine.core, world.work()
     alpha = core.statements.ticket_alpha(1, work.seed)
@@ -429,7 +429,7 @@ def test_a_vote_for_a_seat_that_its_author_does_not_own_is_refused(make: type[Pr
     assert not world.work().commits
 
 
-def test_a_timeout_of_somebody_without_a_seat_is_refused() -> None:
+def test_senate_refuses_timeout_of_node_without_seat() -> None:
     world = World(4)
     core = world[0].engine.core
     claim = claim_of(world, STRANGER, core.statements.timeout_digest(1, 0, 0, b""))
@@ -462,7 +462,7 @@ def test_a_certificate_with_a_repeated_or_foreign_or_too_light_signer_is_refused
         assert caught.value.reason == reason
 
 
-def test_a_senate_of_ones_own_is_found_out_when_the_block_comes() -> None:
+def test_senate_refuses_block_certified_by_made_up_senate() -> None:
     """SENATE-43: header and certificate agree with each other, and not with the stakes."""
     world = World(4)
     world.submit(TX[0])
@@ -485,7 +485,7 @@ def test_a_senate_of_ones_own_is_found_out_when_the_block_comes() -> None:
 
 
 def test_certificates_of_strangers_do_not_replace_wanted_blocks() -> None:
-    """SENATE-44: anybody can sign for a height far above with a senate of its own."""
+    """SENATE-44: any peer can sign for a far higher height with a made-up senate."""
     world = World(4)
     core, needed = world[0].engine.core, b"\x07" * 32
     core.want(needed, world.ids[1])

@@ -1,4 +1,4 @@
-"""A world for stories about Simplex."""
+"""Test harness for scripted Simplex tests."""
 
 from typing import Any
 
@@ -8,7 +8,7 @@ DELTA_MS: int = PARAMETERS["simplex"]["delta_ms"]
 
 
 class World(StoryWorld):
-    """Of Simplex's engines. Iteration h is led by replica h mod n; the first is 1."""
+    """A world of Simplex engines. Iteration h is led by replica h mod n; the first is 1."""
 
     def __init__(self, replicas: int = 4, **options: Any) -> None:
         super().__init__("simplex", replicas, **options)

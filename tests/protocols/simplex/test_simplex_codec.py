@@ -1,4 +1,4 @@
-"""The wire and the records: strict, bounded, and refused with our own errors only."""
+"""Tests of Simplex's message and record encoding, evidence and header checks."""
 
 from typing import Any
 
@@ -93,7 +93,7 @@ def test_a_proposal_names_an_iteration_and_not_too_many_proofs() -> None:
         CODEC.decode(CODEC.encode(CODEC.make_proposal(header_of(3), bytes(64), many)))
 
 
-def test_nobody_votes_for_the_block_without_a_name() -> None:
+def test_simplex_refuses_block_vote_with_dummy_hash() -> None:
     vote = make_vote(Phase.NOTARIZED, 1, DUMMY_HASH, 0, Claim(IDS[0], bytes(32), bytes(64)))
     with pytest.raises(DecodeError, match="simplex-hash"):
         CODEC.decode(CODEC.encode(vote))

@@ -1,4 +1,4 @@
-"""Planted bugs are found by the hunt within its first seeds, which are harmless to the engine without them."""
+"""Tests that the hunt finds Simplex's planted bugs within its first seeds, which the correct engine passes."""
 
 import pytest
 
@@ -8,7 +8,7 @@ from raclette.lab.mutants import find_mutant
 
 # The mutants that show quickly; X9 and X10 take some seconds, X6 and X7 a leader who lies at the right moment.
 QUICK = ("X1", "X2", "X3", "X4", "X5")
-# Of the first seeds those first that take no time: most of whole nodes need more.
+# Fast seeds first: most seeds that run whole nodes are slower.
 SEEDS = sorted(range(40), key=lambda seed: TURNS[seed] in ("nodes", "catching-up"))
 
 

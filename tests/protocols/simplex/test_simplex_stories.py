@@ -1,4 +1,4 @@
-"""The claims of Chan & Pass 2023, each told as a story of a few replicas."""
+"""Scripted tests of Simplex (Chan & Pass 2023) on a few replicas."""
 
 from typing import Any
 
@@ -87,8 +87,8 @@ def test_a_dead_leader_costs_three_delta_and_leaves_no_gap_in_the_chain() -> Non
     assert any(isinstance(message, DummyVote) for message in world[0].sent)
 
 
-def test_whoever_voted_for_the_dummy_block_does_not_finalize_that_iteration() -> None:
-    """The rule on which everything rests: the block is notarized late, after patience ended."""
+def test_simplex_dummy_voter_sends_no_finalize_in_that_iteration() -> None:
+    """The central safety rule. Here the block is notarized after the timeout."""
     world = World(4, seed=4)
     world.withhold("vote", "status", "dummy")
     world.submit(b"pay bob")
@@ -114,7 +114,7 @@ def test_whoever_voted_for_the_dummy_block_does_not_finalize_that_iteration() ->
 
 
 def test_a_notarized_block_that_was_not_finalized_becomes_final_with_a_block_above_it() -> None:
-    """Nobody sends anything new: an empty block is proposed on it, and takes it along."""
+    """No new transaction arrives: an empty block is proposed on it and finalises it."""
     world = World(4, seed=5)
     world.drops = lambda sender, receiver, message: message.kind == "finalize" and getattr(message, "iteration", 0) == 1
     world.submit(b"pay bob")
@@ -131,7 +131,7 @@ def test_a_notarized_block_that_was_not_finalized_becomes_final_with_a_block_abo
     assert all(world.signatures.holds(claim) for claim in claims)
 
 
-def test_with_nothing_to_do_nothing_happens() -> None:
+def test_simplex_idle_replicas_send_only_status() -> None:
     world = World(4, seed=6)
     world.submit(b"pay bob")
     world.run_for(100)
@@ -238,8 +238,8 @@ def test_the_same_vote_many_times_counts_once() -> None:
 # --- section 3: liveness ----------------------------------------------------------------------------------------------
 
 
-def test_a_notarization_takes_everybody_along() -> None:
-    """Who sees a notarized block passes it on, so a replica that got no votes enters the next iteration too."""
+def test_simplex_forwarded_notarization_advances_all_replicas() -> None:
+    """Replicas forward notarizations, so a replica that got no votes enters the next iteration too."""
     world = World(4, seed=9)
     world.drops = lambda sender, receiver, message: receiver.place == 3 and message.kind in ("vote", "status")
     world.submit(b"a")
@@ -318,8 +318,8 @@ def test_when_all_crash_a_notarized_block_and_its_proof_are_found_again() -> Non
     assert first.hash == notarized
 
 
-def test_a_crash_between_a_notarization_and_the_step_it_leads_to_leaves_nobody_behind() -> None:
-    """SIM-43. The certificate is on disk and the new iteration is not: nobody can show it this certificate again."""
+def test_simplex_restart_after_stored_notarization_enters_next_iteration() -> None:
+    """SIM-43. The certificate is on disk and the new iteration is not; receiving it again would change nothing."""
     world = World(4, seed=12)
     world.crash(3)
     world.drops = lambda sender, receiver, message: (
@@ -342,7 +342,7 @@ def test_a_crash_between_a_notarization_and_the_step_it_leads_to_leaves_nobody_b
     assert world.included_everywhere([b"a"])
 
 
-def test_a_crash_between_a_notarization_and_the_step_after_dummy_does_not_finalize() -> None:
+def test_simplex_restart_after_stored_notarization_sends_no_finalize_after_dummy() -> None:
     """SIM-22 holds for a step that is taken late."""
     world = World(4, seed=12)
     world.withhold("vote", "status", "dummy")
