@@ -1,4 +1,4 @@
-"""A report begins with the answer to its title's question, and it is made of what happened."""
+"""Tests of the summary sentences that open a run's report and answer the question in its title."""
 
 from typing import Any
 
@@ -22,18 +22,18 @@ def pool(lie: str, **earned: Any) -> dict[str, Any]:
     return CALM | {"protocol": "nakamoto", "height": 80, "liars": {"n00": lie}, "attack": {"groups": groups}}
 
 
-def test_a_pool_is_told_what_it_earned_beside_its_share_and_the_formula() -> None:
+def test_answer_compares_pool_revenue_with_share_and_formula() -> None:
     first, formula, *_ = answer([pool("selfish")])
     assert first == "The pool had 42 % of the hash power and made 47.5 % (38 of 80) of the main chain."
     assert formula.startswith("In the long run the formula of Eyal and Sirer gives it 54.2 to 61.7 %")
 
 
-def test_a_double_spender_is_told_how_often_it_succeeded() -> None:
+def test_answer_gives_double_spend_success_count() -> None:
     first, *_ = answer([pool("private-chain confirmations=2", successes=1, failures=3)])
     assert first == "With 42 % of the hash power the attacker reverted 1 of 4 payments after 2 confirmations."
 
 
-def test_what_broke_is_told_with_who_is_to_blame() -> None:
+def test_answer_names_violation_and_responsible_nodes() -> None:
     broken = [{"checker": "agreement", "detail": "height 2 twice", "time_ms": 5, "node": 1}]
     liars = {"n01": "equivocate lie_percent=60", "n03": "equivocate lie_percent=60"}
     run = CALM | {"agreed": False, "violations": broken, "verdict": "n01 and n03", "liars": liars}
@@ -44,7 +44,7 @@ def test_what_broke_is_told_with_who_is_to_blame() -> None:
     assert "(1 of 2 runs)" in answer([run, CALM | {"liars": liars}])[2]
 
 
-def test_a_crash_is_told_with_the_time_until_the_others_went_on() -> None:
+def test_answer_gives_recovery_time_after_crash() -> None:
     """Payments come every 100 ms and take 10; one waits until there is a new leader."""
     orders = [TransactionTimes(at * MILLISECOND, (at + 10) * MILLISECOND) for at in range(0, 3000, 100)]
     orders[10] = TransactionTimes(SECOND, SECOND + 700 * MILLISECOND)
@@ -54,19 +54,19 @@ def test_a_crash_is_told_with_the_time_until_the_others_went_on() -> None:
     assert answer([CALM], [follow(record)])[0] == "Node 0 lost power for 1 s, and after 700 ms the others went on."
 
 
-def test_a_divided_network_is_told_whether_it_went_on() -> None:
+def test_answer_says_whether_partitioned_network_made_progress() -> None:
     halves = FaultEffect("partition", "groups=((0, 1), (2, 3)) one_way=False", 0, 3 * SECOND, 3 * SECOND, went_on=False)
     parted, *_ = answer([CALM], [RunAnalysis((halves,), pace=MILLISECOND)])
     assert parted.startswith("The network was in two parts (nodes 0 and 1 | nodes 2 and 3) for 3 s, ")
     assert parted.endswith("and nothing was decided until it was over.")
 
 
-def test_nothing_stands_still_while_nobody_waits() -> None:
+def test_standstills_exclude_time_without_waiting_transactions() -> None:
     times = [TransactionTimes(*pair) for pair in ((0, 5), (10, 12), (11, 20), (30, -1), (-1, -1))]
     assert standstills(times, 40) == [(0, 5), (10, 12), (12, 20), (30, 40)]
 
 
-def test_where_all_is_well_the_pace_is_the_answer() -> None:
+def test_answer_of_healthy_run_gives_latency_and_message_cost() -> None:
     assert answer([CALM]) == [
         "Half of the payments were executed within 2.6 ms.",
         "A block cost 40 messages between 4 nodes.",
@@ -74,16 +74,16 @@ def test_where_all_is_well_the_pace_is_the_answer() -> None:
     ]
 
 
-def test_what_nobody_watched_is_not_said_to_have_held() -> None:
+def test_answer_does_not_claim_unchecked_properties() -> None:
     scenario = read_scenario(open_scenario("quiet-pbft"), {"checkers": ["supply"]})
     assert answer([CALM], scenario=scenario)[-1] == "All 20 payments were executed."
 
 
-def test_contracts_are_told_by_what_one_did_and_another_refused() -> None:
+def test_answer_lists_successful_and_reverted_contract_calls() -> None:
     scenario = read_scenario(open_scenario("evm-robbed-vault"))
     first, *_ = answer([CALM | {"ledger": "evm", "refused": {}}], scenario=scenario)
     assert first == "robber.rob(careless) succeeded, and robber.rob(mended) reverted."
 
 
-def test_every_lie_has_words() -> None:
+def test_answer_has_a_description_for_every_lie() -> None:
     assert {*DEEDS, *POOLS, "private-chain"} == LIARS.keys()

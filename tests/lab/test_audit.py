@@ -1,4 +1,4 @@
-"""A balance audit gives every node its row, and a double spend that succeeds makes one not legal."""
+"""Tests of the balance audit: it has a row per node and flags double spends that reach the chain."""
 
 import pytest
 
@@ -16,7 +16,7 @@ SIGNED = {
 
 
 def books(*blocks: tuple[bytes, ...], final: tuple[int, ...]) -> list[tuple[int, list[str]]]:
-    """Of three nodes with 100 each, of which node 2 makes every block for a reward of 5: (computed, reasons)."""
+    """Audit three nodes with 100 each; node 2 makes all blocks, at a reward of 5. Return (computed, reasons) rows."""
     chain = [PaidBlock(number, 2, 5, raws) for number, raws in enumerate(blocks, 1)]
     found = compute_books((100, 100, 100), chain, SIGNED, final)
     assert found.legal == (not found.strange and all(row.legal for row in found.rows))

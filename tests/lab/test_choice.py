@@ -1,4 +1,4 @@
-"""Which protocol for me: what is measured agrees with whole nodes, and the answer says what was measured."""
+"""Tests of `raclette compare --which`: its measurements match full nodes, and its advice matches the measurements."""
 
 from collections.abc import Callable
 from dataclasses import replace
@@ -41,8 +41,8 @@ CURVES = [
 TROUBLES = [Trouble("pbft", 2_000.0, 2_100.0), Trouble("mysticeti", 600.0, 700.0), Trouble("nakamoto", None, 28_000.0)]
 
 
-def test_an_idle_network_of_engines_is_as_soon_as_one_of_whole_nodes() -> None:
-    """Which the simulator's `wan` has 20 to 25 ms apart."""
+def test_choice_idle_latency_of_engines_matches_full_nodes() -> None:
+    """Nodes of the simulator's `wan` are 20 to 25 ms apart."""
     comparison = Comparison(protocols=("pbft",), nodes=4, seconds=4, rate=1, seeds=1)
     whole = run_job(comparison, Job("pbft", "calm", 1)).latency_p50_ms
     found = Trial(comparison, "pbft", Place("wan", 4, 22, 100)).measure()
@@ -51,7 +51,7 @@ def test_an_idle_network_of_engines_is_as_soon_as_one_of_whole_nodes() -> None:
     assert found.most > 1_000
 
 
-def test_means_and_limits_are_those_of_what_was_sent() -> None:
+def test_outcome_computes_mean_and_longest_latency_and_speed() -> None:
     """Two transactions a second; each pair is final half a second later, but for the last, which waits for two."""
     ends = (*((place * SECOND + SECOND // 2, 2) for place in range(7)), (9 * SECOND, 2))
     outcome = Outcome(ends, 2, SECOND)
@@ -61,14 +61,14 @@ def test_means_and_limits_are_those_of_what_was_sent() -> None:
 
 
 @pytest.mark.parametrize("protocol", ["pbft", "mysticeti"])
-def test_a_block_has_room_for_so_many_however_few_arrive_together(protocol: str) -> None:
+def test_engine_blocks_batch_small_arrivals_up_to_block_items(protocol: str) -> None:
     report = run_engines(protocol=protocol, blocks=30, items=8, block_items=16, pace=100_000, kernel="reference")
     sizes = [decision.items for decision in report.decisions]
     assert sum(sizes) == 240
     assert 8 < max(sizes) <= 16
 
 
-def test_the_answer_names_who_is_soonest_who_carries_most_and_what_was_not_measured() -> None:
+def test_advice_names_fastest_highest_throughput_and_unmeasured() -> None:
     said = "\n".join(advice(CURVES, TROUBLES))
     assert "pbft is fastest, or about as fast, in 2 of 2 places." in said
     assert "Here: pbft is fastest, final after 4 ms; mysticeti carries most, 90,000 transactions a second." in said
@@ -79,7 +79,7 @@ def test_the_answer_names_who_is_soonest_who_carries_most_and_what_was_not_measu
     assert "Not measured: nakamoto, far away: nothing was final." in said
 
 
-def test_who_needs_more_than_the_soonest_carries_is_told_another() -> None:
+def test_advice_respects_required_rate() -> None:
     said = list(advice(CURVES, TROUBLES, 20_000))
     assert any("mysticeti is fastest at 20,000 a second" in line for line in said)
     assert any("no protocol carries 99,000" in line for line in advice(CURVES, TROUBLES, 99_000))
@@ -95,13 +95,13 @@ def test_the_picture_names_every_protocol_in_every_place(tmp_path: Path) -> None
     assert "pbft is fastest" in (tmp_path / "report.html").read_text(encoding="utf-8")
 
 
-def test_names_keep_apart_and_within_the_panel() -> None:
+def test_chart_labels_do_not_overlap_or_leave_the_panel() -> None:
     assert spread([10, 12, 90], 15, 10, 100) == [10, 25, 90]
     assert spread([90, 95, 99], 15, 10, 100) == [70, 85, 100]
     assert spread([], 15, 10, 100) == []
 
 
-def test_a_protocol_that_breaks_is_told_and_the_others_are_measured(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_choice_reports_failing_protocol_and_measures_the_others(monkeypatch: pytest.MonkeyPatch) -> None:
     def measure(trial: Trial) -> Curve:
         if trial.protocol == "simplex":
             raise InvariantBroken("it has no end")
@@ -114,12 +114,12 @@ def test_a_protocol_that_breaks_is_told_and_the_others_are_measured(monkeypatch:
     assert len(troubles) == 2
 
 
-def test_parameters_that_no_genesis_may_have_are_refused_before_the_work() -> None:
+def test_choice_refuses_invalid_parameters_before_measuring() -> None:
     with pytest.raises(ConfigError, match="view_timeout_ms"):
         choice_module.measure_all(Comparison(protocols=("pbft",), parameters={"pbft": {"view_timeout_ms": -1}}))
 
 
-def test_one_describes_a_network_and_who_interrupts_is_told_what_was_measured(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_choice_uses_custom_network_and_prints_partial_results_on_interrupt(monkeypatch: pytest.MonkeyPatch) -> None:
     def measure_all(comparison: Comparison, places: tuple[Place, ...], *, progress: Any, **_: object) -> None:
         assert places == (Place("in your network", 7, 30, 20),)
         progress(replace(CURVES[0], place=places[0]))

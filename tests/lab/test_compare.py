@@ -1,4 +1,4 @@
-"""All protocols are asked the same questions, and the answers are the same on any machine."""
+"""Tests of `raclette compare`, which runs all protocols through the same cases reproducibly."""
 
 import json
 import re
@@ -86,7 +86,7 @@ def test_every_protocol_has_a_lie_that_its_simulation_accepts() -> None:
         (4, {}, {}),
     ],
 )
-def test_as_many_seats_are_elected_as_bear_a_liar_among_so_many_nodes(
+def test_comparison_sizes_hybrid_committee_to_tolerate_one_liar(
     nodes: int, put: dict[str, int], expected: dict[str, int]
 ) -> None:
     """Unless the user chose, or no number of seats does: of four equal miners one that withholds takes a third."""
@@ -96,13 +96,13 @@ def test_as_many_seats_are_elected_as_bear_a_liar_among_so_many_nodes(
     assert bool(beyond) == (nodes == 4 or "committee_size" in put)
 
 
-def test_every_protocol_bears_the_liar_of_the_default_comparison() -> None:
+def test_every_protocol_tolerates_the_liar_of_the_default_comparison() -> None:
     comparison = Comparison()
     assert [case_of(comparison, Job(protocol, "liar", 1)).beyond for protocol in PROTOCOLS] == [""] * len(PROTOCOLS)
     assert all(not parameters_of(comparison, protocol) for protocol in PROTOCOLS if protocol != "hybrid")
 
 
-def test_a_comparison_runs_on_for_depth_only_where_depth_makes_final() -> None:
+def test_comparison_extends_run_only_for_depth_finality() -> None:
     """Hybrid mines all the time, and its blocks have certificates."""
     comparison = Comparison(protocols=("hybrid", "nakamoto"), nodes=6, seconds=3, depth=2)
     found = {}

@@ -1,4 +1,4 @@
-"""Cases in Ethereum's form, made here: what passes, what does not, and what is said of it."""
+"""Tests of the runner for Ethereum's JSON test format, with hand-made passing and failing cases."""
 
 import gzip
 import json
@@ -145,6 +145,6 @@ def test_a_file_that_cannot_be_read_has_failed(tmp_path, capsys):
     assert "cannot be read" in capsys.readouterr().out
 
 
-def test_a_folder_without_cases_is_said_to_be_one(tmp_path, capsys):
+def test_runner_reports_folder_without_cases(tmp_path, capsys):
     assert main([str(tmp_path)]) == 2
     assert "no cases in" in capsys.readouterr().out

@@ -1,4 +1,4 @@
-"""Double spending and selfish mining: formulas against what the papers print, simulations against the formulas."""
+"""Tests of the double-spend and selfish-mining experiments: formulas against papers, simulations against formulas."""
 
 import pytest
 
@@ -54,7 +54,7 @@ def test_poisson_thresholds_grow_to_all_draws() -> None:
     assert mean == pytest.approx(10 * 0.3 / 0.7, rel=1e-9)
 
 
-def test_races_meet_both_papers_each_on_its_own_ground() -> None:
+def test_double_spend_experiment_matches_nakamoto_and_rosenfeld() -> None:
     result = quick("double-spend")
     assert result.verdict == "pass", [row for row in result.rows if row.verdict != "pass"]
     race, estimate = (
@@ -77,7 +77,7 @@ def test_at_the_threshold_selfish_mining_earns_its_share() -> None:
         assert revenue(threshold_share(gamma), gamma) == pytest.approx(threshold_share(gamma), abs=1e-12)
 
 
-def test_selfish_mining_holds_quickly_in_the_machine_and_in_the_engines_trees() -> None:
+def test_selfish_experiment_passes_at_every_fidelity() -> None:
     result = quick("selfish")
     assert result.verdict == "pass", [row for row in result.rows if row.verdict != "pass"]
     worlds = {"revenue", "revenue in the engine's trees", "revenue among whole engines", "threshold"}

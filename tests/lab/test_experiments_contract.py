@@ -1,4 +1,4 @@
-"""Experiments as a whole: settings, verdicts that can fail, and rows that programs can read."""
+"""Tests of the experiment framework: settings, verdicts that can fail, and machine-readable rows."""
 
 import json
 
@@ -154,7 +154,7 @@ def test_the_command_prints_rows_for_programs_and_fails_on_nonsense() -> None:
     assert refused.exit_code == 2
 
 
-def test_a_shifted_reference_turns_the_exit_code(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_wrong_reference_value_gives_exit_code_1(monkeypatch: pytest.MonkeyPatch) -> None:
     import raclette.lab.experiments.double_spend as module
 
     monkeypatch.setattr(module, "rosenfeld", lambda q, z: 0.25)

@@ -1,4 +1,4 @@
-"""Intervals and tolerances of experiments with few runs, and the independence of their points."""
+"""Tests of the intervals and tolerances of experiments with few runs, and of the independence of their points."""
 
 from collections.abc import Callable
 from random import Random

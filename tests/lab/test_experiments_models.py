@@ -1,4 +1,4 @@
-"""The other experiments: closed forms at known points, quick runs that hold, and wrong models that do not."""
+"""Tests of the experiments on optimal selfish mining, committees, chain growth and networks, and of their docs page."""
 
 import re
 from fractions import Fraction
@@ -47,7 +47,7 @@ def test_the_optimal_revenue_is_the_papers_and_lies_between_its_bounds(alpha: fl
     assert best.revenue > revenue(alpha, 0.0) + 0.003
 
 
-def test_who_always_wins_ties_takes_alpha_over_one_minus_alpha() -> None:
+def test_optimal_revenue_with_gamma_one_is_alpha_over_one_minus_alpha() -> None:
     best = optimal(0.3, 1.0, 40)
     assert best.revenue == pytest.approx(3 / 7, abs=1e-6)
 
@@ -178,7 +178,7 @@ def test_both_kernels_agree_on_simblocks_uplink() -> None:
     assert digest("fast") != digest("fast", stop_and_wait=False)
 
 
-def test_a_point_that_nobody_published_is_not_judged() -> None:
+def test_point_without_published_value_is_unjudged() -> None:
     result = quick("propagation", nodes="30", blocks="4", networks="1")
     assert result.verdict == UNJUDGED
 
@@ -206,7 +206,7 @@ def test_page_and_report_are_made_of_runs(tmp_path: Path) -> None:
     assert "Yin et al. 2019, HotStuff" in text
 
 
-def test_what_todays_protocols_promise_holds_and_stands_on_the_page_as_it_was_measured() -> None:
+def test_hops_experiment_passes_and_matches_the_docs() -> None:
     result = quick("hops", n="4")
     assert result.verdict == PASS, failures(result)
     told_there = {line.split(" | ")[0]: line.split(" | ")[1:] for line in DOCS.read_text("utf-8").splitlines()}

@@ -1,4 +1,4 @@
-"""The senate's experiments hold in their quick form, and can fail."""
+"""Tests that the senate's experiments pass in their quick form, and can fail."""
 
 from raclette.lab.experiments import find, no_progress
 from raclette.lab.experiments.contract import PASS
@@ -35,6 +35,6 @@ def test_the_points_of_chi_square_are_those_of_the_tables() -> None:
     assert abs(chi_square_point(30) - 59.70) < 0.3
 
 
-def test_who_holds_nothing_gains_nothing_by_silence() -> None:
+def test_abstaining_gains_almost_nothing_with_tiny_stake() -> None:
     assert abstaining(0.01, 21)["seats"][0] < 0.001 < abstaining(0.3, 21)["seats"][0] < 0.06
     assert leading(0.01, 21)["seats"][0] < 0.005 < abstaining(0.3, 21)["seats"][0] < leading(0.3, 21)["seats"][0] < 0.1

@@ -1,4 +1,4 @@
-"""Every schedule of a small network with a few deviations from the calm one."""
+"""Tests of exhaustive exploration of a small network's schedules with few deviations from the fault-free one."""
 
 from collections.abc import Iterator
 from pathlib import Path
@@ -74,7 +74,7 @@ class Ring:
         yield Move("late", place), (3,)
 
 
-def test_two_ways_that_wait_for_each_other_and_then_meet_in_a_circle_never_end(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_search_reports_cycle_shared_by_two_paths_as_liveness_violation(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(search, "Moves", Ring)
     ring = search.Search(Ring(), enough=lambda: False)  # type: ignore[arg-type]
     assert list(ring.begin()) == []
@@ -85,12 +85,12 @@ def test_two_ways_that_wait_for_each_other_and_then_meet_in_a_circle_never_end(m
 
 @pytest.fixture
 def stranger(monkeypatch: pytest.MonkeyPatch) -> str:
-    """A protocol of which the lab knows nothing."""
+    """Register a custom protocol that the lab does not know."""
     monkeypatch.setitem(PROTOCOLS, "example", Protocol("example", own=example))
     return "example"
 
 
-def test_a_strangers_protocol_is_explored_and_hunted_message_by_message(stranger: str) -> None:
+def test_custom_protocol_can_be_explored_and_hunted(stranger: str) -> None:
     assert explore(ExploreConfig(stranger, seconds=1e-9)).states == [12]
     outcome = run_seed(stranger, TURNS.index("engines"))
     assert (outcome.tactic, outcome.failed) == ("engines", False)

@@ -1,4 +1,4 @@
-"""A figure shows the same numbers on the page, in the picture and in the table."""
+"""Tests that a figure shows the same numbers as HTML, as an image and as CSV."""
 
 import csv
 import re
@@ -64,7 +64,7 @@ def test_the_table_holds_every_number() -> None:
     ]
 
 
-def test_the_page_draws_each_point_at_its_place_and_tells_each_bar() -> None:
+def test_html_positions_points_and_labels_bars() -> None:
     fixed = Figure("f", "F", Axis("x", limits=(0, 10)), Axis("y", limits=(0, 1)), [Line("a", [0, 10], [0.25, 1])])
     assert 'd="M0.0 750.0L1000.0 0.0"' in div(fixed)
     bars = Figure("f", "F", Axis("what"), Axis("time", unit="ms"), [Bars("a", ["vote"], [9714])])
@@ -73,13 +73,13 @@ def test_the_page_draws_each_point_at_its_place_and_tells_each_bar() -> None:
         assert "<figure" in div(Figure("f", "F", Axis("x"), Axis("y", "log"), [empty])), "where nothing came out"
 
 
-def test_quantities_are_written_as_people_write_them() -> None:
+def test_quantities_are_formatted_with_readable_units() -> None:
     told = {(9714.0, "ms"): "9.7 s", (2.613, "ms"): "2.6 ms", (0.042, "ms"): "42 µs", (130, "s"): "2 min 10 s"}
     told |= {(0.475, "0 to 1"): "47.5 %", (12, "%"): "12 %", (98_304, "bytes"): "98.3 kB", (1200, "blocks"): "1,200"}
     assert {key: say(*key) for key in told} == told
 
 
-def test_lines_that_lie_on_one_another_are_told_and_the_table_keeps_them_all() -> None:
+def test_identical_lines_share_a_legend_entry_and_stay_in_the_csv() -> None:
     equal = figure(Line("gamma = 0", [1, 2], [3, 4]), Line("theory", [1, 2], [3, 4], dashed=True), LINE)
     page = div(equal)
     assert "gamma = 0, theory (equal)</li>" in page
@@ -87,7 +87,7 @@ def test_lines_that_lie_on_one_another_are_told_and_the_table_keeps_them_all() -
     assert {row["layer"] for row in csv.DictReader(to_csv(equal).splitlines())} == {"gamma = 0", "theory"}
 
 
-def test_what_people_wrote_is_no_markup_on_a_page() -> None:
+def test_html_escapes_user_text() -> None:
     link = '<a href="http://x">y</a>'
     drawn = div(figure(Bars(link, [link], [1]))) + div(figure(Points(link, [1], [1], notes=[link]), LINE))
     assert link not in drawn
@@ -100,7 +100,7 @@ def test_heat_maps_show_numbers_as_people_read_them() -> None:
     assert 'style="--part:100%">0.4</td>' in div(figure(HEAT))
 
 
-def test_columns_of_numbers_stand_right_however_they_were_written() -> None:
+def test_html_table_marks_numeric_cells_in_any_notation() -> None:
     rows = [("pbft", "1,200", 0.5, "1 of 3"), ("nakamoto", "-", 2, "3")]
     cells = re.findall(r'<td(?: class="(\w+)")?>([^<]*)', rows_html(("protocol", "bytes", "s", "held"), rows))
     assert [text for kind, text in cells if kind == "number"] == ["1,200", "0.5", "-", "2"]

@@ -1,4 +1,4 @@
-"""The fairness of fruits: the compiled chain against the protocol's own rules, and bounds that hold and that break."""
+"""Tests of the fruit fairness experiment: the compiled chain against the protocol's rules, and the fairness bounds."""
 
 from functools import cache
 from typing import Any
@@ -110,7 +110,7 @@ def fast(seed: int, plan: Any, chances: Any, rules: Any, finds: int) -> list[tup
 
 
 @pytest.mark.parametrize(("censors", "depth", "window"), [(True, 3, 12), (False, 0, 5), (True, 1, 3)])
-def test_the_compiled_chain_is_the_protocols(censors: bool, depth: int, window: int) -> None:
+def test_compiled_chain_matches_protocol_rules(censors: bool, depth: int, window: int) -> None:
     """Block by block the same owner and the same fruits, over forks, ties and orphans."""
     from raclette.lab.experiments.jit.draws import threshold
     from raclette.lab.experiments.jit.fruits import Chances, Plan, Rules
@@ -155,7 +155,7 @@ def test_blocks_pay_the_attacker_more_and_fruits_its_share() -> None:
     assert earned.fruits[0] <= earned.worst <= 0.43
 
 
-def test_a_hoard_is_worth_what_the_window_lets_it_hold() -> None:
+def test_hoarding_gain_is_bounded_by_the_window() -> None:
     """Fruits of `hoard` blocks are published at the start of a segment of L: they push alpha (hoard / L) others out,
     of which the attacker loses only its share."""
     chain, alpha = Chain.of(4, 32, 17, 0.5), 0.4
@@ -175,7 +175,7 @@ def test_every_row_holds_and_every_broken_chain_is_unfair() -> None:
     assert all(row.tolerance == 0 for row in result.rows if "segment" in row.quantity)
 
 
-def test_a_chain_whose_fruits_hang_too_high_fails() -> None:
+def test_experiment_fails_if_fruit_pointer_depth_is_too_small() -> None:
     """Forks of an attacker with 0.45 go deeper than 8 blocks: the depth is not enough for it, and the check says so."""
     result = quick(alpha="0.45", depth="8")
     assert {row.quantity for row in result.rows if row.verdict == FAIL} >= {

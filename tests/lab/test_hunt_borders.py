@@ -1,4 +1,4 @@
-"""Rules at their borders: engines decide as the words say, and one that is off by one somewhere is found out."""
+"""Tests of tactic `borders`: engines follow their rules at boundary values, and off-by-one errors are found."""
 
 from collections.abc import Callable
 from typing import Any
@@ -20,7 +20,7 @@ SEED = 17
 
 
 @pytest.mark.parametrize("protocol", [name for name in PROTOCOLS if has_borders(name)])
-def test_engines_decide_as_the_words_say(protocol: str) -> None:
+def test_engines_follow_their_rules_at_boundary_values(protocol: str) -> None:
     outcome = run_seed(protocol, SEED)
     assert outcome.tactic == "borders"
     assert outcome.breaches == ()

@@ -1,4 +1,4 @@
-"""Whatever liars say while an honest leader does its duty, nobody else changes its ways."""
+"""Tests of tactic `calm`: under an honest leader, liars' messages do not change what honest replicas do."""
 
 from typing import Any
 
@@ -22,7 +22,7 @@ def test_liars_change_nothing(protocol: str) -> None:
     assert not found(protocol, 15, 55)
 
 
-def test_who_follows_a_single_voice_out_of_a_view_is_found(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_calm_finds_view_change_on_a_single_message(monkeypatch: pytest.MonkeyPatch) -> None:
     def follow(self: Any) -> None:
         latest = max((change.view for change in self.core.view_changes.values()), default=0)
         if latest > self.core.view:
@@ -32,7 +32,7 @@ def test_who_follows_a_single_voice_out_of_a_view_is_found(monkeypatch: pytest.M
     assert found("pbft", 55) == {"calm"}
 
 
-def test_who_accuses_without_evidence_is_found(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_calm_finds_accusation_without_evidence(monkeypatch: pytest.MonkeyPatch) -> None:
     def mumble(self: Any, earlier: Any, later: Any) -> None:
         self.core.accuse(later.sender, "equivocation")
 

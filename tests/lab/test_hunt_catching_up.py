@@ -1,4 +1,4 @@
-"""A node that is late gets one wrong answer: the tactic goes through all of them, and notices what is made of them."""
+"""Tests of tactic `catching-up`, which gives a syncing node each kind of faulty response and checks its reaction."""
 
 import json
 
@@ -47,17 +47,17 @@ def told(*wrongs: FaultyResponse) -> tuple[str, ...]:
     return play(schedule, "catching-up").checkers
 
 
-def test_who_repeats_old_headers_does_not_keep_a_node_busy_for_ever() -> None:
-    """It asked the same peer again and again, at the network's speed, and nobody else."""
+def test_sync_is_not_stalled_by_peer_that_repeats_old_headers() -> None:
+    """Regression: the node asked only that peer, again and again at network speed."""
     assert told(FaultyResponse("headers", "older", lasting=True)) == ()
 
 
-def test_what_a_silent_peer_was_asked_must_be_asked_of_another(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_hunt_finds_sync_that_does_not_retry_with_another_peer(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(BlockQueue, "put_back", lambda *_: None)
     assert told(FaultyResponse("bodies", "silent")) == ("catching-up",)
 
 
-def test_who_blames_everybody_for_one_lie_is_found_out(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_hunt_finds_sync_that_penalises_all_peers_for_one_lie(monkeypatch: pytest.MonkeyPatch) -> None:
     honest = Sync._punish
 
     def punish(self: Sync, now: int, peer: bytes, reason: str) -> None:
@@ -76,14 +76,14 @@ def test_hunt_blames_for_false_bodies_only_while_the_node_waits_for_them(monkeyp
     assert told(FaultyResponse("bodies", "changed")) == ()
 
 
-def test_who_was_merely_slow_must_not_pay(monkeypatch: pytest.MonkeyPatch) -> None:
-    """However little: it adds up."""
+def test_hunt_finds_penalty_for_slow_peer(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Even a small penalty adds up."""
     monkeypatch.setattr(scores, "PENALTIES", {**scores.PENALTIES, "stalled": 1})
     assert told(FaultyResponse("headers", "silent")) == ("honest-blamed",)
 
 
 def test_two_parts_of_a_network_find_the_last_block_that_both_have(monkeypatch: pytest.MonkeyPatch) -> None:
-    """It is the first of all, and each has made a dozen since."""
+    """The common ancestor is genesis, and each side has made a dozen blocks since."""
     parted = LateSchedule("nakamoto", 1, votes=True, grown=0, returns=(Return(ALONE, missed=1, apart=60),))
     assert play(parted, "catching-up").checkers == ()
     monkeypatch.setattr(download_scheduler, "make_locator", lambda chain, *first: make_locator(chain, *first)[:-1])

@@ -1,4 +1,4 @@
-"""Hunts and explorations of protocols whose rounds follow the clock: no false alarms, and planted bugs are found."""
+"""Tests of hunt and explore on protocols whose rounds follow the clock: no false alarms, planted bugs are found."""
 
 from collections.abc import Callable
 from types import ModuleType

@@ -1,4 +1,4 @@
-"""Questions that the hunt leaves out or makes easier are counted with their reason."""
+"""Tests that the hunt counts the checks that it skips or relaxes, with their reason."""
 
 import pytest
 

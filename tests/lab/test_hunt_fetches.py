@@ -1,4 +1,4 @@
-"""What is too early is asked for as often as somebody speaks of it, and not as fast as the network answers."""
+"""Tests that a future-dated block is requested at most once per mention, not once per network round trip."""
 
 import pytest
 
@@ -27,7 +27,7 @@ PARAMETERS = {
 
 
 @pytest.mark.parametrize("quorum", ["1/3", "2/3"])
-def test_in_the_hunts_world_who_does_not_take_a_candidate_asks_for_it_as_often_as_it_hears_of_it(quorum: str) -> None:
+def test_engine_fetches_future_candidate_at_most_once_per_mention(quorum: str) -> None:
     """All clocks but one are ahead. That one is shown candidates whose time has not come, until they are elected."""
     adapter, ids = Ballot(), [bytes((0x10 + place,)) * 32 for place in range(VOTERS)]
     parameters = adapter.parameters({**PARAMETERS, "quorum": quorum}, ids)
@@ -46,7 +46,7 @@ def test_in_the_hunts_world_who_does_not_take_a_candidate_asks_for_it_as_often_a
 
 
 @pytest.mark.parametrize("protocol", ["ballot", "nakamoto"])
-def test_a_node_whose_clock_is_behind_asks_as_often_as_it_hears_of_a_block(protocol: str) -> None:
+def test_node_with_slow_clock_fetches_at_most_once_per_mention(protocol: str) -> None:
     config = SimConfig(
         protocol=protocol,
         nodes=4,

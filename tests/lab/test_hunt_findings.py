@@ -1,4 +1,4 @@
-"""What the hunt has found in the code, each as the small run that showed it. All of these must hold now."""
+"""Regression tests: the shrunk schedule of each bug that the hunt has found."""
 
 import pytest
 
@@ -22,8 +22,8 @@ SCHEDULES = {
             "liars": {"3": {"kind": "spam", "burst": 3}},
         },
     ),
-    # All crash with every height of the window final and no checkpoint stable: nobody repeated its CHECKPOINTs, so the
-    # window stayed where it was for ever.
+    # All crash with every height of the window final and no checkpoint stable: no replica repeated its CHECKPOINTs, so
+    # the window never advanced.
     "a-crash-of-all-at-the-high-mark": (
         "engines",
         {
@@ -69,7 +69,7 @@ SCHEDULES = {
         },
     ),
     # The crash came between a notarization and the record of the step that it leads to. The replica stayed in its
-    # iteration for ever: it had the certificate, so nobody could show it one.
+    # iteration for ever: it had the certificate, so receiving it again changed nothing.
     "a-notarization-without-the-step-after-it": (
         "engines",
         {
@@ -147,7 +147,7 @@ SCHEDULES = {
             ],
         },
     ),
-    # A holder was cut off while the last block was decided. Nobody had a reason to say anything afterwards.
+    # A holder was cut off while the last block was decided. No holder had a reason to send anything afterwards.
     "a-last-block-before-a-quiet-time": (
         "nodes",
         {
@@ -256,8 +256,8 @@ SCHEDULES = {
             ],
         },
     ),
-    # A director without a seat crashed before its final block was on disk. It had the block still, so that sync did not
-    # bring it again, and who was asked for the last final block showed a later one.
+    # A director without a seat crashed before its final block was on disk. It still had the block, so sync did not
+    # fetch it again, and peers asked for the last final block sent a later one.
     "a-block-at-hand-whose-certificate-is-lost": (
         "engines",
         {
@@ -287,7 +287,7 @@ def replayed(name: str) -> Outcome:
 
 
 @pytest.mark.parametrize("name", SCHEDULES)
-def test_what_was_found_once_holds_now(name: str) -> None:
+def test_past_finding_stays_fixed(name: str) -> None:
     outcome = replayed(name)
     assert outcome.breaches == ()
     assert outcome.happened["blocks"] >= 1

@@ -1,4 +1,4 @@
-"""Gossip repairs itself: what is announced comes, though links break and some who announce it never send it."""
+"""Tests of tactic `gossip`: announced items arrive although links break and some announcers never send them."""
 
 import json
 
@@ -14,12 +14,12 @@ def found(seeds: int) -> set[str]:
     return {checker for seed in range(seeds) for checker in play(draw_gossip("pbft", seed), "gossip").checkers}
 
 
-def test_an_answer_that_went_with_its_link_is_asked_for_again() -> None:
-    """The one who had announced the item announced it again, and was taken for one who had been asked in vain."""
+def test_gossip_requests_item_again_after_link_breaks() -> None:
+    """Regression: when the announcer announced the item again, it was treated as a peer that had failed to answer."""
     assert found(20) == set()
 
 
-def test_who_asks_only_the_first_who_announced_is_found_out(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_hunt_finds_gossip_that_asks_only_the_first_announcer(monkeypatch: pytest.MonkeyPatch) -> None:
     once = MissingItems.due
 
     def due(self: MissingItems, now: int, peers: dict[bytes, int]) -> dict[bytes, list[bytes]]:
@@ -31,7 +31,7 @@ def test_who_asks_only_the_first_who_announced_is_found_out(monkeypatch: pytest.
     assert found(5) == {"gossip"}
 
 
-def test_a_replay_names_links_that_there_are() -> None:
+def test_gossip_replay_refuses_unknown_links() -> None:
     schedule = draw_gossip("pbft", 3)
     assert GossipSchedule.from_json("pbft", json.loads(json.dumps(schedule.to_json())), "schedule") == schedule
     wrong = GossipSchedule("pbft", 1, nodes=3, breaks=(Break(0, 1, 3, 1),)).to_json()

@@ -1,4 +1,4 @@
-"""The hunt of the hybrid: schedules that see committees change, within what the protocol assumes, and catch mutants."""
+"""Tests of the hunt on hybrid: schedules rotate committees, stay within its assumptions and catch planted bugs."""
 
 import pytest
 
@@ -26,13 +26,13 @@ def test_a_seed_gives_the_same_digest_twice() -> None:
     assert run_seed("hybrid", 1).digest == run_seed("hybrid", 1).digest
 
 
-def test_whole_nodes_meet_a_rotation_in_their_storm() -> None:
+def test_hybrid_full_node_schedule_is_clean() -> None:
     outcome = run_seed("hybrid", 0)
     assert outcome.tactic == "nodes"
     assert outcome.breaches == ()
 
 
-def test_partitions_are_shorter_than_what_is_stable_and_patient() -> None:
+def test_hybrid_partitions_are_shorter_than_stable_depth_and_patience() -> None:
     adapter = find_adapter("hybrid")
     for seed in range(40):
         schedule = fitted(adapter, draw_swarm(adapter, seed))

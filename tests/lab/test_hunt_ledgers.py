@@ -1,4 +1,4 @@
-"""Ledgers at the borders of their rules: sound ones agree with their models, and a rule that is off by one shows."""
+"""Tests of tactic `ledger`: correct ledgers match their models at boundary values, and off-by-one errors are found."""
 
 import json
 
@@ -65,7 +65,7 @@ def test_sound_ledgers_accept_or_refuse_odd_values_and_refuse_lookalikes() -> No
         assert [run_probe(Probe(kind, size)) for size in range(48)] == [None] * 48
 
 
-def test_what_is_found_becomes_small_and_can_be_read_again(monkeypatch):
+def test_ledger_finding_shrinks_and_replays(monkeypatch):
     """A directory that takes less than it should."""
     monkeypatch.setattr("raclette.ledgers.bank.directory.GAS_PER_REGISTRATION", 39_999)
     seed = next(seed for seed in range(SEED, 4_000, 40) if "ledger-form" in run_seed("pbft", seed).checkers)
@@ -78,7 +78,7 @@ def test_what_is_found_becomes_small_and_can_be_read_again(monkeypatch):
     assert tactic.run(tactic.read("pbft", written, "")).checkers == ("ledger-form",)
 
 
-def test_who_lends_itself_code_uses_a_nonce_and_the_pool_knows_it():
+def test_pool_accounts_for_nonce_used_by_code_authorization():
     """Found by seed 83: a transfer waited for ever behind an authorization that another account had brought along."""
     poor = {"0x9A73E62b5BD8f295db2f42D05d9eb4C1Bf8C84C8": {"balance": "839999"}}
     pool = {"count_max": 2, "sender_count_max": 2, "gap_max": 2, "fee_min": 0, "price_bump": 10, "age_max": 10**12}

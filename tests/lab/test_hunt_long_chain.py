@@ -1,4 +1,4 @@
-"""Tactic `long-chain`: the work of one event on a long chain is bounded."""
+"""Tests of tactic `long-chain`, which checks that the work per event on a long chain is bounded."""
 
 import pytest
 

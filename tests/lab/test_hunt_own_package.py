@@ -1,4 +1,4 @@
-"""A custom protocol that is a package brings the same `lab` modules as a built-in one."""
+"""Tests that a custom protocol package can supply the same `lab` modules as a built-in protocol."""
 
 import sys
 from collections.abc import Iterator

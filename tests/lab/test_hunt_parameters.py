@@ -1,4 +1,4 @@
-"""No parameter of genesis is left out of the hunt, nor are committees too small to bear a liar."""
+"""Tests that the hunt varies every genesis parameter and includes committees too small to tolerate a liar."""
 
 import pytest
 
@@ -30,7 +30,7 @@ def test_every_parameter_of_the_model_is_drawn_in_running_worlds_and_at_its_ends
 
 
 @pytest.mark.parametrize("protocol", PROTOCOLS)
-def test_whole_nodes_live_with_odd_parameters_too(protocol: str) -> None:
+def test_full_node_schedules_draw_unusual_parameters(protocol: str) -> None:
     """Those of chains on which nothing happens have seeds of their own."""
     configs = [draw_config(protocol, seed).config for seed in range(250)]
     for config in configs:

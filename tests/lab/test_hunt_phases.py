@@ -1,4 +1,4 @@
-"""Phases of rounds withheld: the step does what it says, and the schedules are small and about two of the replicas."""
+"""Tests of tactic `phases`, which withholds single phases of rounds in small schedules that target two replicas."""
 
 from collections import Counter
 from typing import Any
@@ -55,14 +55,14 @@ def test_a_withheld_phase_stops_a_round_above_its_height_and_not_below() -> None
     assert all(height > 1 for _, height in prepared(world))
 
 
-def test_who_alone_hears_a_phase_holds_a_certificate_that_nobody_else_has() -> None:
+def test_phase_cut_leaves_one_replica_with_a_certificate() -> None:
     world = played(schedule(PhaseCut(0, ("prepare",), (0, 1, 3), above=1)), 300)
     held = prepared(world)
     assert held[2][1] > 1
     assert [held[place] for place in (0, 1, 3)] == [(0, 1)] * 3
 
 
-def test_another_round_is_another_matter() -> None:
+def test_phase_cut_affects_only_its_round() -> None:
     world = played(schedule(PhaseCut(0, ("pre-prepare",), EVERYBODY)), 1_000)
     assert {replica.view for replica in world.instances} == {1}
     assert all(replica.height > 0 for replica in world.instances)
@@ -95,7 +95,7 @@ def test_with_phases_and_an_absent_replica_two_certificates_conflict() -> None:
     ("mutant", "withheld", "blocks", "heals_at", "fires"),
     [("P8", "pre-prepare", 4, 1_500, "view-base"), ("I2", "commit", 2, 1_000, "liveness")],
 )
-def test_the_engine_resolves_that_and_a_wrong_choice_or_a_stubborn_lock_does_not(
+def test_conflicting_certificates_are_resolved_by_pbft_but_not_by_its_mutants(
     mutant: str, withheld: str, blocks: int, heals_at: int, fires: str
 ) -> None:
     """P8 picks by height before view; a replica of I2 never votes against its lock, and the deserter is missed."""
@@ -138,7 +138,7 @@ def test_a_lying_leader_starts_its_view_twice_and_only_a_bug_follows_it(alone: i
     assert run_schedule(tactic, plan, "H6").checkers == ("view-base",)
 
 
-def test_liars_that_speak_lead_one_of_the_next_rounds_and_say_what_nobody_asked() -> None:
+def test_phases_liars_lead_an_early_round_and_send_unsolicited_messages() -> None:
     adapter = find_adapter("pbft")
     said: Counter[str] = Counter()
     for seed in range(200):

@@ -1,4 +1,4 @@
-"""Planned schedules: each shows the bugs that it was made for."""
+"""Tests that each planned schedule exposes the bugs that it was designed for."""
 
 import pytest
 

@@ -1,4 +1,4 @@
-"""Quorums are found in a message by the hunt itself, not by the kit's engines."""
+"""Tests that the hunt finds quorums in a message itself, without relying on the kit's engines."""
 
 from dataclasses import dataclass
 from typing import ClassVar

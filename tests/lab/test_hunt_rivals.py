@@ -1,4 +1,4 @@
-"""Situations: which were reached, and a network that leads into those that luck does not find."""
+"""Tests of tactic `rivals`, which steers runs into rare conflicts, and of situation and branch coverage."""
 
 import sys
 from pathlib import Path
@@ -29,7 +29,7 @@ def pbft(*steps: Step) -> Outcome:
     return run_schedule(RIVALS, EngineSchedule("pbft", 5, 4, 2_000, PBFT, steps=(*load, *steps)))
 
 
-def test_who_alone_holds_a_certificate_is_taken_away_and_the_others_decide_without_it() -> None:
+def test_isolation_removes_sole_certificate_holder_and_others_decide() -> None:
     outcome = pbft(Isolation(("prepare",), alone=2, late=2, lasting=1_200, patience=900, shun=True))
     assert outcome.checkers == ()
     assert outcome.happened["ambushes"] == 1
@@ -37,7 +37,7 @@ def test_who_alone_holds_a_certificate_is_taken_away_and_the_others_decide_witho
     assert TWO_LOCKS in outcome.reached
 
 
-def test_an_ambush_whose_moment_does_not_come_is_given_up() -> None:
+def test_isolation_is_dropped_if_its_trigger_never_occurs() -> None:
     outcome = pbft(Isolation(("new-view",), alone=2, late=2, lasting=0, patience=100))
     assert outcome.checkers == ()
     assert "ambushes" not in outcome.happened
@@ -72,7 +72,7 @@ def test_a_senate_that_follows_the_older_of_two_locks_is_found(monkeypatch: pyte
 
 
 @pytest.mark.parametrize("protocol", ["pbft", "simplex", "senate", "ballot", "hybrid"])
-def test_an_ambush_is_about_what_the_protocol_says(protocol: str) -> None:
+def test_isolations_use_message_kinds_of_the_protocol(protocol: str) -> None:
     adapter = find_adapter(protocol)
     for seed in range(100):
         schedule = draw_rivals(adapter, seed)
@@ -91,7 +91,7 @@ def sign(number):
 """
 
 
-def test_of_each_condition_it_is_told_whether_it_held(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_branch_coverage_records_condition_outcomes(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     (tmp_path / "signs_of_numbers.py").write_text(SOURCE, encoding="utf-8")
     monkeypatch.syspath_prepend(tmp_path)
     import signs_of_numbers  # type: ignore[import-not-found]

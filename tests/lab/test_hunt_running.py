@@ -1,4 +1,4 @@
-"""Workers, exceptions, endless runs: whatever happens to a seed is that seed's outcome, and is reported once."""
+"""Tests of the hunt's runner: exceptions, timeouts and dead workers become their seed's outcome, reported once."""
 
 import os
 from pathlib import Path
@@ -35,7 +35,7 @@ def test_a_run_without_end_is_that_seeds_failure(monkeypatch: pytest.MonkeyPatch
         while True:
             try:
                 sum(range(1_000))
-            except Exception:  # what swallows everything does not swallow this
+            except Exception:  # the timeout must pass through this handler
                 continue
 
     monkeypatch.setattr(Tactic, "run", spin)
@@ -45,7 +45,7 @@ def test_a_run_without_end_is_that_seeds_failure(monkeypatch: pytest.MonkeyPatch
     assert "spin" in outcome.breaches[0].traceback
 
 
-def test_what_ends_in_time_is_left_alone() -> None:
+def test_time_limit_does_not_interrupt_fast_code() -> None:
     with at_most(5.0):
         total = sum(range(10))
     assert total == 45
@@ -61,7 +61,7 @@ def test_two_workers_give_what_one_process_gives() -> None:
 
 
 def fragile(protocol: str, mutant: str, seed: int, **choices: object) -> Outcome:
-    """Takes its process with it in every seed divisible by three."""
+    """Exit the process for every seed divisible by three."""
     if seed % 3 == 0:
         os._exit(9)
     return Outcome(seed, "nodes")
@@ -133,7 +133,7 @@ def test_a_hunt_with_a_mutant_ends_at_the_first_seed_that_fails() -> None:
         ({"protocol": "pbft", "seeds": 1, "mutant": "Q9"}, "P1"),
     ],
 )
-def test_a_hunt_that_cannot_be_is_refused(values: dict[str, Any], names: str) -> None:
+def test_invalid_hunt_config_is_refused(values: dict[str, Any], names: str) -> None:
     with pytest.raises(ConfigError, match=names):
         hunt(HuntConfig(**values))
 

@@ -1,4 +1,4 @@
-"""A seed is a run: the same everywhere, drawn from everything there is, and within what the protocol claims to bear."""
+"""Tests of how seeds become schedules: reproducibly, covering all faults, and within each protocol's fault bound."""
 
 from collections.abc import Callable
 from functools import cache
@@ -39,7 +39,7 @@ def told_of_nakamoto() -> str:
 
 
 @pytest.mark.parametrize(("protocol", "there"), [("pbft", told_of_pbft), ("nakamoto", told_of_nakamoto)])
-def test_seeds_hold_see_what_must_be_seen_and_repeat_with_another_hash_seed(
+def test_seeds_pass_reach_required_coverage_and_repeat_with_another_hash_seed(
     protocol: str, there: Callable[[], str]
 ) -> None:
     """One test, since both need the outcomes."""
@@ -61,7 +61,7 @@ def test_what_the_rules_allow_is_no_finding(seed: int) -> None:
     assert run_seed("nakamoto", seed).breaches == ()
 
 
-def test_a_hunt_in_which_nothing_happened_says_that_it_was_weak() -> None:
+def test_coverage_lists_missing_events_only_after_many_seeds() -> None:
     empty = Coverage("pbft")
     empty.seeds = 1_000
     assert {"view-changes", "evidence", "crashes"} <= set(empty.missing)
@@ -95,7 +95,7 @@ def test_now_and_then_a_node_comes_back_slow_while_clients_go_on() -> None:
         assert sum(1 for run in runs if run.slowness) > 30
 
 
-def test_liars_are_never_more_than_the_protocol_claims_to_bear() -> None:
+def test_liars_stay_within_the_fault_bound_of_the_protocol() -> None:
     for protocol in PROTOCOLS:
         for seed in range(200):
             config = draw_config(protocol, seed).config

@@ -1,4 +1,4 @@
-"""A failing schedule becomes small and keeps failing in the same way; what is written down runs again."""
+"""Tests of shrinking failing schedules, and of writing and reading replay files."""
 
 import json
 from pathlib import Path
@@ -60,7 +60,7 @@ def test_shrinking_stops_when_its_time_is_over_with_the_best_so_far() -> None:
 
 
 def test_a_schedule_from_which_a_node_was_taken_can_be_read_again() -> None:
-    """Clients, cuts and deaf ears of everybody no longer know that place."""
+    """The removed place also disappears from all submissions, cuts and message losses."""
     steps = (Submit(0, 0, (0, 1, 2, 3, 4)), Cut(10, 50, (0, 1, 0, 1, 1)), KindLoss(0, 9, ("commit",), (3, 4)))
     smaller = [one for one in EngineSchedule("pbft", 7, 5, 100, steps=steps).simpler() if one.nodes == 4]
     assert [len(one.steps) for one in smaller] == [3]
@@ -135,9 +135,7 @@ def test_a_hunt_shrinks_and_writes_what_it_finds(tmp_path: Path) -> None:
         ({"steps": [{"kind": "lie", "at": 1, "lasting": 1, "place": 0, "lie": "x", "fooled": [1]}]}, "0.lie: 'x' is"),
     ],
 )
-def test_a_replay_file_that_cannot_be_is_refused_with_the_key(
-    change: dict[str, object], names: str, tmp_path: Path
-) -> None:
+def test_invalid_replay_file_is_refused_with_the_key(change: dict[str, object], names: str, tmp_path: Path) -> None:
     schedule: dict[str, object] = {"protocol": "pbft", "seed": 1, "nodes": 4, "duration": 5}
     if "steps" in change:
         schedule |= {"steps": change.pop("steps"), "parameters": {"view_timeout_ms": 130}}

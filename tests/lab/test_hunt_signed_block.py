@@ -1,4 +1,4 @@
-"""`SignedBlock`: certificates are judged by what honest replicas sent, not by the engine that reads them."""
+"""Tests of checker `SignedBlock`, which judges certificates by what honest replicas sent, not by the engine."""
 
 import pytest
 

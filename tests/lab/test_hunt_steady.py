@@ -1,4 +1,4 @@
-"""Tactic `steady` and the latency measurement that it is built on."""
+"""Tests of tactic `steady` and of the latency measurement that it is built on."""
 
 from dataclasses import replace
 

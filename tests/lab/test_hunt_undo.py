@@ -1,4 +1,4 @@
-"""The tactic that leaves branches again: sound nodes forget them, in every protocol's hunt."""
+"""Tests of tactic `undo`, which checks that nodes fully revert abandoned branches."""
 
 import json
 from functools import partial
@@ -24,7 +24,7 @@ def test_check_finds_each_changed_bit_that_the_hunt_has_found(seed: int) -> None
     assert run_schedule(UNDO, UNDO.draw("pbft" if seed % 2 == 0 else "nakamoto", seed)).breaches == ()
 
 
-def test_every_protocol_has_its_turn() -> None:
+def test_every_protocol_is_hunted_with_undo() -> None:
     for protocol in PROTOCOLS:
         assert "undo" in {tactic_of(protocol, seed).name for seed in range(40)}
 
@@ -38,7 +38,7 @@ def test_sound_nodes_forget_the_branches_they_leave() -> None:
     assert {"reorganised", "restarted", "final", "spoiled"} <= happened
 
 
-def test_a_schedule_survives_its_file_and_says_what_is_wrong_in_one() -> None:
+def test_undo_schedule_round_trips_and_refuses_unknown_step() -> None:
     schedule = UNDO.draw("nakamoto", 7)
     written = json.loads(json.dumps(schedule.to_json()))
     assert UNDO.read("nakamoto", written, "schedule") == schedule
@@ -65,11 +65,11 @@ def test_a_relay_that_looks_at_everything_once_only_is_found(monkeypatch: pytest
         (1_200_113, "a peer brought what its sender wanted instead, and the node went down"),
     ],
 )
-def test_what_was_lost_once_waits_again_now(seed: int, story: str) -> None:
+def test_undo_seeds_that_lost_a_transaction_stay_fixed(seed: int, story: str) -> None:
     assert run_schedule(UNDO, UNDO.draw("nakamoto", seed)).breaches == (), story
 
 
-def test_a_promise_outlives_the_block_that_kept_it() -> None:
+def test_accepted_transaction_survives_reorg_and_restart() -> None:
     """The client was told "yes"; the block with its transaction lost, and the node went down."""
     fixture = fixture_of("bank", False, False)
     limits = ChainLimits()

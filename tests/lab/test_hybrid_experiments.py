@@ -1,4 +1,4 @@
-"""Responsiveness and the part that may lie: the models against whole nodes, and bounds that hold and that break."""
+"""Tests of hybrid's experiments on responsiveness and tolerated hash power: models against full nodes, and bounds."""
 
 import pytest
 
@@ -32,7 +32,7 @@ def waiting(seats: tuple[bytes, ...], leader: bytes, asked: bytes) -> int:
         ((A, B, C, D), A, 4),  # handed in at the leader
         ((A, B, C, D), E, 5),  # at a node without a seat
         ((A, A, B, C), B, 4),  # A signs after 3; its two seats are proof to B, not to itself (HYB-22)
-        ((A, A, A, B), B, 1),  # a quorum in one hand
+        ((A, A, A, B), B, 1),  # one member owns a quorum
     ],
 )
 def test_delays_follow_from_the_seats(seats: tuple[bytes, ...], asked: bytes, expected: int) -> None:
@@ -60,7 +60,7 @@ def test_withheld_blocks_take_more_seats_than_their_share_and_fruits_do_not() ->
     assert 0.25 < best_segment(1, 0, 0.25, 3) < by_fruits(0.25) + 0.01
 
 
-def test_a_committee_bears_less_than_a_third() -> None:
+def test_committee_tolerates_less_than_a_third() -> None:
     assert [too_many(seats) for seats in (4, 6, 7, 128)] == [2, 2, 3, 43]
 
 

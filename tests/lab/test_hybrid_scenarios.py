@@ -1,4 +1,4 @@
-"""The named scenarios of hybrid show what they say that they show, and its claim bounds liars by what work elects."""
+"""Tests that hybrid's library scenarios show what they claim, and that its fault bound follows from hash power."""
 
 import pytest
 
@@ -58,7 +58,7 @@ def test_complaints_elect_before_the_day_is_over() -> None:
     ("seats", "liars", "accepted"),
     [(8, 1, False), (32, 1, True), (64, 2, False), (128, 2, True), (128, 3, False)],
 )
-def test_more_seats_bear_more_liars_up_to_a_bound_on_their_work(seats: int, liars: int, accepted: bool) -> None:
+def test_more_seats_tolerate_more_liars_up_to_a_hash_power_bound(seats: int, liars: int, accepted: bool) -> None:
     """Of 12 equal miners: one in 12 of the work is a third of 8 seats too often, three in 12 take a third of all."""
     found = too_many("hybrid", range(liars), 12, (1,) * 12, {"committee_size": seats})
     assert (found == "") == accepted
@@ -69,7 +69,7 @@ def test_a_scenario_that_says_nothing_has_the_seats_of_a_new_genesis() -> None:
     assert too_many("hybrid", (0,), 10, (), {}) == too_many("hybrid", (0,), 10, (), {"committee_size": 128}) == ""
 
 
-def test_fruits_bear_more_than_blocks_and_genesis_has_a_bound_of_its_own() -> None:
+def test_fruits_tolerate_more_liars_than_blocks_and_genesis_has_its_own_bound() -> None:
     blocks, fruits = ({"committee_size": 128, "fruits": fruits} for fruits in (0, 4))
     assert too_many("hybrid", range(5), 27, (), blocks)
     assert not too_many("hybrid", range(5), 27, (), fruits)

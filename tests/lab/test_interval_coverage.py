@@ -1,4 +1,4 @@
-"""Coverage of every kind of interval, over many simulated studies with a known truth."""
+"""Tests of the coverage of every kind of confidence interval, over many simulated studies with a known truth."""
 
 from collections.abc import Callable
 from math import comb, inf, pi, sqrt, tan

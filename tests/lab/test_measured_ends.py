@@ -1,4 +1,4 @@
-"""Metrics: unfinished waits are censored, the warm-up is left out, and what was not measured is empty."""
+"""Tests of run metrics: unfinished waits are censored, the warm-up is excluded, and unmeasured values are empty."""
 
 import pytest
 

@@ -1,4 +1,4 @@
-"""The registry of known bugs: what is planted comes out again, and everything named exists."""
+"""Tests of the registry of planted bugs: planting is reversible, and every patched name exists."""
 
 from contextlib import suppress
 from importlib import import_module
@@ -21,7 +21,7 @@ IDS = [f"{mutant.protocol}-{mutant.id}" for mutant in MUTANTS]
 
 
 def found(path: str) -> Any:
-    """What stands at "room.module.Class.name" now."""
+    """Return the object now at "package.module.Class.name"."""
     module, names = f"raclette.{path}", []
     while True:
         module, _, name = module.rpartition(".")
@@ -47,7 +47,7 @@ def test_every_mutant_says_what_it_is(mutant: Mutant) -> None:
 
 
 @pytest.mark.parametrize("mutant", MUTANTS, ids=IDS)
-def test_what_is_planted_comes_out_again(mutant: Mutant) -> None:
+def test_planting_is_reversible(mutant: Mutant) -> None:
     before = [found(path) for path in mutant.where]
     with mutant.plant():
         assert all(found(path) is not honest for path, honest in zip(mutant.where, before, strict=True))
@@ -106,7 +106,7 @@ def test_a_clean_run_is_the_same_after_a_planted_one() -> None:
     assert simulate(config) == before
 
 
-def test_an_unknown_mutant_is_answered_with_what_there_is() -> None:
+def test_unknown_mutant_error_lists_the_known_ones() -> None:
     with pytest.raises(ConfigError, match=r"'P99' is unknown for pbft; did you mean \"P9\"\? accepted are P1, "):
         find_mutant("pbft", "P99")
     with pytest.raises(ConfigError, match="is unknown; accepted are nakamoto"):

@@ -1,4 +1,4 @@
-"""A handful of mutants, each caught by the hunt within its first seeds; `make mutants` hunts all of them."""
+"""Tests that the hunt catches a sample of planted bugs within its first seeds; `make mutants` hunts all of them."""
 
 import pytest
 

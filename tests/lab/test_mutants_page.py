@@ -1,4 +1,4 @@
-"""docs/mutants.md is current: each bug of the catalogue is planted or waits for a reason, and each has its row."""
+"""Tests that docs/mutants.md is current: each catalogued bug is planted or deferred with a reason, and has a row."""
 
 from pathlib import Path
 

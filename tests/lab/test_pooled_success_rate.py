@@ -1,4 +1,4 @@
-"""The success rate of double spends, pooled from reports without their metrics."""
+"""Tests that the double-spend success rate can be pooled from reports without their metrics."""
 
 from raclette.lab.scenario import run_seed, scenario_from
 from raclette.lab.scenario.summary import over_seeds

@@ -1,4 +1,4 @@
-"""Latency on slow networks: what is measured, and what its table and page say."""
+"""Tests of the latency measurement on slow networks, and of its table and page."""
 
 import json
 from pathlib import Path

@@ -1,4 +1,4 @@
-"""A report says what ran and what came out; its figures hold the numbers of the record."""
+"""Tests of a run's report page, and that its figures show the numbers of the run record."""
 
 import json
 import re
@@ -66,7 +66,7 @@ def test_the_propagation_curve_is_the_mean_over_blocks_that_reached_every_honest
     assert "3 blocks" in figure.caption
 
 
-def test_regions_are_told_by_how_long_they_wait() -> None:
+def test_region_map_orders_regions_by_delay() -> None:
     assert region_map([forked()]) is None  # the only node in Japan lies
     honest = forked()
     honest.honest = [True] * 3
@@ -177,7 +177,7 @@ def test_a_broken_run_is_named_first(tmp_path: Path) -> None:
     assert "node 1" in text
 
 
-def test_a_figure_says_what_it_has_and_leaves_out_what_never_was() -> None:
+def test_growth_figure_omits_series_without_data() -> None:
     stuck = forked()
     stuck.finals, stuck.heads = [], [HeadChange(0, 0, 0, 0)]
     figure = growth(stuck)
@@ -199,13 +199,13 @@ def test_quantities_have_names_for_people_with_their_units() -> None:
     ]  # fmt: skip
 
 
-def test_a_report_without_runs_or_figures_is_no_report(tmp_path: Path) -> None:
+def test_report_refuses_no_runs_and_page_omits_absent_figures(tmp_path: Path) -> None:
     with pytest.raises(ValueError, match="at least one run"):
         write_run_report([], tmp_path, title="t")
     assert "<figure" not in Document("plain").html()
 
 
-def test_intervals_hold_what_they_should() -> None:
+def test_estimators_match_known_values() -> None:
     assert mean([1.0]) == (1, 1, 1)
     low, high = mean([1.0, 2.0, 3.0])[1:]
     assert [low, high] == pytest.approx([2 - 4.303 / 3**0.5, 2 + 4.303 / 3**0.5], abs=1e-3)

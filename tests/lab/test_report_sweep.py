@@ -1,4 +1,4 @@
-"""The report of a sweep draws what the rows say, with the uncertainty of the seeds."""
+"""Tests that a sweep's report plots its rows with confidence intervals over the seeds."""
 
 from pathlib import Path
 

@@ -1,4 +1,4 @@
-"""Sentences, axes and gaps of a sweep's report."""
+"""Tests of the summary sentences, axes and missing values of a sweep's report."""
 
 from collections.abc import Sequence
 from html import unescape

@@ -1,4 +1,4 @@
-"""Reports of runs that stall, raise, or end within their warm-up."""
+"""Tests of reports on runs that stall, raise, or end within their warm-up."""
 
 from dataclasses import replace
 from typing import Any

@@ -1,4 +1,4 @@
-"""Scenarios with contracts: one's own from a file, calls that come out as planned, what the order of trades costs."""
+"""Tests of scenarios with contracts: custom contracts from files, expected call outcomes, and front-running."""
 
 import json
 from importlib.resources import files
@@ -19,7 +19,7 @@ def run(workload: dict[str, Any], folder: Path = Path()) -> Outcome:
     return run_seed(scenario, 1, folder)
 
 
-def test_a_contract_of_ones_own_comes_from_a_compilers_file(tmp_path: Path) -> None:
+def test_custom_contract_is_loaded_from_compiler_output(tmp_path: Path) -> None:
     """In genesis, with what its constructor takes; a name or a sample account may stand for an address."""
     found = json.loads((files("raclette.ledgers.evm.contracts") / "Exchange.json").read_text())
     (tmp_path / "Mine.json").write_text(json.dumps({"abi": found["abi"], "bytecode": {"object": found["code"]}}))
@@ -37,7 +37,7 @@ def test_a_contract_of_ones_own_comes_from_a_compilers_file(tmp_path: Path) -> N
     assert outcome.report["transactions"] == 4, "both calls, and both again"
 
 
-def test_a_call_that_comes_out_otherwise_is_found() -> None:
+def test_unexpected_call_outcome_is_a_violation() -> None:
     withdraw = {"contract": "mine", "function": "withdraw", "accounts": [1]}
     found = run({"contracts": {"mine": "Vault"}, "calls": [DEPOSIT, withdraw]}).violations
     assert [(each["checker"], each["detail"]) for each in found] == [
@@ -45,8 +45,8 @@ def test_a_call_that_comes_out_otherwise_is_found() -> None:
     ]
 
 
-def test_who_says_what_he_wants_at_least_loses_less_to_who_orders_the_trades() -> None:
-    """And nobody loses anything where the order is that in which they were sent."""
+def test_minimum_output_limits_loss_to_front_running() -> None:
+    """Without front-running, trades execute in the order sent and there is no slippage."""
     file, few = open_scenario("evm-front-running"), {"workload.count": 10, "stop.seconds": 2}
     values: list[dict[str, Any]] = [{}, {"least": "95 ether"}, {"liars": []}]
     careless, careful, fair = (run_seed(read_scenario(file, few | each), 1).metrics["slippage"] for each in values)
@@ -78,13 +78,13 @@ def test_who_says_what_he_wants_at_least_loses_less_to_who_orders_the_trades() -
         ),
     ],
 )
-def test_a_mistake_has_its_place(workload: dict[str, Any], said: str) -> None:
+def test_contract_workload_error_names_its_key(workload: dict[str, Any], said: str) -> None:
     with pytest.raises(ScenarioError) as caught:
         run(workload)
     assert said in str(caught.value)
 
 
-def test_other_ledgers_have_neither_contracts_nor_trades_to_run_before() -> None:
+def test_other_ledgers_refuse_contract_calls_and_front_running() -> None:
     with pytest.raises(ScenarioError, match=r"workload.calls: does not apply with ledger = .bank.; accepted"):
         scenario_from({"workload": {"calls": [{"contract": "RAC", "function": "totalSupply"}]}})
     with pytest.raises(ScenarioError, match="'front-run' makes no sense on the ledger bank; accepted with evm"):

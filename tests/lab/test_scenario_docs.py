@@ -1,4 +1,4 @@
-"""The page about scenario files is what the code says."""
+"""Tests that the generated pages on scenario files and metrics match the code."""
 
 import os
 from contextlib import nullcontext

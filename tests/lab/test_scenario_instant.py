@@ -1,4 +1,4 @@
-"""Scenarios at instant fidelity: an attacker of a given share and gamma, and what the papers say of it."""
+"""Tests of scenarios at instant fidelity: an attacker with given share and gamma, against the published results."""
 
 import json
 import os
@@ -41,10 +41,10 @@ def attack_of(outcome: Outcome) -> dict[str, Any]:
     return found
 
 
-# What it is
+# Results
 
 
-def test_it_is_the_attack_of_the_lab_block_for_block() -> None:
+def test_instant_scenario_equals_run_attack_block_for_block() -> None:
     there = run_attack(Selfish(), 0.38, 0.25, 1_500, seed=7)
     found = attack_of(run("share = 0.38\ngamma = 0.25\nblocks = 1500", 7))
     pool = found["groups"]["attacker"]
@@ -111,8 +111,8 @@ def test_the_engines_own_rules_apply() -> None:
 
 
 @pytest.mark.long
-def test_a_difficulty_that_follows_the_branch_slows_the_one_who_leads() -> None:
-    """docs/attacks.md: with asert a hidden block makes the next one harder for the pool, and for nobody else."""
+def test_asert_slows_the_selfish_pool() -> None:
+    """docs/attacks.md: with asert a hidden block makes the next one harder for the pool only."""
     asert = '[protocol]\nname = "nakamoto"\ndifficulty_rule = "asert"\nhalf_life_s = 3600\n'  # six blocks
     attacker = "[attacker]\nshare = 0.42\nblocks = 1500\n"
     same, slowed = (
@@ -151,7 +151,7 @@ def test_a_majority_breaks_the_common_prefix() -> None:
     assert run(attacker, beyond=True).report["beyond"]
 
 
-# What a run leaves
+# Records and reports
 
 
 def test_the_same_seed_is_the_same_run_in_another_process() -> None:
@@ -167,7 +167,7 @@ def test_the_same_seed_is_the_same_run_in_another_process() -> None:
     assert run("share = 0.4\ngamma = 0.5\nblocks = 300", 6).report["digest"] != here.report["digest"]
 
 
-def test_the_record_is_the_tree_with_who_found_what_and_when_it_was_shown() -> None:
+def test_record_has_block_tree_with_miners_and_publication_times() -> None:
     outcome = run("share = 0.4\ngamma = 0.5\nblocks = 400")
     record, found = outcome.record, attack_of(outcome)
     assert record is not None
@@ -251,7 +251,7 @@ def test_the_example_of_the_page_is_as_it_expects() -> None:
         (race(more="[variables]\nattacker = 3"), "variables.attacker: is a key of the file"),
     ],
 )
-def test_every_mistake_is_told_with_its_place_and_what_is_accepted(text: str, said: str) -> None:
+def test_instant_scenario_error_names_place_and_accepted_values(text: str, said: str) -> None:
     with pytest.raises(ScenarioError) as caught:
         read(text)
     assert said in str(caught.value)

@@ -1,4 +1,4 @@
-"""The keys `ports`, `delays` and `relay` of `[network]`, and the notes about their defaults."""
+"""Tests of the scenario keys `ports`, `delays` and `relay` of `[network]`, and of the notes about their defaults."""
 
 from typing import Any
 

@@ -1,4 +1,4 @@
-"""Scenario files: what is accepted, what it means, and how every mistake is told."""
+"""Tests of parsing scenario files: accepted values, their meaning, and error messages."""
 
 from collections.abc import Mapping
 from pathlib import Path
@@ -114,7 +114,7 @@ def test_an_empty_file_is_four_replicas_and_a_hundred_transfers() -> None:
     assert (config.protocol, config.nodes, config.workload.count, config.seed) == ("pbft", 4, 100, 1)
 
 
-def test_a_rate_of_nearly_nothing_is_once() -> None:
+def test_tiny_rate_gives_a_valid_long_interval() -> None:
     for fidelity in ("full", "engine"):
         assert (
             to_config(resolve(read(f'fidelity = "{fidelity}"\n[workload]\nrate = 5e-324'), 1)).workload.interval
@@ -192,12 +192,12 @@ fsync = "5ms"
 
 
 @pytest.mark.parametrize("kind", ["pause", "impair"])
-def test_what_happens_to_less_than_one_node_happens_to_nobody(kind: str) -> None:
+def test_fault_on_share_below_one_node_is_dropped(kind: str) -> None:
     text = f'[[faults]]\nkind = "{kind}"\nat = "1s"\nfor = "1s"\nnodes = "{{}}%"\n'
     assert [len(resolve(read(text.format(share)), 1).faults) for share in (5, 25)] == [0, 1]
 
 
-def test_who_is_left_to_the_seed_depends_on_nothing_else() -> None:
+def test_drawn_liars_depend_only_on_the_seed() -> None:
     text = 'nodes = 31\n[[liars]]\nkind = "silent"\nnodes = 10\n'
     drawn = {seed: tuple(resolve(read(text), seed).liars) for seed in range(1, 9)}
     assert len(set(drawn.values())) == 8
@@ -206,7 +206,7 @@ def test_who_is_left_to_the_seed_depends_on_nothing_else() -> None:
     assert len(resolve(read(more), 3).faults) == 3
 
 
-def test_a_share_of_the_votes_is_as_many_as_hold_at_most_that() -> None:
+def test_liar_share_rounds_down_to_whole_nodes() -> None:
     text = 'nodes = 10\n[[liars]]\nkind = "silent"\nnodes = "30%"\n'
     assert len(resolve(read(text), 1).liars) == 3
 
@@ -242,7 +242,7 @@ def test_distributions_are_whole_positive_and_drawn_from_the_seed(kind: str) -> 
     assert all(isinstance(share, int) and share > 0 for share in one)
 
 
-def test_zipf_gives_the_second_half_of_the_first() -> None:
+def test_zipf_power_is_inversely_proportional_to_rank() -> None:
     power = sorted(resolve(read('protocol = "nakamoto"\nnodes = 20\nhash-power = "zipf"\n'), 1).power, reverse=True)
     assert abs(power[0] - 2 * power[1]) <= 2
     assert abs(power[0] - 5 * power[4]) <= 5
@@ -266,7 +266,7 @@ nodes = "pool"
     assert 5 * (resolved.power[0] + resolved.power[3]) == 2 * sum(resolved.power)
 
 
-def test_stake_divides_the_same_money() -> None:
+def test_stake_distribution_sets_unequal_balances() -> None:
     equal = to_config(resolve(read(""), 1)).balances
     poor = to_config(resolve(read('[workload]\naccounts = 50\n[stake]\nkind = "pareto"\n'), 1)).balances
     assert equal == ()
@@ -351,7 +351,7 @@ def test_values_are_put_at_paths_without_touching_the_original() -> None:
         ("workload[0]", "is no list"),
     ],
 )
-def test_a_path_that_leads_nowhere_is_told(path: str, said: str) -> None:
+def test_invalid_override_path_is_refused(path: str, said: str) -> None:
     raw = {"faults": [], "nodes": 4, "workload": {}}
     if path == "nodes.x.y":
         with pytest.raises(ScenarioError):
@@ -361,7 +361,7 @@ def test_a_path_that_leads_nowhere_is_told(path: str, said: str) -> None:
         with_values(raw, {path: 1})
 
 
-def test_values_that_lead_nowhere_are_told_with_the_mistakes_of_the_others() -> None:
+def test_invalid_override_paths_are_reported_with_other_errors() -> None:
     with pytest.raises(ScenarioError) as caught:
         read("nodes = 4", {"stp.seconds": 1, "workload.cont": 2, "faults[3].node": 1, "stop.blocks": 1})
     said = str(caught.value).splitlines()
@@ -448,7 +448,7 @@ FAULT = '[[faults]]\nkind = "crash"\nat = "1s"\n'
         ),
     ],
 )
-def test_every_mistake_is_told_with_its_place_and_what_is_accepted(text: str, said: str) -> None:
+def test_scenario_error_names_place_and_accepted_values(text: str, said: str) -> None:
     told = complaint(text)
     assert said in told
     assert "\n" not in told
@@ -475,15 +475,15 @@ def test_half_of_the_hash_power_is_beyond_proof_of_work() -> None:
     assert "50% of the hash power lies; accepted is less than half" in complaint(text.format("50%"))
 
 
-def test_every_protocol_states_what_it_bears() -> None:
+def test_every_protocol_declares_its_fault_bound() -> None:
     assert [name for name, protocol in PROTOCOLS.items() if protocol.declared.claim is None] == []
 
 
-def test_a_value_from_the_command_line_is_blamed_without_a_line() -> None:
+def test_error_in_command_line_value_has_no_line_number() -> None:
     assert complaint("nodes = 4", {"nodes": 0}).startswith("mine.toml: nodes: 0;")
 
 
-def test_a_name_that_there_is_not_is_answered_with_the_nearest_of_library_and_folder(tmp_path: Path) -> None:
+def test_unknown_scenario_name_suggests_nearest_in_library_or_folder(tmp_path: Path) -> None:
     with pytest.raises(ScenarioError, match=r'did you mean "pbft-partition"\? all of them: raclette scenarios$'):
         open_scenario("pbft-partitoin")
     (tmp_path / "mine.toml").write_text("")
@@ -493,7 +493,7 @@ def test_a_name_that_there_is_not_is_answered_with_the_nearest_of_library_and_fo
         open_scenario(tmp_path)
 
 
-def test_all_mistakes_of_a_file_are_told_at_once_by_line_and_no_consequence_of_one() -> None:
+def test_all_errors_are_reported_by_line_without_follow_up_errors() -> None:
     text = 'ledger = "bnak"\nnodes = 5\nexpect = "holds"\n[stop]\nsecnds = 3\nblocks = -1\n'
     faults = "".join(
         f'[[faults]]\nkind = "{kind}"\nat = "1s"\nnode = {node}\n'

@@ -1,4 +1,4 @@
-"""Scenarios at work: the library finds what its files state, runs repeat, and what they leave can be read."""
+"""Tests of running scenarios: library files meet their expectations, runs repeat, and records can be read back."""
 
 import json
 import os
@@ -75,7 +75,7 @@ def run(text: str, seed: int = 1) -> Outcome:
     return run_seed(read_scenario(ScenarioFile("mine", "mine.toml", text, Path())), seed, record=True)
 
 
-def test_the_library_has_the_scenarios_that_one_expects() -> None:
+def test_library_has_core_scenarios_and_all_have_titles() -> None:
     names = set(scenario_names())
     assert len(names) >= 14
     assert {"quiet-pbft", "pbft-partition", "pbft-twins", "nakamoto-selfish", "nakamoto-internet", "churn"} <= names
@@ -143,7 +143,7 @@ def test_recording_changes_nothing() -> None:
     assert recorded.record is not None
 
 
-def test_a_record_says_who_had_which_block_when_and_survives_json() -> None:
+def test_record_has_block_arrival_times_and_survives_json() -> None:
     outcome = run('nodes = 5\nobservers = 1\nnetwork = "internet-2019"\n[workload]\ncount = 20\n[stop]\nseconds = 4\n')
     record = outcome.record
     assert record is not None
@@ -186,7 +186,7 @@ settle = "600s"
     assert [stretch.what for stretch in record.faults] == ["partition"]
 
 
-def test_a_graphs_vertices_are_no_blocks_that_were_lost() -> None:
+def test_mysticeti_vertices_do_not_count_as_stale_blocks() -> None:
     record = run('protocol = "mysticeti"\nnodes = 4\n[workload]\ncount = 5\n[stop]\nseconds = 1').record
     assert record is not None
     assert record.sent["vertex"]
@@ -294,12 +294,12 @@ def test_miners_keep_to_the_interval_by_the_rule_that_the_protocol_has() -> None
 @pytest.mark.parametrize(
     "key", ["reward = 5", "halving_interval = 7", "finality_depth = 3", "mine_empty = false", "refresh_ms = 500"]
 )
-def test_what_empty_blocks_cannot_show_is_refused(key: str) -> None:
+def test_engine_fidelity_refuses_parameters_without_effect(key: str) -> None:
     with pytest.raises(ScenarioError, match=rf"protocol\.{key.split()[0]}: does not apply at engine fidelity"):
         run(MINERS.format(key))
 
 
-def test_engines_that_vote_know_of_no_block_without_work() -> None:
+def test_engine_fidelity_refuses_idle_interval() -> None:
     text = 'fidelity = "engine"\nprotocol = { name = "pbft", idle_interval_ms = 500 }\n'
     with pytest.raises(ScenarioError, match=r"protocol\.idle_interval_ms: does not apply at engine fidelity"):
         run(text)
@@ -309,7 +309,7 @@ def test_engines_that_vote_know_of_no_block_without_work() -> None:
     ("rule", "key"),
     [("fixed", "half_life_s = 30"), ("fixed", "minimum_difficulty = 9"), ("asert", "rise_bits_per_step = 2")],
 )
-def test_what_the_rule_of_difficulty_does_not_look_at_is_refused(rule: str, key: str) -> None:
+def test_parameter_unused_by_difficulty_rule_is_refused(rule: str, key: str) -> None:
     said = rf'protocol\.{key.split()[0]}: does not apply under difficulty_rule = "{rule}"; accepted with it is'
     protocol = f'protocol = {{ name = "nakamoto", difficulty_rule = "{rule}", {key} }}\n'
     for text in (f'fidelity = "engine"\n{protocol}', f'fidelity = "instant"\n{protocol}attacker = {{ share = 0.3 }}\n'):
@@ -317,7 +317,7 @@ def test_what_the_rule_of_difficulty_does_not_look_at_is_refused(rule: str, key:
             run(text)
 
 
-def test_a_run_without_a_block_holds_nothing_whichever_checkers_watch() -> None:
+def test_run_without_a_block_fails_with_any_checkers() -> None:
     outcome = run('checkers = ["agreement"]\nworkload = { count = 0 }\nstop = { seconds = "2s" }\n')
     assert outcome.report["height"] == 0
     assert not outcome.agreed

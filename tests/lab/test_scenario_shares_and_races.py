@@ -1,4 +1,4 @@
-"""Pareto shares, and double-spend attempts at the end of a run."""
+"""Tests of Pareto-distributed shares, and of double-spend attempts still open at the end of a run."""
 
 import pytest
 

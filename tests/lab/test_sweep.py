@@ -1,4 +1,4 @@
-"""A sweep runs every cell once, keeps what has finished, and hides nothing that failed."""
+"""Tests of parameter sweeps: each cell runs once, finished rows are kept, and failures are reported."""
 
 import os
 from collections.abc import Mapping
@@ -20,7 +20,7 @@ def plan(seeds: range = range(1, 4)) -> Plan:
 
 
 def product_of(scenario: Mapping[str, Any], values: tuple[tuple[str, Any], ...], seed: int) -> dict[str, Any]:
-    """Stands for a run."""
+    """Stand in for a simulation run."""
     if seed == 3:
         raise ValueError("the third seed always breaks")
     return {"agreed": True, "product": scenario["nodes"] * dict(values)["attacker.share"] * seed}
@@ -68,7 +68,7 @@ def test_an_axis_is_written_as_a_range_or_a_list(text: str, values: tuple[Any, .
         "a=0.1:0.4:0.1",
     ],
 )
-def test_an_axis_that_cannot_be_is_refused_with_its_text(text: str) -> None:
+def test_invalid_axis_is_refused_with_its_text(text: str) -> None:
     with pytest.raises(ConfigError, match=rf"--over {text}"):
         parse_axis(text)
 
@@ -102,7 +102,7 @@ def test_every_cell_becomes_one_row_and_a_failure_is_one_too(tmp_path: Path, wor
 
 
 def die(scenario: Mapping[str, Any], values: tuple[tuple[str, Any], ...], seed: int) -> dict[str, Any]:
-    """Takes the worker with it, once in three."""
+    """Exit the worker process for every third seed."""
     if seed % 3 == 0:
         os._exit(1)
     return {"agreed": True}

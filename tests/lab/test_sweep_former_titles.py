@@ -1,4 +1,4 @@
-"""Sweep folders of library scenarios resume although the titles were reworded."""
+"""Tests that sweep folders of library scenarios resume although the titles were reworded."""
 
 from raclette.lab.scenario import open_scenario
 from raclette.lab.sweep.plan import make_plan

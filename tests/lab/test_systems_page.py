@@ -1,4 +1,4 @@
-"""docs/systems.md names scenarios without a command, too; its commands are looked at with those of all pages."""
+"""Tests that the scenarios named in docs/systems.md exist; its commands are tested with those of all pages."""
 
 import re
 from pathlib import Path

@@ -1,4 +1,4 @@
-"""Workers do what they are told, die alone, and outlive nobody."""
+"""Tests of the worker pool: results, isolated worker deaths, and exit with the parent process."""
 
 import multiprocessing
 import os
@@ -31,7 +31,7 @@ def test_results_come_with_their_items_and_a_killed_worker_costs_one() -> None:
     assert "killed, perhaps out of memory" in str(found[6])
 
 
-def test_what_a_worker_refuses_is_refused_here() -> None:
+def test_worker_config_error_is_raised_in_parent() -> None:
     with pytest.raises(ConfigError, match="3: accepted are even numbers"):
         list(each(halve, [2, 3], 2))
 
@@ -42,8 +42,8 @@ def _keep_two_busy(written: int) -> None:
         list(workers.run(iter([3_600, 3_600])))
 
 
-def test_workers_go_with_a_parent_that_was_killed() -> None:
-    """Whoever is left holds the other end of the pipe open."""
+def test_workers_exit_when_parent_is_killed() -> None:
+    """A surviving worker would hold the other end of the pipe open."""
     read, written = os.pipe()
     parent = multiprocessing.get_context("fork").Process(target=_keep_two_busy, args=(written,))
     parent.start()
