@@ -25,7 +25,7 @@ NOISE = (
 
 
 def forgetful() -> EngineSchedule:
-    """Under P5 (a view change drops what was prepared): commits reach nobody, and the view changes without them."""
+    """Under P5 (a view change drops what was prepared): all commits are lost, and the view changes without them."""
     steps = (Submit(0, 0, (0, 1, 2, 3)), *NOISE, KindLoss(0, 900, ("commit", "checkpoint", "status"), (0, 1, 2, 3)))
     parameters = {"view_timeout_ms": 400, "view_timeout_cap_ms": 1_600, "checkpoint_interval": 4, "window": 12}
     return EngineSchedule("pbft", 7, 4, 1_000, parameters, steps=steps)

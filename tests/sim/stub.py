@@ -1,4 +1,4 @@
-"""A node that floods: whatever it hears or is told, it passes on once, and writes it down first."""
+"""A stub node for simulator tests: it stores each item that it receives, then floods it once."""
 
 from hashlib import sha256
 
@@ -29,7 +29,7 @@ HEARTBEAT = 100_000_000
 
 
 class StubGate:
-    """Counts how often it is asked."""
+    """A gate that counts the frames it opens."""
 
     def __init__(self) -> None:
         self.opened = 0
@@ -86,5 +86,5 @@ class StubNode:
 
 
 def transaction(raw: bytes) -> Transaction:
-    """Something a client may submit to a stub."""
+    """Return a transaction that a client can submit to a stub."""
     return Transaction(raw=raw, hash=sha256(raw).digest(), sender=b"client", nonce=None, fee=0, gas=0)

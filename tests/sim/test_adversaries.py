@@ -1,4 +1,4 @@
-"""Every protocol's adversary on a whole node: which of its messages an honest gate accepts."""
+"""Tests of each protocol's adversary on a full node: which of its messages an honest gate accepts."""
 
 from collections.abc import Iterator
 from contextlib import suppress

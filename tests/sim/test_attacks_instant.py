@@ -1,4 +1,4 @@
-"""Attacks on proof of work, measured in the small instant world and held against the papers' closed forms."""
+"""Tests of proof-of-work attacks at instant fidelity, against the closed forms of the papers."""
 
 from collections.abc import Callable
 from functools import lru_cache
@@ -63,7 +63,7 @@ def honest() -> AttackReport:
     return run_attack(Honest(), 0.3, 0.5, 3_000)
 
 
-def test_an_honest_pool_earns_its_share_and_nobody_loses_a_block() -> None:
+def test_honest_pool_earns_its_share_without_stale_blocks() -> None:
     report = honest()
     assert (report.stale, report.reorganisations) == (0, {})
     assert abs(report.revenue - 0.3) < SIGMAS * sqrt(0.3 * 0.7 / 3_000)
@@ -122,7 +122,7 @@ def test_a_majority_double_spends_whenever_it_likes() -> None:
     assert min(report.reorganisations) >= 6
 
 
-def test_who_withholds_earns_nothing_and_slows_the_chain_by_its_share() -> None:
+def test_withholding_pool_earns_nothing_and_slows_the_chain_by_its_share() -> None:
     report = run_attack(Withhold(), 0.3, 0.5, 3_000)
     assert report.pool_main == 0
     assert report.stale == report.pool_stale == report.pool_blocks
@@ -147,7 +147,7 @@ def test_the_same_seed_gives_the_same_run() -> None:
 
 
 @pytest.mark.parametrize(("alpha", "gamma", "key"), [(1.0, 0.5, "alpha"), (-0.1, 0.5, "alpha"), (0.3, 1.1, "gamma")])
-def test_shares_beyond_reason_are_named(alpha: float, gamma: float, key: str) -> None:
+def test_attack_refuses_shares_out_of_range(alpha: float, gamma: float, key: str) -> None:
     with pytest.raises(ConfigError, match=f"^{key}: "):
         run_attack(Selfish(), alpha, gamma, 1)
 

@@ -1,4 +1,4 @@
-"""Attackers of proof of work around whole nodes: each does what it is for, and costs the honest no more than it may."""
+"""Tests of proof-of-work attackers on full nodes: each attack works, and harms honest nodes only within its bound."""
 
 from collections.abc import Mapping
 from itertools import pairwise
@@ -109,7 +109,7 @@ def test_accomplices_mine_on_each_others_hidden_blocks() -> None:
     assert any(a != b for a, b in pairwise(tags))
 
 
-def test_who_withholds_has_no_block_on_the_chain() -> None:
+def test_withholding_miner_has_no_block_on_the_chain() -> None:
     report = run(LiarSpec("withhold"), (2, 2, 2, 2))
     assert report.agreed
     assert group(report, "withhold")["main"] == 0
@@ -150,7 +150,7 @@ def test_the_same_attack_twice_leaves_the_same_trace() -> None:
     assert len(digests) == 1
 
 
-# Two faces.
+# Eclipse and balance attacks.
 
 
 def test_an_eclipsed_victim_follows_the_attackers_until_one_honest_link_is_there() -> None:
@@ -182,7 +182,7 @@ def test_balance_keeps_two_halves_from_being_decided() -> None:
     assert sum(drifts) > 2 * sum(kept), (drifts, kept)
 
 
-# History.
+# Long-range and majority attacks.
 
 
 def test_a_newcomer_shown_another_history_ends_on_the_one_with_more_work() -> None:
@@ -238,7 +238,7 @@ def test_mining_everywhere_gains_nothing() -> None:
         ({"liars": {0: LiarSpec("selfish")}, "protocol": "pbft", "parameters": {}}, "makes no sense for pbft"),
     ],
 )
-def test_what_cannot_be_attacked_is_named(changes: dict[str, Any], message: str) -> None:
+def test_invalid_attack_config_is_refused(changes: dict[str, Any], message: str) -> None:
     config: dict[str, Any] = {"protocol": "nakamoto", "nodes": 4, "parameters": QUICK} | changes
     with pytest.raises(ConfigError, match=message):
         Simulation(SimConfig(**config))

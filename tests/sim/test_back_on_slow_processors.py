@@ -1,5 +1,5 @@
-"""A validator was away for a while and comes back to processors that are several times slower, while the others go on:
-it is level before long, and nobody is blamed for what is only late."""
+"""Tests that a validator that returns to much slower processors catches up with the running chain, and that no peer is
+penalised for lateness."""
 
 import pytest
 
@@ -25,7 +25,7 @@ STOPPED = Standstill(LEFT, 3, BACK - LEFT, cut=True)
         ("simplex", STOPPED, [Impair(BACK, END - BACK, loss_ppm=10_000)]),
     ],
 )
-def test_a_validator_that_returns_to_slow_processors_is_soon_level(
+def test_validator_that_returns_to_slow_processors_catches_up(
     protocol: str, absence: Fault, trouble: list[Fault]
 ) -> None:
     slow = [SlowProcessor(BACK, node, END - BACK, times=5) for node in range(4)]

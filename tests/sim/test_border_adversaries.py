@@ -1,4 +1,4 @@
-"""Adversaries at a node's border: each does something, and honest nodes agree, pay and ban no honest peer."""
+"""Tests of peer-level attacks (floods, replay, slow readers, Sybils): honest nodes agree and ban no honest peer."""
 
 from collections import Counter
 from collections.abc import Mapping

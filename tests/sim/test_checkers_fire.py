@@ -1,4 +1,4 @@
-"""Every checker can fire: a world in which its property is broken, and one in which it is not."""
+"""Tests that every checker fires in a run that breaks its property, and stays quiet in one that does not."""
 
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass, field, replace
@@ -203,7 +203,7 @@ def test_the_bound_on_views_follows_from_the_timeouts_and_the_committee() -> Non
     assert views_max(genesis) == 2 + 4 + 2 + 3
 
 
-# Forks, and who is to blame
+# Forks and accountability
 
 
 def test_a_fork_by_conspirators_is_proved_against_them() -> None:
@@ -215,7 +215,7 @@ def test_a_fork_by_conspirators_is_proved_against_them() -> None:
     assert not {"accountability", "certificates", "no-false-accusation"} & set(broken)
 
 
-def test_a_fork_by_a_wrong_quorum_is_nobodys_crime(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_fork_by_wrong_quorum_convicts_no_node(monkeypatch: pytest.MonkeyPatch) -> None:
     """Two halves of an honest network, each of them a quorum: no signature contradicts another."""
     make = quorums.Committee.__init__
 
@@ -267,7 +267,7 @@ def test_a_view_that_starts_beside_what_was_prepared_is_found(monkeypatch: pytes
     assert "starts view 1 from height 0, prepared is height" in found(simulation)["new-views"][0]
 
 
-def test_a_view_entered_by_the_word_of_one_is_found(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_new_view_with_a_single_view_change_is_found(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(ViewChanging, "proves", lambda self, message: True)
     lies = {3: LiarSpec.of("forge", refused_percent=0, every_ms=50)}
     simulation = Simulation(replace(QUICK, liars=lies, settle=SECOND))
@@ -275,7 +275,7 @@ def test_a_view_entered_by_the_word_of_one_is_found(monkeypatch: pytest.MonkeyPa
     assert any("by the word of 1 of 4" in detail for detail in found(simulation)["new-views"])
 
 
-# Evidence and honour
+# Evidence, bans and memory bounds
 
 
 def test_an_equivocation_that_leaves_no_evidence_is_found(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -323,12 +323,12 @@ def test_evidence_against_an_honest_node_is_found() -> None:
     assert broken == {"no-false-accusation": ["n00 holds evidence of equivocation-prepare against an honest node"]}
 
 
-def test_evidence_that_convicts_somebody_else_is_found() -> None:
+def test_evidence_that_convicts_another_node_is_found() -> None:
     broken = found(run_with_evidence(lambda simulation: two_prepares(simulation, 1), accused=3))
     assert "evidence of equivocation-prepare convicts a node other than the accused" in broken["no-false-accusation"]
 
 
-def test_evidence_that_convicts_nobody_is_found() -> None:
+def test_invalid_evidence_is_found() -> None:
     forged = found(run_with_evidence(lambda simulation: two_prepares(simulation, 2), accused=1))
     assert "evidence of equivocation-prepare has an invalid signature" in forged["no-false-accusation"]
     empty = found(run_with_evidence(lambda simulation: b"", accused=1))
@@ -371,13 +371,13 @@ def test_every_measure_has_a_limit_and_an_excess_is_found_once() -> None:
     assert [violation.detail for violation in greedy.violations] == ["hoard is 11, above the limit of 10"] * 4
 
 
-def test_nobody_listens_who_has_nothing_to_listen_for() -> None:
+def test_only_checkers_that_need_messages_are_listeners() -> None:
     simulation = Simulation(QUICK)
     names = {cast(Checker, listener).name for listener in simulation.world.listeners}
     assert names == {"accountability", "evidence"}
 
 
-# Who returns is level again
+# Catching up after downtime
 
 
 def left_behind(heights: Callable[[int, int], int]) -> list[int]:
@@ -396,7 +396,7 @@ def left_behind(heights: Callable[[int, int], int]) -> list[int]:
     return [violation.node for violation in checker.violations]
 
 
-def test_who_returns_may_be_behind_for_a_while_but_not_for_ever() -> None:
+def test_left_behind_reports_only_a_node_that_never_catches_up() -> None:
     assert left_behind(lambda node, seconds: 1_000 + 5 * seconds if node != 1 or seconds > 15 else 100) == []
     assert left_behind(lambda node, seconds: 1_000 + 5 * seconds if node != 1 else 900 + 5 * seconds) == [1]
 
@@ -404,7 +404,7 @@ def test_who_returns_may_be_behind_for_a_while_but_not_for_ever() -> None:
 def test_a_gate_that_remembers_statements_without_their_signatures_is_found_out(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    """No liar is needed: what everybody has heard is shown to a gate again, with one bit of a signature changed."""
+    """No liar is needed: messages that all nodes have received are replayed with one signature bit changed."""
 
     def check(self: _TrueClaims, claims: Iterable[Claim], verifier: Verifier) -> None:
         for author, digest, signature in claims:
@@ -422,8 +422,8 @@ def test_a_gate_that_remembers_statements_without_their_signatures_is_found_out(
     assert "its gate accepted prepare with one signature bit" in gates()
 
 
-def test_who_is_told_yes_does_not_ask_again(monkeypatch: pytest.MonkeyPatch) -> None:
-    """So a node that forgets what it has promised is found out. And who is paid may spend at once, at another node."""
+def test_hasty_clients_do_not_resubmit_accepted_transactions(monkeypatch: pytest.MonkeyPatch) -> None:
+    """So a node that drops an accepted transaction is found. A payee may also spend at once, at another node."""
     hasty = replace(QUICK, workload=replace(QUICK.workload, count=8, hasty=True), duration=SECOND, settle=4 * SECOND)
     report = Simulation(hasty).run()
     assert (report.transactions, report.violations) == (8, [])

@@ -1,4 +1,4 @@
-"""The backbone's checkers: quiet in runs that keep the promises, and each can fire."""
+"""Tests of the backbone checkers (common prefix, chain quality and growth): quiet in good runs, and able to fire."""
 
 from collections.abc import Callable
 
@@ -51,7 +51,7 @@ def checker(simulation: Simulation, kind: type) -> Checker:
 
 
 def judged_again(simulation: Simulation, kind: type, lie: Callable[[], None]) -> list[str]:
-    """What the checker says once it has been lied to about the world; powers are as before afterwards."""
+    """Return the checker's findings after `lie` has falsified the world; restore the hash powers."""
     found, hosts = checker(simulation, kind), simulation.world.hosts
     powers = [host.hash_power for host in hosts]
     found.violations.clear()
@@ -108,7 +108,7 @@ def test_common_prefix_fires_on_a_reorganisation_that_the_share_does_not_explain
     found._deepest = before
 
 
-def test_nothing_is_promised_where_nodes_are_down() -> None:
+def test_quality_and_growth_are_not_checked_with_nodes_down() -> None:
     """A node that is down adds no work: growth and quality are not judged then."""
     simulation = play(faults=(Crash(SECOND, 1, "clean", 100 * SECOND),))
     assert judged_again(simulation, ChainQuality, lambda: None) == []

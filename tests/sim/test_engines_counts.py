@@ -1,4 +1,4 @@
-"""Engine fidelity counts every message: PBFT's normal case costs what Castro and Liskov say it costs."""
+"""Tests of message counts at engine fidelity: PBFT's normal case costs what Castro and Liskov state."""
 
 import pytest
 

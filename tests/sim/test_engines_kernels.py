@@ -1,4 +1,4 @@
-"""The fast kernel of engine fidelity does what the reference does, event by event."""
+"""Tests that the fast kernel of engine fidelity matches the reference kernel event by event."""
 
 from typing import Any
 

@@ -1,4 +1,4 @@
-"""What an engine hears of votes (each, or a quorum at once) changes its work and not its decisions."""
+"""Tests that the vote delivery policy (each vote, or a quorum at once) changes an engine's work, not its decisions."""
 
 from collections.abc import Iterator
 from typing import Any
@@ -95,7 +95,7 @@ def lie(index: int, engine: Engine) -> Engine:
 
 
 @pytest.mark.parametrize("kernel", ["reference", "fast"])
-def test_whoever_contradicts_itself_is_accused_by_all_though_votes_are_counted(kernel: str) -> None:
+def test_equivocator_is_accused_by_all_under_quorum_policy(kernel: str) -> None:
     arguments: dict[str, Any] = {"nodes": 7, "blocks": 5, "wrap": lie, "parameters": QUICK}
     every = run_engines(policy="every", **arguments)
     quorum = run_engines(policy="quorum", kernel=kernel, **arguments)
@@ -116,7 +116,7 @@ def test_nakamoto_mines_a_chain_on_which_all_agree_though_some_announcements_are
     assert report.lost["loss"] > 0
 
 
-def test_gossip_reaches_everybody_along_a_graph_and_engines_hear_it_once() -> None:
+def test_gossip_reaches_each_engine_exactly_once() -> None:
     report = run_engines(protocol="nakamoto", nodes=20, blocks=5, degree=4)
     assert report.told["Received"] == 19 * report.told["Sealed"]
     assert report.delivered["block"] > report.told["Received"]
@@ -138,7 +138,7 @@ def test_gossip_reaches_everybody_along_a_graph_and_engines_hear_it_once() -> No
         ({"parameters": {"windw": 3}}, "config.protocol.windw"),
     ],
 )
-def test_what_cannot_be_run_is_refused_with_what_could(arguments: dict[str, Any], message: str) -> None:
+def test_run_engines_refuses_invalid_arguments(arguments: dict[str, Any], message: str) -> None:
     with pytest.raises(ConfigError) as error:
         run_engines(**arguments)
     assert message in str(error.value)

@@ -1,4 +1,4 @@
-"""The reference's count of votes keeps what `engine.vote_counting` promises."""
+"""Tests that the reference kernel's vote tally keeps the contract of `engine.vote_counting`."""
 
 from raclette.engine.vote_counting import Ballot
 from raclette.sim.engines.messages import Envelope, Policy
@@ -42,7 +42,7 @@ def test_the_last_vote_of_a_quorum_brings_all_of_them_in_order_of_arrival() -> N
     assert [entry.envelope for entry in gathered] == votes
 
 
-def test_a_nodes_own_word_completes_a_quorum() -> None:
+def test_tally_own_vote_completes_a_quorum() -> None:
     booth = Booth()
     votes = [vote(1), vote(2)]
     for envelope in votes:
@@ -59,7 +59,7 @@ def test_votes_for_different_statements_do_not_add_up() -> None:
     assert booth.hear(vote(4, b"one")).gathered
 
 
-def test_who_contradicts_itself_is_shown_with_both_statements_and_counted_once() -> None:
+def test_tally_delivers_both_equivocating_votes_and_counts_one() -> None:
     booth = Booth()
     first, second = vote(1, b"one"), vote(1, b"other")
     booth.hear(first)
@@ -69,7 +69,7 @@ def test_who_contradicts_itself_is_shown_with_both_statements_and_counted_once()
     assert booth.hear(vote(4, b"other")).gathered
 
 
-def test_a_message_that_says_more_is_delivered_at_once_and_counts() -> None:
+def test_tally_delivers_proposal_at_once_and_counts_it() -> None:
     booth = Booth()
     proposal = vote(0, alone=True)
     assert booth.hear(proposal) == Verdict([], [proposal])
@@ -78,7 +78,7 @@ def test_a_message_that_says_more_is_delivered_at_once_and_counts() -> None:
     assert booth.say(vote(9)) == [waiting]
 
 
-def test_what_is_repeated_while_the_first_copy_waits_is_no_news_and_afterwards_is_delivered() -> None:
+def test_tally_drops_repeat_only_while_first_copy_waits() -> None:
     booth = Booth()
     booth.hear(vote(1))
     assert booth.hear(vote(1)) == Verdict([], [])

@@ -1,4 +1,4 @@
-"""A block that an engine builds only as a trial takes no work away."""
+"""Tests that a block built only as a trial consumes no pending work."""
 
 from raclette.chain.header import Header
 from raclette.engine.contract import Draft

@@ -1,4 +1,4 @@
-"""The compiled queue orders as Python's heapq does."""
+"""Tests that the compiled event queue orders as Python's heapq does."""
 
 from heapq import heappop, heappush
 

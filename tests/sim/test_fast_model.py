@@ -1,4 +1,4 @@
-"""Proof of work at two fidelities: the compiled model makes the same run as ten thousand engines would."""
+"""Tests that the compiled proof-of-work model produces the same run as real engines."""
 
 import os
 import subprocess
@@ -124,7 +124,7 @@ def test_a_search_never_ends_before_its_cheap_bound_and_a_short_one_hardly_after
     assert short > 2_000
 
 
-def test_draws_in_advance_are_the_draws() -> None:
+def test_prefetched_draws_equal_plain_draws() -> None:
     plain, ahead = Draws(3, 11), FastDraws(3, 11)
     for round_ in range(2 * DRAWS_AHEAD + 3):
         for node in (2, 0, 1)[: 1 + round_ % 3]:

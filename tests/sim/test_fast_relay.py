@@ -1,4 +1,4 @@
-"""Two kernels, one run: the compiled wires agree with the reference on every event."""
+"""Tests that the compiled block relay agrees with the reference kernel on every event."""
 
 from typing import Any
 

@@ -1,4 +1,4 @@
-"""Engines that are alike are asked once: the same run, fewer questions, and nobody is left out in the end."""
+"""Tests of sharing calls among engines in the same state: the same run with fewer calls, and all catch up."""
 
 from collections.abc import Hashable
 from typing import Any
@@ -62,7 +62,7 @@ WORLDS: dict[str, tuple[int, dict[str, Any], dict[str, Any]]] = {
 
 
 @pytest.mark.parametrize("world", WORLDS)
-def test_what_engines_are_spared_changes_nothing(world: str) -> None:
+def test_shared_relay_gives_the_same_run_as_separate_engines(world: str) -> None:
     interval_ms, parameters, network = WORLDS[world]
     for seed in (1, 2):
         few, all_ = (make(interval_ms, seed, parameters, **network) for make in (shared, one_by_one))
@@ -72,7 +72,7 @@ def test_what_engines_are_spared_changes_nothing(world: str) -> None:
         assert few.calls <= all_.calls == all_.happened
 
 
-def test_a_calm_world_asks_a_few_and_tells_the_others_in_the_end() -> None:
+def test_shared_relay_saves_calls_and_catches_up_later() -> None:
     relay = shared(600_000, 3)
     relay.run(25)
     assert relay.calls < relay.happened / 3
@@ -123,7 +123,7 @@ def test_engines_that_differ_are_told_apart_if_they_say_so(monkeypatch: pytest.M
     few.catch_up()
 
 
-def test_a_likeness_that_promises_too_much_comes_to_light(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_shared_relay_detects_equal_likeness_with_different_behaviour(monkeypatch: pytest.MonkeyPatch) -> None:
     sometimes_different(monkeypatch, says_so=False)
     relay = shared(60_000, 1)
     relay.run(1)

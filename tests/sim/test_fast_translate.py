@@ -1,4 +1,4 @@
-"""Loops over arrays, compiled, do what their text says in Python, and what does not fit is named."""
+"""Tests of the array-loop compiler: results equal Python's, and unsupported code is reported."""
 
 from pathlib import Path
 from typing import Any, NamedTuple
@@ -129,7 +129,7 @@ def named(number: Any) -> Any:
         (cleared, (np.frombuffer(bytes(16), dtype=np.int64),), "read-only"),
     ],
 )
-def test_what_is_no_part_of_the_language_is_named_with_its_line(function: Any, arguments: Any, why: str) -> None:
+def test_unsupported_code_is_refused_with_the_reason(function: Any, arguments: Any, why: str) -> None:
     with pytest.raises(RacletteError, match=why):
         compiled(function)(*arguments)
 
@@ -153,7 +153,7 @@ def lowered(number: Any) -> Any:
     return number - 1
 
 
-def test_truths_stay_truths_and_the_least_number_can_be_divided() -> None:
+def test_booleans_stay_boolean_and_int64_minimum_can_be_divided() -> None:
     flags = np.zeros(2, dtype=bool)
     compiled(cleared)(flags)
     assert flags.view(np.uint8).tolist() == [1, 0]
@@ -168,7 +168,7 @@ def first_of(row: Any) -> Any:
     return row[0]
 
 
-def test_only_who_waits_long_is_told_why_and_only_once(
+def test_slow_work_notice_appears_once_and_only_after_a_delay(
     monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
     monkeypatch.setattr(slow_work_notice, "_said", slow_work_notice.Event())

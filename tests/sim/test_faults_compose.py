@@ -1,4 +1,4 @@
-"""Faults may overlap: the end of one never ends another. Each can be written down and read back."""
+"""Tests that overlapping faults end independently, and that each fault round-trips through JSON."""
 
 import json
 from itertools import pairwise
@@ -76,7 +76,7 @@ def test_every_kind_has_a_name_of_its_own() -> None:
     assert {fault.kind for fault in EVERY} == set(FAULTS)
 
 
-def test_only_what_can_be_done_to_a_process_says_so() -> None:
+def test_on_processes_marks_faults_possible_on_real_processes() -> None:
     assert not Crash(1, 0, "tear").on_processes
     assert Crash(1, 0, "clean").on_processes
     assert Crash(1, 0, "lose", wipe=True).on_processes
@@ -215,7 +215,7 @@ def test_timers_of_a_fast_clock_run_out_early() -> None:
 
 
 def test_a_node_whose_disk_is_full_stops_and_comes_back_when_there_is_room() -> None:
-    """It has acknowledged nothing that it could not write, so nobody misses anything afterwards."""
+    """It has acknowledged nothing that it could not write, so nothing is lost."""
     config = SimConfig(
         nodes=4,
         accounts=20,

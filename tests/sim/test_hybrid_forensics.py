@@ -1,4 +1,4 @@
-"""The judge of the hybrid: whom a fork of the log convicts, and when it is nobody's crime."""
+"""Tests of hybrid's forensics: which members a fork of the log convicts, and when it convicts none."""
 
 from collections.abc import Sequence
 from dataclasses import replace
@@ -74,7 +74,7 @@ def with_inner(config: SimConfig, inner: str) -> SimConfig:
 
 
 @pytest.mark.parametrize(("inner", "liars"), [("pbft", (0, 3)), ("simplex", (1, 2))])
-def test_a_fork_by_two_of_four_is_proved_against_them_and_nobody_else(inner: str, liars: tuple[int, ...]) -> None:
+def test_fork_by_two_of_four_convicts_exactly_them(inner: str, liars: tuple[int, ...]) -> None:
     simulation = Simulation(replace(with_inner(ONE_DAY, inner), liars=dict.fromkeys(liars, LIES)))
     broken = found(simulation)
     assert "agreement" in broken
@@ -84,7 +84,7 @@ def test_a_fork_by_two_of_four_is_proved_against_them_and_nobody_else(inner: str
 
 
 @pytest.mark.parametrize("inner", ["pbft", "simplex"])
-def test_who_signs_no_two_entries_is_convicted_by_the_inner_protocol(
+def test_liar_without_conflicting_entries_is_convicted_by_inner_protocol(
     monkeypatch: pytest.MonkeyPatch, inner: str
 ) -> None:
     """Each liar signs entries for one side only, so that no two of them contradict each other. What it tells itself it
@@ -121,7 +121,7 @@ def test_who_signs_no_two_entries_is_convicted_by_the_inner_protocol(
     assert [crime for crime in crimes.values() if "entries" in crime or "day 1" not in crime] == []
 
 
-def test_the_report_of_a_run_says_who_is_to_blame() -> None:
+def test_report_names_the_convicted_nodes() -> None:
     report = Simulation(replace(ONE_DAY, liars=dict.fromkeys((0, 3), LIES))).run()
     assert "is proved against" in report.verdict
     assert {"n00", "n03"} == {word for word in ("n00", "n01", "n02", "n03") if word in report.verdict}
@@ -129,7 +129,7 @@ def test_the_report_of_a_run_says_who_is_to_blame() -> None:
 
 
 @pytest.mark.parametrize("inner", ["pbft", "simplex"])
-def test_a_fork_by_too_small_an_inner_quorum_is_nobodys_crime(monkeypatch: pytest.MonkeyPatch, inner: str) -> None:
+def test_fork_by_too_small_inner_quorum_convicts_no_node(monkeypatch: pytest.MonkeyPatch, inner: str) -> None:
     """Two halves of an honest committee, each of which orders: the code is wrong, whatever the snail chain does. Of
     three members each has the two signatures beside its own that HYB-22 asks for."""
     kind = quorums.Committee if inner == "pbft" else statements.Committee
@@ -149,7 +149,7 @@ def test_a_fork_by_too_small_an_inner_quorum_is_nobodys_crime(monkeypatch: pytes
     ]
 
 
-def test_a_fork_by_two_snail_chains_is_nobodys_crime_and_the_verdict_says_why() -> None:
+def test_fork_of_snail_chain_convicts_no_node_and_verdict_says_why() -> None:
     """A partition that lasts: each half closes the day of four that cannot order, and elects a committee of its own."""
     parameters = {**ONE_DAY.parameters, "committee_size": 4, "stable_depth": 2, "patience": 3}
     load = Workload(count=40, interval=500 * MILLISECOND, start=200 * MILLISECOND)
@@ -166,7 +166,7 @@ def test_a_fork_by_two_snail_chains_is_nobodys_crime_and_the_verdict_says_why() 
 
 
 @pytest.mark.parametrize("inner", ["pbft", "simplex"])
-def test_nobody_is_guilty_of_storms_and_restarts_while_committees_change(inner: str) -> None:
+def test_loss_and_restarts_during_handovers_convict_no_node(inner: str) -> None:
     storm = (
         Impair(SECOND // 2, 2 * SECOND, loss_ppm=300_000, duplicate_ppm=200_000),
         Crash(3 * SECOND, 1, lasting=2 * SECOND),
@@ -183,7 +183,7 @@ def test_nobody_is_guilty_of_storms_and_restarts_while_committees_change(inner: 
     assert guilty(simulation) == {}
 
 
-def test_what_a_node_without_memory_takes_for_stable_proves_no_assumption_wrong() -> None:
+def test_snail_watch_ignores_node_with_wiped_disk() -> None:
     """With an empty disk it mines on genesis until it has caught up."""
     wiped = Crash(2 * SECOND, 0, wipe=True, lasting=SECOND)
     simulation = Simulation(replace(ONE_DAY, faults=(wiped,), settle=20 * SECOND))
@@ -193,8 +193,8 @@ def test_what_a_node_without_memory_takes_for_stable_proves_no_assumption_wrong(
     assert set(judge.snail._looks) == {1, 2, 3}
 
 
-def test_evidence_of_the_inner_protocol_convicts_whom_it_accuses_by_the_rules_of_its_day() -> None:
-    """It names the day's election (HYB-39); with another's it convicts nobody."""
+def test_inner_evidence_verifies_only_under_its_own_election() -> None:
+    """It names the day's election (HYB-39); with another election it convicts no node."""
     liar = LiarSpec.of("equivocate", lie_percent=100, open_percent=100)
     simulation = Simulation(replace(DAYS, seed=1, liars={3: liar}))
     assert found(simulation) == {}
@@ -250,7 +250,7 @@ def test_a_message_that_one_node_cannot_read_is_opened_by_the_next(monkeypatch: 
     assert all(first.inner is None and second.inner is not None for first, second in daily)
 
 
-# What the judge makes of statements
+# Forensics on hand-made statements
 
 NAMES = [sha256(b"member %d" % number) for number in range(4)]
 ELECTION, NEXT_ELECTION = sha256(b"election"), sha256(b"the next one")
@@ -303,7 +303,7 @@ def test_two_entries_for_one_place_convict_and_for_two_elections_do_not() -> Non
     assert judge.culprits() == {NAMES[0]: "two entries for block 5 of day 1"}
 
 
-def test_an_end_that_is_none_convicts_and_proves_a_fork_of_two_days() -> None:
+def test_false_end_of_day_convicts_and_explains_fork_of_two_days() -> None:
     """Two of four record a false stop behind block 4; day 2 goes on there, and the others with day 1."""
     judge = judge_of_two_days()
     parent, here, there = block(4, FIRST, 0), block(5, FIRST, 1), block(5, SECOND_DAY, 2)
@@ -320,7 +320,7 @@ def test_an_end_that_is_none_convicts_and_proves_a_fork_of_two_days() -> None:
     assert judge.remark(fork_at(5, NAMES[:2])) == ""
 
 
-def test_signers_of_what_nobody_ordered_are_suspected_and_not_convicted() -> None:
+def test_signers_of_unordered_block_are_suspected_and_not_convicted() -> None:
     judge = judge_of_two_days()
     here, there = block(5, FIRST, 1), block(5, FIRST, 2)
     judge.certified(here, certificate(here, FIRST, NAMES[:2]))
@@ -328,13 +328,13 @@ def test_signers_of_what_nobody_ordered_are_suspected_and_not_convicted() -> Non
     assert judge.culprits() == {}
     assert judge.lacking(fork_at(5, NAMES[:2])) == ""
     assert "suspected, without proof" in judge.remark(fork_at(5, NAMES[:2]))
-    # Had each proof an honest signer, the inner protocol would have to convict somebody.
+    # If each proof had an honest signer, the inner protocol would have to convict a member.
     both = fork_at(5, NAMES[1:3])
     assert judge.lacking(both) == "against the owners of 2 seats of its day"
     assert judge.remark(both) == ""
 
 
-def test_one_seat_of_four_is_too_little_and_seats_count_not_heads() -> None:
+def test_fork_proof_needs_enough_seats_not_members() -> None:
     heavy = Day(1, 0, ELECTION, (NAMES[0], NAMES[0], NAMES[1], NAMES[2]))
     for day, lacking in ((FIRST, "against the owners of 2 seats of its day"), (heavy, "")):
         judge = judge_of_two_days()
@@ -346,7 +346,7 @@ def test_one_seat_of_four_is_too_little_and_seats_count_not_heads() -> None:
         assert judge.lacking(fork_at(5, NAMES[1:])) == lacking
 
 
-def test_days_that_part_without_a_false_stop_are_an_assumptions_fault_or_the_codes() -> None:
+def test_fork_of_days_without_false_stop_blames_assumption_or_code() -> None:
     judge = judge_of_two_days()
     here, there = block(5, FIRST, 1), block(5, SECOND_DAY, 2)
     judge.certified(here, certificate(here, FIRST, NAMES))
@@ -358,7 +358,7 @@ def test_days_that_part_without_a_false_stop_are_an_assumptions_fault_or_the_cod
     assert judge.lacking(fork_at(5, NAMES)) == "against any member, and n00 took it though day 1 was cut"
 
 
-def test_nothing_heard_after_the_snail_chain_broke_is_held_against_anybody() -> None:
+def test_statements_after_snail_chain_broke_convict_no_node() -> None:
     judge = judge_of_two_days()
     ones = [FIRST.entry(5, sha256(b"a"), ends=False), FIRST.entry(5, sha256(b"b"), ends=False)]
     hear(judge, *(said(entry, NAMES[0]) for entry in ones))
@@ -380,7 +380,7 @@ def test_two_entries_are_evidence_and_nothing_else_is() -> None:
         judge.convict(encode_evidence(first, first))
 
 
-# The snail chain over the shoulders of the honest
+# The snail chain as honest nodes see it
 
 
 class FakeSnail:
@@ -444,7 +444,7 @@ def test_two_nodes_that_disagree_about_what_is_stable_are_noticed() -> None:
     assert watched.broken == "n02 and n00 disagree about stable snail block 1"
 
 
-def test_who_takes_a_block_after_the_cut_is_named_unless_it_is_recorded() -> None:
+def test_snail_watch_names_node_that_takes_unrecorded_block_after_the_cut() -> None:
     """Day 2 is elected at snail block 9, so day 1 is cut at 9 + 3 + 2."""
     header = block(5, FIRST, 1)
     entry = FIRST.entry(5, header.hash, ends=False)

@@ -1,4 +1,4 @@
-"""Liars who speak PBFT: at most f of them change nothing that matters, f+1 of them do, and the guilty are known."""
+"""Tests of Byzantine PBFT nodes: up to f do no harm, f+1 fork the chain, and evidence names them."""
 
 import json
 from collections import Counter
@@ -65,7 +65,7 @@ def test_two_conspirators_of_four_fork_the_chain_and_are_seen_to() -> None:
     assert "agreement" in {violation["checker"] for violation in report.violations}
 
 
-def test_who_equivocates_openly_is_shut_out_and_leaves_evidence_against_itself_alone() -> None:
+def test_open_equivocator_is_disconnected_and_alone_accused() -> None:
     simulation = Simulation(replace(QUICK, liars={2: LiarSpec.of("equivocate", lie_percent=100, open_percent=100)}))
     report = simulation.run()
     assert report.violations == []
@@ -98,7 +98,7 @@ def frames_of(simulation: Simulation, index: int) -> Frames:
     return Frames(LiarContext(lambda disk: host.node, index, ids, signer, "pbft", Random(2)))
 
 
-def test_every_small_step_is_another_message_that_the_gate_takes_for_ours() -> None:
+def test_mutated_messages_differ_and_pass_the_gate() -> None:
     """A mutant that the gate refused would test the gate, and nothing behind it."""
     simulation, ear = Simulation(replace(QUICK, seed=5, faults=STORM)), Ear(0)
     simulation.world.listeners.append(ear)
@@ -125,7 +125,7 @@ def test_every_small_step_is_another_message_that_the_gate_takes_for_ours() -> N
     assert {kind.kind for kind in (Prepare, Commit, CheckpointVote, ViewChange, Status)} <= set(changed)
 
 
-def test_a_step_is_small() -> None:
+def test_mutation_step_changes_a_value_minimally() -> None:
     random = Random(7)
     assert {step(5, random, ()) for _ in range(20)} == {4, 6}
     assert {step(8, random, (4,)) for _ in range(20)} == {4, 12}
@@ -175,13 +175,13 @@ def test_votes_are_withheld_all_or_of_one_phase() -> None:
     ]
 
 
-def test_nobody_forges_in_a_protocol_without_an_adapter() -> None:
+def test_forge_is_refused_for_protocol_without_adapter() -> None:
     with pytest.raises(ConfigError, match=r"liars: 'forge' makes no sense for nakamoto"):
         find_liar("forge", "nakamoto")
 
 
 def test_a_new_view_is_mutated_only_by_its_own_primary() -> None:
-    """What is passed on for somebody else bears his signature, and ours would not do."""
+    """A relayed NEW-VIEW carries another replica's signature, which the liar cannot make."""
     adversary = frames_of(Simulation(QUICK), 3).adversary
     assert isinstance(adversary, PbftAdversary)
     view = adversary.core.committee.size * 5 + (adversary.me + 1) % adversary.core.committee.size
@@ -207,7 +207,7 @@ def test_liars_tell_the_same_lies_in_every_process() -> None:
 
 
 @pytest.mark.parametrize("kind", ["equivocate", "withhold-votes", "forge", "mutate", "spam"])
-def test_a_liar_without_a_vote_has_little_to_say(kind: str) -> None:
+def test_lying_observer_causes_no_violation_or_evidence(kind: str) -> None:
     config = replace(QUICK, nodes=5, observers=1, liars={4: LiarSpec(kind)}, duration=2 * SECOND)
     report = simulate(config)
     assert report.violations == []

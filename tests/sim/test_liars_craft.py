@@ -1,4 +1,4 @@
-"""Parts that all adversaries share: own frames are read whole or not at all, rivals are valid, memory is bounded."""
+"""Tests of the parts that all adversaries share: reading own frames, building valid rival blocks, bounded memory."""
 
 from dataclasses import replace
 from functools import cache
@@ -22,7 +22,7 @@ from raclette.sim.simulate import Simulation
 
 @cache
 def node() -> Node:
-    """One that has followed a short chain."""
+    """Return a node that has followed a short chain."""
     workload = Workload(count=20, interval=50 * MILLISECOND, start=200 * MILLISECOND)
     simulation = Simulation(SimConfig(nodes=4, accounts=20, workload=workload, duration=2 * SECOND))
     simulation.run()
@@ -32,7 +32,7 @@ def node() -> Node:
 
 
 def core() -> Core:
-    """Its engine's."""
+    """Return the core of that node's engine."""
     found: Core = node().engine.core  # type: ignore[attr-defined]
     return found
 
@@ -50,7 +50,7 @@ def proposal(header: Header) -> PrePrepare:
 
 
 @pytest.mark.parametrize("frame", [b"", b"\xff\xff\xff", encode_transactions([b"one"])])
-def test_a_frame_that_holds_no_word_of_the_engine_is_left_alone(frame: bytes) -> None:
+def test_frames_ignore_frame_without_engine_message(frame: bytes) -> None:
     assert frames(Prepare).open(frame) is None
 
 
@@ -64,7 +64,7 @@ def test_a_proposal_is_read_with_its_block_or_not_at_all() -> None:
     assert frames().open(unknown) is None
 
 
-def test_public_words_are_read_only_where_they_are_asked_for() -> None:
+def test_frames_open_gossip_only_of_requested_types() -> None:
     vote = core().own_prepare(0, 1, bytes(32), 0)
     frame = node().blocks.frame(vote, public=True)
     assert frames().open(frame) is None
@@ -106,7 +106,7 @@ def test_a_rival_stands_on_the_rival_of_its_parent_unless_it_may_not_branch() ->
     assert beside.header.parent_hash == parent.hash
 
 
-def test_there_is_no_rival_above_an_unknown_block_and_no_empty_one_where_none_may_be() -> None:
+def test_rival_block_is_none_for_unknown_parent_or_forbidden_empty_block() -> None:
     chain = node().chain
     assert rival_block(chain, replace(chain.head, parent_hash=bytes(32)), {}) is None
     # Everything that waited is executed: there is nothing left to put into a block.
@@ -115,12 +115,12 @@ def test_there_is_no_rival_above_an_unknown_block_and_no_empty_one_where_none_ma
     assert rival_block(chain, above, {}, empty=False) is None
 
 
-def test_the_rival_of_a_block_without_one_is_no_block_but_always_the_same() -> None:
+def test_rival_hash_without_rival_block_is_deterministic() -> None:
     known, unknown = bytes(32), b"\x01" * 32
     assert rival_hash({}, known) == rival_hash({}, known) not in (known, rival_hash({}, unknown))
 
 
-def test_the_oldest_is_forgotten() -> None:
+def test_adversary_memory_evicts_the_oldest_entry() -> None:
     memory: dict[int, str] = {}
     for number in range(NODE_REMEMBERED_MAX + 3):
         keep(memory, number, "")

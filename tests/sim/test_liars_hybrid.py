@@ -1,4 +1,4 @@
-"""Liars on committees of the hybrid: one of four changes nothing that matters, and what convicts it is kept."""
+"""Tests of Byzantine members of hybrid's committees: one of four does no harm, and evidence against it is kept."""
 
 from dataclasses import replace
 
@@ -42,7 +42,7 @@ def test_one_liar_of_four_on_the_committee_changes_nothing_that_matters(kind: st
     assert report.transactions == 40
 
 
-def test_who_signs_two_entries_for_one_place_leaves_evidence_against_itself_alone() -> None:
+def test_signer_of_conflicting_entries_is_alone_accused() -> None:
     liar = LiarSpec.of("equivocate", lie_percent=100, open_percent=100)
     simulation = Simulation(replace(QUICK, liars={2: liar}))
     assert simulation.run().violations == []
@@ -51,7 +51,7 @@ def test_who_signs_two_entries_for_one_place_leaves_evidence_against_itself_alon
     assert {record["accused"] for record in records} == {guilty}
 
 
-def test_what_is_forged_is_refused_where_it_says_so() -> None:
+def test_forge_tells_only_refusable_lies_at_refused_percent_100() -> None:
     simulation = Simulation(replace(QUICK, liars={2: LiarSpec.of("forge", refused_percent=100)}, duration=8 * SECOND))
     simulation.run()
     liar = simulation.world.hosts[2].node

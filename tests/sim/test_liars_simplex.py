@@ -1,4 +1,4 @@
-"""Liars who speak Simplex: at most f of them change nothing that matters, f+1 of them do."""
+"""Tests of Byzantine Simplex nodes: up to f do no harm, f+1 fork the chain."""
 
 from dataclasses import replace
 
@@ -42,7 +42,7 @@ def test_two_conspirators_of_four_fork_the_chain_and_are_seen_to() -> None:
     assert "accountability" not in found  # both are convicted
 
 
-def test_who_equivocates_openly_leaves_evidence_against_itself_alone() -> None:
+def test_open_equivocator_is_alone_accused() -> None:
     simulation = Simulation(replace(QUICK, liars={2: LiarSpec.of("equivocate", lie_percent=100, open_percent=100)}))
     assert simulation.run().violations == []
     guilty = "0x" + simulation.world.hosts[2].node_id.hex()

@@ -1,4 +1,4 @@
-"""The tokens of a sample market are counted at every node."""
+"""Tests of the checker that counts the sample market's tokens at every node."""
 
 from types import SimpleNamespace
 from typing import Any
@@ -34,7 +34,7 @@ def found(*states: DictState) -> list[str]:
     return [f"{violation.node}: {violation.detail}" for violation in checker.violations]
 
 
-def test_a_token_too_many_and_one_in_other_hands_are_found() -> None:
+def test_market_checker_finds_excess_supply_and_differing_balances() -> None:
     entries = ledger_of(GENESIS).genesis(GENESIS.alloc)
     holding = rlp.encode(int_to_bytes(HOLDING))
     first, second = (key for key, value in entries.items() if key.startswith(slots_of(TOKENS[0])) and value == holding)

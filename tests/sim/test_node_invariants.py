@@ -1,4 +1,4 @@
-"""The invariants of protocols with proof of work, on whole nodes."""
+"""Tests of the invariants of proof-of-work protocols on full nodes."""
 
 from dataclasses import replace
 from typing import Any

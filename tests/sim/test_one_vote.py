@@ -1,4 +1,4 @@
-"""The recount of polls: it agrees with the tally, and sees whoever had more than a vote, or none."""
+"""Tests of the poll recount: it agrees with the tally, and finds double votes and votes without enrolment."""
 
 import pytest
 
@@ -60,7 +60,7 @@ def test_a_commitment_counts_when_it_is_revealed_and_once() -> None:
         (((ANN, Vote(CLUB, 0)),), "voted without being enrolled"),
     ],
 )
-def test_what_is_more_than_a_vote_is_a_fault(said: tuple[tuple[bytes, Action], ...], fault: str) -> None:
+def test_recount_reports_double_and_unauthorised_votes(said: tuple[tuple[bytes, Action], ...], fault: str) -> None:
     assert any(fault in found for found in recount(*said).faults)
 
 

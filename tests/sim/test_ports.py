@@ -1,4 +1,4 @@
-"""Sending and receiving ports and link delays, for whole nodes, voting engines and the block relay."""
+"""Tests of sending and receiving ports and link delays, for full nodes, voting engines and the block relay."""
 
 from collections.abc import Sequence
 from itertools import pairwise

@@ -1,4 +1,4 @@
-"""Processors whose time follows the work, and processes that stand still: what operators of slow machines meet."""
+"""Tests of simulated slow processors, whose time follows the work, and of stopped or suspended processes."""
 
 from pathlib import Path
 
@@ -63,7 +63,7 @@ def test_votes_do_not_wait_for_the_transactions_that_came_before_them() -> None:
     assert [item[:4] for item in stub(world, 1).heard] == [b"tttt", b"vote", b"late"]
 
 
-def test_whoever_stood_still_meets_overdue_timers_before_what_peers_have_sent() -> None:
+def test_resumed_process_handles_overdue_timers_before_messages() -> None:
     world = make_world([Standstill(SECOND, 0, SECOND)], heartbeat=True)
     world.run_until(SECOND + 1)
     world.submit(1, transaction(b"news"))
@@ -86,7 +86,7 @@ def test_on_a_machine_that_slept_the_clock_has_gone_on_and_the_timers_have_not()
     assert beats_after(suspended=False) == beats_after(suspended=True) + 1
 
 
-def test_peers_may_give_up_whoever_stands_still_and_find_each_other_again() -> None:
+def test_peers_drop_stopped_process_and_reconnect() -> None:
     world = make_world([Standstill(SECOND, 0, 2 * DETECT_NS, cut=True)])
     world.run_until(SECOND + DETECT_NS)
     assert (len(stub(world, 0).peers), len(stub(world, 1).peers)) == (1, 0)
@@ -121,7 +121,7 @@ def test_a_world_of_slow_processors_repeats_itself_and_settles() -> None:
     assert one.digest != slow_return(2).digest
 
 
-def test_who_blames_its_peers_for_its_own_sleep_is_found_out() -> None:
+def test_node_that_bans_peers_after_its_own_standstill_is_found() -> None:
     config = SimConfig(
         workload=Workload(count=30), faults=(Standstill(2 * SECOND, 3, 3 * SECOND),), duration=6 * SECOND
     )
@@ -154,6 +154,6 @@ def test_a_scenario_says_how_slow_its_machines_are() -> None:
         ),
     ],
 )
-def test_what_would_change_nothing_is_refused(text: str, message: str) -> None:
+def test_invalid_slowness_is_refused(text: str, message: str) -> None:
     with pytest.raises(ScenarioError, match=message):
         read_config(text)

@@ -1,4 +1,4 @@
-"""The checkers find what they are there to find."""
+"""Tests of the chain replay audit and of the agreement, finality and progress checkers."""
 
 from dataclasses import dataclass, replace
 from typing import Any, cast

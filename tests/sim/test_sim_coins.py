@@ -1,4 +1,4 @@
-"""Coins under forks: payments from change, which depend on each other, survive reorganisations."""
+"""Tests that chains of UTXO payments, each spending the previous change, survive reorganisations."""
 
 from raclette import SimConfig, simulate
 from raclette.primitives.units import MILLISECOND, SECOND

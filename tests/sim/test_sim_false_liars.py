@@ -1,4 +1,4 @@
-"""Liars with false bodies and false headers: honest nodes see through both, and go on."""
+"""Tests of liars that send false bodies or headers: honest nodes reject both and continue."""
 
 from dataclasses import replace
 
@@ -59,7 +59,7 @@ def test_a_hash_with_two_lists_of_transactions_gets_two_verdicts() -> None:
 
 
 def test_the_liar_tells_some_the_truth_and_leaves_lists_of_one_alone() -> None:
-    """Who hears something else than the others is cut off by it; a block that nobody can read is only lost."""
+    """A peer that gets a different body than the others is cut off by it; a block unreadable to all is only lost."""
     run = Simulation(replace(MINING, seed=1, liars={1: LiarSpec.of("bodies", percent=100)}))
     liar = run.world.hosts[1].node
     assert isinstance(liar, Bodies)
@@ -74,7 +74,7 @@ def test_the_liar_tells_some_the_truth_and_leaves_lists_of_one_alone() -> None:
         assert (set(heard.values()) == {frame}) == (count == 1)
 
 
-def test_half_of_these_liars_say_only_what_a_weak_tree_does_not_see() -> None:
+def test_half_of_body_liars_use_only_mutation_invisible_to_weak_tree() -> None:
     ways = [make_bodies(seed).ways for seed in range(40)]
     assert 12 < sum(some == [WAYS[-1]] for some in ways) < 32
     assert {len(some) for some in ways} == set(range(1, len(WAYS) + 1))
@@ -91,7 +91,7 @@ def make_bodies(seed: int) -> Bodies:
     return node
 
 
-def test_blocks_with_false_headers_are_on_nobodys_chain() -> None:
+def test_blocks_with_false_headers_enter_no_chain() -> None:
     run = Simulation(replace(MINING, seed=3, liars={1: LiarSpec.of("false-headers", percent=100)}))
     report = run.run()
     assert report.agreed, report.violations

@@ -1,5 +1,5 @@
-"""Blocks come though nobody does anything: at an interval, if genesis says so; else as long as an election or a fee
-waits for them, and then the chain rests."""
+"""Tests of empty blocks on an idle chain: at the interval that genesis sets, or else only while an election or a moving
+fee needs them."""
 
 from dataclasses import replace
 from typing import Any
@@ -24,7 +24,7 @@ BOARD = {"id": "board", "question": "Who?", "choices": ["Ann", "Bo"], "voters": 
 
 
 def network(protocol: str, *faults: Fault, seconds: int, clients: int = 0, **values: Any) -> Simulation:
-    """Of four nodes."""
+    """Return a simulation of four nodes."""
     load = Workload(count=clients)
     lasting: dict[str, Any] = {"duration": seconds * SECOND, "settle": 0}
     return Simulation(SimConfig(protocol=protocol, accounts=4, workload=load, faults=faults, **lasting, **values))
@@ -38,7 +38,7 @@ def idle(protocol: str, fault: Fault, seconds: int, **values: Any) -> Simulation
 
 
 def heights(simulation: Simulation) -> set[int]:
-    """Of those that live."""
+    """Return the heights of the live nodes."""
     return {host.node.chain.head.number for host in simulation.world.hosts if host.alive}
 
 
@@ -46,7 +46,7 @@ def heights(simulation: Simulation) -> set[int]:
 def test_an_election_closes_on_an_idle_chain_without_the_first_validator(
     protocol: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """PBFT's first primary is suspected, though there is no transaction that he could have left out."""
+    """PBFT's first primary is suspected, though there is no transaction that it could have left out."""
     monkeypatch.setattr(config, "sample_parameters", lambda *_: {"elections": [BOARD | {"closes": 3}]})
     assert heights(idle(protocol, Crash(SECOND // 2, 0), 20, ledger="poll")) == {2}
 
@@ -63,7 +63,7 @@ def test_an_idle_chain_that_waits_for_nothing_makes_no_blocks() -> None:
 
 
 def test_a_moving_fee_falls_on_an_idle_chain_until_it_can_fall_no_further(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Who cannot pay it would wait for ever."""
+    """Otherwise a sender that cannot pay it would wait for ever."""
 
     def begin(*arguments: Any) -> Genesis:
         return replace(config.make_genesis(*arguments), base_fee=10, ledger_parameters={"movingBaseFee": True})
@@ -75,19 +75,19 @@ def test_a_moving_fee_falls_on_an_idle_chain_until_it_can_fall_no_further(monkey
 
 
 def every(seconds: float, **others: Any) -> dict[str, Any]:
-    """Genesis wants a block so often."""
+    """Return parameters that ask for an idle block at this interval."""
     return {"idle_interval_ms": int(1_000 * seconds), **others}
 
 
 def times(simulation: Simulation) -> list[int]:
-    """Of the blocks after genesis, in seconds since then."""
+    """Return the timestamps of the blocks after genesis, in seconds since genesis."""
     view = simulate.view_of(simulation.world.hosts[1])
     headers = [view.canonical(number) for number in range(1, view.head.number + 1)]
     return [header.timestamp - config.EPOCH_S for header in headers if header is not None]
 
 
 @pytest.mark.parametrize("protocol", ["pbft", "simplex", "hybrid", "senate"])
-def test_a_block_follows_the_interval_after_the_one_before_and_nobody_is_replaced(protocol: str) -> None:
+def test_idle_blocks_follow_the_interval_without_leader_changes(protocol: str) -> None:
     calm = network(protocol, seconds=11, parameters=every(2))
     report = calm.run()
     assert times(calm) == ([2, 4, 7, 9] if protocol == "senate" else [2, 4, 6, 8, 10])
@@ -104,11 +104,11 @@ def test_miners_that_wait_for_transactions_begin_after_the_interval(protocol: st
 
 
 @pytest.mark.parametrize("protocol", ["pbft", "simplex", "hybrid"])
-def test_whoever_should_make_a_due_block_and_does_not_is_replaced(protocol: str) -> None:
+def test_leader_that_omits_a_due_idle_block_is_replaced(protocol: str) -> None:
     assert times(idle(protocol, Crash(SECOND // 2, 0), 20, parameters=every(2)))[0] <= 8
 
 
-def test_a_validator_that_is_cut_off_for_many_intervals_suspects_nobody() -> None:
+def test_validator_cut_off_for_many_intervals_starts_no_view_change() -> None:
     """PBFT-57"""
     apart = idle("pbft", Partition(2 * SECOND, ((0, 1, 3), (2,)), 15 * SECOND), 21, parameters=every(1))
     assert heights(apart) == {20}

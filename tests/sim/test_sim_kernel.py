@@ -1,4 +1,4 @@
-"""Order, digest and integers: what reproducibility stands on."""
+"""Tests of what makes simulations reproducible: event order, digests, fixed-point arithmetic and topologies."""
 
 import math
 

@@ -1,4 +1,4 @@
-"""Liars twist what an honest node does, and only that."""
+"""Tests of the generic liars (silent, selective, delay, twins), which only alter an honest node's output."""
 
 from collections.abc import Callable
 
@@ -19,7 +19,7 @@ IDS = [StubNode(i, MemoryStore()).node_id for i in range(4)]
 
 
 def context(make: Callable[[str], HostedNode], seed: int = 1) -> LiarContext:
-    """Node 0's."""
+    """Return the liar context of node 0."""
     signer = IdealSignatures(bytes(32)).signer(IDS[0])
     return LiarContext(make=make, index=0, ids=IDS, signer=signer, protocol="pbft", random=Random(seed, 4 << 24))
 

@@ -1,4 +1,4 @@
-"""Clients that mean harm: the ledger bears them, and what would let them win is noticed."""
+"""Tests of malicious clients: the ledgers reject their attacks, and honest transactions still execute."""
 
 import pytest
 
@@ -46,7 +46,7 @@ def test_every_ledger_has_attacks() -> None:
 
 @pytest.mark.parametrize("ledger", LEDGERS)
 @pytest.mark.parametrize("protocol", ["pbft", "nakamoto"])
-def test_no_attack_harms_anybody(protocol: str, ledger: str) -> None:
+def test_client_attacks_cause_no_violation(protocol: str, ledger: str) -> None:
     run = run_of(protocol, 1, ledger)
     report = run.run()
     assert report.agreed, report.violations
@@ -70,7 +70,7 @@ def test_honest_clients_are_not_disturbed() -> None:
     assert quiet.transactions == loud.transactions == 20
 
 
-def test_what_cannot_be_executed_does_not_hide_what_can() -> None:
+def test_unexecutable_transaction_does_not_hide_executable_ones() -> None:
     """A nonce too high comes first; the silent primary of what comes after it is not waited for."""
     run = Simulation(
         SimConfig(

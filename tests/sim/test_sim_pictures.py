@@ -1,4 +1,4 @@
-"""The event log and the diagram show what happened, in the same words each time."""
+"""Tests that the event log and the message diagram show a run accurately and reproducibly."""
 
 from xml.etree import ElementTree
 
@@ -93,6 +93,6 @@ def test_a_diagram_names_the_liar_and_where_the_property_broke() -> None:
 
 
 @pytest.mark.parametrize("nodes", [0, 41])
-def test_what_cannot_be_drawn_is_refused(nodes: int) -> None:
+def test_diagram_refuses_node_count_out_of_range(nodes: int) -> None:
     with pytest.raises(Misuse, match="1 to 40"):
         Diagram(entries_of_a_run(), nodes)

@@ -1,4 +1,4 @@
-"""Whole nodes in the world: they agree through everything that a run may do to them, and always in the same way."""
+"""Tests of simulated full nodes: they agree under every kind of fault, and runs are reproducible."""
 
 import json
 from dataclasses import replace
@@ -136,7 +136,7 @@ def test_the_log_of_a_run_names_its_messages_and_commits() -> None:
         ({"parameters": {"windw": 1}}, "windw"),
     ],
 )
-def test_a_config_that_cannot_be_is_refused_with_what_is_accepted(changes: dict[str, Any], names: str) -> None:
+def test_invalid_config_is_refused_with_accepted_values(changes: dict[str, Any], names: str) -> None:
     with pytest.raises(ConfigError, match=names):
         run(**changes)
 

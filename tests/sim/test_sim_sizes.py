@@ -1,4 +1,4 @@
-"""Hash rates, difficulties and numbers of blocks of any size."""
+"""Tests of simulations with extreme hash rates, difficulties and block counts."""
 
 from copy import deepcopy
 from fractions import Fraction

@@ -1,4 +1,4 @@
-"""The world carries frames, breaks them as it is told, and repeats itself exactly."""
+"""Tests of the simulated world: frame delivery, injected faults and exact reproducibility."""
 
 from hashlib import sha256
 
@@ -52,7 +52,7 @@ def test_a_frame_leaves_only_after_the_disk_has_it() -> None:
     assert stub(world, 1).heard == [b"hello"]
 
 
-def test_a_crash_during_the_fsync_loses_what_nobody_was_told() -> None:
+def test_crash_during_fsync_loses_the_unsent_write() -> None:
     world = make_world(setup=WorldSetup(graph=full_mesh(2), fsync=5 * MILLISECOND))
     world.submit(0, transaction(b"hello"))
     world.run_until(world.kernel.now + 3 * MILLISECOND)
@@ -62,7 +62,7 @@ def test_a_crash_during_the_fsync_loses_what_nobody_was_told() -> None:
     assert heard(world) == [[], []]
 
 
-def test_what_was_told_survives_a_crash() -> None:
+def test_flushed_write_survives_a_crash() -> None:
     world = make_world()
     world.submit(0, transaction(b"hello"))
     world.run_until(world.kernel.now + 50 * MILLISECOND)

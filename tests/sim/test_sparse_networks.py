@@ -1,4 +1,4 @@
-"""Validators that are not all linked with each other: whoever stands between them passes their words on."""
+"""Tests of validators without a full mesh, whose messages are relayed by the nodes between them."""
 
 import json
 from pathlib import Path
@@ -20,7 +20,7 @@ SHORT = Workload(count=6, interval=SECOND // 3, start=SECOND)
 
 
 def boot_node(nodes: int) -> Edges:
-    """Everybody has named the first one, and nobody else."""
+    """Return a star: every node is linked only to node 0."""
     return [(0, node) for node in range(1, nodes)]
 
 
@@ -62,8 +62,8 @@ def test_a_ring_with_one_crash_is_a_chain_and_goes_on(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("lie", ["silent", "mutate", "forge"])
-def test_a_liar_in_the_middle_stops_nobody_whom_honest_ones_lead_to(tmp_path: Path, lie: str) -> None:
-    """It passes on nothing, or garbage; the ring leads round it, and nobody honest is blamed for what it says."""
+def test_lying_relay_stops_no_node_with_an_honest_path(tmp_path: Path, lie: str) -> None:
+    """It relays nothing, or garbage; the ring routes around it, and no honest node is penalised for its messages."""
     simulation = Simulation(config(tmp_path, ring(7), liars={3: LiarSpec(lie)}))
     report = simulation.run()
     assert report.agreed, report.violations
@@ -90,7 +90,7 @@ def test_an_older_node_behind_a_boot_node_hears_the_others_too(tmp_path: Path) -
     assert report.p99_ms < 10
 
 
-def test_nobody_passes_on_to_one_twin_what_the_other_one_hears(tmp_path: Path) -> None:
+def test_honest_nodes_do_not_bridge_between_twins(tmp_path: Path) -> None:
     """Each twin lacks links with the other one's peers. If honest nodes helped them out, the twins would not lie."""
     nodes = 4
     full = [(a, b) for a in range(nodes) for b in range(a)]
@@ -101,7 +101,7 @@ def test_nobody_passes_on_to_one_twin_what_the_other_one_hears(tmp_path: Path) -
     assert not any(host.node.bridge.receivers(author) for host in honest for author in ids)  # type: ignore[attr-defined]
 
 
-def test_in_a_full_mesh_no_word_is_sent_twice(tmp_path: Path) -> None:
+def test_full_mesh_sends_no_vote_twice(tmp_path: Path) -> None:
     nodes = 4
     report = run(tmp_path, [(a, b) for a in range(nodes) for b in range(a)])
     assert report.messages["commit"] == report.height * nodes * (nodes - 1)

@@ -1,4 +1,4 @@
-"""Links from the files that programs for graphs write: a ring of four nodes, however it is saved."""
+"""Tests of reading topologies from common graph file formats, using a ring of four nodes."""
 
 from pathlib import Path
 
@@ -58,7 +58,7 @@ def test_a_ring_is_a_ring_in_every_form(name: str, tmp_path: Path) -> None:
         ("0 K\xe4se", "not UTF-8 (line 1): save it as UTF-8"),
     ],
 )
-def test_a_file_without_such_links_says_why(text: str, said: str, tmp_path: Path) -> None:
+def test_invalid_topology_file_is_refused_with_the_reason(text: str, said: str, tmp_path: Path) -> None:
     (tmp_path / "edges.txt").write_text(text, encoding="latin-1")
     with pytest.raises(ConfigError) as caught:
         make_topology(str(tmp_path / "edges.txt"), 4, 1, 0, ())

@@ -1,4 +1,4 @@
-"""Where votes weigh by stake or seats: a fork is proved against more than the protocol bears, or is nobody's crime."""
+"""Tests of forensics with weighted votes: a fork convicts more weight than the protocol tolerates, or no node."""
 
 from dataclasses import replace
 from typing import Any
@@ -67,9 +67,7 @@ def judge_of(simulation: Simulation) -> Any:
 @pytest.mark.parametrize(
     ("config", "liars"), [(replace(SENATE, seed=2), (1, 2)), (replace(BALLOT, seed=2), (0, 1, 2, 3))]
 )
-def test_a_fork_by_conspirators_is_proved_against_them_and_nobody_else(
-    config: SimConfig, liars: tuple[int, ...]
-) -> None:
+def test_fork_by_conspirators_convicts_only_conspirators(config: SimConfig, liars: tuple[int, ...]) -> None:
     simulation = Simulation(replace(config, liars=dict.fromkeys(liars, LIES)))
     broken = found(simulation)
     assert "agreement" in broken
@@ -80,7 +78,7 @@ def test_a_fork_by_conspirators_is_proved_against_them_and_nobody_else(
     assert guilty <= set(liars)
 
 
-def test_a_fork_by_too_small_a_quorum_of_seats_is_nobodys_crime(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_fork_by_too_small_seat_quorum_convicts_no_node(monkeypatch: pytest.MonkeyPatch) -> None:
     """Two halves of an honest network, each with two fifths of the seats: no signature contradicts another."""
     make_senate, make_codec = Senate.__init__, Codec.__init__
 
@@ -103,7 +101,7 @@ def test_a_fork_by_too_small_a_quorum_of_seats_is_nobodys_crime(monkeypatch: pyt
     ]
 
 
-def test_a_fork_by_too_small_a_quorum_of_weight_is_nobodys_crime(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_fork_by_too_small_weight_quorum_convicts_no_node(monkeypatch: pytest.MonkeyPatch) -> None:
     def by_a_third(votes: Votes, register: Register, needed: Fraction) -> Outcome | None:
         weights = support(votes, register)
         elected = min(weights, key=lambda block_hash: (-weights[block_hash], block_hash), default=b"")
@@ -133,7 +131,7 @@ def test_one_replica_with_more_seats_than_may_lie_forks_the_chain_alone_and_is_c
     assert list(judge_of(simulation).culprits()) == [simulation.world.hosts[0].node_id]
 
 
-def test_two_heads_with_too_few_seats_are_too_few() -> None:
+def test_too_few_counts_seats_of_convicted_members() -> None:
     ids = [bytes([number]) * 32 for number in range(4)]
     heavy, equal = Committee(ids, 1, (4, 4, 1, 1)), Committee(ids, 1)
     assert too_few(heavy, ids[2:]) == "against the owners of 4 seats"
@@ -143,7 +141,7 @@ def test_two_heads_with_too_few_seats_are_too_few() -> None:
 
 
 @pytest.mark.parametrize("protocol", ["pbft", "simplex"])
-def test_a_certificate_of_many_heads_with_few_seats_is_none(monkeypatch: pytest.MonkeyPatch, protocol: str) -> None:
+def test_certificate_of_many_signers_with_few_seats_is_found(monkeypatch: pytest.MonkeyPatch, protocol: str) -> None:
     """The engine counts heads: three light replicas of four own three seats of eight."""
     monkeypatch.setattr(Committee, "weigh", lambda self, numbers: 2 * len(numbers))
     monkeypatch.setattr(Committee, "weigh_votes", lambda self, votes: 2 * len(votes))
@@ -199,7 +197,7 @@ def test_bounds_on_views_and_quorums_count_seats() -> None:
 
 
 @pytest.mark.parametrize("config", [SENATE, BALLOT])
-def test_nobody_is_guilty_of_storms(config: SimConfig) -> None:
+def test_loss_and_crashes_convict_no_node(config: SimConfig) -> None:
     storm = (Impair(SECOND // 2, SECOND, loss_ppm=300_000), Crash(SECOND, 1, lasting=SECOND))
     simulation = Simulation(replace(config, faults=storm, settle=120 * SECOND))
     assert found(simulation) == {}

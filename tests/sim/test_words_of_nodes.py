@@ -1,4 +1,4 @@
-"""What simulated nodes say of their own condition: nothing while all is well, and the same in every protocol if not."""
+"""Tests of simulated nodes' health conditions: none while healthy, and the same in every protocol under faults."""
 
 from dataclasses import replace
 
@@ -37,7 +37,7 @@ def words(config: SimConfig) -> dict[int, list[str]]:
 
 
 @pytest.mark.parametrize("protocol", list(PROTOCOLS))
-def test_only_a_node_that_is_gone_gives_others_something_to_say(protocol: str) -> None:
+def test_node_crash_raises_only_missing_links_at_its_peers(protocol: str) -> None:
     """Four that vote or mine, and two that follow; one of the four is down for a while."""
     crash = Crash(10 * SECOND, 3, "lose", lasting=20 * SECOND)
     said = words(SimConfig(protocol, nodes=6, observers=2, workload=LOAD, faults=(crash,)))
@@ -51,7 +51,7 @@ def test_only_a_node_that_is_gone_gives_others_something_to_say(protocol: str) -
 
 
 @pytest.mark.parametrize("protocol", ["pbft", "simplex", "nakamoto"])
-def test_who_is_cut_off_is_isolated_until_it_is_linked_again(protocol: str) -> None:
+def test_partitioned_node_is_isolated_until_reconnected(protocol: str) -> None:
     split = Partition(5 * SECOND, ((0, 1, 2), (3,)), 30 * SECOND)
     said = words(SimConfig(protocol, nodes=4, workload=LOAD, faults=(split,)))
     assert said[3] == ["+joining", "-joining", "+isolated", "-isolated"]

@@ -1,4 +1,4 @@
-"""A protocol's invariants and adversary around the engines of whole simulated nodes."""
+"""Tests of a protocol's invariants and adversary wrapped around the engines of simulated full nodes."""
 
 from dataclasses import replace
 from types import SimpleNamespace

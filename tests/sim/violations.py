@@ -1,10 +1,10 @@
-"""What a run's checkers found."""
+"""Helper that collects the violations found by a run's checkers."""
 
 from raclette.sim.simulate import Simulation
 
 
 def found(simulation: Simulation) -> dict[str, list[str]]:
-    """Run it; details by checker."""
+    """Run the simulation; return the violation details by checker."""
     simulation.run()
     out: dict[str, list[str]] = {}
     for checker in simulation.checkers:
