@@ -174,7 +174,7 @@ def _frames() -> str:
 |---|---|---|---|
 {table}
 
-Lanes are queues of the sender: consensus leaves first, then blocks, then transactions. The order within a lane is kept.
+Lanes are send queues: consensus is sent first, then blocks, then transactions. The order within a lane is kept.
 Frames with an unknown tag are ignored. An empty frame, or one that is too large, ends the link.
 """
 
@@ -226,8 +226,8 @@ links as any other peer.
 - A tracker answers with its own id in `tracker`; its address is the one that was dialled.
 - `Goodbye` `no-genesis`: the operator has switched it off (`network.share_genesis`). `is-tracker`, `control-kind`: a
   tracker or node of an older version, which does not send the file.
-- Nothing in the answer is proven, except the node's own id by TLS. People compare the genesis hash with one that they
-  got elsewhere.
+- Nothing in the answer is proven, except the node's own id by TLS. Operators compare the genesis hash with one
+  from another source.
 """
 
 
@@ -308,7 +308,7 @@ def examples() -> Iterator[tuple[str, int, bytes, Any]]:
 
 
 def _examples() -> str:
-    lines = ["## Examples\n", "Whole frames as they are inside TLS, and what they say. Bytes are in hexadecimal.\n"]
+    lines = ["## Examples\n", "Whole frames inside TLS, and their decoded fields. Bytes are in hexadecimal.\n"]
     for name, tag, payload, parsed in examples():
         frame = (frame_head(tag, len(payload)) + payload).hex()
         wrapped = "\n".join(frame[start : start + 116] for start in range(0, len(frame), 116))

@@ -70,4 +70,4 @@ if not _descriptor._USE_C_DESCRIPTORS:
   _globals['_LISTED']._serialized_start=1769
   _globals['_LISTED']._serialized_end=1853
 # @@protoc_insertion_point(module_scope)
-# sha256 of the .proto: 55a7f37f099c81e04588d86420f9cce591756172e768f80ff29095fe865d57a8
+# sha256 of the .proto: 2a976f8972973f89e95a71948ea72d44522c34819e889ce2f8f0f82120b2ed68

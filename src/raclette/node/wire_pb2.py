@@ -62,4 +62,4 @@ if not _descriptor._USE_C_DESCRIPTORS:
   _globals['_BLOCKTRANSACTIONS']._serialized_start=1464
   _globals['_BLOCKTRANSACTIONS']._serialized_end=1533
 # @@protoc_insertion_point(module_scope)
-# sha256 of the .proto: 33377f4c42732a321b9332c7c6b9e1efe3271d512d309a9cb48b2adfa3c0cac1
+# sha256 of the .proto: 886539f042100eea90af4e2447f827030adac9a6c3b39ca4eb70cf9dc675505d

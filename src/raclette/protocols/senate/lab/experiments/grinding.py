@@ -2,7 +2,7 @@
 
 The attacker splits its stake over several names, tries `tries` versions of each block, and looks one step ahead:
 - *contents*: it varies the block, on which neither seeds nor tickets depend;
-- *abstain*: it picks its name with the best seed, or stays silent (spec/senate.md, "What is left to choose");
+- *abstain*: it picks its name with the best seed, or stays silent (spec/senate.md, "Remaining influence on the seed");
 - *lead*: it also skips rounds while it owns the leading seats, then proposes the block with the best seed;
 - *block hash*: the seed is the last block's hash (mutant S3);
 - *parent ticket*: tickets come from the parent's hash, as in the lottery's first design.
