@@ -14,6 +14,7 @@ from raclette.lab.hunt.engines.steps import RoundCut
 from raclette.lab.hunt.nodes.draw import draw_config, fitting_liars
 from raclette.lab.hunt.tactics import TURNS
 from raclette.primitives.units import SECOND
+from raclette.protocols.timeouts import SLOW_MAX
 from raclette.sim.faults import FAULTS
 from raclette.sim.harness.adapter import find_adapter
 
@@ -120,3 +121,11 @@ def test_twins_scenarios_are_partitions_per_round_around_replicas_that_run_twice
     cuts = [step for schedule in schedules for step in schedule.steps if isinstance(step, RoundCut)]
     assert {cut.round for cut in cuts} == set(range(6))
     assert len({cut.groups for cut in cuts}) > 60
+
+
+def test_hunt_waits_for_the_timeout_of_a_replica_that_left_a_view_alone() -> None:
+    """It follows the others' announcements without a timer, so 16 blocks undo one doubling (PBFT-56)."""
+    outcome = run_seed("pbft", 62, tactics=["engines"])
+    assert outcome.breaches == ()
+    assert outcome.happened["blocks"] > SLOW_MAX
+    assert run_seed("pbft", 62, "P14", tactics=["engines"]).checkers == ("bounded-views",)

@@ -1,6 +1,7 @@
 """Base adapter for BFT protocols whose leaders take turns under a timeout with exponential back-off."""
 
 from raclette.lab.hunt.engines.latency import Conditions, latency_of_turns
+from raclette.protocols.timeouts import SLOW_MAX
 from raclette.sim.harness.adapter import Adapter
 from raclette.sim.harness.world import EngineWorld, Replica, Violation
 
@@ -28,13 +29,30 @@ class LeaderTurns(Adapter):
         if world.liars:
             world.excuse("pace: the timeout's return to its base is not asked beside liars")
             return
-        for step in range(CALM_BLOCKS):
-            world.submit(b"calm %d" % step)
-            world.run_for(CALM_STEP_MS)
-        if not world.run_until(lambda: not self.unsettled(world), self.patience_ms(world)):
-            raise Violation("liveness", f"without faults: {self.unsettled(world)}")
+        self._run_blocks(world, range(CALM_BLOCKS))
+        self._run_blocks(world, range(CALM_BLOCKS, CALM_BLOCKS + self._slow_blocks(world)))
         for replica in world.alive:
             status, base = replica.engine.status(), world.parameters[self.timeout]
             if self.is_backed_off(replica) and status["final"] > CALM_BLOCKS:
                 detail = f"{self.timeout} of {replica.name} is still {status[self.timeout]}; expected the base, {base}"
                 raise Violation("bounded-views", detail, replica.number)
+
+    def _slow_blocks(self, world: EngineWorld) -> int:
+        """Return how many more blocks the timeouts need, if only replicas ahead of the others' view have raised ones.
+
+        A replica that left a view alone has no timer running, so each block counts as slow and `SLOW_MAX` of them undo
+        one doubling.
+        """
+        view = min((replica.engine.status()["view"] for replica in world.alive), default=0)
+        raised = [replica.engine.status() for replica in world.alive if self.is_backed_off(replica)]
+        if not raised or any(status["view"] == view for status in raised):
+            return 0
+        ratio: int = max(status[self.timeout] for status in raised) // world.parameters[self.timeout]
+        return SLOW_MAX * ratio.bit_length()
+
+    def _run_blocks(self, world: EngineWorld, numbers: range) -> None:
+        for number in numbers:
+            world.submit(b"calm %d" % number)
+            world.run_for(CALM_STEP_MS)
+        if not world.run_until(lambda: not self.unsettled(world), self.patience_ms(world)):
+            raise Violation("liveness", f"without faults: {self.unsettled(world)}")

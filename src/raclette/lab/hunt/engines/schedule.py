@@ -198,9 +198,13 @@ class Planner(Protocol):
 
 
 def fitted(adapter: object, schedule: EngineSchedule) -> EngineSchedule:
-    """Apply the adapter's limits and plans to a schedule, then vary its parameters."""
+    """Apply the adapter's limits to a schedule, then replace it by a planned one or vary its parameters.
+
+    A planned schedule keeps its parameters: its steps stay within the protocol's guarantees only with those.
+    """
     fitting = adapter.fit(schedule) if isinstance(adapter, Fitter) else schedule
-    fitting = adapter.plan(fitting) if isinstance(adapter, Planner) else fitting
+    if isinstance(adapter, Planner) and (planned := adapter.plan(fitting)) != fitting:
+        return planned
     given = varied(fitting.protocol, fitting.seed, fitting.parameters, fitting.nodes, fitting.liars)
     return replace(fitting, parameters=given)
 
