@@ -148,7 +148,7 @@ MUTANTS: tuple[Mutant, ...] = (
     mutant(
         "N6b",
         ON_ANY_CHAIN,
-        "an account that is emptied forgets its nonce: the same transaction is executed again",
+        "an emptied account loses its nonce, so its transactions can be replayed",
         source="Bitcoin BIP 30 (a second transaction with the same id), as it would be with accounts",
         invariants=("exactly-once", *RULES),
         swaps=(Swap(Execute, "finish", _finish_forgetting),),
@@ -156,7 +156,7 @@ MUTANTS: tuple[Mutant, ...] = (
     mutant(
         "N7",
         ON_ANY_CHAIN,
-        "what a transaction costs is summed in 64 bits, what it pays is not",
+        "value overflow: a transaction's cost is summed in 64 bits, the amount credited is not",
         source="CVE-2010-5139 (Bitcoin, value overflow)",
         invariants=("supply", *RULES),
         swaps=(
@@ -168,7 +168,7 @@ MUTANTS: tuple[Mutant, ...] = (
     mutant(
         "N7b",
         ON_ANY_CHAIN,
-        "funds are checked for each transaction alone: the same money is spent twice in one block",
+        "funds are checked for each transaction in isolation: a double spend within one block",
         source="CVE-2018-17144 (Bitcoin, an input spent twice in one transaction)",
         invariants=("supply", *RULES),
         swaps=(

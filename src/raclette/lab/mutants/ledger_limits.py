@@ -83,7 +83,7 @@ MUTANTS: tuple[Mutant, ...] = (
     mutant(
         "R6",
         ON_COMMITTEE,
-        "a rule that needs too much stack or memory for an entry stops the node, instead of refusing the entry",
+        "a rule that needs too much stack or memory for an entry crashes the node instead of rejecting the entry",
         source="Raclette: one signed entry stopped every peer of the library",
         invariants=("ledger-input",),
         swaps=(
@@ -94,7 +94,7 @@ MUTANTS: tuple[Mutant, ...] = (
     mutant(
         "R7",
         ON_COMMITTEE,
-        "the check of a database accepts every undo record that can be decoded",
+        "the database check accepts every undo record that can be decoded",
         source="Raclette: one changed bit gave wrong old balances, and the check found nothing",
         invariants=("undo-check",),
         swaps=(Swap(verify, "_verify_past", _accept_undo),),
@@ -102,7 +102,7 @@ MUTANTS: tuple[Mutant, ...] = (
     mutant(
         "R9",
         ON_COMMITTEE,
-        "what belongs together is written in two batches: a crash between them leaves one half",
+        "an atomic update is written in two batches: a crash between them leaves partial state",
         source="Raclette: killed between two writes, the folder of a development chain never opened again",
         invariants=("undo-check", "undo-blocks", "undo-index", "undo-records", "undo-state", "exception"),
         swaps=(Swap(Archive, "__init__", _archive_in_halves),),
@@ -118,7 +118,7 @@ MUTANTS: tuple[Mutant, ...] = (
     mutant(
         "R8",
         ON_STAKE,
-        "a full roll takes no entry: accounts without money keep all others out",
+        "a full roll rejects every new entry: accounts without stake lock out all others",
         source="Raclette: 2,048 accounts without money filled the roll in three blocks",
         invariants=PROGRESS,
         swaps=(Swap(ValidatorRegistry, "_displace", _refuse_entry),),
@@ -127,7 +127,7 @@ MUTANTS: tuple[Mutant, ...] = (
     mutant(
         "C5",
         ON_COMMITTEE,
-        "a payment writes the whole index of its receiver's outputs, however many those are",
+        "a payment rewrites the whole index of its receiver's outputs, at unbounded cost",
         source="Raclette: after eight blocks of tiny outputs, one payment wrote 1.5 MB",
         invariants=("ledger-input",),
         swaps=(Swap(Unspent, "__init__", _index_by_page),),

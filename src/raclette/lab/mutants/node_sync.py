@@ -105,7 +105,7 @@ MUTANTS: tuple[Mutant, ...] = (
     mutant(
         "R2",
         ON_COMMITTEE,
-        "a node blames its peers for its own sleep: nobody was heard for so long, so all are banned",
+        "after its own pause a node counts the silence against its peers and bans them all",
         source="Raclette: a validator that came back to slow processors banned its honest peers and stayed alone",
         invariants=("no-honest-ban",),
         swaps=(
@@ -116,7 +116,7 @@ MUTANTS: tuple[Mutant, ...] = (
     mutant(
         "N21",
         ON_WORK,
-        "a block on any known parent is executed and passed on: one on genesis costs a walk through the whole chain",
+        "gossiped blocks of any fork depth are executed and relayed: one on genesis walks the whole chain",
         source="Bitcoin Core 0.12 to 0.14: headers of minimum difficulty on genesis (disclosed in July 2024)",
         invariants=WORK,
         swaps=(Swap(BlockHandler, "_leaves_deep", _never_deep),),
@@ -124,7 +124,7 @@ MUTANTS: tuple[Mutant, ...] = (
     mutant(
         "N22",
         ON_WORK,
-        "4,096 headers open the door to a branch, whatever it weighs",
+        "sync fetches a branch of 4,096 headers regardless of its work",
         source="Bitcoin Core before 24.0.1: long chains of low-difficulty headers (disclosed in September 2024)",
         invariants=WORK,
         swaps=(Swap(HeaderCheck, "_release", _release_many),),

@@ -73,7 +73,7 @@ MUTANTS: tuple[Mutant, ...] = (
     mutant(
         "E1",
         ON_ANY_CHAIN,
-        "a reveal leaves the commitment standing: it is revealed, and counted, again",
+        "a reveal does not close the commitment, so the vote can be counted again",
         source="ours: commit and reveal where a reveal does not close the commitment",
         invariants=("one-vote", *RULES),
         swaps=(Swap(poll, "perform", _perform_keeping_commitment),),

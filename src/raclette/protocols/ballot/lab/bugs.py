@@ -65,7 +65,7 @@ MUTANTS: tuple[Mutant, ...] = (
     mutant(
         "P4",
         "ballot",
-        "heads are counted where weight is meant",
+        "voters are counted instead of their weight",
         source="catalogue P4: weighted votes counted by heads",
         invariants=_CAUGHT,
         swaps=(Swap(polls, "tally", _by_heads), Swap(certificate, "tally", _by_heads)),
@@ -73,7 +73,7 @@ MUTANTS: tuple[Mutant, ...] = (
     mutant(
         "P4c",
         "ballot",
-        "turnout is counted by heads, so that accounts without money halt the chain",
+        "turnout counts voters instead of weight, so accounts without stake can halt the chain",
         source="catalogue P4: weighted votes counted by heads",
         invariants=_CAUGHT,
         swaps=(Swap(Register, "has_turnout", _heads_present),),
@@ -81,7 +81,7 @@ MUTANTS: tuple[Mutant, ...] = (
     mutant(
         "P4b",
         "ballot",
-        "exactly the quorum is enough",
+        "the quorum check uses >= instead of >",
         source="catalogue P4: >= two thirds instead of >",
         invariants=_CAUGHT,
         swaps=(Swap(Fraction, "is_exceeded", _at_least),),
@@ -89,7 +89,7 @@ MUTANTS: tuple[Mutant, ...] = (
     mutant(
         "H6",
         "ballot",
-        "a voter votes again where it has voted",
+        "a voter votes twice at one height and round",
         source="catalogue H6: vote rule >= instead of > (HotShot, issue 3971)",
         invariants=("equivocation", *_CAUGHT),
         swaps=(Swap(records, "may_vote", _always),),
@@ -97,7 +97,7 @@ MUTANTS: tuple[Mutant, ...] = (
     mutant(
         "H5",
         "ballot",
-        "a certificate is believed: signers, quorum and weight as the sender says",
+        "certificates are not verified: signers, quorum and weight are taken from the sender",
         source="catalogue H5 and S3: certificate not verified, weight from the sender",
         invariants=_CAUGHT,
         swaps=(Swap(polls, "check_certificate", _believed),),
@@ -105,7 +105,7 @@ MUTANTS: tuple[Mutant, ...] = (
     mutant(
         "I1",
         "ballot",
-        "a vote is repeated without asking who may have been elected before",
+        "a voter in a new round ignores which candidate may have been elected in the previous one",
         source="catalogue I1: IBFT without carrying the lock (Saltini, arXiv 1901.07160)",
         invariants=("rounds", *_CAUGHT),
         swaps=(Swap(voter, "still_possible", _none_possible),),
@@ -113,7 +113,7 @@ MUTANTS: tuple[Mutant, ...] = (
     mutant(
         "I1b",
         "ballot",
-        "a voter chooses anew without asking what was confirmed in the round before",
+        "a voter in a new round ignores the candidate confirmed in the previous one",
         source="catalogue I1: IBFT without carrying the lock (Saltini, arXiv 1901.07160)",
         invariants=("rounds", *_CAUGHT),
         swaps=(Swap(voter, "locked", _none_locked),),
@@ -122,7 +122,7 @@ MUTANTS: tuple[Mutant, ...] = (
     mutant(
         "N1",
         "ballot",
-        "the longest certified branch wins, not the one with most weight",
+        "fork choice compares the length of certified branches instead of their weight",
         source="catalogue N1: fork choice by height",
         invariants=("fork-choice", *_CAUGHT),
         swaps=(Swap(tree, "_rank", _longest),),

@@ -99,7 +99,7 @@ MUTANTS: tuple[Mutant, ...] = (
     mutant(
         "H2",
         "hotstuff",
-        "a block is final by two certificates that are not of views in a row",
+        "two certificates of non-consecutive views make a block final",
         source="relab/hotstuff #249 (found by Twins)",
         invariants=(*SAFETY, *PROGRESS),
         swaps=(
@@ -110,7 +110,7 @@ MUTANTS: tuple[Mutant, ...] = (
     mutant(
         "H3",
         "hotstuff",
-        "who gives a view up does not show the highest certificate",
+        "a replica that times out does not send its highest certificate",
         source="Bano et al., arXiv:2004.10617; relab/hotstuff #55",
         invariants=(*SAFETY, *PROGRESS),
         swaps=(Swap(HotStuffEngine, "on_standpoint", _on_standpoint_without_lock),),
@@ -118,7 +118,7 @@ MUTANTS: tuple[Mutant, ...] = (
     mutant(
         "H4",
         "hotstuff",
-        "the highest certificate is lost in the second of two views in a row that fail",
+        "the highest certificate is lost in the second of two consecutive failed views",
         source="sei-protocol/sei-chain #3029",
         invariants=(*SAFETY, *PROGRESS, "no-false-accusation"),
         swaps=(Swap(HotStuffEngine, "on_quorum", _on_quorum_and_lose_lock),),
@@ -126,7 +126,7 @@ MUTANTS: tuple[Mutant, ...] = (
     mutant(
         "H5",
         "hotstuff",
-        "a certificate with any number of signers counts",
+        "a certificate is accepted with any number of signers",
         source="HotStuff implementations that do not verify the threshold of a QC (Twins' catalogue)",
         invariants=SAFETY,
         swaps=(Swap(field_encodings, "decode_votes", _any_number),),
@@ -134,7 +134,7 @@ MUTANTS: tuple[Mutant, ...] = (
     mutant(
         "H6",
         "hotstuff",
-        "a replica votes again in a view in which it has voted (>= where > belongs)",
+        "a replica votes again in a view in which it has voted (>= instead of >)",
         source="EspressoSystems/HotShot #3971",
         invariants=SAFETY,
         swaps=(
@@ -145,7 +145,7 @@ MUTANTS: tuple[Mutant, ...] = (
     mutant(
         "H7",
         "hotstuff",
-        "Delta starts again with the first certificate, so that two views in a row never succeed on a slow network",
+        "Delta is reset by the first certificate, so two consecutive views never succeed on a slow network",
         source="Yin et al., PODC 2019, 4.4 (liveness); timeouts that shrink step by step: onflow/flow-go #2564",
         invariants=(*PROGRESS, "pace"),
         swaps=(Swap(HotStuffEngine, "delta_ms", property(_delta_since_certificate)),),
@@ -154,14 +154,14 @@ MUTANTS: tuple[Mutant, ...] = (
         "H8",
         "hotstuff",
         "a replica votes for a block that is not on its disk",
-        source="Yin et al., PODC 2019, 4.4: whoever trusts a certificate fetches its block from those who signed it",
+        source="Yin et al., PODC 2019, 4.4: a replica fetches a certificate's block from its signers",
         invariants=("unrecorded-vote",),
         swaps=(Swap(HotStuffEngine, "_vote_again", _vote_unrecorded),),
     ),
     mutant(
         "H9",
         "hotstuff",
-        "two contradicting votes cost their author no more than a suspicion",
+        "two conflicting votes only add to their author's penalty and do not convict it",
         source="Sheng et al., BFT Protocol Forensics, CCS 2021: evidence is there to exclude its author",
         invariants=("unpunished",),
         swaps=(Swap(conduct, "convicts", lambda engine, peer, evidence: False),),

@@ -138,7 +138,7 @@ MUTANTS: tuple[Mutant, ...] = (
     mutant(
         "S1",
         "hybrid",
-        "every election counts as stable: a committee is drawn from a suffix that may go",
+        "every election counts as stable: a committee is drawn from blocks that may be reorganised",
         source="Pass & Shi 2017 (hybrid consensus), section 4: lambda blocks are cut off; TrueChain",
         invariants=ROTATION,
         swaps=(Swap(SnailChain, "depth_of", _every_depth_is_stable),),
@@ -158,7 +158,7 @@ MUTANTS: tuple[Mutant, ...] = (
     mutant(
         "S2",
         "hybrid",
-        "blocks that a committee orders on top of its day's end are counted into the log",
+        "blocks that a committee orders on top of its day's end are added to the log",
         source="Pass & Shi 2017 (hybrid consensus): the log of a day ends at its stop",
         invariants=(*ROTATION, *PROGRESS),
         swaps=(Swap(Log, "_path", _whole_path),),
@@ -166,7 +166,7 @@ MUTANTS: tuple[Mutant, ...] = (
     mutant(
         "S2b",
         "hybrid",
-        "a committee signs on while its day is closed by force",
+        "a committee keeps signing while its day is closed by force",
         source="ours: where a day may be closed without its committee (HYB-15)",
         invariants=ROTATION,
         swaps=(Swap(Log, "is_cut", _never_cut),),
@@ -182,7 +182,7 @@ MUTANTS: tuple[Mutant, ...] = (
     mutant(
         "S3",
         "hybrid",
-        "miners record only what is final at their own node, so nobody records what arrives at the cut",
+        "miners record only locally final entries, so a proof that arrives at the cut is never recorded",
         source="Pass & Shi 2017 (hybrid consensus), section 4: every honest miner posts the daily log's hash",
         invariants=(*ROTATION, *PROGRESS),
         swaps=(Swap(Log, "proof_for", _own_finals),),
@@ -190,7 +190,7 @@ MUTANTS: tuple[Mutant, ...] = (
     mutant(
         "S3b",
         "hybrid",
-        "a member with a third of the seats takes a block for final though nobody else has a proof",
+        "a member with a third of the seats finalises a block although no other node has a proof",
         source="etcd-io/etcd #14143: a node crashes alone with an entry that it had marked as committed",
         invariants=(*ROTATION, *PROGRESS),
         swaps=(Swap(Log, "_outlives_us", _counts_itself),),
@@ -198,7 +198,7 @@ MUTANTS: tuple[Mutant, ...] = (
     mutant(
         "S3c",
         "hybrid",
-        "the proof of a block is taken from peers only, though the snail chain has it",
+        "the proof of a block is accepted only from peers, although the snail chain has it",
         source="Pass & Shi 2017 (hybrid consensus), section 4: the log is what the snail chain confirms",
         invariants=PROGRESS,
         swaps=(Swap(Log, "_take_recorded", _reads_no_record),),
@@ -207,7 +207,7 @@ MUTANTS: tuple[Mutant, ...] = (
     mutant(
         "S4",
         "hybrid",
-        "a restarted member trusts its clock, which may have stood still with it, and signs for a day that is over",
+        "a restarted member trusts its clock, which may have stopped meanwhile, and signs for a day that is over",
         source="bitcoin/bitcoin #8797: the age of its newest block alone tells a restarted node that it is up to date",
         invariants=(*ROTATION, *PROGRESS),
         swaps=(Swap(Snail, "has_grown", _always_grown),),
@@ -231,7 +231,7 @@ MUTANTS: tuple[Mutant, ...] = (
     mutant(
         "P4",
         "hybrid",
-        "a third of the members is enough, however many seats they have",
+        "the threshold counts members instead of seats",
         source="weighted BFT implementations",
         invariants=("certificates", *SAFETY),
         swaps=(Swap(Day, "__init__", _third_of_heads), Swap(Day, "weigh", _heads)),
@@ -250,7 +250,7 @@ MUTANTS: tuple[Mutant, ...] = (
     mutant(
         "N10b",
         "hybrid",
-        "a fruit may be taken in again",
+        "a fruit may be included twice",
         source="Pass & Shi, PODC 2017 (FruitChains)",
         invariants=("freshness",),
         swaps=(Swap(FruitRules, "_included", _nothing_included),),
@@ -258,7 +258,7 @@ MUTANTS: tuple[Mutant, ...] = (
     mutant(
         "N32",
         "hybrid",
-        "a seat costs less work by fruits that hang from easy blocks",
+        "fruits that hang from easy blocks win seats for less work",
         source="Pass & Shi, PODC 2017 (FruitChains): fairness rests on one difficulty for all fruits",
         invariants=("seats",),
         swaps=(Swap(SnailChain, "_work_of", _same_work),),
@@ -266,7 +266,7 @@ MUTANTS: tuple[Mutant, ...] = (
     mutant(
         "N24",
         "hybrid",
-        "a branch that is too long to be kept while it is weighed is forgotten, however heavy it is",
+        "a branch too long to buffer while its work is summed is discarded, even if it is the heaviest",
         source="the price of bounding parallel branches: Bitcoin Core on 'Chain width expansion' (October 2019)",
         invariants=PROGRESS,
         swaps=(Swap(Branches, "add", _forget_long),),

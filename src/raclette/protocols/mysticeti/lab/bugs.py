@@ -55,7 +55,7 @@ MUTANTS: tuple[Mutant, ...] = (
     mutant(
         "G1",
         "mysticeti",
-        "a restarted replica forgets its last vertex, and says another in that round",
+        "a restarted replica loses its last vertex and equivocates in that round",
         source="MystenLabs/narwhal #115; MystenLabs/sui #18009",
         invariants=(*SAFETY, *PROGRESS),
         swaps=(
@@ -66,7 +66,7 @@ MUTANTS: tuple[Mutant, ...] = (
     mutant(
         "G2",
         "mysticeti",
-        "a restarted replica puts in order again what was in order",
+        "a restarted replica orders vertices again that were already ordered",
         source="MystenLabs/sui #5850",
         invariants=(*SAFETY, *PROGRESS),
         swaps=(Swap(Order, "recollect", _recollect_nothing),),
@@ -74,7 +74,7 @@ MUTANTS: tuple[Mutant, ...] = (
     mutant(
         "G3",
         "mysticeti",
-        "a vertex enters the graph before what it refers to",
+        "a vertex enters the graph before the vertices that it refers to",
         source="MystenLabs/sui #5173",
         invariants=(*SAFETY, *PROGRESS),
         swaps=(Swap(Graph, "missing", lambda self, vertex: []),),
@@ -82,7 +82,7 @@ MUTANTS: tuple[Mutant, ...] = (
     mutant(
         "G4",
         "mysticeti",
-        "a leader's vertex that is certified below a later one is skipped, if a quorum does not certify it",
+        "no indirect decision: a leader's vertex certified below a later one is skipped unless a quorum certifies it",
         source="Babel et al. 2024, section 3: the indirect decision rule",
         invariants=SAFETY,
         swaps=(Swap(Committer, "_seen_from", _skip_early),),
@@ -90,7 +90,7 @@ MUTANTS: tuple[Mutant, ...] = (
     mutant(
         "G5",
         "mysticeti",
-        "a slot that is open does not hold up what comes after it",
+        "an undecided slot does not block later slots",
         source="Babel et al. 2024, section 3: slots are taken in order",
         invariants=SAFETY,
         swaps=(Swap(Committer, "_by_anchor", _pass_over),),
@@ -106,7 +106,7 @@ MUTANTS: tuple[Mutant, ...] = (
     mutant(
         "G7",
         "mysticeti",
-        "vertices follow each other without end, though there is nothing to put in order",
+        "replicas keep proposing vertices although there is nothing to order",
         source="ava-labs/avalanchego #7",
         invariants=PROGRESS,
         swaps=(Swap(Pace, "is_busy", lambda self: True),),
@@ -114,7 +114,7 @@ MUTANTS: tuple[Mutant, ...] = (
     mutant(
         "G8",
         "mysticeti",
-        "a missing vertex is asked of the first replica that refers to it, and not of others that do so later",
+        "a missing vertex is requested only from the first replica that refers to it",
         source="MystenLabs/sui #16256",
         invariants=(*PROGRESS, "pace"),
         swaps=(Swap(Intake, "ask_teller", lambda self, top: None),),

@@ -97,7 +97,7 @@ MUTANTS: tuple[Mutant, ...] = (
     mutant(
         "N1",
         "nakamoto",
-        "the highest branch wins, not the one with most work",
+        "fork choice compares height instead of cumulative work",
         source="Nakamoto 2008, section 4, read literally; Bitcoin compared heights before July 2010",
         invariants=("fork-choice", "liveness"),
         swaps=(Swap(BlockTree, "_best_after", _highest),),
@@ -105,7 +105,7 @@ MUTANTS: tuple[Mutant, ...] = (
     mutant(
         "N2",
         "nakamoto",
-        "difficulty from a window that leaves out the interval before it: time warp",
+        "time warp: the difficulty window omits the interval before it",
         source="Bitcoin's off-by-one in the 2016-block window (bitcoin-dev, August 2018); Verge, April 2018",
         invariants=("difficulty",),
         swaps=(Swap(Asert, "after", _after_window),),
@@ -114,7 +114,7 @@ MUTANTS: tuple[Mutant, ...] = (
     mutant(
         "N3",
         "nakamoto",
-        "a timestamp may be earlier than the median of its ancestors",
+        "timestamps are not checked against the median time past",
         source="Bitcoin's median-time-past rule; Verge, April 2018",
         invariants=("timestamps", "difficulty"),
         swaps=(Swap(rules, "median_time_past", _no_median),),
@@ -122,7 +122,7 @@ MUTANTS: tuple[Mutant, ...] = (
     mutant(
         "N3b",
         "nakamoto",
-        "a timestamp may be in any future",
+        "timestamps have no future limit",
         source="Bitcoin's two-hour bound; Verge, April 2018 (spoofed timestamps)",
         invariants=("timestamps", "difficulty"),
         swaps=(Swap(HeaderRules, "check_time", _any_time),),
@@ -130,7 +130,7 @@ MUTANTS: tuple[Mutant, ...] = (
     mutant(
         "N5",
         "nakamoto",
-        "a draw goes to what was seen last: every honest miner helps a selfish one",
+        "ties go to the block seen last, which favours a selfish miner",
         source="Eyal & Sirer, FC 2014, section 4 (gamma = 1)",
         invariants=("chain-quality", "fork-choice"),
         swaps=(Swap(BlockTree, "_best_after", _latest),),
@@ -138,7 +138,7 @@ MUTANTS: tuple[Mutant, ...] = (
     mutant(
         "N9",
         "nakamoto",
-        "transactions of blocks that a reorganisation takes out are forgotten",
+        "transactions of blocks reverted by a reorganisation do not return to the mempool",
         source="orphaned transactions in longest-chain nodes without a return to the pool",
         invariants=("liveness",),
         swaps=(Swap(TransactionHandler, "head_moved", _forget_returned),),
@@ -146,7 +146,7 @@ MUTANTS: tuple[Mutant, ...] = (
     mutant(
         "N23",
         "nakamoto",
-        "depth and time make a block final, though most of the hash power has left: who was alone stays apart",
+        "blocks become final by depth and time although most hash power has left, so an isolated miner never rejoins",
         source="Bitcoin Cash ABC's rolling 10 block checkpoints, November 2018",
         invariants=("agreement", "liveness"),
         swaps=(Swap(Pace, "is_kept", _any_pace),),
@@ -154,7 +154,7 @@ MUTANTS: tuple[Mutant, ...] = (
     mutant(
         "N30",
         "nakamoto",
-        "the difficulty counts a pause in full, and falls to the least after a night without miners",
+        "solve times are not capped: the difficulty falls to its minimum after a night without miners",
         source="ASERT relative to the parent, without a limit on solve times (zawy12, difficulty-algorithms, issue 49)",
         invariants=("difficulty", "rules"),
         swaps=(Swap(Ema, "_advance", _whole_pause),),
@@ -162,7 +162,7 @@ MUTANTS: tuple[Mutant, ...] = (
     mutant(
         "N31",
         "nakamoto",
-        "negative solve times count as none: alternating timestamps bring the difficulty down",
+        "negative solve times are clamped to zero: alternating timestamps lower the difficulty",
         source="reverse timestamp attack (zawy12, difficulty-algorithms, issues 13 and 30)",
         invariants=("difficulty", "rules"),
         swaps=(Swap(Ema, "_advance", _never_back),),

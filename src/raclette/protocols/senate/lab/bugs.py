@@ -161,7 +161,7 @@ MUTANTS: tuple[Mutant, ...] = (
     mutant(
         "P4",
         "senate",
-        "heads are counted instead of seats",
+        "senators are counted instead of seats",
         source="weighted BFT implementations",
         invariants=SAFETY,
         swaps=(Swap(Voting, "quorum", _quorum_of_heads), Swap(Codec, "_require_quorum", _require_heads)),
@@ -177,7 +177,7 @@ MUTANTS: tuple[Mutant, ...] = (
     mutant(
         "P5",
         "senate",
-        "a later leader proposes freely, and senators let it",
+        "a later leader ignores the lock, and senators accept its proposal",
         source="johnhenry/raijin #8 (view change drops prepared certificates)",
         invariants=SAFETY,
         swaps=(
@@ -207,7 +207,7 @@ MUTANTS: tuple[Mutant, ...] = (
     mutant(
         "R3",
         "senate",
-        "the window for entries stays as genesis has it, however slow the network is",
+        "the entry window does not adapt to network delay",
         source="Dwork, Lynch & Stockmeyer, JACM 1988: delays are bounded, but by nothing that is known in advance",
         invariants=PROGRESS,
         swaps=(Swap(Timers, "learn", lambda self: None),),
@@ -223,7 +223,7 @@ MUTANTS: tuple[Mutant, ...] = (
     mutant(
         "R5",
         "senate",
-        "every seat is drawn alone, so that one holder of a quarter may own more than a third",
+        "seats are drawn independently, so a holder of a quarter of the stake may own more than a third of them",
         source="Liu & Chen, JASA 1998: residual resampling has the smaller variance",
         invariants=(*SAFETY, *PROGRESS),
         swaps=(Swap(seats, "share_seats", _seat_by_seat),),

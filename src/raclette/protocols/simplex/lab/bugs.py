@@ -96,7 +96,7 @@ MUTANTS: tuple[Mutant, ...] = (
     mutant(
         "X1",
         "simplex",
-        "a notarized block is finalized although the timer had run out and the dummy block was voted for",
+        "a notarized block is finalized although the timer had expired and the dummy block was voted for",
         source="Chan & Pass 2023, section 2: finalize only if the timer did not fire",
         invariants=(*SAFETY, *PROGRESS),
         swaps=(Swap(Voting, "may_finalize", _finalize_every_block),),
@@ -136,7 +136,7 @@ MUTANTS: tuple[Mutant, ...] = (
     mutant(
         "X6",
         "simplex",
-        "a proposal is not asked for the notarizations of what it builds on and skips",
+        "the notarizations of a proposal's parent and skipped iterations are not checked",
         source="Chan & Pass 2023, section 2: the parent chain is notarized",
         invariants=SAFETY,
         swaps=(Swap(Voting, "extends_notarized", _extends_anything),),

@@ -69,7 +69,7 @@ MUTANTS: tuple[Mutant, ...] = (
     mutant(
         "P13",
         "pbft",
-        "votes leave before they are on disk",
+        "votes are sent before they are on disk",
         source="aptos-labs/aptos-core #18298",
         invariants=SAFETY,
         swaps=(Swap(Outbound, "promise", _promise_nothing),),

@@ -75,7 +75,7 @@ MUTANTS: tuple[Mutant, ...] = (
     mutant(
         "P9",
         "pbft",
-        "no watermarks: votes are kept for any height, and below a checkpoint nothing is forgotten",
+        "no watermarks: votes are kept for any height, and the log is never truncated at a checkpoint",
         source="Castro & Liskov 1999, 4.3",
         invariants=PROGRESS,
         swaps=(

@@ -97,7 +97,7 @@ MUTANTS: tuple[Mutant, ...] = (
     mutant(
         "P2",
         "pbft",
-        "messages are counted, not distinct senders: a repeated vote passes for another replica's",
+        "messages are counted instead of distinct senders: a repeated vote counts twice",
         source="SaraBaradaran/PBFT, count_logs(); codechain #1236",
         invariants=(*SAFETY, *PROGRESS),
         swaps=(
@@ -116,7 +116,7 @@ MUTANTS: tuple[Mutant, ...] = (
     mutant(
         "T4b",
         "pbft",
-        "COMMIT at f+1 PREPAREs",
+        "a replica sends COMMIT after only f+1 PREPAREs",
         source="CometBFT evidence specification, after T4: precommit without a polka",
         invariants=(*SAFETY, *PROGRESS),
         swaps=(
@@ -127,7 +127,7 @@ MUTANTS: tuple[Mutant, ...] = (
     mutant(
         "H5",
         "pbft",
-        "a certificate with any number of signers counts",
+        "a certificate is accepted with any number of signers",
         source="HotStuff implementations that do not verify the threshold of a QC (Twins' catalogue)",
         invariants=(*SAFETY, *PROGRESS),
         swaps=(Swap(Codec, "_votes", _votes_of_anybody),),

@@ -164,7 +164,7 @@ MUTANTS: tuple[Mutant, ...] = (
     mutant(
         "P6",
         "pbft",
-        "a NEW-VIEW is believed without its quorum of VIEW-CHANGEs",
+        "a NEW-VIEW is accepted without its quorum of VIEW-CHANGEs",
         source="Castro & Liskov 1999, 4.4; boscore/bos #166",
         invariants=(*SAFETY, *PROGRESS),
         swaps=(Swap(ViewChanging, "proves", _believe),),
@@ -213,7 +213,7 @@ MUTANTS: tuple[Mutant, ...] = (
     mutant(
         "H6",
         "pbft",
-        "a second NEW-VIEW for the same view is entered too (>= where > belongs): two votes in one place",
+        "a second NEW-VIEW for the same view is entered too (>= instead of >): two votes for one position",
         source="EspressoSystems/HotShot #3971",
         invariants=(*SAFETY, *PROGRESS),
         swaps=(Swap(ViewChanging, "on_new_view", _on_new_view_again),),
@@ -221,7 +221,7 @@ MUTANTS: tuple[Mutant, ...] = (
     mutant(
         "I2",
         "pbft",
-        "a replica that has prepared a block votes for no other at its height, whatever later views do",
+        "a replica that has prepared a block votes for no other at its height, even in later views",
         source="Saltini, arXiv:1901.07160 (revised IBFT: locks on different blocks); tendermint #1047 (T2)",
         invariants=PROGRESS,
         swaps=(
@@ -243,7 +243,7 @@ MUTANTS: tuple[Mutant, ...] = (
     mutant(
         "P14",
         "pbft",
-        "view timeouts double without a cap and never come down",
+        "view timeouts double without a cap and never decrease",
         source="hyperledger/besu #7642 (a round timer of 4096 s)",
         invariants=PROGRESS,
         swaps=(
@@ -255,7 +255,7 @@ MUTANTS: tuple[Mutant, ...] = (
     mutant(
         "P14b",
         "pbft",
-        "no jump to the view that f+1 others have reached",
+        "a replica does not join the view that f+1 others have reached",
         source="Castro & Liskov 1999, 4.5.2; besu-docs #611",
         invariants=PROGRESS,
         swaps=(Swap(ViewChanging, "_follow_others", _stay_behind),),
@@ -263,7 +263,7 @@ MUTANTS: tuple[Mutant, ...] = (
     mutant(
         "P15",
         "pbft",
-        "the view timer runs before a block is due: an idle network changes its primary over and over",
+        "the view timer runs before a block is due: an idle network keeps changing its primary",
         source="hyperledger/besu #2095, #10917",
         invariants=PROGRESS,
         swaps=(Swap(Timers, "update", _always_impatient),),
