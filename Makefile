@@ -1,4 +1,4 @@
-# `make demo` and `make test` are all a newcomer needs; both set up what is missing first.
+# `make demo` and `make test` install what is missing first, so they work on a fresh checkout.
 .DEFAULT_GOAL := help
 SHELL := /bin/bash
 PYTHON ?= python3
@@ -6,12 +6,12 @@ VENV := .venv
 BIN := $(VENV)/bin
 SEEDS ?= 1000
 PROTOCOL ?= pbft
-# The oldest commit whose networks and folders today's nodes work with.
+# The oldest commit whose nodes and data folders the current code is compatible with.
 FROM ?= 9d743fe
-# Tests, demo and testbed start hundreds of processes: each would compile all it imports anew.
+# Tests, demo and testbed start hundreds of processes: without bytecode files each would recompile its imports.
 unexport PYTHONDONTWRITEBYTECODE
-# Exactly what is locked: without --no-deps pip would resolve it all once more, and meet releases newer than the lock.
-# --no-compile: half the time; what is imported gets compiled then.
+# Install exactly the locked versions: without --no-deps pip would resolve again, and find releases newer than the lock.
+# --no-compile halves the time; modules are compiled on first import.
 INSTALL := $(BIN)/pip install --quiet --disable-pip-version-check --no-deps --no-compile
 COMPILE := uv pip compile -q --no-strip-markers --generate-hashes --no-emit-index-url --no-header --no-annotate --python-version 3.11
 
@@ -35,18 +35,18 @@ $(VENV)/dev.stamp: $(VENV)/run.stamp requirements/dev.txt
 	$(BIN)/pip check
 	touch $@
 
-setup: $(VENV)/run.stamp ## Make .venv with `raclette` on its path
+setup: $(VENV)/run.stamp ## Create .venv and install `raclette` into it
 
-demo: setup ## Five real processes, a crash, a restart, a late joiner; then the same in the simulator
+demo: setup ## Run five node processes with a crash, a restart and a late joiner; then the same in the simulator
 	$(BIN)/raclette demo
 
 test: $(VENV)/dev.stamp ## Run the tests
 	$(BIN)/python -m pytest -n $$(($$(nproc) + 1)) --dist worksteal
 
-long: $(VENV)/dev.stamp ## Run the tests that take long for what they add
+long: $(VENV)/dev.stamp ## Run the slow tests
 	$(BIN)/python -m pytest -m long -n $$(nproc)
 
-check: lint types imports test ## Everything that must be green: lint, types, import rules, tests
+check: lint types imports test ## Run all required checks: lint, types, import rules, tests
 
 lint: $(VENV)/dev.stamp
 	$(BIN)/ruff check .
@@ -58,27 +58,27 @@ types: $(VENV)/dev.stamp
 imports: $(VENV)/dev.stamp
 	$(BIN)/lint-imports --no-cache
 
-pages: $(VENV)/dev.stamp ## Type what README and the pages of docs say, on real networks (PAGE one of them; ALL=1: also what takes minutes)
+pages: $(VENV)/dev.stamp ## Run the commands of README and docs/ on real networks (PAGE selects one page; ALL=1 includes slow commands)
 	RACLETTE_PAGES=$(if $(ALL),all,quick) $(BIN)/python -m pytest -s tests/cli/test_pages_run.py -k "$(PAGE)"
 
-ci: test lint types imports ## What .ci/run runs
+ci: test lint types imports ## Run the checks of .ci/run
 
 format: $(VENV)/dev.stamp ## Format the code
 	$(BIN)/ruff check --fix --quiet . ; $(BIN)/ruff format --quiet .
 
-hunt: setup ## Hunt PROTOCOL (pbft) through SEEDS (1000) schedules of faults, liars and messages, over all cores
+hunt: setup ## Test PROTOCOL (pbft) with SEEDS (1000) random schedules of faults and Byzantine nodes, on all cores
 	$(BIN)/raclette hunt $(PROTOCOL) --seeds $(SEEDS)
 
 mutants: setup ## Plant every known bug in turn: the hunt must find each
 	$(BIN)/raclette mutants
 
-experiments: setup ## Reproduce the papers, about 20 minutes: docs/experiments.md, and a report in build/experiments
+experiments: setup ## Reproduce published results (about 20 minutes); writes docs/experiments.md and a report in build/experiments
 	$(BIN)/python -m raclette.lab.experiments.reference docs/experiments.md build/experiments
 
-matrix: $(VENV)/dev.stamp ## Every protocol with every ledger, simulated and as real processes
+matrix: $(VENV)/dev.stamp ## Test every protocol with every ledger, simulated and as real processes
 	RACLETTE_MATRIX=1 $(BIN)/python -m pytest -q tests/test_matrix.py
 
-kill: $(VENV)/dev.stamp ## Kill a node KILLS (60) times under load: every promise is kept (SEED chooses node and moments)
+kill: $(VENV)/dev.stamp ## Kill a node KILLS (60) times under load and check durability (SEED selects node and times)
 	RACLETTE_KILLS=$(or $(KILLS),60) RACLETTE_SEED=$(or $(SEED),10) $(BIN)/python -m pytest -q -s tests/live/test_kill_node.py
 
 upgrade: $(VENV)/dev.stamp ## Upgrade a running network of commit FROM node by node, with every protocol
@@ -87,41 +87,41 @@ upgrade: $(VENV)/dev.stamp ## Upgrade a running network of commit FROM node by n
 	build/from/venv/bin/pip install --quiet --no-deps --require-hashes -r build/from/requirements/run.txt
 	RACLETTE_FROM=$(CURDIR)/build/from $(BIN)/python -m pytest -q tests/live/test_rolling_upgrade.py
 
-evm-tests: setup ## Ethereum's own cases below FOLDER, on MACHINE (plain); EVERY=20 takes each 20th, ONLY=TEXT those so named
-	$(if $(FOLDER),,$(error FOLDER=/path says where the cases are))$(BIN)/python -m raclette.lab.ethereum "$(FOLDER)" --machine $(or $(MACHINE),plain) --every $(or $(EVERY),1) --only "$(ONLY)"
+evm-tests: setup ## Run Ethereum's test fixtures in FOLDER on MACHINE (plain); EVERY=20 runs every 20th, ONLY=TEXT filters by name
+	$(if $(FOLDER),,$(error set FOLDER=/path to the folder of the fixtures))$(BIN)/python -m raclette.lab.ethereum "$(FOLDER)" --machine $(or $(MACHINE),plain) --every $(or $(EVERY),1) --only "$(ONLY)"
 
-rpc-tests: $(VENV)/dev.stamp ## What Ethereum's nodes have answered, asked of a development chain; FOLDER is a copy of ethereum/execution-apis
-	$(if $(FOLDER),,$(error FOLDER=/path says where the exchanges are))$(BIN)/python tests/dev/exchanges.py "$(FOLDER)" "$(ONLY)"
+rpc-tests: $(VENV)/dev.stamp ## Replay Ethereum's recorded RPC exchanges against a development chain; FOLDER is a copy of ethereum/execution-apis
+	$(if $(FOLDER),,$(error set FOLDER=/path to a copy of ethereum/execution-apis))$(BIN)/python tests/dev/exchanges.py "$(FOLDER)" "$(ONLY)"
 
-evm-fuzz: $(VENV)/dev.stamp ## Both machines, or AGAINST=py-evm, execute blocks that SEEDS (1000) make up, from seed FIRST (0) on, and must agree
+evm-fuzz: $(VENV)/dev.stamp ## Compare the native EVM with the plain one (or AGAINST=py-evm) on random blocks: SEEDS (1000) seeds from FIRST (0)
 	$(BIN)/python -m raclette.lab.ethereum.differential_fuzzing --seeds $(SEEDS) --first $(or $(FIRST),0) --against $(or $(AGAINST),plain) $(if $(FENCE),--fence $(FENCE))
 
-web3-tests: $(VENV)/dev.stamp ## The tests that web3.py has for nodes, on a development chain
+web3-tests: $(VENV)/dev.stamp ## Run web3.py's node tests on a development chain
 	RACLETTE_WEB3=all $(BIN)/python -m pytest tests/web3_modules
 
-contracts: ## Compile anew the contracts that come with Raclette (needs Node.js)
+contracts: ## Recompile the bundled contracts (needs Node.js)
 	npm install --silent --no-save --prefix build/solc solc@0.8.39
 	NODE_PATH=build/solc/node_modules node src/raclette/ledgers/evm/contracts/compile.js
 
-clients: setup ## ethers, viem, Hardhat and Foundry against chains of ours (needs Node.js 22; ONLY="anvil viem" chooses)
+clients: setup ## Test ethers, viem, Hardhat and Foundry against Raclette (needs Node.js 22; ONLY="anvil viem" selects)
 	$(BIN)/python tests/clients/run.py $(ONLY)
 
-browser: $(VENV)/dev.stamp ## Run the explorer's tests in Chromium (as root on Debian it is installed)
+browser: $(VENV)/dev.stamp ## Run the explorer's tests in Chromium (installs it if run as root on Debian)
 	.ci/browser
 
-newest: ## Install into an environment of its own with Python 3.14, and run the demo
+newest: ## Install into a separate environment with Python 3.14, and run the demo
 	.ci/newest
 
-speed: setup ## Measure everything on this machine, which should be idle, and write it to docs/speed.md
+speed: setup ## Run all benchmarks on this machine, which should be idle, and write docs/speed.md
 	mkdir -p build
 	$(BIN)/raclette bench all --json > build/speed.json
 	$(BIN)/python -m raclette.cli.benchmarks.speed_page < build/speed.json > docs/speed.md
 
-bench: setup ## What this machine does, beside the goals; then contracts and RPC
+bench: setup ## Benchmark this machine against the goals; then verification, the EVM and RPC
 	$(BIN)/raclette bench all
 	for name in verify evm rpc; do $(BIN)/raclette bench $$name || exit 1; done
 
-nightly: setup ## What takes hours: limits of a quiet machine, long tests, all pairs of protocol and ledger, upgrades, clients, hunts
+nightly: setup ## Run the checks that take hours, on an idle machine: hostile load, long tests, matrix, upgrades, clients, hunts
 	$(BIN)/raclette bench hostile --seconds 10
 	$(MAKE) --keep-going long kill matrix upgrade browser newest nightly-clients nightly-hunts
 
@@ -132,24 +132,24 @@ nightly-hunts: setup
 	names=$$($(BIN)/python -c 'from raclette import PROTOCOLS; print(*PROTOCOLS)') && for name in $$names; do \
 		$(BIN)/raclette hunt $$name --minutes $(or $(MINUTES),10) || exit 1; done
 
-protobuf: $(VENV)/dev.stamp ## Generate the protobuf code anew
+protobuf: $(VENV)/dev.stamp ## Regenerate the protobuf code
 	$(INSTALL) --require-hashes -r requirements/protobuf.txt
 	cd src && for file in $$(find raclette -name '*.proto' | sort); do \
 		../$(BIN)/python -m grpc_tools.protoc -I. --python_out=. --pyi_out=. $$file && \
 		echo "# sha256 of the .proto: $$(sha256sum < $$file | cut -c-64)" >> $${file%.proto}_pb2.py || exit 1; done
 
-docs: $(VENV)/dev.stamp ## Generate the reference pages and README's first picture anew
+docs: $(VENV)/dev.stamp ## Regenerate the reference pages and README's first picture
 	$(BIN)/python -m raclette.rpc.reference > docs/rpc.md
 	$(BIN)/python -m raclette.live.wire_page > spec/network.md
 	$(BIN)/python examples/draw_a_crash.py docs/img/pbft-crash.svg
 	RACLETTE_WRITE_DOCS=1 $(BIN)/python -m pytest tests/cli/test_cli_reference.py tests/live/test_config.py tests/lab/test_scenario_docs.py -k current
 
-pictures: setup ## Take the picture of a run in the browser anew (needs Chromium)
+pictures: setup ## Retake the screenshot of a run in the browser (needs Chromium)
 	mkdir -p build && $(BIN)/raclette sim nakamoto-selfish --page build/run.html
 	chromium --headless --no-sandbox --disable-gpu --hide-scrollbars --window-size=1200,1340 \
 		--screenshot=docs/img/film.png "file://$(CURDIR)/build/run.html#350.14792"
 
-requirements: ## Resolve requirements/*.in anew (needs uv)
+requirements: ## Regenerate the lock files from requirements/*.in (needs uv)
 	$(COMPILE) requirements/run.in -o requirements/run.txt
 	$(COMPILE) -c requirements/run.txt requirements/lab.in -o requirements/lab.txt
 	for name in dev protobuf pip; do $(COMPILE) requirements/$$name.in -o requirements/$$name.txt || exit 1; done

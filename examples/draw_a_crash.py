@@ -1,7 +1,7 @@
 """Draw what PBFT does when its primary loses power. Usage: python examples/draw_a_crash.py [picture.svg]
 
 Replica 0 is the primary. It loses power, and with it whatever its disk had not synced; the others change the view.
-Then it comes back from its own disk and fetches what it missed. The picture in the README was drawn by this.
+Then it restarts from its own disk and fetches the blocks that it missed. This script draws the README's picture.
 """
 
 import sys

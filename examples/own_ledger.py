@@ -24,7 +24,7 @@ class Guestbook:
         self.chain_id = chain_id
 
     def genesis(self, alloc):
-        return genesis_roll(alloc)  # the nodes that vote, where the protocol asks for them
+        return genesis_roll(alloc)  # the validator registry, for protocols that need one
 
     def decode(self, raw):
         try:

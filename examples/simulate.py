@@ -1,4 +1,4 @@
-"""Run a network in virtual time and look at what happened. Usage: python examples/simulate.py [seed]"""
+"""Run a network in virtual time and print its report. Usage: python examples/simulate.py [seed]"""
 
 import sys
 

@@ -10,7 +10,7 @@ On several machines, with a tracker on babylon1:
     python examples/voting.py --tracker babylon1:7044 --be-tracker      # on babylon1
     python examples/voting.py ann --listen 0.0.0.0:7045 --tracker babylon1:7044
 
-The rule is the program's: one vote for each voter id, for one of the choices. Voter ids are not authenticated.
+This program defines the rule: one vote for each voter id, for one of the choices. Voter ids are not authenticated.
 For votes signed with enrolled keys see `raclette vote` and the ledger `poll`.
 """
 
@@ -85,12 +85,12 @@ class VotingMachine:
 
 def main() -> None:
     """Read the arguments, connect and vote."""
-    parser = argparse.ArgumentParser(description="Vote together with the others who run this program.")
+    parser = argparse.ArgumentParser(description="Vote in an election shared by all instances of this program.")
     parser.add_argument("name", nargs="?", default="me", help="your name among the peers")
     parser.add_argument("peer", nargs="?", default="", metavar="HOST:PORT", help="a peer to join")
     parser.add_argument("--listen", default="127.0.0.1:0", metavar="HOST:PORT", help="default: %(default)s")
     parser.add_argument("--tracker", default="", metavar="HOST:PORT", help="a tracker that knows the peers")
-    parser.add_argument("--be-tracker", action="store_true", help="be that tracker, until Enter is pressed")
+    parser.add_argument("--be-tracker", action="store_true", help="run as that tracker until Enter is pressed")
     options = parser.parse_args()
     if options.be_tracker:
         _, _, port = options.tracker.rpartition(":")

@@ -1,4 +1,4 @@
-"""The ledger keeps its contract, and replicas agree on it. In this folder: pytest"""
+"""Tests that the ledger passes its exam and that replicas agree on it. Run `pytest` in this folder."""
 
 from raclette import SimConfig, simulate
 from raclette.exams.ledgers import examine

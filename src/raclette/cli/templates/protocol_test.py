@@ -1,4 +1,4 @@
-"""The protocol keeps its contract, and replicas agree although one crashes. In this folder: pytest"""
+"""Tests that the protocol passes its exam and that replicas agree despite a crash. Run `pytest` in this folder."""
 
 from raclette import SimConfig, simulate
 from raclette.exams.protocols import examine

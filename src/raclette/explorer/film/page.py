@@ -55,7 +55,7 @@ class Film:
 
 
 # Script files in dependency order.
-SCRIPT = ("run", "map", "lines", "chain", "time", "hands")
+SCRIPT = ("run", "map", "lines", "chain", "time", "input")
 
 
 def draw_film(film: Film) -> str:

@@ -87,7 +87,7 @@ function drawTree(place, who, time, width) {
   }
 }
 
-// A pan, filled by the part of the nodes that have it on their branch.
+// A block, filled by the share of the nodes that have it on their branch.
 function drawBlock(each, {x, y, share, knows, final, head}) {
   const maker = each.maker >= 0 ? actors[each.maker].name : "";
   const group = element("g", {

@@ -1,6 +1,6 @@
 // Space-time diagram of the messages: time runs to the right, every node is a line.
 
-const AHEAD = 0.35;  // the part of the picture that is still to come
+const AHEAD = 0.35;  // the share of the diagram that lies in the future
 const MARGIN = actors.every(actor => actor.name.startsWith("node ")) ? 44 : 112;
 
 function scaleOf(width) {
@@ -101,7 +101,7 @@ function drawArrows(pen, arrows, x, y) {
   pen.globalAlpha = 1;
 }
 
-// New heads, with their numbers; a rim says that they are final.
+// New heads, with their numbers; a rim marks final ones.
 function drawDiscs(pen, {from, to, x, y, row}) {
   const [start, end] = [clock.time(from), clock.time(to)];
   const radius = Math.min(11, row * 0.36);

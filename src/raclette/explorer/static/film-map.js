@@ -1,4 +1,4 @@
-// The nodes, and messages under way between them.
+// Map of the nodes and of the messages in flight between them.
 
 // Positions of well-known regions, as fractions of the map's width and height.
 const WORLD = {
@@ -7,7 +7,7 @@ const WORLD = {
 };
 const crowded = actors.length > ALONE_MAX || actors.some(actor => actor.size > 1);
 
-// A canvas as sharp as the screen; returns its drawing context and size.
+// Scales a canvas to the device's pixel ratio; returns its drawing context and size.
 function prepare(canvas) {
   const {clientWidth: width, clientHeight: height} = canvas;
   const ratio = devicePixelRatio || 1;
@@ -38,7 +38,7 @@ function roundAbout(across, down, count) {
   return Object.assign(angles, {distance});
 }
 
-// The middle of each actor, its radius, and the dots that stand for its nodes.
+// The centre of each actor, its radius, and the dots that represent its nodes.
 function arrange(width, height) {
   const order = actors.map((_, number) => number);
   if (!crowded) {
@@ -62,7 +62,7 @@ function arrange(width, height) {
     const [x, y] = known ? WORLD[region] : regions.length === 1 ? [0.5, 0.5] : [0.5 + 0.32 * Math.cos(angle), 0.5 + 0.3 * Math.sin(angle)];
     return {x: x * width, y: y * height, radius: Math.max(14, scale * Math.sqrt(sizes[i])), size: sizes[i], used: 0, name: region};
   });
-  const dot = cluster => {  // as the seeds of a sunflower
+  const dot = cluster => {  // a golden-angle spiral
     const away = cluster.radius * Math.sqrt((cluster.used + 0.5) / cluster.size);
     const angle = cluster.used++ * 2.39996;
     return [cluster.x + away * Math.cos(angle), cluster.y + away * Math.sin(angle)];
@@ -123,7 +123,7 @@ function drawMessage(pen, each, place) {
   const colour = film.roles[each.role].colour;
   const way = Math.min(1, (place - each.start) / (each.stop - each.start));
   const part = each.lost ? way * 0.55 : way;
-  // Two that talk to each other keep to their right.
+  // Bend each path to its right, so that opposite directions do not overlap.
   const bend = crowded ? 0 : 0.07;
   const [middleX, middleY] = [(from.x + to.x) / 2 + bend * (from.y - to.y), (from.y + to.y) / 2 + bend * (to.x - from.x)];
   const at = t => [
@@ -235,7 +235,7 @@ function drawDots(pen, number, time) {
   }
 }
 
-// A ring goes out from where a block is made.
+// An expanding ring marks the node that made a block.
 const born = blocks.slice(1).filter(block => block.maker >= 0).sort((a, b) => a.born - b.born);
 function drawBirths(pen, place, time) {
   for (let i = upTo(born, time, block => block.born) - 1; i >= 0; i--) {

@@ -1,16 +1,16 @@
-// Plays a run: the nodes with their messages under way, the same as lines in time, and the chain as each node has it.
-// Everything it shows lies in the page; text from it is only ever set as text.
+// Data model of the film, shared by the map, the space-time diagram and the block tree.
+// All data is embedded in the page. Its strings are inserted only as text, never as HTML.
 "use strict";
 
 const film = JSON.parse(document.getElementById("film").textContent);
 const $ = id => document.getElementById(id);
 const calm = matchMedia("(prefers-reduced-motion: reduce)");
 const [DETAIL, STEP, TURN, BROKEN] = [0, 1, 2, 3];
-const [VOTE, PROMISE] = [2, 3];  // places among film.roles
+const [VOTE, PROMISE] = [2, 3];  // indexes into film.roles
 const SPEEDS = [0.25, 0.5, 1, 2, 5, 20, 100];
-const ALONE_MAX = 40;  // more nodes than this are dots in a crowd
+const ALONE_MAX = 40;  // more nodes than this are drawn as clusters of dots
 
-// Rows whose first number is the time that has passed since the row before.
+// Decodes rows whose first number is the time since the previous row.
 function unpack(rows) {
   let time = 0;
   return rows.map(([passed, ...rest]) => [time += passed, ...rest]);
@@ -27,7 +27,7 @@ function upTo(list, value, key = each => each) {
   return low;
 }
 
-// What something was at any time.
+// A value's history, for lookup by time.
 class Track {
   constructor(first) {
     this.first = first;
@@ -56,12 +56,12 @@ for (const [time, actor, block, counts] of unpack(film.heads)) {
 const finalOf = actors.map(() => new Track(0));
 for (const [time, actor, block] of unpack(film.finals)) finalOf[actor].add(time, block);
 
-// [block, so many of the actor's nodes] for each head at that time.
+// [block, number of the actor's nodes] for each head at that time.
 const headsAt = (actor, time) => headsOf[actor].at(time) || [[0, actors[actor].size]];
 const mainHead = (actor, time) => headsAt(actor, time).reduce((best, each) => each[1] > best[1] ? each : best)[0];
 
 const messages = [];
-const votes = new Map();  // by block: who voted and promised, and when
+const votes = new Map();  // by block: the nodes that voted and committed, and when
 for (const [sent, from, role, block, heard, lost, passedOn] of unpack(film.said)) {
   for (let i = 0; i < heard.length; i += 2) messages.push({number: messages.length, sent, there: sent + heard[i + 1], from, to: heard[i], role, block});
   for (const to of lost) messages.push({number: messages.length, sent, there: sent + film.unit, from, to, role, block, lost: true});
@@ -116,7 +116,7 @@ const clock = new Clock([
   ...headsOf.flatMap(track => track.times), ...steps.filter(step => step.weight > DETAIL).map(step => step.time),
 ].filter(time => time <= film.end), film.unit);
 
-// Messages by the units of film time in which they are under way.
+// Messages by the units of film time in which they are in flight.
 const underWay = Array.from({length: Math.ceil(clock.end) + 1}, () => []);
 for (const each of messages) {
   each.start = clock.place(each.sent);
@@ -145,7 +145,7 @@ const thinned = film.roles.map((_, role) => {
   return Math.ceil(most / ARROWS_MAX) || 1;
 });
 
-// Where each block stands: what most nodes end up with in lane 0, every other branch in the first lane with room.
+// Block layout: the branch that most nodes end on is in lane 0, every other branch in the first free lane.
 {
   const counts = new Map();
   actors.forEach((actor, number) => {

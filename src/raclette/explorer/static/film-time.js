@@ -2,15 +2,15 @@
 
 const turns = steps.filter(step => step.weight >= TURN);
 let place = 0;  // in film time
-let cursor = 0;  // the step that is told
+let cursor = 0;  // the step being narrated
 let playing = false;
 let until = null;  // a step at which to stop
 let speed = 1;
 let last = 0;
 let drewChains = 0;
-let coming = 0;  // the picture that the browser will ask for
+let coming = 0;  // the pending animation frame
 
-// Virtual time, as exactly as it matters in a run of this length.
+// Formats virtual time, with a precision that suits the length of the run.
 function written(time) {
   const seconds = time / 1e6;
   if (film.end < 1e8) return `${seconds.toFixed(film.end < 1e7 ? 4 : 3)} s`;
@@ -26,7 +26,7 @@ function draw() {
   const time = clock.time(place);
   drawMap(place, time);
   drawLines(place, time);
-  // What changes faster than one can read need not be drawn for each picture.
+  // Parts that change too fast to read are not redrawn for every frame.
   if (!playing || speed <= 2 || performance.now() - drewChains > 150) {
     drawChains(time);
     drewChains = performance.now();
@@ -70,7 +70,7 @@ function play(on) {
 function frame(now) {
   if (!playing) return;
   const passed = Math.min(0.1, (now - last) / 1000);
-  if (calm.matches && until === null) {  // from step to step, and nothing moves
+  if (calm.matches && until === null) {  // reduced motion: jump from step to step
     coming = requestAnimationFrame(frame);
     if (now - last < 1800 / speed) return;
     last = now;
@@ -90,7 +90,7 @@ function frame(now) {
   coming = requestAnimationFrame(frame);
 }
 
-// Straight to a step, or to a moment of film time.
+// Jumps to a step, or to a moment of film time.
 function goTo(number) {
   cursor = number;
   place = clock.place(steps[number].time);

@@ -1,4 +1,4 @@
-// Hands what a page has prepared to a wallet in this browser, which asks its owner before it signs anything.
+// Sends a page's prepared transaction to a browser wallet, which asks the user before it signs.
 "use strict";
 
 const UNKNOWN_CHAIN = 4902;
@@ -36,7 +36,7 @@ async function send({to, input, chain, value}, wallet) {
   const isThere = async () => Number(await wallet.request({method: "eth_chainId"})) === Number(chain);
   if (!await isThere()) {
     await turnTo(wallet, chainId);
-    // Coins would leave another chain's account.
+    // On the wrong chain the transaction would spend that chain's coins.
     if (!await isThere()) throw new Error("the wallet did not switch to chain " + chain);
   }
   return wallet.request({method: "eth_sendTransaction", params: [{from, to, data: input, value: value || "0x0"}]});
@@ -47,7 +47,7 @@ async function turnTo(wallet, chainId) {
   try {
     return await change();
   } catch (error) {
-    // Wallets word this in their own ways, and some hide the code within another error.
+    // Wallets report this error differently, and some nest its code in another error.
     const code = error.code === UNKNOWN_CHAIN || error.data?.originalError?.code === UNKNOWN_CHAIN;
     if (!code && !/unrecogni[sz]ed chain|not connected to the requested chain|add(ing)? the chain/i.test(error.message)) throw error;
   }
@@ -55,10 +55,10 @@ async function turnTo(wallet, chainId) {
     chainId,
     chainName: "Raclette " + parseInt(chainId, 16),
     nativeCurrency: {name: "coin", symbol: "COIN", decimals: 18},
-    // The node answers one level above its explorer.
+    // The node's RPC endpoint is the parent path of the explorer.
     rpcUrls: [new URL(document.querySelector(".brand").href + "/..", location.origin).href],
   }]});
-  // Some wallets add a chain without turning to it.
+  // Some wallets add a chain without switching to it.
   if (await wallet.request({method: "eth_chainId"}) !== chainId) await change();
 }
 

@@ -6,15 +6,14 @@ interface Token {
     function transferFrom(address from, address to, uint256 value) external returns (bool);
 }
 
-/// Two tokens, each for the other, without a seller: the contract has a heap of both, and keeps the product of the two
-/// heaps. The smaller a heap gets, the more of the other token one has to give for what is left, so there is always a
-/// price.
+/// A constant-product exchange of two tokens. It holds a reserve (heap) of each and keeps their product constant: the
+/// smaller a reserve, the higher that token's price, so a reserve never runs out.
 ///
-/// The heaps belong to those who filled them, by shares. The fee stays in the heaps, and so is theirs.
+/// Depositors own the reserves in proportion to their shares. Fees stay in the reserves, and so go to the depositors.
 contract Exchange {
     address public immutable first;
     address public immutable second;
-    /// What is for sale. Tokens that somebody just sends here are not.
+    /// The reserves. Tokens transferred directly to this contract do not count.
     uint256 public firstHeap;
     uint256 public secondHeap;
 
@@ -31,7 +30,7 @@ contract Exchange {
         second = second_;
     }
 
-    /// What `amount` of one token brings of the other. The fee is 3 in 1000.
+    /// Return how much of the other token `amount` of the given one buys. The fee is 3 in 1000.
     function quote(address given, uint256 amount) public view returns (uint256) {
         require(given == first || given == second, "not sold here");
         (uint256 there, uint256 other) = given == first ? (firstHeap, secondHeap) : (secondHeap, firstHeap);
@@ -40,8 +39,8 @@ contract Exchange {
         return amount * 997 * other / (there * 1000 + amount * 997);
     }
 
-    /// Give `amount` of one token, which you have approved, for at least `least` of the other. Others may trade between
-    /// your look at the price and your trade: you get less then, or keep what you have if it would be below `least`.
+    /// Swap `amount` of one token, which must be approved, for at least `least` of the other. Other trades may move the
+    /// price after a quote; the swap reverts if it would return less than `least`.
     function swap(address given, uint256 amount, uint256 least) external returns (uint256 received) {
         received = quote(given, amount);
         require(received >= least, "the price has moved");
@@ -57,14 +56,15 @@ contract Exchange {
         emit Swap(msg.sender, given, amount, received);
     }
 
-    /// Buy `shares` with both tokens, at most so much of each. Whoever comes first gives all that, and sets the price.
+    /// Buy `shares` with both tokens, up to a maximum of each. The first depositor pays both maximums, and so sets
+    /// the price.
     function deposit(uint256 shares, uint256 mostFirst, uint256 mostSecond) external {
         (uint256 ofFirst, uint256 ofSecond) = (mostFirst, mostSecond);
         if (totalShares == 0) {
-            // A share is worth at least one of each, on average: those who come later can say what they mean to pay.
+            // A share is worth at least one unit of each (geometric mean), so later deposits can be sized precisely.
             require(shares > 0 && shares * shares <= ofFirst * ofSecond, "too many shares, or none");
         } else {
-            // Rounded up: nobody buys below the price.
+            // Round up, so that shares are never sold below their value.
             ofFirst = firstHeap * shares / totalShares + 1;
             ofSecond = secondHeap * shares / totalShares + 1;
             require(ofFirst <= mostFirst && ofSecond <= mostSecond, "the price has moved");
@@ -78,7 +78,7 @@ contract Exchange {
         emit Deposit(msg.sender, shares, ofFirst, ofSecond);
     }
 
-    /// Give shares back for your part of both heaps.
+    /// Redeem shares for their part of both reserves.
     function withdraw(uint256 shares) external {
         require(shares > 0 && shares <= sharesOf[msg.sender], "more shares than you have, or none");
         uint256 ofFirst = firstHeap * shares / totalShares;

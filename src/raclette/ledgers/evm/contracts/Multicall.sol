@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: MIT
 pragma solidity ^0.8.20;
 
-/// Many questions in one: libraries look for it at 0xcA11bde05977b3631167028862bE2a173976CA11, on every chain, and know
-/// its functions as those of Multicall3 (github.com/mds1/multicall3).
+/// Batches many calls into one. Libraries expect it at 0xcA11bde05977b3631167028862bE2a173976CA11 on every chain,
+/// with the functions of Multicall3 (github.com/mds1/multicall3).
 contract Multicall {
     struct Call {
         address target;

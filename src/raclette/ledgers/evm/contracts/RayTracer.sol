@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: MIT
 pragma solidity ^0.8.20;
 
-/// Paints three mirroring balls on a chequered floor: arithmetic, for `raclette bench evm`. Contracts have no
-/// fractions, so all lengths are counted in millionths.
+/// Renders three reflective spheres on a chequered floor: an arithmetic workload for `raclette bench evm`. Lengths are
+/// fixed-point numbers, in millionths.
 contract RayTracer {
     int256 private constant ONE = 1e6;
 
@@ -12,7 +12,7 @@ contract RayTracer {
         int256 z;
     }
 
-    /// The picture row by row, one byte for each dot: 0 is black, 255 white.
+    /// Return the image row by row, one byte for each pixel: 0 is black, 255 white.
     function paint(uint256 width, uint256 height) external pure returns (bytes memory dots) {
         dots = new bytes(width * height);
         for (uint256 i = 0; i < dots.length; i++) {
@@ -23,7 +23,7 @@ contract RayTracer {
         }
     }
 
-    /// How much light comes to this place from where one looks, after up to so many mirrors.
+    /// Return the brightness of the ray from `place` in direction `way`, with up to `mirrors` reflections.
     function look(Vector memory place, Vector memory way, uint256 mirrors) private pure returns (int256) {
         int256 nearest = type(int256).max;
         Vector memory centre;
@@ -41,18 +41,18 @@ contract RayTracer {
         return (light + 2 * look(place, unit(add(way, outwards, -2 * dot(way, outwards))), mirrors - 1)) / 3;
     }
 
-    /// How far away the ball around `centre`, whose radius is one, is met; the greatest number if it is not.
+    /// Return the distance at which the ray hits the unit sphere around `centre`; the maximum int256 if it misses.
     function meet(Vector memory place, Vector memory way, Vector memory centre) private pure returns (int256) {
         Vector memory there = add(centre, place, -ONE);
         int256 along = dot(there, way);
         int256 inside = ONE - dot(there, there) + along * along / ONE;
         if (inside <= 0) return type(int256).max;
         int256 distance = along - root(inside);
-        // A ray that comes from this ball is still very near.
+        // Ignore the hit at the origin of a ray that this sphere reflected.
         return distance > ONE / 1000 ? distance : type(int256).max;
     }
 
-    /// The floor, one below the eye, or the sky.
+    /// Return the brightness of the floor, one unit below the camera, or of the sky.
     function background(Vector memory place, Vector memory way) private pure returns (int256) {
         if (way.y >= -ONE / 50) return (ONE + way.y) / 2;
         Vector memory floor = add(place, way, (place.y + ONE) * ONE / -way.y);
@@ -68,13 +68,13 @@ contract RayTracer {
         return (a.x * b.x + a.y * b.y + a.z * b.z) / ONE;
     }
 
-    /// The same way, with length one.
+    /// Return the vector scaled to length one.
     function unit(Vector memory a) private pure returns (Vector memory) {
         int256 length = root(dot(a, a));
         return Vector(a.x * ONE / length, a.y * ONE / length, a.z * ONE / length);
     }
 
-    /// Square root, by Heron's method: the middle of a guess and what it lacks is a better guess.
+    /// Return the square root, by Heron's method.
     function root(int256 a) private pure returns (int256 guess) {
         guess = a + ONE;
         for (int256 next = guess / 2 + 1; next < guess; next = (guess + a * ONE / guess) / 2) guess = next;

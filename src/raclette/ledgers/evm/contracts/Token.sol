@@ -1,19 +1,18 @@
 // SPDX-License-Identifier: MIT
 pragma solidity ^0.8.20;
 
-/// Money of one's own, as wallets and exchanges expect it (ERC-20). A token is a table of who has how much, and nothing
-/// else: whoever sends some changes two numbers in it.
+/// An ERC-20 token: a table of balances, in which a transfer changes two entries.
 contract Token {
     string public name;
     string public symbol;
-    /// For people only: they see 1 where the table has 10**18.
+    /// For display only: wallets show 1 for a balance of 10**18.
     uint8 public constant decimals = 18;
-    /// Who made this contract, and alone can make more of the token.
+    /// The account that deployed this contract; only it can mint.
     address public immutable owner = msg.sender;
 
     uint256 public totalSupply;
     mapping(address holder => uint256 amount) public balanceOf;
-    /// What others may take, and the holder has allowed: an exchange, for example, takes what it sells.
+    /// The amount that a holder allows a spender, such as an exchange, to transfer.
     mapping(address holder => mapping(address spender => uint256 amount)) public allowance;
 
     event Transfer(address indexed from, address indexed to, uint256 value);
@@ -24,7 +23,7 @@ contract Token {
         symbol = symbol_;
     }
 
-    /// Make `value` more of the token. The event says that it came from nobody.
+    /// Create `value` new tokens. The event names the zero address as the sender.
     function mint(address to, uint256 value) external {
         require(msg.sender == owner, "only the owner mints");
         totalSupply += value;
@@ -37,7 +36,7 @@ contract Token {
         return true;
     }
 
-    /// Let `spender` take up to `value` from you, in as many steps as it likes. The greatest number means: without end.
+    /// Allow `spender` to transfer up to `value` of the caller's tokens in total. The maximum uint256 means unlimited.
     function approve(address spender, uint256 value) external returns (bool) {
         allowance[msg.sender][spender] = value;
         emit Approval(msg.sender, spender, value);

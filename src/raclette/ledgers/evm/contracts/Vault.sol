@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: MIT
 pragma solidity ^0.8.20;
 
-/// Keeps ether for everybody. CarelessVault does so, too, with two lines in the wrong order.
+/// Holds ether deposits, and is safe against reentrancy. CarelessVault has two of its lines in the wrong order.
 contract Vault {
     mapping(address holder => uint256 amount) public balanceOf;
 
@@ -12,7 +12,7 @@ contract Vault {
     function withdraw() external {
         uint256 amount = balanceOf[msg.sender];
         require(amount > 0, "you have nothing here");
-        // First the table, then the money: whoever calls withdraw again while it is sent has nothing here any more.
+        // Clear the balance before sending, so that a reentrant call finds nothing to withdraw.
         balanceOf[msg.sender] = 0;
         (bool taken, ) = msg.sender.call{value: amount}("");
         require(taken, "not taken");

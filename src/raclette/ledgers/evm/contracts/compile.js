@@ -4,11 +4,11 @@ const path = require("path");
 const solc = require("solc");
 
 const settings = {
-  // The oldest rules that all of them run by, so that they run by all newer ones, too.
+  // The oldest fork that supports all contracts, so that they run on every newer one too.
   evmVersion: "london",
   optimizer: { enabled: true, runs: 200 },
   viaIR: true,
-  // Not in the code: a digest of what is in the JSON file anyway.
+  // Omit the metadata digest from the bytecode; the JSON file holds the source.
   metadata: { appendCBOR: false },
   outputSelection: { "*": { "*": ["abi", "evm.bytecode.object"] } },
 };
