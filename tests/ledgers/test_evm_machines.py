@@ -12,7 +12,7 @@ from raclette.lab.ethereum.guard_pages import SIDES, fence
 from raclette.lab.ethereum.programs import plot_of
 from raclette.lab.workers import Died, Workers
 from raclette.ledgers.evm.forks import Fork
-from raclette.ledgers.evm.native import memory_pool as workshop
+from raclette.ledgers.evm.native import memory_pool
 from raclette.ledgers.evm.native.regions import Region
 from raclette.ledgers.evm.opcodes import Op
 from raclette.primitives.randomness import Random
@@ -65,7 +65,7 @@ def test_shrinker_minimises_a_failing_block():
 
 def _create_deeply(gas):
     fence("after")
-    workshop.CHUNK_BYTES = 2**20  # or want of room for codes has the journal enlarged, too
+    memory_pool.CHUNK_BYTES = 2**20  # or want of room for codes has the journal enlarged, too
     world = World("native")
     code = "CODESIZE 0 0 CODECOPY CODESIZE 0 0 CREATE POP 1 0 RETURN"
     return world.run(code, gas=gas).succeeded

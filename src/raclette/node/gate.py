@@ -16,7 +16,7 @@ from raclette.engine.contract import Engine
 from raclette.engine.message import Message, carries_block
 from raclette.engine.vote_counting import CountsVotes
 from raclette.gossip.events import Topic, Verb
-from raclette.node import frame_splitting as portions
+from raclette.node import frame_splitting
 from raclette.node.decode_cache import DecodeMemo
 from raclette.node.host import Parcel
 from raclette.node.sync import (
@@ -92,7 +92,7 @@ class NodeGate:
 
     def cut(self, frame: bytes) -> Sequence[bytes]:
         """Split a large frame into equivalent smaller ones."""
-        return portions.cut(frame)
+        return frame_splitting.cut(frame)
 
     def open(self, frame: bytes, verifier: Verifier) -> Parcel:
         """Decode and verify. Raises PeerFault."""

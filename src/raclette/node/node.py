@@ -25,6 +25,7 @@ from raclette.gossip.machine import Gossip
 from raclette.ledgers import ledger_of
 from raclette.node import (
     answer_rate_limit,
+    block_batching,
     block_reassembly,
     engine_effects,
     gossip_handler,
@@ -32,10 +33,9 @@ from raclette.node import (
     idle,
     sync_handler,
     transactions,
+    vote_relay,
     wire,
 )
-from raclette.node import block_batching as gathering
-from raclette.node import vote_relay as bridge
 from raclette.node.answer_rate_limit import LOOKUP_BYTES, AnswerRateLimit
 from raclette.node.block_batching import BlockBatching
 from raclette.node.blocks import BlockHandler
@@ -158,9 +158,9 @@ class Node:
             transactions.OWNER: self.transactions.fired,
             block_reassembly.OWNER: self.blocks.fired,
             sync_handler.OWNER: self.sync.fired,
-            bridge.OWNER: self.bridge.fired,
+            vote_relay.OWNER: self.bridge.fired,
             idle.OWNER: self.idle.fired,
-            gathering.OWNER: self.gathering.fired,
+            block_batching.OWNER: self.gathering.fired,
             engine_effects.SEALING: self._engine_driver.begin_sealing,
             answer_rate_limit.OWNER: self._serve_due,
         }

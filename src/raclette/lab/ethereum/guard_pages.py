@@ -8,7 +8,7 @@ import mmap
 from collections.abc import Callable
 from functools import partial
 
-from raclette.ledgers.evm.native import memory_pool as workshop
+from raclette.ledgers.evm.native import memory_pool
 from raclette.ledgers.evm.native.layout import STEP_BYTES
 from raclette.ledgers.evm.native.regions import Region
 
@@ -22,9 +22,9 @@ _allot_usual = Region.allot
 
 def fence(side: str) -> None:
     """Put a guard page directly "before" or "after" each new region, in this process and its children."""
-    workshop.idle.clear()
-    workshop.LINE_BYTES = workshop.CHUNK_BYTES = workshop.INDEX_BYTES = 2 * STEP_BYTES
-    workshop.SPARE_BYTES = STEP_BYTES
+    memory_pool.idle.clear()
+    memory_pool.LINE_BYTES = memory_pool.CHUNK_BYTES = memory_pool.INDEX_BYTES = 2 * STEP_BYTES
+    memory_pool.SPARE_BYTES = STEP_BYTES
     protect = ctypes.CDLL(None, use_errno=True).mprotect
     Region.allot = staticmethod(partial(_allot, side, protect))  # type: ignore[method-assign]
 

@@ -7,7 +7,7 @@ but cannot send what no honest node would sign. A peer of both twins receives th
 from collections.abc import Collection
 
 from raclette.chain.ledger import Transaction
-from raclette.node import vote_relay as bridge
+from raclette.node import vote_relay
 from raclette.node.host import (
     CancelTimer,
     Connected,
@@ -28,7 +28,7 @@ from raclette.sim.liars.contract import LiarContext, LiarKind
 
 _MARKS = ("a/", "b/")
 # After which a node says what links it lacks.
-_BRIDGE = f"{bridge.OWNER}/{bridge.TIMER}"
+_BRIDGE = f"{vote_relay.OWNER}/{vote_relay.TIMER}"
 
 
 class Twins:

@@ -6,7 +6,7 @@ from typing import Any
 from raclette.chain.header import Header
 from raclette.lab.mutants.contract import Mutant
 from raclette.lab.mutants.planting import PROGRESS, SAFETY, Swap, mutant
-from raclette.node import peer_penalties as conduct
+from raclette.node import peer_penalties
 from raclette.primitives.rlp import Item, as_bytes, bytes_to_int
 from raclette.primitives.signing import SIGNATURE_BYTES
 from raclette.protocols.committee import Committee, Votes
@@ -164,6 +164,6 @@ MUTANTS: tuple[Mutant, ...] = (
         "two conflicting votes only add to their author's penalty and do not convict it",
         source="Sheng et al., BFT Protocol Forensics, CCS 2021: evidence is there to exclude its author",
         invariants=("unpunished",),
-        swaps=(Swap(conduct, "convicts", lambda engine, peer, evidence: False),),
+        swaps=(Swap(peer_penalties, "convicts", lambda engine, peer, evidence: False),),
     ),
 )
