@@ -110,6 +110,10 @@ class World(EngineWorld):
     def new_chain(self) -> FakeChain:
         return FakeChain()
 
+    def timer(self, replica: Replica, name: str, delay: int) -> None:
+        assert delay >= 0
+        super().timer(replica, name, delay)
+
     def heal(self) -> None:
         """Stop dropping messages, and let each node announce its head."""
         super().heal()

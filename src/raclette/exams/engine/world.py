@@ -5,6 +5,7 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from functools import partial
 from typing import Any, NamedTuple, NoReturn
 
+from raclette.chain.block import Block
 from raclette.chain.header import Header
 from raclette.chain.validator_registry import Member
 from raclette.engine.contract import EngineFactory
@@ -174,6 +175,11 @@ class ExamWorld(EngineWorld):
 
     def sealed(self, effect: Seal) -> Header | None:
         return self.sealer(effect.header, effect.target)
+
+    def give_block(self, replica: Replica, peer: bytes, block: Block, certificate: bytes) -> bool:
+        """Report every block as stored, so that a transfer also delivers the descendants of a rejected one."""
+        super().give_block(replica, peer, block, certificate)
+        return True
 
     def fetch(self, replica: Replica, effect: Fetch) -> None:
         """Transfer the block from any connected replica, since the named peer may be the silent one."""
