@@ -74,19 +74,28 @@ def _read_field(field: Field[Any], value: Any, path: str) -> Any:
 
 def read_one_of(family: Mapping[str, type[T]], values: Any, path: str) -> T:
     """Read a member of a family by its "kind". Raises ConfigError."""
-    if not isinstance(values, Mapping) or values.get("kind") not in family:
-        kind = values.get("kind") if isinstance(values, Mapping) else values
+    kind = values.get("kind") if isinstance(values, Mapping) else values
+    if not isinstance(kind, str) or kind not in family:
         raise ConfigError(f"{path}.kind: {kind!r} is unknown; accepted are {', '.join(family)}")
-    return read(family[values["kind"]], values, path)
+    return read(family[kind], values, path)
 
 
 def _typed(annotation: Any, value: Any, path: str) -> Any:
-    """Convert lists to tuples, and check plain values against the annotation."""
+    """Convert lists to tuples, and check plain values, also inside lists and objects, against the annotation."""
     name = annotation if isinstance(annotation, str) else getattr(annotation, "__name__", str(annotation))
+    arguments = get_args(annotation)
     if name.startswith("tuple"):
         if not isinstance(value, list | tuple):
             raise ConfigError(f"{path}: {value!r}; accepted is a list")
-        return _tupled(value)
+        kinds = arguments[:1] * len(value) if ... in arguments else arguments or (Any,) * len(value)
+        if len(kinds) != len(value):
+            raise ConfigError(f"{path}: {value!r}; accepted is a list of {len(kinds)}")
+        return _tupled([_typed(kinds[place], item, f"{path}.{place}") for place, item in enumerate(value)])
+    if name in ("Mapping", "dict"):
+        if not isinstance(value, Mapping):
+            raise ConfigError(f"{path}: {value!r}; accepted is a JSON object")
+        for key, item in value.items() if arguments else ():
+            _typed(arguments[1], item, f"{path}.{key}")
     wanted = {"int": int, "str": str, "bool": bool}.get(name)
     if wanted is not None and (not isinstance(value, wanted) or (wanted is int and isinstance(value, bool))):
         raise ConfigError(f"{path}: {value!r}; accepted is {name}")

@@ -140,6 +140,6 @@ def check_tactics(protocol: str, chosen: Sequence[str]) -> None:
 
 def find_tactic(name: Any, path: str) -> Tactic:
     """Return the tactic of this name. Raises ConfigError."""
-    if name not in TACTICS:
+    if not isinstance(name, str) or name not in TACTICS:
         raise ConfigError(f"{path}: {name!r} is unknown; accepted are {', '.join(TACTICS)}")
     return TACTICS[name]
