@@ -8,6 +8,7 @@ import pytest
 from cli.shell import Shell, up_here
 from raclette.exams import protocols as exams
 from raclette.lab.compare import progress
+from raclette.primitives.question import Question, Skipped
 from raclette.primitives.units import SECOND
 
 
@@ -117,3 +118,12 @@ def test_new_network_copies_custom_modules_into_node_folders(shell: Shell, here:
         assert [path.name for path in sorted((here / "cheese" / node / "agora").iterdir())] == ["__init__.py"]
         assert (here / "cheese" / node / "visitors.py").is_file()
         assert (here / "cheese" / node / "manners.py").is_file(), "what it imports from beside it"
+
+
+def test_exam_prints_skipped_checks_with_their_reasons(shell: Shell, monkeypatch: pytest.MonkeyPatch) -> None:
+    script = [Question("a", ""), Skipped("b", "why"), Question("c", ""), Skipped("c", "in vain"), Question("d", "")]
+    monkeypatch.setattr(exams, "sittings", lambda *given, **more: [exams.Sitting({}, iter(script))])
+    assert shell("exam", "pbft").out.splitlines()[1:] == ["ok: a", "skipped: b (why)", "skipped: c (in vain)", "ok: d"]
+    outcome = shell("exam", "pbft", "--json")
+    assert outcome.json["exams"] == [{"kind": "protocol", "parameters": {}, "asked": ["a", "c", "d"], "wrong": None}]
+    assert outcome.err.splitlines() == ["skipped: b (why)", "skipped: c (in vain)"]

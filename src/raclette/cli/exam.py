@@ -11,13 +11,13 @@ from typing import TYPE_CHECKING, Annotated, Any, NamedTuple
 import typer
 
 from raclette.cli.app import app, examples
-from raclette.cli.output import VERDICT_FAILED, Json, console, one_line_errors, print_json, print_table, remark
+from raclette.cli.output import VERDICT_FAILED, Json, console, errors, one_line_errors, print_json, print_table, remark
 from raclette.cli.portability_checks import questions
 from raclette.cli.scenarios import read_values
 from raclette.ledgers import LEDGERS, ledger_names, unknown_ledger
 from raclette.primitives.defaults import DEFAULT_PROTOCOL
 from raclette.primitives.errors import ConfigError, InvariantBroken, RacletteError
-from raclette.primitives.question import Question
+from raclette.primitives.question import Question, Skipped
 from raclette.protocols import find_protocol, protocol_names, unknown_protocol
 from raclette.store import extensions
 
@@ -148,12 +148,13 @@ def _parts(name: str, chosen: Mapping[str, Any], seed: int, without: Sequence[st
 def _hold(part: Part, *, quiet: bool) -> dict[str, Any]:
     """Run the questions until one fails."""
     asked: list[Question] = []
-    wrong = None
+    wrong = running = None
     try:
         for question in part.questions:
-            _tell(asked, quiet)
-            asked.append(question)
-        _tell(asked, quiet)
+            _tell(running, question, quiet)
+            running = None if isinstance(question, Skipped) else question
+            asked += [running] if running else []
+        _tell(running, None, quiet)
     except ConfigError:
         raise
     except Exception as error:
@@ -170,10 +171,15 @@ def _hold(part: Part, *, quiet: bool) -> dict[str, Any]:
     return {"asked": [question.asks for question in asked], "wrong": wrong}
 
 
-def _tell(asked: list[Question], quiet: bool) -> None:
-    """Print the last question as passed."""
-    if asked and not quiet:
-        remark("ok:", asked[-1].asks, "green")
+def _tell(finished: Question | None, following: Question | None, quiet: bool) -> None:
+    """Print the finished question as passed, and a skipped one with its reason: with `quiet`, on standard error."""
+    skipped = following if isinstance(following, Skipped) else None
+    if finished and not quiet and not (skipped and skipped.asks == finished.asks):
+        remark("ok:", finished.asks, "green")
+    if skipped and quiet:
+        errors.print(f"skipped: {skipped.asks} ({skipped.helps})", markup=False, soft_wrap=True)
+    elif skipped:
+        remark("skipped:", f"{skipped.asks} ({skipped.helps})", "yellow")
 
 
 def _what(error: Exception) -> str:

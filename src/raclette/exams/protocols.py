@@ -44,8 +44,7 @@ def sittings(
             protocol.make, complete, seed=seed, roll=roll, model=protocol.parameters, bears_one=bears_one
         )
         make = partial(ExamWorld, protocol.make, complete, seed, roll=roll)
-        # Chosen parameters, such as weights, may give one replica more power than the protocol tolerates.
-        own = invariants.questions(protocol, make, with_adversary=not chosen, without=without)
+        own = invariants.questions(protocol, make, chosen=chosen or (), without=without)
         yield Sitting(parameters, chain(_of_kit(protocol), generic, own))
 
 

@@ -8,3 +8,7 @@ class Question(NamedTuple):
 
     asks: str
     helps: str
+
+
+class Skipped(Question):
+    """A check that the exam leaves out; `helps` is the reason. It withdraws a preceding question with the same text."""

@@ -9,11 +9,12 @@ from typing import Any
 
 from raclette.engine.message import Message
 from raclette.exams.engine.world import EXAM_ENGINES, ExamWorld, fail
-from raclette.primitives.question import Question
+from raclette.primitives.question import Question, Skipped
 from raclette.protocols import Protocol
 from raclette.protocols.parameters import parse_parameters
 from raclette.sim.harness.adapter import Adapter, find_adapter
 from raclette.sim.harness.checker import Violation, is_omitted, omitting
+from raclette.sim.harness.quorum_rules import weights_of
 from raclette.sim.harness.replica import Replica
 
 # Events before the crash, while the replica is down, and after its restart.
@@ -21,6 +22,8 @@ CRASH_EVENTS = 200
 ADVERSARY_EVENTS = 800
 # The adversary replaces one in so many messages for which it has a lie, and sends at most so many retorts.
 LIE_ONE_IN, RETORTS_MAX = 2, 20
+_CRASH = "the protocol's invariants hold when a replica crashes and restarts"
+_ADVERSARY = "the protocol's invariants hold when one of four replicas is Byzantine"
 
 
 class _WithDefaults(dict[str, Any]):
@@ -35,38 +38,63 @@ class _WithDefaults(dict[str, Any]):
 
 
 def questions(
-    protocol: Protocol, make: Callable[[], ExamWorld], *, with_adversary: bool = True, without: Collection[str] = ()
+    protocol: Protocol, make: Callable[[], ExamWorld], *, chosen: Collection[str] = (), without: Collection[str] = ()
 ) -> Iterator[Question]:
-    """Yield and run the checks, skipping the invariants named in `without`. Raises InvariantBroken.
+    """Yield and run the checks, and yield a `Skipped` for each that is left out. Raises InvariantBroken.
 
-    `make` creates a fresh world. The run with an adversary is left out if the protocol tolerates none among four.
+    `make` creates a fresh world, `chosen` names the parameters that the user has set, and `without` invariants to skip.
     """
     hint = f"`raclette hunt {protocol.name}` finds a short run; `--without INVARIANT` skips one that is not claimed"
-    yield Question("the protocol's invariants hold when a replica crashes and restarts", hint)
-    _check(protocol, make(), _run_with_crash, without)
-    if with_adversary and find_adapter(protocol.name).liars_max(EXAM_ENGINES):
-        yield Question("the protocol's invariants hold when one of four replicas is Byzantine", hint)
-        _check(protocol, make(), _run_with_adversary, without)
+    if "validators" in chosen:
+        yield from (Skipped(asks, "invariants need the exam's own `validators`") for asks in (_CRASH, _ADVERSARY))
+        return
+    yield from (Skipped(f"invariant {name}", "left out by --without") for name in without)
+    yield Question(_CRASH, hint)
+    world = make()
+    given = _WithDefaults(protocol, world.parameters)
+    yield from _check(protocol, world, given, _CRASH, without)
+    # Weights are harmless: the liar is the lightest replica.
+    risky = tuple(f"{name} " for name in chosen if name != "weights")
+    cautions = parse_parameters(protocol.parameters, given).cautions()
+    caution = next((line for line in cautions if line.startswith(risky)), "")
+    fitted = find_adapter(protocol.name).with_one_liar(given, EXAM_ENGINES)
+    if caution or fitted is None:
+        yield Skipped(_ADVERSARY, caution or "the protocol does not claim to tolerate that")
+    else:
+        yield Question(_ADVERSARY, hint)
+        yield from _check(protocol, make(), fitted, _ADVERSARY, without)
 
 
 def _check(
-    protocol: Protocol, world: ExamWorld, run: Callable[[Adapter, ExamWorld], None], without: Collection[str]
-) -> None:
+    protocol: Protocol, world: ExamWorld, parameters: Mapping[str, Any], asks: str, without: Collection[str]
+) -> Iterator[Skipped]:
+    """Run the world for the question `asks`, and yield what the run could not check."""
     adapter = find_adapter(protocol.name)
-    # Invariants and adversaries know only the ideal seal.
-    world.factory = lambda setup: protocol.make(setup, world.seal)
-    world.sealer = lambda header, target: world.seal.seal(header)
-    world.parameters = _WithDefaults(protocol, world.parameters)
+    if protocol.seals:
+        # Invariants and adversaries know only the ideal seal.
+        world.factory = lambda setup: protocol.make(setup, world.seal)
+        world.sealer = lambda header, target: world.seal.seal(header)
+    world.parameters = _WithDefaults(protocol, parameters)
     world.checkers, world.keeps_all_blocks = adapter.checkers(), adapter.seals
+    reason = ""
     with omitting(without):
         try:
-            run(adapter, world)
+            if asks == _CRASH:
+                _run_with_crash(world)
+            elif not _run_with_adversary(adapter, world):
+                reason = "the adversary has no lie for the messages of this run"
         except Violation as violation:
             if not is_omitted(violation.checker):
                 fail(f"invariant {violation}")
+            reason = f"the run cannot continue after a violation of {violation.checker}"
+    if reason:
+        yield Skipped(asks, reason)
+    for excuse in sorted(world.excuses):
+        name, _, why = excuse.partition(": ")
+        yield Skipped(f"invariant {name}", why)
 
 
-def _run_with_crash(adapter: Adapter, world: ExamWorld) -> None:
+def _run_with_crash(world: ExamWorld) -> None:
     world.run(CRASH_EVENTS)
     world.crash(0)
     world.submit(b"during the outage")
@@ -76,15 +104,19 @@ def _run_with_crash(adapter: Adapter, world: ExamWorld) -> None:
     world.run_actions(CRASH_EVENTS)
 
 
-def _run_with_adversary(adapter: Adapter, world: ExamWorld) -> None:
-    """Let the first replica send lies of random kinds to random receivers, and answer messages with retorts."""
-    random, liar, others = world.rng, world[0], world.instances[1:]
+def _run_with_adversary(adapter: Adapter, world: ExamWorld) -> bool:
+    """Let the lightest replica send random lies and retorts to random receivers; return whether it has any."""
+    random, weights = world.rng, weights_of(world)
+    liar = world[weights.index(min(weights))]
+    others = [replica for replica in world.instances if replica is not liar]
     world.liars.add(liar.number)
     world.boot()
-    adversary, retorts = adapter.adversary(liar, random), 0
+    adversary, retorts, can_lie = adapter.adversary(liar, random), 0, False
 
     def twist(sender: Replica, message: Message) -> Mapping[int, Sequence[Message]] | None:
-        names = [name for name, kinds in adapter.lies.items() if message.kind in kinds]
+        nonlocal can_lie
+        names = adapter.lies_for(message)
+        can_lie |= bool(names)
         if not names or not random.chance(1, LIE_ONE_IN):
             return None
         lies = adversary.lies(random.choice(names), message)
@@ -100,3 +132,4 @@ def _run_with_adversary(adapter: Adapter, world: ExamWorld) -> None:
 
     world.twist, world.overhear = twist, overhear
     world.run(ADVERSARY_EVENTS)
+    return can_lie or retorts > 0

@@ -35,6 +35,7 @@ from raclette.engine.effects import Accuse, Adopt, Broadcast, Finalize, Persist,
 from raclette.engine.events import BlockReceived, Event, Pending, Received, Sealed, Started, TimerFired
 from raclette.engine.lightchain import LightChain
 from raclette.engine.message import Message, carries_block, is_closed
+from raclette.engine.vote_counting import CountsVotes
 from raclette.exams.engine.accusations import check_accusations
 from raclette.exams.engine.catching_up import check_catching_up
 from raclette.exams.engine.crashes import check_crashes
@@ -56,7 +57,7 @@ from raclette.exams.engine.world import (
     search_nonce,
 )
 from raclette.primitives.errors import ConfigError, DecodeError, InvalidCertificate, InvalidHeader
-from raclette.primitives.question import Question
+from raclette.primitives.question import Question, Skipped
 from raclette.sim.harness.replica import Disk, apply_to_chain, feed
 
 # Events replayed before an engine is copied, and by both engines afterwards.
@@ -146,11 +147,10 @@ def questions(
         "vote twice",
     )
     _check_records(exam)
-    yield Question(
-        "transactions are executed when one of four replicas has failed",
-        "after a timeout, another replica must take over each task of the failed one",
-    )
-    check_absence(degraded, bears_one=bears_one)
+    asks = "transactions are executed when one of four replicas has failed"
+    yield Question(asks, "after a timeout, another replica must take over each task of the failed one")
+    if not check_absence(degraded, bears_one=bears_one):
+        yield Skipped(asks, "the chain halts, which this protocol or these parameters may allow")
     yield Question(
         "decisions do not depend on message order",
         "buffer messages that arrive before their block and process them later; compare weights, not arrival order",
@@ -161,8 +161,11 @@ def questions(
         "validate each event: blocks may be unknown, rounds over, and timers not yours",
     )
     _check_invalid_events(exam)
-    yield Question("vote counting by the host is consistent", "see engine/vote_counting.py; skipped without `ballot`")
+    asks = "vote counting by the host is consistent"
+    yield Question(asks, "see engine/vote_counting.py")
     _check_votes(exam)
+    if not isinstance(exam[0].engine, CountsVotes):
+        yield Skipped(asks, "the engine has no method `ballot`")
     yield Question(
         "all engines apply the same rules, and no signer counts twice",
         "`check_header` must depend only on its arguments; a certificate needs a quorum of distinct signers",
@@ -276,17 +279,19 @@ def _repeats(engine: Engine, chain: LightChain, history: Sequence[Step]) -> bool
         return False
 
 
-def check_absence(degraded: ExamWorld, *, bears_one: bool) -> None:
+def check_absence(degraded: ExamWorld, *, bears_one: bool) -> bool:
     """Check that all transactions are executed after the first engine falls silent. Raises InvariantBroken.
 
-    Without `bears_one` the protocol may halt, but if it executes most of the transactions it must execute all.
+    Without `bears_one` the protocol may halt, and the result is then False; but if it executes most of the transactions
+    it must execute all.
     """
     chains = [replica.chain for replica in degraded.connected]
     if degraded.run_actions(EXAM_EVENTS, until=lambda: not any(chain.pool for chain in chains)):
-        return
+        return True
     most = max(chains, key=lambda chain: len(chain.pool))
     if bears_one or len(most.included) > len(most.pool):
         fail(f"transactions are executed when one of four replicas has failed: {len(most.pool)} stay pending")
+    return False
 
 
 def _check_wire(exam: ExamWorld, degraded: ExamWorld) -> None:

@@ -87,6 +87,10 @@ class Adapter(ABC):
         """Return the names of the adversary's lies, each with the kinds of messages that it can replace."""
         return {name: kinds or self.phases for name, kinds in self.adversary.LIES.items()}
 
+    def lies_for(self, message: Message) -> list[str]:
+        """Return the names of the lies that can replace this message."""
+        return [name for name, kinds in self.lies.items() if message.kind in kinds]
+
     @property
     def retorts(self) -> Sequence[str]:
         """Return the names of the adversary's lies that answer a received message."""
@@ -133,7 +137,14 @@ class Adapter(ABC):
 
     def liars_max(self, nodes: int) -> int:
         """Return how many of `nodes` replicas may be Byzantine."""
-        return (nodes - 1) // 3
+        return self._entry.liars(nodes)
+
+    def with_one_liar(self, parameters: Mapping[str, Any], nodes: int) -> Mapping[str, Any] | None:
+        """Return `parameters`, adjusted so that the lightest of `nodes` replicas may be Byzantine; None if it may not.
+
+        Stakes and hash power are about equal.
+        """
+        return parameters if self.liars_max(nodes) else None
 
     @abstractmethod
     def checkers(self) -> list[Checker]:

@@ -4,6 +4,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from functools import cache
 from typing import Any, NamedTuple
 
+from raclette.chain.block import Block
 from raclette.chain.validator_registry import Member
 from raclette.engine.effects import Broadcast, Publish, Seal, Send, SetTimer
 from raclette.engine.message import Message, carries_block
@@ -14,6 +15,7 @@ from raclette.protocols.kit import Word
 from raclette.sim.harness.adapter import Adapter
 from raclette.sim.harness.adversary import find_adversary
 from raclette.sim.harness.invariants import Agreement, FinalityKept, Validity
+from raclette.sim.harness.replica import blocks_between
 from raclette.sim.harness.slots import UNITS_OF_LATENCY, slots_of
 from raclette.sim.harness.world import Checker, EngineWorld, Replica, Violation
 
@@ -51,6 +53,28 @@ class OneWord(Checker):
             return
         if author == replica.node_id and self.words.setdefault((replica.number, place), statement) != statement:
             raise Violation("equivocation", f"{replica.name} equivocated at {place}", replica.number)
+
+
+class _WithAncestors(Checker):
+    """A mixin that first checks the ancestors which a `Finalize` implies, since an engine need not name each."""
+
+    def __init__(self) -> None:
+        super().__init__()
+        self._heights: dict[int, int] = {}
+
+    def finalized(self, replica: Replica, block: Block, certificate: bytes) -> None:
+        checked, self._heights[replica.place] = self._heights.get(replica.place, 0), block.number
+        for ancestor in blocks_between(replica.chain, checked, block.number):
+            super().finalized(replica, ancestor, b"")
+        super().finalized(replica, block, certificate)
+
+
+class _Agreement(_WithAncestors, Agreement):
+    """Agreement on all final blocks."""
+
+
+class _Validity(_WithAncestors, Validity):
+    """Validity of all final blocks."""
 
 
 class Profile(NamedTuple):
@@ -124,11 +148,18 @@ class Plain(Adapter):
         """Return hash rates that give one block a second."""
         return [max(1, (profile_of(self._entry).work or nodes) // nodes)] * nodes if self.seals else ()
 
-    def liars_max(self, nodes: int) -> int:
-        return self._entry.liars(nodes)
+    def with_one_liar(self, parameters: Mapping[str, Any], nodes: int) -> Mapping[str, Any] | None:
+        claim = self._entry.declared.claim
+        is_excessive = claim is not None and claim.check((0,), nodes, [1] * nodes, parameters)
+        return None if is_excessive else super().with_one_liar(parameters, nodes)
+
+    def lies_for(self, message: Message) -> list[str]:
+        """Judge the message itself, since the fault-free run needs default parameters and may miss its kind."""
+        is_phase = self.round_of(message) is not None if message.claims() else carries_block(message)
+        return [name for name, kinds in self.adversary.LIES.items() if (message.kind in kinds if kinds else is_phase)]
 
     def checkers(self) -> list[Checker]:
-        return [Agreement(), FinalityKept(), Validity(), OneWord()]
+        return [_Agreement(), FinalityKept(), _Validity(), OneWord()]
 
     def round_of(self, message: Message) -> int | None:
         """Return the first integer attribute named in `ROUNDS`."""

@@ -96,6 +96,12 @@ def apply_to_chain(chain: LightChain, effect: Effect) -> None:
         chain.keep_certificate(effect.block_hash, effect.certificate)
 
 
+def blocks_between(chain: LightChain, low: int, high: int) -> list[Block]:
+    """Return the canonical blocks above height `low` and below `high`, oldest first."""
+    headers = filter(None, map(chain.canonical, range(low + 1, high)))
+    return list(filter(None, (chain.block(header.hash) for header in headers)))
+
+
 def feed(engine: Engine, chain: LightChain, event: Event | bytes) -> tuple[Effect, ...]:
     """Pass an event to an engine outside any world, or a transaction to its chain, and return the effects.
 
@@ -282,10 +288,13 @@ class Replica:
         block = self.chain.block(block_hash)
         if block is None:
             raise Violation("finality", f"{self.name} finalised a block that it does not have", self.number)
+        before = self.height
         apply_to_chain(self.chain, effect)
         if self.world.keeps_all_blocks:
             self.disk.finals = [(block, certificate)]
         else:
+            for ancestor in blocks_between(self.chain, before, block.number):
+                self.disk.write((ancestor, self.chain.certificate(ancestor.hash)))
             self.disk.write((block, certificate))
         self.world.note(self, "final", {"height": block.number, "block": block_hash.hex()[:12]}, (block.header,))
         self.world.on_finalize(self, block, certificate)

@@ -132,6 +132,16 @@ class Ballot(Adapter):
     def liars_max(self, nodes: int) -> int:
         return 1 if nodes >= VOTERS_FOR_A_LIAR else 0
 
+    def with_one_liar(self, parameters: Mapping[str, Any], nodes: int) -> Mapping[str, Any] | None:
+        """Set `faults`, unless it is given, to the most that voting version 1 accepts, so that agreement is checked.
+
+        The other invariants hold whatever the liar weighs.
+        """
+        most = max(Fraction(0), 2 * Fraction(parameters["quorum"]) - 1)
+        if parameters["faults"] or parameters["voting_version"] != 1:
+            return parameters
+        return {**parameters, "faults": f"{most.numerator}/{most.denominator}"}
+
     def checkers(self) -> list[Checker]:
         return [Agreement(), FinalityKept(), Validity(), Certificates(), ForkChoice(), Honesty(), Rounds(), Evidence()]
 

@@ -115,6 +115,10 @@ class Senate(Adapter):
         """Allow one Byzantine replica, which has at most a quarter of the stake."""
         return 1 if nodes >= min(_SHARES) else 0
 
+    def with_one_liar(self, parameters: Mapping[str, Any], nodes: int) -> Mapping[str, Any] | None:
+        """Use so many seats that a quarter of the stake does not draw a third of them."""
+        return {**parameters, "seats": SEATS}
+
     def checkers(self) -> list[Checker]:
         return [
             Agreement(),
