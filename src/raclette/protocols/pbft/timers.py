@@ -64,7 +64,7 @@ class Timers:
         self.patience.lengthen(self.core.view)
 
     def on_progress(self) -> None:
-        """Adapt the timeout after blocks became final; an expired timer counts as fully used (PBFT-56)."""
+        """Adapt the timeout after blocks became final; they count as slow if the timer is not running (PBFT-56)."""
         since, timeout = self._view_set
         self.patience.on_turn(timeout if self._view_for is None else self.core.now - since, timeout)
         self.patience.on_final()

@@ -97,7 +97,7 @@ MUTANTS: tuple[Mutant, ...] = (
     mutant(
         "P2",
         "pbft",
-        "messages are counted instead of distinct senders: a repeated vote counts twice",
+        "messages are counted instead of distinct senders: every repetition of a vote counts again",
         source="SaraBaradaran/PBFT, count_logs(); codechain #1236",
         invariants=(*SAFETY, *PROGRESS),
         swaps=(
