@@ -127,7 +127,7 @@ function drawChains(time) {
     const box = $("trees").children[place];
     box.hidden = who === null;
     if (who === null) return;
-    const name = who === EVERYBODY ? "Everybody" : actors[who].name[0].toUpperCase() + actors[who].name.slice(1);
+    const name = who === EVERYBODY ? "All nodes" : actors[who].name[0].toUpperCase() + actors[who].name.slice(1);
     const lie = who !== EVERYBODY && actors[who].lie;
     set(box.querySelector("h3"), name + (lie ? `, which cheats: it ${lie}` : ""));
     drawTree(place, who, time, width);

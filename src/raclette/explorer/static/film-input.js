@@ -11,7 +11,7 @@ function setSpeed(to) {
 function fillIn() {
   const option = (text, value) => Object.assign(document.createElement("option"), {textContent: text, value});
   $("speed").append(...SPEEDS.map(each => option(`${each}×`, each)));
-  for (const [id, first] of [["first", option("everybody", EVERYBODY)], ["second", option("nobody", "")]]) {
+  for (const [id, first] of [["first", option("all nodes", EVERYBODY)], ["second", option("no other node", "")]]) {
     $(id).append(first, ...actors.map((actor, number) => option(actor.name + (actor.lie ? " (cheats)" : ""), number)));
   }
   if (!messages.length) {
