@@ -12,7 +12,7 @@ from raclette.engine.contract import ChainView
 from raclette.engine.effects import Accuse, Adopt, Effect
 from raclette.engine.events import Event
 from raclette.engine.message import Message, block_of
-from raclette.node import peer_penalties as conduct
+from raclette.node import peer_penalties
 from raclette.node.scores import Scores
 from raclette.primitives.errors import DecodeError, InvalidCertificate
 from raclette.primitives.signing import SIGNATURE_BYTES
@@ -205,7 +205,7 @@ class Evidence(Checker):
         culprit = world.ids.index(claims[0].author) if claims[0].author in world.ids else None
         if culprit is not None and culprit not in world.liars:
             raise Violation("evidence", f"honest replica {culprit} is convicted of {effect.reason}", replica.number)
-        proven = conduct.convicts(replica.engine, effect.peer, effect.evidence)
+        proven = peer_penalties.convicts(replica.engine, effect.peer, effect.evidence)
         if not Scores(MemoryStore()).penalise(0, effect.peer, effect.reason, proven=proven).ban:
             raise Violation("unpunished", f"{effect.reason} is proven, and no node bans its author", replica.number)
 
