@@ -34,20 +34,23 @@ MUTATED = {
 EVERY_PROTOCOL = pytest.mark.parametrize("protocol", MUTATED)
 
 
+def config_of(protocol: str) -> SimConfig:
+    return SimConfig(
+        protocol=protocol,
+        nodes=4,
+        accounts=8,
+        workload=Workload(count=10, interval=250 * MILLISECOND),
+        parameters=find_adapter(protocol).draw_node_parameters(Random(3), plain=True),
+        faults=(Impair(SECOND // 2, SECOND, loss_ppm=300_000), Crash(SECOND, 0, lasting=2 * SECOND)),
+        liars={LIAR: LiarSpec.of("forge", refused_percent=0, every_ms=60_000)},
+    )
+
+
 class Run:
     """A run with losses, a crash and one liar `forge`; `sent` holds the messages of the liar's engine."""
 
     def __init__(self, protocol: str) -> None:
-        config = SimConfig(
-            protocol=protocol,
-            nodes=4,
-            accounts=8,
-            workload=Workload(count=10, interval=250 * MILLISECOND),
-            parameters=find_adapter(protocol).draw_node_parameters(Random(3), plain=True),
-            faults=(Impair(SECOND // 2, SECOND, loss_ppm=300_000), Crash(SECOND, 0, lasting=2 * SECOND)),
-            liars={LIAR: LiarSpec.of("forge", refused_percent=0, every_ms=60_000)},
-        )
-        self.world = Simulation(config).world
+        self.world = Simulation(config_of(protocol)).world
         self.liar: Any = self.world.hosts[LIAR].node
         self.frames: Frames = self.liar.frames
         self.sent: list[Message] = []
@@ -124,3 +127,53 @@ def test_liar_adversary_runs_beside_miners_without_free_seals(protocol: str) -> 
     assert isinstance(liar, NamedLies)
     assert liar.told
     assert set(liar.told).isdisjoint(adapter.adversary.SEALING)
+
+
+@pytest.mark.parametrize("protocol", ["pbft", "simplex"])
+def test_adversary_keeps_a_bounded_number_of_hashes_for_one_height(protocol: str) -> None:
+    adversary = Simulation(config_of(protocol)).world.hosts[LIAR].node.frames.adversary  # type: ignore[attr-defined]
+    hashes = [number.to_bytes(32, "big") for number in range(3 * adversary.capacity)]
+    for block_hash in hashes:
+        adversary.note_hash(7, block_hash)
+    assert adversary.hashes(7) == hashes[-adversary.capacity :]
+
+
+def test_mutate_changes_the_header_of_a_proposal_without_other_fields() -> None:
+    run = run_of("senate")
+    candidate = next(message for message in run.sent if message.kind == "candidate")
+    assert {candidate, None}.isdisjoint(run.frames.adversary.mutate(candidate) for _ in range(20))
+
+
+def test_senate_liar_can_serve_the_body_of_its_false_final_block() -> None:
+    run = run_of("senate")
+    forged: Any = next(run.forged("final-by-itself"))
+    assert run.frames.node.chain.block(forged.header.hash) == forged.block
+
+
+def test_hybrid_entry_is_mutated_in_each_field_and_names_known_blocks() -> None:
+    run = run_of("hybrid")
+    adversary: Any = run.frames.adversary
+    true: Any = next(message for message in run.sent if message.kind == "entry")
+    mutants = [mutant.entry for _ in range(60) if (mutant := adversary.mutate(true)) is not None]
+    changed = {name for entry in mutants for name in entry._fields if getattr(entry, name) != getattr(true.entry, name)}
+    assert changed == {"day", "number", "block_hash", "ends"}
+    assert {entry.block_hash for entry in mutants} <= {entry.block_hash for entry in (true.entry, *adversary.entries)}
+
+
+def test_hybrid_adversary_drops_certificates_of_a_replaced_committee(monkeypatch: pytest.MonkeyPatch) -> None:
+    adversary: Any = run_of("hybrid").frames.adversary
+    monkeypatch.setattr(adversary, "_inner_of_day", adversary._inner_of_day)  # restored for the other tests
+    assert adversary._inner().certificates
+    monkeypatch.setattr(adversary.replica.engine.run.day, "snail_hash", b"\x07" * 32)
+    assert not adversary._inner().certificates
+
+
+def test_false_headers_claims_slightly_and_grossly_too_little_work() -> None:
+    config = SimConfig(protocol="nakamoto", nodes=2, liars={1: LiarSpec.of("false-headers", percent=100)})
+    world = Simulation(config).world
+    world.run_until(SECOND)
+    liar: Any = world.hosts[1].node
+    true = liar._wanted
+    factors = {true.header.difficulty // liar._falsified(SECOND, true).header.difficulty for _ in range(100)} - {1}
+    assert min(factors) <= 4
+    assert max(factors) >= 100

@@ -203,10 +203,14 @@ class Adversary(Generic[C]):
         """Return an own or unsigned message with one field changed by a small step; None if no field can change."""
         if author_of(message) is not None and not self.is_own(message):
             return None
-        if self.is_proposal(message) and message.block is not None and self.random.chance(2, 3):
+        has_block = self.is_proposal(message) and message.block is not None
+        if not (has_block and self.random.chance(2, 3)):
+            mutant = mutate_field(message, self.steps(message), self.random)
+            if mutant != message:
+                return self.signed(mutant)
+        if has_block:
             return self.with_header(message, mutate_field(message.header, self.header_steps(), self.random))
-        mutant = mutate_field(message, self.steps(message), self.random)
-        return None if mutant == message else self.signed(mutant)
+        return None
 
     def steps(self, message: Message) -> Mapping[str, Sequence[Any]]:
         """Return the fields that `mutate` may change, as `mutate_field` takes them; absent fields are ignored."""
@@ -262,7 +266,7 @@ class Adversary(Generic[C]):
 
 
 class CommitteeAdversary(Adversary[N]):
-    """Adversary in a committee of numbered replicas. It keeps all hashes of the last `capacity` heights."""
+    """Adversary in a committee of numbered replicas. It keeps `capacity` hashes for each of as many heights."""
 
     def prepare(self) -> None:
         self._by_height: dict[int, dict[bytes, None]] = {}
@@ -276,12 +280,10 @@ class CommitteeAdversary(Adversary[N]):
         """The replica's number. Raises KeyError unless it `has_vote`."""
         return self.core.committee.numbers[self.replica.node_id]
 
-    def note(self, memory: dict[int, dict[K, V]], place: int, key: K, value: V) -> None:
-        """Store an entry under a height or view; eviction removes a whole `place`."""
-        self.remember(memory, place, {**memory.get(place, {}), key: value})
-
     def note_hash(self, height: int, block_hash: bytes) -> None:
-        self.note(self._by_height, height, block_hash, None)
+        known = self._by_height.get(height, {})
+        self.remember(known, block_hash, None)
+        self.remember(self._by_height, height, known)
 
     def hashes(self, height: int | None = None) -> list[bytes]:
         heights = self._by_height if height is None else (height,)

@@ -18,8 +18,9 @@ from raclette.sim.liars.liar import Liar
 from raclette.sim.liars.pooled import is_backbone, whole_node
 
 LIES = ("old-time", "future-time", "cheap")
-# A timestamp is off by minutes instead of seconds, so that it is still false when the search ends.
-SCALE = 60
+# Factors on a header's distance from a valid one. Small ones test the rule's limit; with large ones a timestamp is
+# still false when the search ends.
+SCALES = (1, 2, 8, 30, 60)
 # False candidates remembered: an answer may come for one that was replaced while it travelled.
 CANDIDATES_MAX = 4
 
@@ -54,7 +55,7 @@ class FalseHeaders(Liar):
         if honest is None:
             return effect
         self._replica.clock = now
-        header = self._adversary.false_header(self._random.choice(LIES), effect.header, SCALE)
+        header = self._adversary.false_header(self._random.choice(LIES), effect.header, self._random.choice(SCALES))
         keep(self._candidates, header.prehash, honest.transactions, CANDIDATES_MAX)
         return Seal(header, target_of(header.difficulty))
 

@@ -22,7 +22,7 @@ class WithholdVotes(Liar):
 def _make(context: LiarContext) -> HostedNode:
     frames = Frames(context)
     votes, phase = frames.adversary.votes, context.parameters["phase"]
-    return WithholdVotes(frames.node, votes if phase == 0 else (votes[(phase - 1) % len(votes)],))
+    return WithholdVotes(frames.node, votes if phase == 0 or not votes else (votes[(phase - 1) % len(votes)],))
 
 
 KIND = LiarKind(

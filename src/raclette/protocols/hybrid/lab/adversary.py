@@ -45,6 +45,7 @@ from raclette.protocols.hybrid.records import (
     encode_records,
 )
 from raclette.sim.harness.adversary import FAR, Adversary, BareReplica, Position, find_adversary, rival_hash
+from raclette.sim.harness.mutation import step
 
 _INNER = [find_adversary(find_protocol(name)) for name in inner_protocols()]
 _PROPOSALS = ("pre-prepare", "proposal")
@@ -112,8 +113,8 @@ class HybridAdversary(Adversary[Core]):
     def prepare(self) -> None:
         self.entries: dict[Entry, None] = {}
         self.proofs: dict[Entry, Proof] = {}
-        # The adversary of the inner engine under its day; at most one.
-        self._inner_of_day: dict[int, Adversary[Any]] = {}
+        # The adversary of the inner engine under its day's number and election; at most one.
+        self._inner_of_day: dict[tuple[int, bytes], Adversary[Any]] = {}
 
     @property
     def _chain_id(self) -> int:
@@ -134,9 +135,10 @@ class HybridAdversary(Adversary[Core]):
         if message is not None and (getattr(message, "inner", None) is None or getattr(message, "day", 0) != day):
             return None
         inside = BareReplica(run.engine, run.engine.core.chain, replica.node_id, replica.world)
-        if day not in self._inner_of_day:
-            self._inner_of_day = {day: find_adversary(self.core.inner)(inside, self.random, self.capacity)}
-        inner = self._inner_of_day[day]
+        key = (day, run.day.snail_hash)  # a reorganisation can elect another committee for the same day
+        if key not in self._inner_of_day:
+            self._inner_of_day = {key: find_adversary(self.core.inner)(inside, self.random, self.capacity)}
+        inner = self._inner_of_day[key]
         inner.replica = inside  # a restart replaces the engine
         return inner if inner.has_vote else None
 
@@ -213,9 +215,11 @@ class HybridAdversary(Adversary[Core]):
     def mutate(self, message: Any) -> Message | None:
         random = self.random
         if isinstance(message, Signed):
-            if random.chance(1, 4):
-                return self._entry(message.entry._replace(number=max(1, message.entry.number + random.choice((-1, 1)))))
-            return self.lies(random.choice(("other-entry", "false-end", "entry-of-another-day")), message)[0]
+            name = random.choice(("day", "number", "block_hash", "ends"))
+            known = [entry.block_hash for entry in self.entries] if name == "block_hash" else ()
+            value = step(getattr(message.entry, name), random, known)
+            mutant = message.entry._replace(**{name: value})
+            return self._entry(mutant) if mutant != message.entry and mutant.day and mutant.number else None
         if self.is_proposal(message) and self.is_own(message) and random.chance(1, 3):
             return self.lies(random.choice(("false-mark", "false-day")), message)[0]
         return self._inside(message, lambda inner, said: inner.mutate(said))

@@ -103,7 +103,7 @@ class PbftAdversary(CommitteeAdversary[Core]):
         if isinstance(message, Vote | PrePrepare):
             self.note_block(message)
         elif isinstance(message, ViewChange):
-            self.note(self.changes, message.view, message.sender, message)
+            self.remember(self.changes, message.view, {**self.changes.get(message.view, {}), message.sender: message})
             self._note_certificates(message)
         elif isinstance(message, NewView):
             for change in message.view_changes:

@@ -234,7 +234,9 @@ class SenateAdversary(Adversary[Core]):
                 return self._locked_alone(work.height, work.round, random.bytes(32))
             case "final-by-itself" if core.stake:
                 lot = core.signer.draw(core.statements.seed_alpha(work.height, work.seed))
-                extra = Extra(core.me, work.seed, self._entry(work.height).ticket.signature, lot, ZERO_HASH).encode()
+                # Built with its final header, since peers ask the node's chain for transactions that they lack.
+                root = core.statements.senate_root(((core.me, core.parameters.seats),))
+                extra = Extra(core.me, work.seed, self._entry(work.height).ticket.signature, lot, root).encode()
                 draft = Draft(work.parent.timestamp, random.bytes(20), extra_data=extra)
                 try:
                     block = core.chain.build(work.parent, draft)
