@@ -111,7 +111,7 @@ def _run_with_adversary(adapter: Adapter, world: ExamWorld) -> bool:
     others = [replica for replica in world.instances if replica is not liar]
     world.liars.add(liar.number)
     world.boot()
-    adversary, retorts, can_lie = adapter.adversary(liar, random), 0, False
+    adversary, retorts, can_lie = adapter.make_adversary(liar, random), 0, False
 
     def twist(sender: Replica, message: Message) -> Mapping[int, Sequence[Message]] | None:
         nonlocal can_lie

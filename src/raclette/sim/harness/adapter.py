@@ -19,12 +19,15 @@ from raclette.engine.message import Message
 from raclette.primitives.randomness import Random
 from raclette.protocols import find_protocol
 from raclette.protocols.nakamoto.seal import IdealSeal
-from raclette.sim.harness.adversary import Adversary
+from raclette.sim.harness.adversary import Adversary, BareReplica, find_adversary
 from raclette.sim.harness.quorum_rules import committee_parameters
 from raclette.sim.harness.world import Checker, EngineWorld, Replica
 
 if TYPE_CHECKING:
     from raclette.sim.config import SimConfig
+
+# Former name, for the annotations of custom adapters.
+Trickster = Adversary
 
 
 class MinedChain(NamedTuple):
@@ -45,7 +48,7 @@ class Adapter(ABC):
     """
 
     protocol: str
-    # Called with a Byzantine replica and a `Random`, it creates the adversary that controls that replica.
+    # The class that controls Byzantine replicas; `ADVERSARY` in the protocol's `lab.adversary` takes precedence.
     adversary: type[Adversary[Any]] = Adversary
     # Kinds of messages of which two different ones at one position must lead to an accusation with evidence.
     convicts: Sequence[str] = ()
@@ -69,6 +72,7 @@ class Adapter(ABC):
         """Look up `protocol`, by default the one that the class names. Raise ConfigError if it is unknown."""
         self.protocol = protocol or self.protocol
         self._entry = find_protocol(self.protocol)
+        self.adversary = find_adversary(self._entry, self.adversary)
         # The validator registry of the world's chains; `parameters` sets it where votes are weighed by stake.
         self._roll: tuple[Member, ...] = ()
 
@@ -95,6 +99,11 @@ class Adapter(ABC):
     def retorts(self) -> Sequence[str]:
         """Return the names of the adversary's lies that answer a received message."""
         return self.adversary.RETORTS
+
+    def make_adversary(self, replica: Replica | BareReplica, random: Random) -> Adversary[Any]:
+        """Create the adversary that controls a Byzantine replica; by the method `trickster` if a subclass has one."""
+        made: Adversary[Any] = getattr(self, "trickster", self.adversary)(replica, random)
+        return made
 
     def factory(self) -> EngineFactory:
         """Return a factory of honest engines with the world's ideal seal. Call it after `parameters`."""

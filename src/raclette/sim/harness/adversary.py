@@ -44,6 +44,7 @@ class BareReplica:
     chain: Any
     node_id: bytes
     world: Any
+    number: int = 0  # of a whole node; an inner engine has its own in `CommitteeAdversary.me`
     clock: int = 0
 
 
@@ -56,7 +57,12 @@ class Position(NamedTuple):
 
 
 class Adversary(Generic[C]):
-    """Adversary of a replica whose engine has a core of type `C`. This class alone withholds and relabels messages."""
+    """Adversary of a replica whose engine has a core of type `C`. This class alone withholds and relabels messages.
+
+    The hunt, the exam and the liar `adversary` call `lies` and `retorts`. The liar `mutate` calls `mutate`,
+    `equivocate` calls `rival`, `forge` calls `forge` and `with_other_proof`, and `spam` calls `junk`; they do so only
+    if `ACCEPTED` is not empty. A subclass implements `signed` first, since the methods that change a message use it.
+    """
 
     # Names for `lies`, each with the kinds of messages that it replaces; without kinds, those of the adapter's phases.
     LIES: ClassVar[Mapping[str, Sequence[str]]] = {"relabel": (), "withhold": ()}
@@ -310,12 +316,13 @@ class CommitteeAdversary(Adversary[N]):
         return tuple((number, signature) for number in signers)
 
 
-def find_adversary(protocol: Protocol) -> type[Adversary[Any]]:
-    """Return the protocol's own adversary class, or a generic one."""
+def find_adversary(protocol: Protocol, default: type[Adversary[Any]] | None = None) -> type[Adversary[Any]]:
+    """Return the protocol's own adversary class; without one, `default` or a generic one."""
     # Imported here because it is a subclass of `Adversary`.
     from raclette.protocols.kit.lab.adversary import KitAdversary
 
-    return getattr(protocol.lab("adversary"), "ADVERSARY", KitAdversary if protocol.is_of_kit else Adversary)
+    generic = KitAdversary if protocol.is_of_kit else Adversary
+    return getattr(protocol.lab("adversary"), "ADVERSARY", default or generic)
 
 
 def keep(memory: dict[K, V], key: K, value: V, most: int = NODE_REMEMBERED_MAX) -> None:

@@ -13,7 +13,6 @@ from raclette.primitives.units import MILLISECOND, SECOND
 from raclette.protocols import Protocol
 from raclette.protocols.kit import Word
 from raclette.sim.harness.adapter import Adapter
-from raclette.sim.harness.adversary import find_adversary
 from raclette.sim.harness.invariants import Agreement, FinalityKept, Validity
 from raclette.sim.harness.replica import blocks_between
 from raclette.sim.harness.slots import UNITS_OF_LATENCY, slots_of
@@ -125,7 +124,6 @@ class Plain(Adapter):
     def __init__(self, protocol: str = "") -> None:
         super().__init__(protocol)
         self.seals = self._entry.seals
-        self.adversary = find_adversary(self._entry)
 
     def parameters(self, drawn: Mapping[str, Any], ids: Sequence[bytes]) -> dict[str, Any]:
         self._roll = tuple(sorted(Member(node, node[:20], 10**18) for node in ids)) if self._entry.enrolls else ()

@@ -28,10 +28,12 @@ class NamedLies(Liar):
         self._deceived = context.shared.setdefault("deceived", context.draw_deceived())
         self._peers = context.peers
         adapter = find_adapter(context.protocol)
-        self._adversary = adversary = adapter.adversary(bare_replica(node, context), context.random)
-        self._lies = {name: kinds for name, kinds in adapter.lies.items() if name not in adversary.SEALING}
-        self._retorts = [name for name in adapter.retorts if name not in adversary.SEALING]
-        if adversary.has_vote:
+        self._adversary = adapter.make_adversary(bare_replica(node, context), context.random)
+        sealing = adapter.adversary.SEALING
+        self._lies = {name: kinds for name, kinds in adapter.lies.items() if name not in sealing}
+        self._retorts = [name for name in adapter.retorts if name not in sealing]
+        # A custom adapter's `trickster` need not be an `Adversary`.
+        if getattr(self._adversary, "has_vote", node.config.active):
             wrap_engine(node, self._change)
 
     def _change(self, event: Event, effects: tuple[Effect, ...]) -> tuple[Effect, ...]:

@@ -9,7 +9,7 @@ from raclette.node.host import HostEffect, NodeEvent, Transmit
 from raclette.primitives.randomness import Random
 from raclette.sim.harness.adversary import Position, keep
 from raclette.sim.liars.contract import LiarContext
-from raclette.sim.liars.frames import Frames
+from raclette.sim.liars.frames import make_frames
 from raclette.sim.liars.liar import Liar
 
 # Rounds whose draw is remembered: messages of a round are repeated for a while, not for ever.
@@ -22,7 +22,7 @@ class LiarByRounds(Liar, ABC, Generic[Decision]):
     """Liar whose subclass replaces, in `lie`, the consensus messages that its node sends."""
 
     def __init__(self, context: LiarContext) -> None:
-        self.frames = Frames(context)
+        self.frames = make_frames(context)
         super().__init__(self.frames.node)
         self._random: Random = context.random
         self._rounds: dict[Position, Decision] = {}

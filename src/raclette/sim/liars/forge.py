@@ -15,14 +15,14 @@ from raclette.sim.frame_signatures import with_false_signature
 from raclette.sim.harness.adversary import NODE_REMEMBERED_MAX
 from raclette.sim.liars.busy import Busy
 from raclette.sim.liars.contract import LiarContext, LiarKind, Parameter
-from raclette.sim.liars.frames import Frames, can_forge
+from raclette.sim.liars.frames import can_forge, make_frames
 
 
 class Forge(Busy):
     """Liar that forges a message every `every_ms` milliseconds; `told` counts them by name."""
 
     def __init__(self, context: LiarContext) -> None:
-        self.frames = Frames(context)
+        self.frames = make_frames(context)
         super().__init__(self.frames.node, "forge", context.parameters["every_ms"] * MILLISECOND)
         self.told: dict[str, int] = {}
         self._random = context.random
@@ -46,25 +46,24 @@ class Forge(Busy):
         return effect if chosen is None else self.frames.wrap(effect.peers, chosen)
 
     def act(self, now: int) -> Sequence[HostEffect]:
-        random, adversary = self._random, self.frames.adversary
+        random = self._random
         refused = random.chance(self._refused, 100)
-        name, forged = "false-signature", None
         if refused and self._heard and random.chance(1, 4):
             forged = self._with_false_signature(random.choice(self._heard))
-        elif names := adversary.forgeries(refused=refused):
-            message = adversary.forge(name := random.choice(names))
-            forged = None if message is None else self.frames.wrap((), message)
+        else:
+            forged = self.frames.forge(refused=refused)
         if forged is None:
             return ()
+        name, effect = forged
         self.told[name] = self.told.get(name, 0) + 1
         alone = refused or random.chance(1, 3)
-        return (forged._replace(peers=(random.choice(self._peers),) if alone else tuple(self._peers)),)
+        return (effect._replace(peers=(random.choice(self._peers),) if alone else tuple(self._peers)),)
 
-    def _with_false_signature(self, said: ConsensusMessage) -> Transmit | None:
-        """Return a received message, without receivers, with one signature bit flipped."""
+    def _with_false_signature(self, said: ConsensusMessage) -> tuple[str, Transmit] | None:
+        """Flip one signature bit of a received message; the result is like that of `Frames.forge`."""
         true = encode_engine(self.frames.node.engine.encode(said.message), said.short_ids, public=said.public)
         false = with_false_signature(true, said.message.claims(), self._random)
-        return None if false is None else Transmit((), Lane.CONSENSUS, false, said.message.kind)
+        return None if false is None else ("false-signature", Transmit((), Lane.CONSENSUS, false, said.message.kind))
 
 
 KIND = LiarKind(

@@ -18,8 +18,8 @@ from raclette.sim.liars.pooled import whole_node
 
 
 def can_forge(protocol: Protocol) -> bool:
-    """Return whether the protocol's adversary signs messages of its own making."""
-    return bool(find_adversary(protocol).ACCEPTED)
+    """Return whether the protocol's adversary or forger signs messages of its own making."""
+    return bool(find_adversary(protocol).ACCEPTED) or protocol.lab("forger") is not None
 
 
 class OwnKey:
@@ -41,7 +41,8 @@ class OwnKey:
 
 def bare_replica(node: Node, context: LiarContext) -> BareReplica:
     """Return the node as its adversary sees it: with its own key only, and without a seal."""
-    return BareReplica(node.engine, node.chain, node.node_id, SimpleNamespace(signatures=OwnKey(context)))
+    world = SimpleNamespace(signatures=OwnKey(context), ids=context.ids)
+    return BareReplica(node.engine, node.chain, node.node_id, world, context.index)
 
 
 class Frames:
@@ -87,3 +88,20 @@ class Frames:
         gossiped = self.adversary.GOSSIPED
         frame = self.node.blocks.frame(message, public=isinstance(message, gossiped))
         return Transmit(tuple(peers), Lane.BLOCKS if gossiped else Lane.CONSENSUS, frame, message.kind)
+
+    def forge(self, *, refused: bool) -> tuple[str, Transmit] | None:
+        """Draw a forgery that gates refuse or accept; return its name and its frame without receivers, or None."""
+        adversary = self.adversary
+        if not (names := adversary.forgeries(refused=refused)):
+            return None
+        message = adversary.forge(name := adversary.random.choice(names))
+        return None if message is None else (name, self.wrap((), message))
+
+
+def make_frames(context: LiarContext) -> Frames:
+    """Create the liar's node and its `Frames`, which use the protocol's `lab.forger` if it has one."""
+    # Imported here because it is a subclass of `Frames`.
+    from raclette.sim.liars.forging import ForgerFrames
+
+    module = find_protocol(context.protocol).lab("forger")
+    return Frames(context) if module is None else ForgerFrames(context, module)

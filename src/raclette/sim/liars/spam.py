@@ -20,9 +20,10 @@ from raclette.node.wire import (
 )
 from raclette.primitives.randomness import Random
 from raclette.primitives.units import MILLISECOND
+from raclette.protocols import find_protocol
 from raclette.sim.liars.busy import Busy
 from raclette.sim.liars.contract import LiarContext, LiarKind, Parameter
-from raclette.sim.liars.frames import Frames
+from raclette.sim.liars.frames import can_forge, make_frames
 
 _HUGE = 1 << 62
 
@@ -31,19 +32,20 @@ class Spam(Busy):
     """Liar that sends `burst` messages to all peers every `every_ms` milliseconds."""
 
     def __init__(self, context: LiarContext) -> None:
-        self.frames = Frames(context)
+        self.frames = make_frames(context)
         super().__init__(self.frames.node, "spam", context.parameters["every_ms"] * MILLISECOND)
         self._random: Random = context.random
         self._peers = tuple(context.peers)
         self._burst = context.parameters["burst"]
         self._ids = context.parameters["ids"]
+        self._can_forge = can_forge(find_protocol(context.protocol))
 
     def act(self, now: int) -> Sequence[HostEffect]:
         return [self._piece() for _ in range(self._burst)]
 
     def _piece(self) -> Transmit:
         random, adversary = self._random, self.frames.adversary
-        if adversary.ACCEPTED and random.chance(2, 3) and (junk := adversary.junk()) is not None:
+        if self._can_forge and random.chance(2, 3) and (junk := adversary.junk()) is not None:
             return self.frames.wrap(self._peers, junk)
         match random.below(6):
             case 0:

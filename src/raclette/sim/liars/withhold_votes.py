@@ -4,7 +4,7 @@ from collections.abc import Collection
 
 from raclette.node.host import HostedNode, HostEffect, Transmit
 from raclette.sim.liars.contract import LiarContext, LiarKind, Parameter
-from raclette.sim.liars.frames import Frames, can_forge
+from raclette.sim.liars.frames import can_forge, make_frames
 from raclette.sim.liars.liar import Liar
 
 
@@ -20,7 +20,7 @@ class WithholdVotes(Liar):
 
 
 def _make(context: LiarContext) -> HostedNode:
-    frames = Frames(context)
+    frames = make_frames(context)
     votes, phase = frames.adversary.votes, context.parameters["phase"]
     return WithholdVotes(frames.node, votes if phase == 0 or not votes else (votes[(phase - 1) % len(votes)],))
 

@@ -114,7 +114,7 @@ class Liars:
     def _adversary(self, replica: Replica) -> Adversary[Any]:
         if replica.place not in self._adversaries:
             random = Random(self._world.seed, _STREAM_TRICKS + replica.place)
-            self._adversaries[replica.place] = self._adapter.adversary(replica, random)
+            self._adversaries[replica.place] = self._adapter.make_adversary(replica, random)
         return self._adversaries[replica.place]
 
 

@@ -1,5 +1,6 @@
 """Hunt adapter for protocols built on the kit; lies and invariants are derived from the message declarations."""
 
+from raclette.protocols.kit.lab.adversary import KitAdversary
 from raclette.protocols.kit.lab.invariants import Evidence, Quorums
 from raclette.sim.harness.fallback_adapter import OneWord, Plain
 from raclette.sim.harness.invariants import Agreement, FinalityKept, Validity
@@ -14,6 +15,7 @@ IDLE_UNITS, IDLE_ROUNDS = 8, 8
 class Kit(Plain):
     """The hunt's adapter for a protocol built on the kit. `quorums` is the invariant that checks certificates."""
 
+    adversary = KitAdversary
     quorums: type[Quorums] = Quorums
 
     def checkers(self) -> list[Checker]:

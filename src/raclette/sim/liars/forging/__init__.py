@@ -1,0 +1,71 @@
+"""Support for a custom protocol that has a module `lab.forger` instead of an `ADVERSARY`.
+
+That module exports `make_forger(node)`. Its result works on frames, and serves only the liars of whole nodes.
+"""
+
+from collections.abc import Sequence
+from typing import Any, NamedTuple, TypeAlias
+
+from raclette.engine.message import Message
+from raclette.node.host import Delivered, Lane, NodeEvent, Transmit
+from raclette.node.wire import ConsensusMessage
+from raclette.sim.harness.adversary import Adversary, Position
+from raclette.sim.liars.contract import LiarContext
+from raclette.sim.liars.frames import Frames
+
+# An object with the attribute `votes` and the methods that the classes below call.
+Forger: TypeAlias = Any
+Round = Position
+
+
+class Forged(NamedTuple):
+    """A fabricated frame; `refused` if honest gates reject it."""
+
+    what: str
+    frame: bytes
+    kind: str
+    refused: bool
+
+
+class _Delegating(Adversary[None]):
+    forger: Forger
+
+    def position_of(self, message: Any) -> Any:
+        return self.forger.round_of(message)
+
+    def mutate(self, message: Any) -> Any:
+        return self.forger.mutate(message, self.random)
+
+    def rival(self, message: Any, rivals: dict[bytes, Any]) -> Any:
+        return self.forger.rival(message, rivals, self.random)
+
+    def with_other_proof(self, message: Message) -> Any:
+        return self.forger.twist(message, self.random)
+
+    def junk(self) -> Any:
+        return self.forger.junk(self.random)
+
+
+class ForgerFrames(Frames):
+    """Frames that the protocol's forger reads, alters and makes."""
+
+    def __init__(self, context: LiarContext, module: Any) -> None:
+        super().__init__(context)
+        self._forger: Forger = module.make_forger(self.node)
+        self.adversary = adversary = _Delegating(self.adversary.replica, context.random)
+        adversary.forger, adversary.votes = self._forger, self._forger.votes
+
+    def hear(self, event: NodeEvent) -> ConsensusMessage | None:
+        if isinstance(event, Delivered):
+            self._forger.hear(event)
+        return super().hear(event)
+
+    def open(self, frame: bytes) -> Any:
+        return self._forger.open(frame)
+
+    def wrap(self, peers: Sequence[bytes], message: Message) -> Any:
+        return self._forger.wrap(peers, message)
+
+    def forge(self, *, refused: bool) -> tuple[str, Transmit] | None:
+        made = self._forger.forge(self.adversary.random, refused=refused)
+        return None if made is None else (made.what, Transmit((), Lane.CONSENSUS, made.frame, made.kind))
