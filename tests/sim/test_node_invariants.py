@@ -1,18 +1,25 @@
 """Tests of the invariants of proof-of-work protocols on full nodes."""
 
 from dataclasses import replace
+from types import SimpleNamespace
 from typing import Any
 
 import pytest
 from violations import found
 
+from raclette.engine.effects import Accuse
+from raclette.engine.events import Pending
 from raclette.lab.hunt.trial import planted
 from raclette.node.node import Node
 from raclette.primitives.units import MILLISECOND, SECOND
 from raclette.protocols.ballot.fractions import Fraction
+from raclette.protocols.hybrid.lab.claim import Claim
+from raclette.protocols.hybrid.lab.invariants import Evidence
+from raclette.protocols.nakamoto.engine import Nakamoto
 from raclette.protocols.nakamoto.forkchoice import BlockTree, Entry
 from raclette.sim.config import SimConfig, Workload
 from raclette.sim.faults import Crash, Partition, SkewClock
+from raclette.sim.harness.checker import Violation
 from raclette.sim.simulate import Simulation, view_of
 
 MINERS = SimConfig(
@@ -54,6 +61,26 @@ def test_fork_choice_reports_a_node_that_never_reorganises(
     assert detail in found(Simulation(miners(SPLIT, fork_choice=rule)))["fork-choice"][0]
 
 
+def test_fork_choice_watches_an_engine_that_its_node_restarted(monkeypatch: pytest.MonkeyPatch) -> None:
+    simulation = Simulation(replace(miners(SPLIT), duration=10 * SECOND))
+    simulation.world.run_until(MILLISECOND)
+    for host in simulation.world.hosts:
+        assert isinstance(host.node, Node)
+        host.node.restart_engine(Pending(0))
+    monkeypatch.setattr(
+        BlockTree, "_best_after", lambda self, entry: entry if entry.parent is self._head else self._head
+    )
+    assert "and has seen" in found(simulation)["fork-choice"][0]
+
+
+def test_default_invariants_ignore_hosts_that_are_marked_as_liars() -> None:
+    with planted("nakamoto", "N2"):
+        simulation = Simulation(miners(difficulty_rule="asert"))
+        for host in simulation.world.hosts[1:]:
+            host.honest = False
+        assert {each["node"] for each in simulation.run().violations} == {0}
+
+
 def test_fork_choice_reports_a_tie_that_goes_to_the_last_block() -> None:
     with planted("nakamoto", "N5"):
         broken = found(Simulation(miners(SPLIT, difficulty_rule="fixed")))
@@ -86,6 +113,26 @@ def test_timestamps_report_each_node_that_adopts_a_block_from_its_future() -> No
         ("timestamps", 1),
         ("timestamps", 2),
     ]
+
+
+def test_timestamps_accept_a_node_that_follows_the_chain_after_its_clock_was_set_back() -> None:
+    config = miners(SkewClock(3 * SECOND, 2, 17 * SECOND, -60 * SECOND), future_limit_s=5)
+    simulation = Simulation(replace(config, seed=5, hash_shares=(1, 1, 0)))
+    simulation.world.run_until(19 * SECOND)
+    late = simulation.world.hosts[2]
+    assert view_of(late).head.timestamp > late.now // SECOND + 55
+    assert simulation.finish().violations == []
+
+
+def test_timestamps_report_a_waiting_block_that_is_released_too_early(monkeypatch: pytest.MonkeyPatch) -> None:
+    """The block is within the limit of its parent's time, but the node's clock was never behind that parent."""
+    recheck, timer = Nakamoto._recheck, Nakamoto._recheck_timer
+    monkeypatch.setattr(Nakamoto, "_recheck", lambda self, now, effects: recheck(self, now + SECOND, effects))
+    monkeypatch.setattr(Nakamoto, "_recheck_timer", lambda self, now: timer(self, now + SECOND))
+    clocks = (SkewClock(5 * SECOND, 0, 10 * SECOND, 7 * SECOND), SkewClock(0, 1, 15 * SECOND, 5 * SECOND))
+    config = miners(*clocks, future_limit_s=5)
+    report = Simulation(replace(config, hash_shares=(1, 5, 0))).run()
+    assert ("timestamps", 2) in [(each["checker"], each["node"]) for each in report.violations]
 
 
 def test_difficulty_reports_a_wrong_retarget() -> None:
@@ -126,3 +173,22 @@ def test_invariants_report_too_few_seats_of_a_hybrid_day() -> None:
 def test_invariants_report_a_ballot_won_by_a_third(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(Fraction, "is_exceeded", lambda self, amount, total: 3 * amount > total)
     assert any(detail.startswith("certificates: ") for detail in found(Simulation(voters("ballot")))["invariants"])
+
+
+@pytest.mark.parametrize("protocol", VOTERS)
+def test_certificates_report_an_engine_that_has_no_signature_verified(
+    monkeypatch: pytest.MonkeyPatch, protocol: str
+) -> None:
+    simulation = Simulation(replace(voters(protocol), duration=2 * SECOND, checkers=("certificates",)))
+    node = simulation.world.hosts[0].node
+    assert isinstance(node, Node)
+    monkeypatch.setattr(type(node.engine), "check_certificate", lambda self, header, certificate: ())
+    assert "final block 1 has" in found(simulation)["certificates"][0]
+
+
+def test_hybrid_evidence_reports_an_equivocation_without_proof() -> None:
+    node = Simulation(voters("hybrid")).world.hosts[0].node
+    assert isinstance(node, Node)
+    replica: Any = SimpleNamespace(honest=True, number=0, engine=node.engine, world=None)
+    with pytest.raises(Violation, match="evidence: equivocation-entry"):
+        Evidence(Claim()).after(replica, Pending(0), (Accuse(bytes(32), "equivocation-entry"),))

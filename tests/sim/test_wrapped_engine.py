@@ -12,11 +12,13 @@ from raclette.node.node import Node
 from raclette.primitives.errors import ConfigError
 from raclette.primitives.units import MILLISECOND, SECOND
 from raclette.protocols.pbft.lab import invariants as pbft_invariants
+from raclette.protocols.pbft.lab.adapter import Pbft
 from raclette.protocols.pbft.quorum import Committee
 from raclette.protocols.senate.lab.invariants import _weights_in
 from raclette.sim.checkers import EngineInvariants
 from raclette.sim.config import SimConfig, Workload
 from raclette.sim.faults import Crash
+from raclette.sim.harness.checker import Checker
 from raclette.sim.harness.invariants import OnNodes
 from raclette.sim.liars import LiarSpec
 from raclette.sim.liars.adversary import NamedLies
@@ -97,3 +99,30 @@ def test_default_invariant_with_a_hook_that_is_never_called_is_refused(monkeypat
     monkeypatch.setattr(pbft_invariants, "ON_NODES", OnNodes({"leaders": pbft_invariants.Leaders}))
     with pytest.raises(ConfigError, match="'leaders' has the hook said; expected only after and sample"):
         Simulation(SMALL)
+
+
+def test_certificates_ignore_hosts_that_are_marked_as_liars() -> None:
+    with planted("pbft", "P1b"):
+        simulation = Simulation(replace(SMALL, checkers=("certificates",)))
+        for host in simulation.world.hosts[1:]:
+            host.honest = False
+        assert {each["node"] for each in simulation.run().violations} == {0}
+
+
+def test_each_node_gets_own_invariants_that_refer_to_the_shared_ones(monkeypatch: pytest.MonkeyPatch) -> None:
+    class Shared(Checker):
+        shared = True
+
+    class Own(Checker):
+        def __init__(self, common: Shared) -> None:
+            # A module, like the adapter of a custom protocol, cannot be copied.
+            self.common, self.module = common, pytest
+
+        def after(self, replica: Any, event: Any, effects: Any) -> None:
+            called[replica.place] = self
+
+    called: dict[int, Own] = {}
+    monkeypatch.setattr(Pbft, "checkers", lambda self: [common := Shared(), Own(common)])
+    Simulation(SMALL).world.run_until(MILLISECOND)
+    assert len(set(called.values())) == 4
+    assert len({own.common for own in called.values()}) == 1

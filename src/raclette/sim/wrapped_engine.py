@@ -20,11 +20,22 @@ from raclette.protocols.parameters import parse_parameters
 def wrap_engine(node: Node, around: Callable[[Event, tuple[Effect, ...]], tuple[Effect, ...]]) -> None:
     """Pass each event of the node's engine and its effects to `around`; the node carries out what that returns.
 
-    Only the method is replaced: several parts of a node hold the engine, and checkers test its class.
+    Only the method is replaced: several parts of a node hold the engine, and checkers test its class. A restart of the
+    engine drops the replacement, so it is made again.
     """
-    engine: Any = node.engine
-    handle = engine.handle
-    engine.handle = lambda event: around(event, handle(event))
+    restart = node.restart_engine
+
+    def wrap() -> None:
+        engine: Any = node.engine
+        handle = engine.handle
+        engine.handle = lambda event: around(event, handle(event))
+
+    def restart_wrapped(failed: Event) -> None:
+        restart(failed)
+        wrap()
+
+    wrap()
+    node.restart_engine = restart_wrapped  # type: ignore[method-assign]
 
 
 class NodeWorld:

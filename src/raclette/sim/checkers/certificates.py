@@ -45,7 +45,7 @@ class Certificates(OnReplicas):
         return len(self._rule.right)
 
     def observe(self, world: World, host: Host, notice: Notice) -> None:
-        if not isinstance(notice, NewFinal) or host.index not in self.replicas:
+        if not isinstance(notice, NewFinal) or not host.honest or host.index not in self.replicas:
             return
         certificate = self.view_of(host).certificate(notice.header.hash)
         if certificate:

@@ -5,7 +5,6 @@ only where a run names the checker `invariants`, because they inspect every even
 """
 
 from collections.abc import Callable, Iterable, Sequence
-from copy import deepcopy
 from dataclasses import dataclass, field
 from typing import Any
 
@@ -120,7 +119,7 @@ class _AroundEngines(OnReplicas):
                 self._note(world, replica, broken)
 
     def _note(self, world: World, replica: _Replica, broken: Violation) -> None:
-        if (replica.place, broken.checker) not in self._known:
+        if replica.host.honest and (replica.place, broken.checker) not in self._known:
             self._known.add((replica.place, broken.checker))
             self.report(world, replica.place, str(broken) if self.name == EngineInvariants.name else broken.detail)
 
@@ -165,19 +164,21 @@ class EngineInvariants(_AroundEngines):
     def __init__(self, subject: Subject) -> None:
         super().__init__(subject, subject.forgetful)
         self.events = 0
-        self._templates: list[Checker] = []
+        self._first: list[Checker] = []
 
     def _make_invariants(self) -> list[Checker]:
-        """Return new instances of the invariants, but the same ones where they are `shared`."""
+        """Return new instances of the invariants, but the same ones where they are `shared`, also in attributes."""
         # Imported here, since an adapter loads much of the hunt.
         from raclette.sim.harness.adapter import find_adapter
 
-        if not self._templates:
-            found = find_adapter(self._subject.config.protocol).checkers()
-            self._templates = [invariant for invariant in found if not isinstance(invariant, _CHECKED_ON_NODES)]
-            for invariant in self._templates:
-                invariant.sampled = True
-        return deepcopy(self._templates, {id(one): one for one in self._templates if one.shared})
+        found = find_adapter(self._subject.config.protocol).checkers()
+        made = [invariant for invariant in found if not isinstance(invariant, _CHECKED_ON_NODES)]
+        self._first = self._first or made
+        shared = {id(new): first for new, first in zip(made, self._first, strict=True) if first.shared}
+        for invariant in made:
+            invariant.sampled = True
+            vars(invariant).update({name: shared.get(id(value), value) for name, value in vars(invariant).items()})
+        return [shared.get(id(invariant), invariant) for invariant in made]
 
     def _watch(self, world: World, replica: _Replica, node: Node) -> None:
         host, disk, before = replica.host, replica.disk, self.replicas.get(replica.place)

@@ -188,9 +188,16 @@ class Innocence(Checker):
 class Evidence(Checker):
     """Invariant: evidence decodes, has valid signatures, convicts no honest replica, and leads to a ban."""
 
+    # Reasons of accusations that must carry evidence.
+    proven_reasons: tuple[str, ...] = ()
+
     def after(self, replica: Replica, event: Event, effects: tuple[Effect, ...]) -> None:
         for effect in effects:
-            if isinstance(effect, Accuse) and effect.evidence and replica.honest:
+            if (
+                isinstance(effect, Accuse)
+                and replica.honest
+                and (effect.evidence or effect.reason in self.proven_reasons)
+            ):
                 self.check(replica, effect)
 
     def check(self, replica: Replica, effect: Accuse) -> None:

@@ -112,14 +112,18 @@ class Certificates(invariants.Certificates):
                 header = replica.chain.header(effect.block_hash)
                 if header is None:
                     raise Violation("certificates", f"{replica.name} certifies a block that it lacks", replica.number)
-                self._count(replica, header, effect.certificate, is_final=False)
+                self._count(replica, header, effect.certificate, None)
                 self._elected.add((effect.block_hash, effect.certificate))
 
     def weigh(self, replica: Replica, header: Header, certificate: bytes, signers: Set[bytes]) -> bool:
-        return self._count(replica, header, certificate, is_final=True)
+        return self._count(replica, header, certificate, signers)
 
-    def _count(self, replica: Replica, header: Header, data: bytes, *, is_final: bool) -> bool:
-        """Recount a certificate's votes; return False if their weights are pruned."""
+    def _count(self, replica: Replica, header: Header, data: bytes, signers: Set[bytes] | None) -> bool:
+        """Recount a certificate's votes; return False if their weights are pruned.
+
+        `signers` are the verified voters of a final block, and None for a block that is only elected.
+        """
+        is_final = signers is not None
         world, what = replica.world, f"{'final ' * is_final}block {header.number}"
         try:
             certificate = decode_certificate(replica.chain.chain_id, header.number, data)
@@ -127,8 +131,11 @@ class Certificates(invariants.Certificates):
             raise Violation("certificates", f"{what}: {fault}", replica.number) from fault
         if confirms(world) and certificate.round % 2 == 0:
             raise Violation("certificates", f"{what} is elected in a round that only chooses", replica.number)
-        if not is_final:  # `check` has verified those of a final block
-            signers_of(replica, [vote.claim for vote in certificate.votes], what)
+        if signers is None:
+            signers = signers_of(replica, [vote.claim for vote in certificate.votes], what)
+        if sorted(vote.voter for vote in certificate.votes) != sorted(signers):
+            detail = f"{what} has {len(certificate.votes)} votes and {len(signers)} distinct verified signers"
+            raise Violation("certificates", detail, replica.number)
         weights, quorum, by_stake = weights_above(replica, header.parent_hash), quorum_of(world), weighs_by_stake(world)
         if weights is None:
             return False

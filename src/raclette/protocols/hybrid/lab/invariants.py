@@ -131,10 +131,10 @@ class Certificates(invariants.Certificates):
             raise Violation("certificates", f"{what} has a proof for {proof.entry}", replica.number)
         if any(first >= second for first, second in pairwise(proof.nodes)):
             raise Violation("certificates", f"{what} has repeated signers", replica.number)
-        # The engine's claims could be about another digest.
+        # The engine's claims could be about another digest, and a node verifies no signature that they omit.
         digest = entry_digest(replica.chain.chain_id, entry)
         signed = [signing.Claim(node_id, digest, signature) for node_id, signature in proof.signers]
-        _require_seats(replica, what, day, signers_of(replica, signed, what))
+        _require_seats(replica, what, day, signers_of(replica, signed, what) & signers)
         return True
 
 
@@ -239,8 +239,10 @@ class Honesty(Checker):
 class Evidence(_Claimed, invariants.Evidence):
     """Invariant: evidence about entries is sound, and that of an inner engine names a known day."""
 
+    proven_reasons = ("equivocation-entry",)
+
     def check(self, replica: Replica, effect: Accuse) -> None:
-        if effect.reason == "equivocation-entry":
+        if effect.reason in self.proven_reasons:
             super().check(replica, effect)
         elif snail_of(replica).elected_at(decode_inner(effect.evidence)[0]) is None:
             raise Violation("evidence", f"{effect.reason}: of no day", replica.number)

@@ -16,6 +16,7 @@ from operator import attrgetter
 from typing import Any
 
 from raclette.chain.header import Header
+from raclette.engine.contract import time_of_day
 from raclette.engine.effects import Effect
 from raclette.engine.events import Event, Sealed, Started, TimerFired
 from raclette.primitives.units import SECOND
@@ -35,6 +36,14 @@ _NUMBER = attrgetter("number")
 def _stored_sides(replica: Replica) -> list[Header]:
     """Return the side blocks that a whole node passes to its engine after a restart; an engine world passes none."""
     return getattr(replica.chain, "headers_beside", list)()
+
+
+def _header_in(event: Event) -> Header | None:
+    """Return the header of the whole block that an event delivers, or None."""
+    if isinstance(event, Sealed):
+        return event.header
+    block = getattr(getattr(event, "message", event), "block", None)
+    return None if block is None else block.header
 
 
 @dataclass
@@ -74,11 +83,8 @@ class ForkChoice(Checker):
         held = self._held.get(replica.place)
         if held is None or isinstance(event, Started):
             held = self._restart(replica)
-        block = getattr(getattr(event, "message", event), "block", None)
-        if block is not None:
-            self._take(replica, held, [block.header])
-        elif isinstance(event, Sealed):
-            self._take(replica, held, [event.header])
+        if (header := _header_in(event)) is not None:
+            self._take(replica, held, [header])
         elif isinstance(event, TimerFired) and event.name == RECHECK:  # blocks that came too early
             parents = [parent for parent in held.waiting if parent in held.hashes]
             self._take(replica, held, [header for parent in parents for header in held.waiting.pop(parent).values()])
@@ -202,6 +208,18 @@ def _ancestors(replica: Replica, header: Header, count: int) -> list[Header]:
     return line[::-1]
 
 
+@dataclass
+class _Clock:
+    """What one running instance's clock allows."""
+
+    # The blocks that it had stored at its start.
+    stored: set[bytes] = field(default_factory=set)
+    # The time (ns) of the event that first delivered each block from its future.
+    arrivals: dict[bytes, int] = field(default_factory=dict)
+    # The most (ns) by which its wall clock was behind the time of events, after it was set back.
+    lag: int = 0
+
+
 class Timestamps(Checker):
     """Invariant: an adopted block is later than the median of eleven, and within the replica's future limit.
 
@@ -212,21 +230,25 @@ class Timestamps(Checker):
 
     def __init__(self) -> None:
         self._after_median: set[bytes] = set()
-        # By place: the blocks that it has adopted, and those that it had stored at its last start.
+        # By place: the blocks that it has adopted, and its clock since its last start.
         self._known: defaultdict[int, set[bytes]] = defaultdict(set)
-        self._stored: dict[int, set[bytes]] = {}
+        self._clocks: defaultdict[int, _Clock] = defaultdict(_Clock)
 
     def after(self, replica: Replica, event: Event, effects: tuple[Effect, ...]) -> None:
         if isinstance(event, Started):
-            self._stored[replica.place] = {header.hash for header in (replica.chain.head, *_stored_sides(replica))}
+            self._clocks[replica.place] = _Clock({one.hash for one in (replica.chain.head, *_stored_sides(replica))})
+        clock, came = self._clocks[replica.place], _header_in(event)
+        clock.lag = max(clock.lag, event.now - time_of_day(replica.chain, event.now))
+        if came is not None and came.timestamp > event.now // SECOND + replica.world.parameters["future_limit_s"]:
+            clock.arrivals.setdefault(came.hash, event.now)
         if effects:
             for header in _newly_adopted(replica, effects, self._known[replica.place]):
-                self._check(replica, event, header)
+                self._check(replica, clock, event.now, header)
 
-    def _check(self, replica: Replica, event: Event, header: Header) -> None:
+    def _check(self, replica: Replica, clock: _Clock, now: int, header: Header) -> None:
         limit = replica.world.parameters["future_limit_s"]
-        latest = event.now // SECOND + limit
-        is_early = header.timestamp > latest and header.hash not in self._stored.get(replica.place, ())
+        latest = now // SECOND + limit
+        is_early = header.timestamp > latest and header.hash not in clock.stored
         if not is_early and header.hash in self._after_median:
             return
         line = _ancestors(replica, header, 2 * MEDIAN_OF if is_early else MEDIAN_OF)
@@ -236,9 +258,9 @@ class Timestamps(Checker):
             raise Violation("timestamps", detail, replica.number)
         self._after_median.add(header.hash)
         if is_early:
-            witness, block = latest_witness(line), getattr(getattr(event, "message", event), "block", None)
-            # NAK-33 applies if the clock is behind, and it may have been when a block came in an earlier event.
-            if witness > latest or not (isinstance(event, Sealed) or (block and block.hash == header.hash)):
+            # NAK-33 applies if the wall clock was behind the witness at some time since the block arrived.
+            witness, earliest = latest_witness(line), clock.arrivals.get(header.hash, now) - clock.lag
+            if witness > earliest // SECOND + limit:
                 latest = max(latest, witness + limit)
             if header.timestamp > max(latest, median + 1):
                 detail = f"block {header.number} is {header.timestamp - latest} s beyond the bound on the future"
