@@ -17,6 +17,7 @@ from raclette.protocols.ballot.certificate import encode_certificate, make_certi
 from raclette.protocols.ballot.mining import MINE
 from raclette.protocols.ballot.parameters import Parameters
 from raclette.protocols.ballot.polls import OUTDONE_MAX
+from raclette.protocols.ballot.vote_store import ROUNDS_KEPT
 from raclette.protocols.ballot.voter import ROUND, WINDOW
 from raclette.protocols.ballot.weights import SHARES, register_of
 
@@ -264,3 +265,13 @@ def test_network_with_a_third_offline_executes_payments_whatever_the_delay(hop_m
 def test_planted_bug_i1b_of_ballot_fails_its_unit_test() -> None:
     with find_mutant("ballot", "I1b").plant(), pytest.raises(AssertionError):
         test_voter_chooses_what_an_honest_voter_may_have_confirmed()
+
+
+def test_vote_below_the_kept_rounds_is_not_published_again() -> None:
+    """BAL-21, BAL-52: otherwise engines would pass it to each other without end."""
+    world = new_chain(7)
+    (block,) = candidates(world, 1)
+    rounds = [2 * number for number in range(ROUNDS_KEPT + 1)]
+    effects = [effect for number in (*rounds, 0, 1, 0) for effect in world.say(1, block=block, round_number=number)]
+    published = [effect.message for effect in effects if isinstance(effect, Publish)]
+    assert [vote.round for vote in published if getattr(vote, "voter", None) == voter_id(1)] == rounds

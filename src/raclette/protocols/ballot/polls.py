@@ -225,8 +225,7 @@ class Polls:
         elif header is None:
             if not contradicts:
                 self._hold(peer, vote)
-        else:
-            self.book.add(vote)
+        elif self.book.add(vote):
             core.emit(Publish(vote))  # BAL-21
             self._count(vote.height, vote.round)
 

@@ -28,8 +28,11 @@ class Book:
         """Return the vote that counts, if there is one."""
         return self.votes(height, round_number).get(voter)
 
-    def add(self, vote: Vote) -> None:
-        """Add the voter's first vote at this place. Beyond `rounds_kept` the voter's lowest round is forgotten."""
+    def add(self, vote: Vote) -> bool:
+        """Add the voter's first vote at this place, and return whether it is kept.
+
+        Beyond `rounds_kept` the voter's lowest round is forgotten, which may be this vote's.
+        """
         rounds = self._heights.setdefault(vote.height, {})
         rounds.setdefault(vote.round, {})[vote.voter] = vote
         voted = self._voted.setdefault((vote.height, vote.voter), [])
@@ -40,6 +43,7 @@ class Book:
             del rounds[lowest][vote.voter]
             if not rounds[lowest]:
                 del rounds[lowest]
+        return vote.round in voted
 
     def rounds(self, height: int) -> list[int]:
         """Return the rounds of a height with votes, ascending."""
