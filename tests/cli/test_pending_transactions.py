@@ -302,4 +302,4 @@ def test_equal_payments_of_the_same_moment_are_not_both_sent(shell: Shell, peopl
     for world in _serve(shell, "bank"):
         found = asyncio.run(all_at_once(world.url))
         assert _waiting(world) == 1
-        assert sorted(type(one).__name__ for one in found) == ["Sent", "AlreadyPending", "AlreadyPending"]
+        assert sorted(type(one).__name__ for one in found) == ["AlreadyPending", "AlreadyPending", "Sent"]
