@@ -1,4 +1,4 @@
-"""Command `raclette up`: a long-running local network with a ready-to-use wallet."""
+"""Command `raclette up`: runs a network, locally or over SSH, with a sample wallet and a live status screen."""
 
 import asyncio
 import os

@@ -1,4 +1,4 @@
-"""Typed values, signatures and variables for generating a kernel's LLVM IR."""
+"""LLVM IR builder for one function of a kernel (a compiled subset of Python), with its value and signature types."""
 
 import ast
 from types import ModuleType

@@ -1,6 +1,6 @@
-"""Guard pages for the native EVM's memory regions: an out-of-bounds access kills the process.
+"""Test aid for Linux: guard pages around the native EVM's memory, so that an out-of-bounds access kills the process.
 
-For tests on Linux. Regions start at their minimum size, so that they are reallocated often.
+Regions start at their minimum size, so that they are reallocated often.
 """
 
 import ctypes

@@ -1,4 +1,4 @@
-"""Invariants of `ballot` engines, recomputed from the registry and the votes.
+"""Simulation checks of `ballot` engines: agreement, certificates, fork choice, honest voting and rounds.
 
 Weights and quorums follow spec/ballot.md (BAL-1 to BAL-3, BAL-22 to BAL-25, BAL-45 to BAL-50) and do not use the engine
 under test.

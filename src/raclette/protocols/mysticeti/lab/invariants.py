@@ -1,4 +1,4 @@
-"""Invariants of Mysticeti, with a reference implementation of its commit rule.
+"""Simulation check that Mysticeti skips no committed leader, by a reference implementation of its commit rule.
 
 The rule is taken from the paper alone (Babel et al. 2024, section 3) and does not use the engine under test.
 """
