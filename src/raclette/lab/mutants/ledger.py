@@ -8,7 +8,7 @@ from collections.abc import Sequence
 from dataclasses import replace
 from typing import Any
 
-from raclette.chain import compact, execution, transaction, verify
+from raclette.chain import compact, execution, state_versions, transaction, verify
 from raclette.chain.compact import Reassembly
 from raclette.chain.header import EMPTY_ROOT
 from raclette.chain.ledger import Standing, StateReader, Transaction
@@ -21,6 +21,7 @@ from raclette.lab.mutants.planting import PROGRESS, RULES, SAFETY, Swap, mutant
 from raclette.ledgers.bank.account import decode_account
 from raclette.ledgers.bank.bank import Bank
 from raclette.ledgers.bank.execution import Execute
+from raclette.node import transactions
 from raclette.node.sync.machine import Sync
 from raclette.primitives.hashing import sha256d
 
@@ -136,11 +137,13 @@ MUTANTS: tuple[Mutant, ...] = (
         ON_ANY_CHAIN,
         "the transactions root repeats the last item of odd levels: two bodies for one block hash",
         source="CVE-2012-2459 (Bitcoin)",
-        invariants=(*SAFETY, *PROGRESS),
+        invariants=(*SAFETY, *PROGRESS, "catching-up"),
         swaps=(
-            Swap(execution, "ordered_root", _tree_of_pairs),
-            Swap(verify, "ordered_root", _tree_of_pairs),
-            Swap(compact, "ordered_root", _tree_of_pairs),
+            # Every part of a node that computes a root; otherwise the parts would disagree about honest blocks.
+            *(
+                Swap(module, "ordered_root", _tree_of_pairs)
+                for module in (execution, verify, compact, state_versions, transactions)
+            ),
             Swap(Reassembly, "__init__", _reassembly_of_pairs),
             Swap(Sync, "__init__", _sync_of_pairs),
         ),

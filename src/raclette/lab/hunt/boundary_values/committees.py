@@ -206,7 +206,7 @@ def _signers(case: Case, engine: Any, header: Header, certificate: bytes) -> lis
 
 
 def _ask_chains(case: Case, engine: Any, dialect: Dialect, given: Any) -> None:
-    """Check the maximum number of headers between a certificate and its block."""
+    """Check that the headers between a certificate and its block are linked, and not too many."""
     longest = dialect.longest(given)
     if longest > SHORT_CHAIN:
         return
@@ -218,6 +218,9 @@ def _ask_chains(case: Case, engine: Any, dialect: Dialect, given: Any) -> None:
         certificate = dialect.certificate(engine, all_votes, headers[1 : above + 1])
         proves = _signers(case, engine, headers[0], certificate) is not None
         expect(f"a certificate {above} headers above its block, at most {longest}", proves, taken)
+    other = dialect.header(_child(GENESIS, EPOCH_S + 1), case.ids[0], 1)
+    proves = _signers(case, engine, other, dialect.certificate(engine, all_votes, headers[1:2])) is not None
+    expect("a certificate for the child of another block", proves, False)
 
 
 def _child(parent: Header, timestamp: int) -> Header:

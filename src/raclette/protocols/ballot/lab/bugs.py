@@ -99,7 +99,7 @@ MUTANTS: tuple[Mutant, ...] = (
         "ballot",
         "certificates are not verified: signers, quorum and weight are taken from the sender",
         source="catalogue H5 and S3: certificate not verified, weight from the sender",
-        invariants=_CAUGHT,
+        invariants=(*_CAUGHT, "rules"),
         swaps=(Swap(polls, "check_certificate", _believed),),
     ),
     mutant(
@@ -124,7 +124,7 @@ MUTANTS: tuple[Mutant, ...] = (
         "ballot",
         "fork choice compares the length of certified branches instead of their weight",
         source="catalogue N1: fork choice by height",
-        invariants=("fork-choice", *_CAUGHT),
+        invariants=("fork-choice", *_CAUGHT, "rules"),
         swaps=(Swap(tree, "_rank", _longest),),
     ),
 )

@@ -233,7 +233,7 @@ MUTANTS: tuple[Mutant, ...] = (
         "hybrid",
         "the threshold counts members instead of seats",
         source="weighted BFT implementations",
-        invariants=("certificates", *SAFETY),
+        invariants=("certificates", *SAFETY, "liveness"),
         swaps=(Swap(Day, "__init__", _third_of_heads), Swap(Day, "weigh", _heads)),
     ),
     mutant(

@@ -116,7 +116,7 @@ MUTANTS: tuple[Mutant, ...] = (
         "nakamoto",
         "timestamps are not checked against the median time past",
         source="Bitcoin's median-time-past rule; Verge, April 2018",
-        invariants=("timestamps", "difficulty"),
+        invariants=("timestamps", "difficulty", "rules"),
         swaps=(Swap(rules, "median_time_past", _no_median),),
     ),
     mutant(
@@ -140,7 +140,7 @@ MUTANTS: tuple[Mutant, ...] = (
         "nakamoto",
         "transactions of blocks reverted by a reorganisation do not return to the mempool",
         source="orphaned transactions in longest-chain nodes without a return to the pool",
-        invariants=("liveness",),
+        invariants=("liveness", "undo-pool"),
         swaps=(Swap(TransactionHandler, "head_moved", _forget_returned),),
     ),
     mutant(

@@ -217,7 +217,7 @@ MUTANTS: tuple[Mutant, ...] = (
         "senate",
         "an owner of several seats leads several rounds in a row",
         source="Castro & Liskov 1999, 4.4: f faulty replicas lead at most f views in a row",
-        invariants=PROGRESS,
+        invariants=(*PROGRESS, "rules"),
         swaps=(Swap(Senate, "leader", _leader_by_seat),),
     ),
     mutant(

@@ -126,7 +126,7 @@ def _decode_unlinked(self: Codec, header: Header, certificate: bytes) -> Finalit
     try:
         return _decode_finality(self, header, certificate)
     except InvalidCertificate as fault:
-        if fault.reason != "certificate-chain":
+        if "does not follow" not in fault.detail:
             raise
         return self._parse_finality(header, certificate)
 
@@ -234,7 +234,7 @@ MUTANTS: tuple[Mutant, ...] = (
         "pbft",
         "the parents of proposals, and of the headers in a certificate, are not checked",
         source="relab/hotstuff #249 (found by Twins)",
-        invariants=SAFETY,
+        invariants=(*SAFETY, "rules"),
         swaps=(
             Swap(Ordering, "_refusal", _refusal_whatever_parent),
             Swap(Codec, "decode_finality", _decode_unlinked),
