@@ -2,6 +2,10 @@
 
 from pathlib import Path
 
+import pytest
+
+from raclette.lab.hunt import run_seed
+from raclette.lab.mutants import Mutant
 from raclette.lab.mutants.page import BY_TEST, MEASURED, MISSING, UNKNOWN, measured_in, render, update
 from raclette.lab.mutants.registry import built_in_mutants
 from raclette.lab.mutants.waiting import CATALOGUE, WAITING
@@ -46,3 +50,11 @@ def test_a_page_keeps_what_was_not_measured_again(tmp_path: Path) -> None:
     measured = measured_in(page.read_text(encoding="utf-8"))
     assert [measured["pbft", "P1"][key] for key in MEASURED] == ["agreement", "7"]
     assert [measured["pbft", "P2"][key] for key in MEASURED] == ["not caught in 90 seeds", "-"]
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("mutant", [one for one in MUTANTS if not one.test], ids=lambda one: f"{one.protocol}-{one.id}")
+def test_seed_in_the_page_catches_its_mutant(mutant: Mutant) -> None:
+    """After a change of the tactics: `raclette mutants --page docs/mutants.md`."""
+    row = measured_in(PAGE.read_text(encoding="utf-8"))[mutant.protocol, mutant.id]
+    assert run_seed(mutant.protocol, int(row["seed"]), mutant.id).checkers[:1] == (row["invariant"],)
