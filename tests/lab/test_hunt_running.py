@@ -140,7 +140,7 @@ def test_invalid_hunt_config_is_refused(values: dict[str, Any], names: str) -> N
 
 @pytest.mark.long
 @pytest.mark.parametrize("protocol", PROTOCOLS)
-def test_a_minutes_hunt_finds_nothing(protocol: str, tmp_path: Path) -> None:
-    report = hunt(HuntConfig(protocol, seconds=60, jobs=1, out=tmp_path / "found"))
-    assert report.coverage.seeds > 50
+def test_hunt_of_sixty_seeds_finds_nothing(protocol: str, tmp_path: Path) -> None:
+    report = hunt(HuntConfig(protocol, seeds=60, jobs=1, out=tmp_path / "found"))
+    assert report.coverage.seeds == 60
     assert [(finding.seed, finding.breach) for finding in report.findings] == []
