@@ -12,6 +12,8 @@ HEAD = f"""# Mutants
 A [mutant](words.md#the-lab) is the real system with one known bug planted in it; it tests the hunt itself.
 `raclette hunt PROTOCOL --mutant ID` must catch the bug with the same schedules and invariants as a normal hunt.
 `raclette mutants` hunts all mutants, and `--page docs/mutants.md` writes the results into this page.
+That takes about an hour of CPU time at 2 GHz. `hybrid` S2 and `mysticeti` G8 take up to ten minutes each, so a machine
+with one or two cores needs `--minutes 15`.
 
 A bug that was published for another protocol is planted as its counterpart here; see each protocol's `lab/bugs`.
 {ID_LETTERS}
