@@ -5,7 +5,7 @@ only where a run names the checker `invariants`, because they inspect every even
 """
 
 from collections.abc import Callable, Iterable, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 from typing import Any
 
 from raclette.engine.effects import Broadcast, Effect, Finalize, Persist, Publish, Send
@@ -16,6 +16,7 @@ from raclette.primitives.units import SECOND
 from raclette.sim.checkers.contract import Base, Subject
 from raclette.sim.harness.checker import Checker, Violation
 from raclette.sim.harness.invariants import Agreement, FinalityKept, Validity
+from raclette.sim.harness.replica import Disk
 from raclette.sim.host import Host
 from raclette.sim.world import World
 from raclette.sim.wrapped_engine import NodeReplica, NodeWorld, wrap_engine
@@ -26,10 +27,9 @@ _CHECKED_ON_NODES = (Agreement, FinalityKept, Validity)
 
 
 @dataclass
-class _Disk:
+class _Disk(Disk):
     """An engine's records, and the host's count of syncs at the last write and at the last message after one."""
 
-    records: dict[bytes, bytes] = field(default_factory=dict)
     written_at: int = -1
     held_at: int = -1
 
@@ -192,10 +192,7 @@ class EngineInvariants(_AroundEngines):
             for effect in effects:
                 if isinstance(effect, Persist):
                     disk.written_at = host.syncs
-                    if effect.value is None:
-                        disk.records.pop(effect.key, None)
-                    else:
-                        disk.records[effect.key] = effect.value
+                    disk.store(effect)
                 elif isinstance(effect, Broadcast | Publish | Send):
                     disk.held_at = disk.written_at
                     self._call(world, said, replica, effect.message)

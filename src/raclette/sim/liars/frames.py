@@ -3,12 +3,10 @@
 from collections.abc import Sequence
 from types import SimpleNamespace
 
-from google.protobuf.message import DecodeError as ProtobufError
-
 from raclette.engine.message import Message, carries_block
 from raclette.node.host import Delivered, Lane, NodeEvent, Transmit
 from raclette.node.node import Node
-from raclette.node.wire import ConsensusMessage, Frame
+from raclette.node.wire import ConsensusMessage, parse
 from raclette.primitives.errors import DecodeError, Misuse
 from raclette.primitives.signing import Claim
 from raclette.protocols import Protocol, find_protocol
@@ -67,14 +65,13 @@ class Frames:
         Gossip, which mostly carries its proof, is read only if the protocol gossips votes. A proposal gets its block
         from the chain; the result is None if the chain lacks it.
         """
-        parsed = Frame()
         try:
-            parsed.ParseFromString(frame)
+            parsed = parse(frame)
             name = parsed.WhichOneof("content")
             if name != "engine" and not (name == "public_message" and self.adversary.GOSSIPED):
                 return None
             message = self.node.engine.decode(getattr(parsed, name).payload)
-        except (ProtobufError, DecodeError):
+        except DecodeError:
             return None
         if not self.adversary.intercept(message):
             return None
