@@ -4,6 +4,7 @@ They work in every protocol. To run one without a vote, name an observer in the 
 similar loads on a live node, through real sockets.
 """
 
+from abc import ABC, abstractmethod
 from collections import Counter
 from collections.abc import Mapping, Sequence
 
@@ -22,7 +23,7 @@ def rate(every_ms: int, burst: int) -> Mapping[str, Parameter]:
     }
 
 
-class BorderAdversary(Busy):
+class BorderAdversary(Busy, ABC):
     """Liar that sends `burst` extra messages to every peer but its accomplices at each interval.
 
     `sent` counts them by kind, once for all receivers.
@@ -39,9 +40,9 @@ class BorderAdversary(Busy):
     def act(self, now: int) -> Sequence[HostEffect]:
         return [effect for _ in range(self.burst) if (effect := self.next_message(now)) is not None]
 
+    @abstractmethod
     def next_message(self, now: int) -> Transmit | None:
         """Return the next message of a burst, or None if there is nothing to send yet."""
-        raise NotImplementedError
 
     def say(self, lane: Lane, frame: bytes, kind: str) -> Transmit:
         """Count a frame and address it to every peer."""

@@ -30,7 +30,8 @@ class LeaderTurns(Adapter):
             world.excuse("pace: the timeout's return to its base is not asked beside liars")
             return
         self._run_blocks(world, range(CALM_BLOCKS))
-        self._run_blocks(world, range(CALM_BLOCKS, CALM_BLOCKS + self._slow_blocks(world)))
+        if more := self._slow_blocks(world):
+            self._run_blocks(world, range(CALM_BLOCKS, CALM_BLOCKS + more))
         for replica in world.alive:
             status, base = replica.engine.status(), world.parameters[self.timeout]
             if self.is_backed_off(replica) and status["final"] > CALM_BLOCKS:

@@ -4,7 +4,6 @@ from raclette.chain.block import Block
 from raclette.chain.header import Header
 from raclette.lab.mutants.contract import Mutant
 from raclette.lab.mutants.planting import PROGRESS, SAFETY, Swap, mutant, with_quorum
-from raclette.primitives.errors import InvalidCertificate
 from raclette.primitives.rlp import Item
 from raclette.protocols.pbft.codec import Codec, FinalityProof
 from raclette.protocols.pbft.messages import NewView, ViewChange
@@ -123,12 +122,9 @@ def _refusal_whatever_parent(self: Ordering, tip: Header, sender: int, header: H
 
 def _decode_unlinked(self: Codec, header: Header, certificate: bytes) -> FinalityProof:
     """Accept a certificate whose headers do not link the block to the committed one."""
-    try:
-        return _decode_finality(self, header, certificate)
-    except InvalidCertificate as fault:
-        if "does not follow" not in fault.detail:
-            raise
-        return self._parse_finality(header, certificate)
+    proof = self._parse_finality(header, certificate)
+    # The limit on the number of headers stays: the true decoder raises for it.
+    return proof if len(proof.descendants) <= self.window else _decode_finality(self, header, certificate)
 
 
 def _never_patient_again(self: Timers) -> None:
