@@ -243,8 +243,8 @@ async def read_letters(node: LocalNode, keys: list[AccountKey]) -> int:
             letter for letter in await wallet_operations.letters(node.client, key) if letter.receiver == text_of(key)
         ]
         read += sum(letter.text.startswith("letter ") for letter in mine)
-    for stranger in (sample_key(0), sample_key(SENDERS)):
-        if await wallet_operations.letters(node.client, stranger):
+    for third_party in (sample_key(0), sample_key(SENDERS)):
+        if await wallet_operations.letters(node.client, third_party):
             raise RacletteError("a third party could read an encrypted message")
     return read
 

@@ -1,10 +1,10 @@
 // Block tree of the film: one node's view, or two side by side.
 
-const EVERYBODY = -1;
+const ALL_NODES = -1;
 const [COLUMN, LANE] = [74, 61];  // from block to block, in pixels
 // The actors shown (null: no second one). By default a cheating miner is compared with an honest node.
 const cheat = votes.size ? -1 : actors.findIndex((actor, number) => actor.lie && blocks.some(({maker}) => maker === number));
-const chosen = cheat < 0 ? [EVERYBODY, null] : [cheat, actors.findIndex(actor => !actor.lie)];
+const chosen = cheat < 0 ? [ALL_NODES, null] : [cheat, actors.findIndex(actor => !actor.lie)];
 let block = null;
 const shown = ["", ""];
 
@@ -36,7 +36,7 @@ function standings(who, time) {
   const heads = new Map();
   const finals = new Set();
   let size = 0;
-  const members = who === EVERYBODY ? actors.map((_, number) => number) : [who];
+  const members = who === ALL_NODES ? actors.map((_, number) => number) : [who];
   for (const number of members) {
     size += actors[number].size;
     for (const [head, count] of headsAt(number, time)) {
@@ -44,7 +44,7 @@ function standings(who, time) {
       heads.get(head).count += count;
       heads.get(head).who.push(number);
     }
-    if (who !== EVERYBODY || !actors[number].lie) finals.add(finalOf[number].at(time));
+    if (who !== ALL_NODES || !actors[number].lie) finals.add(finalOf[number].at(time));
   }
   return {heads, finals, size};
 }
@@ -69,7 +69,7 @@ function drawTree(place, who, time, width) {
   const lanes = [...new Set(visible.map(each => each.lane))].sort((a, b) => a - b).slice(0, 6);
   const left = each => 8 + (each.height - from) * COLUMN;
   const above = each => 8 + lanes.indexOf(each.lane) * LANE;
-  const since = who === EVERYBODY ? null : knowledge(who);
+  const since = who === ALL_NODES ? null : knowledge(who);
   svg.replaceChildren();
   svg.setAttribute("viewBox", `0 0 ${width} ${8 + lanes.length * LANE}`);
   svg.style.height = `${8 + lanes.length * LANE}px`;
@@ -127,8 +127,8 @@ function drawChains(time) {
     const box = $("trees").children[place];
     box.hidden = who === null;
     if (who === null) return;
-    const name = who === EVERYBODY ? "All nodes" : actors[who].name[0].toUpperCase() + actors[who].name.slice(1);
-    const lie = who !== EVERYBODY && actors[who].lie;
+    const name = who === ALL_NODES ? "All nodes" : actors[who].name[0].toUpperCase() + actors[who].name.slice(1);
+    const lie = who !== ALL_NODES && actors[who].lie;
     set(box.querySelector("h3"), name + (lie ? `, which cheats: it ${lie}` : ""));
     drawTree(place, who, time, width);
   });
@@ -138,7 +138,7 @@ function drawChains(time) {
 
 function tellDifference(time) {
   const [one, other] = chosen;
-  if (other === null || one === EVERYBODY || other === EVERYBODY || one === other) return "";
+  if (other === null || one === ALL_NODES || other === ALL_NODES || one === other) return "";
   const heads = [mainHead(one, time), mainHead(other, time)];
   if (heads[0] === heads[1]) return `Both are at block ${blocks[heads[0]].height}.`;
   let [a, b] = heads;

@@ -11,7 +11,7 @@ function setSpeed(to) {
 function fillIn() {
   const option = (text, value) => Object.assign(document.createElement("option"), {textContent: text, value});
   $("speed").append(...SPEEDS.map(each => option(`${each}×`, each)));
-  for (const [id, first] of [["first", option("all nodes", EVERYBODY)], ["second", option("no other node", "")]]) {
+  for (const [id, first] of [["first", option("all nodes", ALL_NODES)], ["second", option("no other node", "")]]) {
     $(id).append(first, ...actors.map((actor, number) => option(actor.name + (actor.lie ? " (cheats)" : ""), number)));
   }
   if (!messages.length) {
@@ -55,7 +55,7 @@ function listen() {
   });
   $("map").addEventListener("click", event => {
     const near = places.findIndex(({x, y, radius}) => Math.hypot(x - event.offsetX, y - event.offsetY) < radius + 6);
-    if (near >= 0) choose(0, near === chosen[0] ? EVERYBODY : near);
+    if (near >= 0) choose(0, near === chosen[0] ? ALL_NODES : near);
   });
   links.forEach((link, number) => link.addEventListener("click", event => {
     event.preventDefault();

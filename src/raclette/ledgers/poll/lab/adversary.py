@@ -92,7 +92,7 @@ def wrong_ballots(accounts: AttackAccounts, random: Random) -> Sequence[Attempt]
     return [Attempt(0, place, asks(accounts, 0, action)) for place, action in enumerate(wrong)]
 
 
-def stranger(accounts: AttackAccounts, random: Random) -> Sequence[Attempt]:
+def ineligible(accounts: AttackAccounts, random: Random) -> Sequence[Attempt]:
     """Send a vote from an unenrolled account, and one signed for another chain."""
     key = AccountKey.from_entropy(random.bytes(64))
     far = accounts.chain_id + 1 + random.below(1_000)
@@ -100,4 +100,4 @@ def stranger(accounts: AttackAccounts, random: Random) -> Sequence[Attempt]:
     return [Attempt(0, 0, asks(accounts, 0, Vote(OPEN, 0), key)), Attempt(0, 1, abroad, lawful=False)]
 
 
-ATTACKS: tuple[ClientAttack, ...] = (two_votes, again, many_reveals, two_commitments, wrong_ballots, stranger)
+ATTACKS: tuple[ClientAttack, ...] = (two_votes, again, many_reveals, two_commitments, wrong_ballots, ineligible)
