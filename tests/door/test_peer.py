@@ -52,11 +52,16 @@ def test_data_added_by_one_peer_reaches_all() -> None:
         assert values(alice) == values(bob) == values(carol) == [{"cheese": "gruyere"}]
         assert alice.get_data()[0].author == carol.identity.address
         assert sorted(neighbour.name for neighbour in alice.peers) == ["bob", "carol"]
-        assert [neighbour.node_id for neighbour in bob.peers] == [alice.node_id]
         assert bob.add_data("sour milk").status is Status.INVALID
         assert carol.add_data({"cheese": "gruyere"}).status is Status.INVALID
         assert bob.blockchain().verify_chain()
         assert bob.query("count") == 1
+
+
+def test_peer_lists_the_node_id_of_its_neighbour() -> None:
+    """With a third peer the list would depend on how far peer discovery has come."""
+    with group("alice", "bob") as (alice, bob):
+        assert [neighbour.node_id for neighbour in bob.peers] == [alice.node_id]
 
 
 def test_late_or_reconnected_peer_catches_up() -> None:
