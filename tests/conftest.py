@@ -6,7 +6,7 @@ import pytest
 from hypothesis import HealthCheck, settings
 from hypothesis.internal.conjecture import providers
 
-from raclette.chain.compiled_functions import hash_quickly
+from raclette.chain.compiled_functions import enable_compiled_functions
 from raclette.primitives.gc_tuning import collect_seldom
 
 HERE = Path(__file__).parent
@@ -40,4 +40,4 @@ def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
 def pytest_collection_finish() -> None:
     """Reduce garbage collection (an eighth of the suite's time otherwise) and enable compiled hashing."""
     collect_seldom()
-    hash_quickly()
+    enable_compiled_functions()

@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from raclette.cli.network import LocalNetwork, NetworkPlan
+from raclette.deploy.local_network import LocalNetwork, NetworkPlan
 
 EXAMPLES = Path(__file__).parent.parent / "examples"
 

@@ -4,12 +4,12 @@ import pytest
 
 from raclette import LEDGERS, PROTOCOLS
 from raclette.exams.ledgers import exam_of
-from raclette.exams.protocols import examine, sittings
+from raclette.exams.protocols import exam_runs, examine
 
 
 @pytest.mark.parametrize("name", PROTOCOLS)
 def test_every_protocol_passes(name: str) -> None:
-    assert len(list(next(sittings(name)).questions)) > 10
+    assert len(list(next(exam_runs(name)).questions)) > 10
 
 
 @pytest.mark.long

@@ -12,7 +12,7 @@ import pytest
 
 from raclette import LEDGERS, PROTOCOLS, SimConfig, simulate
 from raclette.cli.testbed.run import run_on_processes
-from raclette.cli.testbed.wires import Loopback
+from raclette.deploy.links import Loopback
 from raclette.primitives.units import MILLISECOND, SECOND
 from raclette.sim.config import Workload
 from raclette.sim.faults import Crash

@@ -22,17 +22,17 @@ if TYPE_CHECKING:
     from raclette.chain.ledger import Ledger
     from raclette.chain.presets import even_alloc
     from raclette.chain.transaction import sign_transfer
-    from raclette.door.answer import Answer, Status
-    from raclette.door.blockchain import Blockchain
-    from raclette.door.identity import Identity
-    from raclette.door.peer import Peer
-    from raclette.door.tracker import Tracker
-    from raclette.door.values import Record
     from raclette.engine.contract import ChainView, Draft, Engine, EngineSetup
     from raclette.exams.engine.suite import check_engine
     from raclette.exams.ledger.samples import LedgerSamples
     from raclette.exams.ledger.suite import check_ledger
     from raclette.ledgers import LEDGERS
+    from raclette.library.answer import Answer, Status
+    from raclette.library.blockchain import Blockchain
+    from raclette.library.identity import Identity
+    from raclette.library.peer import Peer
+    from raclette.library.tracker import Tracker
+    from raclette.library.values import Record
     from raclette.node.host import HostedNode
     from raclette.node.node import Node, NodeConfig, open_node
     from raclette.primitives.errors import RacletteError
@@ -53,8 +53,8 @@ _moved.install()
 _HOMES = {
     "LEDGERS": "raclette.ledgers",
     "PROTOCOLS": "raclette.protocols",
-    "Answer": "raclette.door.answer",
-    "Blockchain": "raclette.door.blockchain",
+    "Answer": "raclette.library.answer",
+    "Blockchain": "raclette.library.blockchain",
     "ChainView": "raclette.engine.contract",
     "Draft": "raclette.engine.contract",
     "Ed25519Signer": "raclette.primitives.signing",
@@ -62,21 +62,21 @@ _HOMES = {
     "EngineSetup": "raclette.engine.contract",
     "Genesis": "raclette.chain.genesis",
     "HostedNode": "raclette.node.host",
-    "Identity": "raclette.door.identity",
+    "Identity": "raclette.library.identity",
     "Ledger": "raclette.chain.ledger",
     "LedgerSamples": "raclette.exams.ledger.samples",
     "LiarSpec": "raclette.sim.liars.contract",
     "MemoryStore": "raclette.store.memory",
     "Node": "raclette.node.node",
     "NodeConfig": "raclette.node.node",
-    "Peer": "raclette.door.peer",
+    "Peer": "raclette.library.peer",
     "RacletteError": "raclette.primitives.errors",
-    "Record": "raclette.door.values",
+    "Record": "raclette.library.values",
     "SimConfig": "raclette.sim.config",
     "SimReport": "raclette.sim.simulate",
-    "Status": "raclette.door.answer",
+    "Status": "raclette.library.answer",
     "Store": "raclette.store.contract",
-    "Tracker": "raclette.door.tracker",
+    "Tracker": "raclette.library.tracker",
     "Workload": "raclette.sim.config",
     "check_engine": "raclette.exams.engine.suite",
     "check_ledger": "raclette.exams.ledger.suite",

@@ -9,7 +9,7 @@ from raclette.chain.header import Header
 from raclette.chain.ledger import BlockContext, Execution, Standing, StateReader, StateWriter, Transaction
 from raclette.chain.limits import ChainLimits
 from raclette.chain.receipt import Receipt
-from raclette.chain.trie import root_of_mapping
+from raclette.chain.trie.persistent import root_of_mapping
 from raclette.engine.contract import ChainView, Draft
 from raclette.primitives.errors import InvalidBlock, Misuse, Refused
 from raclette.primitives.hashing import keccak256

@@ -3,11 +3,11 @@
 import pytest
 
 from raclette.chain import transaction
-from raclette.chain import trie_subtrees as subtrees
-from raclette.chain.compiled_functions import hash_quickly
+from raclette.chain.compiled_functions import enable_compiled_functions
 from raclette.chain.transaction import sign_transaction
-from raclette.chain.trie import Trie
-from raclette.chain.trie_table import difference
+from raclette.chain.trie import subtrees as subtrees
+from raclette.chain.trie.persistent import Trie
+from raclette.chain.trie.table import difference
 from raclette.primitives import hashing
 from raclette.primitives.errors import DecodeError, Refused
 from raclette.primitives.hashing import keccak256
@@ -20,7 +20,7 @@ def quick(monkeypatch: pytest.MonkeyPatch) -> subtrees.SubtreeOperations:
     """Enable the compiled functions for one test."""
     for module, name in ((hashing, "_keccak256"), (subtrees, "work"), (transaction, "_read_transfer")):
         monkeypatch.setattr(module, name, getattr(module, name))
-    assert hash_quickly()
+    assert enable_compiled_functions()
     return subtrees.work
 
 

@@ -21,7 +21,7 @@ from raclette.chain.genesis import (
     sample_key,
 )
 from raclette.chain.header import EMPTY_ROOT, Header
-from raclette.chain.trie import root_of_mapping
+from raclette.chain.trie.persistent import root_of_mapping
 from raclette.ledgers import ledger_of
 from raclette.primitives.error_collector import ErrorCollector
 from raclette.primitives.errors import ConfigError

@@ -11,7 +11,7 @@ from chain_kit import NAMES, Maker, account, open_chain, pay
 from raclette.chain.history import ROW, History
 from raclette.chain.limits import HISTORY_ALL, ChainLimits
 from raclette.chain.state import end_of
-from raclette.chain.trie_proof import verify_proof
+from raclette.chain.trie.proof import verify_proof
 from raclette.primitives.hashing import keccak256
 from raclette.store.contract import Table
 from raclette.store.database import open_existing

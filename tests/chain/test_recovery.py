@@ -15,7 +15,7 @@ from raclette.chain.chain import Chain
 from raclette.chain.header import Header
 from raclette.chain.limits import ChainLimits
 from raclette.chain.receipt import Receipt
-from raclette.chain.trie import root_of_mapping
+from raclette.chain.trie.persistent import root_of_mapping
 from raclette.chain.undo import decode_undo, encode_undo
 from raclette.primitives.errors import DecodeError, Misuse, StoreDamaged, StoreRefused
 from raclette.store.contract import Batch, Table

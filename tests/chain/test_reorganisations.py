@@ -10,8 +10,8 @@ from raclette.chain.chain import Chain, Reorganisation
 from raclette.chain.header import Header
 from raclette.chain.limits import ChainLimits
 from raclette.chain.state import FlatState, Merged, StateJournal, StateLayer
-from raclette.chain.trie import root_of_mapping
-from raclette.chain.trie_proof import verify_proof
+from raclette.chain.trie.persistent import root_of_mapping
+from raclette.chain.trie.proof import verify_proof
 from raclette.primitives.hashing import keccak256
 from raclette.store.contract import Batch, Table
 from raclette.store.memory import MemoryStore

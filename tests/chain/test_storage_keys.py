@@ -1,14 +1,14 @@
 """Tests of contract storage tries: roots and proofs of slots below the state trie, in memory and on disk."""
 
 from raclette.chain.header import EMPTY_ROOT
-from raclette.chain.nodes import path_of
 from raclette.chain.state import FlatState, StateJournal, StateLayer
-from raclette.chain.state_trie import Paths, StateTrie, updated
 from raclette.chain.storage_keys import HAS_STORAGE, code_key, slot_key, slots_of, with_root
-from raclette.chain.trie import root_of_mapping
-from raclette.chain.trie_nodes import nodes_of_state, root_of_state
-from raclette.chain.trie_proof import verify_proof
-from raclette.chain.trie_table import TrieTable
+from raclette.chain.trie.bulk import nodes_of_state, root_of_state
+from raclette.chain.trie.nodes import path_of
+from raclette.chain.trie.persistent import root_of_mapping
+from raclette.chain.trie.proof import verify_proof
+from raclette.chain.trie.state_trie import Paths, StateTrie, updated
+from raclette.chain.trie.table import TrieTable
 from raclette.ledgers.bank.account import encode_account
 from raclette.primitives.hashing import keccak256
 from raclette.primitives.randomness import Random

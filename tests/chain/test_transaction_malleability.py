@@ -5,8 +5,7 @@ from collections.abc import Callable
 import pytest
 
 from raclette.chain import transaction
-from raclette.chain import trie_subtrees as subtrees
-from raclette.chain.compiled_functions import hash_quickly
+from raclette.chain.compiled_functions import enable_compiled_functions
 from raclette.chain.transaction import (
     ACCESS_LIST,
     DYNAMIC_FEE,
@@ -15,6 +14,7 @@ from raclette.chain.transaction import (
     encode_transaction,
     sign_transaction,
 )
+from raclette.chain.trie import subtrees as subtrees
 from raclette.primitives import hashing, rlp
 from raclette.primitives.errors import DecodeError, Refused
 from raclette.primitives.keys import CURVE_ORDER, AccountKey
@@ -39,7 +39,7 @@ def _reader(request: pytest.FixtureRequest):
     patch.setattr(transaction, "_read_transfer", transaction._read_no_transfer)
     patch.setattr(hashing, "_keccak256", hashing._keccak256)
     patch.setattr(subtrees, "work", subtrees.SubtreeOperations())
-    assert request.param == "python" or hash_quickly()
+    assert request.param == "python" or enable_compiled_functions()
     yield
     patch.undo()
 

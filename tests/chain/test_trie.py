@@ -10,16 +10,16 @@ from trie import HexaryTrie
 from trie.exceptions import ValidationError as TrieValidationError
 
 from raclette.chain import roots, transaction
-from raclette.chain import trie_subtrees as subtrees
-from raclette.chain.compiled_functions import hash_quickly
+from raclette.chain.compiled_functions import enable_compiled_functions
 from raclette.chain.header import EMPTY_ROOT
-from raclette.chain.nodes import Extension, Kept, Leaf, decode_node, decode_path, encode_path, key_of, path_of
 from raclette.chain.roots import ordered_root
-from raclette.chain.state_trie import StateTrie
-from raclette.chain.trie import Trie, child_of, kid_of, root_of_mapping
-from raclette.chain.trie_proof import InvalidProof, verify_proof
-from raclette.chain.trie_subtrees import unfolded
-from raclette.chain.trie_table import TrieTable, difference, walk
+from raclette.chain.trie import subtrees as subtrees
+from raclette.chain.trie.nodes import Extension, Kept, Leaf, decode_node, decode_path, encode_path, key_of, path_of
+from raclette.chain.trie.persistent import Trie, child_of, kid_of, root_of_mapping
+from raclette.chain.trie.proof import InvalidProof, verify_proof
+from raclette.chain.trie.state_trie import StateTrie
+from raclette.chain.trie.subtrees import unfolded
+from raclette.chain.trie.table import TrieTable, difference, walk
 from raclette.primitives import hashing, rlp
 from raclette.primitives.errors import DecodeError, StoreDamaged
 from raclette.primitives.hashing import keccak256
@@ -39,7 +39,7 @@ def _worker(request: pytest.FixtureRequest):
     patch.setattr(hashing, "_keccak256", hashing._keccak256)
     patch.setattr(subtrees, "work", subtrees.SubtreeOperations())
     patch.setattr(transaction, "_read_transfer", transaction._read_transfer)
-    assert request.param == "python" or hash_quickly()
+    assert request.param == "python" or enable_compiled_functions()
     yield
     patch.undo()
 

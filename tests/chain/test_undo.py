@@ -12,7 +12,7 @@ from raclette.chain.header import Header
 from raclette.chain.ledger import BlockContext, Execution, Transaction
 from raclette.chain.limits import ChainLimits
 from raclette.chain.mempool import Mempool, MempoolLimits
-from raclette.chain.trie_nodes import root_of_state
+from raclette.chain.trie.bulk import root_of_state
 from raclette.exams.ledger.branches import Adopt, Look, Make, Restart, ScenarioRunner, Send, Step
 from raclette.exams.ledger.equivalence import Mismatch
 from raclette.exams.ledger.undo import ChainSetup, MinimalSubject, check_undo

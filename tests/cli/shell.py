@@ -13,8 +13,8 @@ from typer import testing
 
 from raclette.cli import up
 from raclette.cli.app import app
-from raclette.cli.kept_network import FAUCET_COINS, PersistentNetwork
-from raclette.cli.network import NetworkPlan
+from raclette.deploy.kept_network import FAUCET_COINS, PersistentNetwork
+from raclette.deploy.local_network import NetworkPlan
 from raclette.ledgers import traits_of
 from raclette.ledgers.samples import sample_parameters
 from raclette.live.faucet import Faucet, GrantBook, load_account_key

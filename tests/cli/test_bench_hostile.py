@@ -8,8 +8,8 @@ import uvloop
 from cli.shell import Shell
 from raclette.cli.benchmarks.hostile_peers import LOADS, Target
 from raclette.exams.transport import Listener
-from raclette.live.contract import ChainIdentity
-from raclette.live.transport import TlsTransport
+from raclette.live.transport.contract import ChainIdentity
+from raclette.live.transport.tls_transport import TlsTransport
 from raclette.node.wire import parse
 from raclette.primitives.hashing import sha256
 

@@ -8,9 +8,9 @@ from cli.shell import BALANCE, MiningBackend, Shell, World, serve
 from raclette.chain.genesis import Genesis, even_alloc
 from raclette.chain.ledger import Transaction
 from raclette.chain.presets import sample_key
-from raclette.cli.wallet_folder import Wallet
 from raclette.live.faucet import Faucet, GrantBook
 from raclette.primitives.units import ETHER
+from raclette.wallet.folder import Wallet
 
 GENESIS = Genesis("pbft", "coins", 4242, ledger_parameters={"names": True}, alloc=even_alloc(5, BALANCE), base_fee=7)
 

@@ -2,8 +2,8 @@
 
 from cli.shell import BALANCE, Shell, World
 from raclette.cli.console import VERBS
-from raclette.cli.wallet_folder import Wallet
 from raclette.primitives.units import ETHER
+from raclette.wallet.folder import Wallet
 
 
 def test_console_runs_a_line_from_a_pipe(shell: Shell, people: Wallet, node: World) -> None:

@@ -9,11 +9,11 @@ import pytest
 
 from cli.shell import BALANCE, CHAIN_ID, MiningBackend, Shell, World, serve
 from raclette.chain.genesis import Genesis, even_alloc
-from raclette.cli.wallet_folder import Wallet
 from raclette.ledgers.evm.abi.typed import function_of, plain_value, values_of
 from raclette.ledgers.evm.contracts import contract_called
 from raclette.primitives.errors import Misuse
 from raclette.primitives.keys import checksum_address
+from raclette.wallet.folder import Wallet
 
 
 @pytest.fixture

@@ -9,7 +9,7 @@ from rpc_world import CHAIN_ID, World
 from cli.shell import Shell
 from raclette.chain.chain import Chain
 from raclette.chain.genesis import Genesis, even_alloc, make_genesis_block
-from raclette.chain.trie_nodes import root_of_state
+from raclette.chain.trie.bulk import root_of_state
 from raclette.cli.db import in_bytes
 from raclette.engine.contract import Draft
 from raclette.exams.store import batch_of

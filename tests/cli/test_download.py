@@ -14,8 +14,8 @@ from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption, PrivateFormat
 from cryptography.x509.oid import NameOID
 
-from raclette.cli import download
-from raclette.cli.download import Downloader, NotFetched, kind_of
+from raclette.wallet import download
+from raclette.wallet.download import Downloader, NotFetched, kind_of
 
 NAMES = {
     "files.example": ["203.0.114.7"],

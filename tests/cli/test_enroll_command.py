@@ -10,7 +10,7 @@ from raclette.chain.genesis import Genesis, even_alloc
 from raclette.chain.presets import sample_key
 from raclette.chain.validator_registry import read_roll
 from raclette.cli import enroll
-from raclette.cli.wallet_folder import Wallet
+from raclette.wallet.folder import Wallet
 
 
 class Staked(MiningBackend):

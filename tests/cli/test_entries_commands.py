@@ -3,7 +3,7 @@
 from cli.shell import MiningBackend, Shell, World, serve
 from raclette.chain.genesis import Genesis, even_alloc
 from raclette.cli.entries import _read, _shown
-from raclette.cli.wallet_folder import Wallet
+from raclette.wallet.folder import Wallet
 
 
 def test_entries_lists_added_data_and_duplicates_are_refused(shell: Shell, people: Wallet) -> None:

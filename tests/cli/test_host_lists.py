@@ -2,8 +2,8 @@
 
 import pytest
 
-from raclette.cli.host_lists import hosts_in
-from raclette.cli.network_folders import parse_machines
+from raclette.deploy.host_lists import hosts_in
+from raclette.deploy.network_folders import parse_machines
 from raclette.primitives.errors import ConfigError
 
 TWO = ["10.0.0.1", "10.0.0.2"]

@@ -11,7 +11,7 @@ from dev_world import World
 from raclette.cli.benchmarks import hostile_clients
 from raclette.cli.benchmarks.hostile_clients import LOADS
 from raclette.cli.benchmarks.hostile_peers import Target
-from raclette.live.contract import ChainIdentity
+from raclette.live.transport.contract import ChainIdentity
 
 
 @pytest.fixture(scope="module")

@@ -16,21 +16,22 @@ import pytest
 
 from cli.shell import PASSPHRASE, Shell
 from raclette.chain.presets import sample_key
-from raclette.cli import join_folder, up
-from raclette.cli.client import RpcClient, wait_until_ready
+from raclette.cli import up
 from raclette.cli.join import _CAUSES
-from raclette.cli.network import LocalNetwork, NetworkPlan
-from raclette.cli.network_folders import Machine, Plan, create_network
-from raclette.cli.ports import free_port
-from raclette.cli.wallet_folder import Wallet
+from raclette.deploy import join_folder
+from raclette.deploy.local_network import LocalNetwork, NetworkPlan
+from raclette.deploy.network_folders import Machine, Plan, create_network
+from raclette.deploy.ports import free_port
 from raclette.exams.transport import Listener
-from raclette.live.bootstrap import Bootstrap
 from raclette.live.config import NodeConfigFile, TrackerConfigFile, load_config
-from raclette.live.contract import ChainIdentity, PeerAddress, Role
 from raclette.live.open_database import chain_identity, open_origin, read_genesis
-from raclette.live.transport import TlsTransport
+from raclette.live.transport.bootstrap import Bootstrap
+from raclette.live.transport.contract import ChainIdentity, PeerAddress, Role
+from raclette.live.transport.tls_transport import TlsTransport
 from raclette.primitives.errors import PeerFault
 from raclette.primitives.units import ETHER
+from raclette.wallet.client import RpcClient, wait_until_ready
+from raclette.wallet.folder import Wallet
 
 START_S = 120
 HERE, ELSEWHERE = PeerAddress(b"h" * 32, "127.0.0.1", 7001), PeerAddress(b"e" * 32, "10.0.0.9", 7045)

@@ -7,8 +7,8 @@ from dev_world import World as DevWorld
 
 from cli.shell import Shell, World
 from raclette.chain.header import Header
-from raclette.cli.wallet_folder import Wallet
 from raclette.primitives.errors import Refused
+from raclette.wallet.folder import Wallet
 
 
 @pytest.fixture

@@ -8,12 +8,12 @@ from hypothesis import strategies as st
 
 from cli.shell import BALANCE, Shell, World
 from raclette.chain.presets import sample_key
-from raclette.cli.wallet_folder import Wallet
 from raclette.primitives.amounts import WEI_MAX, format_amount, parse_amount
 from raclette.primitives.errors import ConfigError
 from raclette.primitives.keys import checksum_address
 from raclette.primitives.spelling import bare
 from raclette.primitives.units import ETHER
+from raclette.wallet.folder import Wallet
 
 
 def test_message_is_readable_only_by_sender_and_receiver(shell: Shell, people: Wallet, node: World) -> None:

@@ -2,9 +2,9 @@
 
 from cli.shell import BALANCE, Shell, World
 from raclette.chain.presets import sample_key
-from raclette.cli.wallet_folder import Wallet
 from raclette.primitives.keys import checksum_address
 from raclette.primitives.units import ETHER
+from raclette.wallet.folder import Wallet
 
 PRINTER = sample_key(40)
 

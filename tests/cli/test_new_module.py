@@ -122,7 +122,7 @@ def test_new_network_copies_custom_modules_into_node_folders(shell: Shell, here:
 
 def test_exam_prints_skipped_checks_with_their_reasons(shell: Shell, monkeypatch: pytest.MonkeyPatch) -> None:
     script = [Question("a", ""), Skipped("b", "why"), Question("c", ""), Skipped("c", "in vain"), Question("d", "")]
-    monkeypatch.setattr(exams, "sittings", lambda *given, **more: [exams.Sitting({}, iter(script))])
+    monkeypatch.setattr(exams, "exam_runs", lambda *given, **more: [exams.ExamRun({}, iter(script))])
     assert shell("exam", "pbft").out.splitlines()[1:] == ["ok: a", "skipped: b (why)", "skipped: c (in vain)", "ok: d"]
     outcome = shell("exam", "pbft", "--json")
     assert outcome.json["exams"] == [{"kind": "protocol", "parameters": {}, "asked": ["a", "c", "d"], "wrong": None}]

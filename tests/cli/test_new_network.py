@@ -13,10 +13,9 @@ import pytest
 
 from cli.machines import install, stand_ins
 from cli.shell import Shell
-from raclette.cli.client import RpcClient, wait_until_ready
-from raclette.cli.network_folders import PEER_PORT, Machine, Plan, create_network, listen_host, listen_host_like
 from raclette.cli.new import _machines
-from raclette.cli.ports import free_port
+from raclette.deploy.network_folders import PEER_PORT, Machine, Plan, create_network, listen_host, listen_host_like
+from raclette.deploy.ports import free_port
 from raclette.ledgers import LEDGERS
 from raclette.live.addresses import host_and_port
 from raclette.live.config import NodeConfigFile, load_config
@@ -26,6 +25,7 @@ from raclette.node.conditions import JOINING
 from raclette.primitives.signing import Ed25519Signer
 from raclette.primitives.units import ETHER
 from raclette.protocols import PROTOCOLS
+from raclette.wallet.client import RpcClient, wait_until_ready
 
 PAGE = Path(__file__).parents[2] / "docs" / "network.md"
 MACHINES = 4

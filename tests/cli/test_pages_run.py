@@ -24,8 +24,8 @@ from dev_world import World as DevWorld
 from cli.meeting import Meeting
 from cli.pages import PAGES, Line, parse, typed, write_files
 from cli.shell import Shell, up_here
-from raclette.cli import network_folders as founding
-from raclette.cli import recipients
+from raclette.cli import prompts
+from raclette.deploy import network_folders as founding
 
 ASKED = os.environ.get("RACLETTE_PAGES", "")
 SECONDS_MAX = {"": 0, "quick": 59, "all": math.inf}[ASKED]
@@ -87,7 +87,7 @@ class Reader:
     def _answer(self, *words: str) -> str:
         """Run a command that prompts for a name, an amount and a message."""
         with pytest.MonkeyPatch.context() as patch:
-            patch.setattr(recipients, "is_terminal", lambda: True)
+            patch.setattr(prompts, "is_terminal", lambda: True)
             done = self._shell(*words, typed="ben\n2.5\nfor the cheese\n")
         return done.err if done.code else ""
 

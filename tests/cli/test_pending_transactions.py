@@ -10,14 +10,15 @@ from rpc_world import ACCOUNTS, BALANCE, CHAIN_ID, FakeBackend
 from cli.shell import PASSPHRASE, Shell, World, serve
 from raclette.chain.genesis import Genesis
 from raclette.chain.presets import even_alloc, sample_key
-from raclette.cli import coins, pending_transactions, unfinished, wallet_operations
-from raclette.cli import recipients as terminal
-from raclette.cli.client import RpcClient
+from raclette.cli import prompts
 from raclette.cli.output import REFUSED, UNREACHABLE, WAITS
-from raclette.cli.rpc_errors import RpcError, Unreachable
-from raclette.cli.wallet_folder import Wallet
+from raclette.cli.payments import at_node
 from raclette.primitives.errors import Refused
 from raclette.primitives.hashing import keccak256
+from raclette.wallet import coins, operations, pending_transactions, unfinished
+from raclette.wallet.client import RpcClient
+from raclette.wallet.folder import Wallet
+from raclette.wallet.rpc_errors import RpcError, Unreachable
 
 REASON = "2 of 3 votes needed are within reach; missing: cheese-2, cheese-4"
 NO_QUORUM = {"name": "no-quorum", "detail": REASON, "helps": "Start them.", "ready": True}
@@ -101,7 +102,7 @@ def test_send_reports_that_its_change_is_still_pending(shell: Shell, people: Wal
 def test_send_asks_a_person_before_it_repeats_a_payment(
     shell: Shell, people: Wallet, quick: None, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(terminal, "is_terminal", lambda: True)
+    monkeypatch.setattr(prompts, "is_terminal", lambda: True)
     for world in _serve(shell, "bank"):
         shell("send", "bob", "3")
         assert shell("send", "bob", "3", typed="n\n").code == WAITS
@@ -196,11 +197,11 @@ LOST = Unreachable("gone", may_have_arrived=True)
 
 def test_payment_whose_answer_was_lost_is_looked_for() -> None:
     node: Any = BreakingNode("eth_sendRawTransaction", LOST, known=True)
-    assert asyncio.run(wallet_operations.hand_over(node, PAYMENT, 3)) == {"hash": PAYMENT_HASH, "nonce": 3}
+    assert asyncio.run(operations.hand_over(node, PAYMENT, 3)) == {"hash": PAYMENT_HASH, "nonce": 3}
     for failure in (LOST, Unreachable("nothing listens there")):
         node = BreakingNode("eth_sendRawTransaction", failure, known=False)
         with pytest.raises(Unreachable):
-            asyncio.run(wallet_operations.hand_over(node, PAYMENT, 3))
+            asyncio.run(operations.hand_over(node, PAYMENT, 3))
 
 
 def test_ctrl_c_while_a_payment_is_sent_names_it(capsys: pytest.CaptureFixture[str]) -> None:
@@ -208,12 +209,12 @@ def test_ctrl_c_while_a_payment_is_sent_names_it(capsys: pytest.CaptureFixture[s
         async def call(self, *_: object) -> None:
             await asyncio.Event().wait()
 
-    async def interrupted() -> None:
-        async with asyncio.timeout(0):
-            await wallet_operations.hand_over(SilentNode(), PAYMENT, 3)  # type: ignore[arg-type]
+    async def interrupted(_) -> None:
+        asyncio.current_task().cancel()
+        await operations.hand_over(SilentNode(), PAYMENT, 3)
 
-    with pytest.raises(TimeoutError):
-        asyncio.run(interrupted())
+    with pytest.raises(asyncio.CancelledError):
+        at_node("http://127.0.0.1:1", interrupted)
     assert f"{PAYMENT_HASH} may be sent" in capsys.readouterr().err
 
 
@@ -292,11 +293,11 @@ def test_send_reports_a_payment_though_the_node_fails_afterwards(
 
 
 def test_equal_payments_of_the_same_moment_are_not_both_sent(shell: Shell, people: Wallet, quick: None) -> None:
-    key, bob = sample_key(0), wallet_operations.Recipient(sample_key(1).address, None, "bob")
+    key, bob = sample_key(0), operations.Recipient(sample_key(1).address, None, "bob")
 
     async def all_at_once(url: str) -> list[Any]:
         async with RpcClient(url) as client:
-            payments = (wallet_operations.send(client, key, bob, 3, again=False) for _ in range(3))
+            payments = (operations.send(client, key, bob, 3, again=False) for _ in range(3))
             return await asyncio.gather(*payments, return_exceptions=True)
 
     for world in _serve(shell, "bank"):

@@ -10,16 +10,16 @@ import pytest
 from cli.shell import MiningBackend, Shell, World, serve
 from raclette.chain.genesis import Genesis, even_alloc
 from raclette.chain.presets import sample_key
-from raclette.cli.client import RpcClient
 from raclette.cli.election_deadline import ending_of
-from raclette.cli.kept_ballots import keep_seed, make_salt, new_seed, read_salts
-from raclette.cli.wallet_folder import Wallet
 from raclette.ledgers import written_out
 from raclette.ledgers.poll import commitment
 from raclette.primitives.errors import ConfigError
 from raclette.primitives.hashing import keccak256
 from raclette.primitives.keys import checksum_address
 from raclette.primitives.signing import digest_of
+from raclette.wallet.client import RpcClient
+from raclette.wallet.folder import Wallet
+from raclette.wallet.kept_ballots import keep_seed, make_salt, new_seed, read_salts
 
 DINNER = {"id": "dinner", "question": "What?", "choices": ["raclette", "fondue"], "voters": "alloc"}
 # Votes are taken in blocks 1 and 2, revealed in 3 to 5.

@@ -10,11 +10,11 @@ from pathlib import Path
 
 import pytest
 
-from raclette.cli import ports
-from raclette.cli.ports import BLOCK, END, FIRST, PortPool, is_free
+from raclette.deploy import ports
+from raclette.deploy.ports import BLOCK, END, FIRST, PortPool, is_free
 
 CHILD = (
-    "import sys; from pathlib import Path; from raclette.cli.ports import PortPool; "
+    "import sys; from pathlib import Path; from raclette.deploy.ports import PortPool; "
     "pool = PortPool(Path(sys.argv[1])); print([pool.take() for _ in range(60)], flush=True); sys.stdin.read()"
 )
 

@@ -6,9 +6,9 @@ import pytest
 
 from cli.shell import Shell, World
 from raclette.chain.presets import sample_key
-from raclette.cli import recipients as payees
-from raclette.cli.wallet_folder import Wallet
+from raclette.cli import prompts
 from raclette.primitives.keys import checksum_address
+from raclette.wallet.folder import Wallet
 
 # An account that only the tracker knows.
 ANN = sample_key(5)
@@ -41,7 +41,7 @@ def test_peers_json_has_address_round_trip_and_account(shell: Shell, tracked: Wo
 def test_send_needs_a_sender_before_it_prompts(
     shell: Shell, people: Wallet, tracked: World, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(payees, "is_terminal", lambda: True)
+    monkeypatch.setattr(prompts, "is_terminal", lambda: True)
     (people.folder / "default").unlink()
     assert "name the account with --from" in shell.refusal(2, "send")
 
@@ -51,7 +51,7 @@ def test_send_prompts_for_recipient_amount_and_message(
 ) -> None:
     assert "accepted: NAME AMOUNT" in shell.refusal(2, "send")
     assert "the amount is missing" in shell.refusal(2, "send", "bob")
-    monkeypatch.setattr(payees, "is_terminal", lambda: True)
+    monkeypatch.setattr(prompts, "is_terminal", lambda: True)
     asked = shell("send", typed="bob\n2.5\nfor the cheese\n")
     assert ["ann", checksum_address(ANN.address), "peer"] in [line.split()[1:] for line in asked.out.splitlines()]
     assert "2.5 to bob: in block 1" in asked.out

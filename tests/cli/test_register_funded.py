@@ -4,9 +4,9 @@ import pytest
 
 from cli.shell import BALANCE, PASSPHRASE, Shell, World
 from raclette.chain.presets import sample_key
-from raclette.cli.wallet_folder import Wallet
 from raclette.live.faucet import Faucet, FaucetLimits, GrantBook
 from raclette.primitives.units import ETHER
+from raclette.wallet.folder import Wallet
 
 
 @pytest.fixture

@@ -7,8 +7,8 @@ from typing import Any
 import orjson
 import pytest
 
-from raclette.cli.client import RpcClient, RpcError, Unreachable, as_url
 from raclette.primitives.hashing import keccak256
+from raclette.wallet.client import RpcClient, RpcError, Unreachable, as_url
 
 RAW = "0x02aa"
 HASH = "0x" + keccak256(bytes.fromhex("02aa")).hex()

@@ -5,8 +5,8 @@ from typing import Any
 
 import pytest
 
-from raclette.cli.rpc_errors import RpcError
-from raclette.cli.wallet_operations import NONCE_TRIES, send_next
+from raclette.wallet.operations import NONCE_TRIES, send_next
+from raclette.wallet.rpc_errors import RpcError
 
 SENDER = bytes(20)
 

@@ -10,13 +10,13 @@ import pytest
 from cli.shell import MiningBackend, Shell, World, serve
 from raclette.chain.genesis import Genesis, even_alloc
 from raclette.chain.presets import sample_key
-from raclette.cli.received_files import own_name
-from raclette.cli.sharing import sources
-from raclette.cli.wallet_folder import Wallet
 from raclette.ledgers.data import sign_entry
 from raclette.primitives.shared_file import SharedFile
 from raclette.rpc.config import RpcConfig
 from raclette.store.shared_folder import FOLDER_VARIABLE, SharedFolder
+from raclette.wallet.folder import Wallet
+from raclette.wallet.received_files import own_name
+from raclette.wallet.sharing import sources
 
 CONTENT = b"a scan of 320 KB" * 20_000
 on_each_ledger = pytest.mark.parametrize("node", ["bank", "data", "evm"], indirect=True)

@@ -11,13 +11,13 @@ import pytest
 from cli.pages import ROOT
 from cli.shell import Shell, up_here
 from raclette import Blockchain, Peer, Tracker
-from raclette.cli import recipients, up
-from raclette.cli.kept_network import PersistentNetwork
-from raclette.cli.network import NetworkPlan
-from raclette.door.block import Block
+from raclette.cli import prompts, up
+from raclette.deploy.kept_network import PersistentNetwork
+from raclette.deploy.local_network import NetworkPlan
 from raclette.lab.experiments import find
 from raclette.lab.scenario.library import library
 from raclette.ledgers import LEDGERS
+from raclette.library.block import Block
 from raclette.live.config import NodeConfigFile, load_config
 from raclette.protocols import PROTOCOLS, find_protocol
 
@@ -51,10 +51,10 @@ ELSEWHERE = {
     "raclette compare --out report": "tests/lab/test_compare.py",
     "raclette db stats FOLDER": "tests/cli/test_db_commands.py::test_statistics_have_every_table",
     "python examples/voting.py": "tests/test_examples.py::test_two_voting_programs_count_the_same_votes",
-    "connect()": "tests/door/test_peers_meet.py::test_peers_meet_through_a_tracker",
-    "disconnect()": "tests/door/test_peer.py",
-    'Peer(name, valid=rule, tracker="host:port")': "tests/door/test_peers_meet.py::test_peers_meet_through_a_tracker",
-    "Tracker(valid=rule).start_listening()": "tests/door/test_peers_meet.py::test_peers_meet_through_a_tracker",
+    "connect()": "tests/library/test_peers_meet.py::test_peers_meet_through_a_tracker",
+    "disconnect()": "tests/library/test_peer.py",
+    'Peer(name, valid=rule, tracker="host:port")': "tests/library/test_peers_meet.py",
+    "Tracker(valid=rule).start_listening()": "tests/library/test_peers_meet.py::test_peers_meet_through_a_tracker",
     "pip wheel --no-deps .": "pyproject.toml",
     "make test": "Makefile",
 }
@@ -140,7 +140,7 @@ class Author:
 
 def test_each_row_of_the_five_designs_is_run(shell: Shell, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.chdir(tmp_path)
-    monkeypatch.setattr(recipients, "is_terminal", lambda: True)
+    monkeypatch.setattr(prompts, "is_terminal", lambda: True)
     author = Author(tmp_path, shell, monkeypatch)
     with up_here("bank", tmp_path / "bank", shell):
         assert shell("wallet", "new", "erin").code == 0

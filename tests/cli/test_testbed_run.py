@@ -13,13 +13,13 @@ from typer.testing import CliRunner
 from cli.machines import install, stand_ins
 from raclette.cli.app import app
 from raclette.cli.commands import load
-from raclette.cli.network import LocalNode
-from raclette.cli.ports import free_port
 from raclette.cli.testbed.faults import FaultPlan
 from raclette.cli.testbed.observe import RunObserver
 from raclette.cli.testbed.run import not_done
 from raclette.cli.testbed.verdicts import Verdicts
-from raclette.cli.testbed.wires import Loopback
+from raclette.deploy.links import Loopback
+from raclette.deploy.local_network import LocalNode
+from raclette.deploy.ports import free_port
 from raclette.ledgers.evm.planned_calls import Call
 from raclette.primitives.units import SECOND
 from raclette.sim.config import SimConfig

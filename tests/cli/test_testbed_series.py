@@ -10,10 +10,10 @@ import pytest
 
 from cli.pages import ROOT, mentioned
 from cli.shell import Shell
-from raclette.cli.network import LocalNetwork, NetworkPlan, ProcessFailed
 from raclette.cli.testbed import command
 from raclette.cli.testbed.run import RunResult
 from raclette.cli.testbed.series import Forecast, clock
+from raclette.deploy.local_network import LocalNetwork, NetworkPlan, ProcessFailed
 from raclette.sim.config import SimConfig, Workload
 from raclette.sim.simulate import Simulation
 

@@ -12,14 +12,14 @@ from pathlib import Path
 
 import pytest
 
-from raclette.cli.network import LocalNetwork, NetworkPlan
 from raclette.cli.testbed import remote
 from raclette.cli.testbed.command import _open
 from raclette.cli.testbed.emulator import CONTROL, Emulator
 from raclette.cli.testbed.inventory import Host, Inventory, place_nodes, read_inventory, remote_path, remote_program
 from raclette.cli.testbed.namespaces import Namespaces, network_from_json, open_namespaces, why_not
 from raclette.cli.testbed.remote import Hosts, claim_remotely
-from raclette.cli.testbed.wires import Loopback
+from raclette.deploy.links import Loopback
+from raclette.deploy.local_network import LocalNetwork, NetworkPlan
 from raclette.lab.scenario import open_scenario, read_scenario
 from raclette.live.config import NodeConfigFile, load_config
 from raclette.primitives.errors import ConfigError

@@ -16,10 +16,10 @@ from rich.console import Console
 from cli.shell import Shell, up_here
 from raclette.chain.header import Header
 from raclette.chain.presets import preset_alloc
-from raclette.cli.network import NetworkPlan
 from raclette.cli.reference import commands, example_lines
 from raclette.cli.screen import NodeSample, Rates, draw, sparkline, why_ended
 from raclette.cli.up import PASSPHRASE, PEOPLE, PersistentNetwork, crowding, how_to_use, make_wallet
+from raclette.deploy.local_network import NetworkPlan
 from raclette.ledgers import LEDGERS
 from raclette.primitives.errors import ConfigError
 from raclette.primitives.units import ETHER

@@ -7,10 +7,10 @@ import pytest
 from cli.shell import MiningBackend, Shell, serve
 from raclette.chain.genesis import Genesis, even_alloc
 from raclette.cli.voters import voters_in
-from raclette.cli.wallet_folder import Wallet
 from raclette.ledgers import written_out
 from raclette.primitives.errors import ConfigError
 from raclette.primitives.keys import checksum_address
+from raclette.wallet.folder import Wallet
 
 ANNA, OTTO = (checksum_address(bytes([number] * 20)) for number in (1, 2))
 

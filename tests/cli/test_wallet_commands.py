@@ -8,8 +8,8 @@ from eth_account import Account
 
 from cli.shell import PASSPHRASE, Shell
 from raclette.chain.presets import sample_key
-from raclette.cli.wallet_folder import Wallet
 from raclette.primitives.keys import checksum_address
+from raclette.wallet.folder import Wallet
 
 
 def test_a_new_account_is_a_keystore_that_other_wallets_open(shell: Shell, tmp_path: Path) -> None:

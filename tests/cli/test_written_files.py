@@ -4,8 +4,8 @@ import stat
 
 import pytest
 
-from raclette.cli.network_folders import parse_machines, parse_tracker, write_service
 from raclette.cli.output import console, print_json
+from raclette.deploy.network_folders import parse_machines, parse_tracker, write_service
 from raclette.primitives.errors import ConfigError
 from raclette.store.files import make_folder, make_private, write_file
 

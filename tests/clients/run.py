@@ -21,7 +21,7 @@ from urllib.error import URLError
 from urllib.request import Request, urlopen
 
 from raclette.chain.presets import sample_key
-from raclette.cli.ports import free_port
+from raclette.deploy.ports import free_port
 from raclette.dev.accounts import PHRASE, derive_keys
 
 HERE = Path(__file__).parent

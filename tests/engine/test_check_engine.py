@@ -14,7 +14,7 @@ from raclette.engine.effects import Effect, Persist, SetTimer
 from raclette.engine.events import Event, Gathered
 from raclette.engine.lightchain import light_genesis
 from raclette.engine.message import Message, carries_block
-from raclette.engine.vote_counting import Ballot
+from raclette.engine.vote_counting import VoteInfo
 from raclette.exams.engine.suite import check_engine
 from raclette.primitives.errors import InvariantBroken
 from raclette.primitives.rlp import Item
@@ -83,7 +83,7 @@ def test_exam_rejects_engine_that_miscounts_batched_votes() -> None:
 
 def test_exam_rejects_engine_whose_ballot_depends_on_the_receiver() -> None:
     class Biased(PbftEngine):
-        def ballot(self, message: Message) -> Ballot | None:
+        def ballot(self, message: Message) -> VoteInfo | None:
             ballot = super().ballot(message)
             return ballot and ballot._replace(statement=bytes([self.core.me or 0]))
 
@@ -93,7 +93,7 @@ def test_exam_rejects_engine_whose_ballot_depends_on_the_receiver() -> None:
 
 def test_exam_rejects_engine_that_attributes_a_vote_to_another_author() -> None:
     class Generous(PbftEngine):
-        def ballot(self, message: Message) -> Ballot | None:
+        def ballot(self, message: Message) -> VoteInfo | None:
             ballot = super().ballot(message)
             return ballot and ballot._replace(author=bytes(32))
 

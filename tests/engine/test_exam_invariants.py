@@ -62,7 +62,7 @@ def outline(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Any:
     def run(name: str, text: str = "", **chosen: Any) -> list[str]:
         if text:
             (tmp_path / f"{name}.py").write_text(text)
-        asked = next(exams.sittings(name, chosen)).questions
+        asked = next(exams.exam_runs(name, chosen)).questions
         return [one.helps if isinstance(one, Skipped) else "run" for one in asked]
 
     return run

@@ -8,7 +8,7 @@ from raclette.chain.dict_state import DictState
 from raclette.chain.ledger import BlockContext, Execution
 from raclette.chain.presets import even_alloc
 from raclette.chain.transaction import sign_transaction, sign_transfer
-from raclette.chain.trie_nodes import root_of_state
+from raclette.chain.trie.bulk import root_of_state
 from raclette.exams.ledger.suite import check_ledger
 from raclette.ledgers.bank import Bank
 from raclette.ledgers.evm.contract import Message, Result

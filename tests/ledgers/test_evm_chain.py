@@ -14,7 +14,7 @@ from raclette.chain.header import Header
 from raclette.chain.limits import ChainLimits
 from raclette.chain.storage_keys import slots_of
 from raclette.chain.transaction import sign_transaction
-from raclette.chain.trie_nodes import root_of_state
+from raclette.chain.trie.bulk import root_of_state
 from raclette.engine.contract import Draft
 from raclette.ledgers import ledger_of
 from raclette.ledgers.evm.addresses import salted_address

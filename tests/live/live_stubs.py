@@ -5,10 +5,10 @@ from collections.abc import Callable
 from dataclasses import dataclass, field
 
 from raclette.chain.ledger import Transaction
-from raclette.live.contract import ChainIdentity, PeerAddress
 from raclette.live.host import HostSettings, LiveHost
-from raclette.live.limits import TransportLimits
-from raclette.live.transport import TlsTransport
+from raclette.live.transport.contract import ChainIdentity, PeerAddress
+from raclette.live.transport.limits import TransportLimits
+from raclette.live.transport.tls_transport import TlsTransport
 from raclette.node.host import HostEffect, Lane, NodeEvent, Parcel, Transmit
 from raclette.primitives.errors import PeerFault, Refused
 from raclette.primitives.hashing import sha256

@@ -19,8 +19,8 @@ from typing import Any, NoReturn
 import pytest
 
 from raclette.cli import main
-from raclette.cli.network import LocalNetwork, LocalNode, NetworkPlan
 from raclette.cli.output import OK, STORE, USAGE
+from raclette.deploy.local_network import LocalNetwork, LocalNode, NetworkPlan
 from raclette.ledgers.bank.samples import sample_transfers
 from raclette.primitives.hashing import keccak256
 

@@ -12,12 +12,12 @@ import uvloop
 from live_stubs import CHAIN, address_of, transport_for, until
 
 from raclette.exams.transport import Listener
-from raclette.live.contract import PeerAddress
 from raclette.live.deadlines import patient_timeout
-from raclette.live.dialer import DIALS_AT_ONCE, Dialer
-from raclette.live.limits import TransportLimits
-from raclette.live.tls import context_for
-from raclette.live.transport import TlsTransport
+from raclette.live.transport.contract import PeerAddress
+from raclette.live.transport.dialer import DIALS_AT_ONCE, Dialer
+from raclette.live.transport.limits import TransportLimits
+from raclette.live.transport.tls import context_for
+from raclette.live.transport.tls_transport import TlsTransport
 from raclette.primitives.units import SECOND
 
 FAST = TransportLimits(redial_first=SECOND // 50, redial_last=SECOND // 10)

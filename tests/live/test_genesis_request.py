@@ -12,14 +12,14 @@ from live_stubs import CHAIN, address_of, transport_for, until
 from test_transport_strangers import RawPeer, run
 
 from raclette.exams.transport import Listener
-from raclette.live import bootstrap
-from raclette.live.bootstrap import Bootstrap, GenesisPart, decode_part, encode_part
-from raclette.live.contract import PeerAddress, Role
-from raclette.live.controls import decode_control, encode_get_genesis
-from raclette.live.frames import GENESIS_TAG, FrameReader
-from raclette.live.genesis_source import contact
-from raclette.live.limits import GENESIS_BYTES_PER_SECOND, GENESIS_PART_BYTES_MAX, GENESIS_PEERS_MAX
-from raclette.live.transport import TlsTransport
+from raclette.live.transport import bootstrap
+from raclette.live.transport.bootstrap import Bootstrap, GenesisPart, decode_part, encode_part
+from raclette.live.transport.contract import PeerAddress, Role
+from raclette.live.transport.controls import decode_control, encode_get_genesis
+from raclette.live.transport.frames import GENESIS_TAG, FrameReader
+from raclette.live.transport.genesis_source import contact
+from raclette.live.transport.limits import GENESIS_BYTES_PER_SECOND, GENESIS_PART_BYTES_MAX, GENESIS_PEERS_MAX
+from raclette.live.transport.tls_transport import TlsTransport
 from raclette.primitives.errors import PeerFault
 
 SEED = b"n" * 32

@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 
 from raclette.cli.load import ClosedLoop
-from raclette.cli.network import LocalNetwork, LocalNode, NetworkPlan
+from raclette.deploy.local_network import LocalNetwork, LocalNode, NetworkPlan
 from raclette.ledgers.bank.samples import sample_transfers
 from raclette.ledgers.samples import sample_turns_of
 

@@ -13,12 +13,12 @@ from raclette.chain.genesis import sample_key
 from raclette.chain.presets import SAMPLE_BALANCE
 from raclette.chain.transaction import sign_transfer
 from raclette.cli.app import app
-from raclette.cli.client import RpcError, Unreachable
 from raclette.cli.commands import load as load_commands
 from raclette.cli.load import watch_blocks
-from raclette.cli.network import LocalNetwork, LocalNode, NetworkPlan
+from raclette.deploy.local_network import LocalNetwork, LocalNode, NetworkPlan
 from raclette.primitives.hashing import keccak256
 from raclette.primitives.randomness import Random
+from raclette.wallet.client import RpcError, Unreachable
 
 # `make kill` asks for more. Seed 10 chooses the primary of the first view.
 KILLS = int(os.environ.get("RACLETTE_KILLS", "1"))

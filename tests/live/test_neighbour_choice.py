@@ -10,12 +10,12 @@ import pytest
 from live_stubs import CHAIN
 
 from raclette.live import wire_pb2 as wire
-from raclette.live.contract import PeerAddress, PeerHello, Role
 from raclette.live.peer_exchange import CHANGES_MAX, LINKS_MAX, RECORDS_MAX, REPEAT_SECONDS, PeerExchange
 from raclette.live.tracker.client import Membership, TrackerClient
 from raclette.live.tracker.messages import encode
 from raclette.live.tracker.neighbours import UNREACHABLE_SECONDS, Neighbours, in_random_order
 from raclette.live.tracker.records import PeerRecord
+from raclette.live.transport.contract import PeerAddress, PeerHello, Role
 from raclette.primitives.signing import Ed25519Signer
 from raclette.store.memory import MemoryStore
 

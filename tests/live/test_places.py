@@ -9,10 +9,10 @@ from live_stubs import CHAIN, transport_for, until
 from test_transport_strangers import MALLORY, RawPeer, hello_of, linked_stranger, run
 
 from raclette.exams.transport import Listener
-from raclette.live.controls import encode_hello, encode_ping
-from raclette.live.inbound_slots import EXCHANGE_SECONDS, InboundSlot, gives_way
-from raclette.live.limits import TransportLimits
-from raclette.live.listener import RESERVED_HANDSHAKES
+from raclette.live.transport.controls import encode_hello, encode_ping
+from raclette.live.transport.inbound_slots import EXCHANGE_SECONDS, InboundSlot, gives_way
+from raclette.live.transport.limits import TransportLimits
+from raclette.live.transport.listener import RESERVED_HANDSHAKES
 from raclette.node.host import Lane
 from raclette.primitives.signing import Ed25519Signer
 from raclette.primitives.units import MEBIBYTE, SECOND
@@ -112,8 +112,8 @@ def test_one_network_has_a_bounded_number_of_connections() -> None:
 
 
 def test_one_network_begins_a_bounded_number_of_handshakes_a_second(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("raclette.live.listener.HANDSHAKES_BURST", 2)
-    monkeypatch.setattr("raclette.live.listener.HANDSHAKES_PER_SECOND", 0)
+    monkeypatch.setattr("raclette.live.transport.listener.HANDSHAKES_BURST", 2)
+    monkeypatch.setattr("raclette.live.transport.listener.HANDSHAKES_PER_SECOND", 0)
 
     async def story() -> None:
         bob = transport_for(2)

@@ -15,7 +15,7 @@ from raclette.live import process
 from raclette.live.config import FaucetSection, NodeConfigFile, TrackerConfigFile
 from raclette.live.keyfile import load_or_create_key
 from raclette.live.process import NodeProcess, open_process, open_tracker, read_genesis
-from raclette.live.transport import TlsTransport
+from raclette.live.transport.tls_transport import TlsTransport
 from raclette.node.host import NewFinal
 from raclette.primitives.errors import ConfigError, StoreRefused
 from raclette.primitives.signing import Ed25519Signer

@@ -2,8 +2,8 @@
 
 import pytest
 
-from raclette.live.contract import ChainIdentity
-from raclette.live.refusals import RefusalMemory, compare, read, turned
+from raclette.live.transport.contract import ChainIdentity
+from raclette.live.transport.refusals import RefusalMemory, compare, read, turned
 from raclette.primitives.errors import PeerFault
 
 OURS = ChainIdentity(1, bytes.fromhex("16b6" * 16))

@@ -17,8 +17,8 @@ import pytest
 
 from raclette.chain.genesis import CHAIN_ID_DEFAULT, sample_key
 from raclette.chain.transaction import sign_transfer
-from raclette.cli.client import RpcClient, RpcError, Unreachable
 from raclette.protocols import PROTOCOLS
+from raclette.wallet.client import RpcClient, RpcError, Unreachable
 
 EARLIER = os.environ.get("RACLETTE_FROM", "")
 EARLIER_PYTHON = f"{EARLIER}/venv/bin/python"
@@ -28,7 +28,7 @@ MAKE_NETWORK = """
 import json
 import sys
 from pathlib import Path
-from raclette.cli.network import LocalNetwork, NetworkPlan
+from raclette.deploy.local_network import LocalNetwork, NetworkPlan
 folder, protocol, parameters = sys.argv[1:]
 LocalNetwork(NetworkPlan(Path(folder), nodes=4, protocol=protocol, accounts=10, parameters=json.loads(parameters)))
 print("made", flush=True)

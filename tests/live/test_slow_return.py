@@ -14,7 +14,7 @@ import pytest
 
 from raclette.chain.genesis import sample_key
 from raclette.chain.transaction import sign_transfer
-from raclette.cli.network import LocalNetwork, LocalNode, NetworkPlan
+from raclette.deploy.local_network import LocalNetwork, LocalNode, NetworkPlan
 
 # How many times slower the processors are.
 SLOW = float(os.environ.get("RACLETTE_SLOW", "0"))

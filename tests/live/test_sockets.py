@@ -10,8 +10,9 @@ from pathlib import Path
 import pytest
 from structlog.testing import capture_logs
 
-from raclette.live import sockets, tls
+from raclette.live import sockets
 from raclette.live.sockets import bind
+from raclette.live.transport import tls
 from raclette.primitives.errors import ConfigError
 
 HAS_IPV6 = socket.has_ipv6 and Path("/proc/net/if_inet6").exists()

@@ -8,7 +8,6 @@ from hypothesis import strategies as st
 
 from raclette.engine.effects import SetTimer
 from raclette.live import wire_pb2 as wire
-from raclette.live.contract import PeerAddress
 from raclette.live.peer_budget import BudgetLimits
 from raclette.live.tracker.book import PAGE_PREFIX, PeerBook, PeerEntry
 from raclette.live.tracker.machine import (
@@ -25,9 +24,10 @@ from raclette.live.tracker.machine import (
     TrackerMachine,
 )
 from raclette.live.tracker.messages import encode, parse
+from raclette.live.tracker.outbox import OutboxLimits, Write
 from raclette.live.tracker.policy import THIRD_MIN, NeighbourPolicy
 from raclette.live.tracker.records import PeerRecord, leave_digest
-from raclette.node.outbox import OutboxLimits, Write
+from raclette.live.transport.contract import PeerAddress
 from raclette.primitives.errors import ConfigError, PeerFault, StoreDamaged
 from raclette.primitives.keys import AccountKey
 from raclette.primitives.randomness import Random

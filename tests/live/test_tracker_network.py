@@ -10,15 +10,15 @@ import uvloop
 from live_stubs import CHAIN, StubNode, address_of, decode, transport_for, until
 
 from raclette.exams.transport import Listener
-from raclette.live.contract import Role, Service
 from raclette.live.host import HostSettings, LiveHost
-from raclette.live.limits import TransportLimits
 from raclette.live.tracker import client
 from raclette.live.tracker.client import Membership, TrackerClient
 from raclette.live.tracker.machine import TrackerLimits, TrackerMachine
 from raclette.live.tracker.policy import NeighbourPolicy
 from raclette.live.tracker.service import TrackerHost
-from raclette.live.transport import TlsTransport
+from raclette.live.transport.contract import Role, Service
+from raclette.live.transport.limits import TransportLimits
+from raclette.live.transport.tls_transport import TlsTransport
 from raclette.node.host import Connected, Lane
 from raclette.primitives.keys import AccountKey
 from raclette.primitives.randomness import Random

@@ -5,9 +5,9 @@ import asyncio
 import uvloop
 
 from raclette.exams.transport import check_transport
-from raclette.live.contract import ChainIdentity, PeerAddress
-from raclette.live.limits import TransportLimits
-from raclette.live.transport import TlsTransport
+from raclette.live.transport.contract import ChainIdentity, PeerAddress
+from raclette.live.transport.limits import TransportLimits
+from raclette.live.transport.tls_transport import TlsTransport
 
 CHAIN = ChainIdentity(2600, b"g" * 32)
 

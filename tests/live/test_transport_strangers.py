@@ -20,15 +20,22 @@ from hypothesis import strategies as st
 from live_stubs import CHAIN, address_of, transport_for, until
 
 from raclette.exams.transport import Listener
-from raclette.live import link, tls
-from raclette.live.contract import ChainIdentity, PeerAddress, PeerHello, Role
-from raclette.live.controls import Greeting, decode_control, encode_goodbye, encode_hello, encode_ping, encode_pong
-from raclette.live.counters import REASONS_MAX, count_reason
-from raclette.live.dialer import Dialer
-from raclette.live.frames import FRAME_OVERHEAD_BYTES, FrameReader, frame_head
-from raclette.live.limits import HELLO_BYTES_MAX, TransportLimits
-from raclette.live.tls import context_for, node_id_of
-from raclette.live.transport import TlsTransport
+from raclette.live.transport import link, tls
+from raclette.live.transport.contract import ChainIdentity, PeerAddress, PeerHello, Role
+from raclette.live.transport.controls import (
+    Greeting,
+    decode_control,
+    encode_goodbye,
+    encode_hello,
+    encode_ping,
+    encode_pong,
+)
+from raclette.live.transport.counters import REASONS_MAX, count_reason
+from raclette.live.transport.dialer import Dialer
+from raclette.live.transport.frames import FRAME_OVERHEAD_BYTES, FrameReader, frame_head
+from raclette.live.transport.limits import HELLO_BYTES_MAX, TransportLimits
+from raclette.live.transport.tls import context_for, node_id_of
+from raclette.live.transport.tls_transport import TlsTransport
 from raclette.node.host import Lane
 from raclette.primitives.errors import ConfigError, PeerFault
 from raclette.primitives.signing import Ed25519Signer
@@ -146,7 +153,7 @@ def test_a_hello_that_does_not_fit_is_refused_with_its_reason(
 def test_another_version_is_refused_with_its_reason(monkeypatch: pytest.MonkeyPatch) -> None:
     async def story() -> None:
         with monkeypatch.context() as patch:
-            patch.setattr("raclette.live.controls.TRANSPORT_VERSION", 99)
+            patch.setattr("raclette.live.transport.controls.TRANSPORT_VERSION", 99)
             hello = encode_hello(hello_of(MALLORY), CHAIN)
         assert await refusal(hello) == ["wrong-version"]
 

@@ -5,8 +5,8 @@ from pathlib import Path
 from google.protobuf.descriptor import Descriptor
 
 from raclette.live import wire_pb2
-from raclette.live.frames import FrameReader
-from raclette.live.limits import TransportLimits
+from raclette.live.transport.frames import FrameReader
+from raclette.live.transport.limits import TransportLimits
 from raclette.live.wire_page import FOLDER, LIMITS, described, examples, page
 from raclette.node import wire_pb2 as node_pb2
 

@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from raclette import protocols
-from raclette.exams.protocols import sittings
+from raclette.exams.protocols import exam_runs
 from raclette.lab.compare.timeouts import timeout_of
 from raclette.lab.scenario.tolerance import too_many
 from raclette.primitives.errors import ConfigError
@@ -58,7 +58,7 @@ def test_tools_read_the_declaration_of_a_users_protocol(tmp_path: Path, monkeypa
     monkeypatch.chdir(tmp_path)
     monkeypatch.setattr(sys, "path", list(sys.path))
     assert find_protocol("declaring").description == "A protocol that declares itself"
-    assert [sitting.parameters for sitting in sittings("declaring")] == [{"delta_ms": 70}]
+    assert [exam_run.parameters for exam_run in exam_runs("declaring")] == [{"delta_ms": 70}]
     assert timeout_of("declaring", {"delta_ms": 10}) == (50, "5 x delta_ms")
     assert too_many("declaring", [0], 5, ()) == ""
     assert too_many("declaring", [0], 4, ()).startswith("1 of 4 members lie; accepted is at most a fifth of the votes")

@@ -9,9 +9,9 @@ import pytest
 
 from raclette import Peer, Record
 from raclette.chain.genesis import Genesis
-from raclette.cli.network import NetworkPlan
 from raclette.cli.up import PersistentNetwork
-from raclette.door.genesis import identity_of, make_genesis, make_ledger, recall_genesis
+from raclette.deploy.local_network import NetworkPlan
+from raclette.library.genesis import identity_of, make_genesis, make_ledger, recall_genesis
 from raclette.primitives.errors import ConfigError
 from raclette.protocols import PROTOCOLS
 from raclette.protocols.hybrid.parameters import Parameters

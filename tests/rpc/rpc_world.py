@@ -23,7 +23,7 @@ from raclette.chain.next_block_fees import next_context
 from raclette.chain.presets import even_alloc
 from raclette.chain.receipt import Receipt
 from raclette.chain.state_snapshots import FrozenState, PastState
-from raclette.chain.trie_nodes import root_of_state
+from raclette.chain.trie.bulk import root_of_state
 from raclette.engine.contract import Draft
 from raclette.ledgers import ledger_of
 from raclette.live.faucet import Faucet

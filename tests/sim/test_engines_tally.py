@@ -1,6 +1,6 @@
 """Tests that the reference kernel's vote tally keeps the contract of `engine.vote_counting`."""
 
-from raclette.engine.vote_counting import Ballot
+from raclette.engine.vote_counting import VoteInfo
 from raclette.sim.engines.messages import Envelope, Policy
 from raclette.sim.engines.tally import Tally, Verdict
 
@@ -9,7 +9,7 @@ NEEDED = (3,)
 
 def vote(author: int, statement: bytes = b"block", *, alone: bool = False, height: int = 5) -> Envelope:
     node_id = bytes([author]) * 32
-    ballot = Ballot(("prepare", 0, height), statement, node_id, NEEDED, height + 10, height, alone)
+    ballot = VoteInfo(("prepare", 0, height), statement, node_id, NEEDED, height + 10, height, alone)
     return Envelope(author, (author, statement), "prepare", 200, author, (node_id, None), Policy.QUORUM, ballot)
 
 

@@ -27,7 +27,7 @@ from raclette.sim.fast.arithmetic import (
 from raclette.sim.fast.relay import DRAWS_AHEAD, FastDraws
 from raclette.sim.pow import PowRun, make_wiring, run_pow
 from raclette.sim.relay import Draws
-from raclette.sim.wiring import NEVER, Cut, Delay
+from raclette.sim.relay_network import NEVER, Cut, Delay
 
 
 def facts(run: PowRun) -> dict[str, Any]:

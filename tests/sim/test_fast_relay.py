@@ -7,19 +7,19 @@ import pytest
 pytest.importorskip("numpy")
 
 from raclette.primitives.units import MILLISECOND, SECOND
-from raclette.sim.fast.relay import FastWires
+from raclette.sim.block_relay import ReferenceRelay
+from raclette.sim.fast.relay import FastRelay
 from raclette.sim.miners import draw_power, make_miners
 from raclette.sim.models import Regions, assign_regions, internet_2019
 from raclette.sim.relay import Relayed
+from raclette.sim.relay_network import Cut, RelayNetwork, regional, uniform
 from raclette.sim.topology import bitcoin_like, full_mesh, random_regular
-from raclette.sim.wires import ReferenceWires
-from raclette.sim.wiring import Cut, Wiring, regional, uniform
 
 NODES = 40
 INTERVAL_MS = 15_000  # so short that branches, and now and then orphans, occur
 
 
-def wiring_of(topology: str, seed: int, **changes: Any) -> Wiring:
+def wiring_of(topology: str, seed: int, **changes: Any) -> RelayNetwork:
     table = internet_2019()
     if topology == "full":
         return uniform(full_mesh(NODES), 300 * MILLISECOND, seed, transmit=40 * MILLISECOND, **changes)
@@ -37,8 +37,8 @@ def cuts_of(topology: str, seed: int) -> tuple[Cut, ...]:
     return (*down, *(Cut(cut.b, cut.a, cut.end + 9 * SECOND, cut.end + 50 * SECOND) for cut in down[::2]))
 
 
-def run(wiring: Wiring, kernel: str, lookahead: int | None = None, blocks: int = 12) -> Relayed:
-    wires = ReferenceWires(wiring, lookahead or 1) if kernel == "reference" else FastWires(wiring, lookahead)
+def run(wiring: RelayNetwork, kernel: str, lookahead: int | None = None, blocks: int = 12) -> Relayed:
+    wires = ReferenceRelay(wiring, lookahead or 1) if kernel == "reference" else FastRelay(wiring, lookahead)
     relay = make_miners(wiring, draw_power(wiring.nodes, wiring.seed), INTERVAL_MS, wires=wires)
     relay.run(blocks)
     return relay

@@ -12,12 +12,12 @@ from raclette.engine.events import BlockReceived, Event
 from raclette.primitives.errors import InvariantBroken
 from raclette.primitives.units import SECOND
 from raclette.protocols.nakamoto import Nakamoto
-from raclette.sim.fast.relay import FastWires
+from raclette.sim.block_relay import ReferenceRelay
+from raclette.sim.fast.relay import FastRelay
 from raclette.sim.fast.shared import SharedRelay
 from raclette.sim.miners import draw_power, make_miners
 from raclette.sim.pow import make_wiring
 from raclette.sim.relay import Relay, Relayed
-from raclette.sim.wires import ReferenceWires
 
 NODES = 50
 
@@ -31,7 +31,7 @@ def shared(interval_ms: int, seed: int, parameters: dict[str, Any] | None = None
 
 def one_by_one(interval_ms: int, seed: int, parameters: dict[str, Any] | None = None, **network: Any) -> Relay:
     wiring = make_wiring(NODES, seed=seed, **network)
-    wires = ReferenceWires(wiring) if seed % 2 else FastWires(wiring)
+    wires = ReferenceRelay(wiring) if seed % 2 else FastRelay(wiring)
     relay = make_miners(wiring, draw_power(NODES, seed), interval_ms, wires=wires, parameters=parameters)
     assert isinstance(relay, Relay)
     return relay

@@ -10,16 +10,16 @@ import pytest
 from raclette.primitives.errors import ConfigError
 from raclette.primitives.randomness import Random
 from raclette.primitives.units import MILLISECOND, SECOND
-from raclette.sim.engines.fast_wires import FastWires
+from raclette.sim.block_relay import make_wires
+from raclette.sim.engines.fast_links import FastLinkModel
 from raclette.sim.engines.fault_plan import NEVER, BlockedLinks, Downtime, FaultPlan, LinkNoise
-from raclette.sim.engines.wires import DOWN, SHUT, Wires
+from raclette.sim.engines.links import DOWN, SHUT, LinkModel
 from raclette.sim.kernel import Kernel, Kind, place
 from raclette.sim.models import Lan, NetworkModel, Regions, RegionTable, internet_2019
 from raclette.sim.network import FRAME_OVERHEAD_BYTES, Frame, Network
 from raclette.sim.ports import Calendar
+from raclette.sim.relay_network import PROCESSING_NS, Delay, RelayNetwork, uniform
 from raclette.sim.topology import full_mesh
-from raclette.sim.wires import make_wires
-from raclette.sim.wiring import PROCESSING_NS, Delay, Wiring, uniform
 
 MS = MILLISECOND
 NODES = 11
@@ -44,10 +44,10 @@ def arrivals(
     `cut_at` ends the link between whole nodes 0 and 1; `plan` has the faults of voting engines.
     """
     if kernel == "reference":
-        wires = Wires(model, NODES, 1, plan or FaultPlan())
+        wires = LinkModel(model, NODES, 1, plan or FaultPlan())
         return [wires.launch(time, sender, (receiver,), size)[0][0] for time, sender, receiver, size in sends]
     if kernel == "fast":
-        fast, found = FastWires(model, NODES, 1, plan or FaultPlan()), []
+        fast, found = FastLinkModel(model, NODES, 1, plan or FaultPlan()), []
         for time, sender, receiver, size in sends:
             fast.launch(time, sender, np.array([receiver], dtype=np.int64), size)
             found.append(int(fast.fates[0, 0]))
@@ -183,7 +183,7 @@ def test_latency_is_independent_of_traffic(kernel: str, law: str) -> None:
     assert mean(e - q for e, q in zip(each, quiet, strict=True)) > 2 * MS
 
 
-def relayed(wiring: Wiring, kernel: str, miners: Sequence[int]) -> list[list[int]]:
+def relayed(wiring: RelayNetwork, kernel: str, miners: Sequence[int]) -> list[list[int]]:
     """Return the arrivals of one block from each of `miners`, all announced at time 0."""
     wires = make_wires(wiring, kernel)
     slots = [wires.add(0, miner) for miner in miners]
@@ -200,7 +200,7 @@ def test_relay_uses_both_ports(kernel: str, relay: str, messages: int) -> None:
     hop = messages * 10 * MS + PROCESSING_NS
     incast = relayed(uniform(star, 10 * MS, 1, transmit=SECOND, relay=relay), kernel, [1, 2, 3])
     assert [found[0] for found in incast] == [hop + SECOND, hop + 2 * SECOND, hop + 3 * SECOND]
-    slow = Wiring(
+    slow = RelayNetwork(
         graph=star,
         places=[0, 1, 0, 0],
         delays=[[Delay(constant=10 * MS)] * 2] * 2,

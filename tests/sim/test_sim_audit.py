@@ -11,7 +11,7 @@ from raclette.chain.dict_state import DictState
 from raclette.chain.genesis import Genesis, even_alloc
 from raclette.chain.header import Header
 from raclette.chain.ledger import BlockContext
-from raclette.chain.trie_nodes import root_of_state
+from raclette.chain.trie.bulk import root_of_state
 from raclette.ledgers import ledger_of
 from raclette.ledgers.bank.samples import sample_transfers
 from raclette.node.host import NewFinal, NewHead

@@ -8,13 +8,13 @@ from pathlib import Path
 import pytest
 
 import raclette
-from raclette.cli.network import write_toml
-from raclette.cli.wallet_folder import Wallet
+from raclette.deploy.local_network import write_toml
 from raclette.live.keyfile import create_key
 from raclette.primitives.errors import ConfigError
 from raclette.primitives.keys import AccountKey
 from raclette.primitives.keystore import SCRYPT_WORK_FAST
 from raclette.store.files import create_file, write_file
+from raclette.wallet.folder import Wallet
 
 # Pictures, tables and reports of a command, which can be made again; logs; copies of a view; files within a draft.
 _OUTPUTS = {"cli/playback.py", "cli/scenarios.py", "cli/sim.py", "cli/testbed/remote.py", "store/view.py"}

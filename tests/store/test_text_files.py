@@ -31,7 +31,7 @@ _OWN = {
     "cli/app.py",
     "cli/benchmarks/all.py",
     "cli/dev.py",
-    "cli/network.py",
+    "deploy/local_network.py",
     "lab/compare/docs_page.py",
     "lab/experiments/published.py",
     "lab/mutants/page.py",

@@ -13,9 +13,9 @@ from raclette.chain.header import EMPTY_ROOT, Header
 from raclette.chain.history import History, OldState, changed_since
 from raclette.chain.limits import ChainLimits
 from raclette.chain.state import Changes, FlatState, StateLayer
-from raclette.chain.state_trie import StateTrie
 from raclette.chain.tree import TreeNode
-from raclette.chain.trie_table import TrieTable
+from raclette.chain.trie.state_trie import StateTrie
+from raclette.chain.trie.table import TrieTable
 from raclette.chain.undo import encode_undo
 from raclette.primitives.errors import InvariantBroken
 from raclette.store.contract import Batch, Table

@@ -27,8 +27,8 @@ from raclette.chain.opening import begin
 from raclette.chain.proposer_shares import in_turn
 from raclette.chain.reads import ChainReads
 from raclette.chain.state import Changes, StateLayer
-from raclette.chain.state_trie import StateTrie
 from raclette.chain.tree import TreeNode
+from raclette.chain.trie.state_trie import StateTrie
 from raclette.chain.validator_registry import Member, read_roll
 from raclette.primitives.errors import InvalidBlock, InvariantBroken, Misuse, UnknownParent
 from raclette.primitives.rlp import int_to_bytes

@@ -3,8 +3,9 @@
 Hashing a short input takes a third of the library's time, since the library creates an object per hash.
 """
 
-from raclette.chain import transaction, transfer_kernel, trie_subtree_kernel
-from raclette.chain import trie_subtrees as subtrees
+from raclette.chain import transaction, transfer_kernel
+from raclette.chain.trie import subtree_kernel
+from raclette.chain.trie import subtrees as subtrees
 from raclette.compiler.bytes_code import Wanted, bytes_functions
 from raclette.primitives import hashing
 from raclette.primitives.errors import CodeUnavailable
@@ -27,11 +28,11 @@ _WANTED = (
 )
 
 
-def hash_quickly() -> bool:
+def enable_compiled_functions() -> bool:
     """Enable the compiled functions in this process (0.5 s to compile, once). Return False if unavailable."""
     try:
         keccak256, read_transfer, *others = bytes_functions(
-            "hashes", (keccak, transfer_kernel, trie_subtree_kernel), _WANTED
+            "hashes", (keccak, transfer_kernel, subtree_kernel), _WANTED
         )
     except CodeUnavailable:
         return False
@@ -41,4 +42,7 @@ def hash_quickly() -> bool:
     return True
 
 
-__all__ = ["hash_quickly"]
+# The former name, which benchmark scripts call.
+hash_quickly = enable_compiled_functions
+
+__all__ = ["enable_compiled_functions"]

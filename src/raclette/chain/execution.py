@@ -13,7 +13,7 @@ from raclette.chain.next_block_fees import blob_gas_of, later_fields, terms_afte
 from raclette.chain.receipt import bloom_of_receipts
 from raclette.chain.roots import ordered_root
 from raclette.chain.state import Changes, StateJournal, StateLayer
-from raclette.chain.state_trie import Paths, StateTrie, updated
+from raclette.chain.trie.state_trie import Paths, StateTrie, updated
 from raclette.primitives.errors import FalseBody, InvalidBlock, Refused
 from raclette.primitives.hashing import ZERO_HASH
 

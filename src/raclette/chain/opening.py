@@ -8,7 +8,7 @@ from raclette.chain import archive as records
 from raclette.chain.archive import Archive, number_key
 from raclette.chain.block import Block
 from raclette.chain.header import Header
-from raclette.chain.trie_nodes import nodes_of_state, root_of_nodes
+from raclette.chain.trie.bulk import nodes_of_state, root_of_nodes
 from raclette.primitives.errors import Misuse, StoreRefused
 from raclette.primitives.hashing import keccak256
 from raclette.primitives.rlp import int_to_bytes

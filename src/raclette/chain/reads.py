@@ -16,9 +16,9 @@ from raclette.chain.opening import reopen
 from raclette.chain.receipt import Receipt
 from raclette.chain.state import StateLayer
 from raclette.chain.state_snapshots import FrozenState, PastState
-from raclette.chain.state_trie import StateTrie
 from raclette.chain.state_versions import Versions
 from raclette.chain.tree import BlockTree, TreeNode
+from raclette.chain.trie.state_trie import StateTrie
 from raclette.chain.verify import verify_chain
 from raclette.primitives.errors import Misuse
 from raclette.primitives.hashing import ZERO_HASH, keccak256

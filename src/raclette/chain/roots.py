@@ -11,7 +11,7 @@ from functools import lru_cache
 from typing import TypeAlias
 
 from raclette.chain.header import EMPTY_ROOT
-from raclette.chain.nodes import EMBED_BELOW, EMPTY_REF, WIDTH, ref_of
+from raclette.chain.trie.nodes import EMBED_BELOW, EMPTY_REF, WIDTH, ref_of
 from raclette.primitives.hashing import keccak256
 from raclette.primitives.rlp import PREFIXES, STRING_PREFIXES, encode_bytes, list_prefix, wrap_list
 

@@ -10,8 +10,8 @@ from raclette.chain.header import Header
 from raclette.chain.limits import ChainLimits
 from raclette.chain.roots import ordered_root
 from raclette.chain.state import Changes, Merged, StateLayer
-from raclette.chain.state_trie import StateTrie
 from raclette.chain.tree import BlockTree, TreeNode
+from raclette.chain.trie.state_trie import StateTrie
 from raclette.primitives.errors import InvalidBlock, StoreDamaged
 from raclette.store.contract import Table
 

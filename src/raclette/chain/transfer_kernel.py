@@ -9,7 +9,7 @@ leaves all errors to Python. The result has big-endian numbers:
 
 from __future__ import annotations
 
-from raclette.chain.trie_subtree_kernel import LIST, put_prefix
+from raclette.chain.trie.subtree_kernel import LIST, put_prefix
 from raclette.primitives.kernel import copy, exported, fill, load8, scratch, store8, u64
 from raclette.primitives.kernel.keccak import keccak
 

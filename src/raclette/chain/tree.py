@@ -7,7 +7,7 @@ from raclette.chain.block import Block
 from raclette.chain.header import Header
 from raclette.chain.ledger import Executed
 from raclette.chain.state import Changes, StateLayer
-from raclette.chain.state_trie import StateTrie
+from raclette.chain.trie.state_trie import StateTrie
 
 
 @dataclass(eq=False, slots=True)

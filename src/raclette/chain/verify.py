@@ -9,7 +9,7 @@ from raclette.chain.history import changes_by_block, history_row
 from raclette.chain.roots import ordered_root
 from raclette.chain.state import Changes
 from raclette.chain.storage_keys import code_key, is_code
-from raclette.chain.trie_nodes import nodes_of_state, root_of_nodes
+from raclette.chain.trie.bulk import nodes_of_state, root_of_nodes
 from raclette.primitives.errors import StoreDamaged
 from raclette.primitives.hashing import keccak256
 from raclette.store.contract import Table

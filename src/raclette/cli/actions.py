@@ -5,21 +5,21 @@ from typing import Annotated, Any
 
 import typer
 
-from raclette.cli import wallet_operations
 from raclette.cli.app import app, examples
-from raclette.cli.client import RpcClient
 from raclette.cli.output import Json, console, one_line_errors, print_json, readable
 from raclette.cli.payments import DEFAULT_RPC, Again, From, Rpc, Wait, at_node, finished, send_once, tell, unlocked
-from raclette.cli.pending_transactions import Equal, Sent
-from raclette.cli.unfinished import Unfinished
 from raclette.cli.values import argument_of, text_of
 from raclette.cli.wallet import Folder
-from raclette.cli.wallet_folder import Wallet
 from raclette.ledgers import LEDGERS
 from raclette.ledgers.kit import sign_action
 from raclette.primitives.errors import Refused
 from raclette.primitives.hashing import keccak256
 from raclette.primitives.keys import AccountKey, checksum_address
+from raclette.wallet import operations
+from raclette.wallet.client import RpcClient
+from raclette.wallet.folder import Wallet
+from raclette.wallet.pending_transactions import Equal, Sent
+from raclette.wallet.unfinished import Unfinished
 
 # Queries of Raclette's own ledgers that take an address, and which of their arguments it is.
 _ADDRESS_AT = {
@@ -48,14 +48,14 @@ def do_action(
     said = [action, *map(argument_of, arguments or ())]
 
     async def work(client: RpcClient, again: bool) -> dict[str, Any]:
-        ledger = await wallet_operations.ledger_of(client)
+        ledger = await operations.ledger_of(client)
         if ledger in LEDGERS:
             raise Refused("no-actions", f"the ledger of this chain is {ledger}; actions are for ledgers of your own")
-        chain = await wallet_operations.chain_id(client)
+        chain = await operations.chain_id(client)
         earlier = Unfinished(Wallet(wallet).folder, chain, key.address, said)
 
         async def act() -> Sent:
-            return await wallet_operations.send_next(
+            return await operations.send_next(
                 client,
                 key.address,
                 lambda nonce: sign_action(key, chain_id=chain, nonce=nonce, action=said),
@@ -92,10 +92,8 @@ def ask(
 
     async def work(client: RpcClient) -> Any:
         said = [argument_of(text) for text in arguments or ()]
-        if place is not None and place < len(said) and await wallet_operations.ledger_of(client) in LEDGERS:
-            said[place] = checksum_address(
-                (await wallet_operations.resolve(client, Wallet(wallet), str(said[place]))).address
-            )
+        if place is not None and place < len(said) and await operations.ledger_of(client) in LEDGERS:
+            said[place] = checksum_address((await operations.resolve(client, Wallet(wallet), str(said[place]))).address)
         return await client.call("raclette_query", question, said)
 
     found = at_node(rpc, work)

@@ -15,7 +15,6 @@ from typing import Any, BinaryIO, NamedTuple, TextIO
 import typer
 from typer.main import get_command
 
-from raclette.cli import wallet_folder as user_wallet
 from raclette.cli.app import app, examples
 from raclette.cli.output import (
     OK,
@@ -31,6 +30,7 @@ from raclette.cli.payments import DEFAULT_RPC, Rpc
 from raclette.cli.wallet import Folder
 from raclette.primitives.spelling import did_you_mean
 from raclette.primitives.text import BOM_BYTES_MAX, TextError, check_typed, encoding_of, with_plain_signs
+from raclette.wallet import folder as user_wallet
 
 PROMPT = "raclette> "
 HISTORY_LINES_MAX = 1_000

@@ -6,9 +6,7 @@ from typing import Annotated, Any
 import typer
 
 from raclette.chain.transaction import sign_transaction
-from raclette.cli import wallet_operations
 from raclette.cli.app import app, examples
-from raclette.cli.client import RpcClient, RpcError
 from raclette.cli.output import Json, console, one_line_errors, print_json, readable
 from raclette.cli.payments import (
     DEFAULT_RPC,
@@ -24,10 +22,7 @@ from raclette.cli.payments import (
     tell,
     unlocked,
 )
-from raclette.cli.pending_transactions import Sent, equal_request
-from raclette.cli.unfinished import Unfinished
 from raclette.cli.wallet import Folder
-from raclette.cli.wallet_folder import Wallet
 from raclette.ledgers.evm.abi import Entry, Interface, decode, encode
 from raclette.ledgers.evm.abi.typed import Find, function_of, plain_value, shown_value, values_of
 from raclette.ledgers.evm.addresses import created_address
@@ -35,6 +30,11 @@ from raclette.ledgers.evm.compiled import compiled_in, interface_in
 from raclette.primitives.amounts import parse_amount
 from raclette.primitives.errors import DecodeError, Refused
 from raclette.primitives.keys import AccountKey, checksum_address
+from raclette.wallet import operations
+from raclette.wallet.client import RpcClient, RpcError
+from raclette.wallet.folder import Wallet
+from raclette.wallet.pending_transactions import Sent, equal_request
+from raclette.wallet.unfinished import Unfinished
 
 # Gas margin, since the estimate is for the current state: a fraction of it, up to a cap.
 SPARE_PART, SPARE_GAS_MAX = 4, 1_000_000
@@ -47,12 +47,12 @@ Value = Annotated[str, typer.Option("--value", help="Coins to send with it.")]
 
 
 async def _require_contracts(client: RpcClient) -> None:
-    await wallet_operations.require_ledger(client, lambda traits: traits.contracts, "no-contracts", "contracts run")
+    await operations.require_ledger(client, lambda traits: traits.contracts, "no-contracts", "contracts run")
 
 
 def _finder(client: RpcClient, user_wallet: Wallet) -> Find:
     async def find(who: str) -> bytes:
-        return (await wallet_operations.resolve(client, user_wallet, who)).address
+        return (await operations.resolve(client, user_wallet, who)).address
 
     return find
 
@@ -70,7 +70,7 @@ async def _transact(
 ) -> dict[str, Any]:
     """Sign and submit a transaction with estimated gas. Raises WaitsAlready if an equal one waits, unless `again`."""
     who = checksum_address(key.address)
-    chain = await wallet_operations.chain_id(client)
+    chain = await operations.chain_id(client)
     earlier = Unfinished(user_wallet.folder, chain, key.address, to, wei, data)
     asked = {"from": who, "input": "0x" + data.hex(), "value": hex(wei)}
     if to is not None:
@@ -85,7 +85,7 @@ async def _transact(
             return sign_transaction(key, chain_id=chain, nonce=nonce, to=to, value=wei, data=data, gas=gas, max_fee=fee)
 
         equal = None if again else equal_request(to, wei, data)
-        return await wallet_operations.send_next(client, key.address, sign, equal, earlier.keep)
+        return await operations.send_next(client, key.address, sign, equal, earlier.keep)
 
     return await finished(client, earlier, send, again, wait)
 

@@ -11,7 +11,7 @@ from raclette.chain.archive import GENESIS_KEY
 from raclette.chain.chain import Chain
 from raclette.chain.genesis import Genesis, make_genesis_block
 from raclette.chain.indexing import Index
-from raclette.chain.trie_nodes import root_of_state
+from raclette.chain.trie.bulk import root_of_state
 from raclette.cli.app import app, examples
 from raclette.cli.formatting import moment
 from raclette.cli.inspection import ask

@@ -18,14 +18,10 @@ from typing import Annotated, Any
 import typer
 
 from raclette.chain.genesis import sample_key
-from raclette.cli import wallet_operations
 from raclette.cli.app import app, examples
 from raclette.cli.load import ClosedLoop, percentiles
-from raclette.cli.network import LocalNetwork, LocalNode, NetworkPlan, ProcessFailed
 from raclette.cli.output import VERDICT_FAILED, Json, console, errors, one_line_errors, print_json, print_table
-from raclette.cli.pending_transactions import INCLUSION_TIMEOUT_S, included
-from raclette.cli.rpc_errors import Unreachable
-from raclette.cli.wallet_folder import Wallet
+from raclette.deploy.local_network import LocalNetwork, LocalNode, NetworkPlan, ProcessFailed
 from raclette.ledgers import ledger_of, traits_of, unknown_ledger
 from raclette.ledgers.samples import Demand, sample_parameters, sample_transactions, sample_turns_of
 from raclette.primitives.amounts import format_amount
@@ -34,6 +30,10 @@ from raclette.primitives.errors import ConfigError, RacletteError
 from raclette.primitives.keys import AccountKey, checksum_address
 from raclette.primitives.keystore import SCRYPT_WORK_FAST
 from raclette.primitives.units import ETHER
+from raclette.wallet import operations
+from raclette.wallet.folder import Wallet
+from raclette.wallet.pending_transactions import INCLUSION_TIMEOUT_S, included
+from raclette.wallet.rpc_errors import Unreachable
 
 ACCOUNTS = 1_000
 # Users with their own wallets, and the number of encrypted messages that they send.
@@ -205,10 +205,10 @@ async def make_wallets(network: LocalNetwork, timeline: Timeline) -> list[Accoun
         name, key = WRITERS[index], keys[index]
         wallet.keep(name, key, PASSPHRASE, work=SCRYPT_WORK_FAST)
         client = network.nodes[index % len(network.nodes)].client
-        recipient = wallet_operations.Recipient(key.address, key.public_key, name)
-        sent = await wallet_operations.send(client, sample_key(SENDERS + index), recipient, WALLET_MONEY)
+        recipient = operations.Recipient(key.address, key.public_key, name)
+        sent = await operations.send(client, sample_key(SENDERS + index), recipient, WALLET_MONEY)
         await included(client, sent["hash"], INCLUSION_TIMEOUT_S)
-        registered = await wallet_operations.register(client, key, name)
+        registered = await operations.register(client, key, name)
         await included(client, registered["hash"], INCLUSION_TIMEOUT_S)
 
     await asyncio.gather(*(settle(index) for index in range(len(WRITERS))))
@@ -222,9 +222,9 @@ async def write_letters(network: LocalNetwork, keys: list[AccountKey], timeline:
 
     async def write(index: int) -> int:
         client = network.nodes[index % len(network.nodes)].client
-        to = await wallet_operations.resolve(client, strangers_wallet, WRITERS[(index + 1) % len(WRITERS)])
+        to = await operations.resolve(client, strangers_wallet, WRITERS[(index + 1) % len(WRITERS)])
         text = f"letter {index}: the cheese is melting"
-        sent = await wallet_operations.send(client, keys[index % len(keys)], to, ETHER, text)
+        sent = await operations.send(client, keys[index % len(keys)], to, ETHER, text)
         receipt = await included(client, sent["hash"], INCLUSION_TIMEOUT_S)
         return int(receipt["blockNumber"], 16)
 
@@ -239,12 +239,10 @@ async def read_letters(node: LocalNode, keys: list[AccountKey]) -> int:
     """Count the messages that their receivers can read. Raises RacletteError if another account can."""
     read = 0
     for key in keys:
-        mine = [
-            letter for letter in await wallet_operations.letters(node.client, key) if letter.receiver == text_of(key)
-        ]
+        mine = [letter for letter in await operations.letters(node.client, key) if letter.receiver == text_of(key)]
         read += sum(letter.text.startswith("letter ") for letter in mine)
     for third_party in (sample_key(0), sample_key(SENDERS)):
-        if await wallet_operations.letters(node.client, third_party):
+        if await operations.letters(node.client, third_party):
             raise RacletteError("a third party could read an encrypted message")
     return read
 

@@ -14,8 +14,8 @@ import typer
 from raclette.cli.app import app, examples
 from raclette.cli.options import given
 from raclette.cli.output import Json, console, errors, one_line_errors
-from raclette.cli.rpc_errors import Unreachable
 from raclette.primitives.errors import ConfigError
+from raclette.wallet.rpc_errors import Unreachable
 
 if TYPE_CHECKING:  # help needs none of it
     from raclette.cli.dev_screen import Screen
@@ -28,8 +28,8 @@ if TYPE_CHECKING:  # help needs none of it
 PORT = 8545
 _COMPILE = (
     "from raclette.ledgers.evm.native.machine import kernels; "
-    "from raclette.chain.compiled_functions import hash_quickly; "
-    "kernels(); hash_quickly()"
+    "from raclette.chain.compiled_functions import enable_compiled_functions; "
+    "kernels(); enable_compiled_functions()"
 )
 # CPU seconds after which an uncached EVM is compiled: as long as compiling takes. Short test suites on CI machines
 # without a cache finish before that.
@@ -321,15 +321,15 @@ async def _run(
 
 async def _quicken() -> None:
     """Load the native EVM, compiling it if needed. Until then contracts run in plain Python."""
-    from raclette.chain.compiled_functions import hash_quickly
+    from raclette.chain.compiled_functions import enable_compiled_functions
     from raclette.ledgers.evm.ledger import best_machine
     from raclette.ledgers.evm.native.machine import is_compiled
-    from raclette.live.compiler_process import run_aside
+    from raclette.live.compiler_process import run_in_subprocess
 
     if not is_compiled():
         while time.process_time() < _COMPILE_AFTER_S:
             await asyncio.sleep(1)
-        await run_aside(_COMPILE)
+        await run_in_subprocess(_COMPILE)
     if is_compiled():
         best_machine()
-        hash_quickly()
+        enable_compiled_functions()

@@ -3,9 +3,9 @@
 import re
 from typing import Any, NamedTuple
 
-from raclette.cli.client import RpcClient
-from raclette.cli.rpc_errors import RpcError
 from raclette.primitives.errors import ConfigError, Refused
+from raclette.wallet.client import RpcClient
+from raclette.wallet.rpc_errors import RpcError
 
 # Blocks over which the pace of a mined chain is taken.
 PACE_BLOCKS = 20

@@ -6,17 +6,17 @@ from typing import Annotated, Any
 
 import typer
 
-from raclette.cli import wallet_operations
 from raclette.cli.app import app, examples
-from raclette.cli.client import RpcClient
 from raclette.cli.output import Json, one_line_errors
 from raclette.cli.payments import DEFAULT_RPC, Fee, From, Rpc, Wait, at_node, bidding, outcome, tell, unlocked
 from raclette.cli.wallet import Folder
-from raclette.cli.wallet_folder import Wallet
 from raclette.live.keyfile import load_key
 from raclette.primitives.errors import ConfigError, Refused
 from raclette.primitives.signing import Ed25519Signer
 from raclette.protocols import declaration_of, find_protocol
+from raclette.wallet import operations
+from raclette.wallet.client import RpcClient
+from raclette.wallet.folder import Wallet
 
 # Seconds between two polls of the last final block.
 LOOK_S = 0.5
@@ -59,7 +59,7 @@ def enroll(
         protocol = str(state["protocol"])
         if not find_protocol(protocol).enrolls:
             raise Refused("no-stake", f"the protocol of this chain is {protocol}, which does not use stake")
-        found = await outcome(client, await wallet_operations.enroll(client, key, node, await bid(client)), wait)
+        found = await outcome(client, await operations.enroll(client, key, node, await bid(client)), wait)
         if not found.get("succeeded"):
             return found
         needed_until = found["block"] + _delay(state)

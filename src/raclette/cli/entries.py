@@ -5,25 +5,23 @@ from typing import Annotated, Any
 import orjson
 import typer
 
-from raclette.cli import wallet_operations
 from raclette.cli.app import app, examples
-from raclette.cli.client import RpcClient
 from raclette.cli.output import Json, console, one_line_errors, print_json, print_table, readable, short
 from raclette.cli.payments import DEFAULT_RPC, From, Rpc, Wait, at_node, outcome, tell, unlocked
 from raclette.cli.values import data_of, text_of
 from raclette.cli.wallet import Folder
-from raclette.cli.wallet_folder import Wallet
 from raclette.ledgers.data import sign_entry
 from raclette.primitives.errors import DecodeError
 from raclette.primitives.keys import checksum_address
 from raclette.primitives.shared_file import SharedFile
 from raclette.primitives.text import JSON_DEPTH_MAX, TextError, check_depth
+from raclette.wallet import operations
+from raclette.wallet.client import RpcClient
+from raclette.wallet.folder import Wallet
 
 
 async def _require_data(client: RpcClient) -> None:
-    await wallet_operations.require_ledger(
-        client, lambda traits: traits.model == "entries", "no-entries", "entries are kept"
-    )
+    await operations.require_ledger(client, lambda traits: traits.model == "entries", "no-entries", "entries are kept")
 
 
 @app.command(
@@ -49,8 +47,8 @@ def add(
         await _require_data(client)
         # Canonical, so that programs (`Peer.get_data`) read the value.
         text = orjson.dumps(data_of(data), option=orjson.OPT_SORT_KEYS)
-        raw = sign_entry(key, chain_id=await wallet_operations.chain_id(client), data=text)
-        sent = await wallet_operations.hand_over(client, raw, None)
+        raw = sign_entry(key, chain_id=await operations.chain_id(client), data=text)
+        sent = await operations.hand_over(client, raw, None)
         return await outcome(client, sent, wait)
 
     tell(at_node(rpc, work), "added", json)

@@ -123,15 +123,15 @@ def _parts(name: str, chosen: Mapping[str, Any], seed: int, without: Sequence[st
 
         check_invariants(without, invariant_names())
     if is_protocol:
-        from raclette.exams.protocols import sittings
+        from raclette.exams.protocols import exam_runs
 
         protocol = find_protocol(name)
         elsewhere = iter(() if protocol.own is None else questions("protocol", name))
-        for sitting in sittings(name, chosen, seed=seed, without=without):
+        for exam_run in exam_runs(name, chosen, seed=seed, without=without):
             yield Part(
                 "protocol",
-                sitting.parameters,
-                chain(elsewhere, sitting.questions),
+                exam_run.parameters,
+                chain(elsewhere, exam_run.questions),
                 protocol.module,
             )
     if is_ledger:

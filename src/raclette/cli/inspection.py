@@ -7,9 +7,7 @@ from typing import Annotated, Any
 import typer
 from rich.text import Text
 
-from raclette.cli import recipients
 from raclette.cli.app import app, examples
-from raclette.cli.client import RpcClient
 from raclette.cli.formatting import lasting, moment, whose_turn
 from raclette.cli.output import (
     REFUSED,
@@ -24,12 +22,14 @@ from raclette.cli.output import (
     short,
 )
 from raclette.cli.payments import DEFAULT_RPC, Rpc, TakesNumbers, at_node
-from raclette.cli.rpc_errors import RpcError
 from raclette.node.conditions import HEALTHY, LEVEL
 from raclette.primitives.errors import ConfigError
 from raclette.primitives.spelling import bare, parse_number, text_in
 from raclette.rpc.errors import METHOD_NOT_FOUND
 from raclette.rpc.parameter_types import UINT64_MAX
+from raclette.wallet import recipients
+from raclette.wallet.client import RpcClient
+from raclette.wallet.rpc_errors import RpcError
 
 # The rate is that of so many seconds, or of so many blocks if they are more.
 RATE_S, RATE_BLOCKS_MAX = 60, 32

@@ -1,6 +1,8 @@
 """Command `raclette join`: setup of a new node from the address of an existing one."""
 
 import re
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated, Any
 
@@ -18,10 +20,11 @@ from raclette.cli.output import (
     one_line_errors,
     print_json,
 )
+from raclette.cli.progress_bars import progress_bar
 from raclette.primitives.errors import ConfigError, PeerFault
 
 if TYPE_CHECKING:
-    from raclette.cli.join_folder import Joined
+    from raclette.deploy.join_folder import Joined
 
 _HASH = re.compile("(?:0x)?([0-9a-f]{64})")
 # Failures to fetch the genesis file: message and exit code.
@@ -98,8 +101,8 @@ def join(
     Compare the fingerprint with `raclette block 0` on a machine of the network, or give it with --fingerprint. The
     passphrase of a new account is asked for, or taken from $RACLETTE_PASSPHRASE. With --json the node is not started.
     """
-    from raclette.cli.join_folder import join_network
-    from raclette.cli.network_folders import TRACKER_PORT, with_peer_port
+    from raclette.deploy.join_folder import join_network
+    from raclette.deploy.network_folders import TRACKER_PORT, with_peer_port
     from raclette.live.addresses import host_and_port, parse_host_port
 
     host, port = parse_host_port(with_peer_port(node))
@@ -115,7 +118,7 @@ def join(
             name=name,
             account=account,
             mines=not no_mining,
-            say=(lambda line: None) if json else _say,
+            user=_Terminal(is_quiet=json),
         )
     except PeerFault as fault:
         words, code = _CAUSES.get(fault.reason, (f"{{}} refused ({fault.reason}): {{}}", REFUSED))
@@ -128,6 +131,28 @@ def join(
     _say(_how_to_start(joined, start))
     if start:
         _run(joined)
+
+
+class _Terminal:
+    """The terminal as `deploy.join_folder.Dialogue`."""
+
+    def __init__(self, *, is_quiet: bool) -> None:
+        self._is_quiet = is_quiet
+
+    def say(self, line: str) -> None:
+        if not self._is_quiet:
+            _say(line)
+
+    @contextmanager
+    def progress(self, title: str, total: int | None) -> Iterator[Callable[[int], None]]:
+        with progress_bar(elapsed=total is None) as bar:
+            task = bar.add_task(title, total=total)
+            yield lambda done: bar.update(task, completed=done)
+
+    def new_passphrase(self) -> str:
+        from raclette.cli.wallet import new_passphrase
+
+        return new_passphrase()
 
 
 def _say(line: str) -> None:

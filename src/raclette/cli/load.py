@@ -16,14 +16,14 @@ from statistics import quantiles
 from typing import Any
 
 from raclette.cli.benchmarks.readers import READERS, Readers
-from raclette.cli.client import RpcClient, RpcSocket
-from raclette.cli.network import LOOK_INTERVAL_S, LocalNetwork, LocalNode, NetworkPlan
+from raclette.deploy.local_network import LOOK_INTERVAL_S, LocalNetwork, LocalNode, NetworkPlan
 from raclette.ledgers import traits_of
 from raclette.ledgers.bank.samples import sample_transfers
 from raclette.ledgers.evm.samples import sample_token_transfers
 from raclette.ledgers.samples import sample_parameters, sample_turns_of
 from raclette.primitives.errors import RacletteError
 from raclette.primitives.hashing import keccak256
+from raclette.wallet.client import RpcClient, RpcSocket
 
 # Transactions handed over in one request.
 BATCH = 50

@@ -16,8 +16,8 @@ import typer
 from raclette.chain.presets import SAMPLE_ACCOUNTS
 from raclette.cli.app import app, examples
 from raclette.cli.load import ClosedLoop, percentiles
-from raclette.cli.network import LocalNetwork, NetworkPlan
 from raclette.cli.output import Json, console, one_line_errors, print_json, print_table
+from raclette.deploy.local_network import LocalNetwork, NetworkPlan
 from raclette.ledgers import unknown_ledger
 from raclette.ledgers.samples import Demand, check_outputs, sample_parameters, sample_transactions, sample_turns_of
 from raclette.primitives.defaults import DEFAULT_PROTOCOL

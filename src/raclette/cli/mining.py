@@ -4,11 +4,11 @@ import asyncio
 from typing import Any
 
 from raclette.cli.app import app, examples
-from raclette.cli.client import RpcClient
 from raclette.cli.inspection import block_for_people
 from raclette.cli.output import Json, console, one_line_errors, print_json, print_pairs, readable
 from raclette.cli.payments import DEFAULT_RPC, Rpc, at_node
-from raclette.cli.pending_transactions import POLL_S
+from raclette.wallet.client import RpcClient
+from raclette.wallet.pending_transactions import POLL_S
 
 # Status fields of a mining engine.
 _STATE = ("mining", "difficulty", "difficulty_rule", "hashes_per_s", "reward", "reorganisations")

@@ -12,8 +12,13 @@ import typer
 from raclette.chain.transaction import CHAIN_ID_MAX
 from raclette.cli.alloc import read_alloc
 from raclette.cli.app import app, examples
-from raclette.cli.host_lists import has_inventory, hosts_in
-from raclette.cli.network_folders import (
+from raclette.cli.output import Json, console, errors, one_line_errors, print_json
+from raclette.cli.scenarios import read_values
+from raclette.cli.testbed.inventory import read_inventory
+from raclette.cli.tolerance import described_tolerance, told_tolerance
+from raclette.cli.wallet import new_passphrase
+from raclette.deploy.host_lists import has_inventory, hosts_in
+from raclette.deploy.network_folders import (
     PEER_PORT,
     RPC_PORT,
     CreatedNetwork,
@@ -25,11 +30,6 @@ from raclette.cli.network_folders import (
     parse_tracker,
     start_line,
 )
-from raclette.cli.output import Json, console, errors, one_line_errors, print_json
-from raclette.cli.scenarios import read_values
-from raclette.cli.testbed.inventory import read_inventory
-from raclette.cli.tolerance import described_tolerance, told_tolerance
-from raclette.cli.wallet import new_passphrase
 from raclette.live.addresses import host_and_port
 from raclette.live.open_database import chain_identity, read_genesis
 from raclette.primitives.defaults import DEFAULT_PROTOCOL

@@ -24,7 +24,6 @@ from rich.table import Table
 from rich.text import Text
 
 from raclette.cli.extras import is_of_lab, missing
-from raclette.cli.rpc_errors import RpcError, Unreachable
 from raclette.primitives.errors import (
     InvariantBroken,
     Misuse,
@@ -36,6 +35,7 @@ from raclette.primitives.errors import (
 )
 from raclette.primitives.text import STEERING, TextError, check_typed
 from raclette.store.paths import parse_path
+from raclette.wallet.rpc_errors import RpcError, Unreachable
 
 P = ParamSpec("P")
 R = TypeVar("R")

@@ -8,9 +8,8 @@ from typing import Annotated, Any, TypeVar
 import typer
 from typer.core import TyperCommand
 
-from raclette.cli import recipients, wallet_operations
+from raclette.cli import prompts
 from raclette.cli.app import app, examples
-from raclette.cli.client import RpcClient
 from raclette.cli.output import (
     REFUSED,
     WAITS,
@@ -24,16 +23,18 @@ from raclette.cli.output import (
     readable,
     short,
 )
-from raclette.cli.pending_transactions import LOOK_FIRST, AlreadyPending, NotIncluded, Sent, included
-from raclette.cli.rpc_errors import RpcError, Unreachable
-from raclette.cli.unfinished import Unfinished
 from raclette.cli.wallet import Folder, accounts_of, ask_passphrase
-from raclette.cli.wallet_folder import Account, Wallet
 from raclette.ledgers.bank.directory import check_name
 from raclette.primitives.amounts import format_amount, parse_amount
 from raclette.primitives.errors import ConfigError, Refused
 from raclette.primitives.keys import AccountKey, checksum_address
 from raclette.primitives.spelling import bare, same_text
+from raclette.wallet import operations, recipients
+from raclette.wallet.client import RpcClient
+from raclette.wallet.folder import Account, Wallet
+from raclette.wallet.pending_transactions import LOOK_FIRST, AlreadyPending, NotIncluded, Sent, included
+from raclette.wallet.rpc_errors import RpcError, Unreachable
+from raclette.wallet.unfinished import Unfinished
 
 R = TypeVar("R")
 
@@ -68,6 +69,10 @@ def at_node(rpc: str, work: Callable[[RpcClient], Awaitable[R]]) -> R:
                 return await work(client)
             except RpcError as error:
                 raise _in_coins(error) from None
+            except asyncio.CancelledError as interrupt:  # by Ctrl-C
+                for note in getattr(interrupt, "__notes__", ()):
+                    errors.print(note, markup=False, soft_wrap=True)
+                raise
 
     return asyncio.run(run())
 
@@ -86,7 +91,7 @@ def send_once(rpc: str, work: Callable[[RpcClient, bool], Awaitable[R]], again: 
     try:
         return at_node(rpc, lambda client: work(client, again))
     except AlreadyPending as earlier:
-        if not recipients.is_terminal():
+        if not prompts.is_terminal():
             raise Refused("waits-already", f"{earlier}; accepted: --again, which sends a second one") from None
         errors.print(str(earlier), markup=False, soft_wrap=True)
         if not typer.confirm("Send a second one?", err=True):
@@ -112,7 +117,7 @@ def bidding(fee: str | None) -> Callable[[RpcClient], Awaitable[int]]:
     said = None if fee is None else parse_amount(fee, unit="wei")
 
     async def bid(client: RpcClient) -> int:
-        return await wallet_operations.gas_price(client) if said is None else said
+        return await operations.gas_price(client) if said is None else said
 
     return bid
 
@@ -126,7 +131,7 @@ async def finished(
     client: RpcClient, earlier: Unfinished, send: Callable[[], Awaitable[Sent]], again: bool, wait: bool
 ) -> dict[str, Any]:
     """Return the `outcome` of `send`, or, unless `again`, that of the same unfinished transaction in `earlier`."""
-    sent = None if again else await earlier.result(client, may_be_new=not recipients.is_terminal())
+    sent = None if again else await earlier.result(client, may_be_new=not prompts.is_terminal())
     try:
         if sent is None:
             sent = await send()
@@ -225,24 +230,24 @@ def send(
     """
     user_wallet = Wallet(wallet)
     if name is None:
-        recipients.require_terminal()
+        prompts.require_terminal()
         _acting(user_wallet, sender)  # fail on an ambiguous sender before prompting
-        name = recipients.choose(at_node(rpc, lambda client: recipients.payable(client, user_wallet)))
-        amount, message = [recipients.ask_amount()], message or recipients.ask_message()
+        name = prompts.choose(at_node(rpc, lambda client: recipients.payable(client, user_wallet)))
+        amount, message = [prompts.ask_amount()], message or prompts.ask_message()
     elif not amount:
         raise ConfigError(f"send {name}: the amount is missing; accepted: NAME AMOUNT")
     wei, bid = parse_amount(" ".join(amount)), bidding(fee)
     key = unlocked(user_wallet, sender)
 
     async def work(client: RpcClient, again: bool) -> dict[str, Any]:
-        to = await wallet_operations.resolve(client, user_wallet, name)
+        to = await operations.resolve(client, user_wallet, name)
         earlier = Unfinished(
-            user_wallet.folder, await wallet_operations.chain_id(client), key.address, to.address, wei, message
+            user_wallet.folder, await operations.chain_id(client), key.address, to.address, wei, message
         )
 
         async def pay() -> Sent:
             price = await bid(client)
-            return await wallet_operations.send(client, key, to, wei, message, price, again=again, keep=earlier.keep)
+            return await operations.send(client, key, to, wei, message, price, again=again, keep=earlier.keep)
 
         return await finished(client, earlier, pay, again, wait)
 
@@ -279,7 +284,7 @@ def register(
     async def work(client: RpcClient) -> dict[str, Any]:
         if wei is None:
             return await publish(client)
-        registered = await wallet_operations.is_registered(client, key.address, name)  # before anything is paid
+        registered = await operations.is_registered(client, key.address, name)  # before anything is paid
         funded = await _funded(client, key.address, wei, name)
         if "waits" in funded:
             return funded | {"funded": funded}
@@ -291,7 +296,7 @@ def register(
         return await publish(client) | {"funded": funded}
 
     async def publish(client: RpcClient) -> dict[str, Any]:
-        return await outcome(client, await wallet_operations.register(client, key, name, await bid(client)), wait)
+        return await outcome(client, await operations.register(client, key, name, await bid(client)), wait)
 
     result = at_node(rpc, work)
     if result.get("registered") == "before" and not json:
@@ -304,7 +309,7 @@ def register(
 
 async def _funded(client: RpcClient, address: bytes, wei: int, name: str) -> dict[str, Any]:
     """Request faucet funds and wait for their block: a registration may have to pay its fee from them."""
-    return await _awaited(client, await wallet_operations.fund(client, address, wei, name), is_funding=True)
+    return await _awaited(client, await operations.fund(client, address, wei, name), is_funding=True)
 
 
 @app.command(epilog=examples("raclette inbox", "raclette inbox --from bob --json"), rich_help_panel="Use")
@@ -315,13 +320,13 @@ def inbox(sender: From = None, rpc: Rpc = DEFAULT_RPC, wallet: Folder = None, js
     key = unlocked(user_wallet, sender)
     names = {checksum_address(account.address): account.name for account in user_wallet.accounts()}
 
-    async def work(client: RpcClient) -> list[wallet_operations.DecryptedMemo]:
-        await wallet_operations.ledger_for(client, "inbox")
-        found = await wallet_operations.letters(client, key)
+    async def work(client: RpcClient) -> list[operations.DecryptedMemo]:
+        await operations.ledger_for(client, "inbox")
+        found = await operations.letters(client, key)
         unknown = sorted({who for letter in found for who in letter[:2]} - set(names))
         peers = {peer.address: peer.name for peer in await recipients.peers_known(client)} if unknown else {}
         for who in unknown:
-            names[who] = await wallet_operations.name_of(client, who) or readable(peers.get(who, short(who)))
+            names[who] = await operations.name_of(client, who) or readable(peers.get(who, short(who)))
         return found
 
     found = at_node(rpc, work)
@@ -356,7 +361,7 @@ def balance(
     async def work(client: RpcClient) -> dict[str, int]:
         found = {}
         for name in wanted:
-            to = await wallet_operations.resolve(client, user_wallet, name)
+            to = await operations.resolve(client, user_wallet, name)
             found[name] = int(await client.call("eth_getBalance", "0x" + to.address.hex(), "latest"), 16)
         return found
 

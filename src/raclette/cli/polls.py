@@ -10,22 +10,22 @@ from typing import Annotated, Any
 
 import typer
 
-from raclette.cli import wallet_operations
 from raclette.cli.app import app, examples
-from raclette.cli.client import RpcClient, RpcError
 from raclette.cli.election_deadline import ENDLESS, VOTING_CLOSES, Deadline, blocks_in, ending_of
-from raclette.cli.kept_ballots import keep_seed, make_salt, new_seed, read_salts
 from raclette.cli.output import Json, console, one_line_errors, print_json, print_pairs, print_table
 from raclette.cli.payments import DEFAULT_RPC, From, Rpc, Wait, at_node, outcome, tell, unlocked
 from raclette.cli.voters import Voters, VotersFile, addresses_of, enrolments, listed_voters
 from raclette.cli.wallet import Folder
-from raclette.cli.wallet_folder import Wallet
 from raclette.ledgers.poll.actions import Action, Commit, Enrol, Open, Reveal, Vote, sign_action
 from raclette.ledgers.poll.election import Election, commitment
 from raclette.ledgers.poll.limits import NEVER, VOTERS_PER_ACTION_MAX
 from raclette.primitives.errors import Refused
 from raclette.primitives.keys import AccountKey, checksum_address
 from raclette.primitives.spelling import did_you_mean, same_text
+from raclette.wallet import operations
+from raclette.wallet.client import RpcClient, RpcError
+from raclette.wallet.folder import Wallet
+from raclette.wallet.kept_ballots import keep_seed, make_salt, new_seed, read_salts
 
 # Of voters that have nothing to reveal.
 _STANDINGS = {"enrolled": "it has not voted", "cast": "its vote counts", "revealed": "its vote counts"}
@@ -34,7 +34,7 @@ Named = Annotated[str, typer.Argument(metavar="ELECTION", help="Name of the elec
 
 async def _ask(client: RpcClient, path: str, *arguments: Any) -> Any:
     """Query the ledger. Raises Refused if it has no elections."""
-    await wallet_operations.require_ledger(
+    await operations.require_ledger(
         client, lambda traits: traits.model == "votes", "no-elections", "elections are held"
     )
     return await client.call("raclette_query", path, list(arguments))
@@ -69,8 +69,8 @@ def _number_of(choice: str, election: dict[str, Any]) -> int:
 
 
 async def _send(client: RpcClient, key: AccountKey, action: Action) -> dict[str, Any]:
-    chain = await wallet_operations.chain_id(client)
-    return await wallet_operations.send_next(
+    chain = await operations.chain_id(client)
+    return await operations.send_next(
         client, key.address, lambda nonce: sign_action(key, chain_id=chain, nonce=nonce, action=action)
     )
 
@@ -133,7 +133,7 @@ def vote(
         secret, meant = asked["secret"], asked["choices"][number]
         if not secret:
             return Vote(name, number)
-        chain = await wallet_operations.chain_id(client)
+        chain = await operations.chain_id(client)
         seed = new_seed()
         hidden = commitment(chain, name, key.address, number, make_salt(key, chain, name, seed))
         keep_seed(Wallet(wallet).folder, hidden, seed)
@@ -177,7 +177,7 @@ def reveal(
         if asked["phase"] == "voting":
             ending = await ending_of(client, asked)
             raise Refused("election-open", f"voting in {election} goes on until height {asked['closes']}: {ending}")
-        chain, name = await wallet_operations.chain_id(client), election.encode()
+        chain, name = await operations.chain_id(client), election.encode()
         folder = Wallet(wallet).folder
         for salt in read_salts(folder, key, chain, name, bytes.fromhex(held[2:])):
             for number in range(len(asked["choices"])):

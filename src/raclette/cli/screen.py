@@ -13,12 +13,12 @@ from rich.console import Group, RenderableType
 from rich.table import Table
 from rich.text import Text
 
-from raclette.cli.client import RpcError, Unreachable
 from raclette.cli.formatting import whose_turn
-from raclette.cli.network import LocalNetwork, LocalNode
 from raclette.cli.output import EXIT_CODES, readable, short
+from raclette.deploy.local_network import LocalNetwork, LocalNode
 from raclette.node.conditions import LEVEL
 from raclette.primitives.units import KIBIBYTE
+from raclette.wallet.client import RpcError, Unreachable
 
 # A node that answers later than this counts as not answering in this sample.
 ANSWER_TIMEOUT_S = 2.0

@@ -6,20 +6,20 @@ from typing import Annotated, Any
 
 import typer
 
-from raclette.cli import sharing, wallet_operations
 from raclette.cli.app import app, examples
-from raclette.cli.client import RpcClient, RpcError
-from raclette.cli.download import Downloader, parse_link
 from raclette.cli.output import Json, console, one_line_errors, print_json, readable
 from raclette.cli.payments import DEFAULT_RPC, Fee, From, Rpc, Wait, at_node, bidding, outcome, tell, unlocked
-from raclette.cli.received_files import Destination
 from raclette.cli.wallet import Folder
-from raclette.cli.wallet_folder import Wallet
 from raclette.primitives.errors import ConfigError, Refused
 from raclette.primitives.keys import checksum_address
 from raclette.primitives.shared_file import KEY_BYTES, KEYS_MAX, SharedFile
 from raclette.primitives.text import sendable
 from raclette.store.shared_folder import SharedFolder
+from raclette.wallet import operations, sharing
+from raclette.wallet.client import RpcClient, RpcError
+from raclette.wallet.download import Downloader, parse_link
+from raclette.wallet.folder import Wallet
+from raclette.wallet.received_files import Destination
 
 Entry = Annotated[
     str,
@@ -85,7 +85,7 @@ def share(
             where = link + digest if link.endswith("/") else link
             record = SharedFile(digest, size, where, "" if file_key else sendable(file.name))
             if file_key:
-                chain_id = await wallet_operations.chain_id(client)
+                chain_id = await operations.chain_id(client)
                 record = record.with_key(file_key, author=key, readers=public_keys, chain_id=chain_id)
             sent = await sharing.publish(client, key, record, await bid(client))
         except (Refused, RpcError):  # it is not on the chain, unless the connection broke

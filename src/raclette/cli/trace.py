@@ -9,16 +9,16 @@ import typer
 
 from raclette.cli.app import app, examples
 from raclette.cli.call_tree import TracePrinter, walk
-from raclette.cli.client import RpcClient
 from raclette.cli.inspection import HASH_DIGITS
 from raclette.cli.output import Json, console, one_line_errors, print_json
 from raclette.cli.payments import DEFAULT_RPC, Rpc, at_node
 from raclette.cli.wallet import Folder
-from raclette.cli.wallet_folder import Wallet
 from raclette.ledgers.evm.compiled import compiled_in, interface_in
 from raclette.ledgers.evm.contracts import NAMES
 from raclette.primitives.errors import ConfigError
 from raclette.primitives.spelling import bare
+from raclette.wallet.client import RpcClient
+from raclette.wallet.folder import Wallet
 
 _CALLS = {"tracer": "callTracer", "tracerConfig": {"withLog": True}}
 _INDENT = "  "

@@ -18,14 +18,13 @@ from raclette.chain.genesis import CHAIN_ID_DEFAULT
 from raclette.chain.presets import PRESETS, preset_alloc, sample_key
 from raclette.chain.transaction import CHAIN_ID_MAX
 from raclette.cli.app import app, examples
-from raclette.cli.kept_network import FAUCET_COINS, PersistentNetwork, as_kept, claimed
-from raclette.cli.network import LocalNetwork, NetworkPlan, ProcessFailed
 from raclette.cli.output import Json, console, errors, one_line_errors, print_json
 from raclette.cli.scenarios import read_values
 from raclette.cli.screen import NodeSample, Rates, draw, sample
-from raclette.cli.temporary import TemporaryNetwork
 from raclette.cli.tolerance import described_tolerance, told_tolerance
-from raclette.cli.wallet_folder import Wallet
+from raclette.deploy.kept_network import FAUCET_COINS, PersistentNetwork, as_kept, claimed
+from raclette.deploy.local_network import LocalNetwork, NetworkPlan, ProcessFailed
+from raclette.deploy.temporary import TemporaryNetwork
 from raclette.ledgers import ledger_of, traits_of, unknown_ledger
 from raclette.ledgers.kit import OwnLedger
 from raclette.ledgers.samples import sample_parameters
@@ -34,6 +33,7 @@ from raclette.primitives.errors import ConfigError
 from raclette.primitives.keystore import SCRYPT_WORK_FAST
 from raclette.protocols import find_protocol
 from raclette.protocols.outage import tolerance_of
+from raclette.wallet.folder import Wallet
 
 INTERVAL_S = 1.0
 # The first node listens on the commands' default port, the others on the following ones; a node whose port is taken

@@ -7,13 +7,10 @@ from typing import Annotated
 
 import typer
 
-from raclette.cli import wallet_operations
 from raclette.cli.app import app, examples
-from raclette.cli.client import RpcClient
 from raclette.cli.output import Json, one_line_errors
 from raclette.cli.payments import DEFAULT_RPC, From, Rpc, Wait, tell
 from raclette.cli.wallet import Folder
-from raclette.cli.wallet_folder import Wallet
 from raclette.ledgers.poll.actions import Enrol, Open
 from raclette.ledgers.poll.limits import VOTERS_PER_ACTION_MAX
 from raclette.primitives.errors import ConfigError, DecodeError
@@ -21,6 +18,9 @@ from raclette.primitives.keys import AccountKey, parse_address
 from raclette.primitives.spelling import bare
 from raclette.primitives.text import TextError, written_lines
 from raclette.store.text_files import read_text
+from raclette.wallet import operations
+from raclette.wallet.client import RpcClient
+from raclette.wallet.folder import Wallet
 
 _ADDRESS = re.compile(r"(?<!\w)0[xX]\w+")
 # Of a table with one column.
@@ -72,7 +72,7 @@ async def addresses_of(client: RpcClient, wallet: Wallet, listed: Sequence[str])
         try:
             found[parse_address(who)] = None
         except DecodeError:
-            found[(await wallet_operations.resolve(client, wallet, who)).address] = None
+            found[(await operations.resolve(client, wallet, who)).address] = None
     return list(found)
 
 

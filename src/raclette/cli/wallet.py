@@ -9,13 +9,13 @@ import typer
 
 from raclette.cli.app import app, examples
 from raclette.cli.output import Json, console, errors, one_line_errors, print_json, print_table, readable
-from raclette.cli.wallet_folder import KEYSTORE_BYTES_MAX, Account, Wallet, keystores_in, passphrase_from, shown
 from raclette.primitives.errors import ConfigError, Misuse
 from raclette.primitives.key_import import read_key
 from raclette.primitives.keys import AccountKey, is_like_address
 from raclette.primitives.keystore import WrongPassphrase
 from raclette.primitives.text import TextError
 from raclette.store.text_files import read_text
+from raclette.wallet.folder import KEYSTORE_BYTES_MAX, Account, Wallet, keystores_in, passphrase_from, shown
 
 group = typer.Typer(help="Create, import, export and list accounts (encrypted keystores).", no_args_is_help=True)
 app.add_typer(group, name="wallet", rich_help_panel="Use")

@@ -16,7 +16,7 @@ from raclette.chain.header import EncodedHeader, Header
 from raclette.chain.ledger import BlockContext, Executed, Transaction
 from raclette.chain.limits import HISTORY_ALL, ChainLimits
 from raclette.chain.mempool import Mempool
-from raclette.chain.trie_nodes import root_of_state
+from raclette.chain.trie.bulk import root_of_state
 from raclette.chain.undo import encode_undo
 from raclette.dev.batched_store import BatchedStore
 from raclette.dev.branches import Branches

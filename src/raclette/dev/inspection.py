@@ -5,7 +5,7 @@ from pathlib import Path
 from raclette.chain.block import Block
 from raclette.chain.chain import Chain
 from raclette.chain.genesis import Genesis, make_genesis_block
-from raclette.chain.trie_nodes import root_of_state
+from raclette.chain.trie.bulk import root_of_state
 from raclette.dev.fork.disk_cache import Memory
 from raclette.dev.fork.fork_block import place_in
 from raclette.dev.fork.ledger import ForkLedger

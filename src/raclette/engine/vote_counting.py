@@ -21,7 +21,7 @@ from typing import NamedTuple, Protocol, runtime_checkable
 from raclette.engine.message import Message
 
 
-class Ballot(NamedTuple):
+class VoteInfo(NamedTuple):
     """A message described as a vote. Votes add up if `place` (phase, view, height) and `statement` are equal.
 
     `author` (node id) must be among the message's claims. `acts_at` lists the ascending counts of distinct authors,
@@ -43,8 +43,11 @@ class Ballot(NamedTuple):
 class CountsVotes(Protocol):
     """An engine that lets its host count."""
 
-    def ballot(self, message: Message) -> Ballot | None:
+    def ballot(self, message: Message) -> VoteInfo | None:
         """Return the message as a vote, or None if it is not one. Independent of the node and its state."""
 
 
-__all__ = ["Ballot", "CountsVotes"]
+# The former name, which custom engines import.
+Ballot = VoteInfo
+
+__all__ = ["Ballot", "CountsVotes", "VoteInfo"]

@@ -20,16 +20,16 @@ from raclette.protocols import Protocol, find_protocol
 _EASY = {"initial_difficulty": 16, "minimum_difficulty": 8}
 
 
-class Sitting(NamedTuple):
+class ExamRun(NamedTuple):
     """One exam run: its genesis parameters (without validator ids) and its questions."""
 
     parameters: Mapping[str, Any]
     questions: Iterator[Question]
 
 
-def sittings(
+def exam_runs(
     name: str, chosen: Mapping[str, Any] | None = None, *, seed: int = 1, without: Collection[str] = ()
-) -> Iterator[Sitting]:
+) -> Iterator[ExamRun]:
     """Yield the exam runs of a protocol, or a single run with the `chosen` parameters.
 
     `without` names invariants of the protocol that are not checked. Raises ConfigError. Each iterator of questions
@@ -45,7 +45,7 @@ def sittings(
         )
         make = partial(ExamWorld, protocol.make, complete, seed, roll=roll)
         own = invariants.questions(protocol, make, chosen=chosen or (), without=without)
-        yield Sitting(parameters, chain(_of_kit(protocol), generic, own))
+        yield ExamRun(parameters, chain(_of_kit(protocol), generic, own))
 
 
 def _of_kit(protocol: Protocol) -> Iterator[Question]:
@@ -70,8 +70,8 @@ def examine(name: str, *, without: Collection[str] = ()) -> None:
 
     Raises ConfigError, or InvariantBroken for the first violated property.
     """
-    for sitting in sittings(name, without=without):
-        for _ in sitting.questions:
+    for exam_run in exam_runs(name, without=without):
+        for _ in exam_run.questions:
             pass
 
 
@@ -96,4 +96,4 @@ def _registry(protocol: Protocol, ids: Sequence[bytes]) -> tuple[Member, ...]:
     return tuple(Member(node, node[:20], 100 + place) for place, node in enumerate(ids) if protocol.enrolls)
 
 
-__all__ = ["Sitting", "examine", "sittings"]
+__all__ = ["ExamRun", "exam_runs", "examine"]

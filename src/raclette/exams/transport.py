@@ -8,8 +8,8 @@ import asyncio
 from collections.abc import Callable
 from typing import TypeVar
 
-from raclette.live.contract import PeerAddress, PeerHello, Service, Transport
-from raclette.live.limits import TransportLimits
+from raclette.live.transport.contract import PeerAddress, PeerHello, Service, Transport
+from raclette.live.transport.limits import TransportLimits
 from raclette.node.host import Lane
 from raclette.primitives.units import SECOND
 

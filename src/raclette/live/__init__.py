@@ -1,5 +1,4 @@
 """The live host: runs the simulator's node with real clocks, sockets, threads and disks.
 
-Start with `contract.py` (transport interface), `host.py` (events and effects) and `transport.py` (TLS links).
-`process.py` assembles a node process.
+Start with `host.py` (events and effects) and `transport` (TLS links). `process.py` assembles a node process.
 """

@@ -2,7 +2,7 @@
 
 import ipaddress
 
-from raclette.live.contract import PeerAddress
+from raclette.live.transport.contract import PeerAddress
 from raclette.primitives.errors import ConfigError, DecodeError
 from raclette.primitives.signing import NODE_ID_BYTES
 from raclette.primitives.spelling import bare
@@ -25,7 +25,7 @@ def without_scheme(text: str) -> str:
 
 def parse_host_port(text: str) -> tuple[str, int]:
     """Parse `host:port`; port 0 is allowed. Raises ConfigError."""
-    from raclette.live.controls import check_host  # imports protobuf, which the RPC server does not need
+    from raclette.live.transport.controls import check_host  # imports protobuf, which the RPC server does not need
 
     host, colon, port = without_scheme(text).rpartition(":")
     if host.startswith("[") and host.endswith("]"):

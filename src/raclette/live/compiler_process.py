@@ -9,7 +9,7 @@ from contextlib import asynccontextmanager
 _LOOK_INTERVAL_S = 0.2
 
 
-async def run_aside(code: str) -> None:
+async def run_in_subprocess(code: str) -> None:
     """Run a line of Python in a low-priority subprocess. Cancellation kills it."""
     lowly = f"import os; os.nice(10); {code}"
     with subprocess.Popen([sys.executable, "-c", lowly], stderr=subprocess.DEVNULL) as process:
@@ -35,6 +35,6 @@ async def _begin_to_foresee() -> None:
     from raclette.chain import senders  # a tracker needs no compiler
 
     if senders.is_worthwhile() and not senders.is_compiled():
-        await run_aside("from raclette.chain.senders import Recoverer; Recoverer()")
+        await run_in_subprocess("from raclette.chain.senders import Recoverer; Recoverer()")
     if senders.is_compiled():
         senders.enable_batch_recovery()

@@ -19,12 +19,12 @@ from raclette.live.addresses import parse_host_port, parse_peer, parse_proxy, wi
 from raclette.live.config_coercion import Section
 from raclette.live.config_environment import read_variable, variables_for
 from raclette.live.config_storage import StorageSection, TableSection
-from raclette.live.contract import PeerAddress
-from raclette.live.controls import check_name
 from raclette.live.faucet import FaucetLimits
-from raclette.live.limits import TransportLimits
 from raclette.live.peer_budget import BudgetLimits
 from raclette.live.tracker.policy import NeighbourPolicy
+from raclette.live.transport.contract import PeerAddress
+from raclette.live.transport.controls import check_name
+from raclette.live.transport.limits import TransportLimits
 from raclette.primitives.amounts import format_amount, parse_amount
 from raclette.primitives.errors import ConfigError, DecodeError
 from raclette.primitives.keys import parse_address
@@ -297,7 +297,7 @@ class MetricsSection(Section):
 
 
 class LimitsSection(Section):
-    """Resource limits for peers. See `live/limits.py` for reasons."""
+    """Resource limits for peers. See `live/transport/limits.py` for reasons."""
 
     inbound_max: int = Field(default=_DEFAULTS.inbound_max, ge=1, description="Links opened by others.")
     inbound_per_ip_max: int = Field(

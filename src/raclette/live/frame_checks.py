@@ -21,8 +21,8 @@ from typing import Protocol, TypeAlias
 
 import structlog
 
-from raclette.live.contract import Transport
 from raclette.live.peer_budget import BudgetLimits, PeerBudget
+from raclette.live.transport.contract import Transport
 from raclette.node.host import TURNS, Gate, Lane, Parcel, SplitsFrames
 from raclette.primitives.errors import PeerFault
 from raclette.primitives.signing import Verifier

@@ -12,9 +12,9 @@ from typing import TYPE_CHECKING, Any
 
 import structlog
 
-from raclette.live.controls import DETAIL_CHARS_MAX, printable
 from raclette.live.folder_metadata import FolderMetadata, read_past, write_past
-from raclette.live.transport import TlsTransport
+from raclette.live.transport.controls import DETAIL_CHARS_MAX, printable
+from raclette.live.transport.tls_transport import TlsTransport
 from raclette.node.condition_rules import RULES
 from raclette.node.conditions import JOINING, Conditions, Facts, LeaderChanges
 from raclette.node.view import NodeView

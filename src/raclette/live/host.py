@@ -30,7 +30,6 @@ from raclette.chain.ledger import Transaction
 from raclette.engine.effects import CancelTimer, Seal, SetTimer, StopSealing
 from raclette.live.addresses import is_local
 from raclette.live.clock import NodeClock
-from raclette.live.contract import LocatesPeers, PeerHello, Role, Service, Transport
 from raclette.live.effects import EffectQueue
 from raclette.live.frame_checks import FrameScheduler
 from raclette.live.health_monitor import HealthMonitor
@@ -40,6 +39,7 @@ from raclette.live.notices import NOTICES_MAX, NoticeHub, Subscription
 from raclette.live.peer_budget import BudgetLimits
 from raclette.live.sealing import Sealer, SearcherFactory
 from raclette.live.submissions import Submissions
+from raclette.live.transport.contract import LocatesPeers, PeerHello, Role, Service, Transport
 from raclette.node.host import (
     Accepted,
     AcceptsBatches,

@@ -2,7 +2,7 @@
 
 from typing import TYPE_CHECKING, Any
 
-from raclette.live.contract import LinkStatus
+from raclette.live.transport.contract import LinkStatus
 from raclette.primitives.units import SECOND
 
 if TYPE_CHECKING:

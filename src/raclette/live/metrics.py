@@ -17,7 +17,7 @@ from prometheus_client.registry import Collector
 
 from raclette.live.host import LiveHost
 from raclette.live.sockets import bind
-from raclette.live.transport import TlsTransport
+from raclette.live.transport.tls_transport import TlsTransport
 from raclette.node.conditions import LEVEL
 from raclette.node.host import Lane
 from raclette.node.view import NodeView

@@ -21,9 +21,9 @@ from raclette.chain.block import Block
 from raclette.chain.genesis import SPELLINGS, Genesis, make_genesis_block
 from raclette.chain.header import EMPTY_ROOT, Header
 from raclette.chain.opening import begin
-from raclette.chain.trie_nodes import nodes_of_state, root_of_nodes, root_of_state
+from raclette.chain.trie.bulk import nodes_of_state, root_of_nodes, root_of_state
 from raclette.ledgers import ledger_of
-from raclette.live.contract import ChainIdentity
+from raclette.live.transport.contract import ChainIdentity
 from raclette.primitives.error_collector import ErrorCollector
 from raclette.primitives.errors import ConfigError
 from raclette.primitives.hashing import HASH_BYTES, sha256
@@ -89,10 +89,10 @@ def _work_out(
     """Build block 0 from the file's accounts and cache the result in the database."""
     if len(data) >= LARGE_BYTES:
         from raclette.chain.compiled_functions import (
-            hash_quickly,  # loads a compiler, which costs more than a small file
+            enable_compiled_functions,  # loads a compiler, which costs more than a small file
         )
 
-        hash_quickly()
+        enable_compiled_functions()
     nodes: list[tuple[bytes, bytes]] = []
 
     def root_of(state: dict[bytes, bytes]) -> bytes:

@@ -15,10 +15,10 @@ from collections import Counter
 from random import SystemRandom
 
 from raclette.live import wire_pb2 as wire
-from raclette.live.contract import Role, Service
 from raclette.live.tracker.messages import encode, parse
 from raclette.live.tracker.records import PeerRecord
-from raclette.live.transport import TlsTransport
+from raclette.live.transport.contract import Role, Service
+from raclette.live.transport.tls_transport import TlsTransport
 from raclette.node.host import Lane
 from raclette.primitives.hashing import sha256
 from raclette.primitives.signing import Signer

@@ -12,10 +12,8 @@ import structlog
 
 from raclette.chain.indexing import Index
 from raclette.live.addresses import parse_host_port, parse_peer
-from raclette.live.bootstrap import Bootstrap
 from raclette.live.compiler_process import foreseeing
 from raclette.live.config import NodeConfigFile, TrackerConfigFile
-from raclette.live.contract import PeerAddress, Role
 from raclette.live.faucet import Faucet, GrantBook, load_account_key
 from raclette.live.host import HostSettings, LiveHost, stop_and_flush
 from raclette.live.indexing import Indexing
@@ -29,7 +27,9 @@ from raclette.live.tracker.client import Membership, TrackerClient
 from raclette.live.tracker.machine import TrackerLimits, TrackerMachine
 from raclette.live.tracker.policy import NeighbourPolicy
 from raclette.live.tracker.service import TrackerHost
-from raclette.live.transport import TlsTransport
+from raclette.live.transport.bootstrap import Bootstrap
+from raclette.live.transport.contract import PeerAddress, Role
+from raclette.live.transport.tls_transport import TlsTransport
 from raclette.live.validator_addresses import ValidatorAddresses
 from raclette.node.node import Node, NodeConfig, open_node
 from raclette.primitives.errors import ConfigError
@@ -114,10 +114,10 @@ THREAD_SWITCH_SECONDS = 0.0005
 
 def _tune_interpreter() -> None:
     """Tune the interpreter for a process that runs only a node."""
-    from raclette.chain.compiled_functions import hash_quickly  # a tracker needs no compiler
+    from raclette.chain.compiled_functions import enable_compiled_functions  # a tracker needs no compiler
 
     sys.setswitchinterval(THREAD_SWITCH_SECONDS)
-    hash_quickly()
+    enable_compiled_functions()
     collect_seldom()
 
 

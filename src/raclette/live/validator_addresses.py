@@ -17,11 +17,11 @@ import structlog
 from google.protobuf.message import DecodeError as ProtobufError
 
 from raclette.live import wire_pb2 as wire
-from raclette.live.contract import PeerAddress, Service
-from raclette.live.dialer import PLACES_MAX
 from raclette.live.tracker.messages import encode, parse
 from raclette.live.tracker.records import PeerRecord
-from raclette.live.transport import TlsTransport
+from raclette.live.transport.contract import PeerAddress, Service
+from raclette.live.transport.dialer import PLACES_MAX
+from raclette.live.transport.tls_transport import TlsTransport
 from raclette.node.host import Lane
 from raclette.node.node import Node
 from raclette.primitives import rlp

@@ -12,12 +12,15 @@ from typing import Any, NamedTuple
 from raclette.chain.block import BLOCK_TRANSACTIONS_MAX
 from raclette.chain.mempool import SHORT_ID_BYTES
 from raclette.gossip.events import Topic, Verb
-from raclette.live import controls, wire_pb2
-from raclette.live.bootstrap import WAIT_SECONDS_MAX, GenesisPart, encode_part
-from raclette.live.contract import ChainIdentity, PeerAddress, PeerHello, Role, Service
-from raclette.live.frames import CONTROL_TAG, GENESIS_TAG, TAGS, frame_head, tag_of
-from raclette.live.genesis_source import GENESIS_BYTES_MAX
-from raclette.live.limits import (
+from raclette.live import wire_pb2
+from raclette.live.tracker import messages
+from raclette.live.tracker.records import LEAVE_DOMAIN, RECORD_DOMAIN, PeerRecord
+from raclette.live.transport import controls
+from raclette.live.transport.bootstrap import WAIT_SECONDS_MAX, GenesisPart, encode_part
+from raclette.live.transport.contract import ChainIdentity, PeerAddress, PeerHello, Role, Service
+from raclette.live.transport.frames import CONTROL_TAG, GENESIS_TAG, TAGS, frame_head, tag_of
+from raclette.live.transport.genesis_source import GENESIS_BYTES_MAX
+from raclette.live.transport.limits import (
     GENESIS_BYTES_PER_SECOND,
     GENESIS_PART_BYTES_MAX,
     GENESIS_PEERS_MAX,
@@ -27,8 +30,6 @@ from raclette.live.limits import (
     TRANSPORT_VERSION,
     TransportLimits,
 )
-from raclette.live.tracker import messages
-from raclette.live.tracker.records import LEAVE_DOMAIN, RECORD_DOMAIN, PeerRecord
 from raclette.node import wire
 from raclette.node import wire_pb2 as node_pb2
 from raclette.node.host import Lane

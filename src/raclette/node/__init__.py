@@ -1,1 +1,1 @@
-"""The blockchain node: a pure state machine made of engine, ledger, chain, mempool, sync, gossip and outbox."""
+"""The blockchain node: a pure state machine made of engine, ledger, chain, mempool, sync and gossip."""

@@ -1,4 +1,4 @@
-"""The node's state machine: routes events among engine, ledger, chain, mempool, gossip, sync, outbox and scores.
+"""The node's state machine: routes events among engine, ledger, chain, mempool, gossip, sync and scores.
 
 In one turn an event goes to its handler, and all engine events that this causes are processed. Effects are returned in
 order; `outbound.py` inserts the durability barrier.
@@ -15,7 +15,7 @@ from raclette.chain.genesis import Genesis, make_genesis_block
 from raclette.chain.ledger import Ledger, Transaction
 from raclette.chain.limits import HISTORY_DEFAULT, ChainLimits
 from raclette.chain.mempool import Mempool, MempoolLimits
-from raclette.chain.trie_nodes import root_of_state
+from raclette.chain.trie.bulk import root_of_state
 from raclette.engine.contract import Engine, EngineSetup, SealCheck
 from raclette.engine.events import BlockReceived, Event, Gathered, Pending, Received, Sealed, Started, TimerFired
 from raclette.engine.vote_counting import CountsVotes

@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING
 
 from raclette.engine.events import Gathered, Received
 from raclette.engine.message import Message
-from raclette.engine.vote_counting import Ballot, CountsVotes
+from raclette.engine.vote_counting import CountsVotes, VoteInfo
 from raclette.node.wire import ConsensusMessage
 from raclette.primitives.errors import PeerFault
 from raclette.primitives.signing import Verifier
@@ -36,7 +36,7 @@ class _Box:
 
     __slots__ = ("ballot", "heard", "kind", "place", "since", "waiting")
 
-    def __init__(self, ballot: Ballot, since: int, place: "dict[bytes, _Box]") -> None:
+    def __init__(self, ballot: VoteInfo, since: int, place: "dict[bytes, _Box]") -> None:
         self.ballot = ballot
         self.since = since
         # The possible statements at this place, including this one.
@@ -131,7 +131,7 @@ class Votes:
         if votes:
             self._node.tell(Gathered(self._node.out.now, votes))
 
-    def _count(self, ballot: Ballot, message: Message, frame: bytes = b"") -> tuple[Message, ...]:
+    def _count(self, ballot: VoteInfo, message: Message, frame: bytes = b"") -> tuple[Message, ...]:
         """Count a vote that the engine gets now; return the deferred votes that it must get too."""
         author, place = ballot.author, self._places.get(ballot.place)
         if place is None:

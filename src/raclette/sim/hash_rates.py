@@ -5,7 +5,7 @@ from fractions import Fraction
 from math import lcm
 from typing import TypeAlias
 
-from raclette.sim.wiring import NEVER
+from raclette.sim.relay_network import NEVER
 
 Rate: TypeAlias = int | Fraction
 """Hashes a second."""

@@ -12,8 +12,8 @@ from raclette.chain.block import Block
 from raclette.chain.header import Header
 from raclette.engine.contract import Draft
 from raclette.primitives.errors import Misuse, UnknownParent
+from raclette.sim.relay_network import SLOT_MASK
 from raclette.sim.stateless import Stateless
-from raclette.sim.wiring import SLOT_MASK
 
 GAS_LIMIT = 30_000_000
 T = TypeVar("T")

@@ -12,13 +12,13 @@ from raclette.primitives.randomness import Random
 from raclette.primitives.units import SECOND
 from raclette.protocols import make_engine
 from raclette.protocols.nakamoto.seal import IdealSeal
+from raclette.sim.block_relay import make_wires
 from raclette.sim.config import EPOCH_S
 from raclette.sim.fast import choose_kernel
 from raclette.sim.hash_rates import Rate
 from raclette.sim.light import BlockRegistry, LightChain
 from raclette.sim.relay import Draws, Relay, Relayed
-from raclette.sim.wires import make_wires
-from raclette.sim.wiring import NEVER, SLOT_MASK, RelayKernel, Wiring
+from raclette.sim.relay_network import NEVER, SLOT_MASK, RelayKernel, RelayNetwork
 from raclette.sim.world import make_seal, make_signatures, node_ids
 
 # Hashes a second of a node: normal with this mean and deviation (SimBlock).
@@ -64,7 +64,7 @@ def make_draws(nodes: int, seed: int, kernel: str) -> Draws:
 
 def _make_relay(
     kernel: str | RelayKernel,
-    wiring: Wiring,
+    wiring: RelayNetwork,
     register: BlockRegistry,
     seal: IdealSeal,
     hash_power: Sequence[Rate],
@@ -73,17 +73,17 @@ def _make_relay(
 ) -> Relayed:
     seed, epoch = wiring.seed, EPOCH_S * SECOND
     if share and isinstance(kernel, str) and choose_kernel(kernel) == "fast":
-        from raclette.sim.fast.relay import FastWires
+        from raclette.sim.fast.relay import FastRelay
         from raclette.sim.fast.shared import SharedRelay
 
-        return SharedRelay(FastWires(wiring), register, seal, seed=seed, hash_power=hash_power, epoch=epoch)
+        return SharedRelay(FastRelay(wiring), register, seal, seed=seed, hash_power=hash_power, epoch=epoch)
     wires = make_wires(wiring, kernel) if isinstance(kernel, str) else kernel
     draws = make_draws(wiring.nodes, seed, wires.name)
     return Relay(wires, register, seal, draws=draws, hash_power=hash_power, epoch=epoch)
 
 
 def make_miners(
-    wiring: Wiring,
+    wiring: RelayNetwork,
     hash_power: Sequence[Rate],
     interval_ms: int,
     *,

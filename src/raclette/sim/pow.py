@@ -21,8 +21,8 @@ from raclette.sim.hash_rates import packed_search
 from raclette.sim.miners import difficulty_for, draw_power, make_miners
 from raclette.sim.models import Regions, assign_regions, internet_2019
 from raclette.sim.relay import Relayed, search_work
+from raclette.sim.relay_network import NODE_MASK, RelayNetwork, regional, uniform
 from raclette.sim.topology import make_topology
-from raclette.sim.wiring import NODE_MASK, Wiring, regional, uniform
 
 # Full blocks of 2019 (SimBlock).
 BLOCK_BYTES = 535_000
@@ -33,8 +33,8 @@ class PowRun:
     """A finished run. Blocks are numbered in order of their making; block 0 is genesis. Times in ns.
 
     `arrivals(i)` says for each node when it had block i (-1: never); `places[node]` is its region's number.
-    `heads[node]` is the block that it followed at the end. `events` are logical (see `wiring.RelayKernel`), `skipped`
-    of them announcements that were counted and not queued, `lost` messages that were sent and not received.
+    `heads[node]` is the block that it followed at the end. `events` are logical (see `relay_network.RelayKernel`),
+    `skipped` of them announcements that were counted and not queued, `lost` messages that were sent and not received.
     """
 
     kernel: str
@@ -135,8 +135,8 @@ def make_wiring(
     delay_ms: float | None = None,
     bits_per_s: int = 0,
     **changes: Any,
-) -> Wiring:
-    """Build a `Wiring`; `changes` set its fields. Raises ConfigError.
+) -> RelayNetwork:
+    """Build a `RelayNetwork`; `changes` set its fields. Raises ConfigError.
 
     The default is the six regions of 2019 with SimBlock's uplinks, which send a block only when the previous one has
     arrived (with `stop_and_wait=False`, when it has left). With `delay_ms`, every message takes that long and a block
@@ -165,7 +165,7 @@ def run_pow(
     fidelity: str = "auto",
     kernel: str = "auto",
     parameters: Mapping[str, Any] | None = None,
-    wiring: Wiring | None = None,
+    wiring: RelayNetwork | None = None,
     **network: Any,
 ) -> PowRun:
     """Mine `blocks` blocks, one every `interval_ms` in the mean, and let them spread.
@@ -191,7 +191,7 @@ def run_pow(
     return run_model(wiring, rates, interval_ms, blocks)
 
 
-def engine_run(relay: Relayed, wiring: Wiring) -> PowRun:
+def engine_run(relay: Relayed, wiring: RelayNetwork) -> PowRun:
     """Return the result of a finished relay of engines."""
     register, slots = relay.register, relay.register.slots
     found = register.blocks
@@ -213,7 +213,7 @@ def engine_run(relay: Relayed, wiring: Wiring) -> PowRun:
 
 
 def run_model(
-    wiring: Wiring,
+    wiring: RelayNetwork,
     power: Sequence[int],
     interval_ms: int,
     blocks: int,
@@ -245,7 +245,7 @@ def run_model(
     )
 
 
-def _places(wiring: Wiring) -> dict[str, Any]:
+def _places(wiring: RelayNetwork) -> dict[str, Any]:
     names = internet_2019().names
     regions = names if len(wiring.delays) == len(names) else tuple(f"place {i}" for i in range(len(wiring.delays)))
     return {"places": wiring.places, "regions": regions}

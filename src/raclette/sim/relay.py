@@ -1,6 +1,6 @@
 """Engine fidelity for proof of work: thousands of real engines over light chains, without gossip or store.
 
-A `RelayKernel` carries blocks (see `wires`). This module turns deliveries into events, and effects into timers,
+A `RelayKernel` carries blocks (see `block_relay`). This module turns deliveries into events, and effects into timers,
 searches and announcements. At one instant deliveries come first, then timers, then finished searches. The run's digest
 combines a hash of (time, code) of what fired with that of the wires.
 """
@@ -25,11 +25,11 @@ from raclette.primitives.randomness import draw64
 from raclette.primitives.units import SECOND
 from raclette.protocols.nakamoto.seal import IdealSeal
 from raclette.sim import fixed_point
+from raclette.sim.block_relay import Trace
 from raclette.sim.hash_rates import Rate, mean_search
 from raclette.sim.light import BlockRegistry, LightChain
+from raclette.sim.relay_network import LOOKAHEAD_MAX_NS, NEVER, NODE_BITS, NODE_MASK, STREAM_SEAL, RelayKernel
 from raclette.sim.timers import Searches, Timers
-from raclette.sim.wires import Trace
-from raclette.sim.wiring import LOOKAHEAD_MAX_NS, NEVER, NODE_BITS, NODE_MASK, STREAM_SEAL, RelayKernel
 
 
 class Draws:

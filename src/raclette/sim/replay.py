@@ -8,7 +8,7 @@ from raclette.chain.dict_state import DictState
 from raclette.chain.genesis import Genesis
 from raclette.chain.header import Header
 from raclette.chain.ledger import BlockContext, Ledger, Transaction
-from raclette.chain.trie_nodes import root_of_state
+from raclette.chain.trie.bulk import root_of_state
 from raclette.chain.validator_registry import Member, read_roll
 from raclette.node.view import NodeView
 from raclette.primitives.errors import InvalidBlock, Refused

@@ -10,7 +10,7 @@ from typing import Any
 
 from raclette.chain.genesis import Genesis, make_genesis_block
 from raclette.chain.ledger import Transaction
-from raclette.chain.trie_nodes import root_of_state
+from raclette.chain.trie.bulk import root_of_state
 from raclette.ledgers import LEDGERS, ledger_of
 from raclette.ledgers.samples import sample_transactions
 from raclette.node.decode_cache import DecodeMemo
@@ -112,9 +112,9 @@ def view_of(host: Host) -> NodeView:
 @cache
 def _hash_quickly() -> None:
     """Enable compiled hashing, which saves a tenth of a run's time; imported late to keep `--help` fast."""
-    from raclette.chain.compiled_functions import hash_quickly
+    from raclette.chain.compiled_functions import enable_compiled_functions
 
-    hash_quickly()
+    enable_compiled_functions()
 
 
 class Simulation:

@@ -8,7 +8,7 @@ from array import array
 from heapq import heappop, heappush, nsmallest
 
 from raclette.primitives.units import SECOND
-from raclette.sim.wiring import NEVER, NODE_BITS, NODE_MASK, SLOT_MASK, SLOT_SHIFT, pack
+from raclette.sim.relay_network import NEVER, NODE_BITS, NODE_MASK, SLOT_MASK, SLOT_SHIFT, pack
 
 # Kinds of engine events beside those of the wires: at one instant timers come first.
 TIMER, SEAL = 4, 5

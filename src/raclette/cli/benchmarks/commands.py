@@ -126,12 +126,12 @@ def trie(
     json: bool = Json,
 ) -> None:
     """Measure Merkle-Patricia trie updates per second, with a root after each batch, against py-trie if installed."""
-    from raclette.chain.compiled_functions import hash_quickly
-    from raclette.chain.trie import trie_of_mapping
+    from raclette.chain.compiled_functions import enable_compiled_functions
+    from raclette.chain.trie.persistent import trie_of_mapping
     from raclette.primitives.hashing import keccak256
     from raclette.primitives.randomness import Random
 
-    hash_quickly()  # as a node does
+    enable_compiled_functions()  # as a node does
     random = Random(1)
     names = [keccak256(index.to_bytes(8, "big")) for index in range(keys)]
     current = trie_of_mapping({name: random.bytes(70) for name in names}, secure=False)

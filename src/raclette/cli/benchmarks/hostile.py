@@ -76,9 +76,9 @@ def _loads() -> dict[str, Any]:
 async def _measure(names: Sequence[str], seconds: float, nodes: int, history: int) -> dict[str, Any]:
     from raclette.cli.benchmarks.hostile_peers import Target
     from raclette.cli.load import percentiles, single_requests
-    from raclette.cli.network import LocalNetwork, NetworkPlan
+    from raclette.deploy.local_network import LocalNetwork, NetworkPlan
     from raclette.ledgers.bank.samples import sample_transfers
-    from raclette.live.contract import ChainIdentity
+    from raclette.live.transport.contract import ChainIdentity
 
     with tempfile.TemporaryDirectory(prefix="raclette-hostile-") as folder:
         async with LocalNetwork(NetworkPlan(Path(folder), nodes=nodes, ledger="evm", accounts=2)) as network:
@@ -120,7 +120,7 @@ async def _measure(names: Sequence[str], seconds: float, nodes: int, history: in
 @asynccontextmanager
 async def _under(name: str, target: Any) -> AsyncIterator[None]:
     """Run this load in a process while the context lasts. Raises ProcessFailed."""
-    from raclette.cli.network import START_TIMEOUT_S, ProcessFailed
+    from raclette.deploy.local_network import START_TIMEOUT_S, ProcessFailed
 
     context = multiprocessing.get_context("spawn")
     has_begun = context.Event()

@@ -14,10 +14,10 @@ from typing import NamedTuple, TypeAlias
 from raclette.chain.presets import sample_key
 from raclette.chain.transaction import sign_transfer
 from raclette.gossip.events import Topic, Verb
-from raclette.live.contract import ChainIdentity, PeerHello, Role, Service
-from raclette.live.controls import Ping, decode_control, encode_hello, encode_ping, encode_pong
-from raclette.live.frames import FrameReader, frame_head, tag_of
-from raclette.live.tls import context_for
+from raclette.live.transport.contract import ChainIdentity, PeerHello, Role, Service
+from raclette.live.transport.controls import Ping, decode_control, encode_hello, encode_ping, encode_pong
+from raclette.live.transport.frames import FrameReader, frame_head, tag_of
+from raclette.live.transport.tls import context_for
 from raclette.node.host import FRAME_BYTES_MAX, Lane
 from raclette.node.sync import BODIES_PER_REQUEST_MAX, HEADERS_PER_REQUEST_MAX, GetBodies, GetHeaders
 from raclette.node.wire import (

@@ -19,7 +19,7 @@ from typing import Any
 import psutil
 
 from raclette.chain.transaction import sign_transaction
-from raclette.cli.ports import free_port
+from raclette.deploy.ports import free_port
 from raclette.dev.accounts import PHRASE, derive_keys
 from raclette.dev.plan import CHAIN_ID
 from raclette.ledgers.evm.addresses import created_address

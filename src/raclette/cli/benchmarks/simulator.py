@@ -16,7 +16,7 @@ from raclette.sim.kernel import Kernel, Kind, place
 from raclette.sim.miners import draw_power, make_miners
 from raclette.sim.pow import BLOCK_BYTES, PowRun, engine_run, make_wiring, run_model, run_pow
 from raclette.sim.relay import Relayed
-from raclette.sim.wiring import NODE_MASK
+from raclette.sim.relay_network import NODE_MASK
 
 # The workload of SimBlock's paper: full blocks of 2019, every ten minutes.
 INTERVAL_MS = 600_000

@@ -4,12 +4,12 @@ import asyncio
 from collections.abc import Sequence
 from contextlib import suppress
 
-from raclette.cli.client import RpcError, Unreachable
-from raclette.cli.network import LocalNode
 from raclette.cli.testbed.observe import RunObserver
+from raclette.deploy.local_network import LocalNode
 from raclette.primitives.hashing import keccak256
 from raclette.primitives.units import SECOND
 from raclette.sim.record import NEVER, TransactionTimes
+from raclette.wallet.client import RpcError, Unreachable
 
 # A node that does not answer a submission within this is passed over, as a client would do.
 SUBMIT_S = 2.0

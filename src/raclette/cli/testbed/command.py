@@ -36,7 +36,7 @@ from raclette.primitives.errors import ConfigError
 
 if TYPE_CHECKING:
     from raclette.cli.testbed.run import RunResult
-    from raclette.cli.testbed.wires import Wires
+    from raclette.deploy.links import Wires
     from raclette.lab.report import Run
     from raclette.lab.scenario import Scenario
     from raclette.sim.config import SimConfig
@@ -231,7 +231,7 @@ async def _open(config: "SimConfig", wanted: str, hosts: Path | None, progress: 
     """Open the requested kind of network, or the best that this machine supports."""
     from raclette.cli.testbed.namespaces import WiresFailed, open_namespaces, why_not
     from raclette.cli.testbed.remote import open_hosts
-    from raclette.cli.testbed.wires import Loopback
+    from raclette.deploy.links import Loopback
     from raclette.sim.models import NetworkSpec
 
     if hosts is not None:

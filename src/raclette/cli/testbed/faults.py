@@ -5,8 +5,8 @@ from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass
 from typing import Any
 
-from raclette.cli.network import LocalNode
-from raclette.cli.testbed.wires import Wires
+from raclette.deploy.links import Wires
+from raclette.deploy.local_network import LocalNode
 from raclette.primitives.units import SECOND
 from raclette.sim.faults import Churn, Crash, CutLink, Fault, Impair, Partition, Pause, SlowLink, Standstill
 

@@ -12,7 +12,7 @@ from typing import Any
 
 from pydantic import BaseModel, ConfigDict, Field, ValidationError, field_validator, model_validator
 
-from raclette.cli.host_lists import has_inventory, is_wrong_address
+from raclette.deploy.host_lists import has_inventory, is_wrong_address
 from raclette.live.addresses import host_and_port, parse_host_port
 from raclette.primitives.errors import ConfigError
 from raclette.primitives.spelling import did_you_mean

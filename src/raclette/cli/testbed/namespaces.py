@@ -21,7 +21,7 @@ from raclette.primitives.errors import ConfigError, RacletteError
 from raclette.sim.models import NetworkSpec, RegionTable
 
 if TYPE_CHECKING:
-    from raclette.cli.network import LocalNode
+    from raclette.deploy.local_network import LocalNode
 
 # Names of namespaces and devices: this, the process that made them, and the node.
 PREFIX = "rclt"
@@ -47,7 +47,7 @@ def why_not() -> str:
 
 
 class Namespaces:
-    """`wires.Wires` on emulated network namespaces; created by `open_namespaces`."""
+    """`deploy.links.Wires` on emulated network namespaces; created by `open_namespaces`."""
 
     name = "namespaces"
     emulates = True

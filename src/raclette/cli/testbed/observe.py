@@ -13,10 +13,10 @@ from typing import Any
 import httpx
 from prometheus_client.parser import text_string_to_metric_families
 
-from raclette.cli.client import RpcClient, RpcError, Unreachable
-from raclette.cli.network import LocalNode
+from raclette.deploy.local_network import LocalNode
 from raclette.protocols import declaration_of
 from raclette.sim.record import NEVER, UNKNOWN, BlockRecord, Finality, HeadChange, RunRecord
+from raclette.wallet.client import RpcClient, RpcError, Unreachable
 
 # Between tries to reach a node that is down.
 RETRY_S = 0.1

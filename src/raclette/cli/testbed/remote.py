@@ -13,9 +13,6 @@ from pathlib import Path
 from typing import Any
 from weakref import WeakKeyDictionary
 
-from raclette.cli.extension_files import own_code
-from raclette.cli.network import STOP_TIMEOUT_S, LocalNode, ProcessFailed
-from raclette.cli.network_folders import listen_host
 from raclette.cli.testbed.inventory import (
     Host,
     Inventory,
@@ -24,7 +21,10 @@ from raclette.cli.testbed.inventory import (
     remote_path,
     remote_program,
 )
-from raclette.cli.testbed.wires import LOOPBACK
+from raclette.deploy.extension_files import own_code
+from raclette.deploy.links import LOOPBACK
+from raclette.deploy.local_network import STOP_TIMEOUT_S, LocalNode, ProcessFailed
+from raclette.deploy.network_folders import listen_host
 from raclette.live.process import read_genesis
 from raclette.primitives.errors import ConfigError
 
@@ -219,7 +219,7 @@ class RemoteNode(LocalNode):
 
 
 class Hosts:
-    """`wires.Wires` on real machines, reached over SSH."""
+    """`deploy.links.Wires` on real machines, reached over SSH."""
 
     name = "ssh"
     emulates = False

@@ -7,12 +7,12 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
-from raclette.cli.network import LocalNetwork, LocalNode, NetworkPlan
 from raclette.cli.testbed.clients import Clients
 from raclette.cli.testbed.faults import FaultPlan, Skipped
 from raclette.cli.testbed.observe import RunObserver, count_frames
 from raclette.cli.testbed.verdicts import Verdicts
-from raclette.cli.testbed.wires import Wires
+from raclette.deploy.links import Wires
+from raclette.deploy.local_network import LocalNetwork, LocalNode, NetworkPlan
 from raclette.ledgers.samples import sample_parameters, sample_transactions
 from raclette.primitives.units import MILLISECOND, SECOND
 from raclette.protocols import find_protocol

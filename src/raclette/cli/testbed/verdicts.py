@@ -3,12 +3,12 @@
 from collections.abc import Sequence
 from typing import Any
 
-from raclette.cli.client import RpcError, Unreachable
-from raclette.cli.network import LocalNode
 from raclette.cli.testbed.observe import RunObserver
+from raclette.deploy.local_network import LocalNode
 from raclette.ledgers.evm.planned_calls import Call
 from raclette.primitives.units import MILLISECOND
 from raclette.sim.checkers.outcomes import surprise
+from raclette.wallet.client import RpcError, Unreachable
 
 
 class Verdicts:

@@ -11,7 +11,7 @@ from raclette.engine.contract import Engine
 from raclette.engine.effects import Adopt, Broadcast, Effect, Finalize, Publish, Send
 from raclette.engine.events import Event, Gathered, Received
 from raclette.engine.message import Message
-from raclette.engine.vote_counting import Ballot, CountsVotes
+from raclette.engine.vote_counting import CountsVotes, VoteInfo
 from raclette.exams.engine.world import ExamWorld, RecordedReplica, fail
 from raclette.primitives.randomness import Random
 from raclette.sim.harness.replica import feed
@@ -39,7 +39,7 @@ def check_ballots(engines: Sequence[Engine], messages: Iterable[tuple[bytes, Mes
             fail(f"{message.kind}: an honest engine makes one statement per ballot place")
 
 
-def _check_ballot(message: Message, ballot: Ballot) -> None:
+def _check_ballot(message: Message, ballot: VoteInfo) -> None:
     hash(ballot.place)
     if ballot.author not in {claim.author for claim in message.claims()}:
         fail(f"{message.kind}: a vote's author has signed it")

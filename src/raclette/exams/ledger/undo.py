@@ -15,7 +15,7 @@ from raclette.chain.header import Header
 from raclette.chain.ledger import BlockContext, Ledger, Transaction
 from raclette.chain.limits import ChainLimits
 from raclette.chain.mempool import Mempool, MempoolLimits
-from raclette.chain.trie_nodes import root_of_state
+from raclette.chain.trie.bulk import root_of_state
 from raclette.exams.ledger.branches import Builder, ScenarioRunner, draw_steps
 from raclette.primitives.randomness import Random
 from raclette.primitives.units import MEBIBYTE

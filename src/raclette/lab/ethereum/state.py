@@ -3,7 +3,7 @@
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 
-from raclette.chain.trie import root_of_mapping
+from raclette.chain.trie.persistent import root_of_mapping
 from raclette.ledgers.evm.contract import AccountRecord, Changes
 from raclette.primitives import rlp
 from raclette.primitives.errors import Misuse

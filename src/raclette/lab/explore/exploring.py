@@ -11,10 +11,10 @@ from pathlib import Path
 from resource import RUSAGE_SELF, getrusage
 from typing import Any, NamedTuple
 
-from raclette.lab.explore.machine import Machine
 from raclette.lab.explore.plan import TACTIC, Plan, make_plan
 from raclette.lab.explore.search import Found, Part, Search, patience_of
 from raclette.lab.explore.single_replica import ReplicaHost
+from raclette.lab.explore.transitions import Machine
 from raclette.lab.hunt.finding import REPLAY, Replay, write_finding
 from raclette.lab.hunt.invariant_names import OF_ENGINES, check_invariants
 from raclette.lab.hunt.omitted import without_options

@@ -9,8 +9,8 @@ from typing import Any, NamedTuple
 
 from raclette.engine.message import Message, carries_block
 from raclette.engine.message_mutation import relabelled
-from raclette.lab.explore.machine import CLIENT, NOTHING, Broken, Inbox, Machine, State, pack, unpack
 from raclette.lab.explore.single_replica import FOUND, OFFER, ExploredReplica, Find, Wait
+from raclette.lab.explore.transitions import CLIENT, NOTHING, Broken, Inbox, Machine, State, pack, unpack
 from raclette.lab.hunt.outcome import Breach
 from raclette.sim.harness.checker import is_omitted
 

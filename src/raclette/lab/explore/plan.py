@@ -4,10 +4,10 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from typing import Any
 
-from raclette.lab.explore.machine import Broken, Machine
 from raclette.lab.explore.moves import FAULTS, Move, Moves
 from raclette.lab.explore.search import TimedMove, patience_of
 from raclette.lab.explore.single_replica import ReplicaHost
+from raclette.lab.explore.transitions import Broken, Machine
 from raclette.lab.hunt.engines.schedule import NODES_MAX
 from raclette.lab.hunt.outcome import Breach, Outcome
 from raclette.lab.hunt.tactic import Schedule, Sink, format_pairs

@@ -14,8 +14,8 @@ from dataclasses import dataclass
 from math import gcd
 from typing import NamedTuple
 
-from raclette.lab.explore.machine import FOR_EVER, Broken, Machine, State
 from raclette.lab.explore.moves import Move, Moves
+from raclette.lab.explore.transitions import FOR_EVER, Broken, Machine, State
 from raclette.lab.hunt.outcome import Breach
 from raclette.sim.harness.checker import is_omitted
 from raclette.sim.harness.slots import Slots
@@ -84,14 +84,14 @@ class Search:
         # How much of this level is done.
         self.share = 0.0
         self._moves = Moves(machine)
-        # Known state keys in order of discovery, each with the number of the way that reached it.
+        # Known state keys in order of discovery, each with the number of the path that reached it.
         self.seen: dict[int, int] = {}
-        self._ways = 0
-        # For each way that merged into another: that way's number.
+        self._paths = 0
+        # For each path that merged into another: that path's number.
         self._joined: dict[int, int] = {}
         self._waiting: deque[Continuation] = deque()
-        # Coarse hashes (`Machine.look`) of the known states.
-        self._looks: set[int] = set()
+        # Coarse hashes (`Machine.coarse_hash`) of the known states.
+        self._coarse_hashes: set[int] = set()
         # States to expand, and the (previous state, move) that reached each; the move None is a calm round.
         self._states: list[State] = []
         self._origins: list[tuple[int, Move | None]] = []
@@ -110,7 +110,7 @@ class Search:
         except Broken as broken:
             yield from _found(broken, ())
             return
-        yield from self._follow(self._begin_way(state, -1, None), keep=True)
+        yield from self._follow(self._begin_path(state, -1, None), keep=True)
 
     def deepen(self) -> Iterator[Found]:
         """Explore the next level: a delay from each state of the last level, a fault from the one before."""
@@ -155,11 +155,11 @@ class Search:
 
     def _all_of(self, place: int) -> Iterator[list[Found]]:
         """Yield a part's findings in small batches, expanding states with a new coarse hash first."""
-        self._looks = {self.machine.look(state) for state in self._states}
+        self._coarse_hashes = {self.machine.coarse_hash(state) for state in self._states}
         fresh: dict[tuple[int, bool], tuple[int, bool]] = {}
         alike: list[tuple[int, bool]] = []
         for one in self._next():
-            if fresh.setdefault((self.machine.look(self._states[one[0]]), one[1]), one) != one:
+            if fresh.setdefault((self.machine.coarse_hash(self._states[one[0]]), one[1]), one) != one:
                 alike.append(one)
         for origin, faults in (*fresh.values(), *alike):
             yield list(self._deviate(origin, place, faults=faults, keep=False))
@@ -174,56 +174,56 @@ class Search:
             except StopIteration:
                 return
             except Broken as broken:
-                yield from _found(broken, self._path(origin, broken.move))
+                yield from _found(broken, self._moves_to(origin, broken.move))
                 return
             if self.machine.key(state) not in self.seen:
-                yield from self._follow(self._begin_way(state, origin, move), keep=keep)
+                yield from self._follow(self._begin_path(state, origin, move), keep=keep)
 
-    def _begin_way(self, state: State | None, origin: int, move: Move | None) -> Continuation:
-        self._ways += 1
-        return Continuation(self._ways, state, origin, move)
+    def _begin_path(self, state: State | None, origin: int, move: Move | None) -> Continuation:
+        self._paths += 1
+        return Continuation(self._paths, state, origin, move)
 
-    def _follow(self, way: Continuation, *, keep: bool) -> Iterator[Found]:
-        """Follow a way up to a known state. Without `keep`, defer it whenever it resembles a known one."""
-        machine, seen, origin, move = self.machine, self.seen, way.origin, way.move
+    def _follow(self, path: Continuation, *, keep: bool) -> Iterator[Found]:
+        """Follow a path up to a known state. Without `keep`, defer it whenever it resembles a known one."""
+        machine, seen, origin, move = self.machine, self.seen, path.origin, path.move
         try:
-            while way.state is not None:
-                key = machine.key(way.state)
+            while path.state is not None:
+                key = machine.key(path.state)
                 if key in seen:
-                    self._join(way, seen[key])
+                    self._join(path, seen[key])
                     return
-                if not keep and self._puts_off(way):
+                if not keep and self._puts_off(path):
                     return
-                if way.rounds > self._patience:
-                    raise _endless(way)
-                seen[key] = way.number
-                way.rounds += 1
+                if path.rounds > self._patience:
+                    raise _endless(path)
+                seen[key] = path.number
+                path.rounds += 1
                 if keep:
-                    self._states.append(way.state)
+                    self._states.append(path.state)
                     self._origins.append((origin, move))
                     origin, move = len(self._states) - 1, None
-                way.state = machine.calm(way.state)
+                path.state = machine.calm(path.state)
         except Broken as broken:
-            yield from _found(broken, self._path(way.origin, way.move))
+            yield from _found(broken, self._moves_to(path.origin, path.move))
 
-    def _join(self, way: Continuation, other: int) -> None:
-        """Merge a way into another. Raises Broken if that forms a cycle."""
+    def _join(self, path: Continuation, other: int) -> None:
+        """Merge a path into another. Raises Broken if that forms a cycle."""
         while other in self._joined:
             other = self._joined[other]
-        if other == way.number:
-            raise _endless(way)
-        self._joined[way.number] = other
+        if other == path.number:
+            raise _endless(path)
+        self._joined[path.number] = other
 
-    def _puts_off(self, way: Continuation) -> bool:
-        """Defer a way that resembles a known state, but not twice in a row; return whether it was deferred."""
-        look = self.machine.look(way.state) if way.state is not None else 0
-        way.waited = look in self._looks and not way.waited
-        if way.waited:
-            self._waiting.append(way)
-        self._looks.add(look)
-        return way.waited
+    def _puts_off(self, path: Continuation) -> bool:
+        """Defer a path that resembles a known state, but not twice in a row; return whether it was deferred."""
+        coarse_hash = self.machine.coarse_hash(path.state) if path.state is not None else 0
+        path.waited = coarse_hash in self._coarse_hashes and not path.waited
+        if path.waited:
+            self._waiting.append(path)
+        self._coarse_hashes.add(coarse_hash)
+        return path.waited
 
-    def _path(self, origin: int, move: Move | None) -> tuple[TimedMove, ...]:
+    def _moves_to(self, origin: int, move: Move | None) -> tuple[TimedMove, ...]:
         """Return the deviations that lead to the state `origin`, followed by `move`."""
         moves: list[Move | None] = [move]
         while origin >= 0:
@@ -243,8 +243,8 @@ def _found(broken: Broken, timed_moves: tuple[TimedMove, ...]) -> Iterator[Found
         yield Found(broken.breach, timed_moves)
 
 
-def _endless(way: Continuation) -> Broken:
-    return Broken(Breach("liveness", f"{way.rounds} rounds of calm, and not everything is final"))
+def _endless(path: Continuation) -> Broken:
+    return Broken(Breach("liveness", f"{path.rounds} rounds of calm, and not everything is final"))
 
 
 def _scattered(first: int, end: int) -> Iterator[int]:

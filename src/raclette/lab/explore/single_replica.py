@@ -16,7 +16,7 @@ from raclette.engine.effects import Accuse, Broadcast, Effect, Fetch, Publish, S
 from raclette.engine.events import Event, Received, Sealed, TimerFired
 from raclette.engine.lightchain import LightChain
 from raclette.engine.message import Message
-from raclette.engine.vote_counting import Ballot, CountsVotes
+from raclette.engine.vote_counting import CountsVotes, VoteInfo
 from raclette.lab.explore.copying import Copier
 from raclette.lab.explore.fingerprints import Fingerprints, Signatures
 from raclette.primitives.signing import Claim, IdealSigner
@@ -382,11 +382,11 @@ class ReplicaHost(EngineWorld):
             disk.journal.clear()
             self.crash_points.append(CrashPoint(disk, checkers, words, len(self.heard)))
 
-    def ballot(self, replica: ExploredReplica, message: Message) -> Ballot | None:
+    def ballot(self, replica: ExploredReplica, message: Message) -> VoteInfo | None:
         """Return a message's ballot, or None if it is not a vote."""
         if self._counts is None:  # cached, since the check is slow
             self._counts = isinstance(replica.engine, CountsVotes)
-        found: Ballot | None = replica.engine.ballot(message) if self._counts else None
+        found: VoteInfo | None = replica.engine.ballot(message) if self._counts else None
         return found
 
     def _check_word(self, replica: ExploredReplica, message: Message) -> None:

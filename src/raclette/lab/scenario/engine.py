@@ -28,9 +28,9 @@ from raclette.sim.miners import blocks_max, make_miners
 from raclette.sim.models import Lan, Regions, internet_2019, make_model
 from raclette.sim.record import NEVER, UNKNOWN, BlockRecord, Finality, HeadChange, RunRecord, stretch_of
 from raclette.sim.relay import Relayed
+from raclette.sim.relay_network import Cut, RelayNetwork, regional, uniform
 from raclette.sim.simulate import SimReport
 from raclette.sim.topology import Graph, make_topology
-from raclette.sim.wiring import Cut, Wiring, regional, uniform
 
 # Defaults: Bitcoin's block interval and Bitcoin Cash's difficulty half-life.
 INTERVAL_S, HALF_LIFE_S = 600, 172_800
@@ -165,7 +165,7 @@ def _report(config: SimConfig, record: RunRecord, found: list[dict[str, Any]], *
 # Proof of work
 
 
-def _wiring(resolved: Resolved, config: SimConfig) -> Wiring:
+def _wiring(resolved: Resolved, config: SimConfig) -> RelayNetwork:
     """Build the relay network. Raises ScenarioError for unsupported models and faults."""
     scenario = resolved.scenario
     degrees = internet_2019().degree_per_1000

@@ -1,4 +1,4 @@
-"""The `data` ledger: an append-only list of signed entries, validated by a user's rule. `raclette.door` uses it.
+"""The `data` ledger: an append-only list of signed entries, validated by a user's rule. `raclette.library` uses it.
 
 The rule is a function of the entry and the earlier entries. Every peer runs it at admission, proposal and validation,
 so it is a consensus rule: a peer whose rule differs on one entry forks off. Genesis holds the rule's name (`rule`), so

@@ -17,12 +17,12 @@ from typing import Any
 import structlog
 
 from raclette.live import wire_pb2 as wire
-from raclette.live.contract import PeerAddress, PeerHello, Role, Service, Transport
-from raclette.live.limits import NAME_BYTES_MAX
 from raclette.live.tracker.book import PeerBook
 from raclette.live.tracker.messages import NEIGHBOURS_MAX, PAGE_RECORDS, encode, parse
 from raclette.live.tracker.neighbours import PLACES, Neighbours, in_random_order
 from raclette.live.tracker.records import PeerRecord, leave_digest, name_key
+from raclette.live.transport.contract import PeerAddress, PeerHello, Role, Service, Transport
+from raclette.live.transport.limits import NAME_BYTES_MAX
 from raclette.node.host import Lane
 from raclette.primitives import rlp
 from raclette.primitives.errors import PeerFault

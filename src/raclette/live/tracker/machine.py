@@ -13,13 +13,13 @@ from typing import Any, NamedTuple, TypeAlias
 
 from raclette.engine.effects import SetTimer
 from raclette.live import wire_pb2 as wire
-from raclette.live.contract import PeerAddress
 from raclette.live.peer_budget import BudgetLimits, PeerBudget
 from raclette.live.tracker.book import PeerBook, PeerEntry
 from raclette.live.tracker.messages import ACKS_MAX, PAGE_RECORDS, encode, parse
+from raclette.live.tracker.outbox import Dispatch, Dropped, Outbox, OutboxEffect, OutboxLimits, Write
 from raclette.live.tracker.policy import NeighbourPolicy
 from raclette.live.tracker.records import PeerRecord, leave_digest
-from raclette.node.outbox import Dispatch, Dropped, Outbox, OutboxEffect, OutboxLimits, Write
+from raclette.live.transport.contract import PeerAddress
 from raclette.primitives.errors import PeerFault, Refused
 from raclette.primitives.hashing import sha256
 from raclette.primitives.randomness import Random

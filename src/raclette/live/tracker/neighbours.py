@@ -12,7 +12,7 @@ from collections.abc import Callable, Collection, Iterator, Sequence
 from random import Random, SystemRandom
 
 from raclette.live.addresses import network_of
-from raclette.live.contract import PeerAddress, Transport
+from raclette.live.transport.contract import PeerAddress, Transport
 
 # Peers dialled at most, unless the configuration says otherwise (`network.max_peers`).
 PLACES = 64

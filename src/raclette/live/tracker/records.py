@@ -7,8 +7,8 @@ where payments to that name go.
 from dataclasses import dataclass, replace
 
 from raclette.live import wire_pb2 as wire
-from raclette.live.contract import PeerAddress
-from raclette.live.controls import check_host, heard_name
+from raclette.live.transport.contract import PeerAddress
+from raclette.live.transport.controls import check_host, heard_name
 from raclette.primitives.errors import DecodeError, PeerFault
 from raclette.primitives.keys import COMPRESSED_KEY_BYTES, address_of
 from raclette.primitives.signing import NODE_ID_BYTES, Claim, Ed25519Verifier, Signer, Verifier, digest_of

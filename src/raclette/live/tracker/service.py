@@ -12,7 +12,6 @@ import structlog
 
 from raclette.engine.effects import SetTimer
 from raclette.live.clock import make_steady_clock
-from raclette.live.contract import LocatesPeers, PeerHello, Service, Transport
 from raclette.live.effects import EffectQueue
 from raclette.live.logs import traceback_of
 from raclette.live.tracker.machine import (
@@ -30,8 +29,9 @@ from raclette.live.tracker.machine import (
     TrackerEvent,
     TrackerMachine,
 )
+from raclette.live.tracker.outbox import Write
+from raclette.live.transport.contract import LocatesPeers, PeerHello, Service, Transport
 from raclette.node.host import Flush, Lane
-from raclette.node.outbox import Write
 from raclette.primitives.units import MINUTE, SECOND
 from raclette.store.contract import Store
 

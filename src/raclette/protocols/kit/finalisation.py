@@ -11,7 +11,7 @@ from raclette.engine.effects import Adopt, Finalize, Publish
 from raclette.primitives.signing import NODE_ID_BYTES
 from raclette.protocols.blocks import import_announced, import_block, import_synced
 from raclette.protocols.certified import Decided
-from raclette.protocols.kit.finality import Shown
+from raclette.protocols.kit.finality import DecodedCertificate
 from raclette.protocols.kit.messaging import WINDOW, Speaker
 from raclette.protocols.kit.words import claims_in
 
@@ -61,7 +61,7 @@ class Learner(Speaker):
         if header is None:
             self._missing = {**self._missing, block_hash: proof}
         else:
-            self._settle(header, Shown(proof, ()))
+            self._settle(header, DecodedCertificate(proof, ()))
 
     def finalize_found(self) -> None:
         """Finalise decided blocks that have arrived since their decision."""
@@ -76,7 +76,7 @@ class Learner(Speaker):
         header = self.chain.header(block_hash)
         return header is None or header.number >= self.final.number
 
-    def _settle(self, header: Header, shown: Shown) -> None:
+    def _settle(self, header: Header, decoded: DecodedCertificate) -> None:
         if header.number <= self.final.number:
             return
         path = self.path_from_final(header)
@@ -84,10 +84,10 @@ class Learner(Speaker):
             self.conflicts += 1
             return
         for place, step in enumerate(path):
-            self._settle_one(step, Shown(shown.proof, (*path[place + 1 :], *shown.descendants)))
+            self._settle_one(step, DecodedCertificate(decoded.proof, (*path[place + 1 :], *decoded.descendants)))
             self.wanted.pop(step.hash, None)
         self._moved(header)
-        self.on_final(shown.proof)
+        self.on_final(decoded.proof)
 
     def on_final(self, proof: Any) -> None:
         """React to a newly final block and its proof. Override to drop old state."""
@@ -96,12 +96,12 @@ class Learner(Speaker):
         """Return whether this replica announces `top` to observers. By default its proposer does."""
         return top.extra_data.startswith(self.node_id)
 
-    def _settle_one(self, step: Header, shown: Shown) -> None:
-        certificate = self.codec.finality.encode(shown)
+    def _settle_one(self, step: Header, decoded: DecodedCertificate) -> None:
+        certificate = self.codec.finality.encode(decoded)
         self.emit(Adopt(step.hash), Finalize(step.hash, certificate))
-        top = shown.descendants[-1] if shown.descendants else step
-        if certificate and self.me is not None and self.announces(top, shown.proof):
-            proof = tuple(claims_in(shown.proof))
+        top = decoded.descendants[-1] if decoded.descendants else step
+        if certificate and self.me is not None and self.announces(top, decoded.proof):
+            proof = tuple(claims_in(decoded.proof))
             self.emit(Publish(Settled(step, certificate, proof, self.chain.block(step.hash))))
 
     def _moved(self, final: Header) -> None:

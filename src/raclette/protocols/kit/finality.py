@@ -19,7 +19,7 @@ DESCENDANTS_MAX = 256
 Proves: TypeAlias = Callable[[Any], bytes]
 
 
-class Shown(NamedTuple):
+class DecodedCertificate(NamedTuple):
     """Decoded certificate: `proof` finalises the last of `descendants` (oldest first), or else the block itself."""
 
     proof: Any
@@ -34,13 +34,13 @@ class Finality:
         self._proves = proves
         self.size_max = form.size_max + DESCENDANTS_MAX * (HEADER_BYTES_MAX + 4) + 10
 
-    def encode(self, shown: Shown) -> bytes:
+    def encode(self, decoded: DecodedCertificate) -> bytes:
         """Encode a certificate; empty if it would need more than DESCENDANTS_MAX headers."""
-        if len(shown.descendants) > DESCENDANTS_MAX:
+        if len(decoded.descendants) > DESCENDANTS_MAX:
             return b""
-        return rlp.encode([[header.encoded for header in shown.descendants], self._form.write(shown.proof)])
+        return rlp.encode([[header.encoded for header in decoded.descendants], self._form.write(decoded.proof)])
 
-    def decode(self, header: Header, certificate: bytes) -> Shown:
+    def decode(self, header: Header, certificate: bytes) -> DecodedCertificate:
         """Decode a certificate and check that it is for `header`. Raises InvalidCertificate."""
         if len(certificate) > self.size_max:
             raise InvalidCertificate("certificate-size", f"{len(certificate)} bytes, at most {self.size_max}")
@@ -53,7 +53,7 @@ class Finality:
         top = last_descendant(header, descendants, DESCENDANTS_MAX)
         if self._proves(proof) != top.hash:
             raise InvalidCertificate("certificate-block", f"it is for another block than {top.number}")
-        return Shown(proof, descendants)
+        return DecodedCertificate(proof, descendants)
 
     def claims(self, header: Header, certificate: bytes) -> tuple[Claim, ...]:
         """Return the certificate's signatures to verify. Raises InvalidCertificate."""

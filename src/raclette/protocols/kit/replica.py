@@ -32,7 +32,7 @@ from raclette.engine.contract import EngineSetup, Lookup
 from raclette.engine.effects import CancelTimer, Effect, SetTimer
 from raclette.engine.events import BlockReceived, Event, Gathered, Pending, Received, Started, TimerFired
 from raclette.engine.message import Message
-from raclette.engine.vote_counting import Ballot
+from raclette.engine.vote_counting import VoteInfo
 from raclette.primitives.errors import InvalidHeader, NotYet, PeerFault
 from raclette.primitives.units import MILLISECOND
 from raclette.protocols.blocks import build_block
@@ -430,7 +430,7 @@ class Replica(Learner, DecidingEngine):
         """Return the committee's node ids in order."""
         return self.committee.ids
 
-    def ballot(self, message: Message) -> Ballot | None:
+    def ballot(self, message: Message) -> VoteInfo | None:
         """Return how the host may count this vote; None unless it is once per round and has no handler."""
         committee = self.committee
         if not isinstance(message, Word) or isinstance(message, BlockWord) or not committee.equal:
@@ -443,7 +443,7 @@ class Replica(Learner, DecidingEngine):
         # f+1 include an honest replica: many protocols give up a round at that threshold.
         first = committee.quorum if message.needs_quorum else committee.faults + 1
         acts_at = tuple(sorted({first, committee.quorum}))
-        return Ballot(place, message.claim.digest, message.sender, acts_at, useless_from, 0)
+        return VoteInfo(place, message.claim.digest, message.sender, acts_at, useless_from, 0)
 
     def status(self) -> dict[str, Any]:
         """Return the replica's state for status output."""

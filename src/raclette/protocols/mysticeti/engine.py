@@ -23,7 +23,7 @@ from raclette.primitives.units import MILLISECOND, SECOND
 from raclette.protocols.certified import check_follows
 from raclette.protocols.kit import Quorum, Replica, Word, parse_parameters
 from raclette.protocols.kit.finalisation import Settled, extra_data
-from raclette.protocols.kit.finality import Shown
+from raclette.protocols.kit.finality import DecodedCertificate
 from raclette.protocols.kit.messaging import WINDOW
 from raclette.protocols.mysticeti import contents
 from raclette.protocols.mysticeti.arrivals import Arrivals
@@ -362,13 +362,13 @@ class MysticetiEngine(Replica):
             return
         # Lowest first, so that after a crash all blocks below the last certified one are certified.
         for above in reversed(range(len(path))):
-            certificate = self.codec.finality.encode(Shown(quorum, tuple(reversed(path[:above]))))
+            certificate = self.codec.finality.encode(DecodedCertificate(quorum, tuple(reversed(path[:above]))))
             self.emit(Certify(path[above].hash, certificate))
         self.order.certify(path[0])
         # At once: others may refer to what they alone have heard, and be done with it.
         self._forget()
         if self.announces(path[0], quorum):
-            certificate = self.codec.finality.encode(Shown(quorum, ()))
+            certificate = self.codec.finality.encode(DecodedCertificate(quorum, ()))
             self.emit(Publish(Settled(path[0], certificate, quorum.votes, self.chain.block(path[0].hash))))
 
     def _last_certified(self) -> Header:

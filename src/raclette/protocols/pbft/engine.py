@@ -16,7 +16,7 @@ from raclette.engine.contract import EngineSetup, Lookup
 from raclette.engine.effects import Effect
 from raclette.engine.events import BlockReceived, Event, Gathered, Pending, Received, Sealed, Started, TimerFired
 from raclette.engine.message import Message
-from raclette.engine.vote_counting import Ballot
+from raclette.engine.vote_counting import VoteInfo
 from raclette.primitives.errors import InvalidHeader
 from raclette.primitives.signing import Claim
 from raclette.protocols.certified import DecidingEngine, check_clock, check_follows
@@ -246,7 +246,7 @@ class PbftEngine(DecidingEngine):
         """Return the committee's node ids in order."""
         return self.core.committee.ids
 
-    def ballot(self, message: Message) -> Ballot | None:
+    def ballot(self, message: Message) -> VoteInfo | None:
         """Return how the host may count this vote (PBFT-8); None if weights are unequal."""
         core = self.core
         if not core.committee.equal:
@@ -266,9 +266,9 @@ class PbftEngine(DecidingEngine):
             return self._ballot(message.kind, 0, message.height, message.block_hash, message.sender, useless_from)
         return None
 
-    def _ballot(self, phase: str, view: int, height: int, choice: bytes, sender: int, useless_from: int) -> Ballot:
+    def _ballot(self, phase: str, view: int, height: int, choice: bytes, sender: int, useless_from: int) -> VoteInfo:
         committee = self.core.committee
-        return Ballot((phase, view, height), choice, committee.ids[sender], (committee.quorum,), useless_from, height)
+        return VoteInfo((phase, view, height), choice, committee.ids[sender], (committee.quorum,), useless_from, height)
 
     def status(self) -> dict[str, Any]:
         """Return view, leader, log and timers for status output."""

@@ -17,7 +17,7 @@ from raclette.engine.contract import EngineSetup, Lookup
 from raclette.engine.effects import Effect
 from raclette.engine.events import BlockReceived, Event, Gathered, Pending, Received, Sealed, Started, TimerFired
 from raclette.engine.message import Message
-from raclette.engine.vote_counting import Ballot
+from raclette.engine.vote_counting import VoteInfo
 from raclette.primitives.errors import InvalidHeader
 from raclette.primitives.signing import Claim
 from raclette.protocols.certified import DecidingEngine, check_clock, check_follows
@@ -177,7 +177,7 @@ class SimplexEngine(DecidingEngine):
         """Return the committee's node ids in order."""
         return self.core.committee.ids
 
-    def ballot(self, message: Message) -> Ballot | None:
+    def ballot(self, message: Message) -> VoteInfo | None:
         """Return how the host may count this vote (SIM-8); None if weights are unequal.
 
         Votes beyond a quorum are useless (`spent_from` 0). A block's iteration is at least its height above the
@@ -193,7 +193,7 @@ class SimplexEngine(DecidingEngine):
         place = (vote.kind, vote.iteration)
         author = committee.ids[vote.sender]
         useless_from = self.core.start + vote.iteration
-        return Ballot(place, vote.block_hash, author, acts_at, useless_from, 0, alone=isinstance(message, Proposal))
+        return VoteInfo(place, vote.block_hash, author, acts_at, useless_from, 0, alone=isinstance(message, Proposal))
 
     def status(self) -> dict[str, Any]:
         """Return iteration, leader, notarizations and timers for status output."""

@@ -5,7 +5,7 @@ from typing import Any, NamedTuple
 
 from raclette.chain.header import EMPTY_ROOT
 from raclette.chain.ledger import StateReader
-from raclette.chain.trie_proof import verify_proof
+from raclette.chain.trie.proof import verify_proof
 from raclette.ledgers.bank.account import EMPTY_CODE_HASH
 from raclette.primitives import rlp
 from raclette.primitives.errors import Misuse

@@ -27,7 +27,7 @@ SPENT = -2
 CONSTANT, QUANTILES, ASKED = 0, 1, 2
 # Why `launch` returned early.
 DELAY_WANTED, CALENDAR_FULL = 0, 1
-# Columns of `Links.ports`.
+# Columns of `LinkArrays.ports`.
 UPLOAD, DOWNLOAD, EDGES = 0, 1, 2
 _PHASE_SHIFT = U64(PHASE_SHIFT)
 _MASK63 = np.int64((1 << 63) - 1)
@@ -83,7 +83,7 @@ def _summary(fates: Words, count: Number) -> tuple[Number, Number, Number, Numbe
     return arriving + seconds, lost, shut, down, latest, seconds
 
 
-class Links(NamedTuple):
+class LinkArrays(NamedTuple):
     """Arrays for `launch`; times are in ns.
 
     `state` has (next number, last arrival, bits a second, burst length) and `keys` the random key of each direction;
@@ -107,7 +107,7 @@ class Links(NamedTuple):
     edges: Words
 
 
-def _book(w: Links, node: Number, begin: Number, length: Number) -> Number:
+def _book(w: LinkArrays, node: Number, begin: Number, length: Number) -> Number:
     """Do what `ports.Calendar.book` does. There must be room for one more span."""
     edges, count = w.edges[node], w.ports[node, EDGES]
     first = count
@@ -138,7 +138,7 @@ def _book(w: Links, node: Number, begin: Number, length: Number) -> Number:
     return end
 
 
-def _make_room(w: Links, node: Number, now: Number) -> bool:
+def _make_room(w: LinkArrays, node: Number, now: Number) -> bool:
     """Remove the past spans of a calendar; return whether half of it is free then."""
     edges, count = w.edges[node], w.ports[node, EDGES]
     past = 0
@@ -150,8 +150,8 @@ def _make_room(w: Links, node: Number, now: Number) -> bool:
     return bool(2 * (count - past) <= len(edges))
 
 
-def _in_turn(w: Links, link: Number, begin: Number, receiving: Number) -> Number:
-    """Do what `wires.Wires._in_turn` does."""
+def _in_turn(w: LinkArrays, link: Number, begin: Number, receiving: Number) -> Number:
+    """Do what `links.LinkModel._in_turn` does."""
     burst = 0
     if begin <= w.state[link, 1]:
         begin, burst = w.state[link, 1], w.state[link, 3]
@@ -161,7 +161,7 @@ def _in_turn(w: Links, link: Number, begin: Number, receiving: Number) -> Number
     return begin
 
 
-def _obstacle(w: Links, now: Number, sender: Number, receiver: Number, finish: Number, arrival: Number) -> Number:
+def _obstacle(w: LinkArrays, now: Number, sender: Number, receiver: Number, finish: Number, arrival: Number) -> Number:
     """Return _SHUT or _DOWN if the plan stops the frame, else 0."""
     if _is_shut(w.spans, w.pairs, sender, receiver, finish, arrival):
         return _SHUT
@@ -171,9 +171,9 @@ def _obstacle(w: Links, now: Number, sender: Number, receiver: Number, finish: N
 
 
 def _interruption(
-    w: Links, now: Number, sender: Number, receiver: Number, flight: Number, due: Number, arrival: Number
+    w: LinkArrays, now: Number, sender: Number, receiver: Number, flight: Number, due: Number, arrival: Number
 ) -> Number:
-    """Do what `wires.Wires._interruption` does."""
+    """Do what `links.LinkModel._interruption` does."""
     for place in range(len(w.spans)):
         if due < w.spans[place, 0] <= arrival and w.pairs[place, sender, receiver]:
             return _SHUT
@@ -183,7 +183,7 @@ def _interruption(
 
 
 @compiled
-def delay_draw(w: Links, link: Number, start: Number) -> Number:
+def delay_draw(w: LinkArrays, link: Number, start: Number) -> Number:
     """Return the draw behind the delay of the link's next frame, whose first bit leaves at `start`."""
     number = w.state[link, 0]
     if w.figures[6]:
@@ -192,7 +192,7 @@ def delay_draw(w: Links, link: Number, start: Number) -> Number:
 
 
 def _fate(
-    w: Links,
+    w: LinkArrays,
     now: Number,
     sender: Number,
     receiver: Number,
@@ -249,9 +249,9 @@ def _fate(
 
 @compiled
 def launch(
-    w: Links, now: Number, sender: Number, first: Number, asked: Number, bits: Number, receivers: Words
+    w: LinkArrays, now: Number, sender: Number, first: Number, asked: Number, bits: Number, receivers: Words
 ) -> tuple[Number, Number, Number, Number, Number, Number, Number]:
-    """Do `wires.Wires.launch` from receiver `first` on, writing arrivals, duplicates and numbers to `fates`.
+    """Do `links.LinkModel.launch` from receiver `first` on, writing arrivals, duplicates and numbers to `fates`.
 
     Returns the position reached and `_summary`. On an early return the second result is CALENDAR_FULL (grow `edges`) or
     DELAY_WANTED (compute the next receiver's delay and pass it as `asked`; 0: none).
@@ -301,7 +301,7 @@ def launch(
 
 @compiled
 def link_keys(seed_key: Number, nodes: Number, keys: Words) -> None:
-    """Fill `keys` with `wires.link_key` of every direction."""
+    """Fill `keys` with `links.link_key` of every direction."""
     for sender in range(nodes):
         for receiver in range(nodes):
             keys[sender * nodes + receiver] = mix(seed_key ^ U64(sender << 24 | receiver))

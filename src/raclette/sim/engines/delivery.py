@@ -17,6 +17,7 @@ from raclette.node.links import Links
 from raclette.node.neighbours import Neighbourhood
 from raclette.node.relayed_votes import RelayedHashes, RelayStatus
 from raclette.node.wire import Neighbours
+from raclette.sim.engines.links import WHY, Fate, LinkModel
 from raclette.sim.engines.messages import (
     ANSWER_BLOCKS_MAX,
     QUESTION_BYTES,
@@ -26,7 +27,6 @@ from raclette.sim.engines.messages import (
     Policy,
 )
 from raclette.sim.engines.tally import Tally, Waiting
-from raclette.sim.engines.wires import WHY, Fate, Wires
 from raclette.sim.engines.world import EPOCH, EngineLoop, Node
 from raclette.sim.kernel import Kind, place
 from raclette.sim.network import FRAME_OVERHEAD_BYTES, content_of
@@ -311,7 +311,7 @@ class ReferenceDelivery(Delivery):
     def __init__(
         self,
         world: EngineLoop,
-        wires: Wires,
+        wires: LinkModel,
         policies: Mapping[str, Policy],
         default: Policy,
         neighbours: Sequence[Sequence[int]] | None,

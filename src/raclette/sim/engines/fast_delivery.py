@@ -15,15 +15,15 @@ import numpy as np
 import numpy.typing as npt
 
 from raclette.engine.events import Gathered
-from raclette.engine.vote_counting import Ballot
+from raclette.engine.vote_counting import VoteInfo
 from raclette.sim.engines.compiled import ALONE, KEY, KEY_SHIFT, SPENT, WHEN, WHO
 from raclette.sim.engines.delivery import Delivery, Told
-from raclette.sim.engines.fast_wires import FastWires
+from raclette.sim.engines.fast_links import FastLinkModel
 from raclette.sim.engines.fault_plan import NEVER
+from raclette.sim.engines.links import WHY
 from raclette.sim.engines.messages import Envelope, Policy
 from raclette.sim.engines.rows import COLLECT_LEAST, LAST, NO_WAKE, Row, Rows, Wake
 from raclette.sim.engines.tally import Waiting
-from raclette.sim.engines.wires import WHY
 from raclette.sim.engines.world import EPOCH, EngineLoop, Node
 from raclette.sim.kernel import NODES_MAX, Kind, place
 
@@ -44,7 +44,7 @@ class FastDelivery(Delivery):
     def __init__(
         self,
         world: EngineLoop,
-        wires: FastWires,
+        wires: FastLinkModel,
         policies: Mapping[str, Policy],
         default: Policy,
         neighbours: Sequence[Sequence[int]] | None,
@@ -58,8 +58,8 @@ class FastDelivery(Delivery):
         self._singles = np.arange(len(world.nodes), dtype=np.int64)
         self._rows = Rows(len(world.nodes), voters)
         # Places whose votes go through the tallies, and places that are closed everywhere, with a ballot of each.
-        self._slow: dict[Hashable, Ballot] = {}
-        self._closed: dict[Hashable, Ballot] = {}
+        self._slow: dict[Hashable, VoteInfo] = {}
+        self._closed: dict[Hashable, VoteInfo] = {}
         self._listeners = np.zeros(len(world.nodes), dtype=np.bool_)
         # Sets of receivers (by identity) that are known to listen.
         self._heard: set[int] = set()
@@ -82,7 +82,7 @@ class FastDelivery(Delivery):
         self._listeners[node.index] = True
         self._launch(envelope, node.index, receivers, row)
 
-    def _row_of(self, ballot: Ballot) -> Row | None:
+    def _row_of(self, ballot: VoteInfo) -> Row | None:
         """Return the row for a ballot, or None if its place is slow or closed."""
         rows = self._rows
         row = rows.rows.get(ballot.place)

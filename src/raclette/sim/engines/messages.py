@@ -5,7 +5,7 @@ from enum import Enum
 from typing import Any, NamedTuple
 
 from raclette.chain.block import Block
-from raclette.engine.vote_counting import Ballot
+from raclette.engine.vote_counting import VoteInfo
 
 
 class Policy(Enum):
@@ -32,7 +32,7 @@ class Envelope:
     content: int
     pair: tuple[bytes, Any]
     policy: Policy = Policy.EVERY
-    ballot: Ballot | None = None
+    ballot: VoteInfo | None = None
     gossip: bool = False
     is_word: bool = False
 

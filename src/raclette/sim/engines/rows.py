@@ -6,7 +6,7 @@ from typing import Any, TypeAlias
 import numpy as np
 import numpy.typing as npt
 
-from raclette.engine.vote_counting import Ballot
+from raclette.engine.vote_counting import VoteInfo
 from raclette.sim.engines import compiled
 from raclette.sim.engines.fault_plan import NEVER
 from raclette.sim.engines.messages import Envelope
@@ -29,7 +29,7 @@ class Row:
 
     __slots__ = ("ballot", "envelopes", "index", "latest", "messages", "spoke", "thresholds", "wake")
 
-    def __init__(self, index: int, ballot: Ballot, thresholds: Words, nodes: int) -> None:
+    def __init__(self, index: int, ballot: VoteInfo, thresholds: Words, nodes: int) -> None:
         self.index = index
         self.ballot = ballot
         self.thresholds = thresholds
@@ -62,7 +62,7 @@ class Rows:
         self.collect_at = COLLECT_LEAST
         self._thresholds: dict[tuple[int, ...], Words] = {}
 
-    def open(self, ballot: Ballot) -> Row:
+    def open(self, ballot: VoteInfo) -> Row:
         """Allocate a row; one must be free."""
         index = self.free.pop()
         for table in (self.book.filled, self.book.handed, self.book.stage):

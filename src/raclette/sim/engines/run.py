@@ -20,8 +20,8 @@ from raclette.sim.config import EPOCH_S, MINING_DIFFICULTY, MINING_INTERVAL_S
 from raclette.sim.engines.chain import BlockRegistry, Work, WorkChain
 from raclette.sim.engines.delivery import Delivery, ReferenceDelivery
 from raclette.sim.engines.fault_plan import FaultPlan, make_plan
+from raclette.sim.engines.links import LinkModel
 from raclette.sim.engines.messages import Policy
-from raclette.sim.engines.wires import Wires
 from raclette.sim.engines.world import EngineLoop, Node
 from raclette.sim.fast import choose_kernel
 from raclette.sim.faults import Fault
@@ -240,11 +240,11 @@ class EnginesRun:
         default, policies = read_policy(self._policy)
         if kernel == "fast":
             from raclette.sim.engines.fast_delivery import FastDelivery
-            from raclette.sim.engines.fast_wires import FastWires
+            from raclette.sim.engines.fast_links import FastLinkModel
 
-            fast = FastWires(model, self._nodes, self._seed, plan)
+            fast = FastLinkModel(model, self._nodes, self._seed, plan)
             return FastDelivery(self.world, fast, policies, default, neighbours, voters=self._nodes - self._observers)
-        wires = Wires(model, self._nodes, self._seed, plan)
+        wires = LinkModel(model, self._nodes, self._seed, plan)
         return ReferenceDelivery(self.world, wires, policies, default, neighbours)
 
     def _defaults(self) -> dict[str, Any]:

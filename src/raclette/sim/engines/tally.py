@@ -11,7 +11,7 @@ quorum or timer instead of at f+1, and under heavy loss two votes of one instant
 from collections.abc import Hashable, Sequence
 from typing import NamedTuple
 
-from raclette.engine.vote_counting import Ballot
+from raclette.engine.vote_counting import VoteInfo
 from raclette.sim.engines.messages import Envelope
 
 
@@ -56,7 +56,7 @@ class Tally:
     def __init__(self) -> None:
         self._places: dict[Hashable, _Place] = {}
 
-    def resume(self, ballot: Ballot, authors: Sequence[bytes], waiting: Sequence[Waiting], *, spent: bool) -> None:
+    def resume(self, ballot: VoteInfo, authors: Sequence[bytes], waiting: Sequence[Waiting], *, spent: bool) -> None:
         """Take over a count from the fast kernel: its authors and its undelivered votes."""
         place = self._place(ballot)
         box = place.boxes.setdefault(ballot.statement, _Box())
@@ -68,14 +68,14 @@ class Tally:
         if spent:
             place.closes_at = min(place.closes_at, ballot.spent_from)
 
-    def own(self, ballot: Ballot, final: int) -> list[Waiting]:
+    def own(self, ballot: VoteInfo, final: int) -> list[Waiting]:
         """Count the node's own vote; return the votes to deliver now."""
         place = self._place(ballot)
         if place.closes_at <= final or ballot.author in place.said:
             return []
         return self._count(place, ballot)
 
-    def arrive(self, time: int, number: int, envelope: Envelope, ballot: Ballot, final: int) -> Verdict:
+    def arrive(self, time: int, number: int, envelope: Envelope, ballot: VoteInfo, final: int) -> Verdict:
         """Count a vote from its author; return what to deliver now."""
         place = self._place(ballot)
         if place.closes_at <= final:
@@ -105,13 +105,13 @@ class Tally:
         waiting.sort(key=lambda entry: entry[:3])
         return waiting
 
-    def _place(self, ballot: Ballot) -> _Place:
+    def _place(self, ballot: VoteInfo) -> _Place:
         place = self._places.get(ballot.place)
         if place is None:
             place = self._places[ballot.place] = _Place(ballot.useless_from)
         return place
 
-    def _count(self, place: _Place, ballot: Ballot) -> list[Waiting]:
+    def _count(self, place: _Place, ballot: VoteInfo) -> list[Waiting]:
         place.said[ballot.author] = ballot.statement
         box = place.boxes.setdefault(ballot.statement, _Box())
         box.count += 1

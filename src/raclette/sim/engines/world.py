@@ -1,7 +1,7 @@
 """Event loop of engine fidelity: runs any engine of `raclette.protocols` unchanged and carries out its effects.
 
 Events are ordered by (time, place, number), never by insertion. Proofs of work are drawn rather than searched. Gossip
-repair, mempool, ledger and store are not modelled: see `fault_plan`, `wires` and `chain`. `delivery` routes messages.
+repair, mempool, ledger and store are not modelled: see `fault_plan`, `links` and `chain`. `delivery` routes messages.
 """
 
 from collections import Counter
@@ -30,7 +30,7 @@ from raclette.engine.effects import (
 )
 from raclette.engine.events import BlockReceived, Event, Gathered, Pending, Received, Sealed, Started, TimerFired
 from raclette.engine.message import Message, carries_block
-from raclette.engine.vote_counting import Ballot
+from raclette.engine.vote_counting import VoteInfo
 from raclette.primitives.errors import InvariantBroken
 from raclette.primitives.randomness import draw64
 from raclette.primitives.units import SECOND
@@ -78,7 +78,7 @@ class Node:
     crashes: int = 0
     asked: dict[bytes, int] = field(default_factory=dict)
     is_done: bool = False
-    counts: Callable[[Message], Ballot | None] | None = None
+    counts: Callable[[Message], VoteInfo | None] | None = None
 
     def __post_init__(self) -> None:
         self.run(self.engine)

@@ -12,7 +12,7 @@ import numpy.typing as npt
 from raclette.compiler.arrays.compiled import Number, compiled
 from raclette.sim import fixed_point
 from raclette.sim.models import QUANTILE_BITS
-from raclette.sim.wiring import DELAY_MAX_NS, GOLDEN, NEVER, STREAM_SEAL
+from raclette.sim.relay_network import DELAY_MAX_NS, GOLDEN, NEVER, STREAM_SEAL
 
 U64 = np.uint64
 Words = npt.NDArray[Any]
@@ -115,7 +115,7 @@ def surprisal(u: Number, table: Words) -> Number:
 
 @compiled
 def exact_delay(law: Words, u: Number, table: Words) -> Number:
-    """Compute `wiring.Delay.exact`; `law` is (scale, numerator, denominator)."""
+    """Compute `relay_network.Delay.exact`; `law` is (scale, numerator, denominator)."""
     if law[1] == 0:
         return law[0]
     exponent = surprisal(u, table) * law[2] // law[1]

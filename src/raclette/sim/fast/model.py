@@ -17,6 +17,7 @@ import numpy.typing as npt
 from raclette.compiler.arrays.compiled import Number, compiled
 from raclette.primitives.units import MILLISECOND
 from raclette.protocols.nakamoto.engine import SETTLE_NS
+from raclette.sim.fast.block_relay import EVENTS, HELD_BY, LOST, ROW, SKIPPED, SLOTS, RelayArrays, announce, hold
 from raclette.sim.fast.heap import grown
 from raclette.sim.fast.pending import (
     FINISHED,
@@ -43,9 +44,8 @@ from raclette.sim.fast.pending import (
     take_timer,
 )
 from raclette.sim.fast.relay import Rows
-from raclette.sim.fast.wire import EVENTS, HELD_BY, LOST, ROW, SKIPPED, SLOTS, Wires, announce, hold
 from raclette.sim.miners import TIME_REFRESH_MS
-from raclette.sim.wiring import KEPT, Wiring
+from raclette.sim.relay_network import KEPT, RelayNetwork
 
 Ints = npt.NDArray[Any]
 Heard: TypeAlias = Callable[[int], object]
@@ -101,7 +101,7 @@ def make_miners(seed: int, means: list[int], blocks: int) -> Miners:
 # Searches
 
 
-def _search(w: Wires, m: Miners, time: Number, node: Number) -> None:
+def _search(w: RelayArrays, m: Miners, time: Number, node: Number) -> None:
     """Start a search on the head, to be renewed in an hour."""
     start_search(w, m, time, node)
     set_timer(m, REFRESH, node, time + REFRESH_NS)
@@ -140,7 +140,7 @@ def _connect(m: Miners, node: Number, slot: Number) -> Number:
     return best
 
 
-def _take(w: Wires, m: Miners, time: Number, node: Number, slot: Number) -> None:
+def _take(w: RelayArrays, m: Miners, time: Number, node: Number, slot: Number) -> None:
     """Add a block to the node's tree or its orphans, and switch to a better head."""
     if m.known[m.blocks[slot, PARENT], node] == 0:
         entry = m.meta[WAITING]
@@ -162,7 +162,7 @@ def _take(w: Wires, m: Miners, time: Number, node: Number, slot: Number) -> None
         set_timer(m, MINE, node, time + SETTLE_NS)
 
 
-def _seal(w: Wires, m: Miners) -> None:
+def _seal(w: RelayArrays, m: Miners) -> None:
     """Create the block of the search that ends first."""
     time = m.meta[FIRST_END]
     node = end_search(w, m)
@@ -182,14 +182,14 @@ def _seal(w: Wires, m: Miners) -> None:
 
 
 @compiled
-def begin(w: Wires, m: Miners) -> None:
+def begin(w: RelayArrays, m: Miners) -> None:
     """Start the search of every node."""
     for node in range(m.nodes.shape[1]):
         _search(w, m, 0, node)
 
 
 @compiled
-def mine(w: Wires, m: Miners) -> Number:
+def mine(w: RelayArrays, m: Miners) -> Number:
     """Run until the end or until Python must grow an array; return the reason."""
     while True:
         lacks = lacking(w, m)
@@ -216,7 +216,7 @@ def mine(w: Wires, m: Miners) -> Number:
 class Model:
     """A run of the model: `run` it once."""
 
-    def __init__(self, wiring: Wiring, means: list[int], blocks: int) -> None:
+    def __init__(self, wiring: RelayNetwork, means: list[int], blocks: int) -> None:
         """Set up a run; `means` are the nodes' mean search times from `hash_rates.packed_search`."""
         self.rows = Rows(wiring, wiring.lookahead)
         self._miners = make_miners(wiring.seed, means, blocks)

@@ -24,9 +24,7 @@ from raclette.sim.fast.arithmetic import (
     unit_exponential,
     unit_exponential_least,
 )
-from raclette.sim.fast.heap import drop_first, make_heap, push
-from raclette.sim.fast.relay import Rows
-from raclette.sim.fast.wire import (
+from raclette.sim.fast.block_relay import (
     DONE_ROW,
     INCOMPLETE,
     NO_ROW,
@@ -37,12 +35,14 @@ from raclette.sim.fast.wire import (
     SLOTS,
     TRACE_ROWS,
     TRACED,
-    Wires,
+    RelayArrays,
     step,
 )
+from raclette.sim.fast.heap import drop_first, make_heap, push
+from raclette.sim.fast.relay import Rows
 from raclette.sim.hash_rates import LONG_SEARCH_BITS
+from raclette.sim.relay_network import KIND_SHIFT, LOOKAHEAD_MAX_NS, NEVER, NODE_BITS, NODE_MASK, SLOT_SHIFT
 from raclette.sim.timers import SEAL, TIMER
-from raclette.sim.wiring import KIND_SHIFT, LOOKAHEAD_MAX_NS, NEVER, NODE_BITS, NODE_MASK, SLOT_SHIFT
 
 Ints = npt.NDArray[Any]
 # The arrays of a run, see above.
@@ -132,7 +132,7 @@ def _end(m: Pending, node: Number, began: Number, length: Number) -> Number:
     return min(began + 1 + product3(mean, length, 1, FRACTION), NEVER)
 
 
-def _work_out_end(w: Wires, m: Pending, node: Number) -> Number:
+def _work_out_end(w: RelayArrays, m: Pending, node: Number) -> Number:
     """Compute the exact end of a search of which only a bound was known."""
     u = search_uniform(m.seed[0], node, m.nodes[DRAWN, node])
     end = _end(m, node, m.nodes[BEGAN, node], unit_exponential(u, w.tables))
@@ -153,7 +153,7 @@ def _first_end(m: Pending) -> Number:
     return node
 
 
-def stop_search(w: Wires, m: Pending, node: Number) -> None:
+def stop_search(w: RelayArrays, m: Pending, node: Number) -> None:
     """Stop the search of `node`."""
     m.nodes[END, node] = NEVER
     m.nodes[BEGAN, node] = KNOWN
@@ -166,7 +166,7 @@ def stop_search(w: Wires, m: Pending, node: Number) -> None:
         m.meta[FIRST_END] = m.nodes[END, first]
 
 
-def start_search(w: Wires, m: Pending, time: Number, node: Number) -> None:
+def start_search(w: RelayArrays, m: Pending, time: Number, node: Number) -> None:
     """Start a new search and draw its end."""
     stop_search(w, m, node)
     m.nodes[DRAWN, node] += 1
@@ -181,7 +181,7 @@ def start_search(w: Wires, m: Pending, time: Number, node: Number) -> None:
         m.meta[FIRST_NODE] = node
 
 
-def end_search(w: Wires, m: Pending) -> Number:
+def end_search(w: RelayArrays, m: Pending) -> Number:
     """End the first search; return its node."""
     time, node = m.meta[FIRST_END], m.meta[FIRST_NODE]
     note_fired(m, time, SEAL << KIND_SHIFT | node << NODE_BITS)
@@ -200,7 +200,7 @@ def note_fired(m: Pending, time: Number, code: Number) -> None:
     m.meta[FIRED] += 1
 
 
-def end_of_run(w: Wires, m: Pending) -> Number:
+def end_of_run(w: RelayArrays, m: Pending) -> Number:
     """Compute `Relay._end`."""
     if m.meta[SEALED] < m.meta[WANTED]:
         return NEVER
@@ -213,7 +213,7 @@ def end_of_run(w: Wires, m: Pending) -> Number:
 NOTHING, MESSAGE, TIMER_DUE, SEARCH_ENDS = range(4)
 
 
-def coming(w: Wires, m: Pending) -> tuple[Number, Number, Number]:
+def coming(w: RelayArrays, m: Pending) -> tuple[Number, Number, Number]:
     """Return (kind, timer, time) of the next event; the kind is NOTHING if the run is over.
 
     At equal times messages come first, then timers. A message's time is in its queue, not in the result.
@@ -231,8 +231,8 @@ def coming(w: Wires, m: Pending) -> tuple[Number, Number, Number]:
     return what, timer, due
 
 
-def deliver(w: Wires, m: Pending) -> Number:
-    """Handle the first message; return True if it delivered a block, which is then in `Wires.out[0]`."""
+def deliver(w: RelayArrays, m: Pending) -> Number:
+    """Handle the first message; return True if it delivered a block, which is then in `RelayArrays.out[0]`."""
     time, code = w.heap[0, 0], w.heap[0, 1]
     w.meta[SIZE] = drop_first(w.heap, w.meta[SIZE])
     step(w, time, code)
@@ -243,7 +243,7 @@ def deliver(w: Wires, m: Pending) -> Number:
     return True
 
 
-def lacking(w: Wires, m: Pending) -> Number:
+def lacking(w: RelayArrays, m: Pending) -> Number:
     """Return which array needs room before the next event, or FINISHED if none does."""
     if w.meta[SIZE] + w.const[RESERVE] + 2 * w.meta[SLOTS] > len(w.heap):
         return GROW

@@ -12,6 +12,7 @@ import numpy as np
 import numpy.typing as npt
 
 from raclette.compiler.arrays.compiled import Number, compiled
+from raclette.sim.fast.block_relay import ROW, RelayArrays, announce, hold
 from raclette.sim.fast.pending import (
     FINISHED,
     FIRST_END,
@@ -34,8 +35,7 @@ from raclette.sim.fast.pending import (
     stop_search,
     take_timer,
 )
-from raclette.sim.fast.wire import ROW, Wires, announce, hold
-from raclette.sim.wiring import KEPT, NEVER, NODE_BITS
+from raclette.sim.relay_network import KEPT, NEVER, NODE_BITS
 
 Ints = npt.NDArray[Any]
 
@@ -103,7 +103,7 @@ def make_engines(seed: int, nodes: int, blocks: int) -> Engines:
     return made
 
 
-def _carry_out(w: Wires, m: Engines, time: Number, node: Number, effects: Number) -> None:
+def _carry_out(w: RelayArrays, m: Engines, time: Number, node: Number, effects: Number) -> None:
     for place in range(m.spans[effects, 0], m.spans[effects, 1]):
         kind = m.effects[place, 0]
         which = m.effects[place, 1]
@@ -122,7 +122,7 @@ def _carry_out(w: Wires, m: Engines, time: Number, node: Number, effects: Number
             announce(w, time, which, node)
 
 
-def _react(w: Wires, m: Engines, time: Number, node: Number, event: Number, peer: Number) -> Number:
+def _react(w: RelayArrays, m: Engines, time: Number, node: Number, event: Number, peer: Number) -> Number:
     """Log an event; carry out its memoised effects and return True if there are any."""
     meta = m.meta
     place = meta[LOGGED]
@@ -148,7 +148,7 @@ def _react(w: Wires, m: Engines, time: Number, node: Number, event: Number, peer
 
 
 @compiled
-def seal(w: Wires, m: Engines, slot: Number) -> None:
+def seal(w: RelayArrays, m: Engines, slot: Number) -> None:
     """End the first search and give its node the new block, unannounced."""
     time = m.meta[FIRST_END]
     m.meta[CLOCK] = time
@@ -157,7 +157,7 @@ def seal(w: Wires, m: Engines, slot: Number) -> None:
 
 
 @compiled
-def drive(w: Wires, m: Engines) -> Number:
+def drive(w: RelayArrays, m: Engines) -> Number:
     """Carry out any pending answer, then run until Python is needed or the run ends; return the reason."""
     nodes = m.nodes.shape[1]
     while True:

@@ -1,4 +1,4 @@
-"""The compiled kernel for blocks between engines. See `sim.wires` for what it does and why it may run ahead."""
+"""The compiled kernel for blocks between engines. See `sim.block_relay` for what it does and why it may run ahead."""
 
 from hashlib import blake2b
 
@@ -8,8 +8,7 @@ import numpy.typing as npt
 from raclette.compiler.arrays.compiled import compiled
 from raclette.primitives.errors import Misuse
 from raclette.sim.fast.arithmetic import U64, draw_ahead, tables
-from raclette.sim.fast.heap import drop_first, grown
-from raclette.sim.fast.wire import (
+from raclette.sim.fast.block_relay import (
     BATCH_ROWS,
     DONE_ROW,
     DONE_SLOT,
@@ -27,14 +26,15 @@ from raclette.sim.fast.wire import (
     SLOTS,
     TRACE_ROWS,
     TRACED,
-    Wires,
+    RelayArrays,
     announce,
     hold,
     make_wires,
     step,
 )
+from raclette.sim.fast.heap import drop_first, grown
 from raclette.sim.relay import Draws
-from raclette.sim.wiring import (
+from raclette.sim.relay_network import (
     HELD,
     KEPT,
     LOOKAHEAD_MAX_NS,
@@ -42,7 +42,7 @@ from raclette.sim.wiring import (
     SLOT_MASK,
     UNKNOWN,
     Batch,
-    Wiring,
+    RelayNetwork,
 )
 
 # Draws of a node made at once: a call from Python costs as much as a few of them.
@@ -52,7 +52,7 @@ LIMIT_REACHED, GROW, TRACE_FULL, BATCH_FULL, ROW_DONE = range(5)
 
 
 @compiled
-def advance(w: Wires) -> int:
+def advance(w: RelayArrays) -> int:
     """Run up to `meta[LIMIT]`, which deliveries lower; return the reason for stopping."""
     meta = w.meta
     while meta[SIZE] > 0 and w.heap[0, 0] < meta[LIMIT]:
@@ -73,7 +73,7 @@ def advance(w: Wires) -> int:
 class Rows:
     """Owner of a run's arrays, which it grows and recycles for `advance`."""
 
-    def __init__(self, wiring: Wiring, lookahead: int) -> None:
+    def __init__(self, wiring: RelayNetwork, lookahead: int) -> None:
         self.wires = make_wires(wiring, lookahead)
         self.wires.meta[DONE_ROW] = NO_ROW
         self._free = list(range(len(self.wires.state)))[::-1]
@@ -136,12 +136,12 @@ class Rows:
         return np.where(self.wires.state[row] >= HELD, self.wires.times[row], -1)
 
 
-class FastWires:
-    """`sim.wires.ReferenceWires`, compiled. The first one in a process loads or compiles the code."""
+class FastRelay:
+    """`sim.block_relay.ReferenceRelay`, compiled. The first one in a process loads or compiles the code."""
 
     name = "fast"
 
-    def __init__(self, wiring: Wiring, lookahead: int | None = None) -> None:
+    def __init__(self, wiring: RelayNetwork, lookahead: int | None = None) -> None:
         self.nodes = wiring.nodes
         self.lookahead = min(wiring.lookahead, LOOKAHEAD_MAX_NS, lookahead or NEVER)
         self.rows = Rows(wiring, self.lookahead)

@@ -28,6 +28,7 @@ from raclette.primitives.errors import InvariantBroken, Misuse
 from raclette.protocols.nakamoto.forkchoice import WINDOW
 from raclette.protocols.nakamoto.seal import IdealSeal
 from raclette.sim.fast import reactions as r
+from raclette.sim.fast.block_relay import RESERVE, SIZE
 from raclette.sim.fast.heap import grown
 from raclette.sim.fast.pending import (
     FINISHED,
@@ -41,12 +42,11 @@ from raclette.sim.fast.pending import (
     Fired,
     make_room,
 )
-from raclette.sim.fast.relay import FastWires
-from raclette.sim.fast.wire import RESERVE, SIZE
+from raclette.sim.fast.relay import FastRelay
 from raclette.sim.hash_rates import Rate, packed_search
 from raclette.sim.light import BlockRegistry, LightChain
 from raclette.sim.relay import Relayed, no_collection, refuse, search_work
-from raclette.sim.wiring import NODE_MASK
+from raclette.sim.relay_network import NODE_MASK
 
 _EVENT_MASK = (1 << r.EVENT_BITS) - 1
 # Events after which an engine is worth a copy. A copy takes as long as twenty events, and one more for each block of
@@ -75,7 +75,7 @@ class SharedRelay(Relayed):
 
     def __init__(
         self,
-        wires: FastWires,
+        wires: FastRelay,
         register: BlockRegistry,
         seal: IdealSeal,
         *,

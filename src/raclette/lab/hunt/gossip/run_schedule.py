@@ -1,4 +1,4 @@
-"""Execution of a gossip schedule: every honest machine must get every item in bounded time, without sync or outbox."""
+"""Execution of a gossip schedule: every honest machine must get every item in bounded time, without sync."""
 
 from collections import Counter
 from collections.abc import Callable, Mapping

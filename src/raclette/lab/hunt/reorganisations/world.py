@@ -13,7 +13,7 @@ from raclette.chain.limits import ChainLimits
 from raclette.chain.mempool import MempoolLimits
 from raclette.chain.presets import SAMPLE_BALANCE, sample_key
 from raclette.chain.transaction import sign_transfer
-from raclette.chain.trie_nodes import root_of_state
+from raclette.chain.trie.bulk import root_of_state
 from raclette.chain.validator_registry import ROLL_ADDRESS, with_nodes
 from raclette.engine.contract import Engine
 from raclette.engine.effects import Adopt, Certify, Effect, Finalize

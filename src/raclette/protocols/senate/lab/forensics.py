@@ -17,7 +17,7 @@ from typing import Any
 
 from raclette.chain.genesis import Genesis, make_genesis_block
 from raclette.chain.header import Header
-from raclette.chain.trie_nodes import root_of_state
+from raclette.chain.trie.bulk import root_of_state
 from raclette.ledgers import ledger_of
 from raclette.node.wire import ConsensusMessage
 from raclette.primitives.errors import InvalidCertificate

@@ -1,0 +1,249 @@
+"""Nodes of a Merkle-Patricia trie and their encoding.
+
+Source: Ethereum Yellow Paper, appendices C (hex-prefix) and D (trie). As in geth, a path has one byte per nibble and
+ends with the terminator 16. Keys are then prefix-free, and a branch's value is its child 16, a leaf with an empty path.
+
+A node's `ref` is the RLP item that represents it in its parent: its encoding if shorter than 32 bytes, else its hash.
+An unloaded child is None; nodes are immutable except for loading children.
+
+A branch is kept encoded, because one string is copied and hashed much faster than seventeen. Small subtrees are also
+packed into one string: see `subtrees`.
+"""
+
+from binascii import hexlify, unhexlify
+from collections.abc import Iterable
+from typing import TypeAlias
+
+from raclette.primitives.errors import DecodeError
+from raclette.primitives.hashing import keccak256
+from raclette.primitives.rlp import encode_bytes, header_at, list_prefix
+
+TERMINATOR = 16
+WIDTH = 17
+# RLP of the empty string: an absent child.
+EMPTY_REF = b"\x80"
+# A shorter encoding is embedded in its parent instead of its hash.
+EMBED_BELOW = 32
+
+_TO_HEX = bytes(b"0123456789abcdef"[i] if i < 16 else 0 for i in range(256))
+_FROM_HEX = bytes(b"0123456789abcdef".find(bytes((i,))) & 0xFF for i in range(256))
+_NO_REFS = [EMPTY_REF] * WIDTH
+
+
+def path_of(key: bytes) -> bytes:
+    """Return the nibbles of `key`, one per byte, followed by the terminator."""
+    return hexlify(key).translate(_FROM_HEX) + b"\x10"
+
+
+def key_of(path: bytes) -> bytes:
+    """Return the key of a full path (terminator included)."""
+    return unhexlify(path[:-1].translate(_TO_HEX))
+
+
+def encode_path(path: bytes) -> bytes:
+    """Hex-prefix encode a path; a leaf's path ends with the terminator. Yellow Paper, appendix C."""
+    if path and path[-1] == TERMINATOR:
+        nibbles = path[:-1].translate(_TO_HEX)
+        return unhexlify((b"20" if len(nibbles) % 2 == 0 else b"3") + nibbles)
+    nibbles = path.translate(_TO_HEX)
+    return unhexlify((b"00" if len(nibbles) % 2 == 0 else b"1") + nibbles)
+
+
+def decode_path(data: bytes) -> bytes:
+    """Decode a hex-prefix encoded path. Raises DecodeError."""
+    if not data or data[0] >= 0x40:
+        raise DecodeError("trie-path", data[:1].hex() or "empty")
+    nibbles = data.hex().encode().translate(_FROM_HEX)
+    if not data[0] & 0x10 and data[0] & 0x0F:
+        raise DecodeError("trie-path", "padding is not zero")
+    nibbles = nibbles[1:] if data[0] & 0x10 else nibbles[2:]
+    return nibbles + b"\x10" if data[0] & 0x20 else nibbles
+
+
+def ref_of(encoded: bytes) -> bytes:
+    """Return the reference by which a parent holds the encoded node."""
+    return b"\xa0" + keccak256(encoded) if len(encoded) >= EMBED_BELOW else encoded
+
+
+def encode_leaf(path: bytes, value: bytes) -> bytes:
+    """Return the RLP of [hex-prefixed path, value]."""
+    payload = encode_bytes(encode_path(path)) + encode_bytes(value)
+    return list_prefix(len(payload)) + payload
+
+
+def encode_branch(refs: Iterable[bytes]) -> bytes:
+    """Return the RLP of the 17 refs."""
+    payload = b"".join(refs)
+    return list_prefix(len(payload)) + payload
+
+
+def refs_in(branch: bytes) -> list[bytes]:
+    """Split an RLP list, such as a branch, into its encoded items. Raises DecodeError."""
+    is_list, position, end = header_at(branch, 0, len(branch))
+    if not is_list or end != len(branch):
+        raise DecodeError("trie-node", "not one list")
+    refs: list[bytes] = []
+    while position < end:
+        stop = after(branch, position)
+        refs.append(branch[position:stop])
+        if stop > end or len(refs) > WIDTH:
+            raise DecodeError("trie-node", f"cut, or more than {WIDTH} items")
+        position = stop
+    return refs
+
+
+def after(branch: bytes, position: int) -> int:
+    """Return the end of the RLP item at `position`, which may exceed the data. Raises DecodeError."""
+    prefix = branch[position]
+    if prefix == 0xA0:
+        return position + 33
+    return position + 1 if prefix == 0x80 else header_at(branch, position, len(branch))[2]
+
+
+class Leaf:
+    """The rest of a key (terminator included) and its value, never empty."""
+
+    __slots__ = ("path", "value")
+
+    def __init__(self, path: bytes, value: bytes) -> None:
+        self.path = path
+        self.value = value
+
+    @property
+    def ref(self) -> bytes:
+        """The node's reference in its parent."""
+        return ref_of(encode_leaf(self.path, self.value)) if self.path else encode_bytes(self.value)
+
+    def encode(self) -> bytes:
+        """Return the RLP of [hex-prefixed path, value]."""
+        return encode_leaf(self.path, self.value)
+
+
+class Extension:
+    """A path that several keys share, and the branch where they part."""
+
+    __slots__ = ("child", "child_ref", "path")
+
+    def __init__(self, path: bytes, child: "Kept | None", child_ref: bytes) -> None:
+        self.path = path
+        self.child = child
+        self.child_ref = child_ref
+
+    @property
+    def ref(self) -> bytes:
+        """The node's reference in its parent."""
+        return ref_of(self.encode())
+
+    def encode(self) -> bytes:
+        """Return the RLP of [hex-prefixed path, ref of the branch]."""
+        payload = encode_bytes(encode_path(self.path)) + self.child_ref
+        return list_prefix(len(payload)) + payload
+
+
+class Branch:
+    """Sixteen children and the value of the key that ends here (child 16). `encoded` is the RLP of their refs."""
+
+    __slots__ = ("encoded", "kids")
+
+    def __init__(self, encoded: bytes, kids: "list[Kept | None]") -> None:
+        self.encoded = encoded
+        self.kids = kids
+
+    @property
+    def ref(self) -> bytes:
+        """The node's reference in its parent."""
+        return ref_of(self.encoded)
+
+    @property
+    def refs(self) -> list[bytes]:
+        """The children's references, by nibble."""
+        return refs_in(self.encoded)
+
+    def encode(self) -> bytes:
+        """Return the stored RLP."""
+        return self.encoded
+
+
+Node: TypeAlias = Leaf | Extension | Branch
+# A child in memory: a node object, or a packed subtree (see `subtrees`).
+Kept: TypeAlias = Node | bytes
+
+
+def decode_node(data: bytes) -> Node:
+    """Decode a node, leaving its children unloaded. Raises DecodeError."""
+    refs = refs_in(data)
+    if len(refs) == WIDTH:
+        return _decode_branch(data, refs)
+    if len(refs) != 2:
+        raise DecodeError("trie-node", f"{len(refs)} items")
+    path = decode_path(_string(refs[0]))
+    if path and path[-1] == TERMINATOR:
+        value = _string(refs[1])
+        if not value:
+            raise DecodeError("trie-node", "a leaf without value")
+        return Leaf(path, value)
+    if not path:
+        raise DecodeError("trie-node", "an extension by nothing")
+    _check_child(refs[1])
+    if refs[1] == EMPTY_REF:
+        raise DecodeError("trie-node", "an extension to nothing")
+    return Extension(path, None, refs[1])
+
+
+def _decode_branch(data: bytes, refs: list[bytes]) -> Branch:
+    for kid_ref in refs[:TERMINATOR]:
+        if len(kid_ref) != 33 or kid_ref[0] != 0xA0:
+            _check_child(kid_ref)
+    kids: list[Kept | None] = [None] * WIDTH
+    if refs[TERMINATOR] != EMPTY_REF:
+        kids[TERMINATOR] = Leaf(b"", _string(refs[TERMINATOR]))
+    return Branch(data, kids)
+
+
+def _check_child(ref: bytes) -> None:
+    if ref == EMPTY_REF or (len(ref) == 33 and ref[0] == 0xA0):
+        return
+    if ref[0] < 0xC0 or len(ref) >= EMBED_BELOW:
+        raise DecodeError("trie-node", "a child that is neither hash nor short node")
+
+
+def _string(item: bytes) -> bytes:
+    is_list, start, end = header_at(item, 0, len(item))
+    if is_list:
+        raise DecodeError("trie-node", "expected a string, got a list")
+    return item[start:end]
+
+
+def is_hashed(node: Node) -> bool:
+    """Return whether the parent refers to the node by hash instead of embedding it."""
+    return len(node.encode()) >= EMBED_BELOW and not (isinstance(node, Leaf) and not node.path)
+
+
+def new_branch() -> tuple[list[bytes], list[Kept | None]]:
+    """Return empty lists of refs and children for a new Branch."""
+    return _NO_REFS.copy(), [None] * WIDTH
+
+
+__all__ = [
+    "EMBED_BELOW",
+    "EMPTY_REF",
+    "TERMINATOR",
+    "WIDTH",
+    "Branch",
+    "Extension",
+    "Kept",
+    "Leaf",
+    "Node",
+    "after",
+    "decode_node",
+    "decode_path",
+    "encode_branch",
+    "encode_leaf",
+    "encode_path",
+    "is_hashed",
+    "key_of",
+    "new_branch",
+    "path_of",
+    "ref_of",
+    "refs_in",
+]

@@ -1,0 +1,325 @@
+"""Persistent (immutable) Merkle-Patricia trie whose versions share unchanged nodes.
+
+Source: Ethereum Yellow Paper, appendix D. `update` applies a block's sorted changes in one pass, so a shared branch is
+encoded and hashed once per block, not once per key. Nodes are loaded lazily from `source` and checked against the hash
+in their parent. Small subtrees are packed into byte strings (`subtrees`) and unpacked when their shape changes.
+
+Keys may have any length; the state trie uses keccak256 of the ledger's keys ("secure" trie).
+"""
+
+from collections.abc import Mapping
+from typing import Protocol, TypeAlias
+
+from raclette.chain.header import EMPTY_ROOT
+from raclette.chain.trie import subtrees as subtrees
+from raclette.chain.trie.nodes import (
+    EMPTY_REF,
+    TERMINATOR,
+    Branch,
+    Extension,
+    Kept,
+    Leaf,
+    Node,
+    decode_node,
+    encode_branch,
+    is_hashed,
+    new_branch,
+    path_of,
+    refs_in,
+)
+from raclette.chain.trie.subtrees import folded, ref_to, unfolded
+from raclette.primitives.errors import InvariantBroken
+from raclette.primitives.hashing import keccak256
+
+# (path with terminator, value; None removes), sorted by path.
+Change: TypeAlias = tuple[bytes, bytes | None]
+
+
+class NodeSource(Protocol):
+    """The storage from which a trie loads its nodes."""
+
+    def load(self, path: bytes, ref: bytes) -> Kept:
+        """Load the node at `path` (nibbles from the root) with the hash in `ref`. Raises StoreDamaged."""
+
+
+class NoSource:
+    """The source of a trie that is entirely in memory."""
+
+    def load(self, path: bytes, ref: bytes) -> Kept:
+        raise InvariantBroken(f"trie node {path.hex()} is neither in memory nor in a store")
+
+
+class Trie:
+    """One version of a trie. `root` is None for the empty trie."""
+
+    __slots__ = ("root", "source")
+
+    def __init__(self, root: Kept | None = None, source: NodeSource | None = None) -> None:
+        self.root = root
+        self.source: NodeSource = NoSource() if source is None else source
+
+    @property
+    def root_hash(self) -> bytes:
+        """keccak256 of the root node, or of the empty string's RLP."""
+        if self.root is None:
+            return EMPTY_ROOT
+        ref = ref_to(self.root)
+        return ref[1:] if len(ref) == 33 else keccak256(ref)
+
+    def get(self, key: bytes) -> bytes | None:
+        """Return the value of `key`, or None."""
+        return self.get_path(path_of(key))
+
+    def get_path(self, path: bytes) -> bytes | None:
+        """Return the value at a nibble path, or None."""
+        nodes, depth = self._walk(path)
+        last = nodes[-1] if nodes else None
+        return last.value if isinstance(last, Leaf) and path[depth:] == last.path else None
+
+    def prove(self, key: bytes) -> list[bytes]:
+        """Return the encoded nodes from the root towards `key`, in eth_getProof's order; also proves absence.
+
+        Embedded nodes are not listed separately. The proof of an empty trie is empty.
+        """
+        nodes, _ = self._walk(path_of(key))
+        return [node.encode() for index, node in enumerate(nodes) if index == 0 or is_hashed(node)]
+
+    def update(self, changes: Mapping[bytes, bytes | None]) -> "Trie":
+        """Return a new version with the changes applied. An empty value or None removes the key."""
+        return self.update_paths([(path_of(key), value or None) for key, value in changes.items()])
+
+    def update_paths(self, changes: list[Change]) -> "Trie":
+        """Return a new version from (path, value) pairs with distinct paths. Sorts `changes` in place."""
+        if not changes:
+            return self
+        changes.sort()
+        return Trie(_update(self.root, changes, 0, len(changes), 0, self.source), self.source)
+
+    def _walk(self, path: bytes) -> tuple[list[Node], int]:
+        """Return the nodes along `path` and the number of nibbles that they cover."""
+        nodes: list[Node] = []
+        kept, depth = self.root, 0
+        while kept is not None:
+            node = unfolded(kept)
+            nodes.append(node)
+            if isinstance(node, Leaf):
+                break
+            if isinstance(node, Extension):
+                if not path.startswith(node.path, depth):
+                    break
+                depth += len(node.path)
+                kept = child_of(node, path[:depth], self.source)
+            else:
+                slot = path[depth]
+                depth += 1
+                kept = kid_of(node, slot, path[:depth], self.source)
+        return nodes, depth
+
+
+def kid_of(branch: Branch, slot: int, path: bytes, source: NodeSource) -> Kept | None:
+    """Return a branch's child, loading it if needed. `path` is the child's path."""
+    kid = branch.kids[slot]
+    if kid is None:
+        ref = subtrees.work.ref_at(branch.encoded, path[-1:])
+        if ref != EMPTY_REF:
+            kid = branch.kids[slot] = _load(path, ref, source)
+    return kid
+
+
+def child_of(extension: Extension, path: bytes, source: NodeSource) -> Kept:
+    """Return an extension's child, loading it if needed. `path` is the child's path."""
+    if extension.child is None:
+        extension.child = _load(path, extension.child_ref, source)
+    return extension.child
+
+
+def _load(path: bytes, ref: bytes, source: NodeSource) -> Kept:
+    return folded(decode_node(ref)) if ref[0] >= 0xC0 else source.load(path, ref)
+
+
+def build(items: list[tuple[bytes, bytes]], low: int, high: int, depth: int) -> Kept:
+    """Build the subtree of items[low:high]: at least one, sorted, distinct, sharing `depth` nibbles."""
+    first = items[low][0]
+    if high - low == 1:
+        return folded(Leaf(first[depth:], items[low][1]))
+    last = items[high - 1][0]
+    split = depth
+    while first[split] == last[split]:
+        split += 1
+    refs, kids = new_branch()
+    while low < high:
+        slot = items[low][0][split]
+        end = low + 1
+        while end < high and items[end][0][split] == slot:
+            end += 1
+        kid = build(items, low, end, split + 1)
+        refs[slot] = ref_to(kid)
+        kids[slot] = kid
+        low = end
+    return _prepend(first[depth:split], folded(Branch(encode_branch(refs), kids)))
+
+
+def _update(
+    node: Kept | None, changes: list[Change], low: int, high: int, depth: int, source: NodeSource
+) -> Kept | None:
+    """Return the subtree `node` after changes[low:high], which share `depth` nibbles."""
+    if isinstance(node, bytes):
+        return _update_subtree(node, changes, low, high, depth, source)
+    if isinstance(node, Branch):
+        return _update_branch(node, changes, low, high, depth, source)
+    if isinstance(node, Extension):
+        return _update_extension(node, changes, low, high, depth, source)
+    if node is not None:
+        return _update_leaf(node, changes, low, high, depth)
+    items = [(path, value) for path, value in changes[low:high] if value is not None]
+    return build(items, 0, len(items), depth) if items else None
+
+
+def _update_subtree(
+    subtree: bytes, changes: list[Change], low: int, high: int, depth: int, source: NodeSource
+) -> Kept | None:
+    new, put_value = subtree, subtrees.work.put_value
+    more = b"\x01" if high - low > 1 else b"\x00"
+    for place in range(low, high):
+        path, value = changes[place]
+        new = put_value(new, path[depth:], value, more) if value else b""
+        if not new:
+            node = unfolded(subtree)
+            other = _update(node, changes, low, high, depth, source)
+            if other is node:
+                return subtree
+            return other if other is None or isinstance(other, bytes) else folded(other)
+    if high - low > 1:
+        new = subtrees.work.settle(new)
+    return subtree if new == subtree else new
+
+
+def _update_branch(
+    branch: Branch, changes: list[Change], low: int, high: int, depth: int, source: NodeSource
+) -> Kept | None:
+    encoded, kids = branch.encoded, branch.kids.copy()
+    put_ref, path = subtrees.work.put_ref, b""
+    # Whether a child was removed, and whether a child's representation changed: only then can the branch be packed.
+    vanished = differs = False
+    while low < high:
+        path = changes[low][0]
+        slot = path[depth]
+        end = low + 1
+        while end < high and changes[end][0][depth] == slot:
+            end += 1
+        kid = kids[slot]
+        if kid is None:
+            differs = True
+            kid = kids[slot] = kid_of(branch, slot, path[: depth + 1], source)
+        if type(kid) is bytes:
+            new = _update_subtree(kid, changes, low, end, depth + 1, source)
+        else:
+            new = _update(kid, changes, low, end, depth + 1, source)
+        if new is not kid:
+            kids[slot] = new
+            vanished = vanished or new is None
+            differs = differs or type(new) is not type(kid)
+            encoded = put_ref(encoded, path[depth : depth + 1], EMPTY_REF if new is None else ref_to(new))
+        low = end
+    if encoded is branch.encoded:
+        return branch
+    if vanished and (refs := refs_in(encoded)).count(EMPTY_REF) >= TERMINATOR:
+        return _collapse(refs, kids, path[:depth], source)
+    return folded(Branch(encoded, kids)) if differs else Branch(encoded, kids)
+
+
+def _collapse(refs: list[bytes], kids: list[Kept | None], prefix: bytes, source: NodeSource) -> Kept | None:
+    """Replace a branch that has at most one child by that child."""
+    for slot, ref in enumerate(refs):
+        if ref != EMPTY_REF:
+            step = bytes((slot,))
+            kid = kids[slot]
+            return _prepend(step, _load(prefix + step, ref, source) if kid is None else kid)
+    return None
+
+
+def _prepend(path: bytes, kept: Kept) -> Kept:
+    """Return `kept` with `path` prepended to its own path."""
+    if not path:
+        return kept
+    node = unfolded(kept)
+    if isinstance(node, Leaf):
+        return folded(Leaf(path + node.path, node.value))
+    if isinstance(node, Extension):
+        return folded(Extension(path + node.path, node.child, node.child_ref))
+    return folded(Extension(path, kept, ref_to(kept)))
+
+
+def _update_leaf(leaf: Leaf, changes: list[Change], low: int, high: int, depth: int) -> Kept | None:
+    path, value = changes[low]
+    rest = leaf.path
+    if high - low == 1 and path[depth:] == rest:
+        if value is None:
+            return None
+        return leaf if value == leaf.value else folded(Leaf(rest, value))
+    items: list[tuple[bytes, bytes]] = []
+    whole = path[:depth] + rest
+    kept: tuple[bytes, bytes] | None = (whole, leaf.value)
+    for path, value in changes[low:high]:
+        if kept is not None and path >= whole:
+            if path != whole:
+                items.append(kept)
+            kept = None
+        if value is not None:
+            items.append((path, value))
+    if kept is not None:
+        items.append(kept)
+    if len(items) == 1 and items[0][0] == whole and items[0][1] == leaf.value:
+        return leaf
+    return build(items, 0, len(items), depth) if items else None
+
+
+def _update_extension(
+    extension: Extension, changes: list[Change], low: int, high: int, depth: int, source: NodeSource
+) -> Kept | None:
+    path = extension.path
+    first, last = changes[low][0], changes[high - 1][0]
+    # Sorted: what the first and the last share with our path, all between share as well.
+    common = min(_common(path, first, depth), _common(path, last, depth))
+    if common == len(path):
+        below = depth + common
+        child = child_of(extension, first[:below], source)
+        new = _update(child, changes, low, high, below, source)
+        if new is child:
+            return extension
+        return None if new is None else _prepend(path, new)
+    # Removing what is not there must not split the path.
+    kept = [change for change in changes[low:high] if change[1] is not None or change[0].startswith(path, depth)]
+    if len(kept) < high - low:
+        return _update_extension(extension, kept, 0, len(kept), depth, source) if kept else extension
+    # Part of the path is no longer shared: make it a branch with one child, and let the branch's rules do the rest.
+    refs, kids = new_branch()
+    if common + 1 < len(path):
+        shorter = Extension(path[common + 1 :], extension.child, extension.child_ref)
+        refs[path[common]], kids[path[common]] = shorter.ref, folded(shorter)
+    else:
+        refs[path[common]], kids[path[common]] = extension.child_ref, extension.child
+    new = _update_branch(Branch(encode_branch(refs), kids), changes, low, high, depth + common, source)
+    return None if new is None else _prepend(path[:common], new)
+
+
+def _common(path: bytes, other: bytes, depth: int) -> int:
+    """Count the leading nibbles of `path` that match `other` from `depth` on."""
+    for index, nibble in enumerate(path):
+        if other[depth + index] != nibble:
+            return index
+    return len(path)
+
+
+def root_of_mapping(mapping: Mapping[bytes, bytes], *, secure: bool = True) -> bytes:
+    """Return the root hash of a trie of these pairs. `secure` hashes the keys, as the state trie does."""
+    return trie_of_mapping(mapping, secure=secure).root_hash
+
+
+def trie_of_mapping(mapping: Mapping[bytes, bytes], *, secure: bool = True) -> Trie:
+    """Build an in-memory trie of these pairs, without empty values."""
+    items = sorted((path_of(keccak256(key) if secure else key), value) for key, value in mapping.items() if value)
+    return Trie(build(items, 0, len(items), 0) if items else None)
+
+
+__all__ = ["NoSource", "NodeSource", "Trie", "build", "child_of", "kid_of", "root_of_mapping", "trie_of_mapping"]

@@ -1,0 +1,213 @@
+"""Small trie subtrees packed into one byte string: the encoded nodes in pre-order.
+
+A block changes a few values in a thousand places. Copying a packed subtree costs less than one cache miss on a node
+object, and compiled code updates it in one call (`compiled_functions`). `work` holds the active implementation. The
+Python fallback here unpacks every subtree except a single leaf, and packs only leaves.
+"""
+
+from collections.abc import Callable
+from typing import NamedTuple
+
+from raclette.chain.trie.nodes import (
+    EMPTY_REF,
+    TERMINATOR,
+    WIDTH,
+    Branch,
+    Extension,
+    Kept,
+    Leaf,
+    Node,
+    after,
+    decode_node,
+    encode_leaf,
+    encode_path,
+    ref_of,
+    refs_in,
+)
+from raclette.primitives.rlp import encode_bytes, header_at, list_prefix
+
+LEAF, EXTENSION, BRANCH = (bytes((kind,)) for kind in range(3))
+STEPS = [bytes((slot,)) for slot in range(WIDTH)]
+# Subtrees of machine code: a branch and up to fifteen accounts. Larger ones are quicker, by a fifth at four times the
+# size, but each version of the trie has its own copy of those that it has changed.
+SUBTREE_BYTES_MAX = 2_048
+
+
+def first_of(subtree: bytes) -> bytes:
+    """Return the encoding of the top node."""
+    return subtree[: after(subtree, 0)]
+
+
+def kind_of(subtree: bytes) -> bytes:
+    """Return the kind of the top node: LEAF, EXTENSION or BRANCH. Raises DecodeError."""
+    items = refs_in(first_of(subtree))
+    if len(items) == WIDTH:
+        return BRANCH
+    path = items[0]
+    return LEAF if path[header_at(path, 0, len(path))[1]] & 0x20 else EXTENSION
+
+
+def ref_of_subtree(subtree: bytes) -> bytes:
+    """Return the subtree's reference in its parent."""
+    return ref_of(first_of(subtree))
+
+
+def kid_at(subtree: bytes, step: bytes) -> bytes:
+    """Return the subtree at nibble `step` (one byte), or empty bytes."""
+    refs = refs_in(first_of(subtree))
+    if refs[step[0]] == EMPTY_REF:
+        return b""
+    start = after(subtree, 0)
+    for ref in refs[: step[0]]:
+        if ref != EMPTY_REF:
+            start = _end(subtree, start)
+    return subtree[start : _end(subtree, start)]
+
+
+def _end(subtree: bytes, start: int) -> int:
+    """Return the end of the subtree that begins at `start`."""
+    stop = after(subtree, start)
+    node = decode_node(subtree[start:stop])
+    below = node.refs if isinstance(node, Branch) else [node.child_ref] if isinstance(node, Extension) else []
+    for ref in below:
+        if ref != EMPTY_REF:
+            stop = _end(subtree, stop)
+    return stop
+
+
+def put_value(subtree: bytes, path: bytes, value: bytes, more: bytes) -> bytes:
+    """Return the subtree with the value at `path` replaced, or empty bytes if it must be unpacked.
+
+    If `more` (one byte) is 1, the hashes along the path may be deferred to `settle`.
+    """
+    head = encode_bytes(encode_path(path))
+    if not subtree.startswith(head, 1 if subtree[0] < 0xF8 else subtree[0] - 0xF6):
+        return b""  # a leaf with another path, or a branch, which starts with a child's hash or an empty child
+    payload = head + encode_bytes(value)
+    return list_prefix(len(payload)) + payload
+
+
+def settle(subtree: bytes) -> bytes:
+    """Return the subtree with all hashes that `put_value` deferred."""
+    return subtree
+
+
+def differing(old: bytes, new: bytes) -> bytes:
+    """Return the nibbles at which two top branches differ; empty if either top node is not a branch."""
+    before, after = refs_in(first_of(old)), refs_in(first_of(new))
+    if len(before) != WIDTH or len(after) != WIDTH:
+        return b""
+    return bytes(slot for slot in range(TERMINATOR) if before[slot] != after[slot])
+
+
+def renewed(old: bytes, new: bytes) -> bytes:
+    """Return no records, so that the caller compares node by node. See `subtree_kernel.renewed`."""
+    return b""
+
+
+def ref_at(branch: bytes, step: bytes) -> bytes:
+    """Return the ref of a branch's child at nibble `step`."""
+    _, start, stop = _place(branch, step)
+    return branch[start:stop]
+
+
+def put_ref(branch: bytes, step: bytes, ref: bytes) -> bytes:
+    """Return the branch with the ref at nibble `step` replaced."""
+    first, start, stop = _place(branch, step)
+    return list_prefix(len(branch) - first + start - stop + len(ref)) + branch[first:start] + ref + branch[stop:]
+
+
+def _place(branch: bytes, step: bytes) -> tuple[int, int, int]:
+    """Return the offset of the first ref, and the start and end of the ref at `step`."""
+    first = position = 1 if branch[0] < 0xF8 else branch[0] - 0xF6
+    for _ in range(step[0]):
+        position = after(branch, position)
+    return first, position, after(branch, position)
+
+
+class SubtreeOperations(NamedTuple):
+    """An implementation of the subtree operations. `most` is the maximum of packed bytes below a node."""
+
+    most: int = 0
+    first_of: Callable[[bytes], bytes] = first_of
+    kind_of: Callable[[bytes], bytes] = kind_of
+    ref_of: Callable[[bytes], bytes] = ref_of_subtree
+    encode_leaf: Callable[[bytes, bytes], bytes] = encode_leaf
+    kid_at: Callable[[bytes, bytes], bytes] = kid_at
+    put_value: Callable[[bytes, bytes, bytes, bytes], bytes] = put_value
+    settle: Callable[[bytes], bytes] = settle
+    differing: Callable[[bytes, bytes], bytes] = differing
+    renewed: Callable[[bytes, bytes], bytes] = renewed
+    ref_at: Callable[[bytes, bytes], bytes] = ref_at
+    put_ref: Callable[[bytes, bytes, bytes], bytes] = put_ref
+
+
+work = SubtreeOperations()
+
+
+def work_by(other: SubtreeOperations) -> None:
+    """Install an equivalent, faster implementation for this process."""
+    global work
+    work = other
+
+
+def ref_to(kept: Kept) -> bytes:
+    """Return the reference of a node or packed subtree in its parent."""
+    if isinstance(kept, Leaf):
+        return kept.ref
+    return work.ref_of(kept if isinstance(kept, bytes) else kept.encode())
+
+
+def loaded(data: bytes) -> Kept:
+    """Decode a stored node whose hash has been verified, leaving its children unloaded. Raises DecodeError."""
+    kind = work.kind_of(data)
+    if kind == LEAF:
+        return data
+    if kind == BRANCH and work.ref_at(data, STEPS[TERMINATOR]) == EMPTY_REF:
+        return Branch(data, [None] * WIDTH)
+    return decode_node(data)
+
+
+def unfolded(kept: Kept) -> Node:
+    """Unpack the top node of a subtree; its children stay packed."""
+    if not isinstance(kept, bytes):
+        return kept
+    first = work.first_of(kept)
+    node = decode_node(first)
+    if isinstance(node, Extension):
+        node.child = kept[len(first) :]
+    elif isinstance(node, Branch):
+        node.kids = [work.kid_at(kept, step) or None for step in STEPS]
+    return node
+
+
+def _size_max(children: int) -> int:
+    """Return the largest size of a branch with so many children: 33 bytes each, 1 per empty slot, 3 of prefix."""
+    return 33 * children + WIDTH - children + 3
+
+
+def folded(node: Node) -> Kept:
+    """Pack the node's subtree if it is small and fully loaded; otherwise return the node."""
+    if isinstance(node, Leaf):
+        return work.encode_leaf(node.path, node.value) if node.path else node
+    if isinstance(node, Branch) and len(node.encoded) > _size_max(WIDTH - node.kids.count(None)):
+        return node  # some have never been loaded
+    room = work.most
+    subtrees: list[bytes] = []
+    for kid in [node.child] if isinstance(node, Extension) else node.kids:
+        if kid is not None:
+            if not isinstance(kid, bytes) or len(kid) > room:
+                return node
+            room -= len(kid)
+            subtrees.append(kid)
+    encoded = node.encode()
+    if isinstance(node, Extension):
+        children = 1
+    elif 32 * len(subtrees) + 20 < len(encoded):
+        return node  # more hashes than subtrees: not all is loaded
+    else:
+        children = WIDTH - node.refs.count(EMPTY_REF)
+    return b"".join([encoded, *subtrees]) if len(subtrees) == children else node
+
+
+__all__ = ["SUBTREE_BYTES_MAX", "SubtreeOperations", "folded", "ref_to", "unfolded", "work_by"]

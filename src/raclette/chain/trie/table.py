@@ -1,0 +1,262 @@
+"""On-disk storage of the base state's trie: encoded nodes by path, in exactly one version.
+
+A node's key is its path from the root, one nibble per byte. Writing a version overwrites changed nodes and deletes
+removed ones, so no garbage collection is needed. The unloaded nodes of a later in-memory version are all in the base at
+the same path; each is checked against its hash when loaded.
+"""
+
+from collections.abc import Iterator
+
+from raclette.chain.trie import subtrees as subtrees
+from raclette.chain.trie.nodes import (
+    EMPTY_REF,
+    TERMINATOR,
+    Branch,
+    Extension,
+    Kept,
+    Node,
+    decode_node,
+    is_hashed,
+)
+from raclette.chain.trie.persistent import NodeSource, Trie
+from raclette.chain.trie.state_trie import StateTrie
+from raclette.chain.trie.subtrees import loaded, ref_to, unfolded
+from raclette.primitives.errors import DecodeError, StoreDamaged
+from raclette.primitives.hashing import keccak256
+from raclette.store.contract import Batch, Reader, Table
+
+# Nodes of the base kept loaded, at about 300 bytes each; beyond it the lower levels are dropped and load again on use.
+LOADED_NODES_MAX = 300_000
+# Levels that stay: 16^3 branches at most.
+LEVELS_KEPT = 3
+
+
+# Account tries of the base kept open.
+STORAGES_OPEN_MAX = 1_024
+
+
+class _Below:
+    """The part of the table that belongs to one account's trie."""
+
+    def __init__(self, table: "TrieTable", path: bytes) -> None:
+        self._table = table
+        self._path = path
+
+    def load(self, path: bytes, ref: bytes) -> Kept:
+        return self._table.load(self._path + path, ref)
+
+
+class TrieTable:
+    """The reader and writer of the stored trie."""
+
+    def __init__(self, reader: Reader) -> None:
+        self._reader = reader
+        self._storages: dict[bytes, Trie] = {}
+        # Nodes loaded or written since the last `trim`: an upper bound of what the base trie holds in memory.
+        self.resident = 0
+
+    def load(self, path: bytes, ref: bytes) -> Kept:
+        """Load the node at `path` and verify it against `ref`. Raises StoreDamaged."""
+        data = self._reader.get(Table.TRIE, path)
+        if data is None:
+            raise StoreDamaged(f"table trie, key {path.hex() or 'root'}: missing")
+        if keccak256(data) != ref[1:]:
+            raise StoreDamaged(f"table trie, key {path.hex() or 'root'}: does not hash to {ref[1:].hex()}")
+        self.resident += 1
+        try:
+            return loaded(data)
+        except DecodeError as error:
+            raise StoreDamaged(f"table trie, key {path.hex() or 'root'}: {error}") from error
+
+    def open(self, root_hash: bytes, empty_root: bytes) -> StateTrie:
+        """Open the base trie, whose root must be `root_hash`. Raises StoreDamaged."""
+        if root_hash == empty_root:
+            return StateTrie(None, self)
+        return StateTrie(self.load(b"", b"\xa0" + root_hash), self)
+
+    def storage(self, path: bytes, root: bytes) -> Trie:
+        """Open the storage trie of the account at `path`, whose root must be `root`. Raises StoreDamaged."""
+        known = self._storages.get(path)
+        if known is None or known.root_hash != root:
+            source = _Below(self, path)
+            known = Trie(source.load(b"", b"\xa0" + root), source)
+            self._keep(path, known)
+        return known
+
+    def _keep(self, path: bytes, storage: Trie) -> None:
+        if len(self._storages) >= STORAGES_OPEN_MAX:
+            self._storages.clear()
+        self._storages[path] = storage
+
+    def write(self, batch: Batch, old: StateTrie, new: StateTrie) -> None:
+        """Add to `batch` what turns the stored `old` into `new`."""
+        found = difference(old, new)
+        for owner, storage in new.storages.items():
+            found += [(owner + path, encoded) for path, encoded in difference(old.storage(owner), storage)]
+        for path, encoded in found:
+            if encoded is None:
+                batch.delete(Table.TRIE, path)
+            else:
+                batch.put(Table.TRIE, path, encoded)
+                self.resident += 1
+        for owner, storage in new.storages.items():
+            self._keep(owner, Trie(storage.root, _Below(self, owner)))
+
+    def trim(self, trie: Trie, loaded_max: int = LOADED_NODES_MAX) -> None:
+        """Forget the lower levels of the stored `trie` if too much of it may be in memory."""
+        if self.resident > loaded_max:
+            _drop_below(trie.root, LEVELS_KEPT)
+            self._storages.clear()
+            self.resident = 0
+
+
+def _drop_below(node: Kept | None, levels: int) -> None:
+    if isinstance(node, Extension):
+        _drop_below(node.child, levels)
+    elif isinstance(node, Branch):
+        for slot in range(TERMINATOR):
+            kid = node.kids[slot]
+            if levels and isinstance(kid, (Branch, Extension)):
+                _drop_below(kid, levels - 1)
+            else:
+                node.kids[slot] = None
+
+
+def difference(old: Trie, new: Trie) -> list[tuple[bytes, bytes | None]]:
+    """Return (path, encoding or None) of each stored node that differs in `new`. A root is always stored."""
+    found: list[tuple[bytes, bytes | None]] = []
+    _Difference(old.source, new.source, found).compare(b"", _at(old.root), _at(new.root))
+    return found
+
+
+# A place in a trie: the node, and how many nibbles of its path (extension, leaf) lie above the place. `ref` names an
+# unloaded node; a place between two nodes has none.
+class _Place:
+    __slots__ = ("inside", "node", "ref", "stored")
+
+    def __init__(self, node: Kept | None, ref: bytes, stored: bool, inside: int = 0) -> None:
+        self.node = node
+        self.ref = ref
+        self.stored = stored
+        self.inside = inside
+
+
+_NOWHERE = _Place(None, EMPTY_REF, False)
+
+
+def _at(root: Kept | None) -> _Place:
+    return _NOWHERE if root is None else _Place(root, ref_to(root), True)
+
+
+class _Difference:
+    """A simultaneous walk of two versions that descends only where they differ."""
+
+    def __init__(self, old: NodeSource, new: NodeSource, found: list[tuple[bytes, bytes | None]]) -> None:
+        self._old = old
+        self._new = new
+        self._found = found
+
+    def compare(self, path: bytes, old: _Place, new: _Place) -> None:
+        """Collect the differences below `path`."""
+        if old.ref == new.ref and old.inside == new.inside == 0:
+            return
+        before, after = _kept(old, path, self._old), _kept(new, path, self._new)
+        if isinstance(before, bytes) and isinstance(after, bytes) and old.stored and new.stored:
+            records = subtrees.work.renewed(before, after)
+            if records:
+                self._add(path, records)
+                return
+        if new.stored and after is not None and new.inside == 0:
+            self._found.append((path, subtrees.work.first_of(after) if isinstance(after, bytes) else after.encode()))
+        elif old.stored and old.inside == 0:
+            self._found.append((path, None))
+        if (
+            isinstance(before, (bytes, Branch))
+            and isinstance(after, (bytes, Branch))
+            and (self._compare_branches(path, before, after) or (_is_leaf(before) and _is_leaf(after)))
+        ):
+            return
+        was, now = before if before is None else unfolded(before), after if after is None else unfolded(after)
+        for slot in sorted({*_steps(was, old.inside), *_steps(now, new.inside)}):
+            self.compare(path + bytes((slot,)), _step(was, old.inside, slot), _step(now, new.inside, slot))
+
+    def _add(self, path: bytes, records: bytes) -> None:
+        """Add the records that `renewed` returned for the subtrees at `path`."""
+        place = 0
+        while place < len(records):
+            size_at = place + 1 + records[place]
+            start = size_at + 4
+            stop = start + int.from_bytes(records[size_at:start], "little")
+            self._found.append((path + records[place + 1 : size_at], records[start:stop]))
+            place = stop
+
+    def _compare_branches(self, path: bytes, before: bytes | Branch, after: bytes | Branch) -> bool:
+        """Descend into the differing children of two branches (the hot path). Return False if there are none."""
+        old, new = _top(before), _top(after)
+        slots = subtrees.work.differing(old, new)
+        for slot in slots:
+            step = subtrees.STEPS[slot]
+            self.compare(path + step, _below(before, old, step), _below(after, new, step))
+        return bool(slots)
+
+
+def _top(node: bytes | Branch) -> bytes:
+    return node if isinstance(node, bytes) else node.encoded
+
+
+def _below(branch: bytes | Branch, encoded: bytes, step: bytes) -> _Place:
+    ref = subtrees.work.ref_at(encoded, step)
+    kid = (subtrees.work.kid_at(branch, step) or None) if isinstance(branch, bytes) else branch.kids[step[0]]
+    return _Place(kid, ref, len(ref) == 33)
+
+
+def _is_leaf(node: bytes | Branch) -> bool:
+    return isinstance(node, bytes) and subtrees.work.kind_of(node) == subtrees.LEAF
+
+
+def _kept(place: _Place, path: bytes, source: NodeSource) -> Kept | None:
+    if place.node is None and place.ref != EMPTY_REF:
+        place.node = decode_node(place.ref) if place.ref[0] >= 0xC0 else source.load(path, place.ref)
+    return place.node
+
+
+def _steps(node: Node | None, inside: int) -> list[int]:
+    """Return the nibbles that lead to child nodes."""
+    if isinstance(node, Branch):
+        return [slot for slot, ref in enumerate(node.refs[:TERMINATOR]) if ref != EMPTY_REF]
+    return [node.path[inside]] if isinstance(node, Extension) else []
+
+
+def _step(node: Node | None, inside: int, slot: int) -> _Place:
+    if isinstance(node, Branch):
+        ref = node.refs[slot]
+        return _Place(node.kids[slot], ref, len(ref) == 33)
+    if isinstance(node, Extension) and node.path[inside] == slot:
+        if inside + 1 < len(node.path):
+            return _Place(node, EMPTY_REF, False, inside + 1)
+        return _Place(node.child, node.child_ref, len(node.child_ref) == 33)
+    return _NOWHERE
+
+
+def walk(trie: Trie) -> Iterator[tuple[bytes, Node]]:
+    """Yield (path, node) of every stored node in key order, without caching loaded nodes."""
+    stack = [] if trie.root is None else [(b"", unfolded(trie.root))]
+    while stack:
+        path, node = stack.pop()
+        if path == b"" or is_hashed(node):
+            yield path, node
+        if isinstance(node, Extension):
+            below = path + node.path
+            stack.append((below, _peek(node.child, node.child_ref, below, trie.source)))
+        elif isinstance(node, Branch):
+            refs = node.refs
+            for slot in reversed(range(TERMINATOR)):
+                if refs[slot] != EMPTY_REF:
+                    below = path + bytes((slot,))
+                    stack.append((below, _peek(node.kids[slot], refs[slot], below, trie.source)))
+
+
+def _peek(node: Kept | None, ref: bytes, path: bytes, source: NodeSource) -> Node:
+    if node is not None:
+        return unfolded(node)
+    return decode_node(ref) if ref[0] >= 0xC0 else unfolded(source.load(path, ref))

@@ -1,0 +1,49 @@
+"""Prompts of `raclette send` for recipient, amount and message."""
+
+import sys
+
+import typer
+
+from raclette.cli.output import print_table, readable
+from raclette.primitives.errors import ConfigError
+from raclette.wallet.recipients import Payee
+
+
+def is_terminal() -> bool:
+    """Return whether standard input is a terminal."""
+    return sys.stdin.isatty()
+
+
+def require_terminal() -> None:
+    """Raise ConfigError if standard input is not a terminal."""
+    if not is_terminal():
+        raise ConfigError("send: recipient and amount are missing; accepted: NAME AMOUNT")
+
+
+def choose(people: list[Payee]) -> str:
+    """Show a numbered list and ask for one of it; return the name or the address that was typed."""
+    if people:
+        rows = [
+            (str(number), readable(person.name), person.address, "peer" if person.node_id else "wallet")
+            for number, person in enumerate(people, 1)
+        ]
+        print_table("", ("", "name", "address", ""), rows, numbers=("",))
+    typed = ""
+    while not typed:
+        typed = str(typer.prompt("To (a number, a name or an address)", prompt_suffix=": ")).strip()
+    if typed.isdecimal() and 0 < int(typed) <= len(people):
+        return people[int(typed) - 1].name
+    return typed
+
+
+def ask_amount() -> str:
+    """Ask for coins."""
+    return str(typer.prompt("Amount (coins)", prompt_suffix=": "))
+
+
+def ask_message() -> str:
+    """Ask for a message; empty if there is to be none."""
+    return str(typer.prompt("Message (Enter: none)", prompt_suffix=": ", default="", show_default=False))
+
+
+__all__ = ["ask_amount", "ask_message", "choose", "is_terminal", "require_terminal"]

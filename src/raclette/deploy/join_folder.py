@@ -1,0 +1,239 @@
+"""Creation of a joining node's folder: genesis file, database, key, configuration and service.
+
+The folder is created atomically and replaces nothing.
+"""
+
+import asyncio
+import os
+import re
+import socket
+import sys
+import tempfile
+from collections.abc import Callable, Sequence
+from contextlib import AbstractContextManager
+from pathlib import Path
+from typing import NamedTuple, Protocol
+
+from raclette.deploy.extension_files import copy_into, own_code
+from raclette.deploy.local_network import write_toml
+from raclette.deploy.network_folders import PEER_PORT, RPC_PORT, is_loopback, listen_host, write_service
+from raclette.deploy.ports import claim_port
+from raclette.live.addresses import host_and_port
+from raclette.live.config import NodeConfigFile, load_config
+from raclette.live.keyfile import create_key, load_or_create_key
+from raclette.live.logs import set_up_logs
+from raclette.live.open_database import OpenDatabase, open_origin
+from raclette.live.transport.contract import ChainIdentity, PeerAddress
+from raclette.live.transport.controls import check_name
+from raclette.live.transport.genesis_source import GenesisSource, contact
+from raclette.primitives.errors import ConfigError, DecodeError, PeerFault, StoreRefused
+from raclette.primitives.keys import checksum_address
+from raclette.primitives.signing import Ed25519Signer
+from raclette.protocols import find_protocol
+from raclette.store.database import open_existing
+from raclette.store.files import sync_folder
+from raclette.wallet.folder import Account, Wallet
+
+# An account that is made because the wallet has none.
+ACCOUNT = "me"
+GENESIS, CONFIG, DATA = "genesis.json", "node.toml", "data"
+# Characters of the machine's name, and digits of the node's id, in the node's name: a tracker takes each name once.
+_HOST_CHARS, _ID_DIGITS = 32, 6
+
+
+class Joined(NamedTuple):
+    """A folder with a node of this chain. `is_new`: it was made just now."""
+
+    folder: Path
+    chain: ChainIdentity
+    node_id: bytes
+    config: NodeConfigFile
+    is_new: bool
+
+
+class Dialogue(Protocol):
+    """The user's side of `join_network`."""
+
+    def say(self, line: str) -> None:
+        """Show a line of text."""
+
+    def progress(self, title: str, total: int | None) -> AbstractContextManager[Callable[[int], None]]:
+        """Show a step's progress; the yielded function takes the amount done. `total` is None if unknown."""
+
+    def new_passphrase(self) -> str:
+        """Return the passphrase for a new account."""
+
+
+def join_network(
+    address: tuple[str, int],
+    folder: Path | None = None,
+    *,
+    fingerprint: bytes = b"",
+    name: str = "",
+    account: str = "",
+    mines: bool = True,
+    user: Dialogue,
+) -> Joined:
+    """Fetch the genesis file from the node or tracker at `address` and create a node folder for that chain.
+
+    Without `mines` the node mines only on request. Raises PeerFault ("wrong-genesis": another fingerprint),
+    ConfigError, StoreRefused; then nothing is stored.
+    """
+    set_up_logs("warning")
+    _check_name(name)
+    wallet = Wallet()
+    _check_account(wallet, account)
+    where = host_and_port(*address)
+    parent = (folder or Path("chain")).resolve().parent
+    parent.mkdir(parents=True, exist_ok=True)
+    with tempfile.TemporaryDirectory(prefix=".raclette-join-", dir=parent) as temporary:
+        draft = Path(temporary) / "node"
+        seed = create_key(draft / DATA / "node.key")
+        source = asyncio.run(contact(*address, seed))
+        chain = source.first.chain
+        if fingerprint and chain.genesis_hash != fingerprint:
+            raise PeerFault(
+                "wrong-genesis", f"its chain has fingerprint 0x{chain.genesis_hash.hex()}, not the given one"
+            )
+        folder = folder or Path(f"chain-{chain.chain_id}")
+        if _has_node(folder, chain, where):
+            return _existing(folder, chain)
+        _fetch(source, draft / GENESIS, user)
+        origin = _begin_chain(draft, where, chain, user)
+        rules = origin.genesis
+        user.say(f"chain {chain.chain_id}: {rules.protocol}, ledger {rules.ledger}")
+        user.say(f"fingerprint: 0x{chain.genesis_hash.hex()}")
+        owner = _account(wallet, account, user)
+        _write(draft, folder.resolve(), origin, source, name, owner, mines=mines)
+        os.rename(draft, folder)
+        sync_folder(folder.resolve().parent)
+    return _existing(folder, chain)._replace(is_new=True)
+
+
+def _check_name(name: str) -> None:
+    try:
+        check_name(name)
+    except DecodeError:
+        raise ConfigError(f"--name {name!r}: accepted: printable characters, at most 64 bytes of them") from None
+
+
+def _check_account(wallet: Wallet, name: str) -> None:
+    """Raise ConfigError if the account is ambiguous or its name is invalid."""
+    if name:
+        if not wallet.has(name):
+            wallet.check_free(name)
+    elif len(accounts := wallet.accounts()) > 1 and not wallet.has_choice:
+        names = ", ".join(account.name for account in accounts)
+        raise ConfigError(f"choose the account for the node's block rewards with --account; there are: {names}")
+
+
+def _account(wallet: Wallet, name: str, user: Dialogue) -> Account:
+    if name or not wallet.accounts():
+        name = name or ACCOUNT
+        return wallet.find(name) if wallet.has(name) else wallet.create(name, user.new_passphrase())
+    return wallet.default()
+
+
+def _has_node(folder: Path, chain: ChainIdentity, where: str) -> bool:
+    """Return whether the folder has a node of this chain; False if missing or empty.
+
+    Raises ConfigError, StoreRefused.
+    """
+    if not folder.exists() or (folder.is_dir() and not any(folder.iterdir())):
+        return False
+    file = folder / CONFIG
+    data = load_config(NodeConfigFile, file).node.data_dir if file.is_file() else folder / DATA
+    if not (data / "db" / "CURRENT").exists():
+        raise ConfigError(f"{folder} exists, and nothing is overwritten; name another folder with --folder")
+    store, found = open_existing(data / "db")
+    store.close()
+    if (found.chain_id, found.genesis_hash) != chain:
+        raise StoreRefused(
+            f"{folder} has data of chain {found.chain_id} (0x{found.genesis_hash.hex()[:16]}…), and {where} is on "
+            f"chain {chain.chain_id} (0x{chain.genesis_hash.hex()[:16]}…); name another folder with --folder"
+        )
+    if not file.is_file():
+        raise ConfigError(f"{folder} has a database of this chain, but no {CONFIG}; name another folder with --folder")
+    return True
+
+
+def _existing(folder: Path, chain: ChainIdentity) -> Joined:
+    config = load_config(NodeConfigFile, folder / CONFIG)
+    node_id = Ed25519Signer(load_or_create_key(config.key_path)).public_key
+    return Joined(folder, chain, node_id, config, is_new=False)
+
+
+def _fetch(source: GenesisSource, file: Path, user: Dialogue) -> None:
+    with user.progress("genesis file, KiB", source.first.size >> 10) as report, file.open("wb") as opened:
+        asyncio.run(source.save(opened, lambda done: report(done >> 10)))
+        opened.flush()
+        os.fsync(opened.fileno())
+
+
+def _begin_chain(draft: Path, where: str, chain: ChainIdentity, user: Dialogue) -> OpenDatabase:
+    """Compute block 0 from the genesis file and initialise the database. Raises ConfigError, PeerFault."""
+    file = draft / GENESIS
+    try:
+        with user.progress("first state of the chain", None):
+            origin = open_origin(file, draft / DATA, with_chain=True)
+    except ConfigError as error:
+        said = str(error).replace(f"genesis file {file}: ", "").replace("\n", "; ")
+        raise ConfigError(f"{where} sent a genesis file that cannot be used here: {said}") from error
+    origin.store.close()
+    if origin.chain != chain:
+        made = origin.chain.genesis_hash.hex()
+        raise PeerFault(
+            "wrong-genesis",
+            f"its genesis file has hash 0x{made}, but its chain has fingerprint 0x{chain.genesis_hash.hex()}",
+        )
+    return origin
+
+
+def _write(
+    draft: Path, place: Path, origin: OpenDatabase, source: GenesisSource, name: str, owner: Account, *, mines: bool
+) -> None:
+    """Write the configuration and service; `place` is the folder's final path."""
+    protocol = find_protocol(origin.genesis.protocol)
+    node_id = Ed25519Signer(source.seed).public_key
+    is_here = is_loopback(source.ip)
+    machine = socket.gethostname().partition(".")[0][:_HOST_CHARS] or "node"
+    others = _reachable((*(() if source.is_tracker else (source.node,)), *source.first.peers), is_here=is_here)
+    tracker = _reachable([source.tracker] if source.tracker else [], is_here=is_here)
+    port = claim_port(PEER_PORT)
+    # A tracker passes on the advertised address, not the connection's source address.
+    advertise = {} if is_here or not tracker else {"advertise": host_and_port(source.own_ip, port)}
+    write_toml(
+        draft / CONFIG,
+        {
+            "node": {
+                "name": name or f"{machine}-{node_id.hex()[:_ID_DIGITS]}",
+                "data_dir": DATA,
+                "genesis": GENESIS,
+                "beneficiary": checksum_address(owner.address),
+                "account_key": owner.public_key.hex(),
+                "active": protocol.seals or protocol.enrolls,
+                **({} if mines else {"miner_threads": 0}),
+            },
+            "network": {
+                "listen": host_and_port(listen_host(source.ip), port),
+                **advertise,
+                "peers": [str(peer) for peer in others],
+                "tracker": str(tracker[0]) if tracker else "",
+            },
+            "rpc": {"listen": f"127.0.0.1:{claim_port(RPC_PORT)}"},
+        },
+    )
+    program = Path(sys.executable).with_name("raclette")
+    service = re.sub(r"[^A-Za-z0-9-]", "-", place.name)
+    write_service(draft, service, str(program) if program.exists() else "raclette", place)
+    for own in own_code(origin.genesis.protocol, origin.genesis.ledger):
+        copy_into(draft, own)
+
+
+def _reachable(peers: Sequence[PeerAddress], *, is_here: bool) -> list[PeerAddress]:
+    """Return distinct peers, without loopback addresses if they come from another machine."""
+    found: dict[bytes, PeerAddress] = {}
+    for peer in peers:
+        if is_here or not is_loopback(peer.host):
+            found.setdefault(peer.node_id, peer)
+    return list(found.values())

@@ -1,0 +1,163 @@
+"""A local network that persists in a folder and resumes from it, without silently replacing any file."""
+
+import fcntl
+import os
+import socket
+from collections.abc import Collection, Iterator, Mapping
+from contextlib import contextmanager
+from dataclasses import replace
+from pathlib import Path
+from typing import Any
+
+from raclette.chain.genesis import Genesis, even_alloc
+from raclette.chain.presets import SAMPLE_BALANCE
+from raclette.deploy.genesis_defaults import with_common_contracts, with_idle_blocks
+from raclette.deploy.links import LOOPBACK
+from raclette.deploy.local_network import LocalNetwork, LocalNode, NetworkPlan
+from raclette.live.process import read_genesis
+from raclette.primitives.errors import ConfigError, StoreRefused
+from raclette.store.locks import lock_holder
+from raclette.wallet.client import RpcClient
+
+# Initial balance of the first node's faucet: enough for a hundred new accounts.
+FAUCET_COINS = 10_000
+
+
+@contextmanager
+def claimed(folder: Path) -> Iterator[None]:
+    """Lock `folder` against other networks. Raises StoreRefused if one runs there."""
+    folder.mkdir(parents=True, exist_ok=True)
+    for database in sorted(folder.glob("*/db")):
+        if holder := lock_holder(database):
+            raise StoreRefused(
+                f"{folder}: {database.parent.name} runs already, as process {holder}; stop it, or name another --folder"
+            )
+    handle = os.open(folder, os.O_RDONLY)
+    try:
+        fcntl.flock(handle, fcntl.LOCK_EX | fcntl.LOCK_NB)
+    except BlockingIOError:
+        os.close(handle)
+        raise StoreRefused(f"{folder}: another `raclette up` has it; stop that, or name another --folder") from None
+    try:
+        yield
+    finally:
+        os.close(handle)
+
+
+def kept_genesis(folder: Path) -> Genesis | None:
+    """Return the genesis in `folder`, or None if there is none. Raises ConfigError."""
+    file = folder / "genesis.json"
+    return read_genesis(file) if file.exists() else None
+
+
+def sample_owners(kept: Genesis) -> dict[str, Any]:
+    """Return the sample accounts in `alloc`: those with names, unlike the faucet and contracts."""
+    return {address: entry for address, entry in kept.alloc.items() if "name" in entry}
+
+
+def as_kept(plan: NetworkPlan, said: Collection[str]) -> NetworkPlan:
+    """Return `plan` with the values of the folder's existing network for all options not in `said`."""
+    kept = kept_genesis(plan.folder)
+    if kept is None:
+        return plan
+    owners = sample_owners(kept)
+    if not {"accounts", "start"} & set(said):
+        plan = replace(plan, alloc=owners, accounts=len(owners))
+    was = {
+        "protocol": kept.protocol,
+        "ledger": kept.ledger,
+        "chain_id": kept.chain_id,
+        "nodes": len(list(plan.folder.glob("node-*/"))),
+    }
+    unsaid: dict[str, Any] = {name: value for name, value in was.items() if name not in said}
+    has_faucet = any(not {"name", "code"} & set(entry) for entry in kept.alloc.values())
+    return replace(plan, faucet=FAUCET_COINS if has_faucet else 0, **unsaid)
+
+
+class PersistentNetwork(LocalNetwork):
+    """A local network that resumes from its folder. `notes` lists missing files and their consequences.
+
+    Node `i` serves RPC at `rpc_port` + i if that is free; 0 means any port.
+    """
+
+    def __init__(self, plan: NetworkPlan, rpc_port: int = 0) -> None:
+        """Raise ConfigError if the folder has a different network, or too little of one to resume."""
+        self._first_rpc_port = rpc_port
+        self._kept = kept_genesis(plan.folder)
+        self.notes: list[str] = []
+        if self._kept is None:
+            plan = replace(plan, parameters=with_idle_blocks(plan.protocol, plan.ledger, plan.parameters))
+        else:
+            _compare(plan, self._kept)
+            self.notes = _missing(plan, self._kept)
+            if not (plan.folder / "faucet.key").exists():
+                plan = replace(plan, faucet=0)
+        super().__init__(plan)
+
+    def _make_genesis(self) -> Genesis:
+        return self._kept or with_common_contracts(super()._make_genesis())
+
+    def _member(self, index: int) -> LocalNode:
+        node = super()._member(index)
+        port = self._first_rpc_port + index
+        if self._first_rpc_port and _is_free(port):
+            node.rpc_port, node.rpc_url = port, f"http://{LOOPBACK}:{port}"
+            node.client = RpcClient(node.rpc_url)
+        return node
+
+
+def _is_free(port: int) -> bool:
+    with socket.socket() as probe:
+        probe.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+        try:
+            probe.bind((LOOPBACK, port))
+        except OSError:
+            return False
+        return True
+
+
+def _compare(plan: NetworkPlan, kept: Genesis) -> None:
+    """Raise ConfigError if the stored network differs. Unspecified parameters are ignored, as defaults may change."""
+    validators = kept.protocol_parameters.get("validators")
+    nodes = len(validators) if isinstance(validators, list) else plan.nodes
+    asked, owners = _balances(plan.alloc or even_alloc(plan.accounts, SAMPLE_BALANCE)), _balances(sample_owners(kept))
+    if plan.chain_id != kept.chain_id:
+        raise ConfigError(
+            f"{plan.folder} has a network of chain id {kept.chain_id}; repeat or omit it, or name another --folder"
+        )
+    other = any(kept.protocol_parameters.get(name) != value for name, value in plan.parameters.items())
+    if other or (plan.protocol, plan.ledger, plan.nodes, asked) != (kept.protocol, kept.ledger, nodes, owners):
+        raise ConfigError(
+            f"{plan.folder} has another network: {kept.protocol}, {kept.ledger}, {len(owners)} accounts, "
+            f"{nodes} nodes; repeat or omit these options, or name another --folder"
+        )
+
+
+def _balances(alloc: Mapping[str, Any]) -> dict[str, Any]:
+    return {address: entry.get("balance") for address, entry in alloc.items()}
+
+
+def _missing(plan: NetworkPlan, kept: Genesis) -> list[str]:
+    """Describe missing files and their consequences. Raises ConfigError if the network cannot resume."""
+    validators = kept.protocol_parameters.get("validators")
+    names = [f"node-{index}" for index in range(plan.nodes)]
+    lost = [name for name in names if not (plan.folder / name / "node.key").exists()]
+    if isinstance(validators, list) and lost:
+        if 3 * (len(validators) - len(lost)) <= 2 * len(validators):
+            raise ConfigError(
+                f"{plan.folder}: the keys of {', '.join(lost)} are gone, and without more than two thirds of its "
+                f"{len(validators)} validators the network decides nothing; put them back, or name another --folder"
+            )
+        notes = [f"{name} had lost its key and has a new one: it follows the chain, but has no vote" for name in lost]
+    else:
+        notes = [f"{name} has a new key: there was none" for name in lost]
+    without = [name for name in names if not (plan.folder / name / "db").exists()]
+    if len(without) < len(names):  # else it has not run yet
+        notes += [
+            f"{name} had lost its database: it fetches the chain from the others, and has forgotten how it voted"
+            for name in without
+            if name not in lost
+        ]
+    if plan.faucet and not (plan.folder / "faucet.key").exists():
+        notes.append("the faucet's key is gone, and with it its money: there is no faucet")
+    return notes

@@ -1,0 +1,432 @@
+"""A network of real processes on this machine, for `up`, `demo`, `bench live` and the tests.
+
+Each node and the tracker get a folder with key, configuration, database and log. Nodes are started exactly as by hand,
+with `raclette node --config …`.
+"""
+
+import asyncio
+import json
+import os
+import shutil
+import signal
+import sys
+import time
+from collections.abc import Mapping, Sequence
+from contextlib import suppress
+from dataclasses import dataclass, field, replace
+from pathlib import Path
+from typing import Any
+
+from raclette.chain.genesis import CHAIN_ID_DEFAULT, Genesis, even_alloc
+from raclette.chain.presets import SAMPLE_BALANCE, sample_key
+from raclette.chain.validator_registry import with_nodes
+from raclette.deploy.links import Loopback, Wires
+from raclette.deploy.ports import free_port
+from raclette.ledgers import written_out
+from raclette.live.addresses import host_and_port
+from raclette.live.faucet.keys import load_or_create_account_key
+from raclette.live.keyfile import load_or_create_key
+from raclette.live.tracker.policy import NeighbourPolicy
+from raclette.primitives.defaults import DEFAULT_PROTOCOL
+from raclette.primitives.errors import RacletteError
+from raclette.primitives.hashing import sha256
+from raclette.primitives.keys import checksum_address
+from raclette.primitives.signing import Ed25519Signer
+from raclette.primitives.units import ETHER
+from raclette.protocols import find_protocol
+from raclette.store.files import make_folder, write_file
+from raclette.wallet.client import RpcClient, wait_until_ready
+
+# Number of the tracker and of RPC clients in `wires`.
+CONTROL = -1
+# Time for a running process to answer. An exit is detected at once, so this only matters on busy or very slow machines.
+START_TIMEOUT_S = 240.0
+# Time for running nodes to connect to each other.
+LINK_TIMEOUT_S = 60.0
+# A process that does not end within this after SIGTERM is killed.
+STOP_TIMEOUT_S = 10.0
+LOOK_INTERVAL_S = 0.05
+LOG_LINES_SHOWN = 15
+# Size at which a log is rotated: about a month of an idle node.
+LOG_BYTES_MAX = 32 * 1024 * 1024
+# Expected hashes of a block at first: about a second's work of one core; the difficulty rule adjusts it.
+LOCAL_DIFFICULTY = 1 << 24
+LOCAL_INTERVAL_S = 1
+# Intervals after which the difficulty has halved, if blocks come late: on a machine that does other things too, miners
+# are four times slower from one second to the next, and `hybrid` orders nothing while they are late.
+LOCAL_HALF_LIFE = 5
+
+
+class ProcessFailed(RacletteError):
+    """A node or the tracker did not start, or died. Carries the end of its log."""
+
+
+@dataclass(frozen=True)
+class NetworkPlan:
+    """Settings of a local network.
+
+    `nodes` start at once, the last `observers` of them without a vote; `late` ones start on request. `parameters` (the
+    protocol's), `ledger_parameters` and `alloc` go into genesis; without `alloc` it has `accounts` sample accounts.
+    """
+
+    folder: Path
+    nodes: int = 4
+    late: int = 0
+    protocol: str = DEFAULT_PROTOCOL
+    ledger: str = "bank"
+    accounts: int = 1_000
+    parameters: Mapping[str, Any] = field(default_factory=dict)
+    ledger_parameters: Mapping[str, Any] = field(default_factory=dict)
+    chain_id: int = CHAIN_ID_DEFAULT
+    observers: int = 0
+    alloc: Mapping[str, Any] = field(default_factory=dict)
+    wires: Wires = field(default_factory=Loopback)
+    # Peers that the tracker gives a new node: "all", "third" or "fanout:N".
+    neighbours: str = "all"
+    # What explorers call accounts, by name; then the nodes' own and the faucet have names there, too.
+    people: Mapping[str, bytes] = field(default_factory=dict)
+    # Coins of an account from which the first node funds newcomers; 0: no faucet.
+    faucet: int = 0
+    # Where each node writes its profile when it ends, as NAME.prof.
+    profiles: Path | None = None
+    # Is the folder deleted when the network stops?
+    is_temporary: bool = False
+
+
+class LocalProcess:
+    """One child process with a log file."""
+
+    def __init__(self, name: str, folder: Path, arguments: list[str], prefix: Sequence[str] = ()) -> None:
+        """`prefix` holds the arguments before the command, such as those that enter a network namespace."""
+        self.name = name
+        self.folder = folder
+        self.log = folder / "log"
+        self._arguments = arguments
+        self._prefix = prefix
+        self._process: asyncio.subprocess.Process | None = None
+        self._cpu_before = 0.0
+
+    @property
+    def running(self) -> bool:
+        """Whether the process has started and not exited."""
+        return self._process is not None and self._process.returncode is None
+
+    @property
+    def pid(self) -> int:
+        """The process id. Raises ProcessFailed if it was never started."""
+        if self._process is None:
+            raise ProcessFailed(f"{self.name} was never started")
+        return self._process.pid
+
+    @property
+    def exit_code(self) -> int | None:
+        """The exit code, negative for a signal; None before the process has exited."""
+        return None if self._process is None else self._process.returncode
+
+    async def spawn(self) -> None:
+        """Start the process."""
+        environment = os.environ | {"PYTHONUNBUFFERED": "1"}
+        with self.log.open("ab") as log:
+            self._process = await asyncio.create_subprocess_exec(
+                *self._prefix,
+                sys.executable,
+                "-m",
+                "raclette",
+                *self._arguments,
+                "--end-with-input",
+                # Never written to: the pipe closes when this process exits in any way, which stops the child.
+                stdin=asyncio.subprocess.PIPE,
+                stdout=log,
+                stderr=log,
+                env=environment,
+                start_new_session=True,
+            )
+
+    async def suspend(self) -> None:
+        """Send SIGSTOP; connections stay open until `resume`."""
+        self._tell(signal.SIGSTOP)
+
+    async def resume(self) -> None:
+        """Send SIGCONT."""
+        self._tell(signal.SIGCONT)
+
+    def _tell(self, number: int) -> None:
+        if self._process is not None and self.running:
+            self._process.send_signal(number)
+
+    async def kill(self) -> None:
+        """Send SIGKILL and wait for the exit."""
+        self._cpu_before += self.cpu_seconds(alone=True)
+        await self._signal(signal.SIGKILL)
+
+    async def stop(self) -> None:
+        """Send SIGTERM, then SIGKILL after STOP_TIMEOUT_S."""
+        try:
+            await asyncio.wait_for(self._signal(signal.SIGTERM), STOP_TIMEOUT_S)
+        except TimeoutError:
+            await self._signal(signal.SIGKILL)
+
+    async def _signal(self, number: int) -> None:
+        if self._process is not None and self._process.returncode is None:
+            with suppress(ProcessLookupError):
+                self._process.send_signal(number)
+            await self._process.wait()
+
+    def check(self) -> None:
+        """Raise ProcessFailed if it has ended."""
+        if self._process is not None and self._process.returncode is not None:
+            words = self.log_tail()
+            reason = [line for line in words.splitlines() if line.startswith("error: ")][-1:]
+            told = reason[0].removeprefix("error: ") if reason else f"the end of {self.log}:\n{words}"
+            raise ProcessFailed(f"{self.name} ended with {self._process.returncode}: {told}")
+
+    def keep_log_short(self) -> None:
+        """Copy a long log to `log.1` and truncate it; the process keeps writing to the same file."""
+        if self.log.exists() and self.log.stat().st_size > LOG_BYTES_MAX:
+            shutil.copyfile(self.log, self.log.with_suffix(".1"))
+            os.truncate(self.log, 0)
+
+    def log_tail(self) -> str:
+        """Return the last lines of the log."""
+        lines = self.log.read_text("utf-8", "replace").splitlines() if self.log.exists() else []
+        return "\n".join(lines[-LOG_LINES_SHOWN:])
+
+    def cpu_seconds(self, *, alone: bool = False) -> float:
+        """Return user and system time, including killed earlier runs unless `alone`. 0 without /proc."""
+        before = 0.0 if alone else self._cpu_before
+        if not self.running:
+            return before
+        try:
+            fields = Path(f"/proc/{self.pid}/stat").read_text("utf-8", "replace").rpartition(")")[2].split()
+        except OSError:
+            return before
+        return before + (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK")
+
+
+class LocalNode(LocalProcess):
+    """A node with its ports and RPC client."""
+
+    def __init__(self, name: str, folder: Path, seed: bytes, host: str, prefix: Sequence[str] = ()) -> None:
+        super().__init__(name, folder, ["node", "--config", str(folder / "node.toml")], prefix)
+        self.host = self.listen_host = host
+        # Where the process listens for clients, and finds its own files: here, unless it runs on another machine.
+        self.local_host = host
+        self.files = {"data_dir": str(folder), "genesis": str(folder.parent / "genesis.json")}
+        # Does it need the others' addresses, because the tracker may be out of its reach?
+        self.is_far = False
+        self.seed = seed
+        self.node_id = Ed25519Signer(seed).public_key
+        self.beneficiary = "0x" + sha256(b"raclette beneficiary" + self.node_id)[:20].hex()
+        self.port = free_port()
+        self.rpc_port = free_port()
+        self.metrics_port = free_port()
+        self.rpc_url = f"http://{host}:{self.rpc_port}"
+        self.metrics_url = f"http://{host}:{self.metrics_port}"
+        self.client = RpcClient(self.rpc_url)
+
+    def profile_into(self, path: Path) -> None:
+        """Enable profiling; call before the start. Removes an old file; the new one is written on stop, not on kill."""
+        path.unlink(missing_ok=True)
+        self._arguments += ["--profile", str(path)]
+
+    async def wipe(self) -> None:
+        """Delete the database. The node must not be running."""
+        shutil.rmtree(self.folder / "db", ignore_errors=True)
+
+    async def start(self) -> None:
+        """Start it and wait until it answers. Raises ProcessFailed."""
+        await self.spawn()
+        await wait_until_ready(self.client, seconds=START_TIMEOUT_S, check=self.check)
+
+
+class LocalNetwork:
+    """Tracker and nodes as processes. An async context manager: enters when all answer, leaves with all stopped."""
+
+    def __init__(self, plan: NetworkPlan) -> None:
+        plan = self.plan = replace(plan, folder=plan.folder.resolve())
+        find_protocol(plan.protocol)
+        NeighbourPolicy.parse(plan.neighbours)
+        make_folder(plan.folder)
+        self.members = [self._member(index) for index in range(plan.nodes + plan.late)]
+        if plan.profiles is not None:
+            plan.profiles.mkdir(parents=True, exist_ok=True)
+            for node in self.members:
+                node.profile_into(plan.profiles.resolve() / f"{node.name}.prof")
+        self.genesis = self._make_genesis()
+        self.genesis_file = plan.folder / "genesis.json"
+        write_file(self.genesis_file, json.dumps(self.genesis.to_json(), indent=1))
+        folder = plan.folder / "tracker"
+        make_folder(folder)
+        self.tracker_id = Ed25519Signer(load_or_create_key(folder / "tracker.key")).public_key
+        self.tracker_port = free_port()
+        self.tracker = LocalProcess("tracker", folder, ["tracker", "--config", str(folder / "tracker.toml")])
+        self._write_tracker_config(folder)
+        for node in self.members:
+            self._write_node_config(node)
+
+    @property
+    def nodes(self) -> list[LocalNode]:
+        """The nodes that start with the network."""
+        return self.members[: self.plan.nodes]
+
+    async def __aenter__(self) -> "LocalNetwork":
+        try:
+            await self.tracker.spawn()
+            await asyncio.gather(*(node.start() for node in self.nodes))
+        except BaseException:
+            await self.stop()
+            raise
+        return self
+
+    async def __aexit__(self, *_: object) -> None:
+        await self.stop()
+
+    async def stop(self) -> None:
+        """Shut down all processes cleanly."""
+        await asyncio.gather(*(node.client.close() for node in self.members))
+        processes = (*self.members, self.tracker)
+        found = await asyncio.gather(*(process.stop() for process in processes), return_exceptions=True)
+        for error in found:
+            if isinstance(error, BaseException):
+                raise error
+
+    async def linked(self, seconds: float = LINK_TIMEOUT_S) -> bool:
+        """Wait until every node has as many peers as there are others. False if some have fewer after `seconds`."""
+        try:
+            async with asyncio.timeout(seconds):
+                for node in self.nodes:
+                    while int(await node.client.call("net_peerCount"), 16) < len(self.nodes) - 1:
+                        self.check()
+                        await asyncio.sleep(LOOK_INTERVAL_S)
+        except TimeoutError:
+            return False
+        return True
+
+    def check(self) -> None:
+        """Raise ProcessFailed if a process has ended that should not have."""
+        self.tracker.check()
+        for node in self.members:
+            node.check()
+
+    def cpu_seconds(self) -> float:
+        """Return the total CPU time of all nodes."""
+        return sum(node.cpu_seconds() for node in self.members)
+
+    # Files
+
+    def _member(self, index: int) -> LocalNode:
+        name = f"node-{index}"
+        folder = self.plan.folder / name
+        make_folder(folder)
+        wires = self.plan.wires
+        seed = load_or_create_key(folder / "node.key")
+        return wires.make_node(index, name, folder, seed) or LocalNode(
+            name, folder, seed, wires.address(index), wires.prefix(index)
+        )
+
+    def _make_genesis(self) -> Genesis:
+        plan = self.plan
+        parameters = dict(plan.parameters)
+        alloc = dict(plan.alloc) or even_alloc(plan.accounts, SAMPLE_BALANCE)
+        if "validators" in find_protocol(plan.protocol).parameters.model_fields:
+            first = parameters.get("validators")
+            members = self._voters[:first] if isinstance(first, int) else self._voters
+            parameters["validators"] = ["0x" + node_id.hex() for node_id in members]
+        if find_protocol(plan.protocol).seals:
+            parameters = {"initial_difficulty": LOCAL_DIFFICULTY, "block_interval_s": LOCAL_INTERVAL_S, **parameters}
+            if "half_life_s" in find_protocol(plan.protocol).parameters.model_fields:
+                parameters.setdefault("half_life_s", LOCAL_HALF_LIFE * parameters["block_interval_s"])
+        if plan.faucet:
+            faucet = load_or_create_account_key(self._faucet_file).address
+            alloc[checksum_address(faucet)] = {"balance": str(plan.faucet * ETHER)}
+        return Genesis(
+            protocol=plan.protocol,
+            ledger=plan.ledger,
+            chain_id=plan.chain_id,
+            protocol_parameters=find_protocol(plan.protocol).parameters.written_out(parameters),
+            ledger_parameters=written_out(
+                plan.ledger, plan.ledger_parameters, enrolls=find_protocol(plan.protocol).enrolls
+            ),
+            alloc=with_nodes(alloc, self._voters) if find_protocol(plan.protocol).enrolls else alloc,
+            timestamp=int(time.time()),  # `asert` and `rising` schedule all blocks from here
+        )
+
+    @property
+    def _faucet_file(self) -> Path:
+        return self.plan.folder / "faucet.key"
+
+    @property
+    def _voters(self) -> list[bytes]:
+        return [node.node_id for node in self.nodes if self._is_active(node)]
+
+    def _is_active(self, node: LocalNode) -> bool:
+        return node in self.members[: self.plan.nodes - self.plan.observers] + self.members[self.plan.nodes :]
+
+    def _write_tracker_config(self, folder: Path) -> None:
+        write_toml(
+            folder / "tracker.toml",
+            {
+                "tracker": {
+                    "data_dir": str(folder),
+                    "genesis": str(self.genesis_file),
+                    "neighbours": self.plan.neighbours,
+                },
+                "network": {"listen": host_and_port(self.plan.wires.address(CONTROL), self.tracker_port)},
+                "log": {"level": "info"},
+            },
+        )
+
+    def _others(self, node: LocalNode) -> list[str]:
+        return [f"{one.node_id.hex()}@{host_and_port(one.host, one.port)}" for one in self.nodes if one is not node]
+
+    def _names(self) -> dict[str, list[str]]:
+        if not self.plan.people:
+            return {}
+        found = {name: f"0x{address.hex()}" for name, address in self.plan.people.items()}
+        found |= {node.name: node.beneficiary for node in self.members}
+        if self.plan.faucet:
+            found["faucet"] = f"0x{load_or_create_account_key(self._faucet_file).address.hex()}"
+        return {"names": [f"{name}={address}" for name, address in found.items()]}
+
+    def _account_of(self, node: LocalNode) -> dict[str, str]:
+        """Return `account_key` for an interactive network, so that each peer can be paid by name."""
+        if not self.plan.people:
+            return {}
+        number = self.members.index(node) % len(self.plan.people)
+        return {"account_key": sample_key(number).public_key.hex()}
+
+    def _write_node_config(self, node: LocalNode) -> None:
+        tracker = host_and_port(self.plan.wires.address(CONTROL), self.tracker_port)
+        write_toml(
+            node.folder / "node.toml",
+            {
+                "node": {
+                    "name": node.name,
+                    **node.files,
+                    "beneficiary": node.beneficiary,
+                    "active": self._is_active(node),
+                    **self._account_of(node),
+                },
+                "network": {
+                    "listen": host_and_port(node.listen_host, node.port),
+                    "advertise": host_and_port(node.host, node.port),
+                    "tracker": f"{self.tracker_id.hex()}@{tracker}",
+                    "peers": self._others(node) if node.is_far and self.plan.neighbours == "all" else [],
+                },
+                "rpc": {"listen": f"{node.local_host}:{node.rpc_port}", **self._names()},
+                # One node pays: two that sign with one key would use each nonce twice.
+                "faucet": {"key_file": str(self._faucet_file)} if self.plan.faucet and node is self.members[0] else {},
+                "metrics": {"listen": f"{node.local_host}:{node.metrics_port}"},
+                "log": {"level": "info"},
+            },
+        )
+
+
+def write_toml(path: Path, sections: Mapping[str, Mapping[str, Any]]) -> None:
+    """Write a flat TOML file. Values are written as JSON, which TOML reads the same way."""
+    lines: list[str] = []
+    for section, values in sections.items():
+        lines.append(f"[{section}]")
+        lines += [f"{key} = {json.dumps(value)}" for key, value in values.items()]
+        lines.append("")
+    write_file(path, "\n".join(lines), 0o600)

@@ -1,0 +1,440 @@
+"""Generation of a multi-machine network: its genesis and a self-contained folder for each machine.
+
+All keys are generated here, except for machines given with a node id, whose owners keep them. The folder is created
+atomically and replaces nothing.
+"""
+
+import json
+import os
+import re
+import secrets
+import tempfile
+import time
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import dataclass, field, replace
+from ipaddress import ip_address
+from pathlib import Path
+from shlex import quote
+from typing import Any
+
+from raclette.chain.genesis import CHAIN_ID_DEFAULT, Genesis
+from raclette.chain.validator_registry import with_nodes
+from raclette.deploy.extension_files import copy_into, own_code
+from raclette.deploy.genesis_defaults import with_common_contracts, with_idle_blocks
+from raclette.deploy.host_lists import expanded, is_wrong_address
+from raclette.deploy.local_network import LOCAL_DIFFICULTY, write_toml
+from raclette.ledgers import ledger_of, make_ledger, written_out
+from raclette.live.addresses import host_and_port, parse_host_port, parse_peer, without_scheme
+from raclette.live.keyfile import create_key
+from raclette.live.sockets import EVERYWHERE
+from raclette.primitives.defaults import DEFAULT_PROTOCOL
+from raclette.primitives.errors import ConfigError
+from raclette.primitives.keys import checksum_address
+from raclette.primitives.signing import NODE_ID_BYTES, Ed25519Signer
+from raclette.primitives.text import STEERING
+from raclette.primitives.units import ETHER
+from raclette.protocols import find_protocol
+from raclette.protocols.parameters import parse_parameters
+from raclette.store.files import make_folder, sync_folder, write_file
+from raclette.wallet.folder import Wallet
+
+PEER_PORT = 7045
+TRACKER_PORT = 7044
+RPC_PORT = 8545
+# The account that has the money at first.
+OWNER = "owner"
+_LEDGER = "ledger."
+# Names become those of folders, programs' units and shell words on other machines.
+_NAME = re.compile(r"[A-Za-z0-9][A-Za-z0-9-]{0,23}")
+_NODE_ID = re.compile(rf"(?:0x)?[0-9a-fA-F]{{{2 * NODE_ID_BYTES}}}")
+# Chain ids that wallets and registries know are smaller; a chain that has its own cannot be sent another's payments.
+_CHAIN_IDS = range(2**31, 2**32)
+# Where `pip --user`, pipx and a virtual environment ~/raclette put the program; systemd looks through none of them.
+_PATH = "%h/.local/bin:%h/raclette/bin:%h/raclette/.venv/bin:/usr/local/bin:/usr/bin:/bin"
+
+
+@dataclass(frozen=True)
+class Machine:
+    """Location of a node: `host` and `port` for peers, `rpc_port` for local clients.
+
+    `ssh` holds the arguments for ssh, `program` is Raclette's path there. `node_id` is set if the owner keeps the key.
+    """
+
+    host: str
+    port: int
+    rpc_port: int = RPC_PORT
+    ssh: str = ""
+    program: str = "raclette"
+    node_id: bytes = b""
+
+
+def parse_machines(text: str, peer_port: int = PEER_PORT, rpc_port: int = RPC_PORT) -> list[Machine]:
+    """Parse "alice@10.0.0.1, 10.0.0.2-4, 10.0.0.5:7045, <node id>@10.0.0.6". Raises ConfigError, a line per mistake.
+
+    `peer_port` is the default port; `rpc_port` is that of the first node on each machine.
+    """
+    found: list[Machine] = []
+    wrong: list[str] = []
+    for word in (one for several in re.findall(r"[^,;\s]+", text) for one in expanded(several)):
+        before, _, where = without_scheme(word).rpartition("@")
+        try:
+            host, port = parse_host_port(with_peer_port(where, peer_port))
+        except ConfigError as error:
+            wrong.append(str(error))
+            continue
+        if host.isdecimal():
+            wrong.append(f"{word!r}: accepted: the address of each machine, not how many there are")
+        elif is_wrong_address(host):
+            wrong.append(f"{word!r}: no IP address, and no name ends in a number; accepted: 10.0.0.1, or 10.0.0.1-4")
+        shared = sum(machine.host == host for machine in found)
+        if _NODE_ID.fullmatch(before):
+            found.append(Machine(host, port, rpc_port + shared, node_id=bytes.fromhex(before.removeprefix("0x"))))
+        else:
+            found.append(Machine(host, port, rpc_port + shared, _login(before, host)))
+    if wrong:
+        raise ConfigError("\n".join(wrong))
+    return found
+
+
+def with_peer_port(text: str, port: int = PEER_PORT) -> str:
+    """Return `text` as host:port, with `port` as the default."""
+    text = without_scheme(text)
+    if text.count(":") > 1 and not text.startswith("["):
+        return host_and_port(text, port)
+    return text if ":" in text.rpartition("]")[2] else f"{text}:{port}"
+
+
+def parse_tracker(text: str) -> Machine:
+    """Parse "10.0.0.9" or "alice@10.0.0.9:7044". Raises ConfigError."""
+    user, _, where = without_scheme(text).rpartition("@")
+    host, port = parse_host_port(with_peer_port(where, TRACKER_PORT))
+    return Machine(host, port, ssh=_login(user, host))
+
+
+def _login(user: str, host: str) -> str:
+    """Return the shell-quoted ssh destination. Raises ConfigError if it looks like an option or has control codes."""
+    if user.startswith("-") or host.startswith("-") or STEERING.search(user):
+        raise ConfigError(f"{f'{user}@{host}' if user else host!r}: accepted: user@address")
+    return quote(f"{user}@{host}") if user else host
+
+
+@dataclass(frozen=True)
+class Plan:
+    """Settings of a new network. `coins` go to the owner, or under proof of stake to an account for each machine.
+
+    `parameters` are the protocol's, and "ledger.NAME" the ledger's. Without a `chain_id` a random one is used. With a
+    `tracker`, peers discover each other there, and a mined chain needs no initial machine.
+    """
+
+    machines: Sequence[Machine]
+    protocol: str = DEFAULT_PROTOCOL
+    ledger: str = "bank"
+    coins: int = 1_000_000
+    parameters: Mapping[str, Any] = field(default_factory=dict)
+    chain_id: int | None = None
+    tracker: Machine | None = None
+    # Ports of machines that join later.
+    peer_port: int = PEER_PORT
+    rpc_port: int = RPC_PORT
+    # Accounts of an earlier chain. Then there is no `owner`, and `coins` go to machines under proof of stake only.
+    alloc: Mapping[str, Any] = field(default_factory=dict)
+
+    @property
+    def ledger_parameters(self) -> dict[str, Any]:
+        """The ledger's parameters as written to genesis."""
+        said = {name: value for name, value in self.parameters.items() if name.startswith(_LEDGER)}
+        chosen = {name.removeprefix(_LEDGER): value for name, value in said.items()}
+        return written_out(self.ledger, chosen, enrolls=find_protocol(self.protocol).enrolls)
+
+
+@dataclass(frozen=True)
+class CreatedNetwork:
+    """A created network, with the folder names of its machines (`names`), of later nodes and of its tracker, if any."""
+
+    folder: Path
+    genesis: Genesis
+    names: Sequence[str]
+    newcomer: str
+    tracker: str = ""
+
+
+def check_new(folder: Path) -> str:
+    """Return the network's name, which is its folder's. Raises ConfigError if it is invalid or the folder exists."""
+    name = folder.resolve().name
+    if not _NAME.fullmatch(name):
+        raise ConfigError(f"{folder}: its name becomes the network's; accepted: 1 to 24 of a-z, A-Z, 0-9 and -")
+    if folder.exists():
+        raise ConfigError(f"{folder} exists, and nothing is overwritten; name another folder")
+    return name
+
+
+def create_network(folder: Path, plan: Plan, ask_passphrase: Callable[[], str]) -> CreatedNetwork:
+    """Generate keys and write all files, asking for the accounts' passphrase after validation. Raises ConfigError."""
+    name = check_new(folder)
+    _check_machines(plan)
+    make_ledger(plan.ledger, plan.ledger_parameters, CHAIN_ID_DEFAULT)
+    find_protocol(plan.protocol)
+    folder.parent.mkdir(parents=True, exist_ok=True)
+    with tempfile.TemporaryDirectory(prefix=f".{name}-", dir=folder.parent) as temporary:
+        draft = Path(temporary) / name
+        make_folder(draft)
+        names = [f"{name}-{number}" for number in range(1, len(plan.machines) + 1)]
+        node_ids = [
+            machine.node_id or Ed25519Signer(create_key(draft / own / "data" / "node.key")).public_key
+            for own, machine in zip(names, plan.machines, strict=True)
+        ]
+        parameters = _protocol_parameters(plan, node_ids)
+        accounts = {}
+        if find_protocol(plan.protocol).enrolls or not plan.alloc:
+            accounts = _make_accounts(draft / "wallet", plan, names, ask_passphrase())
+        if find_protocol(plan.protocol).enrolls:
+            accounts = with_nodes(accounts, node_ids)
+        accounts |= {owner: entry for owner, entry in plan.alloc.items() if owner not in accounts}
+        genesis = Genesis(
+            protocol=plan.protocol,
+            ledger=plan.ledger,
+            chain_id=plan.chain_id or secrets.choice(_CHAIN_IDS),
+            protocol_parameters=parameters,
+            ledger_parameters=plan.ledger_parameters,
+            alloc=accounts,
+            timestamp=int(time.time()),
+        )
+        genesis = with_common_contracts(genesis)
+        ledger_of(genesis).genesis(genesis.alloc)
+        found = CreatedNetwork(folder, genesis, names, f"{name}-new", f"{name}-tracker" if plan.tracker else "")
+        _write(draft, found, plan, node_ids, list(accounts))
+        for own in own_code(plan.protocol, plan.ledger):
+            for folder_of_node in (*names, found.newcomer):
+                copy_into(draft / folder_of_node, own)
+        os.rename(draft, folder)
+        sync_folder(folder.parent)
+    return found
+
+
+def _check_machines(plan: Plan) -> None:
+    machines, protocol = plan.machines, find_protocol(plan.protocol)
+    if not machines and plan.tracker is None:
+        raise ConfigError("no machine; accepted: addresses with commas between them, or an inventory file")
+    if not machines and (protocol.enrolls or not protocol.seals):
+        raise ConfigError(f"{plan.protocol}: its genesis names the nodes that vote; accepted: --hosts with --tracker")
+    places = [host_and_port(machine.host, machine.port) for machine in machines]
+    ids = [machine.node_id.hex() for machine in machines if machine.node_id]
+    twice = sorted({each for each in (*places, *ids) if (places + ids).count(each) > 1})
+    if twice:
+        raise ConfigError(f"{', '.join(twice)}: named twice; accepted: each machine once, or with another port")
+
+
+def _make_accounts(folder: Path, plan: Plan, names: Sequence[str], passphrase: str) -> dict[str, Any]:
+    """Create the owner's account, or under proof of stake one for each machine; return their `alloc`."""
+    wallet = Wallet(folder)
+    alloc: dict[str, Any] = {}
+    for name in names if find_protocol(plan.protocol).enrolls else (OWNER,):
+        account = wallet.create(name.lower(), passphrase)
+        alloc[checksum_address(account.address)] = {
+            "balance": str(plan.coins * ETHER),
+            "name": account.name,
+            "publicKey": "0x" + account.public_key.hex(),
+        }
+    wallet.choose(wallet.accounts()[0].name)
+    return alloc
+
+
+def _protocol_parameters(plan: Plan, node_ids: Sequence[bytes]) -> dict[str, Any]:
+    """Return the protocol's parameters for genesis. Raises ConfigError."""
+    protocol = find_protocol(plan.protocol)
+    said = {name: value for name, value in plan.parameters.items() if not name.startswith(_LEDGER)}
+    chosen = with_idle_blocks(plan.protocol, plan.ledger, said)
+    if "validators" in protocol.parameters.model_fields:
+        chosen["validators"] = ["0x" + node_id.hex() for node_id in node_ids]
+    if protocol.seals:  # as if each machine searched with one core
+        interval = parse_parameters(protocol.parameters, chosen).model_dump()["block_interval_s"]
+        chosen.setdefault("initial_difficulty", LOCAL_DIFFICULTY * interval * max(1, len(node_ids)))
+    parameters = protocol.parameters.written_out(chosen)
+    parse_parameters(protocol.parameters, parameters)
+    return parameters
+
+
+def _write(draft: Path, found: CreatedNetwork, plan: Plan, node_ids: Sequence[bytes], accounts: Sequence[str]) -> None:
+    text = json.dumps(found.genesis.to_json(), indent=1) + "\n"
+    write_file(draft / "genesis.json", text)
+    peers = [
+        f"{node_id.hex()}@{host_and_port(machine.host, machine.port)}"
+        for node_id, machine in zip(node_ids, plan.machines, strict=True)
+    ]
+    tracker = _write_tracker(draft / found.tracker, text, plan.tracker) if plan.tracker else ""
+    for number, (name, machine) in enumerate(zip(found.names, plan.machines, strict=True)):
+        others = [peer for peer in peers if peer != peers[number]]
+        _write_machine(draft / name, text, machine, others, accounts[number % len(accounts)], tracker=tracker)
+    protocol = find_protocol(plan.protocol)
+    takes_part = protocol.seals or protocol.enrolls
+    elsewhere = Machine("0.0.0.0", plan.peer_port, plan.rpc_port)
+    _write_machine(
+        draft / found.newcomer,
+        text,
+        None,
+        peers,
+        accounts[0],
+        active=takes_part,
+        tracker=tracker,
+        elsewhere=elsewhere,
+    )
+
+
+def _write_tracker(folder: Path, genesis: str, machine: Machine) -> str:
+    """Write a folder for `raclette tracker --config tracker.toml`; return the tracker's address for node.toml."""
+    node_id = Ed25519Signer(create_key(folder / "data" / "tracker.key")).public_key
+    write_file(folder / "genesis.json", genesis)
+    write_toml(
+        folder / "tracker.toml",
+        {
+            "tracker": {"name": folder.name, "data_dir": "data", "genesis": "genesis.json"},
+            "network": {"listen": host_and_port(listen_host(machine.host), machine.port)},
+        },
+    )
+    write_service(folder, folder.name, machine.program, command="tracker --config tracker.toml")
+    return f"{node_id.hex()}@{host_and_port(machine.host, machine.port)}"
+
+
+def _write_machine(
+    folder: Path,
+    genesis: str,
+    machine: Machine | None,
+    peers: Sequence[str],
+    beneficiary: str,
+    *,
+    active: bool = True,
+    tracker: str = "",
+    elsewhere: Machine = Machine("0.0.0.0", PEER_PORT),
+) -> None:
+    """Write a folder for `raclette node --config node.toml`; without `machine`, use the ports of `elsewhere`."""
+    make_folder(folder)
+    write_file(folder / "genesis.json", genesis)
+    where = {"advertise": host_and_port(machine.host, machine.port)} if machine else {}
+    machine = machine or replace(elsewhere, host=listen_host_like([*peers, *filter(None, [tracker])]))
+    write_toml(
+        folder / "node.toml",
+        {
+            "node": {
+                "name": folder.name,
+                "data_dir": "data",
+                "genesis": "genesis.json",
+                "beneficiary": beneficiary,
+                "active": active,
+            },
+            "network": {
+                "listen": host_and_port(listen_host(machine.host), machine.port),
+                **where,
+                "peers": list(peers),
+                "max_peers": max(64, len(peers)),
+                **({"tracker": tracker} if tracker else {}),
+            },
+            "rpc": {"listen": f"127.0.0.1:{machine.rpc_port}"},
+        },
+    )
+    write_service(folder, folder.name, machine.program)
+
+
+def write_service(
+    folder: Path, name: str, program: str, place: Path | None = None, command: str = "node --config node.toml"
+) -> None:
+    """Write a systemd unit that runs `command` of `program`, and the script `start` that installs it.
+
+    `place` is the folder's absolute path on its machine (default: ~/NAME). Raises ConfigError for paths that a unit
+    cannot hold.
+    """
+    unit, start = (f"%h/{name}", f"~/{name}") if place is None else (_in_unit(str(place)), quote(str(place)))
+    write_file(folder / f"{name}.service", _unit(name, program, unit, command), 0o600)
+    write_file(folder / "start", _start(name, start), 0o600)
+
+
+def is_loopback(host: str) -> bool:
+    """Return whether the host is a loopback address or localhost."""
+    try:
+        return ip_address(host).is_loopback
+    except ValueError:
+        return host == "localhost"
+
+
+def listen_host(host: str) -> str:
+    """Return the listen address of a node that is dialled at `host`: all interfaces, unless `host` is loopback.
+
+    A host name may resolve to IPv4 and IPv6, and "::" accepts both.
+    """
+    try:
+        address = ip_address(host)
+    except ValueError:
+        return EVERYWHERE
+    return host if address.is_loopback else "::" if address.version == 6 else "0.0.0.0"
+
+
+def listen_host_like(peers: Sequence[str]) -> str:
+    """Return where a node listens whose own address is not known yet: on IPv4 alone only if all peers have that."""
+    hosts = {listen_host(parse_peer(peer).host) for peer in peers}
+    return EVERYWHERE if EVERYWHERE in hosts or "::1" in hosts else "0.0.0.0"
+
+
+def _in_unit(path: str) -> str:
+    """Escape a path for a systemd unit. Raises ConfigError for characters that cannot be escaped."""
+    if STEERING.search(path) or any(letter in path for letter in '"\\$'):
+        raise ConfigError(f"{path!r}: accepted for a service: a path without control characters, quotes, $ and \\")
+    return path.replace("%", "%%")
+
+
+def _unit(name: str, program: str, folder: str, command: str) -> str:
+    """Return a systemd unit for an unprivileged user."""
+    program, is_in_home = _in_unit(program), "/" in program and not program.startswith("/")
+    if is_in_home:
+        program = "%h/" + program.removeprefix("~/")
+    return f"""\
+[Unit]
+Description=Raclette node {name}
+
+[Service]
+# It says when it serves, and twice in WatchdogSec that it still works.
+Type=notify
+# A script that starts the program counts as the node.
+NotifyAccess=all
+TimeoutStartSec=infinity
+WatchdogSec=5min
+WorkingDirectory={folder}
+Environment="PATH={_PATH}"
+ExecStart=/usr/bin/env "{program}" {command}
+# Also after a full disk: once there is room, it comes back.
+Restart=on-failure
+RestartSec=60
+LimitNOFILE=65536
+UMask=0077
+NoNewPrivileges=yes
+# The machine stays usable if a node needs too much.
+MemoryMax=80%
+# A mistake in its files, or a damaged database: starting again does not help.
+RestartPreventExitStatus=2 3
+
+[Install]
+WantedBy=default.target
+"""
+
+
+def _start(name: str, folder: str) -> str:
+    """Return the script that installs and starts the service; it returns when the node serves or has exited.
+
+    Without lingering, a user's services stop with the last session; without polkit only root can enable lingering.
+    """
+    return f"""\
+# Starts this node now, and whenever its machine starts. To stop it: systemctl --user stop {name}
+me=$(id -un)
+test -e "/var/lib/systemd/linger/$me" || loginctl enable-linger ||
+    echo "The node ends when $me logs out, until an administrator runs: loginctl enable-linger $me" >&2
+if systemctl --user enable --now {folder}/{name}.service; then
+    echo "{name} runs. Its log: journalctl --user -u {name}"
+else
+    journalctl --user -u {name} -n 20 --no-pager -o cat >&2
+    echo "{name} has not started: see the end of its log above" >&2
+    exit 1
+fi
+"""
+
+
+def start_line(found: CreatedNetwork, name: str, ssh: str) -> str:
+    """Return the command that copies a machine's folder over SSH, keeping existing files, and starts the node."""
+    return f"tar cf - -C {quote(str(found.folder))} {name} | ssh {ssh} 'tar xf - --skip-old-files && sh {name}/start'"

@@ -1,0 +1,65 @@
+"""Temporary folder of a local network, which is preserved if it holds keys that the user made."""
+
+import shutil
+import tempfile
+from collections.abc import Iterable
+from contextlib import suppress
+from pathlib import Path
+
+from raclette.primitives.errors import ConfigError
+from raclette.store.files import make_folder
+from raclette.store.paths import parse_path
+from raclette.wallet.folder import Wallet, keystores_in
+
+PREFIX = "raclette-up-"
+# Destination of folders that hold the user's keys.
+KEPT = "~/.raclette/networks"
+
+
+class TemporaryNetwork:
+    """Context manager for a network's folder, which is deleted on exit unless its wallet has keys not in `known`.
+
+    Such a folder is moved to KEPT, or stays in place if that fails. `kept` is its final path, `own_keys` those key
+    files.
+    """
+
+    def __init__(self, known: Iterable[bytes]) -> None:
+        self._known = frozenset(known)
+        self.kept: Path | None = None
+        self.own_keys: list[Path] = []
+
+    def __enter__(self) -> "TemporaryNetwork":
+        self.folder = Path(tempfile.mkdtemp(prefix=PREFIX)).resolve()
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self.own_keys = _own_keys(self.folder / "wallet", self._known)
+        if self.own_keys:
+            self.kept = _moved(self.folder)
+        else:
+            shutil.rmtree(self.folder)
+
+    @property
+    def said(self) -> str:
+        """A message on whether the folder was deleted or kept."""
+        if self.kept is None:
+            return "its chain and its wallet are deleted; --folder NAME keeps them"
+        names = ", ".join(path.stem for path in self.own_keys)
+        return f"kept, since the wallet has keys that you made ({names}): raclette up --folder {self.kept}"
+
+
+def _own_keys(wallet: Path, known: frozenset[bytes]) -> list[Path]:
+    """Return keystores of other accounts, and unreadable files that look like keystores."""
+    if not wallet.is_dir():
+        return []
+    addresses = {account.path: account.address for account in Wallet(wallet).accounts()}
+    return [path for path in keystores_in(wallet) if addresses.get(path) not in known]
+
+
+def _moved(folder: Path) -> Path:
+    """Move the folder to KEPT if possible; return its path."""
+    with suppress(OSError, ConfigError):
+        place = parse_path(KEPT)
+        make_folder(place)
+        return Path(shutil.move(folder, place / folder.name.removeprefix(PREFIX)))
+    return folder

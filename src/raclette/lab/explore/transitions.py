@@ -1,0 +1,418 @@
+"""Transition system of the explored network, with interned states and cached steps.
+
+A *state* is a tuple of integers: each replica's local state, the messages in flight, and the number of client
+transactions packed with the Byzantine replica (`pack`). A replica's step depends only on its local state and inbox, so
+each such pair is executed once.
+"""
+
+import traceback
+from collections.abc import Hashable, Iterator, Sequence
+from contextlib import contextmanager
+from itertools import islice
+from typing import Any, NamedTuple, TypeAlias
+
+from raclette.lab.explore.single_replica import (
+    Blame,
+    CrashPoint,
+    ExploredReplica,
+    ReplicaHost,
+    Said,
+    Submit,
+    Until,
+    Wait,
+)
+from raclette.lab.hunt.engines.steps import transaction_of
+from raclette.lab.hunt.outcome import EXCEPTION, Breach
+from raclette.primitives.randomness import mix64
+from raclette.sim.harness.checker import is_omitted
+from raclette.sim.harness.world import Violation
+
+State: TypeAlias = tuple[int, ...]
+# A replica's incoming (sender's place, message number), in order of arrival.
+Inbox: TypeAlias = tuple[tuple[int, int], ...]
+
+# Client transactions, each sent when the previous one is final.
+HEIGHTS = 2
+NOTHING = 0
+CLIENT = -1
+# Most replica objects cached, about 20 KB each.
+REPLICAS_MAX = 20_000
+FOR_EVER = 1 << 62
+_MASK = (1 << 64) - 1
+
+
+def pack(sent: int, liar: int) -> int:
+    """Encode the number of client transactions and the Byzantine replica's place (-1: none) as one integer."""
+    return sent + (HEIGHTS + 1) * (liar + 1)
+
+
+def unpack(number: int) -> tuple[int, int]:
+    """Return (sent, liar); the inverse of `pack`."""
+    liar, sent = divmod(number, HEIGHTS + 1)
+    return sent, liar - 1
+
+
+class Broken(Exception):
+    """An invariant violation; `move` is the deviation that caused it directly, if any."""
+
+    def __init__(self, breach: Breach, move: Any = None) -> None:
+        super().__init__(str(breach))
+        self.breach = breach
+        self.move = move
+
+
+@contextmanager
+def _guarded(place: int) -> Iterator[None]:
+    """Convert any exception into `Broken`."""
+    try:
+        yield
+    except Violation as violation:
+        raise Broken(Breach(violation.checker, violation.detail, node=place)) from None
+    except Exception as error:
+        trace = traceback.format_exc(limit=-30)
+        raise Broken(Breach(EXCEPTION, f"{type(error).__name__}: {error}", -1, place, trace)) from None
+
+
+class Local(NamedTuple):
+    """Summary of a replica's state for the search.
+
+    `rest`: ns until its next timer. `has`: bit mask of the settled transactions. `head`: the head's fingerprint, for
+    protocols without finality. `finals`: fingerprints of the final blocks by height. `age`: ns since the start if the
+    protocol is clocked, else 0.
+    """
+
+    rest: int
+    has: int
+    head: int
+    finals: tuple[int, ...]
+    age: int
+
+
+class Origin(NamedTuple):
+    """The step that led to a local state: `inbox` delivered in state `local`, with a crash point `crash` or -1."""
+
+    local: int
+    inbox: int
+    crash: int = -1
+
+
+class Machine:
+    """Replicas of one protocol on a network that delivers each round's messages in the next round.
+
+    With `exact`, equivalent states are not merged; this is for replaying one schedule.
+    """
+
+    def __init__(self, host: ReplicaHost, *, exact: bool = False) -> None:
+        self.host = host
+        self.exact = exact
+        host.submitted = {transaction_of(number): None for number in range(HEIGHTS)}
+        self.places = len(host.instances)
+        self.locals: list[Local] = []
+        # Cached replica objects by local state; the others are rebuilt on demand.
+        self._replicas: dict[int, ExploredReplica] = {}
+        self._origins: list[Origin] = []
+        # Running hash of all states reached by `calm`.
+        self.digest = 0
+        # Process-independent fingerprints of the interned values.
+        self._local_keys: list[int] = []
+        self._item_keys: list[int] = []
+        self._net_keys: list[int] = [0]
+        # Local states from this number on are rarely needed twice.
+        self.fleeting = FOR_EVER
+        self.items: list[Any] = []
+        host.items = self.items
+        self.inboxes: list[Inbox] = [()]
+        # (inbox of each place..., messages that come a round later).
+        self.nets: list[tuple[int, ...]] = [(NOTHING,) * (self.places + 1)]
+        self.words: list[tuple[Said, ...]] = [()]
+        self._steps: dict[tuple[int, int], tuple[int, int]] = {}
+        self._routes: dict[tuple[int, ...], int] = {}
+        # Places convicted by a round's messages, if any.
+        self._blamed: dict[tuple[int, ...], frozenset[int]] = {}
+        self._local_of: dict[int, int] = {}
+        self._item_of: dict[Hashable, int] = {}
+        self._inbox_of: dict[Inbox, int] = {(): NOTHING}
+        self._net_of: dict[tuple[int, ...], int] = {self.nets[0]: NOTHING}
+        self._words_of: dict[tuple[Any, ...], int] = {(): NOTHING}
+        self._agreed: set[tuple[tuple[int, ...], ...]] = set()
+
+    # --- numbers --------------------------------------------------------------------------------------------------
+
+    def item(self, item: Any) -> int:
+        """Intern a message or another input of a replica; return its number."""
+        key = id(item) if self.exact else self.host.fingerprints.of(item, self.host.start_time)
+        number = self._item_of.get((type(item), key))
+        if number is None:
+            number = self._item_of[type(item), key] = len(self.items)
+            self.items.append(item)
+            self._item_keys.append(key)
+        return number
+
+    def inbox(self, inbox: Inbox) -> int:
+        """Intern an inbox; return its number."""
+        number = self._inbox_of.get(inbox)
+        if number is None:
+            number = self._inbox_of[inbox] = len(self.inboxes)
+            self.inboxes.append(inbox)
+        return number
+
+    def net(self, net: tuple[int, ...]) -> int:
+        """Intern the messages in flight; return their number."""
+        number = self._net_of.get(net)
+        if number is None:
+            number = self._net_of[net] = len(self.nets)
+            self.nets.append(net)
+            late = [(receiver, self._key_of_inbox(box)) for receiver, box in self.inboxes[net[-1]]]
+            self._net_keys.append(hash((*map(self._key_of_inbox, net[:-1]), *late)))
+        return number
+
+    def _key_of_inbox(self, inbox: int) -> int:
+        return hash(tuple([(sender, self._item_keys[item]) for sender, item in self.inboxes[inbox]]))
+
+    def key(self, state: State) -> int:
+        """Return a state's process-independent hash."""
+        places, keys = self.places, self._local_keys
+        return hash((*[keys[local] for local in state[:places]], self._net_keys[state[places]], state[places + 1]))
+
+    def coarse_hash(self, state: State) -> int:
+        """Return a coarse hash of a state: messages in flight, final blocks and next timers."""
+        places, locals = self.places, self.locals
+        return hash((*[locals[local] for local in state[:places]], self._net_keys[state[places]], state[places + 1]))
+
+    def said(self, words: Sequence[Said]) -> int:
+        """Intern the messages that a replica sends in a round; return their number."""
+        key = tuple((word.to, self.item(word.message)) for word in words)
+        number = self._words_of.get(key)
+        if number is None:
+            number = self._words_of[key] = len(self.words)
+            self.words.append(tuple(words))
+        return number
+
+    def _local(self, replica: ExploredReplica, origin: Origin) -> int:
+        """Intern a replica's state and cache the replica object; return the state's number."""
+        key = -len(self.locals) if self.exact else self.host.number_of(replica)
+        number = self._local_of.get(key)
+        if number is None:
+            number = self._local_of[key] = len(self.locals)
+            self.locals.append(self._look(replica))
+            self._local_keys.append(key)
+            self._origins.append(origin)
+            self._keep(number, replica)
+        return number
+
+    def _keep(self, local: int, replica: ExploredReplica) -> None:
+        replicas = self._replicas
+        replicas[local] = replica
+        if len(replicas) > REPLICAS_MAX and not self.exact:
+            for old in list(islice(replicas, REPLICAS_MAX // 2)):
+                del replicas[old]
+
+    def _look(self, replica: ExploredReplica) -> Local:
+        chain, word = replica.chain, self.host.fingerprints.word
+        decides = replica.engine.needs_certificate
+        last = chain.finalized.number if decides else chain.head.number
+        has = 0
+        for number in range(HEIGHTS):
+            if chain.included.get(transaction_of(number), last + 1) <= last:
+                has |= 1 << number
+        finals = [chain.canonical(height) for height in range(1, chain.finalized.number + 1)]
+        return Local(
+            min(replica.timers.values(), default=replica.age - 1) - replica.age,
+            has,
+            0 if decides else word(chain.head.hash),
+            tuple(word(header.hash) for header in finals if header is not None),
+            0 if self.host.slots is None else replica.age,
+        )
+
+    def tables(self) -> list[Any]:
+        """Return the append-only lists and dictionaries, so that the search can truncate them."""
+        numbered = (self.locals, self.items, self.inboxes, self.nets, self.words, self._origins)
+        keys = (self._local_keys, self._item_keys, self._net_keys)
+        found = (self._local_of, self._item_of, self._inbox_of, self._net_of, self._words_of)
+        return [*numbered, *keys, *found, self._steps, self._routes, self._blamed]
+
+    def forget(self, locals: int) -> None:
+        """Drop the cached replicas of local states from number `locals` on."""
+        for local in [local for local in self._replicas if local >= locals]:
+            del self._replicas[local]
+
+    # --- what follows ---------------------------------------------------------------------------------------------
+
+    def start(self) -> State:
+        """Start all replicas and return the initial state."""
+        spoken, numbers = [], []
+        for place, instance in enumerate(self.host.instances):
+            replica = self.host.boot(place, instance.number)
+            spoken.append(self.said(self.host.heard))
+            numbers.append(self._local(replica, Origin(-1, place)))
+        return self._go_on(tuple(numbers), self._route(tuple(spoken), NOTHING), 0)
+
+    def replica(self, local: int) -> ExploredReplica:
+        """Return a replica in this local state. The caller must not modify it."""
+        known = self._replicas.get(local)
+        if known is None:
+            known = self._remake(local)
+            self._keep(local, known)
+        return known
+
+    def _wake(self, local: int) -> ExploredReplica:
+        """Return a replica in this local state that the caller may modify."""
+        if local >= self.fleeting:
+            known = self._replicas.pop(local, None)
+            return known if known is not None else self._remake(local)
+        return self.host.copier.copy(self.replica(local))
+
+    def _remake(self, local: int) -> ExploredReplica:
+        """Rebuild a replica by replaying its steps from the nearest cached state."""
+        path: list[Origin] = []
+        while local not in self._replicas:
+            path.append(self._origins[local])
+            local = path[-1].local
+            if local < 0:
+                break
+        if local < 0:
+            place = path.pop().inbox
+            replica = self.host.boot(place, self.host.instances[place].number)
+        else:
+            replica = self.host.copier.copy(self._replicas[local])
+        for origin in reversed(path):
+            if origin.crash < 0:
+                self.live(replica, origin.inbox)
+            else:
+                point = self._moments(replica, origin.inbox)[0][origin.crash]
+                replica = self.host.revive(replica, point)
+        return replica
+
+    def step(self, local: int, inbox: int) -> tuple[int, int]:
+        """Return a replica's (local state, sent messages) after a round with this inbox. Raises Broken."""
+        found = self._steps.get((local, inbox))
+        if found is None:
+            found = self._steps[local, inbox] = self._run(local, inbox)
+        return found
+
+    def _run(self, local: int, inbox: int) -> tuple[int, int]:
+        replica = self._wake(local)
+        self.live(replica, inbox)
+        words = self.said(self.host.heard)
+        return self._local(replica, Origin(local, inbox)), words
+
+    def live(self, replica: ExploredReplica, inbox: int) -> None:
+        """Deliver an inbox to a replica. Raises Broken."""
+        with _guarded(replica.place):
+            self.host.deal(replica, [(sender, self.items[item]) for sender, item in self.inboxes[inbox]])
+
+    def crashes(self, local: int, inbox: int) -> list[tuple[int, int]]:
+        """Return (local state, sent messages) after a restart from each crash point of this round."""
+        replica = self.host.copier.copy(self.replica(local))
+        crash_points, words = self._moments(replica, inbox)
+        found: dict[tuple[int, int], None] = {}
+        for number, point in enumerate(crash_points):
+            with _guarded(replica.place):
+                again = self.host.revive(replica, point)
+            said = self.said([*words[: point.out], *self.host.heard])
+            found[self._local(again, Origin(local, inbox, number)), said] = None
+        return list(found)
+
+    def _moments(self, replica: ExploredReplica, inbox: int) -> tuple[list[CrashPoint], list[Said]]:
+        """Run a round; return its crash points and the messages sent without a crash."""
+        host = self.host
+        host.crash_points = []
+        try:
+            self.live(replica, inbox)
+            return host.crash_points, host.heard
+        finally:
+            host.crash_points = None
+
+    def _route(self, spoken: tuple[int, ...], late: int) -> int:
+        """Return the messages in flight after a round, given each replica's output and the `late` messages."""
+        key = (*spoken, late)
+        found = self._routes.get(key)
+        if found is None:
+            boxes: list[list[tuple[int, int]]] = [[] for _ in range(self.places)]
+            for receiver, item in self.inboxes[late]:
+                sender, what = self.inboxes[item][0]
+                boxes[receiver].append((sender, what))
+            said = [word.message for words in spoken for word in self.words[words]]
+            blamed = [message.node_id for message in said if isinstance(message, Blame)]
+            if blamed:
+                self._blamed[key] = frozenset(map(self.host.ids.index, blamed))
+            for sender, words in enumerate(spoken):
+                for receiver, envelope in self.envelopes(sender, words):
+                    boxes[receiver].append(envelope)
+            found = self._routes[key] = self.net((*(self.inbox(tuple(box)) for box in boxes), NOTHING))
+        return found
+
+    def envelopes(self, sender: int, words: int) -> list[tuple[int, tuple[int, int]]]:
+        """Return (receiver, (sender, message)) for each delivery of these messages."""
+        found = []
+        for word in self.words[words]:
+            item = self.item(word.message)
+            for receiver, instance in enumerate(self.host.instances):
+                if receiver != sender and word.to in (None, instance.node_id):
+                    found.append((receiver, (sender, item)))
+        return found
+
+    def calm(self, state: State) -> State | None:
+        """Return the state after one fault-free round, or None if the run is complete. Raises Broken."""
+        places, steps = self.places, self._steps
+        if not state[places]:
+            return None
+        net = self.nets[state[places]]
+        taken = [steps.get(pair) or self.step(*pair) for pair in zip(state, net[:places], strict=False)]
+        spoken = tuple([words for _, words in taken])
+        key = (*spoken, net[places])
+        following = self._routes.get(key)
+        if following is None:
+            following = self._route(spoken, net[places])
+        convicted = self._blamed[key] - {unpack(state[places + 1])[1]} if key in self._blamed else None
+        if convicted and not is_omitted("evidence"):
+            raise Broken(Breach("evidence", "an honest replica is convicted", node=min(convicted)))
+        after = self._go_on(tuple([local for local, _ in taken]), following, state[places + 1])
+        if self.exact:
+            self.digest = mix64(self.digest ^ hash((*map(self._number_of, after[:places]), after[places + 1])) & _MASK)
+        return after
+
+    def _go_on(self, numbers: tuple[int, ...], net: int, before: int) -> State:
+        """Build the next state; if no message is in flight, schedule a client transaction or the next timer."""
+        sent, liar = unpack(before)
+        honest = numbers if liar < 0 else numbers[:liar] + numbers[liar + 1 :]
+        self._check(honest)
+        if net == NOTHING:
+            if not self._is_done(honest, sent):
+                item: Any = self._next_timer(numbers)
+            elif sent < HEIGHTS:
+                item = Submit(transaction_of(sent))
+                sent += 1
+            else:
+                return (*numbers, NOTHING, before)
+            net = self.net((self.inbox(((CLIENT, self.item(item)),)),) * self.places + (NOTHING,))
+        return (*numbers, net, pack(sent, liar))
+
+    def _next_timer(self, numbers: Sequence[int]) -> Wait | Until:
+        """Return the wait for the first timer. In a clocked protocol it also ends the lead of a replica's clock."""
+        waiting = [self.locals[number] for number in numbers if self.locals[number].rest >= 0]
+        first = min((local.age + local.rest for local in waiting), default=0)
+        return Wait(first) if self.host.slots is None else Until(first)
+
+    def _number_of(self, local: int) -> int:
+        return self.host.number_of(self.replica(local))
+
+    def _is_done(self, numbers: Sequence[int], sent: int) -> bool:
+        """Return whether all submitted transactions are settled on all these replicas."""
+        found = [self.locals[number] for number in numbers]
+        return all(one.has == (1 << sent) - 1 for one in found) and len({one.head for one in found}) == 1
+
+    def _check(self, numbers: tuple[int, ...]) -> None:
+        """Check agreement: each replica's final chain is a prefix of the longest."""
+        finals = tuple([self.locals[number].finals for number in numbers])
+        if finals in self._agreed or is_omitted("agreement"):
+            return
+        longest = max(finals, key=len)
+        for place, own in enumerate(finals):
+            if own != longest[: len(own)]:
+                height = next(at for at, (one, other) in enumerate(zip(own, longest, strict=False), 1) if one != other)
+                raise Broken(Breach("agreement", f"height {height}: two final blocks", node=place))
+        self._agreed.add(finals)
+
+
+__all__ = ["CLIENT", "HEIGHTS", "NOTHING", "Broken", "Inbox", "Local", "Machine", "State", "pack", "unpack"]

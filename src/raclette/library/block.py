@@ -1,0 +1,52 @@
+"""`Block`: a block of a program's chain, with the values that it holds."""
+
+from collections.abc import Callable
+from typing import Any
+
+from raclette.chain import block
+from raclette.chain.ledger import Transaction
+from raclette.ledgers.data import Entry
+from raclette.library.values import read_record
+
+
+class Block(block.Block):
+    """Header and transactions of a block, and what a program reads of them: `index`, `data`, `prev_hash`, `nonce`."""
+
+    @classmethod
+    def of(cls, found: block.Block, decode: Callable[[bytes], Transaction]) -> "Block":
+        """Wrap a chain's block; `decode` is the ledger's."""
+        made = cls(found.header, found.transactions)
+        vars(made)["_decode"] = decode
+        return made
+
+    @property
+    def index(self) -> int:
+        """Number of blocks before this one."""
+        return self.number
+
+    @property
+    def prev_hash(self) -> bytes:
+        """Hash of the block before this one."""
+        return self.parent_hash
+
+    @property
+    def nonce(self) -> int:
+        """Number that gives the header a hash below the target, where blocks need proof of work."""
+        return int.from_bytes(self.header.nonce, "big")
+
+    @property
+    def data(self) -> Any:
+        """The block's value, or a tuple if it has not exactly one. Other ledgers than `data` give bytes."""
+        values = tuple(map(self._value, self.transactions))
+        return values[0] if len(values) == 1 else values
+
+    def _value(self, raw: bytes) -> Any:
+        detail = vars(self)["_decode"](raw).detail
+        return read_record(detail).value if isinstance(detail, Entry) else raw
+
+    def __eq__(self, other: object) -> bool:
+        if not isinstance(other, block.Block):
+            return NotImplemented
+        return (self.header, self.transactions) == (other.header, other.transactions)
+
+    __hash__ = block.Block.__hash__

@@ -1,0 +1,288 @@
+"""`Blockchain`: the ordinary node without a network, driven by method calls in the caller's thread. Thread-safe."""
+
+import time
+from collections.abc import Mapping, Sequence
+from threading import RLock
+from typing import Any, overload
+
+from raclette.chain import block as chain_block
+from raclette.chain.archive import number_key
+from raclette.chain.genesis import Genesis
+from raclette.chain.header import Header
+from raclette.engine.effects import CancelTimer, Seal, SetTimer, StopSealing
+from raclette.ledgers import traits_of
+from raclette.ledgers.data import sign_entry
+from raclette.library import miner, reading, validation
+from raclette.library.answer import Answer, Status
+from raclette.library.block import Block
+from raclette.library.genesis import find_genesis, make_genesis, make_ledger
+from raclette.library.identity import Identity
+from raclette.library.values import Record, Valid, encode_value
+from raclette.node.host import Fired, HostEffect, NodeStarted, NonceFound
+from raclette.node.node import Node, NodeConfig, open_node
+from raclette.node.view import NodeView
+from raclette.primitives.errors import DecodeError, InvalidBlock, Misuse, Refused
+from raclette.store.contract import Store, Table
+from raclette.store.memory import MemoryStore
+
+# Timers that `mine_block` lets run out before it gives up: an engine that has something to order needs two or three.
+TURNS_MAX = 64
+_WAITING = object()
+_ENGINE = "engine/"
+
+
+class Blockchain:
+    """A local chain to add data to, mine, verify, save and load.
+
+    An `Answer` is true if the input was accepted; otherwise `reason` says why not.
+    """
+
+    def __init__(
+        self,
+        genesis: Genesis | None = None,
+        *,
+        valid: Valid | None = None,
+        protocol: str = "nakamoto",
+        parameters: Mapping[str, Any] | None = None,
+        members: Sequence[bytes] = (),
+        identity: Identity | None = None,
+        store: Store | None = None,
+    ) -> None:
+        """Open the chain of `genesis`, or of one made from `valid`, `protocol`, `parameters` and `members`.
+
+        `identity` (default: a new one) signs data; `store` defaults to memory. Raises ConfigError, StoreRefused,
+        StoreDamaged.
+        """
+        self.identity = identity or Identity()
+        self.valid = valid
+        if not members and genesis is None:
+            members = (self.identity.node_id,)
+        self.genesis = genesis or make_genesis(valid, protocol, parameters, members)
+        if genesis is None and store is not None:
+            former = make_genesis(valid, protocol, parameters, members, written_out=False)
+            stored = store.get(Table.CANONICAL, number_key(0))
+            self.genesis = find_genesis(stored, self.genesis, former, make_ledger(self.genesis, valid))
+        config = NodeConfig(
+            self.genesis,
+            self.identity.signer,
+            self.identity.account.address,
+            ledger=make_ledger(self.genesis, valid),
+        )
+        self._node: Node = open_node(config, store or MemoryStore())
+        # One thread at a time may use the node; `mine_block` with data seals outside.
+        self._lock = RLock()
+        self._seal: Seal | None = None
+        self._timers: dict[str, int] = {}
+        self._now = 0
+        self._carry(self._node.handle(NodeStarted(self._clock())))
+
+    # Reading
+
+    @property
+    def view(self) -> NodeView:
+        """The node's read side, with all that RPC can ask."""
+        return self._node.view
+
+    @property
+    def head(self) -> Header:
+        """The newest block's header."""
+        return self.view.head
+
+    @property
+    def blocks(self) -> list[Block]:
+        """All blocks of the head's branch, genesis first."""
+        with self._lock:
+            return [self._known(block) for block in reading.blocks(self.view)]
+
+    @property
+    def chain(self) -> list[Block]:
+        """The same as `blocks`."""
+        return self.blocks
+
+    def __len__(self) -> int:
+        return self.head.number + 1
+
+    @property
+    def length(self) -> int:
+        """Number of blocks, genesis among them."""
+        return len(self)
+
+    def get_length(self) -> int:
+        """Return `length`."""
+        return len(self)
+
+    def get_last_hash(self) -> bytes:
+        """Return the hash of the newest block: 32 bytes."""
+        return self.head.hash
+
+    @property
+    def difficulty(self) -> int:
+        """Hashes that the next block takes on average; 1 where blocks need no proof of work."""
+        with self._lock:
+            return miner.difficulty_after(self._node, self.genesis, self.head)
+
+    def _known(self, block: chain_block.Block) -> Block:
+        return Block.of(block, self._node.decode)
+
+    def get_data(self, number: int | None = None) -> list[Record]:
+        """Return all records, oldest first, or one block's. Raises Misuse (no such block; another ledger)."""
+        with self._lock:
+            return reading.records(self.view, number)
+
+    def query(self, path: str, *arguments: Any) -> Any:
+        """Run a ledger query on the head's state. Raises Misuse."""
+        with self._lock:
+            return self.view.ledger.query(path, arguments, self._node.chain.state(self.head.hash))
+
+    # Adding
+
+    def add_data(self, value: Any) -> Answer:
+        """Sign a JSON value and add it to the mempool. Raises Misuse (not JSON; another ledger).
+
+        RETRY: the mempool is full. INVALID: a duplicate, or the rule forbids it after the chain and the mempool.
+        """
+        if traits_of(self.genesis.ledger).model != "entries":
+            raise Misuse(f"the ledger {self.genesis.ledger!r} keeps no data; accepted: `submit` of its transactions")
+        return self.submit(sign_entry(self.identity.account, chain_id=self.genesis.chain_id, data=encode_value(value)))
+
+    def submit(self, raw: bytes) -> Answer:
+        """Add a raw transaction of the ledger to the mempool."""
+        with self._lock:
+            objection = validation.objection_to(self._node, raw)
+            if objection is not None:
+                return objection
+            transaction = self._node.decode(raw)
+            try:
+                self._carry(self._node.submit(self._clock(), transaction))
+            except Refused as refusal:
+                return Answer.refused(refusal, transaction.hash)
+            return Answer(Status.ACCEPTED, "", transaction.hash)
+
+    @overload
+    def mine_block(self) -> Block | None: ...
+    @overload
+    def mine_block(self, data: Any, prev_hash: bytes = b"") -> Block: ...
+
+    def mine_block(self, data: Any = _WAITING, prev_hash: bytes = b"") -> Block | None:
+        """Mine (or vote on) a block of the pending data and add it; None if none waits or votes are missing.
+
+        With `data`, return a sealed block with this value on `prev_hash` (default: the head) for `add_block`, without
+        adding it. Other threads may use the chain meanwhile. Raises Refused if the rule forbids the value, and Misuse
+        for an unknown block or a protocol without proof of work.
+        """
+        if data is not _WAITING:
+            return self._mine_on(data, prev_hash or self.head.hash)
+        with self._lock:
+            return self._mine_waiting()
+
+    def _mine_on(self, data: Any, parent_hash: bytes) -> Block:
+        if traits_of(self.genesis.ledger).model != "entries":
+            raise Misuse(f"the ledger {self.genesis.ledger!r} keeps no data; accepted: mine_block() after `submit`")
+        entry = sign_entry(self.identity.account, chain_id=self.genesis.chain_id, data=encode_value(data))
+        with self._lock:
+            draft = miner.draft(self._node, self.genesis, parent_hash, entry, self._clock())
+        return self._known(miner.seal(draft))
+
+    def _mine_waiting(self) -> Block | None:
+        before = self.head.hash
+        for _ in range(TURNS_MAX):
+            if self.head.hash != before:
+                block = self.view.block(self.head.hash)
+                return None if block is None else self._known(block)
+            if self._seal is not None:
+                self._search(self._seal)
+            elif not self._fire_next():
+                break
+        return None
+
+    def add_block(self, block: chain_block.Block | None, certificate: bytes = b"") -> Answer:
+        """Verify a block and add it; the protocol decides whether it becomes the head.
+
+        RETRY: its parent is unknown, or it is early. INVALID also for None, which `mine_block` may return.
+        """
+        if block is None:
+            return Answer(Status.INVALID, "no-block: there is no block to add")
+        plain = chain_block.Block(block.header, block.transactions)
+        with self._lock:
+            return validation.offer(self._node, plain, certificate, self._clock(), self._carry)
+
+    # Verifying
+
+    def verify_block(self, block: chain_block.Block, certificate: bytes = b"") -> Answer:
+        """Check everything about a block on its parent, and change nothing."""
+        with self._lock:
+            return validation.verify(self._node, block, certificate, self._clock())
+
+    def verify_chain(self) -> Answer:
+        """Check the store's consistency, then replay all blocks on a new node."""
+        for problem in self._node.chain.verify():
+            return Answer(Status.INVALID, problem, self.head.hash)
+        try:
+            self.load_json(self.to_json(), valid=self.valid)
+        except (InvalidBlock, DecodeError) as wrong:
+            return Answer(Status.INVALID, str(wrong), self.head.hash)
+        return Answer(Status.ACCEPTED, "", self.head.hash)
+
+    # Files
+
+    def to_json(self) -> str:
+        """Return the whole chain as JSON text."""
+        with self._lock:
+            return reading.write(self.view, self.genesis)
+
+    @classmethod
+    def load_json(
+        cls,
+        text: str | bytes,
+        *,
+        valid: Valid | None = None,
+        identity: Identity | None = None,
+        store: Store | None = None,
+    ) -> "Blockchain":
+        """Load the text or bytes of `to_json`, verifying every block. `valid` must be the rule in genesis.
+
+        Raises DecodeError (malformed document), InvalidBlock (with the block's number), ConfigError.
+        """
+        genesis, chapters, head = reading.read(text)
+        chain = cls(genesis, valid=valid, identity=identity, store=store)
+        for block, certificate in chapters:
+            answer = validation.offer(chain._node, block, certificate, chain._clock(), chain._carry, kept=True)
+            if not answer:
+                raise InvalidBlock("document", f"block {block.number}: {answer.reason}")
+        if chain.head.hash != head:
+            raise InvalidBlock("document", f"its blocks lead to {chain.head.hash.hex()}, not to {head.hex()}")
+        return chain
+
+    # The host
+
+    def _clock(self) -> int:
+        self._now = max(self._now + 1, time.time_ns())
+        return self._now
+
+    def _carry(self, effects: tuple[HostEffect, ...]) -> None:
+        """Record timers and seals for `mine_block`. Other effects are ignored: there is no network."""
+        for effect in effects:
+            match effect:
+                case Seal():
+                    self._seal = effect
+                case StopSealing():
+                    self._seal = None
+                case SetTimer(name, delay):
+                    self._timers[name] = self._now + delay
+                case CancelTimer(name):
+                    self._timers.pop(name, None)
+
+    def _fire_next(self) -> bool:
+        """Fire the engine's next timer at once; return False if there is none."""
+        due = [(at, name) for name, at in self._timers.items() if name.startswith(_ENGINE)]
+        if not due:
+            return False
+        _, name = min(due)
+        del self._timers[name]
+        self._carry(self._node.handle(Fired(self._clock(), name)))
+        return True
+
+    def _search(self, seal: Seal) -> None:
+        sealed = miner.search(seal.header, seal.target)
+        self._seal = None
+        self._carry(self._node.handle(NonceFound(self._clock(), sealed)))

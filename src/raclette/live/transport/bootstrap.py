@@ -1,0 +1,126 @@
+"""Server side of joining: sends the genesis file in parts, and other nodes' addresses, to peers without one.
+
+The file is read from disk part by part, so its size costs no memory. All such peers share one rate limit. They learn
+the addresses and keys of validators, configured peers and the tracker; nothing about other peers or blocks.
+"""
+
+from collections.abc import Callable, Collection, Iterable
+from pathlib import Path
+from random import SystemRandom
+from typing import NamedTuple, Protocol
+
+from google.protobuf.message import DecodeError as ProtobufError
+
+from raclette.live import wire_pb2 as wire
+from raclette.live.addresses import parse_peer
+from raclette.live.transport.contract import ChainIdentity, LinkStatus, PeerAddress
+from raclette.live.transport.limits import (
+    GENESIS_BYTES_PER_SECOND,
+    GENESIS_PART_BYTES_MAX,
+    GENESIS_PART_COST_MIN,
+    GENESIS_PEERS_MAX,
+)
+from raclette.primitives.errors import ConfigError, DecodeError, PeerFault
+from raclette.primitives.hashing import HASH_BYTES
+
+# A part that would wait longer is refused: the connection has `handshake_timeout`, 5 s by default.
+WAIT_SECONDS_MAX = 2.0
+
+
+class GenesisPart(NamedTuple):
+    """A part of a genesis file of `size` bytes, as the sender has it. `peers` and `tracker` come with offset 0."""
+
+    chain: ChainIdentity
+    size: int
+    offset: int
+    data: bytes
+    peers: tuple[PeerAddress, ...] = ()
+    tracker: PeerAddress | None = None
+
+
+class Links(Protocol):
+    """The part of a transport that `Bootstrap` needs."""
+
+    @property
+    def wanted(self) -> Iterable[PeerAddress]:
+        """Peers that are dialled."""
+
+    def links(self) -> Iterable[LinkStatus]:
+        """Return the links that are up."""
+
+
+class Bootstrap:
+    """Answers to peers without a genesis file. `validators` returns their node ids."""
+
+    def __init__(
+        self,
+        file: Path,
+        chain: ChainIdentity,
+        validators: Callable[[], Collection[bytes]],
+        links: Links,
+        configured: Iterable[PeerAddress] = (),
+        tracker: str = "",
+    ) -> None:
+        self._file = file
+        self._chain = chain
+        self._validators = validators
+        self._links = links
+        self._configured = tuple(configured)
+        self._tracker = parse_peer(tracker) if tracker else None
+        # When all parts promised so far will have been sent at the permitted rate, by the event loop's clock.
+        self._busy_until = 0.0
+
+    def answer(self, now: float, offset: int, count: int) -> tuple[float, bytes]:
+        """Return the seconds to wait before sending, and the encoded part. Raises PeerFault."""
+        wait = max(0.0, self._busy_until - now)
+        if wait > WAIT_SECONDS_MAX:
+            raise PeerFault("busy", "others are fetching the genesis file")
+        try:
+            with self._file.open("rb") as file:
+                size = file.seek(0, 2)
+                file.seek(min(offset, size))
+                data = file.read(min(count, GENESIS_PART_BYTES_MAX))
+        except OSError as error:
+            raise PeerFault("no-genesis", "the genesis file cannot be read") from error
+        self._busy_until = now + wait + max(len(data), GENESIS_PART_COST_MIN) / GENESIS_BYTES_PER_SECOND
+        peers, tracker = ((), None) if offset else (self._peers(), self._tracker)
+        return wait, encode_part(GenesisPart(self._chain, size, offset, data, peers, tracker))
+
+    def _peers(self) -> tuple[PeerAddress, ...]:
+        """Return the configured peers and the validators with known addresses."""
+        validators = frozenset(self._validators())
+        found = {peer.node_id: peer for peer in self._configured}
+        said = (PeerAddress(link.hello.node_id, link.hello.host, link.hello.port) for link in self._links.links())
+        for peer in (*self._links.wanted, *said):
+            if peer.node_id in validators and peer.host:
+                found.setdefault(peer.node_id, peer)
+        peers = tuple(found.values())
+        return peers if len(peers) <= GENESIS_PEERS_MAX else tuple(SystemRandom().sample(peers, GENESIS_PEERS_MAX))
+
+
+def encode_part(part: GenesisPart) -> bytes:
+    """Encode the payload of a frame with GENESIS_TAG."""
+    return wire.GenesisPart(
+        chain_id=part.chain.chain_id,
+        genesis_hash=part.chain.genesis_hash,
+        size=part.size,
+        offset=part.offset,
+        data=part.data,
+        peers=[str(peer) for peer in part.peers],
+        tracker=str(part.tracker) if part.tracker else "",
+    ).SerializeToString()
+
+
+def decode_part(payload: bytes) -> GenesisPart:
+    """Decode a genesis part. Raises DecodeError."""
+    message = wire.GenesisPart()
+    try:
+        message.ParseFromString(payload)
+        peers = tuple(parse_peer(text) for text in message.peers)
+        tracker = parse_peer(message.tracker) if message.tracker else None
+    except (ProtobufError, ConfigError) as error:
+        raise DecodeError("bad-genesis-part", str(error)) from error
+    if len(message.genesis_hash) != HASH_BYTES or not message.chain_id or len(peers) > GENESIS_PEERS_MAX:
+        raise DecodeError("bad-genesis-part", "chain id, genesis hash or number of peers")
+    chain = ChainIdentity(message.chain_id, message.genesis_hash)
+    return GenesisPart(chain, message.size, message.offset, message.data, peers, tracker)

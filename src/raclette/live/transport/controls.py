@@ -1,0 +1,181 @@
+"""The transport's own frames (`Control` in wire.proto), encoded and strictly decoded."""
+
+from typing import NamedTuple, TypeAlias
+from unicodedata import category
+
+from google.protobuf.message import DecodeError as ProtobufError
+
+from raclette.live import wire_pb2 as wire
+from raclette.live.transport.contract import ChainIdentity, PeerHello, Role
+from raclette.live.transport.limits import HELLO_BYTES_MAX, HOST_BYTES_MAX, NAME_BYTES_MAX, TRANSPORT_VERSION
+from raclette.live.transport.refusals import compare
+from raclette.primitives.errors import DecodeError, PeerFault
+from raclette.primitives.signing import NODE_ID_BYTES
+
+INSTANCE_BYTES = 8
+# The reason for refusing a control frame that a newer version may have sent.
+UNKNOWN_KIND = "control-kind"
+# Reasons are slugs, details one log line; longer ones from peers are truncated.
+REASON_CHARS_MAX = 40
+DETAIL_CHARS_MAX = 200
+
+
+class Greeting(NamedTuple):
+    """A received hello: transport version, chain and peer."""
+
+    version: int
+    chain: ChainIdentity
+    hello: PeerHello
+
+
+class Ping(NamedTuple):
+    """A liveness probe."""
+
+    nonce: int
+
+
+class Pong(NamedTuple):
+    """The answer to a ping. `time` is the peer's clock (ns since 1970), or 0."""
+
+    nonce: int
+    time: int = 0
+
+
+class Goodbye(NamedTuple):
+    """The reason why the sender closes the link."""
+
+    reason: str
+    detail: str
+
+
+class GetGenesis(NamedTuple):
+    """Request for `length` bytes of the genesis file from `offset` on, instead of a hello."""
+
+    offset: int
+    length: int
+
+
+Control: TypeAlias = Greeting | Ping | Pong | Goodbye | GetGenesis
+
+
+def encode_hello(hello: PeerHello, chain: ChainIdentity) -> bytes:
+    """Encode the first frame of a link."""
+    message = wire.Hello(
+        version=TRANSPORT_VERSION,
+        chain_id=chain.chain_id,
+        genesis_hash=chain.genesis_hash,
+        node_id=hello.node_id,
+        host=hello.host,
+        port=hello.port,
+        name=hello.name,
+        role=hello.role,
+        instance=hello.instance,
+    )
+    return wire.Control(hello=message).SerializeToString()
+
+
+def encode_ping(nonce: int) -> bytes:
+    """Encode a ping."""
+    return wire.Control(ping=wire.Ping(nonce=nonce)).SerializeToString()
+
+
+def encode_pong(nonce: int, time: int) -> bytes:
+    """Encode the answer to a ping, with our `time` (ns since 1970)."""
+    return wire.Control(pong=wire.Pong(nonce=nonce, time=time)).SerializeToString()
+
+
+def encode_goodbye(reason: str, detail: str = "") -> bytes:
+    """Encode the last frame of a link."""
+    return wire.Control(
+        goodbye=wire.Goodbye(reason=reason[:REASON_CHARS_MAX], detail=detail[:DETAIL_CHARS_MAX])
+    ).SerializeToString()
+
+
+def encode_get_genesis(offset: int, count: int) -> bytes:
+    """Encode a request for a part of the genesis file."""
+    return wire.Control(get_genesis=wire.GetGenesis(offset=offset, count=count)).SerializeToString()
+
+
+def decode_control(payload: bytes) -> Control:
+    """Decode a control frame. Raises DecodeError."""
+    if len(payload) > HELLO_BYTES_MAX:
+        raise DecodeError("control-size", f"{len(payload)} bytes, at most {HELLO_BYTES_MAX}")
+    message = wire.Control()
+    try:
+        message.ParseFromString(payload)
+    except ProtobufError as error:
+        raise DecodeError("control-encoding", str(error)) from error
+    match message.WhichOneof("body"):
+        case "hello":
+            return _greeting(message.hello)
+        case "ping":
+            return Ping(message.ping.nonce)
+        case "pong":
+            return Pong(message.pong.nonce, message.pong.time)
+        case "goodbye":
+            goodbye = message.goodbye
+            return Goodbye(printable(goodbye.reason, REASON_CHARS_MAX), printable(goodbye.detail, DETAIL_CHARS_MAX))
+        case "get_genesis":
+            return GetGenesis(message.get_genesis.offset, message.get_genesis.count)
+        case _:
+            raise DecodeError(UNKNOWN_KIND, "neither hello, ping, pong, goodbye nor get_genesis")
+
+
+def printable(text: str, limit: int) -> str:
+    """Truncate `text` to `limit` characters and replace unprintable ones."""
+    return "".join(char if char.isprintable() else "?" for char in text[:limit])
+
+
+def check_name(name: str) -> str:
+    """Validate our own name: printable, no surrounding space, at most NAME_BYTES_MAX. Raises DecodeError."""
+    if not name.isprintable():
+        raise _bad_name(name)
+    return heard_name(name)
+
+
+def heard_name(name: str) -> str:
+    """Validate a peer's name like `check_name`, but allow characters newer than this Python. Raises DecodeError."""
+    readable = all(letter.isprintable() or category(letter) == "Cn" for letter in name)
+    if len(name.encode()) > NAME_BYTES_MAX or not readable or name != name.strip():
+        raise _bad_name(name)
+    return name
+
+
+def _bad_name(name: str) -> DecodeError:
+    return DecodeError("bad-name", f"{printable(name, NAME_BYTES_MAX)!r}")
+
+
+def check_host(host: str, port: int) -> None:
+    """Validate an address to dial; an empty host with port 0 means none. Raises DecodeError."""
+    if not host and not port:
+        return
+    if not 0 < port < 65536 or not 0 < len(host) <= HOST_BYTES_MAX or not host.isascii():
+        raise DecodeError("bad-address", f"{printable(host, 40)!r} port {port}")
+    if not all(char.isalnum() or char in "-._:%" for char in host):
+        raise DecodeError("bad-address", f"{printable(host, 40)!r}")
+
+
+def _greeting(message: wire.Hello) -> Greeting:
+    if len(message.node_id) != NODE_ID_BYTES or len(message.instance) != INSTANCE_BYTES:
+        raise DecodeError("bad-hello", "node id or instance of the wrong size")
+    try:
+        role = Role(message.role)
+    except ValueError as error:
+        raise DecodeError("bad-hello", f"unknown role {message.role}") from error
+    check_host(message.host, message.port)
+    hello = PeerHello(
+        node_id=message.node_id,
+        host=message.host,
+        port=message.port,
+        name=heard_name(message.name),
+        role=role,
+        instance=message.instance,
+    )
+    return Greeting(message.version, ChainIdentity(message.chain_id, message.genesis_hash), hello)
+
+
+def check_greeting(greeting: Greeting, chain: ChainIdentity, proven_id: bytes) -> None:
+    """Check a hello's version, chain and node id against ours and the TLS key. Raises PeerFault."""
+    compare(greeting.version, greeting.chain, chain)
+    if greeting.hello.node_id != proven_id:
+        raise PeerFault("wrong-key", "the hello's node id is not the key that TLS has proven")

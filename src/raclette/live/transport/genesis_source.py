@@ -1,0 +1,196 @@
+"""Client side of joining without a genesis file: ask a node for the file, and for the addresses of other nodes.
+
+Nothing that the node says is trusted. The caller computes the hash of block 0 from the file, and the links that follow
+are ordinary ones, which prove the other side's key.
+"""
+
+import asyncio
+import os
+import socket
+import ssl
+from collections.abc import AsyncIterator, Callable
+from contextlib import asynccontextmanager, suppress
+from dataclasses import dataclass
+from typing import IO
+
+from raclette.live.transport.bootstrap import GenesisPart, decode_part
+from raclette.live.transport.contract import PeerAddress
+from raclette.live.transport.controls import Goodbye, decode_control, encode_get_genesis, encode_goodbye
+from raclette.live.transport.dialer import SERVER_NAME
+from raclette.live.transport.frames import CONTROL_TAG, GENESIS_TAG, FrameReader, frame_head
+from raclette.live.transport.limits import GENESIS_PART_BYTES_MAX
+from raclette.live.transport.tls import context_for, node_id_of
+from raclette.primitives.errors import PeerFault
+from raclette.primitives.units import KIBIBYTE
+
+# A genesis of five million accounts with names and public keys.
+GENESIS_BYTES_MAX = 1 << 30
+# Timeout of a TCP connection or an answer.
+ANSWER_SECONDS = 10.0
+# Connections in a row without a whole part, before the node counts as lost. The size asked for falls each time.
+ATTEMPTS_MAX = 6
+PAUSE_SECONDS = 1.0
+PART_BYTES_MIN = 4 * KIBIBYTE
+# A part with the names of peers and a tracker around it: 65 texts of at most 330 bytes.
+_FRAME_BYTES_MAX = GENESIS_PART_BYTES_MAX + 32 * KIBIBYTE
+_READ_BYTES = 64 * KIBIBYTE
+
+
+class _Interrupted(Exception):
+    """A retryable failure: the connection ended or the node is busy. `reason` is reported if retries fail."""
+
+    reason = "lost"
+
+
+class _Closed(_Interrupted):
+    """The other side closed the connection before TLS began."""
+
+    reason = "closed"
+
+
+@dataclass(frozen=True, slots=True)
+class GenesisSource:
+    """A node or tracker that serves its genesis file. `ip` and `own_ip` are the ends of the connection."""
+
+    node: PeerAddress
+    ip: str
+    first: GenesisPart
+    seed: bytes
+    own_ip: str = ""
+
+    @property
+    def is_tracker(self) -> bool:
+        """Whether the source is a tracker."""
+        return self.first.tracker is not None and self.first.tracker.node_id == self.node.node_id
+
+    @property
+    def tracker(self) -> PeerAddress | None:
+        """The chain's tracker, if it has one. Its own address is the one that it has answered at."""
+        return self.node if self.is_tracker else self.first.tracker
+
+    async def save(self, file: IO[bytes], progress: Callable[[int], None] = lambda done: None) -> None:
+        """Write the whole file. `progress` gets the bytes written so far. Raises PeerFault, OSError."""
+        file.write(self.first.data)
+        done, failures, count = len(self.first.data), 0, GENESIS_PART_BYTES_MAX
+        progress(done)
+        while done < self.first.size:
+            before = done
+            try:
+                async with _connect(self.node.host, self.node.port, self.seed) as connection:
+                    if connection.node_id != self.node.node_id:
+                        raise PeerFault("wrong-peer", "another node answers there now")
+                    while done < self.first.size:
+                        part = await connection.ask(done, count)
+                        self._check(part, done)
+                        file.write(part.data)
+                        done += len(part.data)
+                        progress(done)
+            except _Interrupted as cause:
+                if done == before:
+                    failures, count = failures + 1, max(PART_BYTES_MIN, count // 4)
+                    if failures == ATTEMPTS_MAX:
+                        raise PeerFault("lost", f"{done:,} of {self.first.size:,} bytes came, then: {cause}") from None
+                    await asyncio.sleep(PAUSE_SECONDS)
+                else:
+                    failures = 0
+
+    def _check(self, part: GenesisPart, offset: int) -> None:
+        if (part.chain, part.size) != (self.first.chain, self.first.size):
+            raise PeerFault("changed", "the genesis file changed meanwhile")
+        if part.offset != offset or not 0 < len(part.data) <= part.size - offset:
+            raise PeerFault("bad-genesis-part", f"not what was asked for, from byte {offset:,} on")
+
+
+async def contact(host: str, port: int, seed: bytes) -> GenesisSource:
+    """Request the first part from a node or tracker, using the key of the 32-byte `seed`.
+
+    Raises PeerFault: "unreachable", "no-peer-port", "closed", "no-genesis", or from older versions "control-kind" and
+    "is-tracker".
+    """
+    cause = _Interrupted()
+    for attempt in range(ATTEMPTS_MAX):
+        if attempt:
+            await asyncio.sleep(PAUSE_SECONDS)
+        try:
+            async with _connect(host, port, seed) as connection:
+                first = await connection.ask(0, max(PART_BYTES_MIN, GENESIS_PART_BYTES_MAX >> 2 * attempt))
+                if first.offset or not len(first.data) <= first.size <= GENESIS_BYTES_MAX:
+                    raise PeerFault("bad-genesis-part", f"a genesis file of {first.size:,} bytes")
+                node = PeerAddress(connection.node_id, host, port)
+                return GenesisSource(node, connection.ip, first, seed, connection.own_ip)
+        except _Interrupted as interruption:
+            cause = interruption
+    raise PeerFault(cause.reason, str(cause))
+
+
+class _Connection:
+    """One TLS connection with a node, for requests one after another."""
+
+    def __init__(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        self._reader = reader
+        self._writer = writer
+        self._frames = FrameReader(_FRAME_BYTES_MAX)
+        self.ip = str(writer.get_extra_info("peername")[0])
+        self.own_ip = str(writer.get_extra_info("sockname")[0])
+        self.node_id = node_id_of(writer.get_extra_info("ssl_object").getpeercert(binary_form=True))
+
+    async def ask(self, offset: int, count: int) -> GenesisPart:
+        """Request a part of the file. Raises PeerFault, _Interrupted."""
+        self.say(encode_get_genesis(offset, count))
+        try:
+            async with asyncio.timeout(ANSWER_SECONDS):
+                while data := await self._reader.read(_READ_BYTES):
+                    for tag, payload in self._frames.feed(data):
+                        return _read_answer(tag, payload)
+        except (TimeoutError, OSError) as error:
+            raise _Interrupted(f"no answer ({type(error).__name__})") from error
+        raise _Interrupted("the node closed the connection")
+
+    def say(self, payload: bytes) -> None:
+        """Send a control frame."""
+        self._writer.write(frame_head(CONTROL_TAG, len(payload)) + payload)
+
+
+def _read_answer(tag: int, payload: bytes) -> GenesisPart:
+    if tag == GENESIS_TAG:
+        return decode_part(payload)
+    control = decode_control(payload) if tag == CONTROL_TAG else None
+    if not isinstance(control, Goodbye):
+        raise PeerFault("bad-answer", f"a frame with tag 0x{tag:02x}")
+    if control.reason == "busy":
+        raise _Interrupted(control.detail)
+    raise PeerFault(control.reason, control.detail)
+
+
+@asynccontextmanager
+async def _connect(host: str, port: int, seed: bytes) -> AsyncIterator[_Connection]:
+    """Open a TLS connection. Raises PeerFault, or _Interrupted if the other side closes it at once."""
+    try:
+        async with asyncio.timeout(ANSWER_SECONDS):
+            reader, writer = await asyncio.open_connection(
+                host, port, ssl=context_for(seed, server=False), server_hostname=SERVER_NAME
+            )
+    except ssl.SSLError as error:
+        raise PeerFault("no-peer-port", error.reason or "no TLS") from error
+    except (ConnectionResetError, ConnectionAbortedError) as error:
+        raise _Closed("before TLS began") from error
+    except TimeoutError as error:
+        raise PeerFault("unreachable", f"no answer within {ANSWER_SECONDS:.0f} s") from error
+    except (OSError, UnicodeError) as error:
+        raise PeerFault("unreachable", _why(error)) from error
+    try:
+        connection = _Connection(reader, writer)
+        yield connection
+        connection.say(encode_goodbye("genesis-received"))
+    finally:
+        writer.close()
+        with suppress(OSError, TimeoutError):
+            async with asyncio.timeout(PAUSE_SECONDS):
+                await writer.wait_closed()
+
+
+def _why(error: Exception) -> str:
+    """Return the system's error text, without asyncio's wording."""
+    if isinstance(error, OSError) and error.errno and not isinstance(error, socket.gaierror):
+        return os.strerror(error.errno)
+    return getattr(error, "strerror", None) or str(error)

@@ -1,0 +1,455 @@
+"""One TLS connection to a peer: handshake, hello, framing, send lanes and liveness.
+
+    OPENING --hello accepted--> UP --lost a tie-break--> RETIRED --both said goodbye--> CLOSED
+       `---------------------------refused, silent, faulty, dropped------------------------^
+
+The dialler sends its hello first, and the acceptor answers only if it accepts. TLS 1.3 alone would let a refused
+dialler believe in the link, since the client finishes before the server has checked its certificate. A retired link
+still reads, so that nothing already sent is lost.
+
+A dialler without a genesis file requests it instead of a hello. Its connection stays OPENING and ends at the
+handshake's time limit.
+"""
+
+import asyncio
+import time
+from enum import Enum, auto
+from typing import Protocol, cast
+
+from raclette.live.addresses import network_of, plain_ip
+from raclette.live.clock import measure_offset
+from raclette.live.transport.contract import ChainIdentity, PeerAddress, PeerHello
+from raclette.live.transport.controls import (
+    UNKNOWN_KIND,
+    Control,
+    GetGenesis,
+    Goodbye,
+    Greeting,
+    Ping,
+    Pong,
+    check_greeting,
+    decode_control,
+    encode_goodbye,
+    encode_hello,
+    encode_ping,
+    encode_pong,
+)
+from raclette.live.transport.frames import CONTROL_TAG, GENESIS_TAG, TAGS, FrameReader, frame_head
+from raclette.live.transport.lanes import Lanes
+from raclette.live.transport.limits import HELLO_BYTES_MAX, SOCKET_BYTES_HIGH, WRITE_BYTES, TransportLimits
+from raclette.live.transport.refusals import read, turned
+from raclette.live.transport.tls import node_id_of
+from raclette.node.host import Lane
+from raclette.primitives.errors import DecodeError, PeerFault
+from raclette.primitives.units import KIBIBYTE, SECOND
+
+# Pongs queued for a peer that pings and does not read. If this node was stalled, 20 minutes of pings may arrive at
+# once.
+PONGS_MAX = 256
+# Pings answered within a second: more than can have waited while we did not read.
+PINGS_PER_SECOND_MAX = 300
+
+# A frame of an unknown kind is charged as this many: it is useless and still takes time to read.
+UNKNOWN_COST = 19
+
+# Bytes are charged to a peer's network in portions of at least so many.
+COUNTED_BYTES = 64 * KIBIBYTE
+
+# Why a link's reading is paused; they add up.
+_PAUSED_BY_HOST = 1
+_PAUSED_BY_RATE = 2
+
+
+class State(Enum):
+    """Lifecycle state of a link."""
+
+    OPENING = auto()
+    UP = auto()
+    RETIRED = auto()
+    CLOSED = auto()
+
+
+class LinkOwner(Protocol):
+    """What a link needs of its transport."""
+
+    hello: PeerHello
+    chain: ChainIdentity
+    limits: TransportLimits
+
+    def admit(self, link: "Link") -> bool:
+        """Admit a link after a valid hello; return whether its peer is newly linked. Raises PeerFault."""
+
+    def network_wait(self, link: "Link", size: int) -> float:
+        """Count bytes that came over this link; return the seconds for which its network has sent too much."""
+
+    def genesis_part(self, offset: int, count: int) -> tuple[float, bytes]:
+        """Return the seconds to wait and an encoded part of the genesis file. Raises PeerFault."""
+
+    def on_link_up(self, link: "Link") -> None:
+        """Handle a newly linked peer."""
+
+    def on_link_frame(self, link: "Link", tag: int, payload: bytes) -> None:
+        """Handle a frame that is not the transport's own. Raises PeerFault."""
+
+    def on_link_fault(self, link: "Link", fault: PeerFault) -> None:
+        """Handle a protocol violation on an established link, which closes afterwards."""
+
+    def on_link_closed(self, link: "Link") -> None:
+        """Handle a closed link; `link.reason` says why."""
+
+
+class Link(asyncio.Protocol):
+    """A connection to a peer, created by the transport and driven by the event loop."""
+
+    def __init__(self, owner: LinkOwner, dialled: PeerAddress | None) -> None:
+        self._loop = asyncio.get_running_loop()
+        self._owner = owner
+        self._transport: asyncio.Transport | None = None
+        self._reader = FrameReader(HELLO_BYTES_MAX)
+        self._pump_scheduled = False
+        self._write_blocked = False
+        self._paused = 0
+        self._rate_checked = 0.0
+        # Bytes that came and are not charged to the peer's network yet.
+        self._uncounted = 0
+        self._bytes_allowed = float(owner.limits.inbound_bytes_per_second)
+        self._frames_allowed = float(owner.limits.inbound_frames_per_second)
+        self._pings: dict[int, int] = {}  # nonce -> when, by a clock finer than the loop's
+        self._ping_number = 0
+        # Pings of the peer since then.
+        self._pings_since, self._pings_heard = 0.0, 0
+        self._farewell: asyncio.TimerHandle | None = None
+        self._part_waits = False
+        # Has the peer had a part of the genesis file from us?
+        self.had_genesis = False
+        self.dialled = dialled
+        self.state = State.OPENING
+        self.node_id = b""
+        self.hello: PeerHello | None = None
+        self.address = ""
+        # Limits are shared with other peers there.
+        self.network = ""
+        self.lanes = Lanes(owner.limits)
+        self.reason = ""
+        self.heard = self._loop.time()
+        self.since = self.heard
+        # When the peer last read queued data, and how much the socket's buffer held then.
+        self.taken = self.heard
+        self._buffered = 0
+        self.pinged = self.heard
+        self.round_trip_ns = 0
+        # How far (ns) our clock is ahead of the peer's, as far as it has said.
+        self.clock_offset: int | None = None
+        self.greeted: asyncio.Future[bool] = self._loop.create_future()
+        self.closed: asyncio.Future[str] = self._loop.create_future()
+
+    # -- asyncio.Protocol
+
+    def connection_made(self, transport: asyncio.BaseTransport) -> None:
+        """Identify the peer after the TLS handshake; as the dialler, send the hello."""
+        self._transport = cast(asyncio.Transport, transport)
+        self._transport.set_write_buffer_limits(high=SOCKET_BYTES_HIGH)
+        peername = transport.get_extra_info("peername")
+        if peername:
+            ip = plain_ip(str(peername[0]))
+            self.address, self.network = f"{ip}:{peername[1]}", network_of(ip)
+        try:
+            self.node_id = node_id_of(transport.get_extra_info("ssl_object").getpeercert(binary_form=True))
+            if self.dialled is not None:
+                if self.node_id != self.dialled.node_id:
+                    raise PeerFault("wrong-peer", f"{self.node_id.hex()[:16]} answered")
+                self._write_hello()
+        except PeerFault as fault:
+            self.close(fault.reason, fault.detail)
+
+    def data_received(self, data: bytes) -> None:
+        """Cut into frames and act on each; a fault ends the link."""
+        if self.is_closed:
+            return
+        self.heard = self._loop.time()
+        frames = 0
+        try:
+            for tag, payload in self._reader.feed(data):
+                frames += 1
+                if tag == CONTROL_TAG:
+                    frames += 0 if self._on_control(payload) else UNKNOWN_COST
+                elif self.state is State.OPENING:
+                    raise PeerFault("no-hello", "a frame before the hello")
+                else:
+                    frames += 0 if tag in TAGS else UNKNOWN_COST
+                    self._owner.on_link_frame(self, tag, payload)
+                if self.is_closed:
+                    return
+        except PeerFault as fault:
+            if self.state is not State.OPENING:
+                self._owner.on_link_fault(self, fault)
+            self.close(fault.reason, fault.detail)
+            return
+        self._charge(len(data), frames)
+
+    def pause_writing(self) -> None:
+        """Stop writing while the socket's buffer is full."""
+        self._write_blocked = True
+
+    def resume_writing(self) -> None:
+        """Resume writing."""
+        self._write_blocked = False
+        self._schedule_pump()
+
+    def connection_lost(self, exc: Exception | None) -> None:
+        """Finish the link after the connection has closed."""
+        if self._farewell is not None:
+            self._farewell.cancel()
+        self._finish(self.reason or ("lost" if exc is None else f"lost-{type(exc).__name__}"))
+
+    # -- for the transport
+
+    @property
+    def is_closed(self) -> bool:
+        """Whether the link is closed; buffered data may still be leaving."""
+        return self.state is State.CLOSED
+
+    @property
+    def local_host(self) -> str:
+        """Our own end's IP address; empty if it is gone."""
+        name = self._transport.get_extra_info("sockname") if self._transport is not None else None
+        return plain_ip(str(name[0])) if name else ""
+
+    @property
+    def hello_instance(self) -> bytes:
+        """The id of the peer's process; empty before its hello."""
+        return self.hello.instance if self.hello is not None else b""
+
+    def push(self, lane: Lane, head: bytes, frame: bytes) -> bool:
+        """Queue a frame; False if the lane is full."""
+        if not self.lanes.push(lane, head, frame):
+            return False
+        if not self._pump_scheduled and not self._write_blocked:
+            self._schedule_pump()
+        return True
+
+    def take_over(self, older: "Link") -> None:
+        """Take over the queued frames and the paused state of an `older` link."""
+        self.lanes = older.lanes
+        if older._paused & _PAUSED_BY_HOST:
+            self.pause()
+        self._schedule_pump()
+
+    def retire(self) -> None:
+        """Stop sending because another link to the peer has won; read until the peer's goodbye."""
+        if self.state is State.UP:
+            self.state = State.RETIRED
+            self.reason = "duplicate"
+            self.lanes = Lanes(self._owner.limits)
+            self._write_control(encode_goodbye("duplicate"))
+            self._abort_later()
+
+    def close(self, reason: str, detail: str = "") -> None:
+        """Say goodbye and why, let the socket's buffer leave, close. Idempotent."""
+        if self.state is State.CLOSED:
+            return
+        if self._transport is not None and not self._transport.is_closing():
+            self._write_control(encode_goodbye(reason, turned(reason, detail)))
+            self._transport.close()
+            self._abort_later()
+        self._finish(reason, detail)
+
+    def abort(self, reason: str) -> None:
+        """Close at once, whatever waits."""
+        self._finish(reason)
+        if self._transport is not None:
+            self._transport.abort()
+
+    def pause(self) -> None:
+        """Stop reading at the host's request."""
+        self._pause_for(_PAUSED_BY_HOST)
+
+    def resume(self) -> None:
+        """Resume reading at the host's request."""
+        self._resume_for(_PAUSED_BY_HOST)
+
+    def watch(self, now: float) -> None:
+        """Send a due ping, and abort if the peer stopped reading or is silent while we read. Call periodically."""
+        limits = self._owner.limits
+        if self.state is not State.UP:
+            return
+        if (now - self._last_taken(now)) * SECOND > limits.silence_timeout:
+            self.abort("not-reading")
+            return
+        if self._paused:
+            return
+        if (now - self.heard) * SECOND > limits.silence_timeout:
+            self.abort("silent")
+        elif (now - self.pinged) * SECOND > limits.ping_interval:
+            self.pinged = now
+            self._ping_number += 1
+            self._pings = {self._ping_number: time.perf_counter_ns()}
+            self.lanes.push_control(encode_ping(self._ping_number))
+            self._schedule_pump()
+
+    def excuse(self, now: float) -> None:
+        """Reset the liveness times after this process was suspended."""
+        self.heard = self.taken = now
+
+    # -- inside
+
+    def _last_taken(self, now: float) -> float:
+        """Return when the peer last read data or none waited for it. A peer that only sends ties up memory."""
+        buffered = self._transport.get_write_buffer_size() if self._transport is not None else 0
+        if not self._write_blocked or buffered < self._buffered:
+            self.taken = now
+        self._buffered = buffered
+        return self.taken
+
+    def _write_hello(self) -> None:
+        self._write_control(encode_hello(self._owner.hello, self._owner.chain))
+
+    def _write_control(self, payload: bytes) -> None:
+        if self._transport is not None:
+            self._transport.write(frame_head(CONTROL_TAG, len(payload)) + payload)
+
+    def _on_control(self, payload: bytes) -> bool:
+        """Handle a control frame. Return False for an unknown kind, which a linked peer may send."""
+        try:
+            control = decode_control(payload)
+        except DecodeError as error:
+            if error.reason != UNKNOWN_KIND or self.state is State.OPENING:
+                raise
+            return False
+        self._obey(control)
+        return True
+
+    def _obey(self, control: Control) -> None:
+        match control:
+            case Greeting() as greeting:
+                self._on_greeting(greeting)
+            case Goodbye(reason, detail):
+                self._on_goodbye(reason, detail)
+            case GetGenesis(offset, count):
+                self._on_get_genesis(offset, count)
+            case _ if self.state is State.OPENING:
+                raise PeerFault("no-hello", "a ping before the hello")
+            case Ping(nonce):
+                self._answer_ping(nonce)
+            case Pong(nonce, theirs):
+                asked = self._pings.pop(nonce, None)
+                if asked is not None:
+                    self.round_trip_ns = time.perf_counter_ns() - asked
+                    if theirs:
+                        now = time.time_ns()
+                        self.clock_offset = measure_offset(now - self.round_trip_ns, now, theirs)
+
+    def _answer_ping(self, nonce: int) -> None:
+        if self.heard - self._pings_since >= 1:
+            self._pings_since, self._pings_heard = self.heard, 0
+        self._pings_heard += 1
+        if self._pings_heard > PINGS_PER_SECOND_MAX:
+            raise PeerFault("ping-flood", f"more than {PINGS_PER_SECOND_MAX} pings in a second")
+        if self.lanes.control_count >= PONGS_MAX:
+            raise PeerFault("ping-flood", f"{PONGS_MAX} pongs wait")
+        self.lanes.push_control(encode_pong(nonce, time.time_ns()))
+        self._schedule_pump()
+
+    def _on_greeting(self, greeting: Greeting) -> None:
+        if self.state is not State.OPENING:
+            raise PeerFault("second-hello")
+        check_greeting(greeting, self._owner.chain, self.node_id)
+        self.hello = greeting.hello
+        self._reader.payload_max = self._owner.limits.frame_bytes_max
+        is_new = self._owner.admit(self)
+        if self.dialled is None:
+            self._write_hello()
+        self.state = State.UP
+        self._schedule_pump()
+        if is_new:
+            self._owner.on_link_up(self)
+        if not self.greeted.done():
+            self.greeted.set_result(True)
+
+    def _on_get_genesis(self, offset: int, count: int) -> None:
+        """Send a genesis part within the rate limit; at most one waits and one is buffered. Raises PeerFault."""
+        if self.state is not State.OPENING or self.dialled is not None:
+            raise PeerFault("late-genesis-request", "accepted: instead of a hello")
+        if self._part_waits or self._write_blocked:
+            raise PeerFault("genesis-flood", "accepted: one request at a time")
+        wait, part = self._owner.genesis_part(offset, count)
+        self._part_waits = self.had_genesis = True
+        self._loop.call_later(wait, self._write_part, part)
+
+    def _write_part(self, part: bytes) -> None:
+        self._part_waits = False
+        if self._transport is not None and not self._transport.is_closing():
+            self._transport.write(frame_head(GENESIS_TAG, len(part)) + part)
+
+    def _on_goodbye(self, reason: str, detail: str) -> None:
+        if self.state is State.UP and reason == "duplicate":
+            self._write_control(encode_goodbye("duplicate"))
+        if self._transport is not None:
+            self._transport.close()
+            self._abort_later()
+        if self.state is State.UP and reason == "restarted":
+            # The peer has seen another process with our key and takes it for our restart.
+            reason, detail = "twin", "another process uses this node's key"
+        detail = read(reason, detail, self._owner.chain)
+        self._finish(reason if self.state is not State.OPENING else f"refused-{reason}", detail)
+
+    def _finish(self, reason: str, detail: str = "") -> None:
+        if self.state is State.CLOSED:
+            return
+        self.reason = f"{reason}: {detail}" if detail else reason
+        self.state = State.CLOSED
+        if not self.greeted.done():
+            self.greeted.set_result(False)
+        self._owner.on_link_closed(self)
+        if not self.closed.done():
+            self.closed.set_result(self.reason)
+
+    def _abort_later(self) -> None:
+        transport = self._transport
+        if self._farewell is None and transport is not None:
+            self._farewell = self._loop.call_later(self._owner.limits.farewell_timeout / SECOND, transport.abort)
+
+    def _schedule_pump(self) -> None:
+        if not self._pump_scheduled:
+            self._pump_scheduled = True
+            self._loop.call_soon(self._pump)
+
+    def _pump(self) -> None:
+        """Write one portion per loop turn, so that a new vote can overtake queued frames."""
+        self._pump_scheduled = False
+        if self.state is not State.UP or self._write_blocked or self._transport is None:
+            return
+        data = self.lanes.take(WRITE_BYTES)
+        if data:
+            self._transport.write(data)
+            if len(self.lanes):
+                self._schedule_pump()
+
+    def _pause_for(self, cause: int) -> None:
+        if not self._paused and self._transport is not None and not self._transport.is_closing():
+            self._transport.pause_reading()
+        self._paused |= cause
+
+    def _resume_for(self, cause: int) -> None:
+        was = self._paused
+        self._paused &= ~cause
+        if was and not self._paused:
+            self.heard = self._loop.time()  # its latest frames are still unread
+            if self._transport is not None and not self._transport.is_closing():
+                self._transport.resume_reading()
+
+    def _charge(self, size: int, frames: int) -> None:
+        """Charge the token buckets (one second's worth each); pause reading while one is overdrawn."""
+        limits = self._owner.limits
+        passed, self._rate_checked = self.heard - self._rate_checked, self.heard
+        bytes_rate, frames_rate = limits.inbound_bytes_per_second, limits.inbound_frames_per_second
+        self._bytes_allowed = min(bytes_rate, self._bytes_allowed + passed * bytes_rate) - size
+        self._frames_allowed = min(frames_rate, self._frames_allowed + passed * frames_rate) - frames
+        own = max(-self._bytes_allowed / bytes_rate, -self._frames_allowed / frames_rate)
+        wait = own
+        self._uncounted += size
+        if self._uncounted >= COUNTED_BYTES:
+            wait, self._uncounted = max(own, self._owner.network_wait(self, self._uncounted)), 0
+        if wait > 0:
+            self._pause_for(_PAUSED_BY_RATE)
+            self._loop.call_later(wait, self._resume_for, _PAUSED_BY_RATE)

@@ -1,0 +1,171 @@
+"""Inbound connections: accepts them within limits and takes each through TLS and hello.
+
+A connection counts from its TCP accept against the limits on handshakes and on its network. With too many handshakes,
+the oldest of the network with most is evicted; a network over its limit is refused before a byte is read.
+"""
+
+import asyncio
+import socket
+import ssl
+from collections import Counter
+from collections.abc import Callable, Coroutine
+
+from raclette.live.addresses import network_of
+from raclette.live.deadlines import LIBRARY_SECONDS, patient_timeout
+from raclette.live.sockets import bind
+from raclette.live.transport.limits import TransportLimits
+from raclette.live.transport.link import Link
+from raclette.primitives.units import SECOND
+
+# An honest handshake takes less over any distance; a younger one is evicted only for a network with fewer.
+HANDSHAKE_SECONDS = 1.0
+# Handshakes of one network at once, and per second on average: each takes milliseconds. A hundred nodes may start on
+# one machine.
+HANDSHAKES_BURST, HANDSHAKES_PER_SECOND = 100, 10
+# Networks whose handshakes are counted.
+NETWORKS_MAX = 4_096
+# Connections beyond a network's limit that may still identify themselves: validators keep a slot (`inbound_slots`).
+RESERVED_HANDSHAKES = 8
+# Wait after the system refuses to give us a socket (no file descriptors left), before asking again.
+_ACCEPT_PAUSE_SECONDS = 0.1
+
+
+class Listener:
+    """Accepts connections on one socket and makes links of them."""
+
+    def __init__(
+        self,
+        limits: TransportLimits,
+        context: ssl.SSLContext,
+        make_link: Callable[[], Link],
+        on_refused: Callable[[str], None],
+    ) -> None:
+        self._limits = limits
+        self._context = context
+        self._make_link = make_link
+        self._on_refused = on_refused
+        self._socket: socket.socket | None = None
+        self._tasks: set[asyncio.Task[None]] = set()
+        # Connections without a hello, oldest first: task -> (network, since).
+        self._greeting: dict[asyncio.Task[None], tuple[str, float]] = {}
+        self._per_network: Counter[str] = Counter()
+        # Handshakes of each network that still count, and since when. In the order of the last one.
+        self._recent: dict[str, tuple[float, float]] = {}
+
+    def open(self, host: str, port: int, *, awaits_address: bool = False) -> int:
+        """Listen and return the bound port. For `awaits_address` see `sockets.bind`. Raises ConfigError."""
+        self._socket = bind(host, port, awaits_address=awaits_address)
+        self._spawn(self._accept_loop(self._socket))
+        return int(self._socket.getsockname()[1])
+
+    def close(self) -> None:
+        """Stop accepting connections. Established links stay."""
+        for task in tuple(self._tasks):
+            task.cancel()
+        if self._socket is not None:
+            self._socket.close()
+            self._socket = None
+
+    @property
+    def handshakes(self) -> int:
+        """Connections that have not said hello yet."""
+        return len(self._greeting)
+
+    def _spawn(self, coroutine: Coroutine[None, None, None]) -> asyncio.Task[None]:
+        task = asyncio.get_running_loop().create_task(coroutine)
+        self._tasks.add(task)
+        task.add_done_callback(self._tasks.discard)
+        return task
+
+    async def _accept_loop(self, listener: socket.socket) -> None:
+        loop = asyncio.get_running_loop()
+        while True:
+            try:
+                connection, address = await loop.sock_accept(listener)
+            except OSError:
+                await asyncio.sleep(_ACCEPT_PAUSE_SECONDS)
+                continue
+            network = network_of(str(address[0]))
+            reason = self._why_refused(loop.time(), network)
+            if reason:
+                self._refuse(connection, reason)
+                continue
+            task = self._spawn(self._serve(connection, network))
+            self._greeting[task] = network, loop.time()
+            task.add_done_callback(self._greeted)
+
+    def _why_refused(self, now: float, network: str) -> str:
+        """Return why a connection from this network is refused, or an empty string. May end another handshake."""
+        if self._per_network[network] >= self._limits.inbound_per_ip_max + RESERVED_HANDSHAKES:
+            return "too-many-from-ip"
+        is_full = len(self._greeting) >= self._limits.handshakes_max
+        if not self._has_allowance(now, network) or (is_full and not self._make_room(now, network)):
+            return "too-many-handshakes"
+        return ""
+
+    def _has_allowance(self, now: float, network: str) -> bool:
+        """Count a handshake of this network, which takes milliseconds. False if it had too many of late."""
+        used, since = self._recent.pop(network, (0.0, now))
+        used = max(0.0, used - (now - since) * HANDSHAKES_PER_SECOND)
+        is_allowed = used < HANDSHAKES_BURST
+        self._recent[network] = used + is_allowed, now
+        if len(self._recent) > NETWORKS_MAX:
+            del self._recent[next(iter(self._recent))]
+        return is_allowed
+
+    def _greeted(self, task: asyncio.Task[None]) -> None:
+        self._greeting.pop(task, None)
+
+    def _make_room(self, now: float, network: str) -> bool:
+        """End the oldest handshake of the network with most. False if that is this one, and still young."""
+        counts = Counter(other for other, _ in self._greeting.values())
+        most = max(counts.values())
+        for task, (other, since) in self._greeting.items():
+            if counts[other] == most:
+                if most <= counts[network] + 1 and now - since < HANDSHAKE_SECONDS:
+                    return False
+                del self._greeting[task]
+                task.cancel()
+                self._on_refused("handshake-gave-way")
+                return True
+        return False
+
+    def _refuse(self, connection: socket.socket, reason: str) -> None:
+        connection.close()
+        self._on_refused(reason)
+
+    async def _serve(self, connection: socket.socket, network: str) -> None:
+        """Run one connection from accept to close."""
+        self._per_network[network] += 1
+        try:
+            link = await self._greet(connection)
+            if link is not None:
+                await asyncio.shield(link.closed)
+        finally:
+            self._per_network[network] -= 1
+            if not self._per_network[network]:
+                del self._per_network[network]
+
+    async def _greet(self, connection: socket.socket) -> Link | None:
+        """Complete TLS and hello within the time limit; return None on failure."""
+        loop = asyncio.get_running_loop()
+        seconds = self._limits.handshake_timeout / SECOND
+        connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+        link = self._make_link()
+        try:
+            async with patient_timeout(seconds):
+                await loop.connect_accepted_socket(
+                    lambda: link, connection, ssl=self._context, ssl_handshake_timeout=LIBRARY_SECONDS
+                )
+                return link if await asyncio.shield(link.greeted) else None
+        except TimeoutError:
+            link.abort("handshake-timeout")
+            return None
+        except (OSError, ssl.SSLError) as error:
+            link.abort(f"handshake-{type(error).__name__}")
+            return None
+        finally:
+            if (task := asyncio.current_task()) is not None:
+                self._greeting.pop(task, None)
+            if link.hello is None and not link.closed.done():
+                link.abort("handshake-cancelled")

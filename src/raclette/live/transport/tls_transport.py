@@ -1,0 +1,459 @@
+"""The transport of live nodes: TLS 1.3 links, one per pair of peers.
+
+If two nodes dial each other at once, both keep the connection dialled by the smaller node id (of several from one
+dialler, the newest). The other is *retired*: its queue moves to the winner and it is read to its end, so frames may be
+reordered for a moment. A restarted peer has a new `instance` in its hello, and always replaces its old connection.
+
+Certificates deliberately carry keys, not trust; see `tls.py`.
+"""
+
+import asyncio
+import math
+import os
+from collections import Counter
+from collections.abc import Iterable
+from dataclasses import replace
+
+import structlog
+
+from raclette.live.clock import agree_on_offset
+from raclette.live.transport.bootstrap import Bootstrap
+from raclette.live.transport.contract import (
+    ChainIdentity,
+    LinkStatus,
+    PeerAddress,
+    PeerHello,
+    Role,
+    Service,
+    TransportHandler,
+    ValuesPeers,
+)
+from raclette.live.transport.controls import INSTANCE_BYTES
+from raclette.live.transport.counters import TrafficCounters, count_reason
+from raclette.live.transport.dialer import Dialer
+from raclette.live.transport.frames import TAGS, frame_head, tag_of
+from raclette.live.transport.inbound_slots import InboundSlot, gives_way
+from raclette.live.transport.limits import TransportLimits
+from raclette.live.transport.link import Link, State
+from raclette.live.transport.listener import NETWORKS_MAX, Listener
+from raclette.live.transport.refusals import RefusalMemory
+from raclette.live.transport.tls import context_for
+from raclette.node.host import Lane
+from raclette.primitives.errors import PeerFault
+from raclette.primitives.signing import Ed25519Signer
+from raclette.primitives.units import SECOND
+
+_log = structlog.get_logger(room="transport")
+
+# Interval of liveness checks, as a fraction of the ping interval, and its maximum.
+_WATCHES_PER_PING = 4
+_WATCH_SECONDS_MAX = 1.0
+# How often a stopping transport looks whether its queues are empty.
+_DRAIN_SECONDS = 0.01
+# Addresses that reach only the same machine.
+LOOPBACKS = ("127.0.0.1", "::1")
+# Link-local addresses are valid only with an interface name, which differs between machines.
+LINK_LOCAL = "fe80:"
+
+
+class TlsTransport:
+    """Implementation of `contract.Transport` over TLS."""
+
+    def __init__(
+        self,
+        seed: bytes,
+        chain: ChainIdentity,
+        *,
+        listen: tuple[str, int] | None = None,
+        advertise: tuple[str, int] | None = None,
+        name: str = "",
+        role: Role = Role.NODE,
+        limits: TransportLimits | None = None,
+        awaits_address: bool = False,
+    ) -> None:
+        """Create a transport for the key of the 32-byte `seed`.
+
+        `listen` is None for no listener; port 0 picks a free one. `advertise` is the address for others, by default
+        `listen`. `awaits_address` allows an address that the machine does not have yet.
+        """
+        self.node_id = Ed25519Signer(seed).public_key
+        self.chain = chain
+        self.limits = limits or TransportLimits()
+        self.counters = TrafficCounters()
+        self.port = 0
+        self._listen = listen
+        self._awaits_address = awaits_address
+        self._advertise = advertise
+        host, port = advertise or ("", 0)
+        self.hello = PeerHello(self.node_id, host, port, name, role, os.urandom(INSTANCE_BYTES))
+        # Source of answers to peers without a genesis file; None: they are refused.
+        self.bootstrap: Bootstrap | None = None
+        self._handler: TransportHandler | None = None
+        self._links: dict[bytes, Link] = {}
+        self._others: set[Link] = set()
+        self._bans: dict[bytes, float] = {}
+        self._refusals = RefusalMemory()
+        self._stopping = False
+        # The handler, if it decides which peers keep their slot.
+        self._values: ValuesPeers | None = None
+        # When a link last gave way to another.
+        self._exchanged_at = -math.inf
+        # Bytes that wait for all peers, at most: what has left since the last count is still in it.
+        self._queued = 0
+        # Network -> bytes that came from there and still count, and since when. In the order of the last ones.
+        self._inbound: dict[str, tuple[float, float]] = {}
+        self._watcher: asyncio.Task[None] | None = None
+        self._listener = Listener(
+            self.limits, context_for(seed, server=True), lambda: self._new_link(None), self._count_refusal
+        )
+        self._dialer = Dialer(
+            self.node_id, self.limits, context_for(seed, server=False), self._new_link, self.live_link, self._banned_for
+        )
+
+    # -- contract
+
+    async def start(self, handler: TransportHandler) -> None:
+        """Start listening, if configured, and checking liveness. Raises ConfigError."""
+        self._handler = handler
+        self._values = handler if isinstance(handler, ValuesPeers) else None
+        if self._listen is not None:
+            self.port = self._listener.open(*self._listen, awaits_address=self._awaits_address)
+            if self._advertise is None and self._listen[0] not in ("0.0.0.0", "::"):
+                self.hello = replace(self.hello, host=self._listen[0], port=self.port)
+        self._watcher = asyncio.get_running_loop().create_task(self._watch())
+
+    async def stop(self) -> None:
+        """Let queued frames leave for a short while, then close all links. Idempotent."""
+        if self._stopping:
+            return
+        self._stopping = True
+        loop = asyncio.get_running_loop()
+        self._dialer.close()
+        deadline = loop.time() + self.limits.farewell_timeout / SECOND
+        try:
+            while any(len(link.lanes) for link in self._links.values()) and loop.time() < deadline:
+                await asyncio.sleep(_DRAIN_SECONDS)
+        finally:
+            for link in [*self._links.values(), *self._others]:
+                link.close("shutdown")
+            self._listener.close()
+            if self._watcher is not None:
+                self._watcher.cancel()
+        # One more turn, so that goodbyes written just now reach the sockets before the loop may end.
+        await asyncio.sleep(_DRAIN_SECONDS)
+
+    def send(
+        self, peers: tuple[bytes, ...], lane: Lane, frame: bytes, kind: str, service: Service = Service.NODE
+    ) -> None:
+        """Queue `frame` for each linked one of `peers`."""
+        head = frame_head(tag_of(service, lane), len(frame))
+        sent = 0
+        for peer in peers:
+            link = self._links.get(peer)
+            if link is None:
+                continue
+            if link.push(lane, head, frame):
+                sent += 1
+            else:
+                self.counters.frames_dropped[lane.name.lower(), kind] += 1
+        if sent:
+            self.counters.frames_sent[kind] += sent
+            self.counters.bytes_sent[kind] += sent * len(frame)
+            self._queued += sent * len(frame)
+            if self._queued > self.limits.queued_bytes_max:
+                self._limit_queues()
+
+    def _limit_queues(self) -> None:
+        """Cut the most backlogged link of the most backlogged network until the total fits; validators last."""
+        waiting = {link: sum(link.lanes.queued_bytes) for link in self._links.values()}
+        networks: Counter[str] = Counter()
+        for link, size in waiting.items():
+            networks[link.network] += size
+        self._queued = networks.total()
+        while self._queued > self.limits.queued_bytes_max:
+            link = max(
+                waiting,
+                key=lambda link: (not self._is_validator(link.node_id), networks[link.network], waiting[link]),
+            )
+            size = waiting.pop(link)
+            networks[link.network] -= size
+            self._queued -= size
+            link.abort("not-reading")
+
+    def want(self, address: PeerAddress, *others: PeerAddress) -> None:
+        """Keep a link to this peer, trying `address` and its `others` in turn."""
+        if address.node_id != self.node_id and not self._stopping:
+            self._dialer.want(address, *others)
+
+    def suggest(self, address: PeerAddress) -> None:
+        """Add a learned address of a peer, and dial the peer if it was not wanted yet."""
+        if address.node_id != self.node_id and not self._stopping:
+            self._dialer.suggest(address)
+
+    def unwant(self, peer: bytes) -> None:
+        """Stop dialling this peer; an established link stays."""
+        self._dialer.unwant(peer)
+        self._refusals.forget(peer)
+
+    def drop(self, peer: bytes, reason: str, ban: int) -> None:
+        """Close the link and refuse the peer for `ban` nanoseconds."""
+        if ban > 0:
+            if len(self._bans) >= self.limits.bans_max:
+                self._bans.pop(min(self._bans, key=lambda banned: self._bans[banned]))
+            self._bans[peer] = asyncio.get_running_loop().time() + ban / SECOND
+        link = self._links.get(peer)
+        if link is not None:
+            link.close("dropped", reason)
+
+    def pause(self, peer: bytes) -> None:
+        """Stop reading from this peer until `resume`."""
+        for link in self._read_from(peer):
+            link.pause()
+
+    def resume(self, peer: bytes) -> None:
+        """Resume reading from this peer."""
+        for link in self._read_from(peer):
+            link.resume()
+
+    def links(self) -> tuple[LinkStatus, ...]:
+        """Return the links that are up, oldest first."""
+        return tuple(
+            LinkStatus(
+                link.hello,
+                link.address,
+                link.dialled is not None,
+                link.round_trip_ns,
+                tuple(link.lanes.queued_bytes),
+                sum(link.lanes.dropped),
+            )
+            for link in self._links.values()
+            if link.hello is not None
+        )
+
+    # -- more than the contract
+
+    def network(self, peer: bytes) -> str:
+        """Return a linked peer's network, or an empty string."""
+        link = self._links.get(peer)
+        return link.network if link is not None else ""
+
+    def reachable_at(self) -> tuple[str, int]:
+        """Return our advertised address, or else a link's local one, preferably not loopback; ("", 0) if none."""
+        if self.hello.host or self._listen is None:
+            return self.hello.host, self.hello.port
+        hosts = {link.local_host for link in self._links.values()} - {""}
+        host = min(hosts, key=lambda host: (host in LOOPBACKS, host.startswith(LINK_LOCAL), host), default="")
+        return (host, self.port) if host else ("", 0)
+
+    @property
+    def clock_offset(self) -> int | None:
+        """How far (ns) this machine's clock is ahead of its peers'; None while too few have said what theirs shows."""
+        return agree_on_offset(link.clock_offset for link in self._links.values() if link.clock_offset is not None)
+
+    @property
+    def handshakes(self) -> int:
+        """Inbound connections that have not said hello yet."""
+        return self._listener.handshakes
+
+    @property
+    def wanted(self) -> tuple[PeerAddress, ...]:
+        """The peers that are dialled."""
+        return tuple(self._dialer.wanted.values())
+
+    def obstacles(self, others: Iterable[bytes] = ()) -> dict[bytes, str]:
+        """Return the last refusal or ban of each unlinked peer that is wanted or in `others`; "" if unknown."""
+        return {
+            peer: "banned" if self._banned_for(peer) > 0 else self._refusals.why(peer)
+            for peer in (*self._dialer.wanted, *others)
+            if self.live_link(peer) is None
+        }
+
+    def live_link(self, peer: bytes) -> Link | None:
+        """Return the link to `peer`, if it is up."""
+        link = self._links.get(peer)
+        return link if link is not None and link.state is State.UP else None
+
+    # -- LinkOwner
+
+    def admit(self, link: Link) -> bool:
+        """Admit a link after a valid hello; return whether its peer is newly linked. Raises PeerFault."""
+        peer = link.node_id
+        if self._stopping:
+            raise PeerFault("shutdown")
+        if peer == self.node_id:
+            raise PeerFault("self", "this is your own key")
+        if self._banned_for(peer) > 0:
+            raise PeerFault("banned")
+        older = self._links.get(peer)
+        if older is None and link.dialled is None and peer not in self._dialer.wanted:
+            self._make_place(link)
+        if older is not None and older.hello is not None and older.hello.instance != link.hello_instance:
+            older.close("restarted")
+            if self._links.get(peer) is older:
+                self._lose(peer, older)
+            older = None
+        if older is not None and older.state is State.UP and not self._outranks(link, older):
+            raise PeerFault("duplicate")
+        self._others.discard(link)
+        self._links[peer] = link
+        if older is None:
+            return True
+        link.take_over(older)
+        if older.state is State.UP:
+            self._others.add(older)
+            older.retire()
+        return False
+
+    def _make_place(self, link: Link) -> None:
+        """Let an inbound link give way to a new one if there are too many. Raises PeerFault if it is refused."""
+        places = [self._place(other) for other in self._links.values() if other.dialled is None]
+        newcomer = self._place(link)
+        from_network = [place for place in places if place.network == newcomer.network]
+        if len(from_network) >= self.limits.inbound_per_ip_max and not newcomer.is_validator:
+            raise PeerFault("too-many-from-ip", f"{len(from_network)} inbound links from your network")
+        if len(places) < self.limits.inbound_max:
+            return
+        leaving = gives_way(places, newcomer, self._exchanged_at)
+        if leaving is not None:
+            self._exchanged_at = newcomer.since
+            self._links[leaving.peer].close("full", "another peer needs the place")
+        elif not newcomer.is_validator:
+            raise PeerFault("full", f"{len(places)} inbound links")
+
+    def _place(self, link: Link) -> InboundSlot:
+        useful = self._values.usefulness(link.node_id) if self._values is not None else 0
+        return InboundSlot(link.node_id, link.network, link.since, self._is_validator(link.node_id), useful)
+
+    def _is_validator(self, peer: bytes) -> bool:
+        return self._values is not None and self._values.is_validator(peer)
+
+    def network_wait(self, link: Link, size: int) -> float:
+        """Charge bytes to the link's network; return the seconds to pause. One second's burst; validators exempt."""
+        if self._is_validator(link.node_id):
+            return 0.0
+        rate, now = self.limits.network_bytes_per_second, link.heard
+        debt, since = self._inbound.pop(link.network, (0.0, now))
+        debt = max(0.0, debt - (now - since) * rate) + size
+        self._inbound[link.network] = debt, now
+        if len(self._inbound) > NETWORKS_MAX:
+            del self._inbound[next(iter(self._inbound))]
+        return debt / rate - 1
+
+    def genesis_part(self, offset: int, count: int) -> tuple[float, bytes]:
+        """Return the seconds to wait and an encoded part of the genesis file. Raises PeerFault."""
+        if self.bootstrap is None or self._stopping:
+            raise PeerFault("no-genesis", f"this {self.hello.role.name.lower()} does not send its genesis file")
+        return self.bootstrap.answer(asyncio.get_running_loop().time(), offset, count)
+
+    def on_link_up(self, link: Link) -> None:
+        """Tell the handler of a peer that was not linked before."""
+        self.counters.links_made += 1
+        self._refusals.forget(link.node_id)
+        _log.info("link-up", peer=link.node_id.hex()[:16], address=link.address, dialled=link.dialled is not None)
+        if link.hello is not None and self._handler is not None:
+            self._handler.on_up(link.hello)
+
+    def on_link_frame(self, link: Link, tag: int, payload: bytes) -> None:
+        """Hand a frame up. One of a service that this version does not know is counted and ignored."""
+        meaning = TAGS.get(tag)
+        if meaning is None:
+            self.counters.faults["bad-tag"] += 1
+            return
+        # A retired connection may outlive the one that took its place, and the peer with it.
+        if self._handler is not None and link.node_id in self._links:
+            self._handler.on_frame(link.node_id, meaning[0], meaning[1], payload)
+
+    def on_link_fault(self, link: Link, fault: PeerFault) -> None:
+        """Count and report."""
+        self.counters.faults[fault.reason] += 1
+        if self._handler is not None:
+            self._handler.on_fault(link.node_id, fault.reason)
+
+    def on_link_closed(self, link: Link) -> None:
+        """Forget the link; the peer is down unless another connection to it is about to take over."""
+        self._others.discard(link)
+        peer = link.node_id
+        if self._links.get(peer) is not link:
+            self._note_refusal(link)
+        elif link.reason == "duplicate" and self._opening(peer):
+            asyncio.get_running_loop().call_later(self.limits.handshake_timeout / SECOND, self._settle, peer, link)
+        else:
+            self._lose(peer, link)
+
+    # -- inside
+
+    def _new_link(self, dialled: PeerAddress | None) -> Link:
+        link = Link(self, dialled)
+        self._others.add(link)
+        return link
+
+    def _outranks(self, link: Link, older: Link) -> bool:
+        """Return whether `link` wins the tie-break against an `older` connection of the same two processes."""
+        if (link.dialled is None) == (older.dialled is None):
+            return True
+        return (link.dialled is not None) == (self.node_id < link.node_id)
+
+    def _read_from(self, peer: bytes) -> list[Link]:
+        """Return the peer's link and its retired ones, which may still deliver frames."""
+        link = self._links.get(peer)
+        retired = [other for other in self._others if other.node_id == peer and other.state is State.RETIRED]
+        return retired if link is None else [link, *retired]
+
+    def _opening(self, peer: bytes) -> bool:
+        return any(other.node_id == peer and other.state is State.OPENING for other in self._others)
+
+    def _settle(self, peer: bytes, link: Link) -> None:
+        """Report the peer as down if no connection has replaced `link` in time."""
+        if self._links.get(peer) is link:
+            self._lose(peer, link)
+
+    def _lose(self, peer: bytes, link: Link) -> None:
+        del self._links[peer]
+        slug = link.reason.partition(":")[0]
+        count_reason(self.counters.links_lost, slug)
+        _log.info("link-down", peer=peer.hex()[:16], reason=link.reason)
+        if self._handler is not None:
+            self._handler.on_down(peer, slug)
+
+    def _note_refusal(self, link: Link) -> None:
+        """Count a connection that never became a link; retired duplicates are no refusal."""
+        slug = link.reason.partition(":")[0]
+        if slug in ("duplicate", "refused-duplicate", "shutdown"):
+            return
+        if link.had_genesis:  # it was never to be a link
+            self._count_refusal("genesis-sent")
+            return
+        self._count_refusal(slug)
+        dialled = link.dialled is not None
+        peer = link.dialled.node_id if link.dialled is not None else link.node_id
+        if not peer or self._refusals.is_news(peer, link.reason, dialled=dialled):
+            _log.info("link-refused", peer=str(link.dialled or link.address), reason=link.reason)
+
+    def _count_refusal(self, reason: str) -> None:
+        count_reason(self.counters.refusals, reason)
+
+    def _banned_for(self, peer: bytes) -> float:
+        """Return the remaining seconds of the peer's ban."""
+        until = self._bans.get(peer)
+        if until is None:
+            return 0.0
+        left = until - asyncio.get_running_loop().time()
+        if left <= 0:
+            del self._bans[peer]
+        return left
+
+    async def _watch(self) -> None:
+        """Ping links and close silent ones."""
+        loop = asyncio.get_running_loop()
+        pause = min(_WATCH_SECONDS_MAX, self.limits.ping_interval / SECOND / _WATCHES_PER_PING)
+        while True:
+            asked = loop.time()
+            await asyncio.sleep(pause)
+            now = loop.time()
+            # After our own suspension the peers' data is still unread: skip this check.
+            if now - asked > pause + self.limits.ping_interval / SECOND:
+                for link in self._links.values():
+                    link.excuse(now)
+                continue
+            for link in tuple(self._links.values()):
+                link.watch(now)

@@ -1,0 +1,462 @@
+"""Reference kernel for block relay in plain Python; the fast kernel must match it event by event.
+
+**Announced** relay is Bitcoin's before compact blocks. A node announces a block (INV); a neighbour that lacks it asks
+the first announcer (GETDATA), which sends it whole (BLOCK) after the blocks already queued for its uplink. A message
+takes the link's latency. Nodes relay at once, without consulting their engines.
+
+**Pushed** relay costs one message a hop. Whenever its uplink is free, a node sends the block to its next neighbour,
+unless that neighbour has it or will get another copy sooner. This models the gossip tree of whole nodes, which also
+sends a node about one copy. The sender repeats a lost block after `retry`, and after a cut. A push at time t is carried
+out by an event (INV, with the neighbour's position in place of a receiver) at t + `RelayNetwork.lookahead`, before
+which it cannot arrive: uplinks are thus used in the same order however far a kernel runs ahead of the engines.
+
+**Ports.** A block occupies its sender's port and, overlapping with that, its receiver's (PORT). The receiving port
+takes blocks in the order in which they reach it. All blocks have one size, and other messages occupy no port.
+
+**Order.** Events are ordered by (time, code), where the code packs kind, slot, receiver and sender. Draws are functions
+of the code (and of the time where a message may be sent twice). Neither depends on the order of insertion.
+
+**Pruning.** An announcement that would arrive after another one to the same node is counted but not queued. Where
+messages are lost or links cut, it is a second source and is kept.
+
+**Loss.** A lost announcement is repeated after `retry`. A node whose request is unanswered after `retry` asks again,
+another announcer if it knows one (RETRY); it waits while the block is queued or in flight. A cut link loses what is in
+flight; afterwards both ends announce their blocks to each other (LINK). A duplicate announcement is not queued; a
+duplicate request sends the block twice.
+
+**Look-ahead.** Engines affect the wires only through `announce`, whose message takes at least `lookahead` (the shortest
+latency). With the engines' next own event at `due` and the next delivery at t, all events before min(due, t) +
+lookahead are certain, and `run` carries them out in one batch. `announce` may then read state that is newer than its
+own time by less than the look-ahead. A neighbour that already has the block or an earlier announcement in that state
+has it before the new message could arrive, so skipping the message changes nothing.
+
+**Digest.** Every event with an effect is hashed, as (time, code) in 64-bit integers, in order.
+"""
+
+from array import array
+from hashlib import blake2b
+from heapq import heappop, heappush
+from sys import byteorder
+
+from raclette.primitives.randomness import draw64, mix64
+from raclette.sim import relay_network as w
+from raclette.sim.fast import choose_kernel
+from raclette.sim.models import QUANTILE_BITS
+from raclette.sim.relay_network import (
+    BLOCK,
+    GETDATA,
+    GOLDEN,
+    HELD,
+    INV,
+    KEPT,
+    KIND_SHIFT,
+    LINK,
+    NEVER,
+    NODE_BITS,
+    NODE_MASK,
+    PORT,
+    READY,
+    RECEIVED,
+    REQUESTED,
+    RETRY,
+    SLOT_MASK,
+    SLOT_SHIFT,
+    UNKNOWN,
+    Batch,
+    RelayKernel,
+    RelayNetwork,
+    pack,
+)
+
+_MASK = (1 << 64) - 1
+_TAIL_SHIFT = 64 - QUANTILE_BITS
+_ROW_INTEGERS = 1 << 15
+
+
+class Trace:
+    """A rolling hash over pairs of integers."""
+
+    __slots__ = ("_hash", "_rows")
+
+    def __init__(self) -> None:
+        self._rows: list[int] = []
+        self._hash = blake2b(digest_size=32)
+
+    def add(self, time: int, code: int) -> None:
+        """Add one event."""
+        self._rows += (time, code)
+        if len(self._rows) >= _ROW_INTEGERS:
+            self.fold()
+
+    def fold(self) -> None:
+        """Hash the buffered events."""
+        packed = array("Q", self._rows)
+        if byteorder == "big":
+            packed.byteswap()
+        self._hash.update(packed.tobytes())
+        self._rows.clear()
+
+    def hexdigest(self) -> str:
+        """Return the hex digest so far."""
+        self.fold()
+        return self._hash.hexdigest()
+
+
+class _Block:
+    """Per-node relay state of one block; `source` is the peer asked, `other` a second announcer.
+
+    `earliest` is the first announcement or pushed copy in flight; with loss, when the requested block is expected.
+    """
+
+    __slots__ = ("arrivals", "earliest", "held", "other", "source", "state")
+
+    def __init__(self, nodes: int) -> None:
+        self.state = bytearray(nodes)
+        self.arrivals = [-1] * nodes
+        self.earliest = [NEVER] * nodes
+        self.source = [-1] * nodes
+        self.other = [-1] * nodes
+        self.held = 0
+
+
+class ReferenceRelay:
+    """Reference `RelayKernel`. With `lookahead=1` it returns deliveries one instant at a time."""
+
+    name = "reference"
+
+    def __init__(self, wiring: RelayNetwork, lookahead: int = 1) -> None:
+        self.nodes = wiring.nodes
+        self.lookahead = min(lookahead, wiring.lookahead, w.LOOKAHEAD_MAX_NS)
+        self.now = self.events = self.skipped = self.lost = self.incomplete = 0
+        self._wiring = wiring
+        self._prune = wiring.is_pruned
+        self._impaired = wiring.is_impaired
+        self._clean = not (wiring.is_impaired or wiring.duplicate_ppm)
+        self._delays = [[(delay, delay.quantiles()) for delay in row] for row in wiring.delays]
+        self._key = draw64(wiring.seed, w.STREAM_DELAY, 0)
+        self._fate_key = draw64(wiring.seed, w.STREAM_FATE, 0)
+        self._loss, self._duplicate = w.threshold(wiring.loss_ppm), w.threshold(wiring.duplicate_ppm)
+        self._uplink_free = [0] * self.nodes
+        self._port_free = [0] * self.nodes
+        self._transfers = wiring.transfers()
+        self._pushed = wiring.is_pushed
+        self._lead = wiring.lookahead
+        self._patient = wiring.is_impaired and not (wiring.eager_retry or wiring.is_pushed)
+        self._cpu_free = [0] * self.nodes
+        self._heap: list[tuple[int, int]] = []
+        self._blocks = [_Block(0)]  # genesis is everywhere
+        self._trace = Trace()
+        self._limit = 0
+        self._out: list[tuple[int, int, int, int]] = []
+        self._cuts: dict[tuple[int, int], list[w.Cut]] = {}
+        for cut in wiring.cuts:
+            low, high = sorted((cut.a, cut.b))
+            self._cuts.setdefault((low, high), []).append(cut)
+            heappush(self._heap, (wiring.link_time(cut), pack(LINK, 0, low, high)))
+
+    @property
+    def pending(self) -> bool:
+        return bool(self._heap)
+
+    def add(self, time: int, node: int) -> int:
+        self._blocks.append(_Block(self.nodes))
+        self.incomplete += 1
+        slot = len(self._blocks) - 1
+        self._hold(time, slot, node, KEPT)
+        return slot
+
+    def arrivals(self, slot: int) -> list[int]:
+        return self._blocks[slot].arrivals
+
+    def digest(self) -> str:
+        return self._trace.hexdigest()
+
+    def run(self, due: int) -> Batch:
+        self._limit = due + self.lookahead
+        self._out = []
+        while self._heap and self._heap[0][0] < self._limit:
+            self._step(*heappop(self._heap))
+        return Batch(self._limit, self._out)
+
+    def finish(self) -> None:
+        self._limit = NEVER
+        while self._heap:
+            self._step(*heappop(self._heap))
+
+    def _step(self, time: int, code: int) -> None:
+        kind = code >> KIND_SHIFT
+        slot = code >> SLOT_SHIFT & SLOT_MASK
+        node = code >> NODE_BITS & NODE_MASK
+        peer = code & NODE_MASK
+        self.now = time
+        if kind == PORT:
+            happened = self._on_port(time, slot, node, peer)
+        elif self._pushed and kind in (INV, RETRY, LINK):
+            happened = self._on_push(time - self._lead, kind, slot, node, peer)
+        elif kind == INV:
+            happened = self._on_inv(time, slot, node, peer)
+        elif kind == GETDATA:
+            happened = self._on_getdata(time, slot, node, peer)
+        elif kind == BLOCK:
+            happened = self._on_block(time, slot, node, peer)
+        elif kind == READY:
+            happened = self._on_ready(time, slot, node, peer)
+        elif kind == RETRY:
+            happened = self._on_retry(time, slot, node)
+        else:
+            happened = self._on_link(time, node, peer)
+        if happened:
+            self._trace.add(time, code)
+            self.events += kind != INV  # an announcement was counted when it was made
+
+    # Messages. Each handler returns whether anything changed.
+
+    def announce(self, time: int, slot: int, node: int) -> None:
+        row = self._wiring.graph[node]
+        block = self._blocks[slot]
+        if block.held == self.nodes:
+            self.events += len(row)
+            self.skipped += len(row)
+            return
+        block.state[node] = HELD
+        if self._pushed:
+            self.events += len(row)
+            heappush(self._heap, (time + self._lead, pack(INV, slot, 0, node)))
+            return
+        for peer in row:
+            self._tell(time, slot, block, peer, node)
+
+    def _tell(self, time: int, slot: int, block: _Block, peer: int, node: int) -> None:
+        """Send one announcement from `node` to `peer`."""
+        self.events += 1
+        if self._prune and block.state[peer] != UNKNOWN:
+            self.skipped += 1
+            return
+        code = pack(INV, slot, peer, node)
+        arrival = time + self._wiring.overhead + self._delay(code)
+        if self._prune:
+            if arrival > block.earliest[peer]:
+                self.skipped += 1
+                return
+            block.earliest[peer] = arrival
+        if self._impaired:
+            fate = self._fate(time, code)
+            while fate < self._loss:
+                fate = mix64((fate + GOLDEN) & _MASK)
+                arrival += self._wiring.retry
+                self.lost += 1
+            if self._is_cut(peer, node, time, arrival):
+                self.lost += 1
+                return
+        heappush(self._heap, (arrival, code))
+
+    def _on_inv(self, time: int, slot: int, node: int, peer: int) -> bool:
+        block = self._blocks[slot]
+        state = block.state[node]
+        if state == UNKNOWN:
+            block.state[node] = REQUESTED
+            self._ask(time, slot, block, node, peer)
+            return True
+        if self._impaired and state == REQUESTED and block.other[node] < 0 and block.source[node] != peer:
+            block.other[node] = peer
+            return True
+        return False
+
+    def _ask(self, time: int, slot: int, block: _Block, node: int, peer: int) -> None:
+        code = pack(GETDATA, slot, peer, node)
+        self._send(time, time + self._wiring.overhead + self._delay(code), code)
+        if self._impaired:
+            block.source[node] = peer
+            heappush(self._heap, (time + self._wiring.retry, pack(RETRY, slot, node, peer)))
+
+    def _on_getdata(self, time: int, slot: int, node: int, peer: int) -> bool:
+        """Send the block to `peer` when the uplink of `node` is free."""
+        start = max(time, self._uplink_free[node])
+        arrival = self._arrival(start, slot, node, peer)
+        self._expect(slot, peer, arrival)
+        self._transfer(start, arrival, slot, node, peer)
+        return True
+
+    def _arrival(self, start: int, slot: int, node: int, peer: int) -> int:
+        """Return when `peer` has a block that begins to leave `node` at `start`, if its receiving port is idle."""
+        wiring = self._wiring
+        _, _, path = self._transfers[wiring.places[node]][wiring.places[peer]]
+        arrival = start + path + self._delay(pack(BLOCK, slot, peer, node))
+        return arrival + (0 if wiring.stop_and_wait else wiring.overhead) + self._checking()
+
+    def _checking(self) -> int:
+        """Return the time for checking a block that is part of its BLOCK event."""
+        return 0 if self._wiring.serial else self._wiring.processing
+
+    def _transfer(self, start: int, arrival: int, slot: int, node: int, peer: int) -> bool:
+        """Occupy the uplink of `node` with a block for `peer`; return whether the block will arrive."""
+        wiring = self._wiring
+        sending, receiving, _ = self._transfers[wiring.places[node]][wiring.places[peer]]
+        self._uplink_free[node] = arrival if wiring.stop_and_wait else start + sending
+        return self._send(start, arrival, pack(BLOCK, slot, peer, node), receiving and receiving + self._checking())
+
+    def _on_port(self, time: int, slot: int, node: int, peer: int) -> bool:
+        """Queue a block at the receiving port of `node`. Only its BLOCK event is traced."""
+        places = self._wiring.places
+        _, receiving, _ = self._transfers[places[peer]][places[node]]
+        self._port_free[node] = max(time, self._port_free[node]) + receiving
+        arrival = self._port_free[node] + self._checking()
+        self._expect(slot, node, arrival)
+        heappush(self._heap, (arrival, pack(BLOCK, slot, node, peer)))
+        return False
+
+    def _expect(self, slot: int, node: int, arrival: int) -> None:
+        """Postpone the node's next request for a block until `arrival`."""
+        block = self._blocks[slot]
+        if self._patient and block.state[node] == REQUESTED:
+            block.earliest[node] = arrival
+
+    # Pushed blocks. `time` is one look-ahead before the event.
+
+    def _on_push(self, time: int, kind: int, slot: int, node: int, peer: int) -> bool:
+        """Carry out an INV, RETRY or LINK event of the pushed relay. Only the BLOCK events that follow are traced."""
+        if kind == INV:
+            self._push_round(time, slot, peer, node)
+        elif kind == RETRY:
+            self._push(time, slot, peer, node)
+        else:
+            for known in range(1, len(self._blocks)):
+                block = self._blocks[known]
+                for sender, receiver in ((node, peer), (peer, node)):
+                    if block.state[sender] == HELD and block.arrivals[sender] <= time:
+                        self._push(time, known, sender, receiver)
+        return False
+
+    def _push_round(self, time: int, slot: int, node: int, first: int) -> None:
+        """Push to the neighbours from position `first` on; continue later when the uplink is busy."""
+        row, state = self._wiring.graph[node], self._blocks[slot].state
+        for position in range(first, len(row)):
+            if state[row[position]] == UNKNOWN and self._uplink_free[node] > time:
+                heappush(self._heap, (self._uplink_free[node] + self._lead, pack(INV, slot, position, node)))
+                return
+            self.skipped += not self._push(time, slot, node, row[position])
+
+    def _push(self, time: int, slot: int, node: int, peer: int) -> bool:
+        """Send the block unless `peer` has it or gets it sooner; return whether it was sent."""
+        block = self._blocks[slot]
+        if block.state[peer] != UNKNOWN:
+            return False
+        start = max(time, self._uplink_free[node])
+        arrival = self._arrival(start, slot, node, peer)
+        if arrival >= block.earliest[peer]:
+            return False
+        if self._is_cut(node, peer, start, start):
+            self.lost += 1
+        elif self._transfer(start, arrival, slot, node, peer):
+            block.earliest[peer] = arrival
+        else:
+            again = max(start + self._wiring.retry, arrival)
+            heappush(self._heap, (again + self._lead, pack(RETRY, slot, peer, node)))
+        return True
+
+    # Blocks that arrive
+
+    def _on_block(self, time: int, slot: int, node: int, peer: int) -> bool:
+        block = self._blocks[slot]
+        if block.state[node] >= RECEIVED:
+            return False
+        if not self._wiring.serial:
+            self._deliver(time, slot, node, peer)
+            return True
+        block.state[node] = RECEIVED
+        ready = self._cpu_free[node] = max(time, self._cpu_free[node]) + self._wiring.processing
+        heappush(self._heap, (ready, pack(READY, slot, node, peer)))
+        return True
+
+    def _on_ready(self, time: int, slot: int, node: int, peer: int) -> bool:
+        self._deliver(time, slot, node, peer)
+        return True
+
+    def _deliver(self, time: int, slot: int, node: int, peer: int) -> None:
+        """Pass a validated block to the node's engine and announce it."""
+        self._hold(time, slot, node, HELD)
+        self.announce(time, slot, node)
+        self._out.append((time, node, peer, slot))
+        self._limit = min(self._limit, time + self.lookahead)
+
+    def _hold(self, time: int, slot: int, node: int, state: int) -> None:
+        block = self._blocks[slot]
+        block.state[node] = state
+        block.arrivals[node] = time
+        block.held += 1
+        if block.held == self.nodes:
+            self.incomplete -= 1
+            block.earliest = block.source = block.other = []
+
+    # Faults
+
+    def _on_retry(self, time: int, slot: int, node: int) -> bool:
+        block = self._blocks[slot]
+        if block.state[node] != REQUESTED:
+            return False
+        peer = block.source[node]
+        if time < block.earliest[node] < NEVER:
+            heappush(self._heap, (block.earliest[node], pack(RETRY, slot, node, peer)))
+            return False
+        if block.other[node] >= 0:
+            peer, block.other[node] = block.other[node], peer
+        self._ask(time, slot, block, node, peer)
+        return True
+
+    def _on_link(self, time: int, node: int, peer: int) -> bool:
+        for slot in range(1, len(self._blocks)):
+            block = self._blocks[slot]
+            if block.held == self.nodes:
+                continue
+            if block.state[node] == HELD:
+                self._tell(time, slot, block, peer, node)
+            if block.state[peer] == HELD:
+                self._tell(time, slot, block, node, peer)
+        return True
+
+    def _send(self, start: int, arrival: int, code: int, early: int = 0) -> bool:
+        """Send a request or a block that travels from `start` to `arrival`; return False if it is lost.
+
+        With `early`, the block reaches a receiving port that long before `arrival`.
+        """
+        event = code | PORT << KIND_SHIFT if early else code
+        if self._clean:
+            heappush(self._heap, (arrival - early, event))
+            return True
+        fate = self._fate(start, code)
+        if fate < self._loss or self._is_cut(code >> NODE_BITS & NODE_MASK, code & NODE_MASK, start, arrival):
+            self.lost += 1
+            return False
+        heappush(self._heap, (arrival - early, event))
+        if mix64(fate ^ w.SALT_DUPLICATE) < self._duplicate:
+            late = 1 + (mix64(fate ^ w.SALT_LATE) >> w.LATE_SHIFT)
+            heappush(self._heap, (arrival - early + late, event))
+        return True
+
+    def _is_cut(self, a: int, b: int, start: int, end: int) -> bool:
+        """Return whether the link is down at any moment from `start` to `end`."""
+        if not self._cuts:
+            return False
+        return any(cut.start <= end and start < cut.end for cut in self._cuts.get((min(a, b), max(a, b)), ()))
+
+    # Draws
+
+    def _delay(self, code: int) -> int:
+        places = self._wiring.places
+        delay, quantiles = self._delays[places[code & NODE_MASK]][places[code >> NODE_BITS & NODE_MASK]]
+        draw = mix64((self._key + code * GOLDEN) & _MASK)
+        part = draw >> _TAIL_SHIFT
+        return quantiles[part] if part else delay.exact(draw)
+
+    def _fate(self, time: int, code: int) -> int:
+        draw = mix64((self._fate_key + code * GOLDEN) & _MASK)
+        return mix64((draw + time * GOLDEN) & _MASK)
+
+
+def make_wires(wiring: RelayNetwork, kernel: str = "auto") -> RelayKernel:
+    """Return the relay kernel "auto", "reference" or "fast". Raises ConfigError."""
+    if choose_kernel(kernel) == "reference":
+        return ReferenceRelay(wiring)
+    from raclette.sim.fast.relay import FastRelay
+
+    return FastRelay(wiring)

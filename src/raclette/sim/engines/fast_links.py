@@ -1,0 +1,111 @@
+"""Compiled form of `links.LinkModel`: handles a whole broadcast in one loop, with identical results."""
+
+from typing import Any
+
+import numpy as np
+import numpy.typing as npt
+
+from raclette.sim.engines import compiled
+from raclette.sim.engines.fault_plan import LATE_NS, FaultPlan
+from raclette.sim.engines.links import BITS_TO_NS, wires_key
+from raclette.sim.models import QUANTILE_BITS, Lan, NetworkModel, Regions, delay_period, pareto_quantiles, port_rates
+
+Words = npt.NDArray[Any]
+
+# Edges that each receiving port's calendar holds at first; it doubles when it is full.
+EDGES_AT_FIRST = 32
+
+
+class FastLinkModel:
+    """As `LinkModel`; `launch` fills `fates`, rows of arrivals, second copies and numbers, instead of making tuples."""
+
+    def __init__(self, model: NetworkModel, nodes: int, seed: int, plan: FaultPlan) -> None:
+        self.model = model
+        self.nodes = nodes
+        self.fates = np.zeros((3, nodes), dtype=np.int64)
+        state = np.zeros((nodes * nodes, 4), dtype=np.int64)
+        state[:, 2] = _rates(model, nodes)
+        keys = np.zeros(nodes * nodes, dtype=np.uint64)
+        compiled.link_keys(np.uint64(wires_key(seed)), nodes, keys)
+        figures, quantiles, places = _law_of(model, nodes)
+        pairs = np.zeros((len(plan.shut), nodes if plan.shut else 1, nodes if plan.shut else 1), dtype=np.bool_)
+        for place, shut in enumerate(plan.shut):
+            for sender, receiver in shut.pairs:
+                pairs[place, sender, receiver] = True
+        self._links = compiled.LinkArrays(
+            state=state,
+            keys=keys,
+            free=np.zeros(nodes, dtype=np.int64),
+            figures=np.append(figures, delay_period(model)),
+            quantiles=quantiles,
+            places=places,
+            noise=np.array(plan.noise, dtype=np.int64).reshape(-1, 5),
+            spans=np.array([(shut.begin, shut.end) for shut in plan.shut], dtype=np.int64).reshape(-1, 2),
+            pairs=pairs,
+            down=np.array([(d.node, d.begin, d.end) for d in plan.down], dtype=np.int64).reshape(-1, 3),
+            fates=self.fates,
+            ports=np.array([(*port_rates(model, node), 0) for node in range(nodes)], dtype=np.int64),
+            edges=np.zeros((nodes, EDGES_AT_FIRST), dtype=np.int64),
+        )
+
+    def launch(self, now: int, sender: int, receivers: Words, size: int) -> list[int]:
+        """Send `size` bytes to each receiver (int64 numbers) in order, and fill `fates`.
+
+        Returns [arrivals, lost to noise, to blocked links, to crashes, last arrival time, duplicates].
+        """
+        place = asked = 0
+        while True:
+            place, *summary = compiled.launch(self._links, now, sender, place, asked, size * BITS_TO_NS, receivers)
+            if place == len(receivers):
+                return summary
+            if summary[0] == compiled.CALENDAR_FULL:
+                edges = self._links.edges
+                self._links = self._links._replace(edges=np.concatenate((edges, np.zeros_like(edges)), axis=1))
+                asked = 0
+                continue
+            receiver = int(receivers[place])
+            link = sender * self.nodes + receiver
+            uniform = int(compiled.delay_draw(self._links, link, int(self._links.free[sender])))
+            asked = max(1, self.model.delay(sender, receiver, uniform))
+
+    def clear_uplink(self, node: int) -> None:
+        """Drop the unsent frames of a restarting node."""
+        self._links.free[node] = 0
+
+
+def _law_of(model: NetworkModel, nodes: int) -> tuple[Words, Words, Words]:
+    """Return (figures, quantiles, places) for `compiled.launch`. Unknown models are called for each delay."""
+    places = np.zeros(nodes, dtype=np.int64)
+    quantiles = np.zeros((1, 1, 1), dtype=np.int64)
+    if type(model) is Lan:
+        return _figures(compiled.CONSTANT, model.latency, jitter=model.jitter), quantiles, places
+    if type(model) is not Regions or getattr(model.table, "fixed", False):
+        return _figures(compiled.ASKED), quantiles, places
+    means = model.table.latency_ms
+    regions = range(len(means))
+    quantiles = np.zeros((len(means), len(means), 1 << QUANTILE_BITS), dtype=np.int64)
+    for one in regions:
+        for other in regions:
+            quantiles[one, other] = pareto_quantiles(means[one][other])
+    places[:] = model.places
+    return _figures(compiled.QUANTILES, model.overhead, has_tail=True), quantiles, places
+
+
+def _figures(law: int, base: int = 0, *, jitter: int = 0, has_tail: bool = False) -> Words:
+    """Pack constants as arguments, so that cached compiled code never holds a stale value."""
+    return np.array([law, base, jitter, has_tail, LATE_NS, 64 - QUANTILE_BITS], dtype=np.int64)
+
+
+def _rates(model: NetworkModel, nodes: int) -> Words:
+    """Return the bits per second of every direction."""
+    if type(model) is Lan:
+        return np.full(nodes * nodes, model.bits_per_s, dtype=np.int64)
+    if type(model) is Regions:
+        upload = np.array(model.table.upload, dtype=np.int64)[model.places]
+        download = np.array(model.table.download, dtype=np.int64)[model.places]
+        return np.minimum(upload[:, None], download[None, :]).reshape(-1)
+    pairs = [model.bandwidth(sender, receiver) for sender in range(nodes) for receiver in range(nodes)]
+    return np.array(pairs, dtype=np.int64)
+
+
+__all__ = ["FastLinkModel"]

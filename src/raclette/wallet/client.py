@@ -1,0 +1,245 @@
+"""JSON-RPC client for commands, the demo and benchmarks: keep-alive HTTP with batches, and newHeads.
+
+Wallets and tests use web3.py; this client exists because a load generator must cost less than what it measures.
+"""
+
+import asyncio
+import re
+from collections.abc import AsyncGenerator, AsyncIterator, Callable, Sequence
+from contextlib import asynccontextmanager, suppress
+from functools import cache
+from typing import TYPE_CHECKING, Any
+
+import orjson
+
+from raclette.primitives.spelling import bare
+from raclette.wallet.rpc_errors import RpcError, Unreachable
+from raclette.wallet.rpc_retries import accept, may_repeat, refused_copies
+
+# httpx and websockets are imported lazily: many commands import this module, and few connect.
+if TYPE_CHECKING:
+    import ssl
+
+    from websockets.asyncio.client import ClientConnection
+
+# A request that takes longer has hit a dead or frozen node.
+TIMEOUT_S = 30.0
+# Seconds after which an idle connection is not used again: nodes of older versions give theirs up after 5.
+IDLE_S = 4.0
+# How often a request goes out whose connection breaks before the answer.
+TRIES = 3
+
+
+# Where a node listens for clients if nothing else is configured.
+_PORT = 8545
+
+
+def as_url(text: str) -> str:
+    """Normalise an address, possibly quoted or without scheme or port, to an HTTP URL."""
+    address = bare(bare(text).strip("\"'"))
+    scheme, apart, rest = address.partition("://")
+    if not apart:
+        return f"http://{address}" if re.search(r":\d+/?$", address) else f"http://{address}:{_PORT}"
+    return {"ws": "http", "wss": "https"}.get(scheme.lower(), scheme) + apart + rest
+
+
+# Characters shown of an answer that is not JSON.
+REFUSAL_SHOWN_MAX = 120
+
+
+@cache
+def _trust() -> "ssl.SSLContext":
+    """Return the TLS context. Cached: loading takes 50 ms, and a network has a client per node."""
+    import httpx
+
+    return httpx.create_ssl_context()
+
+
+class RpcClient:
+    """One node's RPC. Use as an async context manager, or call `close`."""
+
+    def __init__(self, url: str) -> None:
+        import httpx
+
+        from raclette.live.proxies import http_client
+
+        self.url = as_url(url)
+        limits = httpx.Limits(max_connections=100, max_keepalive_connections=20, keepalive_expiry=IDLE_S)
+        headers = {"content-type": "application/json"}
+        trust = False if self.url.lower().startswith("http:") else _trust()
+        self._http = http_client(self.url, timeout=TIMEOUT_S, limits=limits, headers=headers, verify=trust)
+        self._next = 0
+
+    async def __aenter__(self) -> "RpcClient":
+        return self
+
+    async def __aexit__(self, *_: object) -> None:
+        await self.close()
+
+    async def close(self) -> None:
+        """Release the connections."""
+        await self._http.aclose()
+
+    async def call(self, method: str, *parameters: Any) -> Any:
+        """Call a method and return its result. Raises RpcError, Unreachable."""
+        self._next += 1
+        answer = await self._post({"jsonrpc": "2.0", "id": self._next, "method": method, "params": parameters})
+        return _result(answer)
+
+    async def batch(self, calls: Sequence[tuple[str, Sequence[Any]]]) -> list[Any]:
+        """Return the results in call order, with an RpcError for each failed call. Raises Unreachable."""
+        requests = [
+            {"jsonrpc": "2.0", "id": index, "method": method, "params": list(parameters)}
+            for index, (method, parameters) in enumerate(calls)
+        ]
+        answers = await self._post(requests)
+        if isinstance(answers, dict):
+            raise _error(answers)
+        by_id = {answer["id"]: answer for answer in answers}
+        return [_error(by_id[i]) if "error" in by_id[i] else by_id[i]["result"] for i in range(len(calls))]
+
+    async def _post(self, body: Any) -> Any:
+        requests = body if isinstance(body, list) else [body]
+        answer, tries = await self._exchange(body, TRIES if may_repeat(requests) else 1)
+        if not (isinstance(answer, list) or (isinstance(answer, dict) and ("result" in answer or "error" in answer))):
+            said = f"no JSON-RPC answer from {self.url}: something else listens there"
+            raise Unreachable(said, may_have_arrived=True)
+        if tries > 1:
+            refused = refused_copies(requests, answer if isinstance(answer, list) else [answer])
+            for transaction_hash, place in refused.items():
+                if await self.call("eth_getTransactionByHash", transaction_hash) is not None:
+                    accept(transaction_hash, place)
+        return answer
+
+    async def _exchange(self, body: Any, tries_max: int) -> tuple[Any, int]:
+        """Return the parsed response and the number of attempts. Raises Unreachable."""
+        import httpx
+
+        # The connection broke, perhaps before the request reached the node.
+        broken = (httpx.ReadError, httpx.WriteError, httpx.RemoteProtocolError)
+        # There was no connection, so nothing was sent.
+        unsent = (httpx.ConnectError, httpx.ConnectTimeout, httpx.PoolTimeout, httpx.UnsupportedProtocol)
+        content = orjson.dumps(body)
+        tries, was_sent = 0, False
+        while True:
+            tries += 1
+            try:
+                response = await self._http.post(self.url, content=content)
+                return orjson.loads(response.content), tries
+            except (httpx.HTTPError, httpx.InvalidURL, orjson.JSONDecodeError) as error:
+                was_sent = was_sent or not isinstance(error, (*unsent, httpx.InvalidURL))
+                if isinstance(error, broken) and tries < tries_max:
+                    continue
+                why = str(error) or type(error).__name__
+                if isinstance(error, orjson.JSONDecodeError):
+                    why = f"HTTP {response.status_code}: {response.text.partition(chr(10))[0][:REFUSAL_SHOWN_MAX]}"
+                said = f"no JSON-RPC answer from {self.url} ({why}); is a node running there?"
+                raise Unreachable(said, may_have_arrived=was_sent) from error
+
+    @asynccontextmanager
+    async def socket(self) -> AsyncIterator["RpcSocket"]:
+        """Open a WebSocket to the same address, for subscriptions and many small calls."""
+        from websockets.asyncio.client import connect
+        from websockets.exceptions import InvalidHandshake, InvalidProxy
+
+        from raclette.live.proxies import may_use_proxy
+
+        url = self.url.replace("http", "ws", 1)
+        try:
+            async with connect(
+                url,
+                max_size=None,
+                open_timeout=TIMEOUT_S,
+                compression=None,
+                proxy=True if may_use_proxy(self.url) else None,
+            ) as connection:
+                socket = RpcSocket(connection)
+                reader = asyncio.create_task(socket.read())
+                try:
+                    yield socket
+                finally:
+                    reader.cancel()
+                    with suppress(asyncio.CancelledError):
+                        await reader
+        except (OSError, InvalidHandshake, InvalidProxy, ImportError) as error:
+            raise Unreachable(f"no WebSocket answer from {url}: {error}") from error
+
+
+class RpcSocket:
+    """Calls and notifications over one WebSocket. Made by `RpcClient.socket`."""
+
+    def __init__(self, connection: "ClientConnection") -> None:
+        self._connection = connection
+        self._next = 0
+        self._waiting: dict[int, asyncio.Future[dict[str, Any]]] = {}
+        self._heads: asyncio.Queue[dict[str, Any] | None] = asyncio.Queue()
+
+    async def call(self, method: str, *parameters: Any) -> Any:
+        """Call a method and return its result. Raises RpcError, Unreachable."""
+        from websockets.exceptions import ConnectionClosed
+
+        self._next += 1
+        future = self._waiting[self._next] = asyncio.get_running_loop().create_future()
+        request = {"jsonrpc": "2.0", "id": self._next, "method": method, "params": parameters}
+        try:
+            await self._connection.send(orjson.dumps(request), text=True)
+        except ConnectionClosed as error:
+            raise Unreachable(f"the WebSocket was closed: {error}") from error
+        return _result(await future)
+
+    async def heads(self) -> AsyncGenerator[dict[str, Any], None]:
+        """Subscribe to new heads and yield them until the connection ends."""
+        await self.call("eth_subscribe", "newHeads")
+        async for head in self.subscribed_heads():
+            yield head
+
+    async def subscribed_heads(self) -> AsyncGenerator[dict[str, Any], None]:
+        """Yield all new heads since an earlier subscription."""
+        while (head := await self._heads.get()) is not None:
+            yield head
+
+    async def read(self) -> None:
+        """Dispatch incoming responses and notifications."""
+        from websockets.exceptions import ConnectionClosed
+
+        try:
+            async for text in self._connection:
+                message = orjson.loads(text)
+                if message.get("method") == "eth_subscription":
+                    self._heads.put_nowait(message["params"]["result"])
+                elif (future := self._waiting.pop(message.get("id"), None)) is not None and not future.done():
+                    future.set_result(message)
+        except ConnectionClosed:
+            pass
+        self._heads.put_nowait(None)
+        for future in self._waiting.values():
+            if future.done():
+                continue  # its caller was cancelled
+            future.set_exception(Unreachable("the WebSocket was closed"))
+
+
+def _result(answer: dict[str, Any]) -> Any:
+    if "error" in answer:
+        raise _error(answer)
+    return answer["result"]
+
+
+def _error(answer: dict[str, Any]) -> RpcError:
+    return RpcError(answer["error"]["code"], answer["error"]["message"], answer["error"].get("data"))
+
+
+async def wait_until_ready(client: RpcClient, *, seconds: float, check: Callable[[], None] = lambda: None) -> None:
+    """Return when the node answers. Raises Unreachable after `seconds`, and what `check` raises between two tries."""
+    deadline = asyncio.get_running_loop().time() + seconds
+    while True:
+        try:
+            await client.call("web3_clientVersion")
+            return
+        except Unreachable:
+            check()
+            if asyncio.get_running_loop().time() > deadline:
+                raise
+            await asyncio.sleep(0.05)
+
+
+__all__ = ["RpcClient", "RpcError", "RpcSocket", "Unreachable", "as_url", "wait_until_ready"]

@@ -1,0 +1,378 @@
+"""Wallet operations over RPC, shared by the commands, the console and the demo."""
+
+import asyncio
+from collections.abc import Callable
+from typing import Any, NamedTuple, TypeAlias
+
+from raclette.chain.transaction import intrinsic_gas, sign_transaction
+from raclette.chain.validator_registry import GAS_PER_ENTRY, ROLL_ADDRESS, sign_entry
+from raclette.ledgers import BUILT_IN, traits_of
+from raclette.ledgers.bank import directory
+from raclette.ledgers.coins.transaction import Coin
+from raclette.ledgers.coins.wallet import entry_from, name_from, pay_from
+from raclette.ledgers.traits import Traits
+from raclette.primitives.errors import ConfigError, DecodeError, Refused
+from raclette.primitives.keys import AccountKey, checksum_address, is_like_address, parse_address
+from raclette.primitives.sealed_memos import open_sealed, seal
+from raclette.primitives.signing import Signer
+from raclette.primitives.spelling import NAME_MAX, as_name, did_you_mean, one_slip_away, same_text
+from raclette.wallet import coins
+from raclette.wallet.client import RpcClient, RpcError, Unreachable
+from raclette.wallet.folder import Wallet
+from raclette.wallet.pending_transactions import (
+    INCLUSION_TIMEOUT_S,
+    LOOK_FIRST,
+    Equal,
+    Sent,
+    check_new,
+    equal_request,
+    equal_spend,
+    equal_waiting,
+)
+from raclette.wallet.rpc_retries import SEND
+
+# Signing attempts when other programs use the same account, and the refusals that call for another.
+NONCE_TRIES = 20
+_NONCE_USED = ("nonce too low", "already known", "replacement transaction underpriced")
+# Calls that nodes take in one batch.
+ASKED_MAX = 1_000
+# Remembers a signed transaction before a node gets it.
+Keep: TypeAlias = Callable[[Sent], None]
+
+
+class Recipient(NamedTuple):
+    """A payee. The public key (33 bytes) is None if unpublished; then no memo can be encrypted for it."""
+
+    address: bytes
+    public_key: bytes | None
+    name: str
+
+
+class DecryptedMemo(NamedTuple):
+    """A decrypted memo."""
+
+    sender: str
+    receiver: str
+    value: int
+    block: int
+    text: str
+
+
+async def chain_id(client: RpcClient) -> int:
+    """Return the node's chain id."""
+    return int(await client.call("eth_chainId"), 16)
+
+
+async def next_nonce(client: RpcClient, address: bytes) -> int:
+    """Return the account's next nonce, counting pending transactions."""
+    return int(await client.call("eth_getTransactionCount", checksum_address(address), "pending"), 16)
+
+
+async def hand_over(client: RpcClient, raw: bytes, nonce: int | None, keep: Keep | None = None) -> Sent:
+    """Call `keep`, then submit a signed transaction. Coins and entries have no nonce.
+
+    If the node may have received it but does not answer, `waits` says so. Raises RpcError, and Unreachable if the node
+    did not receive it. A cancellation carries a note for the user with the transaction's hash.
+    """
+    sent = Sent(raw, nonce)
+    if keep is not None:
+        keep(sent)
+    try:
+        await client.call(SEND, "0x" + raw.hex())
+    except asyncio.CancelledError as interrupt:
+        interrupt.add_note(f"{sent['hash']} may be sent: {LOOK_FIRST}")
+        raise
+    except Unreachable as lost:
+        if not lost.may_have_arrived:
+            raise
+        try:
+            found = await client.call("eth_getTransactionByHash", sent["hash"])
+        except (RpcError, Unreachable):
+            sent |= {"waits": f"{client.url} may have taken it, and does not answer", "unanswered": True}
+            return sent
+        if found is None:
+            raise
+    return sent
+
+
+async def send_next(
+    client: RpcClient,
+    address: bytes,
+    sign: Callable[[int], bytes],
+    equal: Equal | None = None,
+    keep: Keep | None = None,
+) -> Sent:
+    """Sign with the account's next nonce and submit, retrying if another program used that nonce meanwhile.
+
+    Returns {"hash", "nonce"}. Raises RpcError, and WaitsAlready if a pending transaction matches `equal`.
+    """
+    for tries_left in reversed(range(NONCE_TRIES)):
+        nonce = await next_nonce(client, address)
+        if equal is not None:  # after the nonce was read: an equal transaction that comes later needs the same nonce
+            await check_new(client, address, equal)
+        try:
+            return await hand_over(client, sign(nonce), nonce, keep)
+        except RpcError as error:
+            if not tries_left or not any(words in str(error) for words in _NONCE_USED):
+                raise
+    raise AssertionError("unreachable: the last try returns or raises")
+
+
+async def ledger_of(client: RpcClient) -> str:
+    """Return the name of the chain's ledger."""
+    status: dict[str, Any] = await client.call("raclette_status")
+    return str(status["ledger"])
+
+
+async def require_ledger(client: RpcClient, suits: Callable[[Traits], bool], reason: str, what: str) -> None:
+    """Raise Refused(reason), with advice on starting a suitable chain, unless the ledger's traits pass `suits`."""
+    ledger = await ledger_of(client)
+    if not suits(traits_of(ledger)):
+        wanted = next(name for name in BUILT_IN if suits(traits_of(name)))
+        where = f"{what} on the ledger {wanted} (raclette up --ledger {wanted})"
+        raise Refused(reason, f"the ledger of this chain is {ledger}; {where}")
+
+
+async def ledger_for(client: RpcClient, verb: str) -> str:
+    """Return the ledger's name. Raises Refused, naming the alternative, if the ledger does not support `verb`."""
+    ledger = await ledger_of(client)
+    if advice := traits_of(ledger).unsupported.get(verb):
+        raise Refused("other-ledger", f"the ledger of this chain is {ledger}; {advice}")
+    return ledger
+
+
+async def resolve(client: RpcClient, wallet: Wallet, who: str) -> Recipient:
+    """Resolve `who` as a wallet account, address, directory name or tracked peer, in this order. Raises ConfigError."""
+    if wallet.has(who):
+        account = wallet.find(who)
+        key = account.public_key or await _published_key(client, checksum_address(account.address))
+        return Recipient(account.address, key, who)
+    try:
+        address = parse_address(who)
+    except DecodeError as error:
+        return await _by_name(client, wallet, who, error)
+    return Recipient(address, await _published_key(client, checksum_address(address)), who)
+
+
+async def _by_name(client: RpcClient, wallet: Wallet, who: str, mistyped: DecodeError) -> Recipient:
+    """Resolve a name; `mistyped` is the error from parsing `who` as an address.
+
+    Address-like text that is too long for a name is never sent to the node: it could be a private key.
+    """
+    name, is_address = same_text(who), is_like_address(who)
+    found = None
+    if not is_address or len(name) <= NAME_MAX:
+        found = await client.call("raclette_resolve", name)
+    if found is None and is_address:
+        raise ConfigError(str(mistyped))
+    if found is None:
+        hint = await _near(client, wallet, name)
+        raise ConfigError(
+            f"unknown recipient {who!r} (searched {wallet.folder}, the chain's directory and the peers){hint}"
+        )
+    return Recipient(parse_address(found["address"]), _key(found["publicKey"]), who)
+
+
+async def _near(client: RpcClient, wallet: Wallet, name: str) -> str:
+    """Suggest a similar name. The directory cannot be listed, so every name one typo away is queried."""
+    if hint := did_you_mean(name, [account.name for account in wallet.accounts()]):
+        return f"; {hint.rstrip()}"
+    near = as_name(name)
+    names = [near, *one_slip_away(near)][:ASKED_MAX] if near else []
+    try:
+        owners = await client.batch([("raclette_query", ("whois", [one])) for one in names])
+    except RpcError:
+        return ""
+    known = [one for one, owner in zip(names, owners, strict=True) if isinstance(owner, dict)]
+    return f'; did you mean "{known[0]}"?' if known else ""
+
+
+async def _published_key(client: RpcClient, address: str) -> bytes | None:
+    try:
+        return _key(await client.call("raclette_query", "public_key", [address]))
+    except RpcError:
+        return None  # a ledger without a directory
+
+
+def _key(text: str | None) -> bytes | None:
+    return None if text is None else bytes.fromhex(text[2:])
+
+
+async def send(
+    client: RpcClient,
+    key: AccountKey,
+    to: Recipient,
+    wei: int,
+    message: str = "",
+    fee: int = 0,
+    *,
+    again: bool = True,
+    keep: Keep | None = None,
+) -> Sent:
+    """Sign and submit a transfer with an optional encrypted memo. Returns {"hash", "nonce"}; coins have no nonce.
+
+    Raises Refused, also on ledgers without payments; WaitsAlready if an equal payment is pending, unless `again`.
+    `keep` gets each signed payment before the node does.
+    """
+    ledger, chain = await ledger_for(client, "send"), await chain_id(client)
+    if traits_of(ledger).model == "outputs":
+        if message:
+            raise Refused("no-messages", f"the ledger of this chain is {ledger}; it carries no messages: send without")
+        equal = None if again else equal_spend(chain, to.address, wei)
+        return await _from_coins(
+            client, key, lambda held: pay_from(key, chain, held, to.address, wei, fee), equal, keep
+        )
+    if not wei and not message:
+        raise Refused("no-amount", "the amount is 0 and there is no message: nothing to send")
+    memo = _memo(key, to, chain, message)
+
+    def sign(nonce: int) -> bytes:
+        data = memo(nonce)
+        return sign_transaction(key, chain_id=chain, nonce=nonce, to=to.address, value=wei, data=data, max_fee=fee)
+
+    return await send_next(client, key.address, sign, None if again else equal_request(to.address, wei, memo), keep)
+
+
+def _memo(key: AccountKey, to: Recipient, chain: int, message: str) -> Callable[[int], bytes]:
+    """Return a function from nonce to transfer data. Raises Refused if the receiver has published no public key."""
+    receiver_key = to.public_key
+    if not message:
+        return lambda nonce: b""
+    if receiver_key is None:
+        raise Refused("no-public-key", f"{to.name} has published no public key: a memo cannot be sealed to them")
+    return lambda nonce: seal(message.encode(), key=key, receiver_key=receiver_key, chain_id=chain, nonce=nonce)
+
+
+async def _from_coins(
+    client: RpcClient,
+    key: AccountKey,
+    sign: Callable[[list[Coin]], bytes],
+    equal: Equal | None = None,
+    keep: Keep | None = None,
+) -> Sent:
+    if equal is not None:  # before it may wait for change
+        await check_new(client, key.address, equal)
+    raw = await coins.signed(client, key.address, sign, INCLUSION_TIMEOUT_S)
+    if equal is not None:  # after the coins were chosen: an equal payment that comes later needs the same ones
+        await check_new(client, key.address, equal)
+    return await hand_over(client, raw, None, keep)
+
+
+async def fund(client: RpcClient, address: bytes, wei: int, name: str = "") -> dict[str, Any]:
+    """Request funds from the faucet. Returns {"hash", "amount", "again"}; `again` if paid before. Raises RpcError."""
+    paid: dict[str, Any] = await client.call("raclette_faucet", checksum_address(address), hex(wei), name)
+    return paid
+
+
+async def is_registered(client: RpcClient, address: bytes, name: str) -> bool:
+    """Return whether `address` has `name`.
+
+    Raises Refused if the name is invalid or taken, or the account has another.
+    """
+    directory.check_name(name.encode())
+    await ledger_for(client, "register")
+    account = await client.call("raclette_query", "account", [checksum_address(address)])
+    if account["name"] == name:
+        return True
+    if await client.call("raclette_query", "whois", [name]) is not None:
+        raise Refused("name-taken", f"the name {name!r} is already taken")
+    if account["name"] is not None:
+        raise _has_a_name(account["name"])
+    return False
+
+
+def _has_a_name(name: str) -> Refused:
+    said = (
+        f"this account is called {name} already on the chain, whatever the wallet calls it, and a name is for ever; "
+        "`raclette wallet new` makes another account"
+    )
+    return Refused("has-a-name", said)
+
+
+async def register(client: RpcClient, key: AccountKey, name: str, fee: int = 0) -> dict[str, Any]:
+    """Publish name and public key in the directory. Returns {"hash", "nonce"}, of an equal pending one if any.
+
+    Raises Refused if the name is invalid or taken, or the account has one.
+    """
+    ledger = await ledger_for(client, "register")
+    if await is_registered(client, key.address, name):
+        raise _has_a_name(name)
+    if traits_of(ledger).model == "outputs":
+        return await _name_from_coins(client, key, name, fee)
+    request = equal_request(directory.DIRECTORY_ADDRESS, 0, directory.registration(name, key.public_key))
+    if earlier := await equal_waiting(client, key.address, request):
+        return {"hash": earlier, "nonce": None}
+    chain = await chain_id(client)
+    return await send_next(
+        client,
+        key.address,
+        lambda nonce: directory.sign_registration(key, chain_id=chain, nonce=nonce, name=name, fee=fee),
+    )
+
+
+async def _name_from_coins(client: RpcClient, key: AccountKey, name: str, fee: int) -> dict[str, Any]:
+    chain = await chain_id(client)
+    try:
+        return await _from_coins(client, key, lambda held: name_from(key, chain, held, name, fee))
+    except RpcError as error:
+        if "holds nothing" not in str(error):
+            raise
+        raise Refused("no-names", "only genesis gives names on this chain: its config.ledger has no `names`") from None
+
+
+async def enroll(client: RpcClient, key: AccountKey, node: Signer | None, fee: int = 0) -> dict[str, Any]:
+    """Assign the account's stake to `node`, or to no node if None. Returns {"hash", "nonce"}. Raises Refused."""
+    ledger, chain = await ledger_for(client, "enroll"), await chain_id(client)
+    data = b"" if node is None else sign_entry(node, chain, key.address)
+    if traits_of(ledger).model == "outputs":
+        return await _from_coins(client, key, lambda held: entry_from(key, chain, held, data, fee))
+    if earlier := await equal_waiting(client, key.address, equal_request(ROLL_ADDRESS, 0, data)):
+        return {"hash": earlier, "nonce": None}
+    gas = intrinsic_gas(data) + GAS_PER_ENTRY
+
+    def sign(nonce: int) -> bytes:
+        return sign_transaction(key, chain_id=chain, nonce=nonce, to=ROLL_ADDRESS, data=data, gas=gas, max_fee=fee)
+
+    return await send_next(client, key.address, sign)
+
+
+async def name_of(client: RpcClient, address: str) -> str | None:
+    """Return the address's name in the chain's directory, or None."""
+    account = await client.call("raclette_query", "account", [address])
+    found: str | None = account["name"]
+    return found
+
+
+async def gas_price(client: RpcClient) -> int:
+    """Return the node's current gas price in wei."""
+    return int(await client.call("eth_gasPrice"), 16)
+
+
+async def letters(client: RpcClient, key: AccountKey) -> list[DecryptedMemo]:
+    """Return every memo to or from the key's account that it can decrypt, oldest first."""
+    chain = await chain_id(client)
+    found: list[DecryptedMemo] = []
+    start: str | None = "earliest"
+    while start is not None:
+        page = await client.call("raclette_memos", checksum_address(key.address), start, "latest")
+        for memo in page["memos"]:
+            sender, receiver = parse_address(memo["from"]), parse_address(memo["to"])
+            try:
+                text = open_sealed(
+                    bytes.fromhex(memo["sealed"][2:]),
+                    key=key,
+                    chain_id=chain,
+                    sender=sender,
+                    receiver=receiver,
+                    nonce=int(memo["nonce"], 16),
+                )
+            except DecodeError:
+                continue  # damaged or in another format
+            value, block = int(memo["value"], 16), int(memo["blockNumber"], 16)
+            found.append(
+                DecryptedMemo(
+                    checksum_address(sender), checksum_address(receiver), value, block, text.decode(errors="replace")
+                )
+            )
+        start = page["nextBlock"]
+    return found

@@ -1,0 +1,164 @@
+"""Pending transactions: waiting for inclusion, diagnosing delays and detecting duplicates."""
+
+import asyncio
+from collections.abc import Callable, Mapping
+from typing import Any, TypeAlias
+
+from raclette.ledgers.coins.script import lock_to
+from raclette.ledgers.coins.transaction import Output, decode_spend
+from raclette.primitives.errors import RacletteError, Refused
+from raclette.primitives.hashing import keccak256
+from raclette.primitives.keys import checksum_address
+from raclette.wallet.client import RpcClient
+from raclette.wallet.rpc_errors import RpcError, Unreachable
+from raclette.wallet.rpc_retries import SEND
+
+# Predicate: whether a pending transaction, in JSON-RPC's format, makes the same request.
+Equal: TypeAlias = Callable[[Mapping[str, Any]], bool]
+
+# How long a command waits for its transaction to be in a block.
+INCLUSION_TIMEOUT_S = 60.0
+# Time after which the command asks the node for a reason, and the interval at which it asks again.
+PATIENCE_S, LOOK_S = 3.0, 1.0
+POLL_S = 0.1
+# Time that an equal transaction may take to be included before it counts as stuck.
+ON_ITS_WAY_S = 2.0
+# Conditions of a node (`node/condition_rules.py`) during which it sees no new blocks.
+_HALTING = ("damaged", "failed", "wrong-genesis", "other-version", "isolated", "no-quorum", "forked")
+
+
+# Advice for a transaction whose outcome is unknown.
+LOOK_FIRST = "before you send it again, see `raclette balance`: it may be paid"
+
+
+class Sent(dict[str, Any]):
+    """`hash` and `nonce` of a submitted transaction. `raw` has its bytes, for resending to a node that lost it."""
+
+    def __init__(self, raw: bytes, nonce: int | None) -> None:
+        super().__init__(hash="0x" + keccak256(raw).hex(), nonce=nonce)
+        self.raw = raw
+
+
+class NotIncluded(RacletteError):
+    """An accepted transaction is in no block yet. `is_unanswered`: the node stopped answering, so it may be in one."""
+
+    def __init__(self, reason: str, *, is_unanswered: bool = False) -> None:
+        super().__init__(reason)
+        self.is_unanswered = is_unanswered
+
+
+class AlreadyPending(RacletteError):
+    """An equal transaction of the same account waits for a block."""
+
+    def __init__(self, transaction_hash: str) -> None:
+        super().__init__(f"the same was sent before and waits for a block: {transaction_hash}")
+        self.hash = transaction_hash
+
+
+async def included(
+    client: RpcClient, transaction_hash: str, patience_s: float | None = None, raw: bytes = b""
+) -> dict[str, Any]:
+    """Wait for the receipt. Raises Refused if the node dropped the transaction and refuses `raw`.
+
+    Raises NotIncluded after INCLUSION_TIMEOUT_S, or after `patience_s` (PATIENCE_S) if the node knows why no block
+    comes.
+    """
+    now = asyncio.get_running_loop().time
+    start = now()
+    look = start + (PATIENCE_S if patience_s is None else patience_s)
+    while True:
+        try:
+            receipt: dict[str, Any] | None = await client.call("eth_getTransactionReceipt", transaction_hash)
+            if receipt is not None:
+                return receipt
+            if now() >= look:
+                look = now() + LOOK_S
+                if reason := await _reason(client, transaction_hash, raw):
+                    raise NotIncluded(reason)
+        except Unreachable:
+            said = f"{client.url} has taken it, and does not answer any more"
+            raise NotIncluded(said, is_unanswered=True) from None
+        except RpcError as error:
+            said = f"{client.url} has taken it, and does not say what became of it: {error}"
+            raise NotIncluded(said, is_unanswered=True) from None
+        if now() - start > INCLUSION_TIMEOUT_S:
+            raise NotIncluded(f"no block has contained it for {INCLUSION_TIMEOUT_S:.0f} s")
+        await asyncio.sleep(POLL_S)
+
+
+async def _reason(client: RpcClient, transaction_hash: str, raw: bytes = b"") -> str | None:
+    """Return why the transaction cannot be included now, or None if the node knows no reason.
+
+    A node that lost it, as in a restart, gets `raw` again: other nodes may still have it, so a new one would pay twice.
+    """
+    found = await client.call("eth_getTransactionByHash", transaction_hash)
+    if found is None:
+        why = "the node has dropped it"
+        if raw:
+            try:
+                await client.call(SEND, "0x" + raw.hex())
+                return None
+            except RpcError as error:
+                why = f"the node has dropped it, and does not take it again: {error}"
+            if await client.call("eth_getTransactionByHash", transaction_hash) is not None:
+                return None  # a block has come with it meanwhile
+        raise Refused("dropped", f"no block contains {transaction_hash}, and {why}")
+    if found["blockNumber"] is not None:
+        return None
+    if halted := await why_halted(client):
+        return halted
+    base_fee = (await client.call("eth_getBlockByNumber", "latest", False)).get("baseFeePerGas")
+    offered = found.get("maxFeePerGas") or found["gasPrice"]
+    if base_fee is not None and int(offered, 16) < int(base_fee, 16):
+        return f"its fee is {int(offered, 16)} wei per gas, and blocks take {int(base_fee, 16)} now"
+    return None
+
+
+async def why_halted(client: RpcClient) -> str | None:
+    """Return the node's explanation of why it sees no new blocks, or None."""
+    conditions = (await client.call("raclette_status")).get("conditions", ())
+    return next((str(one["detail"]) for one in conditions if one["name"] in _HALTING), None)
+
+
+async def equal_waiting(client: RpcClient, sender: bytes, is_equal: Equal) -> str | None:
+    """Return the hash of a transaction of `sender` that matches `is_equal` and stays pending ON_ITS_WAY_S, or None."""
+    from raclette.rpc.errors import METHOD_NOT_FOUND  # not where a command only prints its help
+
+    end = asyncio.get_running_loop().time() + ON_ITS_WAY_S
+    while True:
+        try:
+            pool = await client.call("txpool_contentFrom", checksum_address(sender))
+        except RpcError as error:
+            if error.code != METHOD_NOT_FOUND:
+                raise
+            return None  # an older node
+        waiting = [each for sort in ("pending", "queued") for each in pool.get(sort, {}).values()]
+        found = next((str(each["hash"]) for each in waiting if is_equal(each)), None)
+        if found is None or asyncio.get_running_loop().time() > end:
+            return found
+        await asyncio.sleep(POLL_S)
+
+
+async def check_new(client: RpcClient, sender: bytes, is_equal: Equal) -> None:
+    """Raise WaitsAlready if `equal_waiting` finds a transaction."""
+    if found := await equal_waiting(client, sender, is_equal):
+        raise AlreadyPending(found)
+
+
+def equal_request(to: bytes | None, value: int, data: bytes | Callable[[int], bytes]) -> Equal:
+    """Match an Ethereum transaction regardless of nonce and fee. `data` may depend on the nonce, as memos do."""
+
+    def is_equal(found: Mapping[str, Any]) -> bool:
+        if "input" not in found or int(found["value"], 16) != value:
+            return False
+        receiver = None if found["to"] is None else bytes.fromhex(found["to"][2:])
+        expected = data(int(found["nonce"], 16)) if callable(data) else data
+        return receiver == to and found["input"] == "0x" + expected.hex()
+
+    return is_equal
+
+
+def equal_spend(chain_id: int, to: bytes, value: int) -> Equal:
+    """Recognise a payment on the ledger `coins`, whichever coins it spends."""
+    wanted = Output(value, lock_to(to))
+    return lambda found: wanted in decode_spend(bytes.fromhex(found["raw"][2:]), chain_id, names=True).outputs

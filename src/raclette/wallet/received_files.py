@@ -1,0 +1,110 @@
+"""Receipt of shared files: verification, decryption, and an atomic move into place."""
+
+import os
+from hashlib import sha256
+from pathlib import Path
+
+from raclette.primitives.errors import ConfigError, DecodeError
+from raclette.primitives.shared_file import NAME_BYTES_MAX, PieceCipher, SharedFile, split_name
+from raclette.primitives.text import STEERING
+from raclette.store.files import move_file, private, temporary_in
+from raclette.wallet.download import NotFetched
+
+
+class Destination:
+    """Target of a download: the file or folder `out`, else the current folder. Raises ConfigError if it is missing."""
+
+    def __init__(self, out: Path | None, *, overwrites: bool) -> None:
+        self._out, self._overwrites = out, overwrites
+        self.folder = Path() if out is None else out if out.is_dir() else out.parent
+        if not self.folder.is_dir():
+            raise ConfigError(f"there is no folder {self.folder}")
+
+    def path_for(self, name: str) -> Path:
+        """Return the target path. Raises ConfigError if it exists and may not be overwritten."""
+        path = self.folder / name if self._out is None or self._out.is_dir() else self._out
+        if os.path.lexists(path) and not self._overwrites:
+            raise _exists(path)
+        return path
+
+    def move(self, temporary: Path, path: Path) -> None:
+        """Move the file into place. Raises ConfigError as `path_for`."""
+        try:
+            move_file(temporary, path, replaces=self._overwrites)
+        except FileExistsError:
+            raise _exists(path) from None
+
+
+class Incoming:
+    """A download in progress; as a context manager it deletes an unfinished file. `key` decrypts it."""
+
+    def __init__(self, record: SharedFile, key: bytes | None, destination: Destination) -> None:
+        self._record, self._destination = record, destination
+        self._cipher = None if key is None else PieceCipher(key, decrypts=True)
+        self._path = None if self._cipher else destination.path_for(own_name(record.name, record))
+        self._digest, self._size = sha256(), 0
+        self._failure: DecodeError | None = None
+        self._temporary = temporary_in(destination.folder)
+        self._file = open(self._temporary, "xb", opener=private if key else None)  # noqa: SIM115
+
+    def __enter__(self) -> "Incoming":
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self._file.close()
+        self._temporary.unlink(missing_ok=True)
+
+    def write(self, data: bytes) -> None:
+        """Take the next of the stored bytes. Raises NotFetched if there are too many, ConfigError as `Destination`."""
+        self._size += len(data)
+        if self._size > self._record.size:
+            raise NotFetched(f"more than the {self._record.size:,} bytes that its record on the chain says")
+        self._digest.update(data)
+        if self._cipher is None:
+            self._file.write(data)
+        elif self._failure is None:
+            try:
+                self._keep(self._cipher.feed(data))
+            except DecodeError as error:  # the hash check tells wrong bytes from a wrong key
+                self._failure = error
+
+    def finish(self) -> Path:
+        """Check size and hash, move the file into place and return its path.
+
+        Raises NotFetched on a mismatch, DecodeError if decryption fails, ConfigError as `Destination`.
+        """
+        record, found = self._record, self._digest.hexdigest()
+        if self._size != record.size:
+            raise NotFetched(f"{self._size:,} bytes, but its record on the chain says {record.size:,}")
+        if found != record.sha256:
+            raise NotFetched(f"changed or damaged: SHA-256 {found}, but its record on the chain says {record.sha256}")
+        if self._failure is not None:
+            raise self._failure
+        if self._cipher is not None:
+            self._keep(self._cipher.finish())
+        if self._path is None:
+            raise DecodeError("bad-shared-file", "the encrypted file has no name")
+        self._file.flush()
+        os.fsync(self._file.fileno())
+        self._destination.move(self._temporary, self._path)
+        return self._path
+
+    def _keep(self, data: bytes) -> None:
+        if data and self._path is None:
+            name, data = split_name(data)
+            self._path = self._destination.path_for(own_name(name, self._record))
+        self._file.write(data)
+
+
+def own_name(name: str, record: SharedFile) -> str:
+    """Return the untrusted `name` if it is safe, else the file's hash.
+
+    Unsafe names lead to another folder, are hidden files (which programs read automatically) or look like options.
+    """
+    is_ordinary = name and name[0] not in ".-~" and "/" not in name and "\\" not in name and not STEERING.search(name)
+    # Bytes that are no UTF-8 have become longer.
+    return name if is_ordinary and len(name.encode()) <= NAME_BYTES_MAX else record.sha256
+
+
+def _exists(path: Path) -> ConfigError:
+    return ConfigError(f"{path} exists: name another file with -o, or overwrite it with --force")

@@ -1,0 +1,187 @@
+"""Shared files over RPC and HTTP, as `raclette share` and `raclette get` need them."""
+
+import os
+import re
+from collections.abc import Iterator
+from hashlib import sha256
+from pathlib import Path
+from typing import Any, NamedTuple
+
+from raclette.chain.transaction import sign_transaction
+from raclette.ledgers import ledgers_with, traits_of
+from raclette.ledgers.data.entry import decode_entry, sign_entry
+from raclette.primitives.errors import ConfigError, DecodeError, Refused
+from raclette.primitives.hashing import keccak256
+from raclette.primitives.keys import AccountKey, parse_address
+from raclette.primitives.shared_file import PieceCipher, SharedFile, name_header
+from raclette.primitives.spelling import bare
+from raclette.primitives.text import sendable
+from raclette.primitives.units import MEBIBYTE
+from raclette.store.paths import parse_path
+from raclette.store.shared_folder import SharedFolder
+from raclette.wallet import operations
+from raclette.wallet.client import RpcClient, as_url
+from raclette.wallet.download import Downloader, NotFetched, parse_link
+from raclette.wallet.folder import Wallet
+from raclette.wallet.received_files import Destination, Incoming
+
+# Transaction models that carry arbitrary data.
+_MODELS = ("accounts", "entries")
+# Bytes of a file in memory at a time.
+READ_BYTES = MEBIBYTE
+_HASH = re.compile("(?:0x)?([0-9a-f]{64})")
+_PUBLIC_KEY = re.compile("(?:0x)?(0[23][0-9a-f]{64})")
+# Digits of an entry's number: more than any chain has entries.
+_NUMBER = re.compile("[0-9]{1,15}")
+
+
+class SignedRecord(NamedTuple):
+    """A record on the chain, and the address that signed it."""
+
+    author: bytes
+    chain_id: int
+    file: SharedFile
+
+
+async def require_ledger(client: RpcClient) -> str:
+    """Return the name of the chain's ledger. Raises Refused if its transactions cannot carry a record."""
+    ledger = await operations.ledger_of(client)
+    if traits_of(ledger).model not in _MODELS:
+        able = ledgers_with(lambda traits: traits.model in _MODELS)
+        said = f"the ledger of this chain is {ledger}; files are shared on the ledgers {able}"
+        raise Refused("other-ledger", said)
+    return ledger
+
+
+async def reader_key(client: RpcClient, wallet: Wallet, name: str) -> bytes:
+    """Return the public key (33 bytes) for a name, address or hex key. Raises ConfigError, Refused."""
+    if key := _PUBLIC_KEY.fullmatch(bare(name).lower()):
+        return bytes.fromhex(key[1])
+    reader = await operations.resolve(client, wallet, name)
+    if reader.public_key is None:
+        said = f"{name} has published no public key: encrypting needs it (`raclette wallet list --json` there shows it)"
+        raise Refused("no-public-key", said)
+    return reader.public_key
+
+
+async def publish(client: RpcClient, key: AccountKey, record: SharedFile, fee: int) -> dict[str, Any]:
+    """Put a record on the chain in a transaction from `key`'s account to itself. Returns {"hash", "nonce"}.
+
+    The ledger `data` accepts an author's identical record only once; then the earlier hash is returned.
+    """
+    data, chain_id = record.encode(), await operations.chain_id(client)
+    if traits_of(await require_ledger(client)).model == "entries":
+        raw = sign_entry(key, chain_id=chain_id, data=data)
+        earlier = "0x" + keccak256(raw).hex()
+        if await client.call("eth_getTransactionByHash", earlier) is not None:
+            return {"hash": earlier, "nonce": None}
+        return await operations.hand_over(client, raw, None)
+    return await operations.send_next(
+        client,
+        key.address,
+        lambda nonce: sign_transaction(key, chain_id=chain_id, nonce=nonce, to=key.address, data=data, max_fee=fee),
+    )
+
+
+async def find(client: RpcClient, entry: str) -> SignedRecord:
+    """Return the record in a transaction, by hash or, on the ledger `data`, by entry number.
+
+    Raises Refused if there is no such transaction, DecodeError if it holds something else.
+    """
+    ledger, chain_id, text = await require_ledger(client), await operations.chain_id(client), bare(entry).lower()
+    if traits_of(ledger).model == "entries" and _NUMBER.fullmatch(text):
+        entries = await client.call("raclette_query", "entries", [int(text), 1])
+        if not entries:
+            raise Refused("no-entry", f"there is no entry {text} on this chain")
+        author, data = parse_address(entries[0]["author"]), bytes.fromhex(entries[0]["data"][2:])
+        return SignedRecord(author, chain_id, SharedFile.decode(data))
+    digits = _HASH.fullmatch(text)
+    if digits is None:
+        raise ConfigError(
+            f"{entry!r} is not an entry; accepted: the hash (64 hex digits) that `raclette share` printed"
+        )
+    transaction = await client.call("eth_getTransactionByHash", "0x" + digits[1])
+    if transaction is None:
+        raise Refused("no-entry", f"there is no transaction 0x{digits[1]} on this chain")
+    if traits_of(ledger).model == "entries":
+        author, data = decode_entry(bytes.fromhex(transaction["raw"][2:]), chain_id)
+    else:
+        author, data = parse_address(transaction["from"]), bytes.fromhex(transaction["input"][2:])
+    return SignedRecord(author, chain_id, SharedFile.decode(data))
+
+
+def read(file: Path) -> Iterator[bytes]:
+    """Yield the bytes of a file in pieces."""
+    with file.open("rb") as opened:
+        while piece := opened.read(READ_BYTES):
+            yield piece
+
+
+def stored_bytes(file: Path, key: bytes | None) -> Iterator[bytes]:
+    """Yield the bytes that a node serves: the file, encrypted together with its name if there is a key."""
+    if key is None:
+        yield from read(file)
+        return
+    cipher = PieceCipher(key)
+    yield cipher.feed(name_header(sendable(file.name)))
+    for piece in read(file):
+        yield cipher.feed(piece)
+    yield cipher.finish()
+
+
+def hash_of(file: Path) -> tuple[str, int]:
+    """Return the file's SHA-256 and size."""
+    digest, size = sha256(), 0
+    for piece in read(file):
+        digest.update(piece)
+        size += len(piece)
+    return digest.hexdigest(), size
+
+
+class Source(NamedTuple):
+    """A possible location of a file. `is_trusted`: it comes from the user, not from the chain."""
+
+    name: str
+    place: str | Path
+    is_trusted: bool = True
+
+
+def sources(record: SharedFile, rpc: str, link: str) -> list[Source]:
+    """Return the locations to try: only `link` if given, else the local folder, the node and the record's link.
+
+    `link` is a URL or a file. Raises ConfigError if it is invalid.
+    """
+    import httpx
+
+    if link:
+        is_address = link.lower().startswith(("http://", "https://"))
+        return [Source(link, str(parse_link(link)) if is_address else parse_path(link))]
+    node = httpx.URL(as_url(rpc))
+    address = node.copy_with(userinfo=b"", path=f"{node.path.rstrip('/')}/files/{record.sha256}")
+    found = [Source("node", str(address))]
+    path = SharedFolder().find(record.sha256)
+    if path is not None and os.access(path, os.R_OK):
+        found.insert(0, Source(str(path), path))
+    return [*found, Source(record.link, record.link, is_trusted=False)] if record.link else found
+
+
+async def fetch(
+    record: SharedFile, key: bytes | None, destination: Destination, places: list[Source], downloader: Downloader
+) -> tuple[Path, str]:
+    """Write the file; return its path and the name of the source that had it.
+
+    Raises NotFetched with the cause for each source, ConfigError if the destination exists.
+    """
+    causes = []
+    for source in places:
+        try:
+            with Incoming(record, key, destination) as incoming:
+                if isinstance(source.place, Path):
+                    for piece in read(source.place):
+                        incoming.write(piece)
+                else:
+                    await downloader.fetch(source.place, record.size, incoming.write, is_trusted=source.is_trusted)
+                return incoming.finish(), source.name
+        except (NotFetched, DecodeError) as error:
+            causes.append(f"{source.name}: {error}")
+    raise NotFetched(f"nothing was written; {'; '.join(causes)}")

@@ -1,0 +1,107 @@
+"""Tests of peer discovery in the library API: through a tracker and through already connected peers."""
+
+from typing import Any
+
+import pytest
+from test_peer import settles
+
+from raclette import Peer, Record, Status, Tracker
+from raclette.library.background_loop import NotConnected
+from raclette.library.values import History
+from raclette.primitives.errors import ConfigError, Misuse
+
+
+def one_vote(record: Record, past: History) -> bool:
+    return all(record.value["voter"] != earlier.value["voter"] for earlier in past)
+
+
+def other_rule(record: Record, past: History) -> bool:
+    return True
+
+
+def names(peer: Peer) -> list[str]:
+    return sorted(neighbour.name for neighbour in peer.peer_list)
+
+
+def test_peers_stay_linked_when_the_one_that_all_joined_leaves() -> None:
+    with Peer("ben", valid=one_vote) as ben, Peer("cem", valid=one_vote) as cem:
+        with Peer("ann", valid=one_vote) as ann:
+            ben.connect(*ann.address)
+            cem.connect(*ann.address)
+            assert settles(ben, lambda: names(ben) == ["ann", "cem"])
+        assert settles(ben, lambda: names(ben) == ["cem"])
+        assert cem.wait(ben.add_data({"voter": "ben"}))
+
+
+def test_peers_meet_through_a_tracker() -> None:
+    with Tracker("127.0.0.1", 0, valid=one_vote) as tracker:
+        where = "{}:{}".format(*tracker.address)
+        with (
+            Peer("ann", valid=one_vote, tracker=where) as ann,
+            Peer("ben", valid=one_vote, tracker=tracker.address) as ben,
+        ):
+            assert (ann.connect(), ben.connect(), ben.connect()) == ("tracker",) * 3
+            assert settles(ann, lambda: names(ann) == ["ben"])
+            assert tracker.peer_list == ["ann", "ben"]
+            ben.disconnect()
+            assert settles(ann, lambda: tracker.peer_list == ["ann"])
+            assert names(ben) == []
+
+
+def test_peer_names_what_is_wrong_with_its_tracker() -> None:
+    with Tracker("127.0.0.1", 0, valid=other_rule) as tracker, Peer("ann", valid=one_vote) as ann:
+        with pytest.raises(Misuse, match="this peer has no tracker"):
+            ann.connect()
+        with (
+            Peer("ben", valid=one_vote, tracker=tracker.address) as ben,
+            pytest.raises(NotConnected, match="another chain"),
+        ):
+            ben.connect()
+    with Peer("cem", valid=one_vote, tracker=ann.address) as cem, pytest.raises(NotConnected, match="tracker 127"):
+        cem.connect(timeout=5)
+    with (
+        Peer("dan", valid=one_vote) as dan,
+        Peer("eve", valid=one_vote, tracker=dan.address) as eve,
+        pytest.raises(NotConnected, match="a peer answers there, no tracker"),
+    ):
+        eve.connect()
+
+
+def test_peer_joins_the_right_tracker_after_a_wrong_one_at_the_same_address() -> None:
+    with Tracker("127.0.0.1", 0, valid=other_rule) as wrong:
+        _, port = address = wrong.address
+        ann = Peer("ann", valid=one_vote, tracker=address)
+        with pytest.raises(NotConnected, match="another chain"):
+            ann.connect()
+    with ann, Tracker("127.0.0.1", port, valid=one_vote) as right:
+        assert ann.connect() == "tracker"
+        assert settles(ann, lambda: right.peer_list == ["ann"])
+
+
+@pytest.mark.parametrize("tracker", ["babylon1", "babylon1:99999", ("babylon1", "x"), ("babylon1", 0), 7044])
+def test_peer_refuses_what_is_no_address_of_a_tracker(tracker: Any) -> None:
+    with pytest.raises(ConfigError, match="accepted: "):
+        Peer("ann", valid=one_vote, tracker=tracker)
+
+
+def test_peer_reports_a_vote_that_lost_a_race() -> None:
+    with Peer("ann", valid=one_vote) as ann, Peer("ben", valid=one_vote) as ben:
+        votes = [(peer, peer.add_data({"voter": "zoe", "from": peer.name})) for peer in (ann, ben)]
+        assert all(answer == 1 for _, answer in votes)
+        ben.connect(*ann.address)
+        for peer, _ in votes:
+            peer.add_data({"voter": peer.name})
+        assert settles(ann, lambda: sorted(int(peer.outcome(answer)) for peer, answer in votes) == [-1, 1])
+        (lost,) = [(peer, answer) for peer, answer in votes if peer.outcome(answer) == -1]
+        assert not lost[0].wait(lost[1])
+        assert "rule" in lost[0].outcome(lost[1]).reason
+
+
+def test_answer_is_a_number_and_true_only_if_accepted() -> None:
+    with Peer("ann", valid=one_vote) as ann:
+        accepted, invalid = ann.add_data({"voter": "ann"}), ann.add_data({"voter": "ann", "again": True})
+        assert (accepted, invalid) == (1, -1)
+        assert (bool(accepted), bool(invalid)) == (True, False)
+        assert (int(accepted), accepted.status, invalid.status) == (1, Status.ACCEPTED, Status.INVALID)
+        assert accepted != invalid
+        assert accepted != "accepted"
