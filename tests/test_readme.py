@@ -1,7 +1,6 @@
 """Tests that the README's numbers and lists match the code and the measurements, and that metadata is consistent."""
 
 import re
-import tomllib
 from pathlib import Path
 
 import pytest
@@ -45,11 +44,6 @@ def test_readme_shows_the_medians_of_the_comparison() -> None:
     assert set(shown) == set(compared)
     for name, row in shown.items():
         assert in_seconds(row[-1]) == pytest.approx(in_seconds(compared[name]), rel=0.01), name
-
-
-def test_citation_names_the_version_of_the_package() -> None:
-    project = tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]
-    assert f"\nversion: {project['version']}\n" in (ROOT / "CITATION.cff").read_text()
 
 
 def test_every_documented_make_target_is_phony() -> None:

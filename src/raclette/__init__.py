@@ -129,9 +129,7 @@ __all__ = [
 def __getattr__(name: str) -> Any:
     """Load a public name on first use (PEP 562)."""
     if name == "__version__":
-        from importlib.metadata import version
-
-        value: Any = version(__name__)
+        value: Any = import_module("raclette.version").VERSION
     elif name in _HOMES:
         value = getattr(import_module(_HOMES[name]), name)
     else:

@@ -1,7 +1,8 @@
 """Import hook that keeps the former paths of moved modules working.
 
 `moved_modules.txt` has one line for each: the old name below `raclette`, then the new one. The old name is an alias of
-the same module object, so classes, patches and pickles agree. Code in this repository uses the new names.
+the same module object, so classes, patches and pickles agree. Code in this repository uses the new names. Only the
+modules of docs/public-modules.md get new lines.
 """
 
 import sys
@@ -18,7 +19,7 @@ class MovedModules:
     """A finder and loader for `sys.meta_path`."""
 
     def __init__(self, table: str) -> None:
-        pairs = (line.split() for line in table.splitlines())
+        pairs = (line.split() for line in table.splitlines() if not line.startswith("#"))
         self.names = {_PREFIX + old: _PREFIX + new for old, new in pairs}
 
     def current_name(self, name: str) -> str | None:

@@ -1,10 +1,12 @@
 """Tests of the commands that query a node (`status`, `peers`, `block`, `votes`, `leader`), as text and as JSON."""
 
 import json
+from dataclasses import replace
 
 import pytest
 
 from cli.shell import Shell, World
+from raclette.version import software
 from raclette.wallet.folder import Wallet
 
 
@@ -96,6 +98,31 @@ def test_status_of_node_without_cautions_method_prints_no_notes(
 def test_peers_fit_on_80_columns_and_json_has_whole_ids(shell: Shell, node: World) -> None:
     assert max(map(len, shell("peers").out.splitlines())) <= 80
     assert shell("peers", "--json").json[0]["nodeId"] == "0x" + "01" * 32
+
+
+def test_status_and_version_option_name_the_same_code(shell: Shell, node: World) -> None:
+    assert shell("--version").out == f"raclette {software()}\n"
+    assert shell("status", "--json").json["version"] == software()
+    assert ["version", software()] in [line.split() for line in shell("status").out.splitlines()]
+
+
+@pytest.mark.parametrize(
+    ("versions", "lines"),
+    [
+        (["0.2.0+ab", "0.2.0+ab"], ["version 0.2.0+ab: all peers"]),
+        (["0.2.0+ab", "0.1.0"], ["version 0.1.0: peer 1", "version 0.2.0+ab: peer 0"]),
+        (["[red]x", None], ["version [red]x: peer 0"]),
+        ([None, None], []),
+    ],
+)
+def test_peers_are_grouped_by_version(shell: Shell, node: World, monkeypatch, versions, lines) -> None:
+    peers = [peer | {"name": f"peer {at}"} for at, peer in enumerate(shell("peers", "--json").json)]
+    links = [{"node_id": peer["nodeId"][2:], "version": each} for peer, each in zip(peers, versions, strict=True)]
+    methods = node.server._methods.methods
+    monkeypatch.setitem(methods, "raclette_peers", replace(methods["raclette_peers"], handler=lambda _: peers))
+    monkeypatch.setattr(node.backend, "host_info", lambda: {"links": links})
+    assert [peer["version"] for peer in shell("peers", "--json").json] == versions
+    assert [line for line in shell("peers").out.splitlines() if line.startswith("version")] == lines
 
 
 def test_a_block_is_found_by_number_hash_and_tag(shell: Shell, people: Wallet, node: World) -> None:

@@ -11,6 +11,7 @@ from pathlib import Path
 import pytest
 
 from cli.shell import Shell
+from raclette.cli.grid import read_grid
 from raclette.lab.sweep import read_rows
 from raclette.lab.sweep.plan import has_current_model
 
@@ -71,3 +72,8 @@ def test_model_is_current_only_if_every_measured_row_shows_it(tmp_path: Path, na
     new = [row | columns for row in old]
     assert has_current_model([*new, {"error": "KilledWorker"}])
     assert not has_current_model([*new, old[0]])
+
+
+def test_sweep_names_its_cells_as_the_first_release_did() -> None:
+    """The name is that of commit 1cd91d9e. Under another one, its folders would count as other sweeps."""
+    assert read_grid("quiet-pbft", ["nodes=4,7"], [], [1, 2], beyond=False).plan.name == "ed670b346e15247b"

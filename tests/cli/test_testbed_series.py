@@ -64,7 +64,7 @@ def begin_without_model_name(shell: Shell, folder: Path, patch: pytest.MonkeyPat
     (folder / "small.toml").write_text(metrics + SCENARIO)
     words = ("testbed", str(folder / "small.toml"), "--over", "nodes=3", "--repeat", "2", "--out", str(folder / "real"))
     with patch.context() as earlier:
-        earlier.setattr("raclette.lab.sweep.plan.MODELS", ("",))
+        earlier.setattr("raclette.lab.sweep.plan.MODELS", ("raclette 0.1.0",))
         assert shell(*words).code == 1
     return words
 

@@ -1,6 +1,8 @@
 """Tests of parameter sweeps: each cell runs once, finished rows are kept, and failures are reported."""
 
+import json
 import os
+import threading
 from collections.abc import Mapping
 from pathlib import Path
 from typing import Any
@@ -11,6 +13,7 @@ from raclette.lab.sweep import Axis, Journal, Plan, make_plan, parse_axis, read_
 from raclette.lab.sweep.results import JOURNAL, TABLE, flat
 from raclette.lab.sweep.run import SchedulerGone
 from raclette.primitives.errors import ConfigError
+from raclette.version import software
 
 AXES = [Axis("attacker.share", (0.1, 0.2)), Axis("gamma", (0, 1))]
 
@@ -135,6 +138,46 @@ def test_a_sweep_without_its_scheduler_says_what_is_kept_and_goes_on_later(tmp_p
     with journal(tmp_path, plan()) as kept:
         run_sweep(plan(), kept, product_of, workers=0)
         assert len(kept.rows) == 12
+
+
+def test_sweep_refuses_a_worker_with_other_code_and_resumes(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    """The worker's code changes after two rows, as if it had been replaced."""
+    distributed = pytest.importorskip("distributed")
+
+    def replace_worker(row: dict[str, Any]) -> None:
+        if len(kept.rows) == 2:
+            monkeypatch.setattr("raclette.lab.sweep.run.software", other_code_on_workers)
+
+    with distributed.LocalCluster(
+        n_workers=1, threads_per_worker=1, processes=False, dashboard_address=None, silence_logs=50
+    ) as cluster:
+        address = cluster.scheduler_address
+        with (
+            journal(tmp_path, plan()) as kept,
+            pytest.raises(ConfigError, match=r"worker \S+ has Raclette 0.2.0\+other"),
+        ):
+            run_sweep(plan(), kept, product_of, scheduler=address, progress=replace_worker)
+        monkeypatch.undo()
+        with journal(tmp_path, plan()) as kept:
+            assert len(kept.rows) == 2
+            run_sweep(plan(), kept, product_of, scheduler=address)
+    assert [row["seed"] for row in kept.rows.values() if row["error"]] == [3] * 4
+    assert len(kept.rows) == 12
+
+
+def other_code_on_workers() -> str:
+    return software() if threading.current_thread() is threading.main_thread() else "0.2.0+other"
+
+
+def test_journal_lists_the_versions_that_added_rows(tmp_path: Path) -> None:
+    (tmp_path / "sweep.json").write_text(json.dumps({"plan": plan().name, "command": "as 0.1.0 wrote it"}))
+    (tmp_path / JOURNAL).write_text(json.dumps({"cell": plan().cells[0].name}) + "\n")
+    with journal(tmp_path, plan()) as kept:
+        assert kept.software == ["0.1.0"]
+        run_sweep(plan(), kept, product_of, workers=0)
+    with journal(tmp_path, plan()) as kept:
+        assert kept.software == ["0.1.0", software()]
+    assert json.loads((tmp_path / "sweep.json").read_text())["command"] == "as 0.1.0 wrote it"
 
 
 def test_an_interrupted_sweep_goes_on_where_it_was(tmp_path: Path) -> None:

@@ -18,6 +18,7 @@ import pytest
 from raclette.chain.genesis import CHAIN_ID_DEFAULT, sample_key
 from raclette.chain.transaction import sign_transfer
 from raclette.protocols import PROTOCOLS
+from raclette.version import software
 from raclette.wallet.client import RpcClient, RpcError, Unreachable
 
 EARLIER = os.environ.get("RACLETTE_FROM", "")
@@ -28,7 +29,10 @@ MAKE_NETWORK = """
 import json
 import sys
 from pathlib import Path
-from raclette.deploy.local_network import LocalNetwork, NetworkPlan
+try:
+    from raclette.deploy.local_network import LocalNetwork, NetworkPlan
+except ModuleNotFoundError:  # 0.1.0
+    from raclette.cli.network import LocalNetwork, NetworkPlan
 folder, protocol, parameters = sys.argv[1:]
 LocalNetwork(NetworkPlan(Path(folder), nodes=4, protocol=protocol, accounts=10, parameters=json.loads(parameters)))
 print("made", flush=True)
@@ -114,6 +118,9 @@ async def upgrade(members: list[Member]) -> None:
     members[0].start(earlier=True)
     await until(members, "net_peerCount", [], "0x3")
     await pay(members, nonce)
+    links = (await members[1].client.call("raclette_nodeInfo"))["host"]["links"]
+    earlier = (await members[0].client.call("raclette_nodeInfo"))["version"]
+    assert sorted(link["version"] for link in links if link["role"] == "node") == sorted([earlier, *[software()] * 2])
 
 
 @pytest.mark.live

@@ -72,9 +72,9 @@ def examples(*lines: str) -> str:
 
 def _version(wanted: bool) -> None:
     if wanted:
-        from raclette.cli.version import version_text
+        from raclette.version import software
 
-        sys.stdout.write(version_text() + "\n")
+        sys.stdout.write(f"raclette {software()}\n")
         raise typer.Exit
 
 
@@ -84,7 +84,13 @@ def _version(wanted: bool) -> None:
 )
 def root(
     version: Annotated[
-        bool, typer.Option("--version", callback=_version, is_eager=True, help="Print the version and exit.")
+        bool,
+        typer.Option(
+            "--version",
+            callback=_version,
+            is_eager=True,
+            help="Print the version and exit.",
+        ),
     ] = False,
 ) -> None:
     """Handle the global options."""

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Any
 
 import typer
 
-from raclette.cli.output import USAGE, VERDICT_FAILED, fail, interrupted, print_json, print_pairs, remark
+from raclette.cli.output import USAGE, VERDICT_FAILED, errors, fail, interrupted, print_json, print_pairs, remark
 from raclette.cli.results import PAGE, report_for, write_report
 from raclette.cli.scenarios import read_values
 from raclette.primitives.errors import ConfigError
@@ -75,7 +75,6 @@ def read_grid(
 
     `where` holds further settings that affect the rows and so identify the sweep.
     """
-    from raclette.cli.version import version_text
     from raclette.lab.scenario import open_scenario, with_values
     from raclette.lab.scenario.metrics import METRICS
     from raclette.lab.sweep import make_plan, parse_axis
@@ -92,7 +91,7 @@ def read_grid(
     named = parse_labels(labels, [*keys, *(metrics or [*METRICS, "agreed"])])
     raw = with_values(opened.raw, put_in)
     given = {"scenario": raw, "folder": str(opened.folder.resolve()), "beyond": beyond, **(where or {})}
-    plan = make_plan(given, axes, seeds, version_text() + MODELS[-1])
+    plan = make_plan(given, axes, seeds, MODELS[-1])
     former = [with_values({**opened.raw, **tables}, put_in) for tables in FORMER_TABLES.get(file, ())]
     grid = Grid(file, over, opened, raw, axes, plan, beyond, metrics, named, former)
     for values in {cell.values: None for cell in grid.plan.cells}:
@@ -142,6 +141,10 @@ def run_grid(
     if is_earlier:
         notes = [f"These {len(rows)} of {len(plan.cells)} runs were {_EARLIER}."]
 
+    if len(journal.software) > 1:
+        notes.append(f"These runs were made by different code: Raclette {', '.join(journal.software)}.")
+        errors.print(notes[-1], markup=False, soft_wrap=True)
+
     def write() -> None:
         write_parquet(rows, directory / TABLE)
         write_csv(rows, directory / SHEET)
@@ -180,13 +183,12 @@ def _plan_for(directory: Path, grid: Grid) -> "tuple[Plan, bool]":
 
     Raises ConfigError.
     """
-    from raclette.cli.version import version_text
     from raclette.lab.sweep import Journal
     from raclette.lab.sweep.plan import earlier_plan, has_current_model
     from raclette.lab.sweep.results import PLAN, stored_plan
 
     name = stored_plan(directory)
-    if name and name != grid.plan.name and (earlier := earlier_plan(grid.plan, grid.former, version_text(), name)):
+    if name and name != grid.plan.name and (earlier := earlier_plan(grid.plan, grid.former, name)):
         with Journal(directory, {"plan": name}) as journal:
             if journal.rows:
                 return earlier, earlier.scenario != grid.plan.scenario or not has_current_model(journal.rows.values())

@@ -19,6 +19,7 @@ from raclette.cli.output import (
     print_pairs,
     print_table,
     readable,
+    remark,
     short,
 )
 from raclette.cli.payments import DEFAULT_RPC, Rpc, TakesNumbers, at_node
@@ -27,6 +28,7 @@ from raclette.primitives.errors import ConfigError
 from raclette.primitives.spelling import bare, parse_number, text_in
 from raclette.rpc.errors import METHOD_NOT_FOUND
 from raclette.rpc.parameter_types import UINT64_MAX
+from raclette.version import UNIDENTIFIED
 from raclette.wallet import recipients
 from raclette.wallet.client import RpcClient
 from raclette.wallet.rpc_errors import RpcError
@@ -54,12 +56,13 @@ def status(
     everything: Annotated[bool, typer.Option("--all", help="Show all status fields.")] = False,
     json: bool = Json,
 ) -> None:
-    """Show a node's health, then its head, finality, peers, mempool and transaction rate.
+    """Show a node's health, then its version, head, finality, peers, mempool and transaction rate.
 
     Problems come first, worst first and with remedies, followed by notes on risky chain parameters.
     """
     found = ask(rpc, "raclette_status")
     found["consensus"] = ask(rpc, "raclette_consensusState")
+    found.setdefault("version", UNIDENTIFIED)
     if json:
         print_json(found)
         return
@@ -83,6 +86,7 @@ def _at_a_glance(found: dict[str, Any], rate: float) -> dict[str, Any]:
     height, behind = found["height"], found["height"] - final
     shown = {
         "node": f"{name}, up for {lasting(host.get('uptime_s', 0))}",
+        "version": readable(found["version"]),
         "chain": f"{found['protocol']} with {found['ledger']}, number {found['chainId']}",
         "head": f"block {height:,}" + (f", {lasting(time() - found['timestamp'])} old" if height else ", the genesis"),
         "final": f"block {final:,}" + (f", {behind:,} below the head" if behind else ", the head"),
@@ -146,7 +150,7 @@ def _without_lists(consensus: dict[str, Any]) -> dict[str, Any]:
 )
 @one_line_errors
 def peers(rpc: Rpc = DEFAULT_RPC, json: bool = Json) -> None:
-    """List a node's peers with their address, round-trip time and the account that each gave the tracker."""
+    """List a node's peers with their version, address, round-trip time and the account that each gave the tracker."""
     found = at_node(rpc, _peers)
     if json:
         print_json(found)
@@ -171,10 +175,16 @@ def peers(rpc: Rpc = DEFAULT_RPC, json: bool = Json) -> None:
     filled = [place for place in range(len(head)) if any(row[place] != "" for row in rows)]
     shown = [tuple(row[place] for place in filled) for row in rows]
     print_table("", [head[place] for place in filled], shown, numbers=("round trip", "height", "score"))
+    for version in sorted({peer["version"] for peer in found} - {None}):
+        names = [peer["name"] or short(peer["nodeId"]) for peer in found if peer["version"] == version]
+        remark("version", f"{version}: {'all peers' if len(names) == len(found) else ', '.join(names)}", "bold")
 
 
 async def _peers(client: RpcClient) -> list[dict[str, Any]]:
-    """Return `raclette_peers` plus `address` (listening, else source), `roundTripUs` and `account`; None if unknown."""
+    """Return `raclette_peers` plus `version`, `address` (listening, else source), `roundTripUs` and `account`.
+
+    Unknown values are None. A node of the first release does not know its peers' versions.
+    """
     from raclette.live.addresses import host_and_port
 
     peers = await client.call("raclette_peers")
@@ -187,7 +197,7 @@ async def _peers(client: RpcClient) -> list[dict[str, Any]]:
         link, record = links.get(peer["nodeId"], {}), tracked.get(peer["nodeId"], {})
         address = host_and_port(record["host"], record["port"]) if record.get("host") else link.get("address")
         about = {"address": address, "roundTripUs": link.get("round_trip_us"), "account": accounts.get(peer["nodeId"])}
-        found.append(peer | about)
+        found.append(peer | about | {"version": link.get("version")})
     return found
 
 

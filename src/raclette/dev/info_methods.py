@@ -5,7 +5,6 @@ import secrets
 from collections.abc import Awaitable, Callable, Mapping
 from dataclasses import replace
 from functools import wraps
-from importlib.metadata import version
 from typing import Any, NamedTuple
 
 from raclette.chain.genesis import UINT64_MAX, quantity
@@ -26,6 +25,7 @@ from raclette.rpc.parameter_types import BOOLEAN, TEXT
 from raclette.rpc.render import hex_data
 from raclette.rpc.table import Context, MethodTable, Parameter
 from raclette.store.memory import MemoryStore
+from raclette.version import VERSION
 
 # Longest chain that a reset rolls back (half a millisecond per block); a longer one is replaced by a new chain.
 WAY_BACK_MAX = 1_000
@@ -52,7 +52,7 @@ class About:
     def client_version(self, _: Context) -> str:
         """Return the client version. Tools detect support for test-only methods by its first word."""
         system = f"{platform.system().lower()}-{platform.machine()}"
-        return f"anvil-compatible/Raclette/v{version('raclette')}/{system}"
+        return f"anvil-compatible/Raclette/v{VERSION}/{system}"
 
     def node_info(self, context: Context) -> dict[str, Any]:
         """Return the head, the next block's rules and fees, and the fork configuration."""

@@ -3,14 +3,14 @@
 import subprocess
 from pathlib import Path
 
-from raclette import __version__
+from raclette.version import VERSION, software
 
 
 def source_version() -> str:
-    """Return the name and version, and the commit if this code runs from a clone."""
+    """Return the name and version, with the commit in a clone and the code's fingerprint elsewhere."""
     root = Path(__file__).parents[3]
     if not (root / ".git").exists():
-        return f"Raclette {__version__}"
+        return f"Raclette {software()}"
     command = ["git", "-C", str(root), "rev-parse", "--short=8", "HEAD"]
     commit = subprocess.run(command, capture_output=True, text=True, check=True).stdout.strip()
-    return f"Raclette {__version__}, commit {commit}"
+    return f"Raclette {VERSION}, commit {commit}"

@@ -4,6 +4,7 @@ from typing import TYPE_CHECKING, Any
 
 from raclette.live.transport.contract import LinkStatus
 from raclette.primitives.units import SECOND
+from raclette.version import UNIDENTIFIED
 
 if TYPE_CHECKING:
     from raclette.live.host import LiveHost
@@ -34,6 +35,7 @@ def describe_link(link: LinkStatus) -> dict[str, Any]:
     return {
         "node_id": link.hello.node_id.hex(),
         "name": link.hello.name,
+        "version": link.hello.software or UNIDENTIFIED,
         "role": link.hello.role.name.lower(),
         "address": link.address,
         "dialled": link.dialled,

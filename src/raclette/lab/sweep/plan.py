@@ -17,9 +17,9 @@ from raclette.primitives.errors import ConfigError
 
 # Cells of one sweep. Each leaves a row of about a kilobyte, and the plan is kept in memory.
 CELLS_MAX = 1_000_000
-# Suffixes of the version in a cell's name, the current one last. Add one when a default or a metric's definition
-# changes, so that no folder mixes rows from before and after the change.
-MODELS = ("", ", model 2")
+# The models that are hashed into cells' names, the current one last. Add one when a default or a metric's definition
+# changes, so that no folder mixes rows from before and after the change. A release alone leaves the names as they are.
+MODELS = ("raclette 0.1.0", "raclette 0.1.0, model 2")
 _INTERNET = {"network": {"model": "internet-2019"}}
 # Tables that library scenarios had under earlier models, where they differ from today's.
 FORMER_TABLES: Mapping[str, Sequence[Mapping[str, Any]]] = {
@@ -59,7 +59,7 @@ class Plan:
         return sha256("".join(cell.name for cell in self.cells).encode()).hexdigest()[:16]
 
 
-def make_plan(scenario: Mapping[str, Any], axes: Sequence[Axis], seeds: Sequence[int], version: str) -> Plan:
+def make_plan(scenario: Mapping[str, Any], axes: Sequence[Axis], seeds: Sequence[int], model: str) -> Plan:
     """Plan every combination of values under every seed, the last axis fastest. Raises ConfigError."""
     keys = [key for axis in axes for key in axis.keys]
     twice = sorted({key for key in keys if keys.count(key) > 1})
@@ -72,7 +72,7 @@ def make_plan(scenario: Mapping[str, Any], axes: Sequence[Axis], seeds: Sequence
         count *= len(axis.values)
     if count > CELLS_MAX:
         raise ConfigError(f"the sweep has {count:,} runs; accepted are at most {CELLS_MAX:,}")
-    base = json.dumps([version, _with_former_title(scenario)], sort_keys=True, default=str)
+    base = json.dumps([model, _with_former_title(scenario)], sort_keys=True, default=str)
     cells = []
     for combination in product(*(axis.settings() for axis in axes)):
         values = tuple(pair for pairs in combination for pair in pairs)
@@ -82,13 +82,13 @@ def make_plan(scenario: Mapping[str, Any], axes: Sequence[Axis], seeds: Sequence
     return Plan(scenario, tuple(axes), tuple(seeds), tuple(cells))
 
 
-def earlier_plan(plan: Plan, former: Sequence[Mapping[str, Any]], version: str, name: str) -> Plan | None:
+def earlier_plan(plan: Plan, former: Sequence[Mapping[str, Any]], name: str) -> Plan | None:
     """Return the same sweep under an earlier model if its name is `name`, else None.
 
     `former` are earlier forms of the scenario, which are tried too.
     """
     given = (plan.scenario, *({**plan.scenario, "scenario": raw} for raw in former))
-    plans = (make_plan(each, plan.axes, plan.seeds, version + model) for each, model in product(given, MODELS[:-1]))
+    plans = (make_plan(each, plan.axes, plan.seeds, model) for each, model in product(given, MODELS[:-1]))
     return next((each for each in plans if each.name == name), None)
 
 
@@ -99,7 +99,7 @@ def has_current_model(rows: Iterable[Mapping[str, Any]]) -> bool:
     """
     measured = [row for row in rows if "p50_ms" in row]
     is_second = all(row["p50_ms"] is None or "blocks-made" in row or "unfinished" in row for row in measured)
-    return is_second and MODELS[-1] == ", model 2"
+    return is_second and MODELS[-1].endswith(", model 2")
 
 
 def _with_former_title(given: Mapping[str, Any]) -> Mapping[str, Any]:

@@ -16,16 +16,21 @@ from raclette.primitives.errors import ConfigError
 from raclette.primitives.text import TextError, decode, parse_json
 from raclette.store.files import write_file
 from raclette.store.text_files import read_bytes, read_json
+from raclette.version import UNIDENTIFIED, software
 
 Row: TypeAlias = dict[str, Any]
 JOURNAL, TABLE, SHEET, PLAN = "rows.jsonl", "results.parquet", "results.csv", "sweep.json"
 
 
 class Journal:
-    """The rows of one sweep in `directory`; use it as a context. `rows` maps cells' names to what they gave."""
+    """The rows of one sweep in `directory`; use it as a context.
+
+    `rows` maps cells' names to what they gave. `software` lists the versions of the code that added rows.
+    """
 
     def __init__(self, directory: Path, plan: Mapping[str, Any]) -> None:
         """Open or create the journal, and save `plan`. Raises ConfigError if the directory holds another sweep."""
+        software()  # before the runs, which may outlast an upgrade
         self.directory = directory
         directory.mkdir(parents=True, exist_ok=True)
         stored = stored_plan(directory)
@@ -35,10 +40,19 @@ class Journal:
             raise ConfigError(f"--out {directory}: holds another sweep; give an empty directory or the same arguments")
         path = directory / JOURNAL
         self.rows: dict[str, Row] = {row["cell"]: row for row in _rows_in(path)}
+        self._plan = read_json(directory / PLAN)
+        named = self._plan.get("software")
+        self.software: list[str] = (
+            [*map(str, named if isinstance(named, list) else [UNIDENTIFIED])] if self.rows else []
+        )
         self._file = path.open("ab")
 
     def add(self, row: Row) -> None:
         """Keep the row of cell `row["cell"]`; it is on disk when this returns."""
+        if software() not in self.software:
+            self.software.append(software())
+            plan = json.dumps(self._plan | {"software": self.software}, indent=1) + "\n"
+            write_file(self.directory / PLAN, plan.encode())
         self._file.write(json.dumps(row).encode() + b"\n")
         self._file.flush()
         os.fsync(self._file.fileno())

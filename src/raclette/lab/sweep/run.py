@@ -1,11 +1,13 @@
 """Execution of a sweep's cells on local cores or an existing dask scheduler.
 
 Each worker has one cell at a time, which bounds the number of futures and the loss from a crash. An exception or a dead
-worker gives an error row and no retry (on dask, set `distributed.scheduler.allowed-failures: 0`).
+worker gives an error row and no retry (on dask, set `distributed.scheduler.allowed-failures: 0`). A dask worker with
+other code stops the sweep and leaves no row; each cell checks that, since workers come and go.
 """
 
 import logging
 import os
+import pickle
 import traceback
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from concurrent.futures import CancelledError
@@ -18,6 +20,7 @@ from raclette.lab.sweep.plan import Cell, Plan
 from raclette.lab.sweep.results import Journal, Row
 from raclette.lab.workers import Died, Workers
 from raclette.primitives.errors import ConfigError, RacletteError
+from raclette.version import UNIDENTIFIED, software
 
 # Seconds to wait for the scheduler, or for a killed worker's replacement.
 CONNECT_S = 20
@@ -67,9 +70,10 @@ def run_sweep(
     workers: int | None = None,
     progress: Callable[[Row], None] | None = None,
 ) -> None:
-    """Run the cells that the journal lacks, calling `progress` with each saved row. Raises SchedulerGone.
+    """Run the cells that the journal lacks, calling `progress` with each saved row.
 
-    Without a `scheduler`, use `workers` processes (None: one per core; 0: this process).
+    Without a `scheduler`, use `workers` processes (None: one per core; 0: this process). Raises SchedulerGone, and
+    ConfigError for a worker with other code.
     """
     missing = [cell for cell in plan.cells if cell.name not in journal.rows]
 
@@ -114,7 +118,8 @@ def _run_on(client: Any, plan: Plan, missing: list[Cell], run: RunCell, keep: Ca
 
     def submit_next() -> None:
         for cell in islice(waiting, 1):
-            future = client.submit(run_cell, run, scenario, cell, key=f"cell-{cell.name}", retries=0, pure=False)
+            call = _pickled_call(_run_if_same_code, software(), run, scenario, cell)
+            future = client.submit(pickle.loads, call, key=f"cell-{cell.name}", retries=0, pure=False)
             cells[future.key] = cell
             finished.add(future)
 
@@ -127,12 +132,52 @@ def _run_on(client: Any, plan: Plan, missing: list[Cell], run: RunCell, keep: Ca
             raise CancelledError
         cell = cells.pop(future.key)
         error = future.exception()
-        keep(future.result() if error is None else _failed(cell, f"{type(error).__name__}: {error}"))
-        if isinstance(error, KilledWorker):
+        if error is not None and not isinstance(error, KilledWorker):
+            raise _refusal(client, error)
+        keep(future.result() if error is None else _failed(cell, f"KilledWorker: {error}"))
+        if error is not None:
             # Wait for the replacement, so that the next cell is not queued on a worker that may die too.
             with suppress(TimeoutError):
                 client.wait_for_workers(workers, timeout=CONNECT_S)
         submit_next()
+
+
+def _pickled_call(function: Callable[..., object], *arguments: object) -> bytes:
+    """Return bytes for which `pickle.loads` returns `function(*arguments)`.
+
+    Dask passes them on unread, so a worker that lacks the function fails only this task, and the scheduler needs no
+    Raclette.
+    """
+    from distributed.protocol.pickle import dumps
+
+    class Call:
+        def __reduce__(self) -> tuple[Callable[..., object], tuple[object, ...]]:
+            return function, arguments
+
+    return bytes(dumps(Call()))
+
+
+def _run_if_same_code(wanted: str, run: RunCell, scenario: Mapping[str, Any], cell: Cell) -> Row:
+    if software() != wanted:
+        raise ConfigError(f"it has Raclette {software()}")
+    return run_cell(run, scenario, cell)
+
+
+def _refusal(client: Any, error: BaseException) -> ConfigError:
+    """Describe the workers with other code, after one has failed to start a cell with `error`."""
+    found = client.run(pickle.loads, _pickled_call(software), on_error="return")
+    names = {ModuleNotFoundError: f"Raclette {UNIDENTIFIED} or none", str: "Raclette {}"}
+    others = [
+        f"worker {address} has {names[type(answer)].format(answer)}"
+        for address, answer in sorted(found.items())
+        if type(answer) in names and answer != software()
+    ]
+    more = f" ({len(others)} of {len(found)} workers differ)" if len(others) > 1 else ""
+    what = others[0] + more if others else f"a worker cannot start a run ({type(error).__name__}: {error})"
+    return ConfigError(
+        f"--scheduler: {what}; expected Raclette {software()}, as here. Install it and restart the workers; "
+        "the same command then resumes the sweep"
+    )
 
 
 def run_cell(run: RunCell, scenario: Mapping[str, Any], cell: Cell) -> Row:

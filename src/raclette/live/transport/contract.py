@@ -51,7 +51,7 @@ class PeerHello:
     """A peer's description of itself.
 
     Only `node_id` is proven. `instance` is random for each process, so that a restarted peer is not locked out by its
-    own dead connection.
+    own dead connection. `software` is the peer's `version.software()`, or empty.
     """
 
     node_id: bytes
@@ -60,6 +60,7 @@ class PeerHello:
     name: str
     role: Role
     instance: bytes
+    software: str = ""
 
 
 class LinkStatus(NamedTuple):

@@ -18,6 +18,7 @@ UNKNOWN_KIND = "control-kind"
 # Reasons are slugs, details one log line; longer ones from peers are truncated.
 REASON_CHARS_MAX = 40
 DETAIL_CHARS_MAX = 200
+SOFTWARE_CHARS_MAX = 64
 
 
 class Greeting(NamedTuple):
@@ -70,6 +71,7 @@ def encode_hello(hello: PeerHello, chain: ChainIdentity) -> bytes:
         name=hello.name,
         role=hello.role,
         instance=hello.instance,
+        software=hello.software,
     )
     return wire.Control(hello=message).SerializeToString()
 
@@ -170,6 +172,7 @@ def _greeting(message: wire.Hello) -> Greeting:
         name=heard_name(message.name),
         role=role,
         instance=message.instance,
+        software=printable(message.software, SOFTWARE_CHARS_MAX),
     )
     return Greeting(message.version, ChainIdentity(message.chain_id, message.genesis_hash), hello)
 

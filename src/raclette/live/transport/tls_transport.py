@@ -42,6 +42,7 @@ from raclette.node.host import Lane
 from raclette.primitives.errors import PeerFault
 from raclette.primitives.signing import Ed25519Signer
 from raclette.primitives.units import SECOND
+from raclette.version import software
 
 _log = structlog.get_logger(room="transport")
 
@@ -85,7 +86,7 @@ class TlsTransport:
         self._awaits_address = awaits_address
         self._advertise = advertise
         host, port = advertise or ("", 0)
-        self.hello = PeerHello(self.node_id, host, port, name, role, os.urandom(INSTANCE_BYTES))
+        self.hello = PeerHello(self.node_id, host, port, name, role, os.urandom(INSTANCE_BYTES), software())
         # Source of answers to peers without a genesis file; None: they are refused.
         self.bootstrap: Bootstrap | None = None
         self._handler: TransportHandler | None = None

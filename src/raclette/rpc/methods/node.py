@@ -1,19 +1,19 @@
 """RPC methods that identify the client, chain and network."""
 
 import platform
-from importlib.metadata import version
 from typing import Any
 
 from raclette.primitives.hashing import keccak256
 from raclette.rpc.parameter_types import ADDRESS, DATA
 from raclette.rpc.render import hex_data, progress_json
 from raclette.rpc.table import Context, MethodTable, Parameter
+from raclette.version import VERSION
 
 
 def client_version(_: Context) -> str:
     """Return the software's name and version, the platform and the Python version."""
     system = f"{platform.system().lower()}-{platform.machine()}"
-    return f"Raclette/v{version('raclette')}/{system}/python{platform.python_version()}"
+    return f"Raclette/v{VERSION}/{system}/python{platform.python_version()}"
 
 
 def sha3(_: Context, data: bytes) -> str:
@@ -64,7 +64,7 @@ def register(table: MethodTable) -> None:
         """List the server's namespaces."""
         return dict.fromkeys(sorted({name.partition("_")[0] for name in table.methods}), "1.0")
 
-    table.add("web3_clientVersion", returns="text", example="Raclette/v0.1.0/linux-x86_64/python3.11.7")(client_version)
+    table.add("web3_clientVersion", returns="text", example="Raclette/v0.2.0/linux-x86_64/python3.11.7")(client_version)
     table.add("web3_sha3", Parameter("data", DATA), returns="hash", example="0x" + keccak256(b"hello").hex())(sha3)
     table.add("net_version", returns="text", example="1337")(net_version)
     table.add("net_listening", returns="boolean", example=True)(net_listening)

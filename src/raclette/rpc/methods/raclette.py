@@ -4,7 +4,6 @@ import asyncio
 import time
 from collections.abc import Callable
 from functools import partial
-from importlib.metadata import version
 from typing import Any
 
 from raclette.chain.block import Block
@@ -22,6 +21,7 @@ from raclette.rpc.methods.state import ask_ledger
 from raclette.rpc.parameter_types import ADDRESS, HASH, KNOWN_BLOCK, LATEST, TEXT, BlockRef, Kind, read_list
 from raclette.rpc.render import hex_data, plain
 from raclette.rpc.table import Context, MethodTable, Parameter
+from raclette.version import software
 
 # Memos in one answer; the caller continues from `nextBlock`.
 MEMOS_MAX = 1_000
@@ -52,7 +52,7 @@ def status(context: Context) -> dict[str, Any]:
     `condition` is the health state, `level` if healthy. `conditions` lists all problems, worst first, each with `name`,
     `since` (Unix seconds), `detail`, `helps` (the remedy) and `ready` (whether clients can rely on the node meanwhile).
     The node is `ready` if all of them are. `mempool` has counts and bytes; `syncing` is null or the heights `starting`,
-    `current`, `highest`; `host` describes the process.
+    `current`, `highest`; `version` is as in `raclette --version`; `host` describes the process.
     """
     view = context.view
     head, progress = view.head, view.syncing()
@@ -61,6 +61,7 @@ def status(context: Context) -> dict[str, Any]:
         "condition": host.pop("condition", LEVEL),
         "conditions": host.pop("conditions", []),
         "ready": host.pop("ready", True),
+        "version": software(),
         "nodeId": hex_data(view.node_id),
         "chainId": view.chain_id,
         "protocol": view.consensus().get("protocol"),
@@ -125,7 +126,7 @@ def node_info(context: Context) -> dict[str, Any]:
         "genesisHash": hex_data(view.genesis.hash),
         "protocol": view.consensus().get("protocol"),
         "ledger": view.ledger.name,
-        "version": version("raclette"),
+        "version": software(),
         "host": _host_info(context),
     }
 

@@ -1,0 +1,50 @@
+"""The release number, and a fingerprint that tells apart all other states of the code.
+
+Neither comes from the package's metadata, which is stale in an updated clone and absent in some images.
+"""
+
+import hashlib
+from collections.abc import Iterator
+from functools import cache
+from importlib.resources import files
+from importlib.resources.abc import Traversable
+
+# Equal to the version in pyproject.toml and CITATION.cff, and to the newest section of CHANGELOG.md.
+VERSION = "0.2.0"
+# The only release that does not tell peers, clients and sweep folders its `software()`.
+UNIDENTIFIED = "0.1.0"
+# Code and the data that it computes with. `.pyc` counts only outside `__pycache__`: in an installation without sources.
+_SUFFIXES = (".py", ".pyc", ".json", ".toml")
+_FINGERPRINT_DIGITS = 8
+
+
+@cache
+def software() -> str:
+    """Return version and fingerprint, such as "0.2.0+1a2b3c4d". A clone and the wheel built from it give the same.
+
+    The first call reads the package's files. A long-running process calls it at its start, since an upgrade may
+    replace them.
+    """
+    return f"{VERSION}+{fingerprint(files('raclette'))}"
+
+
+def fingerprint(package: Traversable) -> str:
+    """Hash the names and contents of a package's code and data, with Unix line ends."""
+    digest = hashlib.sha256()
+    for name, file in _files_in(package, ""):
+        content = file.read_bytes().replace(b"\r\n", b"\n")
+        digest.update(f"{name}\0{len(content)}\0".encode(errors="surrogateescape") + content)
+    return digest.hexdigest()[:_FINGERPRINT_DIGITS]
+
+
+def _files_in(folder: Traversable, prefix: str) -> Iterator[tuple[str, Traversable]]:
+    for entry in sorted(folder.iterdir(), key=lambda entry: entry.name):
+        if entry.name.startswith(".") or entry.name == "__pycache__":
+            continue
+        if entry.name.endswith(_SUFFIXES):
+            yield prefix + entry.name, entry
+        elif entry.is_dir():
+            yield from _files_in(entry, f"{prefix}{entry.name}/")
+
+
+__all__ = ["UNIDENTIFIED", "VERSION", "fingerprint", "software"]

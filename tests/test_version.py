@@ -1,0 +1,75 @@
+"""Tests that the version, the changelog and the code's fingerprint identify a release."""
+
+import re
+import tomllib
+from pathlib import Path
+
+import pytest
+
+import raclette
+from raclette.live.transport.contract import ChainIdentity, PeerHello, Role
+from raclette.live.transport.controls import decode_control, encode_hello
+from raclette.live.transport.tls_transport import TlsTransport
+from raclette.version import VERSION, fingerprint, software
+
+ROOT = Path(__file__).parents[1]
+CHAIN = ChainIdentity(1, bytes(32))
+_, *_PARTS = re.split(r"^## (.*)\n", (ROOT / "CHANGELOG.md").read_text("utf-8"), flags=re.MULTILINE)
+RELEASES = list(zip(_PARTS[::2], _PARTS[1::2], strict=True))
+
+
+def test_package_metadata_and_citation_have_the_version_of_the_code():
+    assert raclette.__version__ == VERSION
+    assert tomllib.loads((ROOT / "pyproject.toml").read_text("utf-8"))["project"]["version"] == VERSION
+    assert f"\nversion: {VERSION}\n" in (ROOT / "CITATION.cff").read_text("utf-8")
+
+
+def test_changelog_begins_with_this_version_and_descends():
+    assert RELEASES[0][0] == VERSION
+    numbers = [tuple(map(int, version.split("."))) for version, _ in RELEASES]
+    assert numbers == sorted(set(numbers), reverse=True)
+
+
+@pytest.mark.parametrize("heading", ["What you gain", "What you must do"])
+def test_changelog_has_gains_and_steps_for_each_release(heading):
+    assert [version for version, text in RELEASES if not re.search(rf"^### {heading}\n\n(?!### )\S", text, re.M)] == []
+
+
+def test_source_takes_its_version_from_one_module():
+    """The package's metadata is stale in an updated clone."""
+    asks = re.compile(r"""version\((["']raclette["']|__name__)\)""")
+    assert [file for file in (ROOT / "src").rglob("*.py") if asks.search(file.read_text("utf-8"))] == []
+
+
+@pytest.mark.parametrize(
+    ("name", "content", "counts"),
+    [
+        ("a/code.py", b"x = 2\n", True),
+        ("a/new.py", b"", True),
+        ("a/scenario.toml", b"", True),
+        ("a/table.json", b"{}", True),
+        ("a/compiled.pyc", b"1", True),
+        ("a/code.py", b"x = 1\r\n", False),
+        ("a/__pycache__/code.pyc", b"1", False),
+        ("a/.#code.py", b"1", False),
+        ("a/code.py~", b"1", False),
+    ],
+)
+def test_fingerprint_changes_with_code_and_data_only(tmp_path, name, content, counts):
+    (tmp_path / "a" / "__pycache__").mkdir(parents=True)
+    (tmp_path / "a" / "code.py").write_bytes(b"x = 1\n")
+    before = fingerprint(tmp_path)
+    (tmp_path / name).write_bytes(content)
+    assert (fingerprint(tmp_path) != before) == counts
+
+
+def test_transport_tells_peers_its_software():
+    hello = TlsTransport(bytes(32), CHAIN, listen=("127.0.0.1", 0)).hello
+    assert decode_control(encode_hello(hello, CHAIN)).hello.software == software()
+    assert re.fullmatch(rf"{re.escape(VERSION)}\+[0-9a-f]{{8}}", software())
+
+
+@pytest.mark.parametrize(("sent", "kept"), [("", ""), ("1\x1b[2J\n", "1?[2J?"), ("9" * 1000, "9" * 64)])
+def test_hello_bounds_a_peers_software(sent, kept):
+    hello = PeerHello(bytes(32), "", 0, "", Role.NODE, bytes(8), sent)
+    assert decode_control(encode_hello(hello, CHAIN)).hello.software == kept
