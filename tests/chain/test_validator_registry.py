@@ -11,7 +11,6 @@ from raclette.chain.validator_registry import (
     ROLL_ADDRESS,
     ROLL_KEY,
     ValidatorRegistry,
-    change_roll,
     encode_roll,
     read_roll,
     sign_entry,
@@ -110,9 +109,10 @@ def test_an_entry_takes_no_money_and_costs_its_gas() -> None:
 
 def test_full_roll_refuses_new_members_but_lets_members_change_nodes() -> None:
     full = tuple((bytes([1]) + i.to_bytes(31), i.to_bytes(20)) for i in range(MEMBERS_MAX))
-    assert change_roll(full, b"\xff" * 20, b"\x02" * 32) is None
-    moved = change_roll(full, (5).to_bytes(20), b"\x02" * 32)
-    assert moved is not None
+    registry = ValidatorRegistry(full)
+    assert not registry.change(b"\xff" * 20, b"\x02" * 32)
+    assert registry.change((5).to_bytes(20), b"\x02" * 32)
+    moved = tuple(registry)
     assert len(moved) == MEMBERS_MAX
     record = encode_roll(moved)
     assert record is not None

@@ -7,16 +7,23 @@ from elsewhere import elsewhere
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from raclette.cli.benchmarks.simulator import make_relay
 from raclette.primitives.errors import ConfigError
 from raclette.primitives.randomness import Random, mix64
 from raclette.primitives.units import MILLISECOND
 from raclette.sim import fixed_point
 from raclette.sim.kernel import Kernel, Kind, place
+from raclette.sim.miners import draw_power, make_miners
 from raclette.sim.models import internet_2019, make_model, pareto_delay
+from raclette.sim.pow import BLOCK_BYTES, make_wiring
 from raclette.sim.topology import bitcoin_like, from_edges, make_topology, random_regular
 
 Plan = list[tuple[int, int, int]]
+
+
+def make_relay(nodes: int, seed: int, *, prune: bool = True):
+    """Build a world of nakamoto engines on the Internet of 2019, with a block every ten minutes."""
+    wiring = make_wiring(nodes, seed=seed, block_bytes=BLOCK_BYTES, prune=prune)
+    return make_miners(wiring, draw_power(nodes, seed), 600_000, kernel="reference")
 
 
 def run_plan(plan: Plan) -> tuple[list[tuple[int, int, int]], str]:

@@ -179,13 +179,5 @@ class ValidatorRegistry:
             state.set(ROLL_KEY, encode_roll(self._accounts.items()))
 
 
-def change_roll(
-    roll: Iterable[tuple[bytes, bytes]], account: bytes, node_id: bytes | None
-) -> tuple[tuple[bytes, bytes], ...] | None:
-    """Return the registry after `ValidatorRegistry.change`, or None if it is unchanged."""
-    entries = ValidatorRegistry(roll)
-    return tuple(entries) if entries.change(account, node_id) else None
-
-
 def _digest(chain_id: int, account: bytes) -> bytes:
     return digest_of(_DOMAIN, chain_id, account)

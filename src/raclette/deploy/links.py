@@ -1,6 +1,5 @@
 """Interface of the network between a testbed's processes, and its loopback implementation."""
 
-from collections.abc import Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Protocol
 
@@ -56,9 +55,3 @@ class Loopback:
 
     async def close(self) -> None:
         """Do nothing; loopback holds no resources."""
-
-
-def pairs_between(groups: Sequence[Sequence[int]], *, one_way: bool) -> list[tuple[int, int]]:
-    """Return the (sender, receiver) pairs that a partition blocks; with `one_way`, only earlier to later groups."""
-    forth = [(a, b) for i, one in enumerate(groups) for other in groups[i + 1 :] for a in one for b in other]
-    return forth if one_way else forth + [(b, a) for a, b in forth]

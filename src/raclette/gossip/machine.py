@@ -98,10 +98,6 @@ class Gossip:
         """Mark those of `ids` that the node did not keep as unseen, so that they are requested again."""
         self._trees[topic].seen.forget_lacking(ids)
 
-    def has_seen(self, topic: Topic, item: bytes) -> bool:
-        """Return whether the id is in the seen set."""
-        return item in self._trees[topic].seen
-
     def stats(self) -> dict[str, dict[str, int]]:
         """Return counters and sizes per topic."""
         return {topic.name.lower(): tree.stats() for topic, tree in self._trees.items()}

@@ -23,9 +23,7 @@ from raclette.protocols.hybrid.fruits import (
     body_root,
     check_fruits,
     choose,
-    decode_fruits,
     elect,
-    encode_fruits,
     fruit_target,
     is_block,
     refusal,
@@ -222,7 +220,7 @@ def test_fruit_corrupt_encoding_is_refused_or_canonical(fruit: Fruit, data: st.D
 @settings(max_examples=200)
 @given(st.binary(max_size=400))
 def test_any_bytes_are_decoded_or_refused(data: bytes) -> None:
-    for decode in (Fruit.decode, Claim.decode, decode_fruits):
+    for decode in (Fruit.decode, Claim.decode):
         try:
             decode(data)
         except DecodeError:
@@ -256,14 +254,6 @@ def test_fruit_with_explicit_default_value_is_refused() -> None:
     items[1] = bytes(20)
     with pytest.raises(DecodeError, match="fruit-canonical"):
         Fruit.decode(rlp.encode(items))
-
-
-def test_lists_of_fruits_keep_their_order_and_their_bound() -> None:
-    branch = Branch(4)
-    fruits = [branch.fruit(1 + counter % 3, counter) for counter in range(FRUITS_MAX)]
-    assert decode_fruits(encode_fruits(fruits)) == tuple(fruits)
-    with pytest.raises(DecodeError, match="fruits-count"):
-        decode_fruits(encode_fruits([*fruits, branch.fruit(2, 999)]))
 
 
 # The window.

@@ -35,11 +35,6 @@ def path_of(key: bytes) -> bytes:
     return hexlify(key).translate(_FROM_HEX) + b"\x10"
 
 
-def key_of(path: bytes) -> bytes:
-    """Return the key of a full path (terminator included)."""
-    return unhexlify(path[:-1].translate(_TO_HEX))
-
-
 def encode_path(path: bytes) -> bytes:
     """Hex-prefix encode a path; a leaf's path ends with the terminator. Yellow Paper, appendix C."""
     if path and path[-1] == TERMINATOR:
@@ -241,7 +236,6 @@ __all__ = [
     "encode_leaf",
     "encode_path",
     "is_hashed",
-    "key_of",
     "new_branch",
     "path_of",
     "ref_of",

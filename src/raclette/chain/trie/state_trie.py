@@ -5,7 +5,6 @@ storage tries that differ from the base's.
 """
 
 from collections.abc import Mapping, Sequence
-from typing import Protocol
 
 from raclette.chain.header import ADDRESS_BYTES, EMPTY_ROOT
 from raclette.chain.state import Changes
@@ -16,13 +15,6 @@ from raclette.primitives.hashing import HASH_BYTES, keccak256
 
 # Cached key hashes, about 250 bytes each; active accounts recur.
 PATHS_REMEMBERED_MAX = 100_000
-
-
-class StorageSource(NodeSource, Protocol):
-    """A node source that also provides storage tries."""
-
-    def storage(self, path: bytes, root: bytes) -> Trie:
-        """Return the storage trie with this `root` of the account at `path`. Raises StoreDamaged."""
 
 
 class StateTrie(Trie):

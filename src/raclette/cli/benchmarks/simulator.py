@@ -15,7 +15,6 @@ from raclette.sim.fast import choose_kernel
 from raclette.sim.kernel import Kernel, Kind, place
 from raclette.sim.miners import draw_power, make_miners
 from raclette.sim.pow import BLOCK_BYTES, PowRun, engine_run, make_wiring, run_model, run_pow
-from raclette.sim.relay import Relayed
 from raclette.sim.relay_network import NODE_MASK
 
 # The workload of SimBlock's paper: full blocks of 2019, every ten minutes.
@@ -40,12 +39,6 @@ def warm(fidelity: str = "engine") -> float:
     start = process_time()
     run_pow(nodes=12, blocks=2, kernel="fast", fidelity=fidelity)
     return process_time() - start
-
-
-def make_relay(nodes: int, seed: int, *, prune: bool = True, kernel: str = "reference") -> Relayed:
-    """Build a world of `nodes` nakamoto engines on the Internet of 2019. Raises ConfigError for invalid numbers."""
-    wiring = make_wiring(nodes, seed=seed, block_bytes=BLOCK_BYTES, prune=prune)
-    return make_miners(wiring, draw_power(nodes, seed), INTERVAL_MS, kernel=kernel)
 
 
 def heapq_seconds_per_event(events: int = LOOP_EVENTS) -> float:

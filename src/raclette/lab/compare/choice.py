@@ -162,11 +162,6 @@ class Curve:
         """Transactions a second at its limit."""
         return max(load.speed for load in self.loads)
 
-    def latency_at(self, speed: float) -> float | None:
-        """Interpolate the latency in ms; return None above the limit."""
-        load = self.load_at(speed)
-        return None if load is None else load.latency_ms
-
     def load_at(self, speed: float) -> Load | None:
         """Interpolate latency and interval between the loads that were tried; return None above the limit."""
         before = self.loads[0]

@@ -52,11 +52,6 @@ _ENTRY_CHARS, _TITLE_CHARS_PER_INCH, _LABEL_CHARS_PER_INCH = 32, 9, 11
 _LEGEND_MARGIN = 0.3
 
 
-def write_png(figure: Figure, path: Path) -> None:
-    """Draw the figure into `path`. Raises OSError."""
-    _write(figure, {"png": path})
-
-
 def write_pictures(figure: Figure, directory: Path) -> None:
     """Write NAME.png, NAME.svg and NAME.pdf into `directory`. Raises OSError."""
     _write(figure, {ending: directory / f"{figure.name}.{ending}" for ending in _METADATA})

@@ -34,11 +34,6 @@ _OUTPUT_KEY_BYTES = 1 + OUTPOINT_BYTES
 LISTED_AT_ONCE_MAX = 20_000
 
 
-def output_key(outpoint: bytes) -> bytes:
-    """Return the state key of an unspent output."""
-    return _OUTPUT + outpoint
-
-
 def encode_output(output: Output) -> bytes:
     """Encode the record of an unspent output."""
     return rlp.encode([int_to_bytes(output.amount), output.lock])

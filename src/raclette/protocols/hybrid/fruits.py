@@ -227,21 +227,6 @@ def _restored(item: Item, usual: bytes, size: int) -> bytes:
     return as_bytes(item, size) if value else usual
 
 
-def encode_fruits(fruits: Sequence[Fruit]) -> bytes:
-    """Encode fruits as an RLP list, in order."""
-    return rlp.wrap_list([rlp.encode_bytes(fruit.encode()) for fruit in fruits])
-
-
-def decode_fruits(data: bytes) -> tuple[Fruit, ...]:
-    """Decode at most FRUITS_MAX fruits. Raises DecodeError."""
-    if len(data) > FRUITS_MAX * (FRUIT_BYTES_MAX + 3) + 4:
-        raise DecodeError("fruits-size", f"{len(data)} bytes")
-    items = rlp.decode_list(data)
-    if len(items) > FRUITS_MAX:
-        raise DecodeError("fruits-count", f"{len(items)} fruits, at most {FRUITS_MAX}")
-    return tuple(Fruit.decode(as_bytes(item)) for item in items)
-
-
 def is_fresh(distance: int, freshness: int) -> bool:
     """Return whether a block may include a fruit whose pointer is `distance` blocks back (1: its parent)."""
     return 1 <= distance <= freshness
@@ -353,9 +338,7 @@ __all__ = [
     "body_root",
     "check_fruits",
     "choose",
-    "decode_fruits",
     "elect",
-    "encode_fruits",
     "fruit_target",
     "is_block",
     "is_fresh",

@@ -114,10 +114,6 @@ class Waits(Checker):
                 self.latency[payment] = (elapsed - sent) // MILLISECOND
                 del self.waiting[payment]
 
-    def oldest_ms(self, elapsed_ms: int) -> int:
-        """Return how long the oldest open payment has waited; 0 if there is none."""
-        return max(0, elapsed_ms - next(iter(self.waiting.values())) // MILLISECOND) if self.waiting else 0
-
     def result(self) -> Latency:
         """Return all latencies in the order of submission."""
         order = sorted(self.sent, key=lambda payment: self.sent[payment])
