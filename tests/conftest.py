@@ -1,5 +1,8 @@
-"""Configuration for all tests: Hypothesis profiles, collection order and speed settings."""
+"""Configuration for all tests: Hypothesis profiles, order, speed settings, and the list of tests to mark as slow."""
 
+import os
+import random
+import time
 from pathlib import Path
 
 import pytest
@@ -10,11 +13,17 @@ from raclette.chain.compiled_functions import enable_compiled_functions
 from raclette.primitives.gc_tuning import collect_seldom
 
 HERE = Path(__file__).parent
+# A test without one of these marks is listed if it takes more CPU seconds, those of its child processes included.
+COSTLY_MARKS, FAST_CPU_S = {"slow", "long", "end_to_end"}, 1.0
 
 # Deterministic examples without deadlines, for slow machines too; `--hypothesis-profile search` draws new ones.
 settings.register_profile("same", deadline=None, suppress_health_check=[HealthCheck.too_slow], derandomize=True)
 settings.register_profile("search", settings.get_profile("same"), derandomize=False)
 settings.load_profile("same")
+
+
+def pytest_addoption(parser: pytest.Parser) -> None:
+    parser.addoption("--shuffle", type=int, metavar="SEED", help="run the tests in the random order of this seed")
 
 
 def pytest_sessionstart() -> None:
@@ -32,12 +41,39 @@ def pytest_collection(session: pytest.Session) -> None:
         session.config.args = rooms[first:] + rooms[:first]
 
 
-@pytest.hookimpl(tryfirst=True)
-def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
-    items.sort(key=lambda item: item.path)
+@pytest.hookimpl(wrapper=True)
+def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]):
+    """Give all workers the same order. End-to-end tests come first, so that no worker ends the run alone."""
+    items.sort(key=lambda item: (not item.get_closest_marker("end_to_end"), item.path))
+    yield
+    if (seed := config.getoption("--shuffle")) is not None:
+        random.Random(seed).shuffle(items)
 
 
 def pytest_collection_finish() -> None:
     """Reduce garbage collection (an eighth of the suite's time otherwise) and enable compiled hashing."""
     collect_seldom()
     enable_compiled_functions()
+
+
+def cpu_seconds(clock=time.process_time, times=os.times) -> float:
+    """The defaults keep the clocks that tests replace."""
+    return clock() + times().children_user + times().children_system
+
+
+@pytest.hookimpl(wrapper=True)
+def pytest_runtest_call(item: pytest.Item):
+    before = cpu_seconds()
+    yield
+    seconds = cpu_seconds() - before
+    if seconds > FAST_CPU_S and not COSTLY_MARKS & {mark.name for mark in item.iter_markers()}:
+        item.user_properties.append(("cpu_seconds", seconds))
+
+
+def pytest_terminal_summary(terminalreporter) -> None:
+    """List the tests that should be marked as slow. Their time depends on the machine, so it fails nothing."""
+    costs = {report.nodeid: dict(report.user_properties) for report in terminalreporter.stats.get("passed", ())}
+    if slow := sorted(((cost["cpu_seconds"], name) for name, cost in costs.items() if "cpu_seconds" in cost)):
+        terminalreporter.section(f"over {FAST_CPU_S:g} s of CPU: mark as slow, unless it compiled or imported once")
+        for seconds, name in reversed(slow):
+            terminalreporter.line(f"{seconds:5.1f} s  {name}")

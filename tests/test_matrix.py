@@ -31,6 +31,7 @@ def config(protocol: str, ledger: str, **more: object) -> SimConfig:
     return SimConfig(protocol=protocol, ledger=ledger, **settings)  # type: ignore[arg-type]
 
 
+@pytest.mark.end_to_end
 @pytest.mark.parametrize(("protocol", "ledger"), PAIRS)
 def test_simulated_all_agree_although_a_node_crashes(protocol: str, ledger: str) -> None:
     crash = Crash(at=1500 * MILLISECOND, node=1, lasting=SECOND)
