@@ -43,7 +43,7 @@ def config(folder: Path, name: str, *peers: PeerAddress) -> NodeConfigFile:
 
 
 def lacks(process: NodeProcess) -> int:
-    return len(process.node.bridge.missing())
+    return len(process.node.vote_relay.missing())
 
 
 def test_moved_validators_meet_through_a_boot_node_and_remember_the_addresses(

@@ -291,7 +291,7 @@ class Scene:
 
 
 def assert_bounded(node: Node) -> None:
-    sync, gossip = node.sync.stats(), node.spread._gossip.stats()
+    sync, gossip = node.sync.stats(), node.gossip._gossip.stats()
     assert sync["requests"] <= 16
     assert sync["fetches"] <= 8
     assert sync["orphans"] == sync["held"] == 0
@@ -336,7 +336,7 @@ def announcements_of_thousands(scene: Scene) -> bool:
     for _ in range(8):
         for topic in Topic:
             scene.say(wire.encode_announcement(Verb.IHAVE, topic, scene.invented(2_000)))
-    missing = scene.node.spread._gossip.stats()
+    missing = scene.node.gossip._gossip.stats()
     assert missing["transactions"]["missing"] == GossipLimits().missing_peer_max
     return False
 

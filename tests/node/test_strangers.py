@@ -18,7 +18,7 @@ from raclette.node import answer_rate_limit, host
 from raclette.node import node as nodes
 from raclette.node import relayed_transactions as relayed
 from raclette.node.answer_rate_limit import QUESTION_BYTES, SERVED_BYTES_BURST, WAITING_MAX
-from raclette.node.blocks import PUBLIC_FRAMES_MAX
+from raclette.node.consensus_relay import PUBLIC_FRAMES_MAX
 from raclette.node.gate import NodeGate
 from raclette.node.node import Node, NodeConfig
 from raclette.node.relayed_transactions import WORTHLESS_MAX

@@ -80,7 +80,7 @@ class WithAnOldNode(Simulation):
         node = super()._make_honest(index, store)
         if index == self.config.nodes - 1:
             for action in ("heard", "look", "pass_on", "hand_out", "up", "down"):
-                setattr(node.bridge, action, lambda *_: None)
+                setattr(node.vote_relay, action, lambda *_: None)
         return node
 
 
@@ -98,7 +98,7 @@ def test_honest_nodes_do_not_bridge_between_twins(tmp_path: Path) -> None:
     assert simulation.run().agreed
     honest = [host for host in simulation.world.hosts if host.honest]
     ids = [host.node_id for host in simulation.world.hosts]
-    assert not any(host.node.bridge.receivers(author) for host in honest for author in ids)  # type: ignore[attr-defined]
+    assert not any(host.node.vote_relay.receivers(author) for host in honest for author in ids)  # type: ignore[attr-defined]
 
 
 def test_full_mesh_sends_no_vote_twice(tmp_path: Path) -> None:
@@ -123,4 +123,4 @@ def views(simulation: Simulation) -> list[HostedNode]:
 def test_a_validator_knows_how_many_links_it_lacks(tmp_path: Path) -> None:
     simulation = Simulation(config(tmp_path, boot_node(4)))
     simulation.run()
-    assert [len(node.bridge.missing()) for node in views(simulation) if isinstance(node, Node)] == [0, 2, 2, 2]
+    assert [len(node.vote_relay.missing()) for node in views(simulation) if isinstance(node, Node)] == [0, 2, 2, 2]

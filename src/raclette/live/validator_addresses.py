@@ -109,7 +109,7 @@ class ValidatorAddresses:
     def look(self) -> None:
         """Dial missing validators with known addresses, and send peers the records that they may lack."""
         now = time.monotonic()
-        missing = self._node.bridge.missing()
+        missing = self._node.vote_relay.missing()
         if not missing:
             self._missing_since = None
         elif self._missing_since is None:
@@ -124,7 +124,7 @@ class ValidatorAddresses:
             self._tell(self._own_record(), self._node.links.all())
         for node_id, records in self._known.items():
             for record in reversed(records):
-                self._tell(record, self._node.bridge.receivers(node_id))
+                self._tell(record, self._node.vote_relay.receivers(node_id))
 
     # -- inside
 

@@ -87,7 +87,7 @@ class EngineDriver:
 
     def hear(self, event: Received) -> None:
         """Give a peer's direct message to the engine, and relay it to validators without a link to its author."""
-        bridge, votes, (_, peer, message) = self._node.bridge, self._node.votes, event
+        bridge, votes, (_, peer, message) = self._node.vote_relay, self._node.votes, event
         if votes is not None and bridge.is_idle:  # as nearly always
             self.carry(self.ask(votes.join(event)))
             return
@@ -121,14 +121,14 @@ class EngineDriver:
         validators = self._node.engine.validators()
         linked = self._node.links.among(validators)
         if len(linked) < len(validators) - 1:
-            self._node.bridge.look()
+            self._node.vote_relay.look()
         self._transmit(linked, effect.message)
 
     def _send(self, effect: effects.Send) -> None:
         if effect.peer in self._node.links:
             self._transmit((effect.peer,), effect.message)
         else:
-            self._node.bridge.hand_out(effect.message)
+            self._node.vote_relay.hand_out(effect.message)
 
     def _transmit(self, peers: tuple[bytes, ...], message: Message) -> None:
         self._node.votes_cast += message.kind in VOTES or isinstance(message, Word)

@@ -38,8 +38,8 @@ def facts_of(node: "Node") -> Facts:
         stands_aside=words.get("active") is False,
         mines_slowly=mines_slowly,
         is_forked=is_forked,
-        unlinked=node.bridge.missing() if has_vote else (),
-        reach=sum(weights.get(voter, alone) for voter in (me, *node.bridge.reach())) if has_vote else 0,
+        unlinked=node.vote_relay.missing() if has_vote else (),
+        reach=sum(weights.get(voter, alone) for voter in (me, *node.vote_relay.reach())) if has_vote else 0,
         quorum=words.get("quorum", 0) if has_vote else 0,
         turn=_turn(words),
     )

@@ -139,13 +139,13 @@ class IdleHandler:
             self._since = node.out.now
         self._calls += 1
         node.chain.due = node.chain.head.hash
-        node.tell(Pending(node.out.now, patient=self._calls < patience or self._is_cut_off()))
+        node.enqueue(Pending(node.out.now, patient=self._calls < patience or self._is_cut_off()))
 
     def request(self) -> None:
         """Let the engine know that a client has asked for a block, which may be empty."""
         node = self._node
         node.chain.due = node.chain.head.hash
-        node.tell(Pending(node.out.now, patient=True))
+        node.enqueue(Pending(node.out.now, patient=True))
 
     def _is_cut_off(self) -> bool:
         """Return whether too few validators were heard since the block became due.

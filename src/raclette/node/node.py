@@ -38,7 +38,7 @@ from raclette.node import (
 )
 from raclette.node.answer_rate_limit import LOOKUP_BYTES, AnswerRateLimit
 from raclette.node.block_batching import BlockBatching
-from raclette.node.blocks import BlockHandler
+from raclette.node.consensus_relay import ConsensusRelay
 from raclette.node.decode_cache import DecodeMemo
 from raclette.node.engine_effects import EngineDriver
 from raclette.node.engine_restart import Muted, take_over
@@ -140,27 +140,27 @@ class Node:
         self._awaits_due = False
         self.links = Links(self.node_id)
         self.penalties = PeerPenalties(store, self.links, self.out, self.engine.validators)
-        self.spread = GossipHandler(Gossip(self.node_id, GossipLimits()), self.out)
+        self.gossip = GossipHandler(Gossip(self.node_id, GossipLimits()), self.out)
         self.transactions = TransactionHandler(self)
-        self.blocks = BlockHandler(self)
+        self.blocks = ConsensusRelay(self)
         self.sync = SyncHandler(self, Random(seed, 1))
-        self.bridge = VoteRelay(self)
+        self.vote_relay = VoteRelay(self)
         self.idle = idle.IdleHandler(self, interval)
-        self.gathering = BlockBatching(self, config.gather if getattr(self.engine, "gathers", False) else 0)
-        self.chain.gathers = self.gathering.holds
+        self.batching = BlockBatching(self, config.gather if getattr(self.engine, "gathers", False) else 0)
+        self.chain.gathers = self.batching.holds
         self.votes = self._make_votes()
         self._engine_driver = EngineDriver(self)
         self.view = NodeReads(self)
         self._contents = self._content_handlers()
         self._timers: dict[str, Callable[[str], None]] = {
             "engine": self._engine_timer,
-            gossip_handler.OWNER: self.spread.fired,
+            gossip_handler.OWNER: self.gossip.fired,
             transactions.OWNER: self.transactions.fired,
             block_reassembly.OWNER: self.blocks.fired,
             sync_handler.OWNER: self.sync.fired,
-            vote_relay.OWNER: self.bridge.fired,
+            vote_relay.OWNER: self.vote_relay.fired,
             idle.OWNER: self.idle.fired,
-            block_batching.OWNER: self.gathering.fired,
+            block_batching.OWNER: self.batching.fired,
             engine_effects.SEALING: self._engine_driver.begin_sealing,
             answer_rate_limit.OWNER: self._serve_due,
         }
@@ -220,7 +220,7 @@ class Node:
             wire.FarAhead: self.blocks.passed_by,
             wire.Stale: self._count_stale,
             wire.Transactions: lambda peer, said: self.transactions.received(peer, said.transactions),
-            wire.Announced: self.spread.control,
+            wire.Announced: self.gossip.control,
             wire.GetBlockTransactions: self.blocks.asked,
             wire.BlockTransactions: self.blocks.answered,
             wire.Status: self._status,
@@ -247,14 +247,14 @@ class Node:
             case host.Disconnected(_, peer):
                 self._disconnected(peer)
             case host.NonceFound(_, header):
-                self.tell(Sealed(self.out.now, header))
+                self.enqueue(Sealed(self.out.now, header))
             case host.Misbehaved(_, peer, reason):
                 self.penalties.fault(peer, reason)
             case host.ClockSet(_, ahead):
                 self.chain.ahead = ahead
             case host.NodeStarted():
                 self._started()
-        self._work_off()
+        self._drain_inbox()
         self.gate.ceiling = self.sync.ceiling()
         self.gate.floor = self.chain.finalized.number - STALE_BLOCKS
         return self.out.take()
@@ -279,7 +279,7 @@ class Node:
         """Submit a local client's transaction. Raises Refused."""
         self.out.begin(now)
         self.transactions.submit(transaction)
-        self._work_off()
+        self._drain_inbox()
         return self.out.take()
 
     def submit_many(
@@ -288,7 +288,7 @@ class Node:
         """Submit transactions in order; return the effects and each one's refusal or None."""
         self.out.begin(now)
         refusals = self.transactions.submit_many(transactions)
-        self._work_off()
+        self._drain_inbox()
         return self.out.take(), refusals
 
     def request_block(self, now: int) -> tuple[HostEffect, ...]:
@@ -306,7 +306,7 @@ class Node:
         self.out.begin(now)
         self._engine_driver.mines = True
         self.idle.request()
-        self._work_off()
+        self._drain_inbox()
         return self.out.take()
 
     @property
@@ -320,13 +320,13 @@ class Node:
         Its parent must be known, and the host must have verified its certificate's claims.
         """
         self.out.begin(now)
-        self.tell(BlockReceived(now, None, block, certificate))
-        self._work_off()
+        self.enqueue(BlockReceived(now, None, block, certificate))
+        self._drain_inbox()
         return self.out.take()
 
     # For the node's components
 
-    def tell(self, event: Event, *, straight: bool = False) -> None:
+    def enqueue(self, event: Event, *, straight: bool = False) -> None:
         """Queue an event for the engine in this turn. `straight` marks a direct message, as opposed to gossip."""
         self._inbox.append((event, straight))
 
@@ -334,7 +334,7 @@ class Node:
         self._engine_driver.timers.discard(name)
         if self.votes is not None:
             self.votes.release()
-        self.tell(TimerFired(self.out.now, name))
+        self.enqueue(TimerFired(self.out.now, name))
 
     def head_moved(self) -> None:
         """Note a new head, so that the engine is notified again of pending transactions."""
@@ -346,7 +346,7 @@ class Node:
         """Recheck the mempool for pending work although it has not changed."""
         self._pool_looked_at = -1
 
-    def _work_off(self) -> None:
+    def _drain_inbox(self) -> None:
         for _ in range(EVENTS_PER_TURN_MAX):
             if not self._inbox:
                 self.blocks.judged()
@@ -449,13 +449,13 @@ class Node:
     def _started(self) -> None:
         self._engine_driver.start()
         if self._start_engine():
-            self._work_off()
+            self._drain_inbox()
         self.transactions.start()
         self.idle.started()
 
     def _start_engine(self) -> bool:
         """Queue the engine's initial events. Return whether they include stored blocks."""
-        self.tell(Started(self.out.now))
+        self.enqueue(Started(self.out.now))
         if self.engine.needs_certificate:
             return False
         # Fork choice by weight: a branch beside the head, or a block that a crash kept from being adopted, counts.
@@ -475,16 +475,16 @@ class Node:
             self.out.drop(peer, "banned", banned)
             return
         self.links.up(peer)
-        self.bridge.up(peer)
-        self.spread.up(peer)
+        self.vote_relay.up(peer)
+        self.gossip.up(peer)
         self.sync.greet(peer)
         self.transactions.greet(peer)
 
     def _disconnected(self, peer: bytes) -> None:
         self.links.down(peer)
         self._service.forget(peer)
-        self.bridge.down(peer)
-        self.spread.down(peer)
+        self.vote_relay.down(peer)
+        self.gossip.down(peer)
         self.sync.gone(peer)
 
 

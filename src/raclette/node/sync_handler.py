@@ -73,7 +73,7 @@ class SyncHandler:
     def ceiling(self) -> int | None:
         """Return the height above which votes may be skipped; None if all are needed, here or for relaying."""
         ceiling = self._sync.ceiling()
-        return None if ceiling is None or self._node.bridge.is_used else ceiling
+        return None if ceiling is None or self._node.vote_relay.is_used else ceiling
 
     def stats(self) -> dict[str, int]:
         """Return the sizes of sync's tables."""
@@ -95,7 +95,7 @@ class SyncHandler:
     def status(self, peer: bytes, said: Status) -> None:
         """Record a peer's status."""
         self._node.links.said(peer, said)
-        self._node.bridge.heard(peer, said.neighbours)
+        self._node.vote_relay.heard(peer, said.neighbours)
         self._carry(self._sync.status(self._out.now, peer, said.head_hash, said.height, said.weight, said.finalized))
 
     def asked(self, peer: bytes, ask: GetHeaders | GetBodies) -> None:
@@ -175,7 +175,7 @@ class SyncHandler:
                 self._ask(effect.peer, effect.request)
             elif isinstance(effect, Import):
                 self._importing[effect.block.hash] = effect.peer
-                self._node.tell(BlockReceived(self._out.now, effect.peer, effect.block, effect.certificate))
+                self._node.enqueue(BlockReceived(self._out.now, effect.peer, effect.block, effect.certificate))
                 self._node.blocks.arrived(effect.block)
             elif isinstance(effect, Penalise):
                 self._node.penalties.fault(effect.peer, effect.reason)

@@ -59,7 +59,7 @@ class TransactionHandler:
         self._node = node
         self._chain = node.chain
         self._mempool = node.mempool
-        self._spread = node.spread
+        self._gossip = node.gossip
         self._out = node.out
         self._promises = PromisedTransactions(node.store)
         self.refused: dict[str, int] = {}
@@ -69,7 +69,7 @@ class TransactionHandler:
         # At the last sweep: the age counter, the time, and the head.
         self._swept: tuple[int, int, bytes] | None = None
         node.chain.on_refused = self._doubt
-        node.spread.serve(Topic.TRANSACTIONS, self._payloads, node.mempool.__contains__, node.mempool.has_room)
+        node.gossip.serve(Topic.TRANSACTIONS, self._payloads, node.mempool.__contains__, node.mempool.has_room)
 
     def start(self) -> None:
         """Restore the promised transactions after a restart."""
@@ -82,7 +82,7 @@ class TransactionHandler:
             self._promises.keep_all((item for item in taken if item.hash not in promised), self._age)
             for transaction in taken:
                 del waiting[transaction.raw]
-                self._spread.publish(Topic.TRANSACTIONS, (transaction.hash,))
+                self._gossip.publish(Topic.TRANSACTIONS, (transaction.hash,))
 
     def _left_behind(self) -> Iterator[bytes]:
         """Yield transactions of reorganised blocks that a crash kept from being promised. Raises StoreDamaged."""
@@ -125,12 +125,12 @@ class TransactionHandler:
             refusals.append(None)
             if old is not None:
                 replaced.append((old, transaction))
-        self._spread.lacks(Topic.TRANSACTIONS, self._mempool.take_evicted())
+        self._gossip.lacks(Topic.TRANSACTIONS, self._mempool.take_evicted())
         if taken:
             self._promises.keep_all(taken, age)
             self._hand_on(replaced)
             self._out.emit_all(map(Accepted, taken))
-            self._spread.publish(Topic.TRANSACTIONS, tuple([transaction.hash for transaction in taken]))
+            self._gossip.publish(Topic.TRANSACTIONS, tuple([transaction.hash for transaction in taken]))
             self._out.barrier()
         return refusals
 
@@ -139,7 +139,7 @@ class TransactionHandler:
         by_hash = {transaction.hash: transaction for transaction in transactions}
         if self._node.blocks.waits:
             self._node.blocks.gossiped(transactions)
-        fresh = frozenset(self._spread.fresh(peer, Topic.TRANSACTIONS, tuple(by_hash)))
+        fresh = frozenset(self._gossip.fresh(peer, Topic.TRANSACTIONS, tuple(by_hash)))
         state, age = self._state(), self._age
         taken: list[Transaction] = []
         replaced: list[tuple[Transaction, Transaction]] = []
@@ -161,11 +161,11 @@ class TransactionHandler:
             taken.append(transaction)
             if old is not None:
                 replaced.append((old, transaction))
-        self._spread.lacks(Topic.TRANSACTIONS, lacking + self._mempool.take_evicted())
+        self._gossip.lacks(Topic.TRANSACTIONS, lacking + self._mempool.take_evicted())
         if taken:
             self._hand_on(replaced)
             self._out.emit_all(map(Accepted, taken))
-            self._spread.publish(Topic.TRANSACTIONS, tuple([transaction.hash for transaction in taken]), peer)
+            self._gossip.publish(Topic.TRANSACTIONS, tuple([transaction.hash for transaction in taken]), peer)
         if not self._node.sync.is_behind():
             self._blame(peer, len(taken), refused)
 
@@ -218,7 +218,7 @@ class TransactionHandler:
         self._promises.linked(self._age)
         promised = dict.fromkeys(item for item in self._promises.hashes() if item in self._mempool)
         waiting = promised | dict.fromkeys(transaction.hash for transaction in self._mempool.best(OFFER_MAX))
-        self._spread.offer(peer, Topic.TRANSACTIONS, tuple(waiting)[:OFFER_MAX])
+        self._gossip.offer(peer, Topic.TRANSACTIONS, tuple(waiting)[:OFFER_MAX])
 
     def head_moved(self, returned: Sequence[Transaction], included: Sequence[Transaction]) -> None:
         """Return transactions of removed blocks to the pool and remove included ones."""
@@ -261,7 +261,7 @@ class TransactionHandler:
             waits = range((before - since) // SWEEP_INTERVAL + 1, (age - since) // SWEEP_INTERVAL + 1)
             return any(wait in FIRST_ANNOUNCEMENTS or wait % ANNOUNCED_EVERY == 0 for wait in waits if wait > 0)
 
-        self._spread.announce(self._node.links.all(), Topic.TRANSACTIONS, self._mempool.waiting_since(is_due))
+        self._gossip.announce(self._node.links.all(), Topic.TRANSACTIONS, self._mempool.waiting_since(is_due))
 
     def _grow_old(self) -> None:
         """Advance the ageing clock, except while the node has no links and no new head."""

@@ -85,7 +85,7 @@ class Votes:
     def put_aside(self, peer: bytes, frame: bytes) -> str:
         """Defer the frame and return its vote kind; return "" if it must be verified now."""
         box = self._boxes.get(frame[:-OWN_BYTES])
-        if box is None or peer in box.heard or peer not in self._node.links or not self._node.bridge.is_idle:
+        if box is None or peer in box.heard or peer not in self._node.links or not self._node.vote_relay.is_idle:
             return ""
         known = box.waiting.get(peer)
         if known is None:
@@ -129,7 +129,7 @@ class Votes:
 
     def _tell(self, votes: tuple[Message, ...]) -> None:
         if votes:
-            self._node.tell(Gathered(self._node.out.now, votes))
+            self._node.enqueue(Gathered(self._node.out.now, votes))
 
     def _count(self, ballot: VoteInfo, message: Message, frame: bytes = b"") -> tuple[Message, ...]:
         """Count a vote that the engine gets now; return the deferred votes that it must get too."""

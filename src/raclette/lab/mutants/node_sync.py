@@ -9,7 +9,7 @@ from raclette.chain.header import Header
 from raclette.lab.mutants.contract import ON_COMMITTEE, ON_WORK, Mutant
 from raclette.lab.mutants.planting import PROGRESS, Swap, mutant
 from raclette.node import scores
-from raclette.node.blocks import BlockHandler
+from raclette.node.consensus_relay import ConsensusRelay
 from raclette.node.node import Node
 from raclette.node.sync.header_download import HeaderCheck, HeaderDownload
 from raclette.node.sync_handler import SyncHandler
@@ -24,7 +24,7 @@ NEAR_BLOCKS = 16
 SILENCE_NS = 2 * SECOND
 
 _guarded = Node._guarded
-_received = BlockHandler.received
+_received = ConsensusRelay.received
 _status = SyncHandler.status
 _release = HeaderCheck._release
 
@@ -39,7 +39,7 @@ class _Claims:
         self.highest[desk] = max(said.height, self.highest.get(desk, 0))
         _status(desk, peer, said)
 
-    def received(self, desk: BlockHandler, peer: bytes, said: ConsensusMessage) -> None:
+    def received(self, desk: ConsensusRelay, peer: bytes, said: ConsensusMessage) -> None:
         """Process consensus messages only near the claimed height."""
         if self.highest.get(desk._node.sync, 0) <= desk._chain.head.number + NEAR_BLOCKS:
             _received(desk, peer, said)
@@ -52,7 +52,7 @@ def _status_believed(self: SyncHandler, peer: bytes, said: Status) -> None:
     CLAIMS.status(self, peer, said)
 
 
-def _received_when_near(self: BlockHandler, peer: bytes, said: ConsensusMessage) -> None:
+def _received_when_near(self: ConsensusRelay, peer: bytes, said: ConsensusMessage) -> None:
     CLAIMS.received(self, peer, said)
 
 
@@ -80,7 +80,7 @@ def _guarded_by_clock(self: Node, peer: bytes | None, action: Callable[..., None
     SLEEPERS.guarded(self, peer, action, *given)
 
 
-def _never_deep(self: BlockHandler, parent: Header) -> bool:
+def _never_deep(self: ConsensusRelay, parent: Header) -> bool:
     return False
 
 
@@ -98,7 +98,7 @@ MUTANTS: tuple[Mutant, ...] = (
         source="CometBFT ASA-2025-001 (blocksync trusts the reported height)",
         invariants=PROGRESS,
         swaps=(
-            Swap(BlockHandler, "received", _received_when_near),
+            Swap(ConsensusRelay, "received", _received_when_near),
             Swap(SyncHandler, "status", _status_believed),
         ),
     ),
@@ -119,7 +119,7 @@ MUTANTS: tuple[Mutant, ...] = (
         "gossiped blocks of any fork depth are executed and relayed: one on genesis walks the whole chain",
         source="Bitcoin Core 0.12 to 0.14: headers of minimum difficulty on genesis (disclosed in July 2024)",
         invariants=WORK,
-        swaps=(Swap(BlockHandler, "_leaves_deep", _never_deep),),
+        swaps=(Swap(ConsensusRelay, "_leaves_deep", _never_deep),),
     ),
     mutant(
         "N22",

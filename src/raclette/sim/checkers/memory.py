@@ -8,7 +8,7 @@ from typing import NamedTuple
 
 from raclette.node import answer_rate_limit
 from raclette.node.block_reassembly import ASSEMBLIES_MAX
-from raclette.node.blocks import PUBLIC_FRAMES_MAX
+from raclette.node.consensus_relay import PUBLIC_FRAMES_MAX
 from raclette.node.gate import CLAIMS_REMEMBERED, NodeGate
 from raclette.node.host import FRAME_BYTES_MAX
 from raclette.node.node import Node
@@ -47,7 +47,7 @@ def node_sizes(node: Node) -> Iterable[Size]:
     if isinstance(node.gate, NodeGate):
         claims = node.gate._claims
         yield Size("gate.claims", len(claims._young) + len(claims._old), _CLAIM_GENERATIONS * CLAIMS_REMEMBERED)
-    gossip = node.spread._gossip
+    gossip = node.gossip._gossip
     for topic, tree in gossip._trees.items():
         yield Size(f"gossip.{topic.value}.seen", len(tree.seen), gossip.limits.topics[topic].seen_max)
         yield Size(f"gossip.{topic.value}.missing", len(tree.missing), gossip.limits.missing_max)

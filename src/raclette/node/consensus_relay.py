@@ -45,14 +45,14 @@ ANSWER_BYTES_MAX = BLOCK_BYTES_MAX
 T = TypeVar("T")
 
 
-class BlockHandler:
+class ConsensusRelay:
     """Handler of consensus messages between the wire and the engine."""
 
     def __init__(self, node: "Node") -> None:
         self._node = node
         self._chain = node.chain
         self._out = node.out
-        self._spread = node.spread
+        self._gossip = node.gossip
         self._assemblies = Assemblies()
         self._public: OrderedDict[bytes, tuple[bytes, str]] = OrderedDict()
         # Public statements without a block: frames by id, and the senders of those that the engine has not published.
@@ -62,7 +62,7 @@ class BlockHandler:
         self._judging: dict[bytes, tuple[bytes, bytes, str]] = {}
         # Answers that each peer may still send: one for each question, however late, over whatever link.
         self._owed: OrderedDict[bytes, int] = OrderedDict()
-        node.spread.serve(Topic.BLOCKS, self._payloads, lambda item: item in self._public or item in self._statements)
+        node.gossip.serve(Topic.BLOCKS, self._payloads, lambda item: item in self._public or item in self._statements)
 
     @property
     def waits(self) -> bool:
@@ -83,11 +83,11 @@ class BlockHandler:
             payload = self._node.engine.encode(message)
             item = keccak256(payload)
             _keep(self._statements, item, (encode_engine(payload, None, public=True), message.kind))
-            self._spread.publish(Topic.BLOCKS, (item,), self._heard.pop(item, None))
+            self._gossip.publish(Topic.BLOCKS, (item,), self._heard.pop(item, None))
             return
         block_hash = message.header.hash
         self._keep_public(block_hash, self.frame(message, public=True), message.kind)
-        self._spread.publish(Topic.BLOCKS, (block_hash,))
+        self._gossip.publish(Topic.BLOCKS, (block_hash,))
 
     def _keep_public(self, block_hash: bytes, frame: bytes, kind: str) -> None:
         self._public[block_hash] = (frame, kind)
@@ -105,14 +105,14 @@ class BlockHandler:
         message = said.message
         if not carries_block(message):
             if not said.public or self._is_news(peer, message):
-                self._node.tell(Received(self._out.now, peer, message), straight=not said.public)
+                self._node.enqueue(Received(self._out.now, peer, message), straight=not said.public)
             return
         if said.public and self._node.engine.needs_certificate and author_of(message) is not None:
             # A signed message about a block is not an announcement, whatever its flag says: the block is not final yet.
             said = said._replace(public=False)
         block_hash = message.header.hash
         if said.public and said.short_ids is not None:  # a bare header is no copy of the block
-            is_fresh = self._spread.fresh(peer, Topic.BLOCKS, (block_hash,))
+            is_fresh = self._gossip.fresh(peer, Topic.BLOCKS, (block_hash,))
             if not is_fresh and block_hash not in self._assemblies:  # the first list may have been false
                 return
         if said.public and self._is_stale(message.header):
@@ -126,7 +126,7 @@ class BlockHandler:
         if unsigned and not self._plausible(peer, message.header):
             return
         if said.short_ids is None:
-            self._node.tell(Received(self._out.now, peer, message), straight=not said.public)
+            self._node.enqueue(Received(self._out.now, peer, message), straight=not said.public)
             return
         reassembly = Reassembly(message.header, said.short_ids, self._node.mempool.by_short_id)
         self._act(self._assemblies.add(waiting, reassembly))
@@ -134,12 +134,12 @@ class BlockHandler:
     def passed_by(self, peer: bytes, said: FarAhead) -> None:
         """Mark a block that sync will fetch as seen by gossip."""
         if said.block_hash:
-            self._spread.fresh(peer, Topic.BLOCKS, (said.block_hash,))
+            self._gossip.fresh(peer, Topic.BLOCKS, (said.block_hash,))
 
     def _is_news(self, peer: bytes, statement: Message) -> bool:
         """Return whether a public statement is new, and remember its sender in case the engine publishes it."""
         item = keccak256(self._node.engine.encode(statement))
-        if not self._spread.fresh(peer, Topic.BLOCKS, (item,)):
+        if not self._gossip.fresh(peer, Topic.BLOCKS, (item,)):
             return False
         _keep(self._heard, item, peer)
         return True
@@ -252,7 +252,7 @@ class BlockHandler:
         for block_hash, (peer, frame, kind) in judged.items():
             if self._chain.header(block_hash) is not None:
                 self._keep_public(block_hash, frame, kind)
-                self._spread.publish(Topic.BLOCKS, (block_hash,), peer)
+                self._gossip.publish(Topic.BLOCKS, (block_hash,), peer)
 
     def drop(self, block_hash: bytes) -> None:
         """Do not gossip a public block that raised an error in the engine."""
@@ -281,7 +281,7 @@ class BlockHandler:
             whole = message.with_block(block)
             if public:
                 self._judging[block.hash] = (peer, self.frame(whole, public=True), whole.kind)
-            self._node.tell(Received(self._out.now, peer, whole), straight=not public)
+            self._node.enqueue(Received(self._out.now, peer, whole), straight=not public)
 
 
 def _keep(memory: OrderedDict[bytes, T], key: bytes, value: T) -> None:
