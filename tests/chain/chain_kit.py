@@ -1,10 +1,11 @@
 """Helpers for the chain tests: a minimal account ledger, a chain over it and a block builder."""
 
-from collections.abc import Container, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Container, Iterable, Iterator, Mapping, Sequence
+from dataclasses import replace
 from typing import Any
 
 from raclette.chain.block import Block
-from raclette.chain.chain import Chain
+from raclette.chain.chain import Chain, ChainCallbacks
 from raclette.chain.header import Header
 from raclette.chain.ledger import BlockContext, Execution, Standing, StateReader, StateWriter, Transaction
 from raclette.chain.limits import ChainLimits
@@ -110,14 +111,18 @@ class Pool:
 
 
 def open_chain(
-    store: Store, pool: Pool | None = None, *, reward: int = 0, limits: ChainLimits | None = None, chain_id: int = 7
+    store: Store,
+    pool: Pool | None = None,
+    *,
+    reward: int = 0,
+    limits: ChainLimits | None = None,
+    chain_id: int = 7,
+    **others: Callable[..., object],
 ) -> Chain:
-    """The tiny chain in `store`, paying `reward` a block."""
+    """The tiny chain in `store`, paying `reward` a block, with any `others` of its callbacks."""
     block, state = genesis()
-    chain = Chain.open(
-        store, block, state, LEDGER, chain_id=chain_id, candidates=(pool or Pool()).candidates, limits=limits
-    )
-    chain.reward_of = lambda number: reward
+    callbacks = replace(ChainCallbacks(lambda number: reward, (pool or Pool()).candidates), **others)
+    chain = Chain.open(store, block, state, LEDGER, chain_id=chain_id, callbacks=callbacks, limits=limits)
     view: ChainView = chain  # the type checker verifies that Chain implements ChainView
     assert view.chain_id == chain_id
     return chain

@@ -7,7 +7,7 @@ import pytest
 from chain_kit import EACH, GAS, LEDGER, MINER, NAMES, Maker, Pool, TinyLedger, account, genesis, open_chain, pay
 
 from raclette.chain.block import Block
-from raclette.chain.chain import Chain
+from raclette.chain.chain import Chain, ChainCallbacks, no_reward
 from raclette.chain.header import Header
 from raclette.chain.ledger import BlockContext, Execution, StateWriter, Transaction
 from raclette.chain.limits import ChainLimits
@@ -54,7 +54,9 @@ class Counting(TinyLedger):
 def counting_chain(pool: Pool) -> tuple[Chain, Counting]:
     block, state = genesis()
     ledger = Counting()
-    return Chain.open(MemoryStore(), block, state, ledger, chain_id=7, candidates=pool.candidates), ledger
+    return Chain.open(
+        MemoryStore(), block, state, ledger, chain_id=7, callbacks=ChainCallbacks(no_reward, pool.candidates)
+    ), ledger
 
 
 def test_block_changes_the_head_state_only_once_adopted() -> None:
@@ -133,9 +135,8 @@ def test_a_block_built_on_an_unadopted_one_leaves_out_its_transactions() -> None
 
 def test_chain_reports_transactions_left_out_of_a_built_block() -> None:
     pool = Pool()
-    chain, _ = counting_chain(pool)
     told: list[tuple[Transaction, str]] = []
-    chain.on_refused = told.extend
+    chain = open_chain(MemoryStore(), pool, on_refused=told.extend)
     good, poor = (LEDGER.decode(pay(ALICE, BOB, amount, 0)) for amount in (1, EACH + 1))
     pool.waiting = [poor]
     assert not chain.has_pending(chain.genesis), "nothing that could be executed waits"
@@ -344,7 +345,7 @@ def test_flush_leaves_nothing_to_execute_on_opening() -> None:
     chain.flush()
     block, state = genesis()
     ledger = Counting()
-    again = Chain.open(store, block, state, ledger, chain_id=7)
+    again = Chain.open(store, block, state, ledger, chain_id=7, callbacks=ChainCallbacks(no_reward))
     assert account(again.state(again.head.hash).get(BOB)) == (0, EACH + 5)
     assert ledger.executions == 0
     assert list(again.verify()) == []

@@ -11,7 +11,7 @@ from hypothesis import strategies as st
 from raclette.chain import archive as records
 from raclette.chain.archive import decode_receipts, encode_receipts, number_key
 from raclette.chain.block import Block
-from raclette.chain.chain import Chain
+from raclette.chain.chain import Chain, ChainCallbacks, no_reward
 from raclette.chain.header import Header
 from raclette.chain.limits import ChainLimits
 from raclette.chain.receipt import Receipt
@@ -101,7 +101,7 @@ def test_another_chains_store_is_refused() -> None:
     open_chain(store)
     block, state = genesis(timestamp=5)
     with pytest.raises(StoreRefused, match="genesis"):
-        Chain.open(store, block, state, LEDGER, chain_id=7)
+        Chain.open(store, block, state, LEDGER, chain_id=7, callbacks=ChainCallbacks(no_reward))
     with pytest.raises(StoreRefused, match="chain 7, not 8"):
         open_chain(store, chain_id=8)
     _put(store, Table.META, records.FORMAT_KEY, b"\x63")
@@ -116,7 +116,7 @@ def test_interrupted_first_start_leaves_no_state_for_another_genesis(monkeypatch
     store = store.crash(2)
     state = LEDGER.genesis({BOB.hex(): EACH})
     block = Block(Header(bytes(32), 0, 0, state_root=root_of_mapping(state)))
-    chain = Chain.open(store, block, state, LEDGER, chain_id=7)
+    chain = Chain.open(store, block, state, LEDGER, chain_id=7, callbacks=ChainCallbacks(no_reward))
     assert dict(chain.entries()) == state
     assert list(chain.verify()) == []
 
@@ -124,9 +124,13 @@ def test_interrupted_first_start_leaves_no_state_for_another_genesis(monkeypatch
 def test_a_genesis_that_does_not_fit_its_state_is_misuse() -> None:
     block, state = genesis()
     with pytest.raises(Misuse):
-        Chain.open(MemoryStore(), block, {**state, b"more": b"1"}, LEDGER, chain_id=7)
+        Chain.open(
+            MemoryStore(), block, {**state, b"more": b"1"}, LEDGER, chain_id=7, callbacks=ChainCallbacks(no_reward)
+        )
     with pytest.raises(Misuse):
-        Chain.open(MemoryStore(), Block(block.header, (b"tx",)), state, LEDGER, chain_id=7)
+        Chain.open(
+            MemoryStore(), Block(block.header, (b"tx",)), state, LEDGER, chain_id=7, callbacks=ChainCallbacks(no_reward)
+        )
 
 
 def _put(store: MemoryStore, table: Table, key: bytes, value: bytes | None) -> None:

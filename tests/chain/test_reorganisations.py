@@ -78,10 +78,11 @@ class World:
         return moved
 
     def restart(self) -> None:
-        self.chain = open_chain(self.store, reward=0, limits=TIGHT)
+        reward = 0
+        self.chain = open_chain(self.store, limits=TIGHT, block_reward=lambda number: reward)
         # The reward that a block paid is kept with it: opening again does not need the engine.
         self.claim_all()
-        self.chain.reward_of = lambda number: REWARD
+        reward = REWARD
 
     def replay(self, header: Header) -> dict[bytes, bytes]:
         """Return the state after `header`, replayed from genesis."""
@@ -257,7 +258,9 @@ def test_chain_bounds_the_bytes_of_side_branches() -> None:
 
 def test_chain_keeps_a_side_branch_that_is_being_fetched() -> None:
     world = World(12)
-    world.chain = open_chain(world.store, reward=REWARD, limits=ChainLimits(side_blocks_max=5))
+    fetched: set[bytes] = set()
+    limits = ChainLimits(side_blocks_max=5)
+    world.chain = open_chain(world.store, reward=REWARD, limits=limits, is_fetching_child=fetched.__contains__)
     genesis = world.maker.chain.genesis
     world.offer(best := pay_many(world, genesis))
     world.adopt(best)
@@ -265,7 +268,7 @@ def test_chain_keeps_a_side_branch_that_is_being_fetched() -> None:
     for _ in range(12):
         growing = world.grow(growing).header
     world.offer(world.blocks[growing.hash])
-    world.chain.awaits = growing.hash.__eq__
+    fetched.add(growing.hash)
     for _ in range(8):
         world.offer(world.grow(genesis))
     assert all(world.chain.header(block.hash) is not None for block in world.branch(growing))

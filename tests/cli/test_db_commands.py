@@ -7,7 +7,7 @@ import pytest
 from rpc_world import CHAIN_ID, World
 
 from cli.shell import Shell
-from raclette.chain.chain import Chain
+from raclette.chain.chain import Chain, ChainCallbacks, no_reward
 from raclette.chain.genesis import Genesis, even_alloc, make_genesis_block
 from raclette.chain.trie.bulk import root_of_state
 from raclette.cli.db import in_bytes
@@ -41,7 +41,7 @@ def data(tmp_path: Path) -> Path:
         state,
         ledger,
         chain_id=GENESIS.chain_id,
-        candidates=lambda skip: [waiting.pop(0) for _ in range(5)],
+        callbacks=ChainCallbacks(no_reward, lambda skip: [waiting.pop(0) for _ in range(5)]),
     )
     for number in range(1, BLOCKS + 1):
         built = chain.build(chain.head, Draft(number, b"\xaa" * 20))

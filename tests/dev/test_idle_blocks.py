@@ -11,7 +11,7 @@ from raclette.chain import reads
 from raclette.dev import backend as backend_module
 from raclette.dev import branches
 from raclette.dev.backend import DevBackend
-from raclette.dev.chain import DevChain
+from raclette.dev.chain import LIMITS, DevChain
 from raclette.dev.clock import DevClock
 from raclette.dev.rpc_table import Plan, make_genesis
 from raclette.ledgers.evm.simulated_calls import HISTORY_ADDRESS
@@ -154,12 +154,13 @@ def test_log_filter_reports_removed_logs_below_and_above_a_reverted_run(world):
 
 
 @pytest.mark.parametrize("evicted", ["deleted blocks", "side blocks"])
-def test_log_filter_continues_after_the_chain_evicted_reverted_blocks(world, monkeypatch, evicted):
+def test_log_filter_continues_after_the_chain_evicted_reverted_blocks(request, monkeypatch, evicted):
     def changes():
         return [(int(log["blockNumber"], 16), log["removed"]) for log in world.ask("eth_getFilterChanges", logs)]
 
     monkeypatch.setattr(reads, "DELETED_BLOCKS_MAX", 10)
-    monkeypatch.setattr(world.dev.chain, "_limits", replace(world.dev.chain._limits, side_blocks_max=8))
+    monkeypatch.setattr("raclette.dev.chain.LIMITS", replace(LIMITS, side_blocks_max=8))
+    world = request.getfixturevalue("world")
     logs = world.ask("eth_newFilter", {})
     world.send(data=LOG0)
     snapshot = world.ask("evm_snapshot")

@@ -8,7 +8,7 @@ from bank_world import ALICE, BOB, CAROL, MINER
 from evm_world import assemble
 
 from raclette.chain.block import Block
-from raclette.chain.chain import Chain
+from raclette.chain.chain import Chain, ChainCallbacks, no_reward
 from raclette.chain.genesis import Genesis, make_genesis_block
 from raclette.chain.header import Header
 from raclette.chain.limits import ChainLimits
@@ -53,7 +53,9 @@ def open_chain(
         state,
         LEDGER,
         chain_id=7,
-        candidates=lambda skip: (transaction for transaction in waiting if transaction.hash not in skip),
+        callbacks=ChainCallbacks(
+            no_reward, lambda skip: (transaction for transaction in waiting if transaction.hash not in skip)
+        ),
         limits=limits,
     )
 

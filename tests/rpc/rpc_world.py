@@ -13,7 +13,7 @@ from threading import Thread
 from typing import Any, TypeVar
 
 from raclette.chain.block import Block
-from raclette.chain.chain import Chain
+from raclette.chain.chain import Chain, ChainCallbacks, no_reward
 from raclette.chain.genesis import Genesis, make_genesis_block
 from raclette.chain.header import Header
 from raclette.chain.indexing import Index
@@ -79,7 +79,12 @@ class FakeBackend:
         block, state = make_genesis_block(genesis, self.ledger, root_of_state)
         self.pool = Mempool(self.ledger)
         self.chain = Chain.open(
-            self.store, block, state, self.ledger, chain_id=CHAIN_ID, candidates=self.pool.candidates
+            self.store,
+            block,
+            state,
+            self.ledger,
+            chain_id=CHAIN_ID,
+            callbacks=ChainCallbacks(no_reward, self.pool.candidates),
         )
         self.pool.expect(self.head)
         self.chain_id = CHAIN_ID

@@ -8,6 +8,7 @@ import pytest
 
 from raclette.chain.block import Block
 from raclette.chain.genesis import Genesis
+from raclette.chain.mempool import Mempool
 from raclette.engine.nesting import StandaloneFrame
 from raclette.node.idle import IdleHandler
 from raclette.node.node import Node
@@ -151,11 +152,12 @@ def test_a_primary_that_hurries_makes_no_more_than_two_empty_blocks_an_interval(
     assert 8 / interval <= len(times(flood)) <= 20 / interval
 
 
-def test_a_primary_that_makes_nothing_but_empty_blocks_is_replaced() -> None:
+def test_a_primary_that_makes_nothing_but_empty_blocks_is_replaced(monkeypatch: pytest.MonkeyPatch) -> None:
     """PBFT-59"""
+    honest = Mempool.candidates
+    monkeypatch.setattr(Mempool, "candidates", lambda pool, skip: () if pool is primary.mempool else honest(pool, skip))
     censored = network("pbft", seconds=6, clients=5, parameters=every(0.5))
     primary: Node = censored.world.hosts[0].node
-    primary.chain._candidates = lambda skip: ()
     report = censored.run()
     assert (report.transactions, report.violations) == (5, [])
     assert censored.world.hosts[1].node.engine.status()["view"] == 1

@@ -11,7 +11,7 @@ Moving the base writes state, trie and undo records; a reorganisation below the 
 """
 
 from collections.abc import Callable, Container, Iterable, Mapping, Sequence
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from itertools import repeat
 from typing import NamedTuple
 
@@ -56,6 +56,31 @@ class Reorganisation(NamedTuple):
         return [transaction for block in self.added for transaction in block.transactions]
 
 
+def no_reward(number: int) -> int:
+    """Return 0: the `block_reward` of a chain that pays none, or that is opened only for reading."""
+    return 0
+
+
+@dataclass(frozen=True, slots=True)
+class ChainCallbacks:
+    """All calls from a chain to its owner. The defaults describe an empty mempool and no sync."""
+
+    # New money for the beneficiary of a block number, in the ledger's smallest unit.
+    block_reward: Callable[[int], int]
+    # The mempool's transactions in order, except those with the given hashes.
+    candidates: Candidates = lambda skip: ()
+    # The best of a random sample of them: (skip, sample size, most results, seed). None: use `candidates`.
+    sample_candidates: Callable[[Container[bytes], int, int, int], Iterable[Transaction]] | None = None
+    # Whether an account has an executable transaction in the mempool.
+    has_pending_from: Callable[[bytes], bool] = lambda account: False
+    # Receives the candidates that a locally built block left out, each with the reason.
+    on_refused: Callable[[Sequence[tuple[Transaction, str]]], None] = lambda refused: None
+    # Whether a block on this parent should wait for more transactions (`node.block_batching`).
+    delays_proposal: Callable[[ChainReads, Header], bool] = lambda chain, parent: False
+    # Whether sync is fetching a child of this block, so that it must not be evicted.
+    is_fetching_child: Callable[[bytes], bool] = lambda block_hash: False
+
+
 # Cached validator registries: enough for the blocks that engines currently build and vote on.
 ROLLS_KEPT = 16
 
@@ -69,32 +94,21 @@ class Chain(ChainReads):
         chain_id: int,
         ledger: Ledger,
         executor: Executor,
-        candidates: Candidates,
+        callbacks: ChainCallbacks,
         limits: ChainLimits,
     ) -> None:
         super().__init__(store, executor, limits)
         self.chain_id = chain_id
         self.ledger = ledger
-        # New money for the beneficiary of block `number`, in the ledger's smallest unit: set once the engine is made.
-        self.reward_of: Callable[[int], int] = lambda number: 0
-        # Mempool callback: the candidates that a locally built block left out, and why.
-        self.on_refused: Callable[[Sequence[tuple[Transaction, str]]], None] = lambda refused: None
-        # Mempool callbacks: whether an account has a pending transaction, and the best of a seeded random sample.
-        self.waits_for: Callable[[bytes], bool] = lambda account: False
-        self.draw: Callable[[Container[bytes], int, int, int], Iterable[Transaction]] | None = None
+        self._callbacks = callbacks
         # How far (ns) the time of events is ahead of the machine's clock: see `engine.contract.time_of_day`.
         self.ahead = 0
         # Hash of a block on which the next one is due though no transaction waits; see `node.idle`.
         self.due = b""
         # Hash of a block for which a pending transaction has just been reported.
-        self.surely = b""
-        # Should a block on this one wait for more transactions? See `node.block_batching`.
-        self.gathers: Callable[[Header], bool] = lambda parent: False
-        # Is a child of this block being fetched? See `node.sync_handler`.
-        self.awaits: Callable[[bytes], bool] = lambda block_hash: False
+        self._known_pending = b""
         # Side blocks added since the last count.
         self._uncounted = 0
-        self._candidates = candidates
         self._invalid: dict[bytes, InvalidBlock] = {}
         # Number of the lowest blocks above the base that are due to be persisted, and the keys that they changed.
         self._counted = 0
@@ -124,42 +138,53 @@ class Chain(ChainReads):
         ledger: Ledger,
         *,
         chain_id: int,
-        candidates: Candidates = lambda skip: (),
+        callbacks: ChainCallbacks,
         decode: Callable[[bytes], Transaction] | None = None,
         limits: ChainLimits | None = None,
     ) -> "Chain":
         """Open the chain in `store`, initialising an empty store from genesis.
 
-        `candidates(skip)` returns the mempool's transactions in order, except those in `skip`. `decode` is the ledger's
-        decoder or a cache around it. Raises StoreRefused (another chain or a newer format), StoreDamaged, Misuse (the
-        genesis block does not match its state).
+        `decode` is the ledger's decoder or a cache around it. Raises StoreRefused (another chain or a newer format),
+        StoreDamaged, Misuse (the genesis block does not match its state).
         """
         limits = limits or ChainLimits()
         begin(Archive(store), genesis_block, genesis_state, chain_id)
         executor = Executor(ledger, decode or ledger.decode, limits)
-        chain = cls(store, chain_id, ledger, executor, candidates, limits)
+        chain = cls(store, chain_id, ledger, executor, callbacks, limits)
         chain._base.begin_history()
         return chain
+
+    def set_clock_lead(self, ahead: int) -> None:
+        """Record by how many nanoseconds the time of events is ahead of the machine's clock."""
+        self.ahead = ahead
+
+    def mark_due(self) -> None:
+        """Make a block on the head due, even without transactions."""
+        self.due = self.head.hash
+
+    def assume_pending(self, block_hash: bytes) -> None:
+        """Let `has_pending` return True for this block without a check; empty bytes end that."""
+        self._known_pending = block_hash
 
     # Building and checking
 
     def has_pending(self, parent: Header) -> bool:
         """Return whether a block on `parent` is due or would have a transaction. Tries few candidates."""
-        if parent.hash in (self.due, self.surely):
+        if parent.hash in (self.due, self._known_pending):
             return True
-        if self.gathers(parent):
+        if self._callbacks.delays_proposal(self, parent):
             return False
         layer = self._layer(self._need_header(parent.hash))
         if layer is None:
             return False
-        for looks, transaction in enumerate(self._candidates(self._unadopted(parent))):
+        for looks, transaction in enumerate(self._callbacks.candidates(self._unadopted(parent))):
             if looks == PENDING_LOOKS_MAX or self._executor.is_executable(transaction, layer):
                 return True
         return False
 
     def pending_from(self, account: bytes) -> bool:
         """Return whether the account has an executable transaction in the mempool."""
-        return self.waits_for(account)
+        return self._callbacks.has_pending_from(account)
 
     def sends(self, block_hash: bytes, account: bytes) -> bool:
         """Return whether the account sent a transaction in the block. Raises Misuse if it is unknown."""
@@ -171,26 +196,26 @@ class Chain(ChainReads):
         layer, trie = self._versions.layer(parent), self._versions.trie(parent)
         if layer is None or trie is None:
             raise Misuse(f"the state of block {parent.hash.hex()} is not kept")
-        reward = self.reward_of(parent.number + 1)
+        reward = self._callbacks.block_reward(parent.number + 1)
         skip = self._unadopted(parent)
         if draft.transactions is not None:
             proposed = zip(draft.transactions, draft.proposers or repeat(0), strict=False)
             candidates: Iterable[Transaction] = in_turn(proposed, self._executor.decode, parent.gas_limit, self._limits)
-        elif draft.sample and self.draw is not None:
-            candidates = self.draw(skip, draft.sample, draft.transactions_max, draft.sample_seed)
+        elif draft.sample and (sample := self._callbacks.sample_candidates) is not None:
+            candidates = sample(skip, draft.sample, draft.transactions_max, draft.sample_seed)
         else:
-            candidates = self._candidates(skip)
+            candidates = self._callbacks.candidates(skip)
         outcome, refused = self._executor.build(parent, draft, reward, candidates, layer, trie)
         self._built[outcome.block.header.prehash] = outcome
         while len(self._built) > self._limits.built_max:
             del self._built[next(iter(self._built))]
         if refused:
-            self.on_refused(refused)
+            self._callbacks.on_refused(refused)
         return outcome.block
 
     def waiting(self, without: Container[bytes], of: Callable[[bytes], bool]) -> tuple[bytes, ...]:
         """Return one block's worth of mempool transactions whose sender passes `of`, except those `without`."""
-        chosen = (transaction for transaction in self._candidates(without) if of(transaction.sender))
+        chosen = (transaction for transaction in self._callbacks.candidates(without) if of(transaction.sender))
         return tuple(transaction.raw for transaction in self._executor.within_limits(chosen, 0))
 
     def check(self, block: Block) -> None:
@@ -269,7 +294,7 @@ class Chain(ChainReads):
 
     def _execute(self, block: Block, layer: StateLayer, trie: StateTrie) -> Outcome:
         try:
-            return self._executor.execute(block, self.reward_of(block.number), layer, trie)
+            return self._executor.execute(block, self._callbacks.block_reward(block.number), layer, trie)
         except InvalidBlock as error:
             # The body matches the header by now, so a peer cannot get a valid hash banned with a false body.
             self._invalid[block.hash] = error
@@ -339,8 +364,8 @@ class Chain(ChainReads):
         return node.size
 
     def _is_idle(self, node: TreeNode, line: set[bytes], newest: bytes) -> bool:
-        own = node.header.hash
-        return own != newest and own not in line and self._tree.is_leaf(own) and not self.awaits(own)
+        own, is_fetching_child = node.header.hash, self._callbacks.is_fetching_child
+        return own != newest and own not in line and self._tree.is_leaf(own) and not is_fetching_child(own)
 
     # Moving
 

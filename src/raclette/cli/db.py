@@ -8,7 +8,7 @@ from typing import Annotated, Any
 import typer
 
 from raclette.chain.archive import GENESIS_KEY
-from raclette.chain.chain import Chain
+from raclette.chain.chain import Chain, ChainCallbacks, no_reward
 from raclette.chain.genesis import Genesis, make_genesis_block
 from raclette.chain.indexing import Index
 from raclette.chain.trie.bulk import root_of_state
@@ -322,7 +322,8 @@ def _open_subject(store: RocksStore, genesis: Genesis) -> CheckedChain:
 def chain_in(store: RocksStore, genesis: Genesis) -> Chain:
     ledger = ledger_of(genesis)
     block, state = make_genesis_block(genesis, ledger, root_of_state)
-    return Chain.open(store, block_as_kept(store, genesis, block), state, ledger, chain_id=genesis.chain_id)
+    block = block_as_kept(store, genesis, block)
+    return Chain.open(store, block, state, ledger, chain_id=genesis.chain_id, callbacks=ChainCallbacks(no_reward))
 
 
 def _first(problems: Iterator[str]) -> list[str]:

@@ -10,7 +10,7 @@ from contextlib import suppress
 from typing import NamedTuple
 
 from raclette.chain.block import Block
-from raclette.chain.chain import Chain
+from raclette.chain.chain import Chain, ChainCallbacks, no_reward
 from raclette.chain.genesis import Genesis, make_genesis_block
 from raclette.chain.header import EncodedHeader, Header
 from raclette.chain.ledger import BlockContext, Executed, Transaction
@@ -89,6 +89,7 @@ class DevChain:
         self.dropped: dict[bytes, str] = {}
         # Transactions for the next block in place of the pool's.
         self.offered: Sequence[Transaction] | None = None
+        self._on_refused: Callable[[Sequence[tuple[Transaction, str]]], None] = self._drop
         # Minimum gas price in wei.
         self.least_price = 0
         # Count of direct changes, part of the view's version.
@@ -104,10 +105,13 @@ class DevChain:
             state,
             self.ledger,
             chain_id=genesis.chain_id,
-            candidates=lambda skip: self.pool.candidates(skip) if self.offered is None else self.offered,
+            callbacks=ChainCallbacks(
+                block_reward=no_reward,
+                candidates=lambda skip: self.pool.candidates(skip) if self.offered is None else self.offered,
+                on_refused=lambda refused: self._on_refused(refused),
+            ),
             limits=LIMITS,
         )
-        self.chain.on_refused = self._drop
         self.chain.flush()
         self._branches = Branches(self.chain, self.ledger, self._writes)
         shift = self._writes.get(Table.CONSENSUS, SHIFT_KEY)
@@ -220,12 +224,12 @@ class DevChain:
         """Build a block without adopting it; return it, its results, and the refused transactions with reasons."""
         refused: list[tuple[Transaction, str]] = []
         randoms = self.ledger.randoms
-        self.offered, self.chain.on_refused = chosen, refused.extend
+        self.offered, self._on_refused = chosen, refused.extend
         self.ledger.randoms = {**randoms, self.head.hash: draft.mix_hash}
         try:
             block = self.chain.build(self.head, draft)
         finally:
-            self.offered, self.chain.on_refused, self.ledger.randoms = None, self._drop, randoms
+            self.offered, self._on_refused, self.ledger.randoms = None, self._drop, randoms
         transactions = map(self.ledger.decode, block.transactions)
         results = [self.ledger.outcomes[each.sender, each.detail.nonce] for each in transactions]
         return block, results, refused

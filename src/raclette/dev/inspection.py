@@ -3,7 +3,7 @@
 from pathlib import Path
 
 from raclette.chain.block import Block
-from raclette.chain.chain import Chain
+from raclette.chain.chain import Chain, ChainCallbacks, no_reward
 from raclette.chain.genesis import Genesis, make_genesis_block
 from raclette.chain.trie.bulk import root_of_state
 from raclette.dev.fork.disk_cache import Memory
@@ -23,7 +23,7 @@ def open_chain(store: Store, genesis: Genesis, folder: Path) -> Chain:
     if place is not None:
         block = Block(place.header(block.header))
     recall(ledger, store)
-    return Chain.open(store, block, state, ledger, chain_id=genesis.chain_id)
+    return Chain.open(store, block, state, ledger, chain_id=genesis.chain_id, callbacks=ChainCallbacks(no_reward))
 
 
 def _memory(folder: Path) -> Memory:

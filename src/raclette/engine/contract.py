@@ -6,6 +6,7 @@ order. It queries the block tree synchronously through `ChainView`, which also e
 """
 
 from collections.abc import Callable, Container, Mapping
+from itertools import repeat
 from typing import Any, NamedTuple, Protocol, TypeAlias, runtime_checkable
 
 from raclette.chain.block import Block
@@ -16,6 +17,7 @@ from raclette.engine.effects import Effect
 from raclette.engine.events import Event
 from raclette.engine.message import Message
 from raclette.engine.nesting import ALONE, Frame
+from raclette.engine.vote_counting import VoteInfo
 from raclette.primitives.hashing import ZERO_HASH
 from raclette.primitives.signing import Claim, Signer
 from raclette.primitives.units import SECOND
@@ -123,14 +125,7 @@ def judged_at(header: Header, now: int, *, before: bool) -> int:
 class Engine(Protocol):
     """A consensus protocol as a deterministic state machine.
 
-    Optional members:
-
-    - `ballot(message)`: lets the host count votes (see `vote_counting`).
-    - `check_evidence(evidence)`: verifies proofs of misbehaviour (see `VerifiesEvidence`).
-    - `gathers`: true if a short wait for larger blocks pays (see `node.block_batching`).
-    - `check_orphan(header)`: checks a header's work without its parent; raises InvalidHeader.
-    - `light_fork_max`: for fork choice by `weight`. A branch that forks more than this many blocks below the head is
-      fetched only if its headers outweigh ours. Without it, every announced block is fetched.
+    It may also have the `OptionalMembers`, and `check_evidence` (`VerifiesEvidence`).
     """
 
     name: str
@@ -169,6 +164,30 @@ class Engine(Protocol):
 
     def status(self) -> dict[str, Any]:
         """Return view, leader, votes, timers and so on as JSON data, for display only."""
+
+
+class OptionalMembers(NamedTuple):
+    """Attributes and methods that an engine may omit, with the values that hosts then assume."""
+
+    # Describes a message as a vote, so that the host can count votes (`vote_counting.CountsVotes`).
+    ballot: Callable[[Message], VoteInfo | None] | None = None
+    # Returns a block that the engine's messages carry but the chain does not store, for peers that ask for its body.
+    carried: Callable[[bytes], Block | None] | None = None
+    # Checks a header's work without its parent. Raises InvalidHeader.
+    check_orphan: Callable[[Header], None] | None = None
+    # Whether a short wait for larger blocks pays (`node.block_batching`).
+    gathers: bool = False
+    # For fork choice by `weight`: a branch that forks more than this many blocks below the head is fetched only if its
+    # headers outweigh ours. None: every announced block is fetched.
+    light_fork_max: int | None = None
+    # Whether one node can make a block alone when a client asks for it (`Node.request_block`).
+    mines_on_request: bool = False
+
+
+def optional_members(engine: Engine) -> OptionalMembers:
+    """Return the engine's optional members as they are now: a restart or a wrapper may replace them."""
+    defaults = OptionalMembers._field_defaults
+    return OptionalMembers._make(map(getattr, repeat(engine), defaults, defaults.values()))
 
 
 @runtime_checkable

@@ -6,11 +6,16 @@ from raclette.chain.block import Block
 from raclette.chain.header import Header
 from raclette.primitives.signing import Claim
 
+# The kinds for which `counts_as_vote` and `only_decides_block` are true unless a message declares otherwise.
+VOTE_KINDS = frozenset({"vote", "prepare", "commit", "dummy", "finalize"})
+DECIDING_KINDS = frozenset({"pre-prepare", "prepare", "commit", "committed"})
+
 
 class Message(Protocol):
     """An immutable consensus message. `kind` names it in statistics, logs and diagrams ("pre-prepare").
 
-    A message with a single author also has a `sender`, and its first claim is that node's (`author_of`).
+    A message with a single author also has a `sender`, and its first claim is that node's (`author_of`). A
+    message may declare the traits `counts_as_vote` and `only_decides_block` as `ClassVar[bool]`.
     """
 
     kind: ClassVar[str]
@@ -53,6 +58,16 @@ def author_of(message: Message) -> bytes | None:
         return None
     claims = message.claims()
     return claims[0].author if claims else None
+
+
+def counts_as_vote(message: Message) -> bool:
+    """Return whether sending the message counts as a vote in health checks and metrics."""
+    return getattr(message, "counts_as_vote", message.kind in VOTE_KINDS)
+
+
+def only_decides_block(message: Message) -> bool:
+    """Return whether the message is useless once its block is decided, so that a node far behind may skip it."""
+    return getattr(message, "only_decides_block", message.kind in DECIDING_KINDS)
 
 
 def is_closed(message: Message) -> bool:

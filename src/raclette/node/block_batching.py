@@ -12,6 +12,7 @@ This is local policy, not a protocol rule: only the node knows its gate's backlo
 from typing import TYPE_CHECKING
 
 from raclette.chain.header import Header
+from raclette.chain.reads import ChainReads
 from raclette.primitives.units import MILLISECOND
 
 if TYPE_CHECKING:
@@ -34,10 +35,9 @@ PARENTS_MAX = 16
 class BlockBatching:
     """Policy for when this node may propose the next block."""
 
-    def __init__(self, node: "Node", most: int) -> None:
-        """Limit the delay to `most` nanoseconds; 0 disables batching."""
+    def __init__(self, node: "Node") -> None:
         self._node = node
-        self._most = most
+        self._most = 0
         # Parent -> the end of its child's delay.
         self._until: dict[bytes, int] = {}
         # When a block was last released, and the pool's state at the last check.
@@ -45,22 +45,26 @@ class BlockBatching:
         # End of the next block's delay, normally and if this node is behind.
         self._usual = self._latest = 0
 
-    def holds(self, parent: Header) -> bool:
+    def enable(self, most: int) -> None:
+        """Delay blocks by up to `most` nanoseconds; with 0, as at first, nothing waits."""
+        self._most = most
+
+    def holds(self, chain: ChainReads, parent: Header) -> bool:
         """Return whether a block on `parent` should wait for more transactions."""
         if not self._most:
             return False
         now, until = self._node.out.now, self._until.get(parent.hash)
         if until is None:
-            until = self._until[parent.hash] = self._begin(parent)
+            until = self._until[parent.hash] = self._begin(chain, parent)
             if len(self._until) > PARENTS_MAX:
                 del self._until[next(iter(self._until))]
-        if now < until and self._waiting(parent) < ENOUGH:
+        if now < until and self._waiting(chain, parent) < ENOUGH:
             return True
         self._began = now
         return False
 
-    def _begin(self, parent: Header) -> int:
-        if self._size(parent) < MANY:
+    def _begin(self, chain: ChainReads, parent: Header) -> int:
+        if self._size(chain, parent) < MANY:
             return 0
         self._seen = self._node.mempool.version
         self._node.out.set_timer(OWNER, TIMER, LOOK_INTERVAL)
@@ -69,14 +73,14 @@ class BlockBatching:
         self._latest = now + PATIENCE * self._most
         return self._usual
 
-    def _size(self, header: Header) -> int:
-        block = self._node.chain.block(header.hash)
+    def _size(self, chain: ChainReads, header: Header) -> int:
+        block = chain.block(header.hash)
         return 0 if block is None else len(block.transactions)
 
-    def _waiting(self, parent: Header) -> int:
+    def _waiting(self, chain: ChainReads, parent: Header) -> int:
         """Count transactions for the next block; those of a parent that is not adopted yet are still pooled."""
         count = len(self._node.mempool)
-        return count if self._node.chain.is_canonical(parent) else count - self._size(parent)
+        return count if chain.is_canonical(parent) else count - self._size(chain, parent)
 
     def fired(self, _: str) -> None:
         """Keep waiting, or report the pending transactions to the engine."""

@@ -12,6 +12,7 @@ from raclette.chain.block import BLOCK_BYTES_MAX, Block
 from raclette.chain.compact import Reassembly, encode_short_ids
 from raclette.chain.header import Header
 from raclette.chain.ledger import Transaction
+from raclette.engine.contract import optional_members
 from raclette.engine.events import Received
 from raclette.engine.message import Message, author_of, carries_block
 from raclette.gossip.events import Topic
@@ -157,7 +158,7 @@ class ConsensusRelay:
         """
         parent = self._chain.header(header.parent_hash)
         if parent is None:
-            check_orphan = getattr(self._node.engine, "check_orphan", None)
+            check_orphan = optional_members(self._node.engine).check_orphan
             if check_orphan is not None:
                 check_orphan(header)  # else a block that does not exist would cost several peers a question
             self._node.sync.want(peer, header.hash)
@@ -176,7 +177,7 @@ class ConsensusRelay:
         A block there may be cheap to make, but executing it needs an old state, which may cost a walk through the whole
         chain. If the branch is heavier, its peers claim more weight and sync follows it.
         """
-        most: int | None = getattr(self._node.engine, "light_fork_max", None)
+        most = optional_members(self._node.engine).light_fork_max
         cursor: Header | None = parent
         for _ in range((most or 0) + 1):
             if most is None or cursor is None:
@@ -241,7 +242,7 @@ class ConsensusRelay:
 
     def _carried(self, block_hash: bytes) -> Block | None:
         """Return a block that the engine's messages carry but the chain never stores."""
-        carried = getattr(self._node.engine, "carried", None)
+        carried = optional_members(self._node.engine).carried
         return carried(block_hash) if carried is not None else None
 
     def judged(self) -> None:

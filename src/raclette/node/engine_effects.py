@@ -6,12 +6,11 @@ from typing import TYPE_CHECKING, Any
 from raclette.engine import effects
 from raclette.engine.effects import Accuse, Effect
 from raclette.engine.events import Event, Received
-from raclette.engine.message import Message
+from raclette.engine.message import Message, counts_as_vote
 from raclette.node import peer_penalties
 from raclette.node.engine_restart import CAUSED_BY_INPUT, can_recover, can_take_over, recover
 from raclette.node.host import Lane, NewFinal, NewHead
 from raclette.node.relayed_votes import RelayStatus
-from raclette.protocols.kit.words import Word
 from raclette.store.contract import Batch, Table
 
 if TYPE_CHECKING:
@@ -20,8 +19,6 @@ if TYPE_CHECKING:
 OWNER = "engine"
 # Timer after which a miner starts even without a peer's status.
 SEALING = "sealing"
-# Message kinds that count as votes; every `Word` of the kit counts too.
-VOTES = frozenset({"vote", "prepare", "commit", "dummy", "finalize"})
 
 
 class EngineDriver:
@@ -131,7 +128,7 @@ class EngineDriver:
             self._node.vote_relay.hand_out(effect.message)
 
     def _transmit(self, peers: tuple[bytes, ...], message: Message) -> None:
-        self._node.votes_cast += message.kind in VOTES or isinstance(message, Word)
+        self._node.votes_cast += counts_as_vote(message)
         frame = b""
         if peers:
             # A proposal is a consensus message: votes wait for it.

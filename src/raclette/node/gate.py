@@ -13,7 +13,7 @@ from raclette.chain.ledger import Transaction
 from raclette.chain.mempool import SHORT_ID_BYTES
 from raclette.chain.sender_recovery import prefetch_senders
 from raclette.engine.contract import Engine
-from raclette.engine.message import Message, carries_block
+from raclette.engine.message import Message, carries_block, only_decides_block
 from raclette.engine.vote_counting import CountsVotes
 from raclette.gossip.events import Topic, Verb
 from raclette.node import frame_splitting
@@ -52,8 +52,6 @@ from raclette.primitives.signing import Claim, Verifier
 
 # Claims known to be true, in two generations of this many: a certificate repeats votes that were checked one by one.
 CLAIMS_REMEMBERED = 16_384
-# Message kinds that only decide a block: once a quorum has decided, a node that lacks the block cannot use them.
-DECISIVE = frozenset({"pre-prepare", "prepare", "commit", "committed"})
 # See `RatesPeers.refuses`: it looks at a frame's first byte.
 _ANSWERS = frozenset(ANSWERS.values())
 # Above this many bytes a frame may carry several signatures; one Ed25519 check takes 70 us.
@@ -142,7 +140,7 @@ class NodeGate:
 
     def _is_beyond(self, message: Message) -> bool:
         ceiling = self.ceiling
-        if ceiling is None or self._ballot is None or message.kind not in DECISIVE:
+        if ceiling is None or self._ballot is None or not only_decides_block(message):
             return False
         if carries_block(message):
             return message.header.number > ceiling

@@ -138,13 +138,13 @@ class IdleHandler:
         if not self._calls:
             self._since = node.out.now
         self._calls += 1
-        node.chain.due = node.chain.head.hash
+        node.chain.mark_due()
         node.enqueue(Pending(node.out.now, patient=self._calls < patience or self._is_cut_off()))
 
     def request(self) -> None:
         """Let the engine know that a client has asked for a block, which may be empty."""
         node = self._node
-        node.chain.due = node.chain.head.hash
+        node.chain.mark_due()
         node.enqueue(Pending(node.out.now, patient=True))
 
     def _is_cut_off(self) -> bool:

@@ -10,13 +10,13 @@ from dataclasses import dataclass, field, replace
 from typing import Any
 
 from raclette.chain.block import Block
-from raclette.chain.chain import Chain
+from raclette.chain.chain import Chain, ChainCallbacks
 from raclette.chain.genesis import Genesis, make_genesis_block
 from raclette.chain.ledger import Ledger, Transaction
 from raclette.chain.limits import HISTORY_DEFAULT, ChainLimits
 from raclette.chain.mempool import Mempool, MempoolLimits
 from raclette.chain.trie.bulk import root_of_state
-from raclette.engine.contract import Engine, EngineSetup, SealCheck
+from raclette.engine.contract import Engine, EngineSetup, SealCheck, optional_members
 from raclette.engine.events import BlockReceived, Event, Gathered, Pending, Received, Sealed, Started, TimerFired
 from raclette.engine.vote_counting import CountsVotes
 from raclette.gossip.events import Verb
@@ -114,15 +114,17 @@ class Node:
         self.decode = DecodeMemo(config.decode or self.ledger.decode)
         seed = int.from_bytes(self.node_id[:8], "big")
         self.mempool = Mempool(self.ledger, config.mempool, Random(seed, 0))
+        self.out = Outbound()
+        self.batching = BlockBatching(self)
+        # False while the components that the chain calls back do not exist yet.
+        self._is_wired = False
         self.chain = self._open_chain()
         self.mempool.expect(self.chain.head)
         interval = idle.interval_of(config.genesis)
         self.engine = self._make_engine()
-        self.chain.reward_of = self.engine.reward
-        self.chain.waits_for = self.mempool.has_pending_from
-        self.chain.draw = self.mempool.drawn
+        if optional_members(self.engine).gathers:
+            self.batching.enable(config.gather)
         self.gate = NodeGate(self.engine, self.decode)
-        self.out = Outbound()
         # Events for the engine, and hashes of blocks in our store that it is to look at again; True for a message that
         # came straight from a peer, not by gossip.
         self._inbox: deque[tuple[Event | bytes, bool]] = deque()
@@ -146,11 +148,10 @@ class Node:
         self.sync = SyncHandler(self, Random(seed, 1))
         self.vote_relay = VoteRelay(self)
         self.idle = idle.IdleHandler(self, interval)
-        self.batching = BlockBatching(self, config.gather if getattr(self.engine, "gathers", False) else 0)
-        self.chain.gathers = self.batching.holds
         self.votes = self._make_votes()
         self._engine_driver = EngineDriver(self)
         self.view = NodeReads(self)
+        self._is_wired = True
         self._contents = self._content_handlers()
         self._timers: dict[str, Callable[[str], None]] = {
             "engine": self._engine_timer,
@@ -203,13 +204,23 @@ class Node:
         block, state = self.config.first_block, self.config.first_state
         if block is None:
             block, state = make_genesis_block(genesis, self.ledger, root_of_state)
+        # An engine's constructor may already use the chain.
+        callbacks = ChainCallbacks(
+            block_reward=lambda number: self.engine.reward(number) if self._is_wired else 0,
+            candidates=self.mempool.candidates,
+            sample_candidates=self.mempool.drawn,
+            has_pending_from=self.mempool.has_pending_from,
+            on_refused=lambda refused: self.transactions.doubt(refused) if self._is_wired else None,
+            delays_proposal=self.batching.holds,
+            is_fetching_child=lambda block_hash: self._is_wired and self.sync.is_fetching_child(block_hash),
+        )
         return Chain.open(
             self.store,
             block,
             state,
             self.ledger,
             chain_id=genesis.chain_id,
-            candidates=self.mempool.candidates,
+            callbacks=callbacks,
             decode=self.decode,
             limits=replace(self.config.limits, history_depth=self.config.history),
         )
@@ -251,7 +262,7 @@ class Node:
             case host.Misbehaved(_, peer, reason):
                 self.penalties.fault(peer, reason)
             case host.ClockSet(_, ahead):
-                self.chain.ahead = ahead
+                self.chain.set_clock_lead(ahead)
             case host.NodeStarted():
                 self._started()
         self._drain_inbox()
@@ -293,7 +304,7 @@ class Node:
 
     def request_block(self, now: int) -> tuple[HostEffect, ...]:
         """Mine a block on the head now, even an empty one. Raises Refused: "no-mining", "not-active", "syncing"."""
-        if not getattr(self.engine, "mines_on_request", False):
+        if not optional_members(self.engine).mines_on_request:
             raise Refused(
                 "no-mining",
                 f"{self.engine.name} makes blocks by votes, not by one node's work; a block comes as soon as a "
@@ -378,9 +389,9 @@ class Node:
     def _tell_pending(self) -> None:
         """Send `Pending` to the engine; the chain skips its own recheck, since nothing has changed."""
         self._pending_told = True
-        self.chain.surely = self.chain.head.hash
+        self.chain.assume_pending(self.chain.head.hash)
         asked = self.engine.handle(Pending(self.out.now))
-        self.chain.surely = b""
+        self.chain.assume_pending(b"")
         self._engine_driver.carry(asked)
 
     def _has_news(self) -> bool:

@@ -48,7 +48,7 @@ class SyncHandler:
         heights = [node.chain.head.number, *(header.number for header in node.chain.headers_beside())]
         bare = max(heights) if node.engine.needs_certificate else 0
         self._sync = Sync(node.chain, node.engine, random, lambda: self.weight, bare=bare)
-        node.chain.awaits = self._sync.awaits
+        self.is_fetching_child = self._sync.awaits
         self.weight = self._kept_weight()
         # Blocks given to the engine and not yet accepted or refused: hash -> source peer.
         self._importing: dict[bytes, bytes] = {}

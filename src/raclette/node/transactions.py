@@ -68,7 +68,6 @@ class TransactionHandler:
         self._doubtful: dict[bytes, None] = {}
         # At the last sweep: the age counter, the time, and the head.
         self._swept: tuple[int, int, bytes] | None = None
-        node.chain.on_refused = self._doubt
         node.gossip.serve(Topic.TRANSACTIONS, self._payloads, node.mempool.__contains__, node.mempool.has_room)
 
     def start(self) -> None:
@@ -270,7 +269,7 @@ class TransactionHandler:
             age = self._swept[0]
         self._swept = age, self._out.now, head
 
-    def _doubt(self, refused: Sequence[tuple[Transaction, str]]) -> None:
+    def doubt(self, refused: Sequence[tuple[Transaction, str]]) -> None:
         """Mark transactions that a proposer skipped. They stay pooled, since its parent may never be adopted."""
         for transaction, _ in refused[: DOUBTS_MAX - len(self._doubtful)]:
             self._doubtful[transaction.hash] = None

@@ -10,7 +10,7 @@ from functools import cache, partial
 from typing import Any
 
 from raclette.chain.block import Block
-from raclette.chain.chain import Candidates, Chain
+from raclette.chain.chain import Candidates, Chain, ChainCallbacks
 from raclette.chain.header import Header
 from raclette.chain.ledger import BlockContext, Ledger, Transaction
 from raclette.chain.limits import ChainLimits
@@ -39,18 +39,16 @@ class ChainSetup:
 
     def open(self, store: MemoryStore, ledger: Ledger, candidates: Candidates, limits: ChainLimits) -> Chain:
         """Open the chain in `store`."""
-        chain = Chain.open(
+        return Chain.open(
             store,
             self.first,
             self.state,
             ledger,
             chain_id=CHAIN_ID,
-            candidates=candidates,
+            callbacks=ChainCallbacks(lambda number: self.reward, candidates),
             decode=self.decode,
             limits=limits,
         )
-        chain.reward_of = lambda number: self.reward
-        return chain
 
     def builder(self) -> Builder:
         """Return a block builder that keeps all states."""

@@ -14,7 +14,7 @@ from collections.abc import Container
 from dataclasses import dataclass, field
 
 from raclette.chain.header import Header
-from raclette.engine.contract import ChainView, Engine, Lookup, judged_at
+from raclette.engine.contract import ChainView, Engine, Lookup, judged_at, optional_members
 from raclette.node.sync.limits import SyncLimits
 from raclette.node.sync.messages import Headers
 from raclette.node.sync.queue import BlockQueue
@@ -31,8 +31,8 @@ def time_for(engine: Engine, header: Header, certificate: bytes, now: int) -> in
 
 def is_deep_fork(engine: Engine, fork: int, head: int) -> bool:
     """Return whether a branch that forks at block `fork` must outweigh ours before its blocks are fetched."""
-    most: int = getattr(engine, "light_fork_max", head)
-    return fork + most < head
+    most = optional_members(engine).light_fork_max
+    return most is not None and fork + most < head
 
 
 @dataclass

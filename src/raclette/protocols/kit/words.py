@@ -64,6 +64,7 @@ class Word:
     round: int
     claim: Claim = field(default=UNSIGNED, kw_only=True)
     kind: ClassVar[str] = "word"
+    counts_as_vote: ClassVar[bool] = True
     once: ClassVar[bool] = True
     needs_quorum: ClassVar[bool] = False
 

@@ -43,7 +43,10 @@ def true_clock(now: int, earliest: int) -> int:
 
 
 class SideMiner:
-    """An `engine.Engine` around a nakamoto engine. By default it mines on the public head and withholds nothing."""
+    """An `engine.Engine` around a nakamoto engine. By default it mines on the public head and withholds nothing.
+
+    It has none of the inner engine's `OptionalMembers`, so its node accepts gossiped forks of any depth.
+    """
 
     name = "nakamoto"
     needs_certificate = False

@@ -11,7 +11,7 @@ from heapq import heappop, heappush
 from typing import Any, NamedTuple, TypeAlias
 
 from raclette.chain.header import Header
-from raclette.engine.contract import Engine
+from raclette.engine.contract import Engine, optional_members
 from raclette.engine.effects import (
     Accuse,
     Adopt,
@@ -86,7 +86,7 @@ class Node:
     def run(self, engine: Engine) -> None:
         """Install an engine and cache its `ballot` method, which every message needs."""
         self.engine = engine
-        self.counts = getattr(engine, "ballot", None)
+        self.counts = optional_members(engine).ballot
 
 
 class Accusation(NamedTuple):

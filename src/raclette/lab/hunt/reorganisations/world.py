@@ -6,7 +6,7 @@ from functools import lru_cache, partial
 from typing import Any, cast
 
 from raclette.chain.block import Block
-from raclette.chain.chain import Candidates, Chain
+from raclette.chain.chain import Candidates, Chain, ChainCallbacks
 from raclette.chain.genesis import Genesis, make_genesis_block
 from raclette.chain.ledger import Transaction
 from raclette.chain.limits import ChainLimits
@@ -202,18 +202,16 @@ def builder_of(fixture: Fixture, limits: ChainLimits) -> Builder:
     """Return a builder of blocks for nodes with these limits."""
 
     def open_chain(candidates: Candidates) -> Chain:
-        chain = Chain.open(
+        return Chain.open(
             MemoryStore(),
             fixture.first,
             fixture.state,
             ledger_of(fixture.genesis),
             chain_id=fixture.genesis.chain_id,
-            candidates=candidates,
+            callbacks=ChainCallbacks(_rewards(fixture).reward, candidates),
             decode=fixture.decode,
             limits=ChainLimits(limits.transactions_max, limits.bytes_max),
         )
-        chain.reward_of = _rewards(fixture).reward
-        return chain
 
     return Builder(open_chain)
 
