@@ -9,14 +9,14 @@ sixth less CPU per transfer; a light, bursty load may see 5 to 10 ms more latenc
 This is local policy, not a protocol rule: only the node knows its gate's backlog. Simulated nodes do not wait.
 """
 
-from typing import TYPE_CHECKING
+from collections.abc import Callable
 
 from raclette.chain.header import Header
+from raclette.chain.mempool import Mempool
 from raclette.chain.reads import ChainReads
+from raclette.node.links import Links
+from raclette.node.outbound import Outbound
 from raclette.primitives.units import MILLISECOND
-
-if TYPE_CHECKING:
-    from raclette.node.node import Node
 
 OWNER = "gathering"
 TIMER = "look"
@@ -35,8 +35,8 @@ PARENTS_MAX = 16
 class BlockBatching:
     """Policy for when this node may propose the next block."""
 
-    def __init__(self, node: "Node") -> None:
-        self._node = node
+    def __init__(self, mempool: Mempool, out: Outbound, links: Links, look_again: Callable[[], None]) -> None:
+        self._mempool, self._out, self._links, self._look_again = mempool, out, links, look_again
         self._most = 0
         # Parent -> the end of its child's delay.
         self._until: dict[bytes, int] = {}
@@ -53,7 +53,7 @@ class BlockBatching:
         """Return whether a block on `parent` should wait for more transactions."""
         if not self._most:
             return False
-        now, until = self._node.out.now, self._until.get(parent.hash)
+        now, until = self._out.now, self._until.get(parent.hash)
         if until is None:
             until = self._until[parent.hash] = self._begin(chain, parent)
             if len(self._until) > PARENTS_MAX:
@@ -66,9 +66,9 @@ class BlockBatching:
     def _begin(self, chain: ChainReads, parent: Header) -> int:
         if self._size(chain, parent) < MANY:
             return 0
-        self._seen = self._node.mempool.version
-        self._node.out.set_timer(OWNER, TIMER, LOOK_INTERVAL)
-        now = self._node.out.now
+        self._seen = self._mempool.version
+        self._out.set_timer(OWNER, TIMER, LOOK_INTERVAL)
+        now = self._out.now
         self._usual = now + min(self._most, now - self._began)
         self._latest = now + PATIENCE * self._most
         return self._usual
@@ -79,17 +79,17 @@ class BlockBatching:
 
     def _waiting(self, chain: ChainReads, parent: Header) -> int:
         """Count transactions for the next block; those of a parent that is not adopted yet are still pooled."""
-        count = len(self._node.mempool)
+        count = len(self._mempool)
         return count if chain.is_canonical(parent) else count - self._size(chain, parent)
 
     def fired(self, _: str) -> None:
         """Keep waiting, or report the pending transactions to the engine."""
-        node, version = self._node, self._node.mempool.version
-        until = self._latest if node.unheard else self._usual if version != self._seen else 0
+        version = self._mempool.version
+        until = self._latest if self._links.unheard else self._usual if version != self._seen else 0
         self._seen = version
-        if node.out.now < until:
+        if self._out.now < until:
             self._until = dict.fromkeys(self._until, until)
-            node.out.set_timer(OWNER, TIMER, LOOK_INTERVAL)
+            self._out.set_timer(OWNER, TIMER, LOOK_INTERVAL)
         else:
             self._until = dict.fromkeys(self._until, 0)
-            node.look_again()
+            self._look_again()

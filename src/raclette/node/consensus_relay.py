@@ -4,21 +4,28 @@ A block is gossiped on only after the engine has accepted it.
 """
 
 from collections import OrderedDict
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from contextlib import suppress
-from typing import TYPE_CHECKING, TypeVar
+from typing import TypeVar
 
 from raclette.chain.block import BLOCK_BYTES_MAX, Block
+from raclette.chain.chain import Chain
 from raclette.chain.compact import Reassembly, encode_short_ids
 from raclette.chain.header import Header
 from raclette.chain.ledger import Transaction
+from raclette.chain.mempool import Mempool
 from raclette.engine.contract import optional_members
 from raclette.engine.events import Received
 from raclette.engine.message import Message, author_of, carries_block
 from raclette.gossip.events import Topic
 from raclette.node.block_reassembly import OWNER as ASSEMBLY
 from raclette.node.block_reassembly import Ask, Assemblies, Ready, Step, Wait, Waiting
+from raclette.node.engine_port import EnginePort
+from raclette.node.gossip_handler import GossipHandler
 from raclette.node.host import Lane
+from raclette.node.links import Links
+from raclette.node.outbound import Outbound
+from raclette.node.peer_penalties import PeerPenalties
 from raclette.node.wire import (
     BlockTransactions,
     ConsensusMessage,
@@ -30,9 +37,6 @@ from raclette.node.wire import (
 )
 from raclette.primitives.errors import InvalidHeader, NotYet, PeerFault
 from raclette.primitives.hashing import keccak256
-
-if TYPE_CHECKING:
-    from raclette.node.node import Node
 
 # Public block frames kept to answer a neighbour's GRAFT: it grafts within seconds; older blocks come by sync.
 PUBLIC_FRAMES_MAX = 64
@@ -49,11 +53,20 @@ T = TypeVar("T")
 class ConsensusRelay:
     """Handler of consensus messages between the wire and the engine."""
 
-    def __init__(self, node: "Node") -> None:
-        self._node = node
-        self._chain = node.chain
-        self._out = node.out
-        self._gossip = node.gossip
+    def __init__(
+        self,
+        port: EnginePort,
+        chain: Chain,
+        mempool: Mempool,
+        out: Outbound,
+        links: Links,
+        penalties: PeerPenalties,
+        gossip: GossipHandler,
+        fetch: Callable[[bytes, bytes], None],
+    ) -> None:
+        """Register with gossip. `fetch(peer, block_hash)` asks sync for a block and its missing ancestors."""
+        self._port, self._chain, self._mempool, self._out, self._links = port, chain, mempool, out, links
+        self._penalties, self._gossip, self._fetch = penalties, gossip, fetch
         self._assemblies = Assemblies()
         self._public: OrderedDict[bytes, tuple[bytes, str]] = OrderedDict()
         # Public statements without a block: frames by id, and the senders of those that the engine has not published.
@@ -63,7 +76,7 @@ class ConsensusRelay:
         self._judging: dict[bytes, tuple[bytes, bytes, str]] = {}
         # Answers that each peer may still send: one for each question, however late, over whatever link.
         self._owed: OrderedDict[bytes, int] = OrderedDict()
-        node.gossip.serve(Topic.BLOCKS, self._payloads, lambda item: item in self._public or item in self._statements)
+        gossip.serve(Topic.BLOCKS, self._payloads, lambda item: item in self._public or item in self._statements)
 
     @property
     def waits(self) -> bool:
@@ -76,12 +89,12 @@ class ConsensusRelay:
         """Encode a consensus message as a frame, with its block's body (if any) as short ids."""
         block = message.block if carries_block(message) else None
         ids = None if block is None else encode_short_ids(block.transaction_hashes)
-        return encode_engine(self._node.engine.encode(message), ids, public=public)
+        return encode_engine(self._port.engine.encode(message), ids, public=public)
 
     def publish(self, message: Message) -> None:
         """Gossip one of our own blocks, or a statement that the engine wants relayed."""
         if not carries_block(message):
-            payload = self._node.engine.encode(message)
+            payload = self._port.engine.encode(message)
             item = keccak256(payload)
             _keep(self._statements, item, (encode_engine(payload, None, public=True), message.kind))
             self._gossip.publish(Topic.BLOCKS, (item,), self._heard.pop(item, None))
@@ -106,9 +119,9 @@ class ConsensusRelay:
         message = said.message
         if not carries_block(message):
             if not said.public or self._is_news(peer, message):
-                self._node.enqueue(Received(self._out.now, peer, message), straight=not said.public)
+                self._port.enqueue(Received(self._out.now, peer, message), straight=not said.public)
             return
-        if said.public and self._node.engine.needs_certificate and author_of(message) is not None:
+        if said.public and self._port.engine.needs_certificate and author_of(message) is not None:
             # A signed message about a block is not an announcement, whatever its flag says: the block is not final yet.
             said = said._replace(public=False)
         block_hash = message.header.hash
@@ -123,13 +136,13 @@ class ConsensusRelay:
         if block is not None:
             self._deliver(block, (waiting,))
             return
-        unsigned = said.public or not self._node.engine.needs_certificate
+        unsigned = said.public or not self._port.engine.needs_certificate
         if unsigned and not self._plausible(peer, message.header):
             return
         if said.short_ids is None:
-            self._node.enqueue(Received(self._out.now, peer, message), straight=not said.public)
+            self._port.enqueue(Received(self._out.now, peer, message), straight=not said.public)
             return
-        reassembly = Reassembly(message.header, said.short_ids, self._node.mempool.by_short_id)
+        reassembly = Reassembly(message.header, said.short_ids, self._mempool.by_short_id)
         self._act(self._assemblies.add(waiting, reassembly))
 
     def passed_by(self, peer: bytes, said: FarAhead) -> None:
@@ -139,7 +152,7 @@ class ConsensusRelay:
 
     def _is_news(self, peer: bytes, statement: Message) -> bool:
         """Return whether a public statement is new, and remember its sender in case the engine publishes it."""
-        item = keccak256(self._node.engine.encode(statement))
+        item = keccak256(self._port.engine.encode(statement))
         if not self._gossip.fresh(peer, Topic.BLOCKS, (item,)):
             return False
         _keep(self._heard, item, peer)
@@ -158,17 +171,17 @@ class ConsensusRelay:
         """
         parent = self._chain.header(header.parent_hash)
         if parent is None:
-            check_orphan = optional_members(self._node.engine).check_orphan
+            check_orphan = optional_members(self._port.engine).check_orphan
             if check_orphan is not None:
                 check_orphan(header)  # else a block that does not exist would cost several peers a question
-            self._node.sync.want(peer, header.hash)
+            self._fetch(peer, header.hash)
             return False
         if header.number != parent.number + 1:
             raise InvalidHeader("header-number", f"{header.number} after {parent.number}")
         if self._leaves_deep(parent):
             return False
         with suppress(NotYet):  # the engine knows how long to keep what comes early
-            self._node.engine.check_header(header, parent, self._chain.header, self._out.now)
+            self._port.engine.check_header(header, parent, self._chain.header, self._out.now)
         return True
 
     def _leaves_deep(self, parent: Header) -> bool:
@@ -177,7 +190,7 @@ class ConsensusRelay:
         A block there may be cheap to make, but executing it needs an old state, which may cost a walk through the whole
         chain. If the branch is heavier, its peers claim more weight and sync follows it.
         """
-        most = optional_members(self._node.engine).light_fork_max
+        most = optional_members(self._port.engine).light_fork_max
         cursor: Header | None = parent
         for _ in range((most or 0) + 1):
             if most is None or cursor is None:
@@ -199,7 +212,7 @@ class ConsensusRelay:
         try:
             self._act(self._assemblies.answered(peer, answer.block_hash, answer.transactions))
         except PeerFault as fault:
-            self._node.penalties.fault(peer, fault.reason, fault.detail)
+            self._penalties.fault(peer, fault.reason, fault.detail)
             self._act(self._assemblies.ask(answer.block_hash))
 
     def is_owed(self, peer: bytes) -> bool:
@@ -215,7 +228,7 @@ class ConsensusRelay:
 
     def fired(self, name: str) -> None:
         """Handle the timeout of a block's reconstruction."""
-        self._act(self._assemblies.timed_out(bytes.fromhex(name), self._node.unheard))
+        self._act(self._assemblies.timed_out(bytes.fromhex(name), self._links.unheard))
 
     def arrived(self, block: Block) -> None:
         """Release the messages that waited for a block that sync fetched."""
@@ -242,7 +255,7 @@ class ConsensusRelay:
 
     def _carried(self, block_hash: bytes) -> Block | None:
         """Return a block that the engine's messages carry but the chain never stores."""
-        carried = optional_members(self._node.engine).carried
+        carried = optional_members(self._port.engine).carried
         return carried(block_hash) if carried is not None else None
 
     def judged(self) -> None:
@@ -269,7 +282,7 @@ class ConsensusRelay:
             self._out.set_timer(ASSEMBLY, step.block_hash.hex(), step.delay)
         elif isinstance(step, Ask):
             frame = encode_get_block_transactions(step.request)
-            if step.peer in self._node.links:
+            if step.peer in self._links:
                 self._owe(step.peer, self._owed.get(step.peer, 0) + 1)
                 self._out.transmit((step.peer,), Lane.BLOCKS, frame, "get-block-transactions")
             self._out.set_timer(ASSEMBLY, step.request.block_hash.hex(), step.timeout)
@@ -282,7 +295,7 @@ class ConsensusRelay:
             whole = message.with_block(block)
             if public:
                 self._judging[block.hash] = (peer, self.frame(whole, public=True), whole.kind)
-            self._node.enqueue(Received(self._out.now, peer, whole), straight=not public)
+            self._port.enqueue(Received(self._out.now, peer, whole), straight=not public)
 
 
 def _keep(memory: OrderedDict[bytes, T], key: bytes, value: T) -> None:

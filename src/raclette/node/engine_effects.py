@@ -1,20 +1,25 @@
 """Execution of the consensus engine's effects: persists records, sends messages, adopts and finalises blocks."""
 
 from collections.abc import Callable
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
+from raclette.chain.chain import Chain, Reorganisation
 from raclette.engine import effects
 from raclette.engine.effects import Accuse, Effect
 from raclette.engine.events import Event, Received
 from raclette.engine.message import Message, counts_as_vote
 from raclette.node import peer_penalties
-from raclette.node.engine_restart import CAUSED_BY_INPUT, can_recover, can_take_over, recover
-from raclette.node.host import Lane, NewFinal, NewHead
+from raclette.node.consensus_relay import ConsensusRelay
+from raclette.node.engine_port import EnginePort
+from raclette.node.engine_restart import CAUSED_BY_INPUT, can_recover
+from raclette.node.host import Lane, NewFinal
+from raclette.node.links import Links
+from raclette.node.outbound import Outbound
+from raclette.node.peer_penalties import PeerPenalties
 from raclette.node.relayed_votes import RelayStatus
-from raclette.store.contract import Batch, Table
-
-if TYPE_CHECKING:
-    from raclette.node.node import Node
+from raclette.node.vote_relay import VoteRelay
+from raclette.node.votes import Votes
+from raclette.store.contract import Batch, Store, Table
 
 OWNER = "engine"
 # Timer after which a miner starts even without a peer's status.
@@ -24,14 +29,36 @@ SEALING = "sealing"
 class EngineDriver:
     """Executor of the engine's effects, strictly in order."""
 
-    def __init__(self, node: "Node") -> None:
-        self._node = node
-        self._out = node.out
+    def __init__(
+        self,
+        port: EnginePort,
+        chain: Chain,
+        store: Store,
+        out: Outbound,
+        links: Links,
+        penalties: PeerPenalties,
+        blocks: ConsensusRelay,
+        vote_relay: VoteRelay,
+        votes: Votes | None,
+        *,
+        fetch: Callable[[bytes, bytes], None],
+        head_moved: Callable[[Reorganisation], None],
+        recover: Callable[[Event, Exception], tuple[Effect, ...] | None],
+        listen_first: int,
+        mines_on_request: bool,
+    ) -> None:
+        """Set up the driver. `recover` restarts the engine after an error, or returns None if it may not."""
+        self._port, self._chain, self._store, self._out, self._links = port, chain, store, out, links
+        self._penalties, self._blocks, self._vote_relay, self._votes = penalties, blocks, vote_relay, votes
+        self._want, self._head_moved, self._recover = fetch, head_moved, recover
+        self._listen_first, self._mines_on_request = listen_first, mines_on_request
+        # Votes that the engine has sent since the start.
+        self.votes_cast = 0
         # A miner defers its nonce search until the first peer status.
-        self._unheard = node.config.listen_first > 0
+        self._unheard = listen_first > 0
         self._sought: effects.Seal | None = None
         # Whether a nonce search runs. If mining is on request, only from a request to the next head.
-        self.mines = not node.config.mines_on_request
+        self.mines = not mines_on_request
         # Names of timers that the engine has set.
         self.timers: set[str] = set()
         self._carriers: dict[type, Callable[[Any], None]] = {
@@ -53,7 +80,7 @@ class EngineDriver:
     def start(self) -> None:
         """Set the timer that ends a miner's wait for peers."""
         if self._unheard:
-            self._out.set_timer(SEALING, "begin", self._node.config.listen_first)
+            self._out.set_timer(SEALING, "begin", self._listen_first)
 
     def begin_sealing(self, _: str = "") -> None:
         """Allow nonce searches, after the first peer status or the timeout."""
@@ -68,15 +95,16 @@ class EngineDriver:
         If configured, an error caused by a peer's message or a stored (`kept`) block restarts the engine.
         """
         try:
-            return self._node.engine.handle(event)
+            return self._port.engine.handle(event)
         except CAUSED_BY_INPUT as error:
-            can = kept or can_recover(event, error)
-            if not (can and self._node.config.restarts_engine and can_take_over(self._node.engine)):
+            answer = self._recover(event, error) if kept or can_recover(event, error) else None
+            if answer is None:
                 raise
-            return recover(self._node, event, error)
+            return answer
 
-    def cancel_timers(self) -> None:
-        """Cancel the engine's timers and its nonce search."""
+    def reset(self, votes: Votes | None) -> None:
+        """Cancel the timers and the nonce search of an engine that was restarted, and count with these `votes`."""
+        self._votes = votes
         for name in sorted(self.timers):
             self._out.cancel_timer(OWNER, name)
         self.timers.clear()
@@ -84,19 +112,19 @@ class EngineDriver:
 
     def hear(self, event: Received) -> None:
         """Give a peer's direct message to the engine, and relay it to validators without a link to its author."""
-        bridge, votes, (_, peer, message) = self._node.vote_relay, self._node.votes, event
-        if votes is not None and bridge.is_idle:  # as nearly always
+        relay, votes, (_, peer, message) = self._vote_relay, self._votes, event
+        if votes is not None and relay.is_idle:  # as nearly always
             self.carry(self.ask(votes.join(event)))
             return
-        heard = bridge.hear(peer, message)
+        heard = relay.hear(peer, message)
         if heard is RelayStatus.ECHO:
             return
         asked = self.ask(event if votes is None else votes.join(event))
         blames = any(isinstance(effect, Accuse) for effect in asked)
         if heard is RelayStatus.NEWS and not blames:
             # Before our own answer: that may have to wait for the disk.
-            bridge.pass_on(peer, message)
-        if blames and bridge.excuses(peer, message):
+            relay.pass_on(peer, message)
+        if blames and relay.excuses(peer, message):
             asked = tuple(effect for effect in asked if not _blames_only(effect, peer))
         self.carry(asked)
 
@@ -111,34 +139,34 @@ class EngineDriver:
             batch.delete(Table.CONSENSUS, effect.key)
         else:
             batch.put(Table.CONSENSUS, effect.key, effect.value)
-        self._node.store.write(batch)
+        self._store.write(batch)
         self._out.promise()
 
     def _broadcast(self, effect: effects.Broadcast) -> None:
-        validators = self._node.engine.validators()
-        linked = self._node.links.among(validators)
+        validators = self._port.engine.validators()
+        linked = self._links.among(validators)
         if len(linked) < len(validators) - 1:
-            self._node.vote_relay.look()
+            self._vote_relay.look()
         self._transmit(linked, effect.message)
 
     def _send(self, effect: effects.Send) -> None:
-        if effect.peer in self._node.links:
+        if effect.peer in self._links:
             self._transmit((effect.peer,), effect.message)
         else:
-            self._node.vote_relay.hand_out(effect.message)
+            self._vote_relay.hand_out(effect.message)
 
     def _transmit(self, peers: tuple[bytes, ...], message: Message) -> None:
-        self._node.votes_cast += counts_as_vote(message)
+        self.votes_cast += counts_as_vote(message)
         frame = b""
         if peers:
             # A proposal is a consensus message: votes wait for it.
-            frame = self._node.blocks.frame(message, public=False)
+            frame = self._blocks.frame(message, public=False)
             self._out.transmit(peers, Lane.CONSENSUS, frame, message.kind)
-        if self._node.votes is not None:
-            self._node.votes.said(message, frame)
+        if self._votes is not None:
+            self._votes.said(message, frame)
 
     def _publish(self, effect: effects.Publish) -> None:
-        self._node.blocks.publish(effect.message)
+        self._blocks.publish(effect.message)
 
     def _set_timer(self, effect: effects.SetTimer) -> None:
         self.timers.add(effect.name)
@@ -161,32 +189,24 @@ class EngineDriver:
         self._out.emit(effect)
 
     def _adopt(self, effect: effects.Adopt) -> None:
-        node = self._node
-        moved = node.chain.adopt(effect.block_hash)
-        if not moved.added and not moved.removed:
-            return
-        self.mines = not node.config.mines_on_request
-        node.transactions.head_moved(moved.returned, moved.included)
-        node.head_moved()
-        removed = tuple(block.header for block in moved.removed)
-        added = tuple(block.header for block in moved.added)
-        node.sync.head_moved(removed, added)
-        self._out.emit(NewHead(removed, added))
+        moved = self._chain.adopt(effect.block_hash)
+        if moved.added or moved.removed:
+            self.mines = not self._mines_on_request
+            self._head_moved(moved)
 
     def _finalize(self, effect: effects.Finalize) -> None:
-        node = self._node
-        if node.chain.finalize(effect.block_hash, effect.certificate):
-            self._out.emit(NewFinal(node.chain.finalized))
+        if self._chain.finalize(effect.block_hash, effect.certificate):
+            self._out.emit(NewFinal(self._chain.finalized))
 
     def _certify(self, effect: effects.Certify) -> None:
-        self._node.chain.keep_certificate(effect.block_hash, effect.certificate)
+        self._chain.keep_certificate(effect.block_hash, effect.certificate)
 
     def _fetch(self, effect: effects.Fetch) -> None:
-        self._node.sync.want(effect.peer, effect.block_hash)
+        self._want(effect.peer, effect.block_hash)
 
     def _accuse(self, effect: effects.Accuse) -> None:
-        proven = peer_penalties.convicts(self._node.engine, effect.peer, effect.evidence)
-        self._node.penalties.accused(effect.peer, effect.reason, effect.evidence, proven=proven)
+        proven = peer_penalties.convicts(self._port.engine, effect.peer, effect.evidence)
+        self._penalties.accused(effect.peer, effect.reason, effect.evidence, proven=proven)
 
 
 def _blames_only(effect: Effect, peer: bytes) -> bool:

@@ -7,17 +7,15 @@ is not replayed. Store errors, broken invariants and errors in local events end 
 """
 
 from traceback import extract_tb
-from typing import TYPE_CHECKING
 
 from raclette.engine.contract import Engine
 from raclette.engine.effects import Accuse, Effect
 from raclette.engine.events import BlockReceived, Event, Gathered, Received
 from raclette.engine.message import author_of, carries_block
+from raclette.node.consensus_relay import ConsensusRelay
+from raclette.node.outbound import Outbound
 from raclette.primitives.errors import ConfigError, PeerFault
 from raclette.primitives.units import SECOND
-
-if TYPE_CHECKING:
-    from raclette.node.node import Node
 
 # Exceptions caused by unexpected values. A store raises others: OSError, RuntimeError, StoreDamaged.
 CAUSED_BY_INPUT = (
@@ -86,19 +84,18 @@ def can_take_over(engine: Engine) -> bool:
     return hasattr(engine, "__dict__") and not any(kind.__dict__.get("__slots__") for kind in type(engine).__mro__)
 
 
-def recover(node: "Node", event: Event, error: Exception) -> tuple[Effect, ...]:
-    """Restart the engine. Return an accusation of the node that has caused the event, if it is one."""
-    node.restart_engine(event)
+def blame(event: Event, error: Exception, blocks: ConsensusRelay, muted: Muted, out: Outbound) -> tuple[Effect, ...]:
+    """Log a restart, withhold the event's block and mute its author. Return the author's accusation, if it has one."""
     peer = _author(event)
     if isinstance(event, Received) and carries_block(event.message):
-        node.blocks.drop(event.message.header.hash)
+        blocks.drop(event.message.header.hash)
     if peer is not None:
-        node.muted.add(event.now, peer)
+        muted.add(event.now, peer)
     frames = extract_tb(error.__traceback__)
     where = f"{frames[-1].filename}:{frames[-1].lineno}" if frames else ""
     kind = event.message.kind if isinstance(event, Received) else type(event).__name__
     detail = f"{type(error).__name__}: {error}"
-    node.out.note("engine-restarted", error=detail, where=where, kind=kind, peer="" if peer is None else peer.hex())
+    out.note("engine-restarted", error=detail, where=where, kind=kind, peer="" if peer is None else peer.hex())
     return () if peer is None else (Accuse(peer, REASON, b""),)
 
 

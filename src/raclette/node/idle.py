@@ -11,7 +11,7 @@ after clocks ran an hour ahead. A hasty leader can make two empty blocks per int
 count as progress while transactions wait.
 """
 
-from typing import TYPE_CHECKING, Protocol, runtime_checkable
+from typing import Protocol, runtime_checkable
 
 from raclette.chain.block import Block
 from raclette.chain.chain import Chain
@@ -22,13 +22,13 @@ from raclette.chain.next_block_fees import fee_falls
 from raclette.engine.contract import ChainView, time_of_day
 from raclette.engine.events import Pending
 from raclette.engine.nesting import ALONE, Frame, StandaloneFrame
+from raclette.node.engine_port import EnginePort
+from raclette.node.links import Links
+from raclette.node.outbound import Outbound
 from raclette.primitives.errors import NotYet
 from raclette.primitives.units import MILLISECOND, SECOND
 from raclette.protocols import find_protocol
 from raclette.protocols.parameters import parse_parameters
-
-if TYPE_CHECKING:
-    from raclette.node.node import Node
 
 OWNER = "idle"
 # Timers for a block that the ledger awaits, and for one that is due by the interval alone.
@@ -100,18 +100,17 @@ def frame_of(chain: Chain, ledger: Ledger, interval: int) -> Frame:
 class IdleHandler:
     """The timers for empty blocks at one node."""
 
-    def __init__(self, node: "Node", interval: int) -> None:
-        self._node = node
-        self._seconds = idle_seconds(node.ledger)
+    def __init__(self, port: EnginePort, chain: Chain, out: Outbound, links: Links, interval: int) -> None:
+        self._port, self._chain, self._out, self._links = port, chain, out, links
+        self._seconds = idle_seconds(chain.ledger)
         self._interval = interval
         # Requests for a block on this head, and the time of the first.
         self._calls = self._since = 0
 
     def started(self) -> None:
         """Start the timers, allowing for the head's age and a moment for links to come up."""
-        node = self._node
         self.head_moved()
-        age = time_of_day(node.chain, node.out.now) - node.chain.head.timestamp * SECOND
+        age = time_of_day(self._chain, self._out.now) - self._chain.head.timestamp * SECOND
         self._wait(INTERVAL, max(min(self._interval, SECOND), self._interval - max(0, age)))
 
     def head_moved(self) -> None:
@@ -122,30 +121,28 @@ class IdleHandler:
 
     def _wait(self, name: str, delay: int) -> None:
         if delay:
-            self._node.out.set_timer(OWNER, name, delay)
+            self._out.set_timer(OWNER, name, delay)
 
     def fired(self, name: str) -> None:
         """Report a due block to the engine and restart the timer."""
         if name == INTERVAL:
             self._call(1)
             self._wait(INTERVAL, min(self._interval, SECOND))
-        elif is_awaited(self._node.chain, self._node.ledger, self._node.chain.head):
+        elif is_awaited(self._chain, self._chain.ledger, self._chain.head):
             self._call(PATIENCE)
             self._wait(AWAITED, self._seconds * SECOND)
 
     def _call(self, patience: int) -> None:
-        node = self._node
         if not self._calls:
-            self._since = node.out.now
+            self._since = self._out.now
         self._calls += 1
-        node.chain.mark_due()
-        node.enqueue(Pending(node.out.now, patient=self._calls < patience or self._is_cut_off()))
+        self._chain.mark_due()
+        self._port.enqueue(Pending(self._out.now, patient=self._calls < patience or self._is_cut_off()))
 
     def request(self) -> None:
         """Let the engine know that a client has asked for a block, which may be empty."""
-        node = self._node
-        node.chain.mark_due()
-        node.enqueue(Pending(node.out.now, patient=True))
+        self._chain.mark_due()
+        self._port.enqueue(Pending(self._out.now, patient=True))
 
     def _is_cut_off(self) -> bool:
         """Return whether too few validators were heard since the block became due.
@@ -153,7 +150,7 @@ class IdleHandler:
         The others may then be making blocks, and suspecting the leader alone would sideline this node until the next
         view. Validators that wait too send their status every few seconds.
         """
-        validators = self._node.engine.validators()
-        others = [node_id for node_id in validators if node_id != self._node.node_id]
-        heard = sum(self._node.links.heard.get(node_id, 0) > self._since for node_id in others)
+        validators = self._port.engine.validators()
+        others = [node_id for node_id in validators if node_id != self._links.node_id]
+        heard = sum(self._links.heard.get(node_id, 0) > self._since for node_id in others)
         return heard < min(len(others), max(1, (len(validators) - 1) // 3))

@@ -14,6 +14,8 @@ class Links:
         self._sorted: tuple[bytes, ...] = ()
         # When each was last heard.
         self.heard: dict[bytes, int] = {}
+        # Peers whose frames waited at the gate when the last timer fired.
+        self.unheard: frozenset[bytes] = frozenset()
         # Last statuses of disconnected peers, used until another peer sends one.
         self._parting: dict[bytes, Status] = {}
 

@@ -1,7 +1,13 @@
 """The node's state machine: routes events among engine, ledger, chain, mempool, gossip, sync and scores.
 
-In one turn an event goes to its handler, and all engine events that this causes are processed. Effects are returned in
-order; `outbound.py` inserts the durability barrier.
+The order of a turn (`Node.handle`):
+
+1. The event goes to its handler: a frame by its type, a timer by its owner. Handlers `enqueue` events for the engine.
+2. `_drain_inbox` gives these to the engine one by one. `EngineDriver` carries out each one's effects before the next.
+3. With the inbox empty, accepted blocks are gossiped and reported to sync; then the engine gets `Pending` if it does
+   not know of an executable transaction. Steps 2 and 3 repeat until neither has work.
+4. The gate learns which heights are too far ahead or too old to verify votes for.
+5. The host gets the effects in order; `outbound.py` has inserted the durability barrier.
 """
 
 from collections import deque
@@ -10,13 +16,14 @@ from dataclasses import dataclass, field, replace
 from typing import Any
 
 from raclette.chain.block import Block
-from raclette.chain.chain import Chain, ChainCallbacks
+from raclette.chain.chain import Chain, ChainCallbacks, Reorganisation
 from raclette.chain.genesis import Genesis, make_genesis_block
 from raclette.chain.ledger import Ledger, Transaction
 from raclette.chain.limits import HISTORY_DEFAULT, ChainLimits
 from raclette.chain.mempool import Mempool, MempoolLimits
 from raclette.chain.trie.bulk import root_of_state
 from raclette.engine.contract import Engine, EngineSetup, SealCheck, optional_members
+from raclette.engine.effects import Effect
 from raclette.engine.events import BlockReceived, Event, Gathered, Pending, Received, Sealed, Started, TimerFired
 from raclette.engine.vote_counting import CountsVotes
 from raclette.gossip.events import Verb
@@ -41,7 +48,7 @@ from raclette.node.block_batching import BlockBatching
 from raclette.node.consensus_relay import ConsensusRelay
 from raclette.node.decode_cache import DecodeMemo
 from raclette.node.engine_effects import EngineDriver
-from raclette.node.engine_restart import Muted, take_over
+from raclette.node.engine_restart import Muted, blame, can_take_over, take_over
 from raclette.node.gate import NodeGate
 from raclette.node.gossip_handler import GossipHandler
 from raclette.node.host import HostEffect, NodeEvent
@@ -103,7 +110,7 @@ class NodeConfig:
 
 
 class Node:
-    """Implements `host.HostedNode`. Not thread-safe: one host, one thread; only `gate` may be used from others."""
+    """Implements `host.HostedNode` and `EnginePort`. Not thread-safe: only `gate` may be used from other threads."""
 
     def __init__(self, config: NodeConfig, store: Store) -> None:
         """Open the node. Raises ConfigError (genesis), StoreRefused (another chain), StoreDamaged."""
@@ -114,11 +121,12 @@ class Node:
         self.decode = DecodeMemo(config.decode or self.ledger.decode)
         seed = int.from_bytes(self.node_id[:8], "big")
         self.mempool = Mempool(self.ledger, config.mempool, Random(seed, 0))
-        self.out = Outbound()
-        self.batching = BlockBatching(self)
+        self.out = out = Outbound()
+        self.links = links = Links(self.node_id)
+        self.batching = BlockBatching(self.mempool, out, links, self.look_again)
         # False while the components that the chain calls back do not exist yet.
         self._is_wired = False
-        self.chain = self._open_chain()
+        self.chain = chain = self._open_chain()
         self.mempool.expect(self.chain.head)
         interval = idle.interval_of(config.genesis)
         self.engine = self._make_engine()
@@ -131,25 +139,40 @@ class Node:
         self.muted = Muted()
         # Blocks of our store that have raised an error in the engine.
         self._unfit: set[bytes] = set()
-        # Votes that the engine has sent since the start.
-        self.votes_cast = 0
         self._pending_told = False
         # The mempool as it was when it was last looked through for something executable.
         self._pool_looked_at = -1
-        # Peers whose frames waited at the gate when the last timer fired.
-        self.unheard: frozenset[bytes] = frozenset()
         self._service = AnswerRateLimit()
         self._awaits_due = False
-        self.links = Links(self.node_id)
-        self.penalties = PeerPenalties(store, self.links, self.out, self.engine.validators)
-        self.gossip = GossipHandler(Gossip(self.node_id, GossipLimits()), self.out)
-        self.transactions = TransactionHandler(self)
-        self.blocks = ConsensusRelay(self)
-        self.sync = SyncHandler(self, Random(seed, 1))
-        self.vote_relay = VoteRelay(self)
-        self.idle = idle.IdleHandler(self, interval)
+        self.penalties = penalties = PeerPenalties(store, links, out, self.engine.validators)
+        self.gossip = gossip = GossipHandler(Gossip(self.node_id, GossipLimits()), out)
+        # The two relays and sync call each other, so the calls to sync are bound late.
+        self.blocks = blocks = ConsensusRelay(
+            self, chain, self.mempool, out, links, penalties, gossip, lambda peer, block: self.sync.want(peer, block)
+        )
+        self.vote_relay = relay = VoteRelay(self, out, links, blocks, lambda: self.sync.own_status())
+        self.sync: SyncHandler = SyncHandler(self, chain, store, out, links, penalties, blocks, relay, Random(seed, 1))
+        self.transactions = TransactionHandler(
+            chain, self.mempool, store, self.decode, out, links, penalties, gossip, blocks, self.sync.is_behind
+        )
+        self.idle = idle.IdleHandler(self, chain, out, links, interval)
         self.votes = self._make_votes()
-        self._engine_driver = EngineDriver(self)
+        self._engine_driver = EngineDriver(
+            self,
+            chain,
+            store,
+            out,
+            links,
+            penalties,
+            blocks,
+            relay,
+            self.votes,
+            fetch=self.sync.want,
+            head_moved=self._head_moved,
+            recover=self._recover,
+            listen_first=config.listen_first,
+            mines_on_request=config.mines_on_request,
+        )
         self.view = NodeReads(self)
         self._is_wired = True
         self._contents = self._content_handlers()
@@ -183,14 +206,32 @@ class Node:
     def _make_votes(self) -> Votes | None:
         if self.config.verifier is None or not isinstance(self.engine, CountsVotes):
             return None
-        return Votes(self, self.engine, self.config.verifier)
+        return Votes(
+            self.engine,
+            self.enqueue,
+            self.chain,
+            self.out,
+            self.links,
+            self.penalties,
+            self.blocks,
+            self.vote_relay,
+            self.gate,
+            self.config.verifier,
+        )
+
+    def _recover(self, failed: Event, error: Exception) -> tuple[Effect, ...] | None:
+        """Restart the engine and blame the event's author; return None if the engine cannot be restarted."""
+        if not (self.config.restarts_engine and can_take_over(self.engine)):
+            return None
+        self.restart_engine(failed)
+        return blame(failed, error, self.blocks, self.muted, self.out)
 
     def restart_engine(self, failed: Event) -> None:
         """Restart the engine after an error in the `failed` event. Queued events are kept, except its timers."""
         take_over(self.engine, self._make_engine())
-        self._engine_driver.cancel_timers()
         # Votes that are gathered have no single author. From now on each is read on its own, so that an error has one.
         self.votes = None if self.votes is None or isinstance(failed, Gathered) else self._make_votes()
+        self._engine_driver.reset(self.votes)
         self._pending_told, self._pool_looked_at = False, -1
         if isinstance(failed, BlockReceived) and failed.peer is None:
             self._unfit.add(failed.block.hash)
@@ -250,7 +291,7 @@ class Node:
             case host.Delivered(_, peer, parcel):
                 self._deliver(peer, parcel)
             case host.Fired(_, name, unheard):
-                self.unheard = unheard
+                self.links.unheard = unheard
                 owner, _, rest = name.partition("/")
                 self._guarded(None, self._timers[owner], rest)
             case host.Connected(_, peer):
@@ -325,6 +366,11 @@ class Node:
         """Whether this node runs the nonce searches that its engine requests."""
         return self._engine_driver.mines
 
+    @property
+    def votes_cast(self) -> int:
+        """The number of votes that the engine has sent since the start."""
+        return self._engine_driver.votes_cast
+
     def offer(self, now: int, block: Block, certificate: bytes = b"") -> tuple[HostEffect, ...]:
         """Import a block from the host (a file, a user) as if sync had fetched it.
 
@@ -347,11 +393,15 @@ class Node:
             self.votes.release()
         self.enqueue(TimerFired(self.out.now, name))
 
-    def head_moved(self) -> None:
-        """Note a new head, so that the engine is notified again of pending transactions."""
-        self._pending_told = False
-        self._pool_looked_at = -1
+    def _head_moved(self, moved: Reorganisation) -> None:
+        """Tell the components and the host of a new head; the engine is notified again of pending transactions."""
+        self.transactions.head_moved(moved.returned, moved.included)
+        self._pending_told, self._pool_looked_at = False, -1
         self.idle.head_moved()
+        removed = tuple(block.header for block in moved.removed)
+        added = tuple(block.header for block in moved.added)
+        self.sync.head_moved(removed, added)
+        self.out.emit(host.NewHead(removed, added))
 
     def look_again(self) -> None:
         """Recheck the mempool for pending work although it has not changed."""

@@ -1,12 +1,16 @@
 """Adapter between the node and sync: sends its requests, answers those of peers, and imports fetched blocks."""
 
-from typing import TYPE_CHECKING
-
+from raclette.chain.chain import Chain
 from raclette.chain.header import Header
 from raclette.engine.effects import CancelTimer, SetTimer
 from raclette.engine.events import BlockReceived
 from raclette.node import wire
+from raclette.node.consensus_relay import ConsensusRelay
+from raclette.node.engine_port import EnginePort
 from raclette.node.host import Lane
+from raclette.node.links import Links
+from raclette.node.outbound import Outbound
+from raclette.node.peer_penalties import PeerPenalties
 from raclette.node.sync import (
     Ask,
     Bodies,
@@ -21,13 +25,11 @@ from raclette.node.sync import (
 )
 from raclette.node.sync.serve import SIDE_BRANCH_MAX, encoded_bodies
 from raclette.node.view import SyncProgress
+from raclette.node.vote_relay import VoteRelay
 from raclette.node.wire import Status
 from raclette.primitives.randomness import Random
 from raclette.primitives.units import MILLISECOND
-from raclette.store.contract import Batch, Table
-
-if TYPE_CHECKING:
-    from raclette.node.node import Node
+from raclette.store.contract import Batch, Store, Table
 
 OWNER = "sync"
 STATUS_TIMER = "status"
@@ -41,13 +43,23 @@ HASH_BYTES = 32
 class SyncHandler:
     """The node's sync client and server."""
 
-    def __init__(self, node: "Node", random: Random) -> None:
-        self._node = node
-        self._chain = node.chain
-        self._out = node.out
-        heights = [node.chain.head.number, *(header.number for header in node.chain.headers_beside())]
-        bare = max(heights) if node.engine.needs_certificate else 0
-        self._sync = Sync(node.chain, node.engine, random, lambda: self.weight, bare=bare)
+    def __init__(
+        self,
+        port: EnginePort,
+        chain: Chain,
+        store: Store,
+        out: Outbound,
+        links: Links,
+        penalties: PeerPenalties,
+        blocks: ConsensusRelay,
+        vote_relay: VoteRelay,
+        random: Random,
+    ) -> None:
+        self._port, self._chain, self._store, self._out, self._links = port, chain, store, out, links
+        self._penalties, self._blocks, self._vote_relay = penalties, blocks, vote_relay
+        heights = [chain.head.number, *(header.number for header in chain.headers_beside())]
+        bare = max(heights) if port.engine.needs_certificate else 0
+        self._sync = Sync(chain, port.engine, random, lambda: self.weight, bare=bare)
         self.is_fetching_child = self._sync.awaits
         self.weight = self._kept_weight()
         # Blocks given to the engine and not yet accepted or refused: hash -> source peer.
@@ -68,12 +80,12 @@ class SyncHandler:
 
     def is_behind(self) -> bool:
         """Return whether checked headers or most validators (else most peers) show that this node lacks blocks."""
-        return self._sync.is_behind(frozenset(self._node.engine.validators()))
+        return self._sync.is_behind(frozenset(self._port.engine.validators()))
 
     def ceiling(self) -> int | None:
         """Return the height above which votes may be skipped; None if all are needed, here or for relaying."""
         ceiling = self._sync.ceiling()
-        return None if ceiling is None or self._node.vote_relay.is_used else ceiling
+        return None if ceiling is None or self._vote_relay.is_used else ceiling
 
     def stats(self) -> dict[str, int]:
         """Return the sizes of sync's tables."""
@@ -94,8 +106,8 @@ class SyncHandler:
 
     def status(self, peer: bytes, said: Status) -> None:
         """Record a peer's status."""
-        self._node.links.said(peer, said)
-        self._node.vote_relay.heard(peer, said.neighbours)
+        self._links.said(peer, said)
+        self._vote_relay.heard(peer, said.neighbours)
         self._carry(self._sync.status(self._out.now, peer, said.head_hash, said.height, said.weight, said.finalized))
 
     def asked(self, peer: bytes, ask: GetHeaders | GetBodies) -> None:
@@ -131,7 +143,7 @@ class SyncHandler:
 
     def head_moved(self, removed: tuple[Header, ...], added: tuple[Header, ...]) -> None:
         """Keep the weight, tell sync, and let the neighbours know before long."""
-        weigh = self._node.engine.weight
+        weigh = self._port.engine.weight
         self.weight += sum(map(weigh, added)) - sum(map(weigh, removed))
         self._keep_weight(self.weight)
         # Blocks imported by sync are handled together, after the engine has seen all of them.
@@ -160,9 +172,9 @@ class SyncHandler:
         if name == STATUS_TIMER:
             self._status_due = False
             status = wire.encode_status(self.own_status())
-            self._out.transmit(self._node.links.all(), Lane.BLOCKS, status, "status")
+            self._out.transmit(self._links.all(), Lane.BLOCKS, status, "status")
         else:
-            self._carry(self._sync.fired(self._out.now, name, self._node.unheard))
+            self._carry(self._sync.fired(self._out.now, name, self._links.unheard))
 
     def own_status(self) -> Status:
         """Return this node's current status."""
@@ -175,10 +187,10 @@ class SyncHandler:
                 self._ask(effect.peer, effect.request)
             elif isinstance(effect, Import):
                 self._importing[effect.block.hash] = effect.peer
-                self._node.enqueue(BlockReceived(self._out.now, effect.peer, effect.block, effect.certificate))
-                self._node.blocks.arrived(effect.block)
+                self._port.enqueue(BlockReceived(self._out.now, effect.peer, effect.block, effect.certificate))
+                self._blocks.arrived(effect.block)
             elif isinstance(effect, Penalise):
-                self._node.penalties.fault(effect.peer, effect.reason)
+                self._penalties.fault(effect.peer, effect.reason)
             elif isinstance(effect, SetTimer):
                 self._out.set_timer(OWNER, effect.name, effect.delay)
             elif isinstance(effect, CancelTimer):
@@ -193,8 +205,8 @@ class SyncHandler:
 
     def _kept_weight(self) -> int:
         """Return the head's total weight; recompute it from the stored block if a crash separated the two writes."""
-        head, chain, weigh = self._chain.head, self._chain, self._node.engine.weight
-        row = self._node.store.get(Table.META, WEIGHT_KEY) or bytes(HASH_BYTES)
+        head, chain, weigh = self._chain.head, self._chain, self._port.engine.weight
+        row = self._store.get(Table.META, WEIGHT_KEY) or bytes(HASH_BYTES)
         known, weight = chain.header(row[:HASH_BYTES]), int.from_bytes(row[HASH_BYTES:], "big")
         if known is not None and known.hash == head.hash:
             return weight
@@ -212,4 +224,4 @@ class SyncHandler:
         batch.put(
             Table.META, WEIGHT_KEY, self._chain.head.hash + weight.to_bytes((weight.bit_length() + 7) // 8, "big")
         )
-        self._node.store.write(batch)
+        self._store.write(batch)

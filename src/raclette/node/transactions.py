@@ -4,24 +4,28 @@ A client's transaction is on disk before its hash is returned, and is republishe
 after a crash.
 """
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from itertools import islice
-from typing import TYPE_CHECKING
 
 from raclette.chain.archive import damaged
+from raclette.chain.chain import Chain
 from raclette.chain.ledger import Early, StateReader, Transaction
+from raclette.chain.mempool import Mempool
 from raclette.chain.roots import ordered_root
 from raclette.gossip.events import Topic
+from raclette.node.consensus_relay import ConsensusRelay
+from raclette.node.decode_cache import DecodeMemo
+from raclette.node.gossip_handler import GossipHandler
 from raclette.node.host import Accepted, Lane
+from raclette.node.links import Links
+from raclette.node.outbound import Outbound
+from raclette.node.peer_penalties import PeerPenalties
 from raclette.node.promised_transactions import PROMISES_MAX, PromisedTransactions
 from raclette.node.relayed_transactions import RelayedTransactions
 from raclette.node.wire import TRANSACTIONS_PER_FRAME_MAX, encode_transactions
 from raclette.primitives.errors import PeerFault, Refused
 from raclette.primitives.units import SECOND
-from raclette.store.contract import Table
-
-if TYPE_CHECKING:
-    from raclette.node.node import Node
+from raclette.store.contract import Store, Table
 
 OWNER = "transactions"
 # The fault of a peer that floods the node with them.
@@ -55,20 +59,29 @@ FRAME_TRANSACTION_BYTES = 512 * 1024
 class TransactionHandler:
     """Handler of transactions until a block includes them."""
 
-    def __init__(self, node: "Node") -> None:
-        self._node = node
-        self._chain = node.chain
-        self._mempool = node.mempool
-        self._gossip = node.gossip
-        self._out = node.out
-        self._promises = PromisedTransactions(node.store)
+    def __init__(
+        self,
+        chain: Chain,
+        mempool: Mempool,
+        store: Store,
+        decode: DecodeMemo,
+        out: Outbound,
+        links: Links,
+        penalties: PeerPenalties,
+        gossip: GossipHandler,
+        blocks: ConsensusRelay,
+        is_behind: Callable[[], bool],
+    ) -> None:
+        self._chain, self._mempool, self._decode, self._out, self._links = chain, mempool, decode, out, links
+        self._penalties, self._gossip, self._blocks, self._is_behind = penalties, gossip, blocks, is_behind
+        self._promises = PromisedTransactions(store)
         self.refused: dict[str, int] = {}
         self._relayed = RelayedTransactions()
         # Candidates that could not be executed when a block was built; looked at again in the next sweep.
         self._doubtful: dict[bytes, None] = {}
         # At the last sweep: the age counter, the time, and the head.
         self._swept: tuple[int, int, bytes] | None = None
-        node.gossip.serve(Topic.TRANSACTIONS, self._payloads, node.mempool.__contains__, node.mempool.has_room)
+        gossip.serve(Topic.TRANSACTIONS, self._payloads, mempool.__contains__, mempool.has_room)
 
     def start(self) -> None:
         """Restore the promised transactions after a restart."""
@@ -136,8 +149,8 @@ class TransactionHandler:
     def received(self, peer: bytes, transactions: Sequence[Transaction]) -> None:
         """Admit a peer's transactions and gossip the accepted ones."""
         by_hash = {transaction.hash: transaction for transaction in transactions}
-        if self._node.blocks.waits:
-            self._node.blocks.gossiped(transactions)
+        if self._blocks.waits:
+            self._blocks.gossiped(transactions)
         fresh = frozenset(self._gossip.fresh(peer, Topic.TRANSACTIONS, tuple(by_hash)))
         state, age = self._state(), self._age
         taken: list[Transaction] = []
@@ -165,7 +178,7 @@ class TransactionHandler:
             self._hand_on(replaced)
             self._out.emit_all(map(Accepted, taken))
             self._gossip.publish(Topic.TRANSACTIONS, tuple([transaction.hash for transaction in taken]), peer)
-        if not self._node.sync.is_behind():
+        if not self._is_behind():
             self._blame(peer, len(taken), refused)
 
     def _hand_on(self, replaced: Sequence[tuple[Transaction, Transaction]]) -> None:
@@ -199,7 +212,7 @@ class TransactionHandler:
 
     def _states_of(self, peer: bytes) -> Iterator[StateReader]:
         """Return the states on which the peer may have accepted a transaction: our last few, and its head's."""
-        chain, said = self._chain, self._node.links.status(peer)
+        chain, said = self._chain, self._links.status(peer)
         hashes = [header.hash for header in chain.headers_from(chain.head.number - OLDER_STATES, OLDER_STATES + 1)]
         theirs = chain.header(said.head_hash) if said is not None else None
         if theirs is not None and 0 < chain.head.number - OLDER_STATES - theirs.number <= OLDER_HEADS_MAX:
@@ -210,7 +223,7 @@ class TransactionHandler:
         """Refund penalties that arose because this node lacked a block."""
         state = self._state()
         for peer, faults in self._relayed.cleared(lambda transaction: self._is_possible(transaction, state)):
-            self._node.penalties.take_back(peer, WORTHLESS, faults)
+            self._penalties.take_back(peer, WORTHLESS, faults)
 
     def greet(self, peer: bytes) -> None:
         """Announce pooled transactions to a new neighbour, promised ones first."""
@@ -251,7 +264,7 @@ class TransactionHandler:
                 if raw is not None:
                     self._take_back(raw)
         for frame, kind in self._payloads(due):
-            self._out.transmit(self._node.links.all(), Lane.TRANSACTIONS, frame, kind)
+            self._out.transmit(self._links.all(), Lane.TRANSACTIONS, frame, kind)
 
     def _announce_again(self, before: int, age: int) -> None:
         """Announce long-waiting transactions again: a neighbour may have had no room for them the first time."""
@@ -260,12 +273,12 @@ class TransactionHandler:
             waits = range((before - since) // SWEEP_INTERVAL + 1, (age - since) // SWEEP_INTERVAL + 1)
             return any(wait in FIRST_ANNOUNCEMENTS or wait % ANNOUNCED_EVERY == 0 for wait in waits if wait > 0)
 
-        self._gossip.announce(self._node.links.all(), Topic.TRANSACTIONS, self._mempool.waiting_since(is_due))
+        self._gossip.announce(self._links.all(), Topic.TRANSACTIONS, self._mempool.waiting_since(is_due))
 
     def _grow_old(self) -> None:
         """Advance the ageing clock, except while the node has no links and no new head."""
         age, head = self._age, self._chain.head.hash
-        if self._swept is not None and self._swept[2] == head and not len(self._node.links):
+        if self._swept is not None and self._swept[2] == head and not len(self._links):
             age = self._swept[0]
         self._swept = age, self._out.now, head
 
@@ -304,7 +317,7 @@ class TransactionHandler:
 
     def _take_back(self, raw: bytes) -> Transaction | None:
         """Return a promised transaction to the pool, after a restart or an eviction."""
-        transaction = self._node.decode(raw)
+        transaction = self._decode(raw)
         try:
             old = self._mempool.add(transaction, self._state(), self._age, relayed=True)
         except Refused as error:

@@ -14,18 +14,19 @@ votes need milliseconds; always relaying costs n^3 frames per phase; routing tab
 """
 
 from collections import OrderedDict
-from typing import TYPE_CHECKING
+from collections.abc import Callable
 
 from raclette.engine.message import Message, author_of, carries_block
+from raclette.node.consensus_relay import ConsensusRelay
+from raclette.node.engine_port import EnginePort
 from raclette.node.host import Lane
+from raclette.node.links import Links
 from raclette.node.neighbours import Neighbourhood
+from raclette.node.outbound import Outbound
 from raclette.node.relayed_votes import RelayedHashes, RelayStatus
-from raclette.node.wire import Neighbours, encode_status
+from raclette.node.wire import Neighbours, Status, encode_status
 from raclette.primitives.hashing import keccak256
 from raclette.primitives.units import MILLISECOND, SECOND
-
-if TYPE_CHECKING:
-    from raclette.node.node import Node
 
 OWNER = "bridge"
 TIMER = "neighbours"
@@ -38,11 +39,11 @@ PATIENCE = 30 * SECOND
 class VoteRelay:
     """This node's part in relaying votes, for other validators and for itself."""
 
-    def __init__(self, node: "Node") -> None:
-        self._node = node
-        self._links = node.links
-        self._out = node.out
-        self._neighbours = Neighbourhood(node.links)
+    def __init__(
+        self, port: EnginePort, out: Outbound, links: Links, blocks: ConsensusRelay, own_status: Callable[[], Status]
+    ) -> None:
+        self._port, self._out, self._links, self._blocks, self._own_status = port, out, links, blocks, own_status
+        self._neighbours = Neighbourhood(links)
         self._told: dict[bytes, Neighbours] = {}
         # peer -> when we lost the link, oldest first.
         self._lost: OrderedDict[bytes, int] = OrderedDict()
@@ -54,7 +55,7 @@ class VoteRelay:
     @property
     def _voters(self) -> tuple[bytes, ...]:
         """The validators whose messages are relayed; none without certificates, where votes go by gossip."""
-        engine = self._node.engine
+        engine = self._port.engine
         return engine.validators() if engine.needs_certificate else ()
 
     # Links
@@ -123,7 +124,7 @@ class VoteRelay:
         if listeners:
             own = self._own()
             self._told.update(dict.fromkeys(listeners, own))
-            status = encode_status(self._node.sync.own_status()._replace(neighbours=own))
+            status = encode_status(self._own_status()._replace(neighbours=own))
             self._out.transmit(listeners, Lane.CONSENSUS, status, "status")
 
     def _listeners(self) -> tuple[bytes, ...]:
@@ -155,7 +156,7 @@ class VoteRelay:
         author = author_of(message) if self._neighbours else None
         if author is None or (carries_block(message) and message.block is None):
             return RelayStatus.OURS  # the same message with its block is still to come, and must count as new then
-        heard = self._words.add(self._out.now, peer, keccak256(self._node.engine.encode(message)))
+        heard = self._words.add(self._out.now, peer, keccak256(self._port.engine.encode(message)))
         return RelayStatus.OURS if heard is RelayStatus.ECHO and peer == author else heard
 
     def pass_on(self, peer: bytes, message: Message) -> None:
@@ -172,7 +173,7 @@ class VoteRelay:
         """Send our own message for an unlinked validator to the bridges, once."""
         if not self._neighbours or author_of(message) != self._links.node_id:
             return
-        word = keccak256(self._node.engine.encode(message))
+        word = keccak256(self._port.engine.encode(message))
         if self._words.add(self._out.now, self._links.node_id, word) is RelayStatus.NEWS:
             linked = self._links.among(self._voters)
             self._send(tuple(peer for peer in linked if peer in self._neighbours), message)
@@ -184,4 +185,4 @@ class VoteRelay:
 
     def _send(self, peers: tuple[bytes, ...], message: Message) -> None:
         if peers:
-            self._out.transmit(peers, Lane.CONSENSUS, self._node.blocks.frame(message, public=False), message.kind)
+            self._out.transmit(peers, Lane.CONSENSUS, self._blocks.frame(message, public=False), message.kind)

@@ -8,20 +8,23 @@ Nothing is deferred while validators lack links, since relayed votes must be ver
 """
 
 from collections import Counter, deque
-from collections.abc import Hashable
-from typing import TYPE_CHECKING
+from collections.abc import Callable, Hashable
 
+from raclette.chain.chain import Chain
 from raclette.engine.events import Gathered, Received
 from raclette.engine.message import Message
 from raclette.engine.vote_counting import CountsVotes, VoteInfo
+from raclette.node.consensus_relay import ConsensusRelay
+from raclette.node.gate import NodeGate
+from raclette.node.links import Links
+from raclette.node.outbound import Outbound
+from raclette.node.peer_penalties import PeerPenalties
+from raclette.node.vote_relay import VoteRelay
 from raclette.node.wire import ConsensusMessage
 from raclette.primitives.errors import PeerFault
 from raclette.primitives.signing import Verifier
 from raclette.primitives.units import MILLISECOND
 from raclette.protocols.committee import OWN_BYTES
-
-if TYPE_CHECKING:
-    from raclette.node.node import Node
 
 # Votes deferred for less than this are not released at an engine timeout: they could still be in transit.
 WAIT = 100 * MILLISECOND
@@ -65,10 +68,22 @@ class _Box:
 class Votes:
     """The votes that one node has delivered or deferred."""
 
-    def __init__(self, node: "Node", engine: CountsVotes, verifier: Verifier) -> None:
-        self._node = node
-        self._engine = engine
-        self._verifier = verifier
+    def __init__(
+        self,
+        engine: CountsVotes,
+        enqueue: Callable[[Gathered], None],
+        chain: Chain,
+        out: Outbound,
+        links: Links,
+        penalties: PeerPenalties,
+        blocks: ConsensusRelay,
+        vote_relay: VoteRelay,
+        gate: NodeGate,
+        verifier: Verifier,
+    ) -> None:
+        self._engine, self._enqueue, self._chain, self._out, self._links = engine, enqueue, chain, out, links
+        self._penalties, self._blocks, self._vote_relay = penalties, blocks, vote_relay
+        self._gate, self._verifier = gate, verifier
         # By the prefix of their votes.
         self._boxes: dict[bytes, _Box] = {}
         # Boxes that received a vote since the engine's last timer.
@@ -85,7 +100,7 @@ class Votes:
     def put_aside(self, peer: bytes, frame: bytes) -> str:
         """Defer the frame and return its vote kind; return "" if it must be verified now."""
         box = self._boxes.get(frame[:-OWN_BYTES])
-        if box is None or peer in box.heard or peer not in self._node.links or not self._node.vote_relay.is_idle:
+        if box is None or peer in box.heard or peer not in self._links or not self._vote_relay.is_idle:
             return ""
         known = box.waiting.get(peer)
         if known is None:
@@ -94,7 +109,7 @@ class Votes:
             if not box.waiting:
                 self._recent.append(box)
             box.waiting[peer] = frame
-            self._node.links.heard[peer] = self._node.out.now
+            self._links.heard[peer] = self._out.now
         elif known != frame:
             return ""
         return box.kind
@@ -113,12 +128,12 @@ class Votes:
         """Count our own vote; `frame` is empty if it had no receiver."""
         ballot = self._engine.ballot(message)
         if ballot is not None:
-            self._node.gate.trust(message.claims())
+            self._gate.trust(message.claims())
             self._tell(self._count(ballot, message, frame))
 
     def release(self) -> None:
         """Deliver useful votes that have waited for long. Call before an engine timer fires."""
-        now, final = self._node.out.now, self._node.chain.finalized.number
+        now, final = self._out.now, self._chain.finalized.number
         boxes, self._recent = self._recent, []
         for box in boxes:
             if box.waiting and not box.is_useless(final):
@@ -129,7 +144,7 @@ class Votes:
 
     def _tell(self, votes: tuple[Message, ...]) -> None:
         if votes:
-            self._node.enqueue(Gathered(self._node.out.now, votes))
+            self._enqueue(Gathered(self._out.now, votes))
 
     def _count(self, ballot: VoteInfo, message: Message, frame: bytes = b"") -> tuple[Message, ...]:
         """Count a vote that the engine gets now; return the deferred votes that it must get too."""
@@ -143,10 +158,10 @@ class Votes:
                 return self._read(other, (author,))
         box = place.get(ballot.statement)
         if box is None:
-            box = place[ballot.statement] = _Box(ballot, self._node.out.now, place)
+            box = place[ballot.statement] = _Box(ballot, self._out.now, place)
         if not box.kind and not ballot.alone:
             box.kind = message.kind
-            frame = frame or self._node.blocks.frame(message, public=False)
+            frame = frame or self._blocks.frame(message, public=False)
             if frame.endswith(message.claims()[0].signature):
                 self._boxes[frame[:-OWN_BYTES]] = box
         box.heard.add(author)
@@ -157,7 +172,7 @@ class Votes:
         """Return whether the author may open another place; forget obsolete ones if it is at its limit."""
         if any(place in places for places in self._uncounted.values()):
             return False
-        final = self._node.chain.finalized.number
+        final = self._chain.finalized.number
         if self._opened[author] >= PLACES_MAX and final > self._cleared:
             self._cleared = final
             self._boxes = {start: box for start, box in self._boxes.items() if box.ballot.useless_from > final}
@@ -180,9 +195,9 @@ class Votes:
         for peer in peers:
             frame = box.waiting.pop(peer, b"")
             try:
-                said = self._node.gate.open(frame, self._verifier).content if frame else None
+                said = self._gate.open(frame, self._verifier).content if frame else None
             except PeerFault as fault:
-                self._node.penalties.fault(peer, fault.reason, fault.detail)
+                self._penalties.fault(peer, fault.reason, fault.detail)
                 continue
             if isinstance(said, ConsensusMessage):
                 box.heard.update(claim.author for claim in said.message.claims())

@@ -5,6 +5,7 @@ from types import MappingProxyType
 from typing import Any
 from weakref import WeakKeyDictionary
 
+from raclette.chain.chain import Chain
 from raclette.chain.header import Header
 from raclette.lab.mutants.contract import ON_COMMITTEE, ON_WORK, Mutant
 from raclette.lab.mutants.planting import PROGRESS, Swap, mutant
@@ -33,15 +34,15 @@ class _Claims:
     """Greatest height ever claimed to each node, including claims of peers banned since."""
 
     def __init__(self) -> None:
-        self.highest: WeakKeyDictionary[SyncHandler, int] = WeakKeyDictionary()
+        self.highest: WeakKeyDictionary[Chain, int] = WeakKeyDictionary()
 
     def status(self, desk: SyncHandler, peer: bytes, said: Status) -> None:
-        self.highest[desk] = max(said.height, self.highest.get(desk, 0))
+        self.highest[desk._chain] = max(said.height, self.highest.get(desk._chain, 0))
         _status(desk, peer, said)
 
     def received(self, desk: ConsensusRelay, peer: bytes, said: ConsensusMessage) -> None:
         """Process consensus messages only near the claimed height."""
-        if self.highest.get(desk._node.sync, 0) <= desk._chain.head.number + NEAR_BLOCKS:
+        if self.highest.get(desk._chain, 0) <= desk._chain.head.number + NEAR_BLOCKS:
             _received(desk, peer, said)
 
 

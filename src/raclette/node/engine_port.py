@@ -1,0 +1,17 @@
+"""The handlers' access to the engine."""
+
+from typing import Protocol
+
+from raclette.engine.contract import Engine
+from raclette.engine.events import Event
+
+
+class EnginePort(Protocol):
+    """The current engine and its inbox. Read `engine` at each use: the simulator replaces it in Byzantine nodes."""
+
+    @property
+    def engine(self) -> Engine:
+        """The engine, for queries. Events go through `enqueue`."""
+
+    def enqueue(self, event: Event, *, straight: bool = False) -> None:
+        """Queue an event for the engine in this turn. `straight` marks a direct message, as opposed to gossip."""
