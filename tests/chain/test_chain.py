@@ -358,3 +358,10 @@ def test_unexecutable_proposals_leave_room_for_other_proposers() -> None:
     good = [pay(NAMES[2], NAMES[1], 1, nonce) for nonce in range(2)]
     draft = Draft(1, transactions=(*never, *good), proposers=(0,) * len(never) + (1,) * len(good))
     assert chain.build(chain.genesis, draft).transactions == tuple(good)
+
+
+def test_chain_cannot_be_opened_without_a_block_reward() -> None:
+    with pytest.raises(TypeError, match="callbacks"):
+        Chain.open(MemoryStore(), *genesis(), Counting(), chain_id=7)
+    with pytest.raises(TypeError, match="block_reward"):
+        ChainCallbacks(candidates=Pool().candidates)

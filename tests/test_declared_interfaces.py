@@ -1,0 +1,120 @@
+"""Tests that chain, engine and node are used only through their declared interfaces."""
+
+import ast
+import re
+from collections.abc import Callable, Iterator
+from functools import cache
+from pathlib import Path
+
+import pytest
+
+ROOT = Path(__file__).parent.parent
+# Files whose `chain` is not a `chain.chain.Chain`.
+OTHER_CHAINS = {
+    "LightChain": (
+        "src/raclette/exams/engine/world.py",
+        "src/raclette/lab/explore/single_replica.py",
+        "src/raclette/lab/hunt/boundary_values/case.py",
+        "src/raclette/sim/fast/shared.py",
+        "src/raclette/sim/harness/adapter.py",
+        "tests/protocols/ballot/ballot_world.py",
+        "tests/protocols/ballot/test_ballot_adversary.py",
+        "tests/protocols/ballot/test_ballot_phases.py",
+        "tests/protocols/test_nesting.py",
+    ),
+    "hybrid's proof-of-work chain": ("src/raclette/protocols/hybrid/engine.py",),
+    "raclette.testing.Chain": (
+        "src/raclette/testing/chain.py",
+        "src/raclette/testing/tester.py",
+        "tests/testing/test_contracts_under_test.py",
+    ),
+    "test doubles": ("tests/node/test_sync.py", "tests/rpc/test_rpc_reorganisations.py"),
+}
+# Files that look up engine members by name.
+ENGINE_LOOKUPS = {
+    "src/raclette/engine/contract.py": "`optional_members`",
+    "src/raclette/exams/engine/kit.py": "reports the handlers that a kit replica lacks",
+}
+NODE_IMPORTERS_MAX = 3
+
+
+@cache
+def texts(folder: str) -> dict[str, str]:
+    return {path.relative_to(ROOT).as_posix(): path.read_text() for path in (ROOT / folder).rglob("*.py")}
+
+
+def files_with(is_found: Callable[[ast.AST], bool], hint: str, *folders: str) -> set[str]:
+    """Return the files with such a syntax node. Only top-level statements that match `hint` are parsed, for speed."""
+    return {
+        name
+        for folder in folders
+        for name, text in texts(folder).items()
+        if any(is_found(node) for top in statements(text, hint) for node in ast.walk(top))
+    }
+
+
+def statements(text: str, hint: str) -> Iterator[ast.AST]:
+    if re.search(hint, text):
+        for part in re.split(r"\n\n\n(?=def |class |async def |@)", text):
+            if re.search(hint, part):
+                yield ast.parse(part)
+
+
+def is_named(node: ast.AST, ending: str | tuple[str, ...]) -> bool:
+    name = node.attr if isinstance(node, ast.Attribute) else node.id if isinstance(node, ast.Name) else ""
+    return name.endswith(ending)
+
+
+def assigns_to_chain(node: ast.AST) -> bool:
+    if isinstance(node, ast.Attribute):
+        return not isinstance(node.ctx, ast.Load) and is_named(node.value, "chain")
+    is_setattr = isinstance(node, ast.Call) and is_named(node.func, "setattr") and len(node.args) == 3
+    return is_setattr and is_named(node.args[0], "chain")
+
+
+def looks_up_engine_member(node: ast.AST) -> bool:
+    if not isinstance(node, ast.Call) or not any(
+        is_named(part, ("getattr", "hasattr")) for part in (node.func, *node.args)
+    ):
+        return False
+    if ast.unparse(node) in ("getattr(self._engine, name)", "hasattr(engine, '__dict__')"):
+        return False  # a wrapper that forwards every member; Python's own attribute
+    owners = node.args[:1] if is_named(node.func, "attr") else [part for one in node.args for part in ast.walk(one)]
+    return any(is_named(owner, "engine") for owner in owners)
+
+
+def imports_node(node: ast.AST) -> bool:
+    if isinstance(node, ast.Import):
+        return any(alias.name == "raclette.node.node" for alias in node.names)
+    return isinstance(node, ast.ImportFrom) and any(alias.name in ("Node", "node", "*") for alias in node.names)
+
+
+def test_chain_is_not_assigned_to_from_outside() -> None:
+    hint = r"chain(\.\w+(, [\w.]+)*(: [^=\n]+)? \S{0,2}= |,\s+\")"
+    assert files_with(assigns_to_chain, hint, "src", "tests") == {
+        name for names in OTHER_CHAINS.values() for name in names
+    }
+
+
+def test_engine_members_are_looked_up_in_the_contract_only() -> None:
+    assert files_with(looks_up_engine_member, r"attr[(,][^\n]*engine", "src") == set(ENGINE_LOOKUPS)
+
+
+def test_node_is_imported_by_few_of_its_components() -> None:
+    importers = files_with(imports_node, r"import.*\b[Nn]ode\b|node\.node\b", "src/raclette/node")
+    assert 0 < len(importers) <= NODE_IMPORTERS_MAX, importers
+
+
+@pytest.mark.parametrize(
+    ("is_found", "line"),
+    [
+        (assigns_to_chain, "node.chain.reward_of = reward"),
+        (assigns_to_chain, "self.offered, self._chain.due = chosen, head"),
+        (assigns_to_chain, "monkeypatch.setattr(world.chain, 'due', head)"),
+        (looks_up_engine_member, "getattr(self._port.engine, 'gathers', False)"),
+        (looks_up_engine_member, "hasattr(engine, 'carried')"),
+        (imports_node, "if TYPE_CHECKING: from raclette.node.node import Node"),
+    ],
+)
+def test_search_finds_violation(is_found: Callable[[ast.AST], bool], line: str) -> None:
+    assert any(map(is_found, ast.walk(ast.parse(line))))
