@@ -1,12 +1,13 @@
 """In-process trackers and nodes for documentation pages that start them in separate terminals."""
 
 import asyncio
-import time
 from collections.abc import Coroutine
 from contextlib import AsyncExitStack
 from pathlib import Path
 from threading import Thread
 from typing import Any
+
+from waiting import eventually
 
 from raclette.live.config import NodeConfigFile, TrackerConfigFile, load_config
 from raclette.live.process import NodeProcess, open_process, open_tracker
@@ -51,10 +52,10 @@ class Meeting:
         return f"http://{host}:{port}"
 
     def _wait_for_links(self) -> None:
-        others, until = len(self.nodes) - 1, time.monotonic() + START_S
-        while any(len(node.node.view.peers()) < others for node in self.nodes):
-            assert time.monotonic() < until, "the peers do not find each other"
-            time.sleep(0.01)
+        others = len(self.nodes) - 1
+        eventually(
+            lambda: all(len(node.node.view.peers()) >= others for node in self.nodes), "all links", seconds=START_S
+        )
 
     def close(self) -> None:
         """Stop all nodes and trackers in reverse order."""

@@ -1,6 +1,8 @@
 """Tests of the `raclette dev` command: its output, saved state and usage errors."""
 
 import json
+import os
+import signal
 import socket
 import subprocess
 import sys
@@ -9,7 +11,9 @@ from pathlib import Path
 import pytest
 
 from cli.shell import Shell
+from raclette.cli.dev_screen import Screen
 from raclette.dev.accounts import derive_keys
+from raclette.dev.chain import Mined
 
 START = ("dev", "--port", "0", "--seconds", "0")
 
@@ -57,8 +61,25 @@ def test_a_taken_port_is_named(shell: Shell) -> None:
     assert "--port names another" in said
 
 
+def run_for_blocks(shell: Shell, count: int, *words: str) -> tuple[list[str], int]:
+    """Run `raclette dev` until block `count` and stop it with SIGTERM; return its lines and its last block's number."""
+    show, numbers = Screen.block, []
+
+    def show_and_stop(screen: Screen, mined: Mined) -> None:
+        show(screen, mined)
+        numbers.append(mined.executed.header.number)
+        if len(numbers) == count:
+            os.kill(os.getpid(), signal.SIGTERM)
+
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(Screen, "block", show_and_stop)
+        lines = shell("dev", "--port", "0", "--seconds", "60", *words).out.splitlines()
+    assert len(numbers) >= count
+    return lines, numbers[-1]
+
+
 def test_dev_mines_on_an_interval_or_on_request(shell: Shell) -> None:
-    lines = shell("dev", "--port", "0", "--seconds", "0.5", "--json", "--block-time", "0.02").out.splitlines()
+    lines, _ = run_for_blocks(shell, 1, "--json", "--block-time", "0.02")
     assert [json.loads(line)["event"] for line in lines[:2]] == ["ready", "block"]
     assert "blocks when asked for" in shell(*START, "--no-mining").out
     assert "exclude each other" in shell.refusal(2, *START, "--no-mining", "--block-time", "1")
@@ -66,10 +87,9 @@ def test_dev_mines_on_an_interval_or_on_request(shell: Shell) -> None:
 
 def test_dev_prints_every_block_up_to_the_last(shell: Shell) -> None:
     """Blocks are printed in batches, a few times a second."""
-    lines = shell("dev", "--port", "0", "--seconds", "0.2", "--block-time", "0.03").out.splitlines()
+    lines, last = run_for_blocks(shell, 5, "--block-time", "0.03")
     numbers = [int(line.split()[1]) for line in lines if line.startswith("block ")]
-    assert len(numbers) > 1
-    assert numbers == list(range(1, len(numbers) + 1))
+    assert numbers == list(range(1, last + 1))
     assert lines[-1] == "stopped"
 
 

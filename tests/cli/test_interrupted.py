@@ -73,7 +73,7 @@ def test_interrupted_testbed_reports_its_progress(shell: Shell, monkeypatch: pyt
     async def until_told(*words: Any) -> None:
         words[-1]("   1.2 s  4 transactions are not executed")
         os.kill(os.getpid(), signal.SIGTERM)
-        await asyncio.sleep(3_600)
+        await asyncio.Event().wait()
 
     monkeypatch.setattr("raclette.cli.testbed.command._Placement.run", until_told)
     outcome = shell("testbed", "quiet-pbft")

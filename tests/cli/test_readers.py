@@ -1,9 +1,9 @@
 """Tests of the RPC clients that load the nodes during `raclette bench live`."""
 
-import time
 from contextlib import contextmanager
 
 from rpc_world import serve
+from waiting import eventually
 
 from cli.shell import Shell
 from raclette.cli.benchmarks.readers import CALLS, Readers
@@ -12,11 +12,8 @@ from raclette.cli.benchmarks.readers import CALLS, Readers
 def test_readers_ask_again_and_again_until_they_are_stopped() -> None:
     with contextmanager(serve)() as world:
         with Readers([world.url], 2) as readers:
-            deadline = time.monotonic() + 20
-            while readers.answered < 10 * len(CALLS) and time.monotonic() < deadline:
-                time.sleep(0.01)
+            eventually(lambda: readers.answered >= 10 * len(CALLS), "batches of both went on")
         answered = readers.answered
-        assert answered >= 10 * len(CALLS), "batches of both went on"
         assert readers.answered == answered
 
 

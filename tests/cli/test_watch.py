@@ -4,6 +4,7 @@ import asyncio
 
 import pytest
 from textual.widgets import DataTable, Static
+from waiting import until
 
 from raclette.cli.watch import WatchApp, drawing
 from raclette.primitives.errors import Misuse
@@ -84,11 +85,7 @@ def test_watch_advances_time_until_it_is_stopped() -> None:
     async def look_on() -> None:
         app = WatchApp(Simulation(CONFIG, record=True), "silence")
         async with app.run_test(size=(100, 30)) as pilot:
-            for _ in range(200):
-                await pilot.pause(0.02)
-                if app.simulation.world.kernel.now:
-                    break
-            assert app.simulation.world.kernel.now > 0
+            await until(lambda: app.simulation.world.kernel.now > 0, "simulated time advances")
             await pilot.press("minus")
             assert app.speed == 2
             await pilot.press("ctrl+c")

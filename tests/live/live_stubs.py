@@ -1,8 +1,9 @@
 """Test fixtures for the live host: a stub node, a stub gate, and hosts of them linked on loopback."""
 
-import asyncio
 from collections.abc import Callable
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
+
+from waiting import PATIENCE_S, until
 
 from raclette.chain.ledger import Transaction
 from raclette.live.host import HostSettings, LiveHost
@@ -13,19 +14,11 @@ from raclette.node.host import HostEffect, Lane, NodeEvent, Parcel, Transmit
 from raclette.primitives.errors import PeerFault, Refused
 from raclette.primitives.hashing import sha256
 from raclette.primitives.signing import Verifier
+from raclette.primitives.units import SECOND
 from raclette.store.contract import Batch, Table
 from raclette.store.memory import MemoryStore
 
 CHAIN = ChainIdentity(21057, b"g" * 32)
-PATIENCE_SECONDS = 20.0
-
-
-async def until(condition: Callable[[], bool], what: str) -> None:
-    """Poll until `condition()` holds; AssertionError after PATIENCE_SECONDS."""
-    deadline = asyncio.get_running_loop().time() + PATIENCE_SECONDS
-    while not condition():
-        assert asyncio.get_running_loop().time() < deadline, f"waited in vain: {what}"
-        await asyncio.sleep(0.002)
 
 
 class StubGate:
@@ -78,6 +71,7 @@ def decode(raw: bytes) -> Transaction:
 
 def transport_for(number: int, *, chain: ChainIdentity = CHAIN, limits: TransportLimits | None = None) -> TlsTransport:
     """A transport on a free loopback port; the same number gives the same key."""
+    limits = replace(limits or TransportLimits(), farewell_timeout=int(PATIENCE_S * SECOND))
     return TlsTransport(bytes([number]) * 32, chain, listen=("127.0.0.1", 0), name=f"node {number}", limits=limits)
 
 

@@ -2,7 +2,6 @@
 
 import asyncio
 import socket
-import time
 from collections import Counter
 from dataclasses import replace
 from typing import Any
@@ -10,6 +9,7 @@ from typing import Any
 import pytest
 import uvloop
 from live_stubs import CHAIN, address_of, transport_for, until
+from waiting import elapse, run_steadily, stand_still
 
 from raclette.exams.transport import Listener
 from raclette.live.deadlines import patient_timeout
@@ -90,6 +90,7 @@ def test_dialler_begins_few_handshakes_at_once(monkeypatch: pytest.MonkeyPatch) 
         return True
 
     monkeypatch.setattr(Dialer, "_connect", connect)
+    monkeypatch.setattr("raclette.live.transport.dialer.TURN_SECONDS", 3_600)
     peers = [PeerAddress(bytes([number]) * 32, *NOWHERE) for number in range(2 * DIALS_AT_ONCE + 1)]
     linked: set[bytes] = set()
 
@@ -106,18 +107,17 @@ def test_dialler_begins_few_handshakes_at_once(monkeypatch: pytest.MonkeyPatch) 
         assert set(dialled) == {peer.node_id for peer in (*peers[:DIALS_AT_ONCE], peers[-1])}
         dialler.close()
 
-    with pytest.MonkeyPatch.context():
-        asyncio.run(story())
+    asyncio.run(story())
 
 
 def test_deadline_does_not_count_a_standstill_of_the_own_loop() -> None:
     async def story() -> None:
         async with patient_timeout(0.3):
-            await asyncio.sleep(0.01)
-            time.sleep(0.4)  # as if the machine had no processor time for this process
-            await asyncio.sleep(0.01)
+            await elapse(0.05)
+            stand_still(0.4)  # as if the machine had no processor time for this process
+            await elapse(0.05)
         with pytest.raises(TimeoutError):
             async with patient_timeout(0.05):
-                await asyncio.sleep(30)
+                await elapse(0.1, step=0.001)
 
-    asyncio.run(story())
+    run_steadily(story())

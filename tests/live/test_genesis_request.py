@@ -57,7 +57,7 @@ def test_node_sends_genesis_file_validators_configured_peers_and_tracker(tmp_pat
         assert steps[-1] == len(file.getvalue())
         assert len(steps) == 4
         await until(lambda: node.counters.refusals["genesis-sent"] == 2, "both connections ended")
-        assert node.handshakes == 0
+        await until(lambda: node.handshakes == 0, "and count as handshakes no more")
         for transport in (node, validator, follower):
             await transport.stop()
 

@@ -1,12 +1,11 @@
 """End-to-end test of the hybrid protocol: mined committees rotate while transactions keep being committed."""
 
 import asyncio
-import time
-from collections.abc import Awaitable, Callable
 from pathlib import Path
 from typing import Any
 
 import pytest
+from waiting import until
 
 from raclette.cli.load import ClosedLoop
 from raclette.deploy.local_network import LocalNetwork, LocalNode, NetworkPlan
@@ -22,19 +21,11 @@ PARAMETERS = {
     "stable_depth": 2,
     "patience": 8,
 }
-PATIENCE_S = 30.0
 
 
 async def state(node: LocalNode) -> dict[str, Any]:
     found: dict[str, Any] = await node.client.call("raclette_consensusState")
     return found
-
-
-async def until(network: LocalNetwork, holds: Callable[[], Awaitable[bool]]) -> None:
-    deadline = time.monotonic() + PATIENCE_S
-    while not await holds():
-        assert time.monotonic() < deadline
-        await asyncio.sleep(0.1)
 
 
 @pytest.mark.long
@@ -54,7 +45,7 @@ async def story(network: LocalNetwork) -> None:
         async def second_day() -> bool:
             return bool((await state(first))["day"] >= 2)
 
-        await until(network, second_day)
+        await until(second_day, "the second day", every=0.1)
         await victim.kill()
         await asyncio.gather(latecomer.start(), victim.start(), load)
         assert not loop.refused
@@ -69,7 +60,7 @@ async def story(network: LocalNetwork) -> None:
             later = all(found["day"] > days for found in states)
             return later and len({block["hash"] for block in found}) == 1
 
-        await until(network, all_agree)
+        await until(all_agree, "one final block on a later day", every=0.1)
         assert int(last["number"], 16) > 10
         for node in network.members:
             assert (await state(node))["conflicts"] == 0

@@ -8,6 +8,7 @@ from typing import Any
 
 import pytest
 from typer.testing import CliRunner
+from waiting import until
 
 from raclette.chain.genesis import sample_key
 from raclette.chain.presets import SAMPLE_BALANCE
@@ -153,6 +154,10 @@ def test_a_node_killed_over_and_over_keeps_every_promise(tmp_path: Path) -> None
                 senders = [asyncio.create_task(load.send(index)) for index in range(SENDERS)]
                 killing = asyncio.create_task(kill_again_and_again(victim, load, random))
                 await asyncio.wait({killing, *senders}, return_when=asyncio.FIRST_COMPLETED)
+                await until(
+                    lambda: len(load.acknowledged) > 10 * KILLS or any(sender.done() for sender in senders),
+                    "enough transfers for the checks",
+                )
                 load.stopping = True
                 await asyncio.gather(killing, *senders)
                 height = await settled(network, load)

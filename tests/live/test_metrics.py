@@ -5,9 +5,9 @@ import io
 import re
 import subprocess
 import sys
-import time
 from dataclasses import replace
 from pathlib import Path
+from types import SimpleNamespace
 from typing import Any
 
 import httpx
@@ -98,11 +98,13 @@ def test_each_number_of_the_pool_has_one_unit_and_the_old_name_is_kept() -> None
     assert 'raclette_mempool{what="limit"} 10000.0\n' in page
 
 
-def test_scraping_without_a_pause_takes_little_of_the_loops_time() -> None:
-    rendered = []
+def test_scraping_without_a_pause_takes_little_of_the_loops_time(monkeypatch: pytest.MonkeyPatch) -> None:
+    now, rendered = [0.0], []
+    monkeypatch.setattr("raclette.live.metrics.time", SimpleNamespace(monotonic=lambda: now[0]))
 
     def render() -> bytes:
-        rendered.append(time.sleep(0.02))
+        rendered.append(now[0])
+        now[0] += 0.02
         return b"page"
 
     async def story() -> None:
@@ -112,12 +114,12 @@ def test_scraping_without_a_pause_takes_little_of_the_loops_time() -> None:
             reader, writer = await asyncio.open_connection("127.0.0.1", server.port)
             writer.write(b"GET /metrics HTTP/1.1\r\n\r\n")
             assert (await reader.read()).endswith(b"page")
+            now[0] += 0.05
             writer.close()
         await server.stop()
 
-    began = time.monotonic()
     asyncio.run(story())
-    assert len(rendered) * 0.02 <= 0.02 + 0.1 * (time.monotonic() - began)
+    assert 0.02 < len(rendered) * 0.02 <= 0.02 + 0.1 * now[0]
 
 
 def test_conditions_appear_as_metrics_and_in_the_readiness_endpoint() -> None:

@@ -1,16 +1,16 @@
 """Tests of the miner: compiled kernels match hashlib, searches stop on request, and a damaged cache never runs."""
 
 import functools
-import threading
-import time
 from collections.abc import Iterator
 from contextlib import contextmanager
 from hashlib import sha256
 from pathlib import Path
 from queue import Empty, Queue
+from types import SimpleNamespace
 
 import llvmlite.binding as llvm
 import pytest
+from waiting import eventually
 
 from raclette.chain.header import Header
 from raclette.cli.benchmarks.miner import measure
@@ -200,28 +200,29 @@ def test_a_new_header_replaces_the_search_and_the_old_one_is_never_found() -> No
         assert found.get(timeout=20).number == 2
 
 
-def test_stopping_takes_milliseconds() -> None:
-    """Threads check for a stop between chunks, so close (which joins them) returns soon during a long search."""
+def test_stopping_takes_milliseconds(monkeypatch: pytest.MonkeyPatch) -> None:
+    """A chunk takes about 4 ms of the miner's clock, and none begins after `close`, which joins the threads."""
     found: Queue[Header] = Queue()
-    chunks = threading.Semaphore(0)
+    chunks: list[float] = []
+    clock = SimpleNamespace(monotonic=lambda: sum(chunks), perf_counter=lambda: sum(chunks))
+    monkeypatch.setattr("raclette.live.miner.driver.time", clock)
 
-    class Watched:
-        name, lanes = "watched", 1
-        inner = make_kernel()
+    class Paced:
+        name, lanes = "ten million hashes a second", 1
 
         def search(self, prehash: bytes, target: int, start_nonce: int, count: int) -> int | None:
-            chunks.release()
-            return self.inner.search(prehash, target, start_nonce, count)
+            chunks.append(count / 10_000_000)
+            if len(chunks) == 30:
+                eventually(lambda: not miner.searching, "close is called during this chunk")
+            return None
 
-    miner = Miner(found.put, kernel=Watched())
+    miner = Miner(found.put, kernel=Paced())
     miner.start(header(), HARD)
-    for _ in range(30):
-        assert chunks.acquire(timeout=20)
-    assert miner.hashes_per_s > 0
-    began = time.perf_counter()
+    eventually(lambda: len(chunks) == 30, "30 chunks")
+    assert miner.hashes_per_s == pytest.approx(10_000_000, rel=0.1)
     miner.close()
-    # A chunk is 4 ms; the rest is for a machine with other things to do.
-    assert time.perf_counter() - began < 1.0
+    assert len(chunks) == 30
+    assert max(chunks) == pytest.approx(0.004, rel=0.01)
     assert not miner.searching
     assert found.empty()
 

@@ -102,7 +102,7 @@ def test_four_replicas_agree_through_a_restart_and_a_late_joiner(tmp_path: Path)
             await until(lambda: all(one.host.host_info()["indexed_to"] == top for one in everybody), "all is indexed")
             assert len({one.node.view.head.state_root for one in everybody}) == 1
             assert all(one.host.failure is None for one in everybody)
-            assert host.machine.book.listed_count == 5
+            await until(lambda: host.machine.book.listed_count == 5, "the tracker lists all")
 
     uvloop.run(story())
 

@@ -8,6 +8,7 @@ from types import SimpleNamespace
 import pytest
 import uvloop
 from live_stubs import CHAIN, StubNode, address_of, decode, transport_for, until
+from waiting import run_steadily
 
 from raclette.exams.transport import Listener
 from raclette.live.host import HostSettings, LiveHost
@@ -137,8 +138,8 @@ def test_a_peer_whose_clock_was_ahead_moves_and_is_found_at_once(monkeypatch: py
         await moved.start()
         await until(lambda: moved.client.joined, "and again, with the right clock")
         await until(lambda: len(alice.linked) == 1, "alice is linked with him")
-        (record,) = alice.client.directory()
-        assert record.port == moved.transport.port
+        ports = [moved.transport.port]
+        await until(lambda: [record.port for record in alice.client.directory()] == ports, "and has his new record")
         await moved.stop()
         await alice.stop()
         await host.stop()
@@ -177,7 +178,7 @@ def test_a_peer_that_dies_is_struck_off_after_three_pings() -> None:
         await alice.stop()
         await host.stop()
 
-    uvloop.run(story())
+    run_steadily(story())
 
 
 def test_tracker_restarted_from_disk_keeps_its_members(tmp_path: Path) -> None:

@@ -12,6 +12,8 @@ from dataclasses import dataclass
 from threading import Thread
 from typing import Any, TypeVar
 
+from waiting import SteadyLoop
+
 from raclette.chain.block import Block
 from raclette.chain.chain import Chain, ChainCallbacks, no_reward
 from raclette.chain.genesis import Genesis, make_genesis_block
@@ -321,9 +323,11 @@ class World:
         return asyncio.run_coroutine_threadsafe(self.backend.submit(raw), self.loop).result(20)
 
 
-def serve(config: RpcConfig | None = None, backend: FakeBackend | None = None) -> Iterator[World]:
-    """Yield a running server and stop it afterwards; for use in fixtures."""
-    loop = asyncio.new_event_loop()
+def serve(
+    config: RpcConfig | None = None, backend: FakeBackend | None = None, *, steady: bool = False
+) -> Iterator[World]:
+    """Yield a running server and stop it afterwards; for use in fixtures. `steady` runs it on a `SteadyLoop`."""
+    loop = SteadyLoop() if steady else asyncio.new_event_loop()
     thread = Thread(target=loop.run_forever, daemon=True)
     thread.start()
     backend = backend or FakeBackend()

@@ -9,6 +9,7 @@ from pathlib import Path
 import httpx
 import pytest
 from rpc_world import World, serve
+from waiting import eventually
 
 from raclette.rpc.config import RpcConfig, RpcLimits
 from raclette.store.shared_folder import SharedFolder
@@ -80,7 +81,8 @@ def test_node_sends_limited_number_of_files_at_once(client: httpx.Client, folder
             slow.sendall(f"GET /files/{large.sha256} HTTP/1.1\r\nhost: localhost\r\n\r\n".encode())
             assert slow.recv(100).startswith(b"HTTP/1.1 200")
             assert client.get(f"{world.url}/files/{small.sha256}").status_code == 503
-        assert any(client.get(f"{world.url}/files/{small.sha256}").status_code == 200 for _ in range(100))
+        url = f"{world.url}/files/{small.sha256}"
+        eventually(lambda url=url: client.get(url).status_code == 200, "the slot is free again")
 
 
 def test_downloads_of_one_client_wait_for_each_other(client: httpx.Client, folder: SharedFolder) -> None:
@@ -90,7 +92,7 @@ def test_downloads_of_one_client_wait_for_each_other(client: httpx.Client, folde
         with ThreadPoolExecutor(6) as class_room:
             found = list(class_room.map(client.get, [f"{world.url}/files/{stored.sha256}"] * 6))
         assert [answer.content == CONTENT for answer in found] == [True] * 6
-        assert not world.server._app.clients.downloads.held
+        eventually(lambda world=world: not world.server._app.clients.downloads.held, "all slots are free")
 
 
 def test_node_without_folder_serves_no_files(client: httpx.Client, folder: SharedFolder) -> None:

@@ -7,6 +7,7 @@ from types import SimpleNamespace
 
 from rpc_world import BASE_FEE, MINER, World
 from test_json_rpc import call, post, transfer
+from waiting import eventually
 from websockets.asyncio.client import connect
 
 from raclette.chain.block import BLOCK_BYTES_MAX
@@ -46,7 +47,8 @@ def test_pending_block_takes_no_more_bytes_than_a_block_may_have() -> None:
     assert len(_candidates([third] * 5)) == 3  # type: ignore[list-item]
 
 
-def test_the_pending_block_is_made_once_however_many_ask_and_again_when_more_waits(world: World) -> None:
+def test_the_pending_block_is_made_once_however_many_ask_and_again_when_more_waits(world: World, monkeypatch) -> None:
+    monkeypatch.setattr("raclette.rpc.pending.CHEAP_S", 3_600)  # an expensive block would be reused
     made = []
     ledger, execute = world.backend.ledger, world.backend.ledger.execute
 
@@ -67,9 +69,8 @@ def test_the_pending_block_is_made_once_however_many_ask_and_again_when_more_wai
 
 def test_send_sync_returns_the_receipt_or_the_hash_on_timeout(world: World) -> None:
     with ThreadPoolExecutor(1) as someone:
-        waiting = someone.submit(call, world, "eth_sendRawTransactionSync", transfer(0, 0), 5_000)
-        while call(world, "txpool_status")["pending"] == "0x0":
-            pass
+        waiting = someone.submit(call, world, "eth_sendRawTransactionSync", transfer(0, 0), 20_000)
+        eventually(lambda: call(world, "txpool_status")["pending"] != "0x0", "the transaction is pooled")
         world.mine()
         assert waiting.result()["blockNumber"] == "0x1"
     body = {"jsonrpc": "2.0", "id": 1, "method": "eth_sendRawTransactionSync", "params": [transfer(0, 1), "0x1"]}

@@ -2,8 +2,8 @@
 
 import asyncio
 import json
+import select
 import socket
-import time
 from collections import Counter
 from collections.abc import Iterator
 from typing import Any
@@ -11,6 +11,7 @@ from typing import Any
 import httpx
 import pytest
 from rpc_world import CHAIN_ID, FakeBackend, World, serve
+from waiting import PATIENCE_S, elapse, run_steadily, stand_still, until
 
 from raclette.chain.header import Header
 from raclette.primitives.errors import ConfigError
@@ -29,6 +30,7 @@ from raclette.rpc.table import Context, MethodTable
 
 JSON = {"content-type": "application/json"}
 CHAIN_ID_CALL = {"jsonrpc": "2.0", "id": 1, "method": "eth_chainId"}
+# The timeouts pass only when a test advances the server's clock.
 TIGHT = RpcLimits(
     body_bytes_max=2_000,
     nodes_max=40,
@@ -36,8 +38,8 @@ TIGHT = RpcLimits(
     response_bytes_max=3_000,
     in_flight_max=1,
     waiting_max=1,
-    request_s=0.5,
-    delivery_s=0.5,
+    request_s=20,
+    delivery_s=60,
     header_bytes_max=4_000,
     connections_max=4,
     memo_blocks_max=2,
@@ -46,12 +48,22 @@ TIGHT = RpcLimits(
 
 @pytest.fixture
 def tight() -> Iterator[World]:
-    yield from serve(RpcConfig(port=0, limits=TIGHT, origins=("https://good.example",), vhosts=("node.example",)))
+    config = RpcConfig(port=0, limits=TIGHT, origins=("https://good.example",), vhosts=("node.example",))
+    yield from serve(config, steady=True)
 
 
 def is_alive(world: World) -> bool:
     answer: dict[str, Any] = httpx.post(world.url, json=CHAIN_ID_CALL).json()
     return bool(answer["result"] == hex(CHAIN_ID))
+
+
+def outlast_delivery(world: World, *clients: socket.socket) -> None:
+    """Advance the server's clock past `delivery_s`, and assert that it leaves the clients alone for half that time."""
+    assert is_alive(world)  # so it has accepted the earlier connections
+    for _ in range(2):
+        assert select.select(clients, [], [], 0)[0] == []
+        half = elapse(TIGHT.delivery_s / 2 + 1, step=0.25)
+        asyncio.run_coroutine_threadsafe(half, world.loop).result(PATIENCE_S)
 
 
 def error_of(world: World, body: Any) -> Any:
@@ -81,6 +93,7 @@ def test_an_answer_is_cut_where_it_grows_too_large(tight: World) -> None:
 
 
 async def forever(raw: bytes) -> bytes:
+    stand_still(TIGHT.request_s)
     await asyncio.Event().wait()
     return raw
 
@@ -104,11 +117,11 @@ def test_more_requests_than_can_wait_are_turned_away(tight: World) -> None:
         release = asyncio.Event()
 
         async def slow(raw: bytes) -> bytes:
-            await asyncio.wait_for(release.wait(), 5)
+            await release.wait()
             return raw * 32
 
         tight.backend.submit = slow  # type: ignore[method-assign]
-        async with httpx.AsyncClient() as client:
+        async with httpx.AsyncClient(timeout=PATIENCE_S) as client:
             tasks = [asyncio.create_task(client.post(tight.url, json=call)) for _ in range(4)]
             done, _ = await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)
             while len(done) < 2:
@@ -228,16 +241,17 @@ def test_guards_do_not_stumble_over_malformed_names() -> None:
 def test_endless_or_slow_headers_are_cut(tight: World) -> None:
     with socket.create_connection((tight.host, tight.port), 10) as endless:
         endless.sendall(b"POST / HTTP/1.1\r\nHost: localhost\r\n")
-        with pytest.raises(OSError):  # noqa: PT012
+        with pytest.raises(ConnectionError):  # noqa: PT012
             for i in range(10_000):
                 endless.sendall(b"X-%d: " % i + b"y" * 1_000 + b"\r\n")
-            assert endless.recv(1) == b"never"
-            raise OSError
-    with socket.create_connection((tight.host, tight.port), 10) as slow:
+            raise AssertionError("10 MB of headers were taken")
+    with (
+        socket.create_connection((tight.host, tight.port), 10) as slow,
+        socket.create_connection((tight.host, tight.port), 10) as silent,
+    ):
         slow.sendall(b"POST / HTTP/1.1\r\nHost: ")
-        assert slow.recv(100) == b""
-    with socket.create_connection((tight.host, tight.port), 10) as silent:
-        assert silent.recv(100) == b""
+        outlast_delivery(tight, slow, silent)
+        assert slow.recv(100) == silent.recv(100) == b""
     assert is_alive(tight)
 
 
@@ -253,7 +267,7 @@ def test_endless_trailers_are_cut(tight: World, target: str) -> None:
     head = f"{target} HTTP/1.1\r\nHost: localhost\r\nContent-Type: application/json\r\nTransfer-Encoding: chunked\r\n"
     with socket.create_connection((tight.host, tight.port), 10) as endless:
         endless.sendall(head.encode() + b"\r\n1\r\n \r\n0\r\n")
-        with pytest.raises(OSError):  # noqa: PT012
+        with pytest.raises(ConnectionError):  # noqa: PT012
             for _ in range(10_000):
                 endless.sendall(b"X: y\r\n" * 1_000)
             raise AssertionError("60 MB of trailers were taken")
@@ -281,9 +295,7 @@ def test_log_says_nothing_of_what_clients_do_wrong(tight: World, caplog: pytest.
     assert not caplog.records
 
 
-def test_body_that_came_while_the_process_stood_still_is_read(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("raclette.rpc.bounded_protocols.PAUSE_S", 0.1)
-
+def test_body_that_came_while_the_process_stood_still_is_read() -> None:
     async def run() -> bytearray:
         arrived, clients = asyncio.Event(), Clients(RpcConfig())
 
@@ -292,20 +304,21 @@ def test_body_that_came_while_the_process_stood_still_is_read(monkeypatch: pytes
             return {"type": "http.request", "body": b"[]"}
 
         def pause() -> None:
-            time.sleep(0.25)
+            stand_still(3)
             asyncio.get_running_loop().call_later(0.01, arrived.set)
 
         asyncio.get_running_loop().call_soon(pause)
         with clients.arriving.hold("a", print) as waiting:
             return await Upload(receive, RpcLimits(delivery_s=0.1), LoopTimeBudget(), waiting).read()
 
-    assert asyncio.run(run()) == b"[]"
+    assert run_steadily(run()) == b"[]"
 
 
 def test_a_body_that_does_not_arrive_is_given_up(tight: World) -> None:
     head = b"POST / HTTP/1.1\r\nHost: localhost\r\nContent-Type: application/json\r\nContent-Length: 100\r\n\r\n{"
     with socket.create_connection((tight.host, tight.port), 10) as slow:
         slow.sendall(head)
+        outlast_delivery(tight, slow)
         assert slow.recv(100).startswith(b"HTTP/1.1 408")
 
 
@@ -449,9 +462,7 @@ def test_failing_notification_does_not_affect_later_ones(monkeypatch: pytest.Mon
         feed.add(NEW_HEADS, "one", told.append)
         backend.mine()
         backend.mine()
-        async with asyncio.timeout(10):
-            while not told:
-                await asyncio.sleep(0)
+        await until(lambda: told, "a notification")
         await feed.close()
         return told
 

@@ -9,6 +9,7 @@ from typing import Any
 
 import pytest
 from rpc_world import BALANCE, BASE_FEE, CHAIN_ID, FakeBackend
+from waiting import PATIENCE_S
 
 from raclette.chain.dict_state import DictState
 from raclette.chain.genesis import Genesis
@@ -71,7 +72,7 @@ class Node:
             alloc[self.at[name]] = {"code": "0x" + assemble(text).hex()}
         self.backend = FakeBackend(Genesis("pbft", "evm", CHAIN_ID, alloc=alloc, base_fee=BASE_FEE))
         view: Any = SimpleNamespace(view=self.backend)
-        self._limits = limits or RpcLimits()
+        self._limits = limits or RpcLimits(trace_s=PATIENCE_S)
         self._context = Context(view, self._limits, Lookup(), Filters(Feed(view, LoopTimeBudget())))
         self._nonce = 0
 
@@ -188,9 +189,9 @@ def test_trace_call_applies_overrides_and_transaction_index() -> None:
 def test_a_trace_is_bounded_and_says_by_what() -> None:
     endless = {"loop": "JUMPDEST 0 JUMP"}
     for limits, words in (
-        (RpcLimits(trace_steps_max=1_000), "trace too long: it has more than 1000 steps"),
+        (RpcLimits(trace_s=PATIENCE_S, trace_steps_max=1_000), "trace too long: it has more than 1000 steps"),
         (RpcLimits(trace_s=0.0), "execution timeout: a trace may take 0 s"),
-        (RpcLimits(response_bytes_max=10_000), "trace too large: over 10000 bytes"),
+        (RpcLimits(trace_s=PATIENCE_S, response_bytes_max=10_000), "trace too large: over 10000 bytes"),
     ):
         node = Node(limits, **endless)
         (sent,) = node.send("loop")

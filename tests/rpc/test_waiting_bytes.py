@@ -4,6 +4,7 @@ import asyncio
 import json
 
 from rpc_world import FakeBackend
+from waiting import run_steadily
 
 from raclette.rpc.clients import MemoryBudget
 from raclette.rpc.config import RpcLimits
@@ -41,7 +42,7 @@ def test_dispatcher_refuses_answers_past_the_bytes_of_a_client():
                 assert late[0]["error"]["message"] == "request timed out"
         assert memory.used == 0
 
-    asyncio.run(run())
+    run_steadily(run())
 
 
 def test_websocket_that_does_not_read_is_cut_by_bytes():

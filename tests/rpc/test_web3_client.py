@@ -8,6 +8,7 @@ from eth_account.signers.local import LocalAccount
 from hexbytes import HexBytes
 from rpc_world import BALANCE, BASE_FEE, CHAIN_ID, EXTRA_DATA, MINER, FakeBackend, World, serve
 from trie import HexaryTrie
+from waiting import PATIENCE_S
 from web3 import HTTPProvider, Web3
 from web3.exceptions import BlockNotFound, TransactionNotFound, Web3RPCError
 from web3.middleware import ExtraDataToPOAMiddleware
@@ -93,7 +94,7 @@ def test_a_transfer_is_sent_mined_and_found_by_every_method(world: World, web3: 
     with pytest.raises(TransactionNotFound):
         web3.eth.get_transaction_receipt(sent)
     block = world.mine(final=True)
-    receipt = web3.eth.wait_for_transaction_receipt(sent, timeout=5)
+    receipt = web3.eth.wait_for_transaction_receipt(sent, timeout=PATIENCE_S)
     assert (receipt["status"], receipt["type"], receipt["transactionIndex"]) == (1, 2, 0)
     assert (receipt["gasUsed"], receipt["cumulativeGasUsed"]) == (GAS, GAS)
     assert receipt["effectiveGasPrice"] == BASE_FEE + 2

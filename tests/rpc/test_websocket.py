@@ -10,6 +10,7 @@ from typing import Any
 import httpx
 import pytest
 from rpc_world import CHAIN_ID, World, serve
+from waiting import until
 from web3 import AsyncWeb3, WebSocketProvider
 from websockets.asyncio.client import ClientConnection, connect
 from websockets.exceptions import ConnectionClosed, InvalidStatus
@@ -18,7 +19,7 @@ from raclette.chain.presets import sample_key
 from raclette.chain.transaction import sign_transfer
 from raclette.rpc.config import RpcConfig, RpcLimits
 
-LIMITS = RpcLimits(body_bytes_max=50_000, subscriptions_max=2, websockets_max=2, notifications_max=20, delivery_s=1.0)
+LIMITS = RpcLimits(body_bytes_max=50_000, subscriptions_max=2, websockets_max=2, notifications_max=20)
 
 
 @pytest.fixture
@@ -99,10 +100,9 @@ def test_subscriptions_end_with_their_connection(world: World) -> None:
         async with connect(world.ws_url) as client:
             await ask(client, "eth_subscribe", "newHeads")
             assert len(world.backend.streams) == 1
-        while world.backend.streams:
-            await asyncio.sleep(0)
+        await until(lambda: not world.backend.streams, "the subscription ends")
 
-    asyncio.run(asyncio.wait_for(run(), 10))
+    asyncio.run(run())
 
 
 def test_subscribing_wrongly_is_an_error(tight: World) -> None:

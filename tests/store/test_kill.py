@@ -69,7 +69,10 @@ def test_after_every_kill_all_that_was_acknowledged_is_there_and_nothing_is_half
     random = Random(seed=2024)
     safe = {"vote": -1, "block": -1}
     cut_short = 0
-    for _ in range(KILLS):
+    for kills in range(10 * KILLS):
+        # On a busy machine the writer gets less done before each kill.
+        if kills >= KILLS and safe["block"] > KILLS and cut_short:
+            break
         safe |= run_and_kill(tmp_path / "db", random)
         store = open_store(tmp_path / "db", writer.CHAIN_ID, writer.GENESIS)
         stored = store.get(Table.CONSENSUS, b"view")
