@@ -3,6 +3,7 @@
 import asyncio
 import contextlib
 import ssl
+import time
 from collections import Counter
 from collections.abc import Awaitable, Callable
 from dataclasses import replace
@@ -18,6 +19,7 @@ from cryptography.x509.oid import NameOID
 from hypothesis import given, settings
 from hypothesis import strategies as st
 from live_stubs import CHAIN, address_of, transport_for, until
+from waiting import run_steadily
 
 from raclette.exams.transport import Listener
 from raclette.live.transport import link, tls
@@ -360,16 +362,18 @@ def test_slow_strangers_are_few_and_time_out() -> None:
         assert await reader.read() == b""
         writer.close()
         assert bob.counters.refusals["too-many-handshakes"] == 1
-        await until(lambda: bob.handshakes == 0, "their time is up")
+        await until(lambda: bob.counters.refusals["handshake-timeout"] == 3, "their time is up")
+        assert bob.handshakes == 0
         muted = await RawPeer.dial(bob.port)
-        await until(lambda: bob.handshakes == 0, "and the time of one that stops after TLS")
+        await until(lambda: bob.counters.refusals["handshake-timeout"] == 4, "and that of one that stops after TLS")
+        assert bob.handshakes == 0
         assert await muted.reader.read() == b""
         for _, stalled in slow:
             stalled.close()
         muted.writer.close()
         await bob.stop()
 
-    run(story)
+    run_steadily(story())
 
 
 def test_transport_holds_a_bounded_number_of_inbound_links() -> None:
@@ -470,18 +474,19 @@ def test_pings_measure_the_round_trip_and_keep_a_quiet_link_alive() -> None:
         bob, at_bob = transport_for(2, limits=limits), Listener()
         await alice.start(at_alice)
         await bob.start(at_bob)
+        begun = time.perf_counter_ns()
         alice.want(address_of(bob))
         await at_alice.until(lambda: bool(at_alice.up), "linked")
         loop = asyncio.get_running_loop()
-        begun = loop.time()
-        await until(lambda: loop.time() - begun > 0.6, "more than two silences pass")
+        linked_at = loop.time()
+        await until(lambda: loop.time() - linked_at > 0.6, "more than two silences pass")
         assert not at_alice.downs
         assert not at_bob.downs
-        assert 0 < alice.links()[0].round_trip < SECOND
+        assert 0 < alice.links()[0].round_trip < time.perf_counter_ns() - begun
         await alice.stop()
         await bob.stop()
 
-    run(story)
+    run_steadily(story())
 
 
 def test_a_pong_tells_how_far_the_clocks_are_apart(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -574,10 +579,13 @@ def test_paused_peer_is_also_paused_on_its_replaced_connection() -> None:
             await peer.reader.read(1)
         bob.pause(hello_of(MALLORY).node_id)
         first.say(b"more", tag=0x10)
-        await asyncio.sleep(0.05)
-        assert listener.frames == []
+        other = await RawPeer.dial(bob.port, b"o" * 32)
+        other.say(encode_hello(hello_of(b"o" * 32), CHAIN))
+        other.say(b"sent later", tag=0x10)
+        await until(lambda: listener.frames, "the frame of another peer")
+        assert [frame for *_, frame in listener.frames] == [b"sent later"]
         bob.resume(hello_of(MALLORY).node_id)
-        await until(lambda: len(listener.frames) == 1, "it goes on")
+        await until(lambda: len(listener.frames) == 2, "it goes on")
         await bob.stop()
 
     run(story)
@@ -636,6 +644,38 @@ def test_many_simultaneous_dials_end_in_one_link_each_time() -> None:
             assert not at_bob.downs
             await alice.stop()
             await bob.stop()
+
+    run(story)
+
+
+def test_dialler_reads_frames_behind_a_hello_that_loses_the_tie_break() -> None:
+    """Both sides dial. The peer uses the connection that it has accepted until its own one is answered."""
+    seed = b"\x02" * 32
+    hello = hello_of(seed)
+
+    async def story() -> None:
+        alice, listener = transport_for(1), Listener()
+        assert hello.node_id < alice.node_id, "the connection that the lower id has dialled wins"
+        await alice.start(listener)
+        accepted: asyncio.Queue[RawPeer] = asyncio.Queue()
+        server = await asyncio.start_server(
+            lambda *streams: accepted.put_nowait(RawPeer(*streams)), "127.0.0.1", 0, ssl=context_for(seed, server=True)
+        )
+        alice.want(PeerAddress(hello.node_id, "127.0.0.1", server.sockets[0].getsockname()[1]))
+        loser, winner = await accepted.get(), await RawPeer.dial(alice.port, seed)
+        winner.say(encode_hello(hello, CHAIN))
+        await until(lambda: listener.up, "linked")
+        loser.say(encode_hello(hello, CHAIN))
+        loser.say(b"vote", tag=0x10)
+        loser.say(encode_goodbye("duplicate"))
+        assert await loser.answers() == ["Greeting", "duplicate"]
+        assert [frame for *_, frame in listener.frames] == [b"vote"]
+        assert [one.dialled for one in alice.links()] == [False]
+        assert not listener.downs
+        assert not alice.counters.refusals
+        server.close()
+        winner.writer.close()
+        await alice.stop()
 
     run(story)
 

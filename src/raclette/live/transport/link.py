@@ -5,7 +5,7 @@
 
 The dialler sends its hello first, and the acceptor answers only if it accepts. TLS 1.3 alone would let a refused
 dialler believe in the link, since the client finishes before the server has checked its certificate. A retired link
-still reads, so that nothing already sent is lost.
+still reads, so that nothing already sent is lost. A dialled link that loses the tie-break at its hello retires at once.
 
 A dialler without a genesis file requests it instead of a hello. Its connection stays OPENING and ends at the
 handshake's time limit.
@@ -235,9 +235,15 @@ class Link(asyncio.Protocol):
             self.pause()
         self._schedule_pump()
 
+    def yield_to(self, older: "Link") -> None:
+        """Retire right after the hello, because an `older` link has won the tie-break; share its paused state."""
+        if older._paused & _PAUSED_BY_HOST:
+            self.pause()
+        self.retire()
+
     def retire(self) -> None:
         """Stop sending because another link to the peer has won; read until the peer's goodbye."""
-        if self.state is State.UP:
+        if self.state in (State.OPENING, State.UP):
             self.state = State.RETIRED
             self.reason = "duplicate"
             self.lanes = Lanes(self._owner.limits)
@@ -359,7 +365,8 @@ class Link(asyncio.Protocol):
         is_new = self._owner.admit(self)
         if self.dialled is None:
             self._write_hello()
-        self.state = State.UP
+        if self.state is State.OPENING:
+            self.state = State.UP
         self._schedule_pump()
         if is_new:
             self._owner.on_link_up(self)

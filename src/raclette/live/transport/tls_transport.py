@@ -206,6 +206,10 @@ class TlsTransport:
         if link is not None:
             link.close("dropped", reason)
 
+    def unban(self, peer: bytes) -> None:
+        """End the peer's ban, if it has one."""
+        self._bans.pop(peer, None)
+
     def pause(self, peer: bytes) -> None:
         """Stop reading from this peer until `resume`."""
         for link in self._read_from(peer):
@@ -294,7 +298,11 @@ class TlsTransport:
                 self._lose(peer, older)
             older = None
         if older is not None and older.state is State.UP and not self._outranks(link, older):
-            raise PeerFault("duplicate")
+            if link.dialled is None:
+                raise PeerFault("duplicate")
+            # The peer has accepted this connection, and may have sent frames over it already.
+            link.yield_to(older)
+            return False
         self._others.discard(link)
         self._links[peer] = link
         if older is None:
