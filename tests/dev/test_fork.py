@@ -9,6 +9,7 @@ from threading import Event
 import pytest
 from dev_world import World
 from fork_world import Between, continued, reopened
+from waiting import PATIENCE_S
 
 from raclette.dev.fork.disk_cache import Memory, shared_file
 from raclette.dev.fork.node import Elsewhere
@@ -21,13 +22,21 @@ SOMEBODY = "0x" + "5b" * 20
 
 
 @pytest.fixture(scope="module")
-def other():
+def upstream():
     """The upstream chain, with a token of which one account gets 7 in block 2."""
     world = World()
     world.token, world.interface = world.create("Token", "Cheese", "CHS")
     world.minted = mint(world, world, 7)
     yield world
     world.close()
+
+
+@pytest.fixture
+def other(upstream):
+    """The upstream chain; a test's changes are undone after it."""
+    moment = upstream.ask("evm_snapshot")
+    yield upstream
+    assert upstream.ask("evm_revert", moment)
 
 
 @pytest.fixture
@@ -93,7 +102,6 @@ def test_fork_forwards_queries_about_earlier_blocks_unchanged(other, fork):
 
 
 def test_fork_ignores_later_upstream_blocks(other, fork):
-    moment = other.ask("evm_snapshot")
     later = mint(other, other, 100)
     assert holdings(fork, other) == 7
     assert fork.ask("eth_getTransactionReceipt", later["transactionHash"]) is None
@@ -103,7 +111,6 @@ def test_fork_ignores_later_upstream_blocks(other, fork):
     assert fork.ask("eth_getBlockTransactionCountByHash", later["blockHash"]) is None
     assert fork.ask("eth_getLogs", {"blockHash": later["blockHash"]}) == "unknown block"
     assert "not found" in fork.ask("debug_traceTransaction", later["transactionHash"], {"tracer": "callTracer"})
-    assert other.ask("evm_revert", moment)
 
 
 def test_blocks_and_transactions_named_by_hash_are_asked_for_once(other, between, fork):
@@ -394,7 +401,7 @@ def test_fork_reports_a_slow_upstream_and_times_out(other, between, tmp_path, mo
     fork = continued(between.url, tmp_path / "memory.db", told=told)
     monkeypatch.setattr("raclette.dev.fork.node.SLOW_S", 0.02)
     monkeypatch.setattr("raclette.dev.fork.node.ANSWER_S", 0.3)
-    between.trouble = lambda calls: silence.wait(20) and None
+    between.trouble = lambda calls: silence.wait(PATIENCE_S) and None
     with ThreadPoolExecutor(1) as pool:
         waiting = pool.submit(fork.ask, "eth_getBalance", SOMEBODY)
         while not told:

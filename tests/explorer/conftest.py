@@ -4,7 +4,7 @@ import pytest
 from dev_world import World
 
 
-@pytest.fixture(scope="module")
+@pytest.fixture
 def world():
     world = World()
     world.paid = world.send(to=world.accounts[1], value=hex(25 * 10**17))

@@ -1,6 +1,7 @@
 """Tests of which servers an HTTP client reaches through the proxy named in the environment."""
 
 import socket
+from collections.abc import Iterator
 
 import pytest
 
@@ -13,7 +14,7 @@ NAMES = {"node.lan.example": "10.0.0.7", "six.example": "fd00::7", "rpc.example"
 
 
 @pytest.fixture(autouse=True)
-def _proxy(monkeypatch: pytest.MonkeyPatch) -> None:
+def _proxy(monkeypatch: pytest.MonkeyPatch) -> Iterator[None]:
     for name in VARIABLES:
         for spelt in (name.upper(), name.lower()):
             monkeypatch.delenv(spelt, raising=False)
@@ -25,6 +26,8 @@ def _proxy(monkeypatch: pytest.MonkeyPatch) -> None:
         return [(None, None, None, "", (NAMES[host], 0))]
 
     monkeypatch.setattr(proxies.socket, "getaddrinfo", look_up)
+    proxies._is_own.cache_clear()
+    yield
     proxies._is_own.cache_clear()
 
 

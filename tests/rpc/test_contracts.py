@@ -55,7 +55,7 @@ CODES = {
 }
 
 
-@pytest.fixture(scope="module")
+@pytest.fixture
 def world() -> Iterator[World]:
     alloc = even_alloc(2, BALANCE) | {address: {"code": code} for address, code in CODES.items()}
     alloc[COUNTER]["storage"] = {"0x0": "0x29"}

@@ -96,11 +96,11 @@ def test_an_event_of_an_unknown_contract_is_told_as_it_stands_in_the_log(chain):
 
 
 def test_chain_time_advances_only_by_mining_or_assignment(chain):
-    before = chain.time
+    before, height = chain.time, chain.height
     chain.mine(3)
     assert chain.time == before + 3
     chain.time = before + 100
-    assert (chain.time, chain.height) == (before + 100, 5)
+    assert (chain.time, chain.height) == (before + 100, height + 4)
     with pytest.raises(Misuse, match="time does not go back"):
         chain.time = before
 
@@ -164,7 +164,7 @@ def test_undoing_restores_all_that_json_rpc_can_set(chain):
     with chain.undoing():
         for name, value in {
             "evm_setAutomine": False,
-            "evm_setIntervalMining": 50,
+            "evm_setIntervalMining": 3_600_000,
             "evm_setBlockGasLimit": 5_000_000,
             "anvil_setMinGasPrice": 10**12,
             "anvil_setChainId": 77,

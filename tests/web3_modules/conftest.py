@@ -125,7 +125,8 @@ def chain(prepared, request):
     assert world.ask("evm_setAutomine", not waits)
     if any(word in name for word in IDLE):
         world.mine_every(BLOCK_TIME)
-    return prepared
+    yield prepared
+    world.mine_every(0)  # or a block could follow the next test's revert
 
 
 # Clients

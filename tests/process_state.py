@@ -1,0 +1,27 @@
+"""Fixture that undoes what nodes and commands change in the whole process when a test runs them in it."""
+
+import signal
+import sys
+from collections.abc import Iterator
+
+import pytest
+import structlog
+
+_configure = structlog.configure
+
+
+@pytest.fixture(autouse=True)
+def restore_process_state() -> Iterator[None]:
+    """Restore signal handlers, `sys.path`, the thread switch interval and the log settings after each test."""
+    handlers = {number: signal.getsignal(number) for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)}
+    path, switch_interval = list(sys.path), sys.getswitchinterval()
+    # A cached logger would keep this test's level and stream.
+    structlog.configure = lambda **settings: _configure(**settings | {"cache_logger_on_first_use": False})
+    yield
+    structlog.configure = _configure
+    structlog.reset_defaults()
+    sys.path[:] = path
+    sys.setswitchinterval(switch_interval)
+    for number, handler in handlers.items():
+        if handler is not None and signal.getsignal(number) is not handler:
+            signal.signal(number, handler)
