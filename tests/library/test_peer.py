@@ -3,13 +3,14 @@
 import asyncio
 import threading
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, contextmanager
 from pathlib import Path
 from typing import Any
 
 import pytest
+from waiting import PATIENCE_S, eventually
 
 from raclette import Blockchain, Identity, Peer, Record, Status
 from raclette.library.background_loop import Background, NotConnected, NotRunning
@@ -26,12 +27,12 @@ def values(peer: Peer) -> list[Any]:
     return [record.value for record in peer.get_data()]
 
 
-def settles(peer: Peer, condition: Callable[[], bool]) -> bool:
-    """Poll for a condition that no new head signals, such as a change of links."""
-    deadline = time.monotonic() + 20
-    while not condition() and time.monotonic() < deadline:
-        peer.wait_until(condition, timeout=0.05)
-    return condition()
+def names(peer: Peer) -> list[str]:
+    return sorted(neighbour.name for neighbour in peer.peer_list)
+
+
+def threads_since(before: list[threading.Thread], prefix: str) -> list[threading.Thread]:
+    return [thread for thread in threading.enumerate() if thread.name.startswith(prefix) and thread not in before]
 
 
 @contextmanager
@@ -71,13 +72,31 @@ def test_late_or_reconnected_peer_catches_up() -> None:
         with Peer("late", valid=not_sour) as late:
             late.connect(*bob.address)
             assert late.wait_until(lambda: values(late) == [0, 1, 2, 3, 4])
+            eventually(lambda: names(late) == ["alice", "bob"], "peer discovery")
             assert late.disconnect("bob") == 1
-            assert late.disconnect() == 0
-            assert settles(late, lambda: late.peers == [])
+            assert names(late) == ["alice"]
+            assert (late.disconnect(), late.disconnect()) == (1, 0)
+            assert late.peers == []
             assert bob.wait(alice.add_data("missed"))
             assert "missed" not in values(late)
             assert late.connect(*alice.address, alice.node_id) == "alice"
             assert late.wait_until(lambda: "missed" in values(late))
+
+
+def test_disconnected_peer_stays_away_until_it_is_connected_again() -> None:
+    """Although it did not dial the link, and has learned the address through peer discovery."""
+    with group("alice", "bob") as (alice, bob):
+        eventually(lambda: bob.node_id in alice._exchange._records, "alice learns bob's address")
+        assert bob.disconnect("alice") == 1
+        eventually(lambda: bob._transport.counters.refusals["banned"], "alice dials and is refused")
+        assert bob.peers == []
+        assert bob.connect(*alice.address) == "alice"
+
+
+def test_peer_connects_to_an_inbound_peer_that_it_has_disconnected() -> None:
+    with group("alice", "bob") as (alice, bob):
+        assert alice.disconnect("bob") == 1
+        assert alice.connect(*bob.address) == "bob"
 
 
 def test_many_threads_may_add_at_once() -> None:
@@ -103,8 +122,10 @@ def test_many_threads_may_add_at_once() -> None:
             if alice.wait_until(all_is_there, timeout=3):
                 break
             assert bob.add_data(more)
-        assert all_is_there()
-        assert len(set(values(alice))) == len(values(alice))
+        else:
+            pytest.fail("some values did not reach both peers")
+        found = values(alice)
+        assert len(set(found)) == len(found)
 
 
 @pytest.mark.parametrize("protocol", ["pbft", "simplex", "senate"])
@@ -121,7 +142,7 @@ def test_replicas_with_votes(protocol: str) -> None:
                 peer.connect(*other.address)
         answer = peers[2].add_data("agreed")
         assert all(peer.wait(answer) for peer in peers)
-        assert len({peer.head.hash for peer in peers}) == 1
+        eventually(lambda: len({peer.head.hash for peer in peers}) == 1, "one head")
         assert peers[0].blockchain().verify_chain()
 
 
@@ -170,11 +191,12 @@ def test_another_rule_is_another_chain() -> None:
 
 
 def test_peer_reports_connection_and_setup_errors() -> None:
+    before = threading.enumerate()
     with Peer("alice") as alice:
         with Peer("gone") as gone:
             address = gone.address
         with pytest.raises(NotConnected, match=r"127\.0\.0\.1"):
-            alice.connect(*address, timeout=1)
+            alice.connect(*address)
         with pytest.raises(NotConnected, match="is this peer itself"):
             alice.connect(*alice.address)
         with pytest.raises(Misuse, match="32 bytes"):
@@ -183,7 +205,7 @@ def test_peer_reports_connection_and_setup_errors() -> None:
             Peer("a\n")
         with pytest.raises(ConfigError, match=r"in use|cannot"):
             Peer("second", port=alice.address[1])
-        assert len([thread for thread in threading.enumerate() if thread.name.startswith("miner-")]) == 1
+        assert len(threads_since(before, "miner-")) == 1
 
 
 def test_rule_that_calls_its_own_peer_rejects_instead_of_deadlocking() -> None:
@@ -206,20 +228,20 @@ def test_pending_call_raises_when_the_peer_is_closed() -> None:
 
     with ThreadPoolExecutor(1) as someone:
         waiting = someone.submit(background.run, endless())
-        assert begun.wait(10)
+        assert begun.wait(PATIENCE_S)
         background.close()
         with pytest.raises(NotRunning, match="closed meanwhile"):
-            waiting.result(10)
+            waiting.result(PATIENCE_S)
 
 
 def test_a_closed_peer_says_so() -> None:
-    peer = Peer("alice")
-    waiting = threading.Thread(target=lambda: peer.wait_until(lambda: bool(peer.get_data()), timeout=20))
+    before, peer = threading.enumerate(), Peer("alice")
+    waiting = threading.Thread(target=lambda: peer.wait_until(lambda: bool(peer.get_data()), timeout=2 * PATIENCE_S))
     waiting.start()
     peer.close()
     peer.close()
-    waiting.join(10)
+    waiting.join(PATIENCE_S)
     assert not waiting.is_alive()
     with pytest.raises(NotRunning, match="closed"):
         peer.add_data(1)
-    assert not [thread for thread in threading.enumerate() if thread.name == "raclette-alice"]
+    assert not threads_since(before, "raclette-alice")

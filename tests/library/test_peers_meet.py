@@ -3,7 +3,8 @@
 from typing import Any
 
 import pytest
-from test_peer import settles
+from test_peer import names
+from waiting import eventually
 
 from raclette import Peer, Record, Status, Tracker
 from raclette.library.background_loop import NotConnected
@@ -19,17 +20,13 @@ def other_rule(record: Record, past: History) -> bool:
     return True
 
 
-def names(peer: Peer) -> list[str]:
-    return sorted(neighbour.name for neighbour in peer.peer_list)
-
-
 def test_peers_stay_linked_when_the_one_that_all_joined_leaves() -> None:
     with Peer("ben", valid=one_vote) as ben, Peer("cem", valid=one_vote) as cem:
         with Peer("ann", valid=one_vote) as ann:
             ben.connect(*ann.address)
             cem.connect(*ann.address)
-            assert settles(ben, lambda: names(ben) == ["ann", "cem"])
-        assert settles(ben, lambda: names(ben) == ["cem"])
+            eventually(lambda: names(ben) == ["ann", "cem"], "ben discovers cem")
+        eventually(lambda: names(ben) == ["cem"], "ann is gone")
         assert cem.wait(ben.add_data({"voter": "ben"}))
 
 
@@ -41,11 +38,13 @@ def test_peers_meet_through_a_tracker() -> None:
             Peer("ben", valid=one_vote, tracker=tracker.address) as ben,
         ):
             assert (ann.connect(), ben.connect(), ben.connect()) == ("tracker",) * 3
-            assert settles(ann, lambda: names(ann) == ["ben"])
+            eventually(lambda: (names(ann), names(ben)) == (["ben"], ["ann"]), "both are linked")
             assert tracker.peer_list == ["ann", "ben"]
             ben.disconnect()
-            assert settles(ann, lambda: tracker.peer_list == ["ann"])
+            eventually(lambda: tracker.peer_list == ["ann"], "ben is delisted")
             assert names(ben) == []
+            assert ben.connect() == "tracker"
+            eventually(lambda: names(ben) == ["ann"], "ben is linked again")
 
 
 def test_peer_names_what_is_wrong_with_its_tracker() -> None:
@@ -58,7 +57,7 @@ def test_peer_names_what_is_wrong_with_its_tracker() -> None:
         ):
             ben.connect()
     with Peer("cem", valid=one_vote, tracker=ann.address) as cem, pytest.raises(NotConnected, match="tracker 127"):
-        cem.connect(timeout=5)
+        cem.connect()
     with (
         Peer("dan", valid=one_vote) as dan,
         Peer("eve", valid=one_vote, tracker=dan.address) as eve,
@@ -75,7 +74,7 @@ def test_peer_joins_the_right_tracker_after_a_wrong_one_at_the_same_address() ->
             ann.connect()
     with ann, Tracker("127.0.0.1", port, valid=one_vote) as right:
         assert ann.connect() == "tracker"
-        assert settles(ann, lambda: right.peer_list == ["ann"])
+        eventually(lambda: right.peer_list == ["ann"], "ann is listed")
 
 
 @pytest.mark.parametrize("tracker", ["babylon1", "babylon1:99999", ("babylon1", "x"), ("babylon1", 0), 7044])
@@ -88,13 +87,14 @@ def test_peer_reports_a_vote_that_lost_a_race() -> None:
     with Peer("ann", valid=one_vote) as ann, Peer("ben", valid=one_vote) as ben:
         votes = [(peer, peer.add_data({"voter": "zoe", "from": peer.name})) for peer in (ann, ben)]
         assert all(answer == 1 for _, answer in votes)
+        assert all(peer.wait(answer) for peer, answer in votes)
+        for voter in ("ann", "cem"):  # ann's branch is heavier; branches of equal work would stay tied
+            assert ann.wait(ann.add_data({"voter": voter}))
         ben.connect(*ann.address)
-        for peer, _ in votes:
-            peer.add_data({"voter": peer.name})
-        assert settles(ann, lambda: sorted(int(peer.outcome(answer)) for peer, answer in votes) == [-1, 1])
-        (lost,) = [(peer, answer) for peer, answer in votes if peer.outcome(answer) == -1]
-        assert not lost[0].wait(lost[1])
-        assert "rule" in lost[0].outcome(lost[1]).reason
+        eventually(lambda: [int(peer.outcome(answer)) for peer, answer in votes] == [1, -1], "ben's vote loses")
+        _, lost = votes[1]
+        assert not ben.wait(lost)
+        assert "rule" in ben.outcome(lost).reason
 
 
 def test_answer_is_a_number_and_true_only_if_accepted() -> None:

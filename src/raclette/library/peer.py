@@ -51,7 +51,7 @@ from raclette.store.memory import MemoryStore
 _log = structlog.get_logger(room="peer")
 
 CONNECT_SECONDS = 10.0
-# Ban of an inbound peer after `disconnect`, since it would redial at once.
+# Ban of a peer after `disconnect`: it has learned this peer's address, and would dial it at once.
 DISCONNECT_BAN = 60 * SECOND
 _POLL_SECONDS = 0.01
 # Recent own transactions kept so that `outcome` can explain them.
@@ -137,6 +137,8 @@ class Peer:
         self._tracker_at = _tracker_address(tracker)
         self._active = active
         self._tracker: TrackerClient | None = None
+        # Peers that `disconnect` has banned.
+        self._disconnected: set[bytes] = set()
         # hash -> bytes of what was accepted here: to say later why no block contains it.
         self._submitted: dict[bytes, bytes] = {}
         self._news = threading.Condition()
@@ -238,6 +240,9 @@ class Peer:
         where = f"tracker {host_and_port(host, port)}"
         before = self._transport.counters.refusals.copy()
         is_new = self._tracker is None
+        if is_new:
+            for peer in tuple(self._disconnected):
+                self._readmit(peer)
         try:
             return await self._become_member(host, port, where, before, timeout)
         except NotConnected:
@@ -252,6 +257,10 @@ class Peer:
                     self._tracker = await self._make_tracker_client(host, port)
                     self._host.tracker_handler = self._tracker
                     self._tracker.start()
+                    # The link outlives `disconnect`, and is not reported to the new client.
+                    link = self._transport.live_link(self._tracker.tracker_id)
+                    if link is not None and link.hello is not None and link.hello.role is Role.TRACKER:
+                        self._tracker.on_tracker_up(link.hello)
                 while not self._tracker.joined:
                     if why := self._hopeless_since(before):
                         raise NotConnected(f"{where}: {why}")
@@ -287,7 +296,7 @@ class Peer:
                 node_id = node_id or (await self._who_is(host, port))[0]
                 if node_id == self.node_id:
                     raise NotConnected(f"{host}:{port} is this peer itself")
-                self._exchange.allow(node_id)
+                self._readmit(node_id)
                 self._transport.want(PeerAddress(node_id, host, port))
                 while (link := self._transport.live_link(node_id)) is None or link.hello is None:
                     if why := self._hopeless_since(before):
@@ -301,6 +310,14 @@ class Peer:
             raise NotConnected(f"no link with {host}:{port} after {timeout:g} s") from None
         except (OSError, PeerFault) as error:
             raise NotConnected(f"{host}:{port}: {error}") from None
+
+    def _readmit(self, peer: bytes) -> None:
+        """Undo `disconnect` for a peer; a ban for misbehaviour stays."""
+        if peer in self._disconnected:
+            self._disconnected.remove(peer)
+            self._exchange.allow(peer)
+            self._transport.unwant(peer)  # a dial may be waiting for the end of the ban
+            self._transport.unban(peer)
 
     def _hopeless_since(self, before: Counter[str]) -> str:
         """Describe the first new permanent refusal; empty if there is none."""
@@ -320,7 +337,7 @@ class Peer:
     def disconnect(self, who: str | bytes | None = None) -> int:
         """Disconnect a peer by name or node id, or all peers and the tracker; return the number of links cut.
 
-        An inbound peer is then refused for a minute.
+        These peers are then refused for a minute, or until `connect` names them or joins the tracker anew.
         """
         return self._background.call(lambda: self._disconnect(who))
 
@@ -332,7 +349,8 @@ class Peer:
             if link.hello.role is Role.NODE and (who is None or who in (link.hello.name, link.hello.node_id)):
                 self._exchange.avoid(link.hello.node_id)
                 self._transport.unwant(link.hello.node_id)
-                self._transport.drop(link.hello.node_id, "disconnected", 0 if link.dialled else DISCONNECT_BAN)
+                self._transport.drop(link.hello.node_id, "disconnected", DISCONNECT_BAN)
+                self._disconnected.add(link.hello.node_id)
                 cut += 1
         for wanted in self._transport.wanted:
             if who is None or who == wanted.node_id:
