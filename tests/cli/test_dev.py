@@ -85,12 +85,14 @@ def test_dev_mines_on_an_interval_or_on_request(shell: Shell) -> None:
     assert "exclude each other" in shell.refusal(2, *START, "--no-mining", "--block-time", "1")
 
 
-def test_dev_prints_every_block_up_to_the_last(shell: Shell) -> None:
+def test_dev_prints_every_block_up_to_the_last(shell: Shell, monkeypatch: pytest.MonkeyPatch) -> None:
     """Blocks are printed in batches, a few times a second."""
-    lines, last = run_for_blocks(shell, 5, "--block-time", "0.03")
-    numbers = [int(line.split()[1]) for line in lines if line.startswith("block ")]
-    assert numbers == list(range(1, last + 1))
-    assert lines[-1] == "stopped"
+    for print_s in (0.05, 3_600):  # the second leaves all blocks to the last batch
+        monkeypatch.setattr("raclette.cli.dev_screen.PRINT_S", print_s)
+        lines, last = run_for_blocks(shell, 5, "--block-time", "0.02")
+        numbers = [int(line.split()[1]) for line in lines if line.startswith("block ")]
+        assert numbers == list(range(1, last + 1))
+        assert lines[-1] == "stopped"
 
 
 def test_dev_rejects_invalid_fork_options(shell: Shell) -> None:

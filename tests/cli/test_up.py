@@ -12,6 +12,7 @@ from typing import Any
 
 import pytest
 from rich.console import Console
+from waiting import eventually
 
 from cli.shell import Shell, up_here
 from raclette.chain.header import Header
@@ -215,8 +216,14 @@ def test_a_network_stays_up_serves_a_wallet_and_ends_when_told(shell: Shell, tmp
         height = status["nodes"][0]["height"]
         while status["nodes"][0]["height"] == height:  # wait for an idle block
             status = json.loads(running.stdout.readline())
-        assert [node["answers"] for node in status["nodes"]] == [True] * 4
-        assert len({node["turn"]["view"] for node in status["nodes"]}) == 1
+
+        def is_one_view() -> bool:
+            assert running.stdout is not None
+            nodes = json.loads(running.stdout.readline())["nodes"]
+            all_answer = [node["answers"] for node in nodes] == [True] * 4
+            return all_answer and len({node["turn"]["view"] for node in nodes}) == 1
+
+        eventually(is_one_view, "a status in which all nodes answer and are in one view")
     finally:
         running.send_signal(signal.SIGTERM)
         assert running.wait(20) == 0
