@@ -143,6 +143,14 @@ def test_transactions_that_wait_get_a_block(chain):
     assert chain.accounts[0].pay(SOMEBODY, 5).block == chain.height
 
 
+def test_transaction_that_was_undone_gets_a_new_block_without_automine(chain):
+    chain.request("evm_setAutomine", False)
+    for _ in range(2):
+        with chain.undoing():
+            assert chain.accounts[0].pay(SOMEBODY, 5).block == chain.height
+            assert chain.account(SOMEBODY).balance == 5
+
+
 def test_undoing_restores_all_that_json_rpc_can_set(chain):
     def look():
         pending, dev = chain.request("eth_getBlockByNumber", "pending", False), chain.silent.dev

@@ -171,6 +171,7 @@ class InProcessChain:
         """Send a transaction, mine it and return its outcome. Raises Refused if no block can contain it."""
 
         async def work() -> tuple[str, Outcome | None]:
+            self._newest = None  # it may have been undone, with the same transaction in it
             origin = self.dev.origin
             if origin is None:
                 sent = await self._signing.send_unsigned(self._context, fields)
