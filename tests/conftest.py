@@ -8,6 +8,7 @@ from pathlib import Path
 import pytest
 from hypothesis import HealthCheck, settings
 from hypothesis.internal.conjecture import providers
+from process_state import restore_process_state  # noqa: F401
 
 from raclette.chain.compiled_functions import enable_compiled_functions
 from raclette.primitives.gc_tuning import collect_seldom

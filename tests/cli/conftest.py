@@ -4,7 +4,6 @@ from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
-from process_state import restore_process_state  # noqa: F401
 
 from cli.shell import PASSPHRASE, MiningBackend, Shell, World, serve
 from raclette.chain.presets import sample_key

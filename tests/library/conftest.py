@@ -1,7 +1,6 @@
 """Fixtures of the library tests."""
 
 import pytest
-from process_state import restore_process_state  # noqa: F401
 
 
 @pytest.fixture(autouse=True)
