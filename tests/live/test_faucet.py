@@ -301,7 +301,7 @@ def test_key_file_that_fails_to_sync_is_not_kept(tmp_path: Path, monkeypatch: py
         raise OSError(28, "No space left on device")
 
     with monkeypatch.context() as full:
-        full.setattr("os.fsync", fail)
+        full.setattr("raclette.store.files.sync_file", fail)
         with pytest.raises(ConfigError, match="cannot be made: No space left"):
             load_or_create_account_key(tmp_path / "faucet.key")
     load_or_create_account_key(tmp_path / "faucet.key")

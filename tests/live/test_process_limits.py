@@ -8,8 +8,9 @@ import pytest
 
 from raclette.live import process_limits
 from raclette.live.config import NodeConfigFile, TrackerConfigFile
-from raclette.live.process_limits import OWN_FILES, check_threads, fitted, raise_limit
+from raclette.live.process_limits import OWN_FILES, check_threads, fitted
 from raclette.primitives.errors import MachineRefuses
+from raclette.store.open_files import raise_limit
 from raclette.store.tables import open_files_max
 
 
@@ -23,7 +24,9 @@ def _limit() -> Iterator[None]:
 def test_process_opens_as_many_files_as_it_may() -> None:
     _, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
     resource.setrlimit(resource.RLIMIT_NOFILE, (256, hard))
-    assert raise_limit() == resource.getrlimit(resource.RLIMIT_NOFILE)[0] == hard
+    files = raise_limit()
+    assert files == resource.getrlimit(resource.RLIMIT_NOFILE)[0]
+    assert files == hard or (hard == resource.RLIM_INFINITY and files >= 10_240)
 
 
 @pytest.mark.parametrize("files", [160, 256, 1_024])

@@ -44,6 +44,7 @@ def calls(monkeypatch):
 
         monkeypatch.setattr(os, name, call)
 
+    monkeypatch.delattr("fcntl.F_FULLFSYNC", raising=False)
     watch("fsync", lambda fd: os.fstat(fd).st_ino)
     for name in ("replace", "rename", "link"):
         watch(name, lambda source, target: os.stat(source).st_ino)

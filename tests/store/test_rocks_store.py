@@ -1,5 +1,6 @@
 """Tests of the RocksDB store: the store exam, reopening, chain identity, locking, and detection of damage."""
 
+import errno
 import itertools
 import os
 import resource
@@ -244,7 +245,7 @@ IO = "IO error: While appending to file: /data/db/000004.log: "
 @pytest.mark.parametrize(
     ("text", "kind"),
     [
-        (IO + "Disk quota exceeded", StoreRefused),
+        (IO + os.strerror(errno.EDQUOT), StoreRefused),
         (IO + "Too many open files", StoreRefused),
         (IO + "Read-only file system", StoreRefused),
         (IO + "No space left on device", StoreRefused),
@@ -264,10 +265,18 @@ def test_store_tells_refusals_of_the_system_from_damage(text: str, kind: type[Ex
     assert ("may delete the database" in str(failure)) == (kind is StoreDamaged)
 
 
+def is_open(fd: int) -> bool:
+    try:
+        os.fstat(fd)
+    except OSError:
+        return False
+    return True
+
+
 def test_store_opens_after_the_system_allows_more_open_files(tmp_path: Path) -> None:
     fill(tmp_path / "db")
     soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
-    used = max(map(int, os.listdir("/proc/self/fd")))
+    used = max(filter(is_open, range(min(soft, 4_096))))
     for more in (2, 9, 20):
         resource.setrlimit(resource.RLIMIT_NOFILE, (used + more, hard))
         try:

@@ -1,14 +1,20 @@
 """The command-line interface. `main` is the console script."""
 
 import os
+import sys
 
 
 def main() -> None:
     """Run the command line. Everything is imported here, so that `import raclette` stays light."""
+    if sys.platform == "win32":
+        print("error: Raclette needs Linux or macOS; on Windows, install and run it in WSL", file=sys.stderr)
+        raise SystemExit(2)
     os.environ.setdefault("PYTHONUNBUFFERED", "1")
     from raclette.cli.streams import prepare_streams
     from raclette.primitives.gc_tuning import collect_after_imports
+    from raclette.store.open_files import raise_limit
 
+    raise_limit()
     collect_after_imports()
     prepare_streams()
     from raclette.cli.app import app

@@ -54,7 +54,8 @@ def node(
 
     from raclette.live.config import NodeConfigFile, load_config
     from raclette.live.logs import set_up_logs
-    from raclette.live.process_limits import check_threads, fitted, raise_limit
+    from raclette.live.process_limits import check_threads, fitted
+    from raclette.store.open_files import raise_limit
 
     settings = load_config(NodeConfigFile, config)
     if id_:
@@ -170,7 +171,8 @@ def tracker(config: ConfigPath = None, end_with_input: EndWithInput = False) -> 
     from raclette.live.config import TrackerConfigFile, load_config
     from raclette.live.logs import set_up_logs
     from raclette.live.process import run_tracker
-    from raclette.live.process_limits import check_threads, fitted, raise_limit
+    from raclette.live.process_limits import check_threads, fitted
+    from raclette.store.open_files import raise_limit
 
     settings = load_config(TrackerConfigFile, config)
     _check_genesis(settings.tracker.genesis, config, "tracker.toml")

@@ -31,7 +31,7 @@ from raclette.primitives.keys import checksum_address
 from raclette.primitives.signing import Ed25519Signer
 from raclette.protocols import find_protocol
 from raclette.store.database import open_existing
-from raclette.store.files import sync_folder
+from raclette.store.files import sync_file, sync_folder
 from raclette.wallet.folder import Account, Wallet
 
 # An account that is made because the wallet has none.
@@ -167,7 +167,7 @@ def _fetch(source: GenesisSource, file: Path, user: Dialogue) -> None:
     with user.progress("genesis file, KiB", source.first.size >> 10) as report, file.open("wb") as opened:
         asyncio.run(source.save(opened, lambda done: report(done >> 10)))
         opened.flush()
-        os.fsync(opened.fileno())
+        sync_file(opened.fileno())
 
 
 def _begin_chain(draft: Path, where: str, chain: ChainIdentity, user: Dialogue) -> OpenDatabase:

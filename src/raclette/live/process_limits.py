@@ -1,12 +1,9 @@
 """Checks of the operating system's limits on open files and threads.
 
-The database fails without file descriptors, so the process raises its limit and reduces its connections if that is low.
+The database fails without file descriptors, so the process reduces its connections if its limit is low.
 The database aborts silently if it cannot start a thread, so that is tested first.
 """
 
-import resource
-import sys
-from contextlib import suppress
 from threading import Event, Thread
 from typing import TypeVar
 
@@ -22,21 +19,8 @@ F = TypeVar("F", NodeConfigFile, TrackerConfigFile)
 
 # What a process has open without database and connections: libraries, logs, listening sockets; with some to spare.
 OWN_FILES = 64
-# macOS says that its hard limit is none, and allows this many by default.
-_MOST = 10_240
 # Threads of a node under load: of the database, the disk, clients, and the search for host names.
 THREADS = 8
-
-
-def raise_limit() -> int:
-    """Let this process open as many files as its hard limit allows. Return how many that are."""
-    _, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
-    for wanted in (hard, _MOST):
-        with suppress(ValueError, OSError):
-            resource.setrlimit(resource.RLIMIT_NOFILE, (wanted, hard))
-            break
-    soft, _ = resource.getrlimit(resource.RLIMIT_NOFILE)
-    return sys.maxsize if soft == resource.RLIM_INFINITY else soft
 
 
 def check_threads(count: int = THREADS) -> None:

@@ -5,6 +5,7 @@ temporary file beside, which is synced and renamed. A name is safe once its fold
 """
 
 import errno
+import fcntl
 import os
 import secrets
 import stat
@@ -13,15 +14,39 @@ from contextlib import suppress
 from pathlib import Path
 
 PRIVATE_FOLDER = 0o700
+# How a file system says that it lacks a kind of sync. Any other error means that data may be lost.
+_UNSUPPORTED = (errno.EINVAL, errno.ENOTSUP, errno.EOPNOTSUPP, errno.ENOTTY)
+
+
+def needs_full_sync() -> bool:
+    """Return whether `fsync` leaves data in the drive's cache, as on macOS."""
+    return hasattr(fcntl, "F_FULLFSYNC")
+
+
+def sync_file(fd: int) -> None:
+    """Make an open file or folder survive a power loss. No other function calls `fsync`. Raises OSError.
+
+    On macOS this empties the drive's cache, which also holds what was given to `fsync` for other files. A file system
+    that refuses that, such as a network's, gets a plain `fsync`.
+    """
+    if needs_full_sync():
+        try:
+            fcntl.fcntl(fd, vars(fcntl)["F_FULLFSYNC"])
+        except OSError as error:
+            if error.errno not in _UNSUPPORTED:
+                raise
+        else:
+            return
+    os.fsync(fd)
 
 
 def sync_folder(folder: Path) -> None:
     """Sync a folder's entries to disk. Raises OSError."""
     fd = os.open(folder, os.O_RDONLY | os.O_CLOEXEC)
     try:
-        os.fsync(fd)
+        sync_file(fd)
     except OSError as error:
-        if error.errno not in (errno.EINVAL, errno.ENOTSUP):  # file systems that cannot sync folders say so
+        if error.errno not in _UNSUPPORTED:
             raise
     finally:
         os.close(fd)
@@ -108,7 +133,7 @@ def _write(path: Path, data: bytes | str, mode: int | None, *, replaces: bool, i
             file.write(data.encode() if isinstance(data, str) else data)
             file.flush()
             if is_durable:
-                os.fsync(fd)
+                sync_file(fd)
         move_file(temporary, path, replaces=replaces, is_durable=is_durable)
     finally:
         temporary.unlink(missing_ok=True)

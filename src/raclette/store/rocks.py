@@ -1,6 +1,7 @@
 """The on-disk store: RocksDB through rocksdict, with one column family per table.
 
 `write` appends to the write-ahead log, and `sync` fsyncs it. Workarounds for rocksdict 0.3.29:
+- Its build for macOS lacks F_FULLFSYNC, so `SyncedNote.advance` empties the drive's cache.
 - `items()` stops silently at a damaged block, so scans use the raw iterator and check its status.
 - Snapshot iterators show later writes, so a snapshot creates its iterators up front.
 - Any reference to the database keeps it locked, so `close` releases every scan and snapshot.

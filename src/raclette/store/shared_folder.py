@@ -8,7 +8,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 from raclette.primitives.errors import ConfigError
-from raclette.store.files import make_folder, move_file, private, sync_folder, temporary_in
+from raclette.store.files import make_folder, move_file, private, sync_file, sync_folder, temporary_in
 from raclette.store.paths import parse_path
 
 FOLDER_VARIABLE = "RACLETTE_FILES"
@@ -40,7 +40,7 @@ class SharedFolder:
                     digest.update(piece)
                     size += file.write(piece)
                 file.flush()
-                os.fsync(file.fileno())
+                sync_file(file.fileno())
             target = self.path / digest.hexdigest()
             is_new = not target.exists()
             move_file(temporary, target)

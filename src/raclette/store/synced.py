@@ -14,7 +14,7 @@ from pathlib import Path
 from weakref import WeakSet
 from zlib import crc32
 
-from raclette.store.files import sync_folder
+from raclette.store.files import needs_full_sync, sync_file, sync_folder
 from raclette.store.wal import log_files, number_of
 
 FILE_NAME = "raclette-synced"
@@ -54,7 +54,7 @@ class SyncedNote:
             self._start = f"{session_of(folder)} {os.fstat(self._fd).st_ino} {newest} {last} ".encode()
             self._last = -1
             self.advance(last)
-            os.fsync(self._fd)
+            sync_file(self._fd)
             sync_folder(folder)
             _written_here.add(self)
         except BaseException:
@@ -62,7 +62,12 @@ class SyncedNote:
             raise
 
     def advance(self, last: int) -> None:
-        """Record operation `last` as durable; concurrent calls may leave the lower number. Raises OSError."""
+        """Record operation `last`, which RocksDB has synced, as durable. Raises OSError.
+
+        Concurrent calls may leave the lower number.
+        """
+        if needs_full_sync():  # rocksdict calls only `fsync`, so the log is still in the drive's cache
+            sync_file(self._fd)
         if last > self._last:
             self._last = last
             text = self._start + b"%d " % last

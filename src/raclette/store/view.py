@@ -1,19 +1,23 @@
 """Read-only access to a database through a scratch folder of links to its files.
 
 RocksDB's binding writes into every folder that it opens, and a concurrent writer deletes files. The view therefore
-copies the manifest and links to open descriptors of the tables and logs, which stay readable after deletion.
+copies the manifest and keeps the tables and logs readable after deletion: by links to open descriptors; without /proc
+by hard links; and by copies if no scratch folder can have those.
 """
 
 import errno
 import os
-import resource
 import shutil
 import tempfile
+from collections.abc import Callable
+from contextlib import suppress
+from itertools import product
 from pathlib import Path
 
 from raclette.primitives.errors import StoreRefused
 from raclette.store.failures import refusal_in
 from raclette.store.manifest import manifest_of
+from raclette.store.open_files import raise_limit
 from raclette.store.synced import Synced, read_note
 from raclette.store.wal import LogEnd, follow, kept_parts, log_files, torn
 
@@ -31,7 +35,8 @@ class View:
         self.ending: LogEnd | None = None
         self._source, self._fds = source, list[int]()
         failures: list[StoreRefused] = []
-        for place in (None, source.parent):
+        ways: list[Callable[[Path, Path], object]] = [self._link_held] if _HELD.is_dir() else [os.link, shutil.copyfile]
+        for way, place in product(ways, (None, source.parent)):
             try:
                 self.folder = Path(tempfile.mkdtemp(prefix="raclette-view-", dir=place))
             except OSError as error:
@@ -39,6 +44,7 @@ class View:
                 failures.append(_refused(said, error))
                 continue
             try:
+                self._keep = way
                 self._fill()
             except OSError as error:
                 self.close()
@@ -49,7 +55,7 @@ class View:
                 raise
             else:
                 return
-        raise failures[0]
+        raise failures[-2]  # of the last way, in the temporary directory
 
     def _fill(self) -> None:
         """Link a consistent set of files. Raises StoreRefused, OSError."""
@@ -68,7 +74,9 @@ class View:
         described = manifest.read_bytes() if manifest.is_file() else b""
         self.note = read_note(self._source)
         for file in (*self._source.glob("*.sst"), *log_files(self._source)):
-            self._point(file)
+            # A file may be deleted since the listing; if it is still needed, the manifest has changed as well.
+            with suppress(FileNotFoundError):
+                self._keep(file.resolve(), self.folder / file.name)
         (self.folder / manifest.name).write_bytes(described)
         (self.folder / "CURRENT").write_bytes(current)
         if described and manifest.stat().st_size != len(described):
@@ -90,16 +98,10 @@ class View:
             elif log not in kept:
                 log.unlink()
 
-    def _point(self, file: Path) -> None:
-        """Link to `file`, through an open descriptor if /proc/self/fd exists."""
-        target = file.absolute()
-        if _HELD.is_dir():
-            try:
-                self._fds.append(_hold(file))
-                target = _HELD / str(self._fds[-1])
-            except FileNotFoundError:
-                return  # deleted since the folder was listed; if it is still needed, the manifest has changed as well
-        (self.folder / file.name).symlink_to(target)
+    def _link_held(self, file: Path, link: Path) -> None:
+        """Open `file` and link to its descriptor."""
+        self._fds.append(_hold(file))
+        link.symlink_to(_HELD / str(self._fds[-1]))
 
     def _let_go(self) -> None:
         for fd in self._fds:
@@ -125,6 +127,5 @@ def _hold(file: Path) -> int:
         if error.errno != errno.EMFILE:
             raise
         # A large database has more files than a process may usually open; it may raise that itself, up to a limit.
-        _, most = resource.getrlimit(resource.RLIMIT_NOFILE)
-        resource.setrlimit(resource.RLIMIT_NOFILE, (most, most))
+        raise_limit()
         return os.open(file, os.O_RDONLY | os.O_CLOEXEC)

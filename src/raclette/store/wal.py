@@ -7,11 +7,12 @@ sequence number and its operation count, which reveal such gaps.
 Source: RocksDB 9.8, `db/log_format.h`, and the batch header in `db/write_batch.cc`.
 """
 
-import os
 import struct
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
+
+from raclette.store.files import sync_file
 
 BLOCK_BYTES = 32_768
 # A piece of a record: checksum, length, kind. A record that crosses blocks has several.
@@ -107,6 +108,6 @@ def cut(logs: Sequence[Path], ending: LogEnd) -> int:
         elif log == ending.log:
             with log.open("r+b") as file:
                 file.truncate(ending.offset)
-                os.fsync(file.fileno())
+                sync_file(file.fileno())
             lost += size - ending.offset
     return lost

@@ -7,7 +7,7 @@ from pathlib import Path
 from raclette.primitives.errors import ConfigError, DecodeError
 from raclette.primitives.shared_file import NAME_BYTES_MAX, PieceCipher, SharedFile, split_name
 from raclette.primitives.text import STEERING
-from raclette.store.files import move_file, private, temporary_in
+from raclette.store.files import move_file, private, sync_file, temporary_in
 from raclette.wallet.download import NotFetched
 
 
@@ -85,7 +85,7 @@ class Incoming:
         if self._path is None:
             raise DecodeError("bad-shared-file", "the encrypted file has no name")
         self._file.flush()
-        os.fsync(self._file.fileno())
+        sync_file(self._file.fileno())
         self._destination.move(self._temporary, self._path)
         return self._path
 

@@ -6,7 +6,6 @@ run is repeated.
 
 import csv
 import json
-import os
 from collections.abc import Iterable, Mapping
 from pathlib import Path
 from types import TracebackType
@@ -14,7 +13,7 @@ from typing import Any, TypeAlias
 
 from raclette.primitives.errors import ConfigError
 from raclette.primitives.text import TextError, decode, parse_json
-from raclette.store.files import write_file
+from raclette.store.files import sync_file, write_file
 from raclette.store.text_files import read_bytes, read_json
 from raclette.version import UNIDENTIFIED, software
 
@@ -55,7 +54,7 @@ class Journal:
             write_file(self.directory / PLAN, plan.encode())
         self._file.write(json.dumps(row).encode() + b"\n")
         self._file.flush()
-        os.fsync(self._file.fileno())
+        sync_file(self._file.fileno())
         self.rows[row["cell"]] = row
 
     def forget_failures(self) -> None:
