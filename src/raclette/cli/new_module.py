@@ -92,6 +92,8 @@ def _text(module: str) -> str:
     spec = find_spec(module)
     assert spec is not None
     assert spec.origin is not None
+    if not spec.origin.endswith(".py"):
+        raise ConfigError("the templates are among Raclette's .py files, which this installation lacks")
     return read_text(Path(spec.origin))
 
 

@@ -18,6 +18,7 @@ from functools import cache
 from importlib import import_module
 from importlib.util import module_from_spec, spec_from_file_location
 from pathlib import Path
+from pkgutil import iter_modules
 from traceback import extract_tb
 from types import ModuleType
 from typing import TYPE_CHECKING, NamedTuple
@@ -234,7 +235,7 @@ __all__ = ["LEDGER", "PATH_VARIABLE", "PROTOCOL", "Kind", "find", "names", "plac
 
 def packages_beside(file: str, first: Sequence[str]) -> list[str]:
     """Return the packages in the folder of `file`, without importing them: those in `first`, then the rest by name."""
-    found = {init.parent.name for init in Path(file).parent.glob("*/__init__.py")}
+    found = {module.name for module in iter_modules([str(Path(file).parent)]) if module.ispkg}
     return [*(name for name in first if name in found), *sorted(found.difference(first))]
 
 

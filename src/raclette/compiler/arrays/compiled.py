@@ -26,6 +26,7 @@ from raclette.compiler.arrays import entry, expressions, translate
 from raclette.compiler.arrays.expressions import Array, Kind, Record, Scalar
 from raclette.compiler.arrays.translate import Program
 from raclette.compiler.kernels import flow
+from raclette.compiler.kernels.translate import source_of
 from raclette.compiler.machine_code import MachineCode
 from raclette.primitives.errors import Misuse
 
@@ -131,5 +132,5 @@ def _identity(function: Callable[..., Any], kinds: tuple[Kind, ...]) -> str:
         functions = (getattr(value, "__wrapped__", value) for value in known.values())
         waiting += [value for value in functions if inspect.isfunction(value)]
     return "\n".join(
-        [sys.version, repr(kinds), *found.values(), *map(inspect.getsource, (flow, expressions, translate, entry))]
+        [sys.version, repr(kinds), *found.values(), *map(source_of, (flow, expressions, translate, entry))]
     )

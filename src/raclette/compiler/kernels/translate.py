@@ -17,16 +17,21 @@ from raclette.primitives import kernel
 from raclette.primitives.errors import CodeUnavailable
 
 
+def source_of(module: ModuleType) -> str:
+    """Return a module's source. Raises CodeUnavailable in an installation without `.py` files."""
+    try:
+        return inspect.getsource(module)
+    except OSError as error:
+        raise CodeUnavailable("compiled code needs Raclette's .py files, which are not installed") from error
+
+
 def identity(kernels: Sequence[ModuleType], *others: ModuleType) -> str:
     """Return the cache key of these modules' IR: their sources and constants, and the translator's source.
 
     `others` are modules from which tables are computed. Raises CodeUnavailable if the sources are not installed.
     """
     translator: tuple[ModuleType, ...] = (kernel, flow, writer, vectors, expressions, sys.modules[__name__])
-    try:
-        sources = [inspect.getsource(module) for module in (*kernels, *others, *translator)]
-    except OSError as error:
-        raise CodeUnavailable(f"machine code is made from sources, which are not installed: {error}") from error
+    sources = [source_of(module) for module in (*kernels, *others, *translator)]
     constants = [
         f"{name}={value!r}" for module in kernels for name, value in vars(module).items() if _is_constant(value)
     ]

@@ -14,6 +14,8 @@ KERNELS = ("auto", "reference", "fast")
 
 def why_not() -> str:
     """Return why compilation is unavailable, or an empty string."""
+    if not __file__.endswith(".py"):
+        return "Raclette's .py files are not installed"
     return "" if find_spec("numpy") else "numpy is not installed (pip install 'raclette[lab]')"
 
 

@@ -1,0 +1,86 @@
+"""Test of an installation that has only `.pyc` files without docstrings, as compiled images do."""
+
+import compileall
+import os
+import shutil
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+
+import raclette
+
+# One process for all, since each would import the whole package.
+TOUR = """
+import asyncio, pathlib, pkgutil
+from importlib import import_module
+
+from typer.main import get_command
+from typer.testing import CliRunner
+
+import raclette
+from raclette.cli.app import app
+from raclette.deploy.local_network import LocalNetwork, NetworkPlan
+from raclette.lab.experiments.jit import counting
+from raclette.primitives.errors import CodeUnavailable
+from raclette.testing import Chain
+
+assert raclette.__file__.endswith(".pyc"), raclette.__file__
+for module in pkgutil.walk_packages(raclette.__path__, "raclette."):
+    if not module.name.endswith("__main__"):
+        import_module(module.name)
+
+
+def run(line, code=0):
+    done = CliRunner().invoke(app, line.split(), catch_exceptions=False)
+    assert done.exit_code == code, (line, done.output)
+    return done.output
+
+
+def ask_for_help(command, line):
+    assert "Usage" in run(f"{line} --help")
+    for name, below in getattr(command, "commands", {}).items():
+        ask_for_help(below, f"{line} {name}")
+
+
+run("--help")
+ask_for_help(get_command(app), "")
+print(*raclette.PROTOCOLS, *raclette.LEDGERS)
+assert "pbft" in run("protocols") and "evm" in run("ledgers")
+assert "everything held" in run("sim --ledger evm --seconds 1 --transactions 2")
+assert '"reference"' in run("bench sim --nodes 20 --blocks 1 --json")
+run("hunt pbft --seeds 1 --jobs 1")
+assert "broken certificates" in run("hunt pbft --mutant P1 --replay 1")
+for line in ("new protocol agora", "new ledger visitors", "bench sim --kernel fast"):
+    said = run(line, 2)
+    assert ".py files" in said and said.count("\\n") == 1, said
+try:
+    next(one for one in vars(counting).values() if hasattr(one, "_enter"))()
+except CodeUnavailable as error:
+    assert ".py files" in str(error)
+else:
+    raise AssertionError("compiled without sources")
+assert Chain().deploy("Token", "Cheese", "CHS").name() == "Cheese"
+
+
+async def serve():
+    async with LocalNetwork(NetworkPlan(pathlib.Path("network").absolute(), nodes=1, ledger="evm")) as network:
+        assert await network.nodes[0].client.call("eth_blockNumber") == "0x0"
+
+
+asyncio.run(serve())
+"""
+
+
+@pytest.mark.live
+def test_installation_without_sources_works(tmp_path: Path) -> None:
+    package = tmp_path / "installed" / "raclette"
+    shutil.copytree(Path(raclette.__file__).parent, package, ignore=shutil.ignore_patterns("__pycache__", "*.pyi"))
+    assert compileall.compile_dir(package, quiet=1, legacy=True, optimize=2)
+    for source in package.rglob("*.py"):
+        source.unlink()
+    environment = os.environ | {"PYTHONPATH": str(package.parent)}
+    done = subprocess.run([sys.executable, "-c", TOUR], cwd=tmp_path, env=environment, capture_output=True, text=True)
+    assert done.returncode == 0, done.stderr
+    assert done.stdout.split() == [*raclette.PROTOCOLS, *raclette.LEDGERS]
