@@ -9,6 +9,7 @@ import sys
 from pathlib import Path
 
 import pytest
+from system_features import needs_proc
 
 from cli.shell import Shell
 from raclette.cli.dev_screen import Screen
@@ -41,7 +42,7 @@ def test_secrets_come_from_variables(shell: Shell) -> None:
     assert "invalid fork URL" in shell.refusal(2, *START, RACLETTE_FORK="ftp://127.0.0.1/KEY")
 
 
-@pytest.mark.skipif(sys.platform != "linux", reason="other systems keep their list of processes to themselves")
+@needs_proc
 def test_dev_hides_a_secret_argument_from_the_process_list() -> None:
     code = (
         "from raclette.cli.dev import hide_argument; hide_argument('a b'); hide_argument('none'); "

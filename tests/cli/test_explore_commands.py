@@ -1,6 +1,7 @@
 """Tests of the output of `raclette protocols`, `ledgers`, `sim` and `bench`, at tiny sizes."""
 
 import json
+import sys
 from pathlib import Path
 
 import pytest
@@ -123,6 +124,7 @@ def test_explore_prints_the_page_path_without_a_browser(
 ) -> None:
     """As on a server reached by SSH. Findings of a hunt are shown in the same way as simulations."""
     monkeypatch.chdir(tmp_path)
+    monkeypatch.setattr("webbrowser.open", lambda address: sys.platform != "darwin")  # macOS is always asked
     none = dict.fromkeys(("DISPLAY", "WAYLAND_DISPLAY", "BROWSER"))
     said = shell("hunt", "pbft", "--mutant", "P1", "--replay", "1", "--explore", **none)
     assert "page: hunt-pbft-1.html (there is no browser here" in said.out

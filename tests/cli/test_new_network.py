@@ -10,6 +10,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+from system_features import needs_gnu_tar
 
 from cli.machines import install, stand_ins
 from cli.shell import Shell
@@ -172,6 +173,14 @@ def test_start_reports_a_node_that_does_not_start(tmp_path: Path, shell: Shell, 
     assert ("journalctl --user -u cheese-1" in done.stdout) != fails
 
 
+def test_start_says_that_a_machine_has_no_systemd(tmp_path: Path, shell: Shell) -> None:
+    assert shell("new", "network", str(tmp_path / "cheese"), "--hosts", "10.0.0.1").code == 0
+    start = ["/bin/sh", str(tmp_path / "cheese" / "cheese-1" / "start")]
+    done = subprocess.run(start, env={"PATH": str(tmp_path)}, capture_output=True, text=True)
+    assert (done.returncode, done.stderr.count("\n")) == (1, 1)
+    assert "no systemd" in done.stderr
+
+
 def test_new_network_overwrites_nothing_and_leaves_nothing_on_error(tmp_path: Path, shell: Shell) -> None:
     words = ("new", "network", str(tmp_path / "cheese"), "--hosts")
     assert "named twice" in shell.refusal(2, *words, "10.0.0.1,10.0.0.1")
@@ -249,6 +258,7 @@ class Follower:
 
 
 @pytest.mark.live
+@needs_gnu_tar
 def test_network_page_starts_a_chain_on_four_machines(
     tmp_path: Path, shell: Shell, monkeypatch: pytest.MonkeyPatch
 ) -> None:

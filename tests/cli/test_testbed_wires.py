@@ -40,6 +40,9 @@ class Bench:
         self._kept = []
         for node in (CONTROL, *range(NODES)):
             inner, outer = socket.socketpair(socket.AF_UNIX, socket.SOCK_DGRAM)
+            for end in (inner, outer):  # macOS's defaults hold two packets
+                end.setsockopt(socket.SOL_SOCKET, socket.SO_SNDBUF, 1 << 18)
+                end.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 1 << 18)
             inner.setblocking(False)
             outer.setblocking(False)
             devices[node], self.ends[node] = inner.fileno(), outer

@@ -235,8 +235,8 @@ def test_a_key_file_that_cannot_be_used(ground: Ground, damage: Callable[[Path],
 
 
 def test_a_key_file_where_none_can_be_made(ground: Ground) -> None:
-    change(ground.config, "[network]", 'key_file = "/proc/nowhere/node.key"\n[network]')
-    assert start(ground, USAGE) == "key file /proc/nowhere/node.key: cannot be made: No such file or directory"
+    change(ground.config, "[network]", 'key_file = "/dev/null/nowhere/node.key"\n[network]')
+    assert start(ground, USAGE) == "key file /dev/null/nowhere/node.key: cannot be made: Not a directory"
 
 
 # Genesis
@@ -306,8 +306,8 @@ def test_database_in_use_by_another_process_is_refused(ground: Ground) -> None:
 
 
 def test_a_data_directory_that_cannot_be_made(ground: Ground) -> None:
-    change(ground.config, f'data_dir = "{ground.node.folder}"', 'data_dir = "/proc/nowhere"')
-    assert start(ground, USAGE) == "data directory /proc/nowhere: cannot be made: No such file or directory"
+    change(ground.config, f'data_dir = "{ground.node.folder}"', 'data_dir = "/dev/null/nowhere"')
+    assert start(ground, USAGE) == "data directory /dev/null/nowhere: cannot be made: Not a directory"
 
 
 def flip(path: Path, place: int) -> None:

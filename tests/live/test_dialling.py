@@ -9,6 +9,7 @@ from typing import Any
 import pytest
 import uvloop
 from live_stubs import CHAIN, address_of, transport_for, until
+from system_features import OTHER_LOOPBACK, needs_other_loopback
 from waiting import elapse, run_steadily, stand_still
 
 from raclette.exams.transport import Listener
@@ -40,6 +41,7 @@ def test_transport_tries_each_address_of_a_peer(is_right_one_first: bool) -> Non
     uvloop.run(story())
 
 
+@needs_other_loopback
 def test_transport_tries_each_ip_address_of_a_host_name(monkeypatch: pytest.MonkeyPatch) -> None:
     """The first address accepts connections and never answers, as when a firewall drops IPv6 traffic."""
 
@@ -48,7 +50,7 @@ def test_transport_tries_each_ip_address_of_a_host_name(monkeypatch: pytest.Monk
         peer, own = transport_for(1), transport_for(2, limits=replace(FAST, handshake_timeout=SECOND // 10))
         await peer.start(Listener())
         await own.start(Listener())
-        places = [(host, peer.port) for host in ("127.0.0.2", "127.0.0.1")]
+        places = [(host, peer.port) for host in (OTHER_LOOPBACK, "127.0.0.1")]
 
         async def find(*_: object, **__: object) -> list[Any]:
             return [(socket.AF_INET, socket.SOCK_STREAM, socket.IPPROTO_TCP, "", place) for place in places]

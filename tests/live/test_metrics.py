@@ -19,6 +19,7 @@ from live_stubs import StubHost, linked, stopped, until
 from prometheus_client.exposition import generate_latest
 from prometheus_client.parser import text_string_to_metric_families
 from rpc_world import FakeBackend
+from system_features import needs_full_device
 
 from raclette.exams.store import batch_of
 from raclette.live.logs import PlainText, set_up_logs
@@ -209,7 +210,7 @@ def test_failed_log_writes_are_counted_and_raise_nothing() -> None:
     assert orjson.loads(line)["number"] == 3
 
 
-@pytest.mark.skipif(not Path("/dev/full").exists(), reason="only Linux has a disk that is always full")
+@needs_full_device
 def test_a_log_on_a_full_disk_does_not_change_the_exit_code() -> None:
     """Python exits with 120 if it cannot flush its streams, whatever code the program gave."""
     program = (

@@ -6,6 +6,7 @@ from typing import Any
 
 import pytest
 from live_stubs import CHAIN, transport_for, until
+from system_features import OTHER_LOOPBACK, needs_other_loopback
 from test_transport_strangers import MALLORY, RawPeer, hello_of, linked_stranger, run
 
 from raclette.exams.transport import Listener
@@ -77,12 +78,15 @@ def test_validator_gets_a_place_when_its_network_has_used_up_all() -> None:
     run(story)
 
 
+@needs_other_loopback
 def test_silent_connections_of_one_address_give_way_to_another() -> None:
     async def story() -> None:
         limits = TransportLimits(handshakes_max=3)
         bob, listener = transport_for(2, limits=limits), Listener()
         await bob.start(listener)
-        silent = [await asyncio.open_connection("127.0.0.1", bob.port, local_addr=("127.0.0.2", 0)) for _ in range(3)]
+        silent = [
+            await asyncio.open_connection("127.0.0.1", bob.port, local_addr=(OTHER_LOOPBACK, 0)) for _ in range(3)
+        ]
         await until(lambda: bob.handshakes == 3, "three strangers say nothing")
         stranger = await RawPeer.dial(bob.port)
         stranger.say(encode_hello(hello_of(MALLORY), CHAIN))

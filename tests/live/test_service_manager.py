@@ -16,9 +16,10 @@ def test_report_ready_tells_systemd_that_it_serves_and_that_the_loop_turns(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, started: Callable[[], int]
 ) -> None:
     with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as systemd:
-        systemd.bind(str(tmp_path / "notify"))
+        monkeypatch.chdir(tmp_path)  # the whole path may exceed a socket's 104 bytes
+        systemd.bind("notify")
         systemd.settimeout(20)
-        monkeypatch.setenv("NOTIFY_SOCKET", str(tmp_path / "notify"))
+        monkeypatch.setenv("NOTIFY_SOCKET", "notify")
         monkeypatch.setenv("WATCHDOG_USEC", "2000")
         monkeypatch.setenv("WATCHDOG_PID", str(started()))
 

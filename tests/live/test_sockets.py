@@ -4,18 +4,17 @@ import errno
 import os
 import socket
 import ssl
-import sys
 from pathlib import Path
 
 import pytest
 from structlog.testing import capture_logs
+from system_features import needs_free_bind, needs_ipv6
 
 from raclette.live import sockets
 from raclette.live.sockets import bind
 from raclette.live.transport import tls
 from raclette.primitives.errors import ConfigError
 
-HAS_IPV6 = socket.has_ipv6 and Path("/proc/net/if_inet6").exists()
 # No machine has it (RFC 5737).
 FOREIGN = "192.0.2.7"
 
@@ -32,7 +31,7 @@ def reaches(listener: socket.socket, host: str) -> bool:
     ("host", "reached"),
     [("127.0.0.1", {"127.0.0.1"}), ("localhost", {"127.0.0.1"}), ("::1", {"::1"}), ("::", {"127.0.0.1", "::1"})],
 )
-@pytest.mark.skipif(not HAS_IPV6, reason="this machine has no IPv6")
+@needs_ipv6
 def test_socket_listens_on_every_family_of_its_address(host: str, reached: set[str]) -> None:
     with bind(host, 0) as listener:
         assert {one for one in ("127.0.0.1", "::1") if reaches(listener, one)} == reached
@@ -52,7 +51,7 @@ def test_socket_for_every_address_needs_no_ipv6(monkeypatch: pytest.MonkeyPatch,
         assert reaches(listener, "127.0.0.1")
 
 
-@pytest.mark.skipif(sys.platform != "linux", reason="only Linux lets a socket wait for its address")
+@needs_free_bind
 def test_socket_waits_for_an_address_that_comes_later() -> None:
     with capture_logs() as said, bind(FOREIGN, 0, "rpc.listen", awaits_address=True) as listener:
         assert listener.getsockname()[0] == FOREIGN

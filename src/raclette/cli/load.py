@@ -21,6 +21,7 @@ from raclette.ledgers import traits_of
 from raclette.ledgers.bank.samples import sample_transfers
 from raclette.ledgers.evm.samples import sample_token_transfers
 from raclette.ledgers.samples import sample_parameters, sample_turns_of
+from raclette.live.process_usage import used_per
 from raclette.primitives.errors import RacletteError
 from raclette.primitives.hashing import keccak256
 from raclette.wallet.client import RpcClient, RpcSocket
@@ -244,7 +245,7 @@ async def measure_live(
 
 async def _measure_plain(
     network: LocalNetwork, sockets: Sequence[RpcSocket], seconds: float, outstanding: int
-) -> dict[str, float]:
+) -> dict[str, Any]:
     """Measure plain transfers, sent by separate accounts."""
     raws = sample_transfers(int(RATE_MAX * (seconds + WARM_UP_S)), 1, network.genesis.chain_id, accounts=PLAIN)
     loop = ClosedLoop(sockets, raws, sample_turns_of("bank", len(raws), PLAIN), outstanding)
@@ -255,7 +256,7 @@ async def _measure_plain(
     return found
 
 
-async def _measure_joining(network: LocalNetwork, loop: ClosedLoop, seconds: float) -> dict[str, float]:
+async def _measure_joining(network: LocalNetwork, loop: ClosedLoop, seconds: float) -> dict[str, Any]:
     """Measure commits while one more node starts and syncs, and its time to catch up."""
     joining = asyncio.create_task(_join(network.members[-1], network.nodes[0].client))
     found = await _measure_window(network, loop, seconds)
@@ -272,17 +273,17 @@ async def _join(newcomer: LocalNode, other: RpcClient) -> float:
     return time.perf_counter() - began
 
 
-async def _measure_window(network: LocalNetwork, loop: ClosedLoop, seconds: float) -> dict[str, float]:
+async def _measure_window(network: LocalNetwork, loop: ClosedLoop, seconds: float) -> dict[str, Any]:
     """Measure commits for `seconds`, after a warm-up."""
     await asyncio.sleep(WARM_UP_S)
     start, cpu = time.perf_counter(), network.cpu_seconds()
     await asyncio.sleep(seconds)
-    end, cpu = time.perf_counter(), network.cpu_seconds() - cpu
+    end, cpu_after = time.perf_counter(), network.cpu_seconds()
     latencies = [latency for when, latency in loop.committed if start <= when < end]
     p50, p99 = percentiles(latencies)
     return {
         "committed_per_s": len(latencies) / (end - start),
         "p50_ms": p50,
         "p99_ms": p99,
-        "cpu_us_per_transaction": cpu * 1e6 / max(1, len(latencies)),
+        "cpu_us_per_transaction": used_per(max(1, len(latencies)) / 1e6, cpu, cpu_after),
     }

@@ -20,6 +20,7 @@ from raclette.cli.output import Json, console, one_line_errors, print_json, prin
 from raclette.deploy.local_network import LocalNetwork, NetworkPlan
 from raclette.ledgers import unknown_ledger
 from raclette.ledgers.samples import Demand, check_outputs, sample_parameters, sample_transactions, sample_turns_of
+from raclette.live.process_usage import used_per
 from raclette.primitives.defaults import DEFAULT_PROTOCOL
 from raclette.primitives.errors import ConfigError
 from raclette.protocols import find_protocol
@@ -101,7 +102,7 @@ async def measure(plan: LoadPlan, folder: Path) -> dict[str, Any]:
         loop = ClosedLoop(clients, raws, turns, plan.outstanding)
         start, cpu = time.perf_counter(), network.cpu_seconds()
         await loop.run(clients[0])
-        seconds, cpu = time.perf_counter() - start, network.cpu_seconds() - cpu
+        seconds, cpu_after = time.perf_counter() - start, network.cpu_seconds()
         # Only now: what the testbed counts with takes as long to import as all the rest.
         from raclette.cli.testbed.observe import count_frames
         from raclette.sim.record import RunRecord
@@ -121,7 +122,7 @@ async def measure(plan: LoadPlan, folder: Path) -> dict[str, Any]:
         "committed_per_s": len(loop.committed) / (last - start),
         "p50_ms": p50,
         "p99_ms": p99,
-        "cpu_us_per_transaction": cpu * 1e6 / len(loop.committed),
+        "cpu_us_per_transaction": used_per(len(loop.committed) / 1e6, cpu, cpu_after),
         "seconds": seconds,
         "messages": {kind: sum(row) for kind, row in sorted(record.sent.items())},
         "bytes": {kind: sum(row) for kind, row in sorted(record.sent_bytes.items())},
@@ -130,11 +131,12 @@ async def measure(plan: LoadPlan, folder: Path) -> dict[str, Any]:
 
 def show(result: dict[str, Any]) -> None:
     """Print the result as text."""
+    cpu = result["cpu_us_per_transaction"]
     console.print(
         f"{result['transactions']:,} transactions of {result['ledger']} ({result['transaction_bytes']:,} bytes each) "
         f"on {result['nodes']} {result['protocol']} nodes: {result['committed_per_s']:,.0f} a second, latency "
         f"p50 {result['p50_ms']:.0f} ms, p99 {result['p99_ms']:.0f} ms, {result['height']} blocks, "
-        f"{result['cpu_us_per_transaction']:.0f} us of CPU each"
+        + ("CPU time not measured" if cpu is None else f"{cpu:.0f} us of CPU each")
     )
     kinds = sorted(result["bytes"], key=lambda kind: -result["bytes"][kind])
     rows = ((kind, f"{result['messages'].get(kind, 0):,}", f"{result['bytes'][kind]:,}") for kind in kinds)

@@ -107,6 +107,11 @@ class PersistentNetwork(LocalNetwork):
 
 
 def _is_free(port: int) -> bool:
+    # With SO_REUSEADDR, macOS lets a socket bind to loopback although another listens there on all addresses.
+    with socket.socket() as probe:
+        probe.settimeout(1)
+        if probe.connect_ex((LOOPBACK, port)) == 0:
+            return False
     with socket.socket() as probe:
         probe.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
         try:

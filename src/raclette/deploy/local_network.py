@@ -26,6 +26,7 @@ from raclette.ledgers import written_out
 from raclette.live.addresses import host_and_port
 from raclette.live.faucet.keys import load_or_create_account_key
 from raclette.live.keyfile import load_or_create_key
+from raclette.live.process_usage import cpu_seconds_of, total
 from raclette.live.tracker.policy import NeighbourPolicy
 from raclette.primitives.defaults import DEFAULT_PROTOCOL
 from raclette.primitives.errors import RacletteError
@@ -104,7 +105,7 @@ class LocalProcess:
         self._arguments = arguments
         self._prefix = prefix
         self._process: asyncio.subprocess.Process | None = None
-        self._cpu_before = 0.0
+        self._cpu_before: float | None = 0.0
 
     @property
     def running(self) -> bool:
@@ -156,7 +157,7 @@ class LocalProcess:
 
     async def kill(self) -> None:
         """Send SIGKILL and wait for the exit."""
-        self._cpu_before += self.cpu_seconds(alone=True)
+        self._cpu_before = self.cpu_seconds()
         await self._signal(signal.SIGKILL)
 
     async def stop(self) -> None:
@@ -191,16 +192,10 @@ class LocalProcess:
         lines = self.log.read_text("utf-8", "replace").splitlines() if self.log.exists() else []
         return "\n".join(lines[-LOG_LINES_SHOWN:])
 
-    def cpu_seconds(self, *, alone: bool = False) -> float:
-        """Return user and system time, including killed earlier runs unless `alone`. 0 without /proc."""
+    def cpu_seconds(self, *, alone: bool = False) -> float | None:
+        """Return user and system time, including killed earlier runs unless `alone`; None if it is not measured."""
         before = 0.0 if alone else self._cpu_before
-        if not self.running:
-            return before
-        try:
-            fields = Path(f"/proc/{self.pid}/stat").read_text("utf-8", "replace").rpartition(")")[2].split()
-        except OSError:
-            return before
-        return before + (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK")
+        return total(before, cpu_seconds_of(self._process.pid)) if self._process and self.running else before
 
 
 class LocalNode(LocalProcess):
@@ -308,9 +303,9 @@ class LocalNetwork:
         for node in self.members:
             node.check()
 
-    def cpu_seconds(self) -> float:
-        """Return the total CPU time of all nodes."""
-        return sum(node.cpu_seconds() for node in self.members)
+    def cpu_seconds(self) -> float | None:
+        """Return the total CPU time of all nodes; None if it is not measured."""
+        return total(*(node.cpu_seconds() for node in self.members))
 
     # Files
 

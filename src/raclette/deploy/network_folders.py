@@ -344,7 +344,7 @@ def write_service(
     """
     unit, start = (f"%h/{name}", f"~/{name}") if place is None else (_in_unit(str(place)), quote(str(place)))
     write_file(folder / f"{name}.service", _unit(name, program, unit, command), 0o600)
-    write_file(folder / "start", _start(name, start), 0o600)
+    write_file(folder / "start", _start(name, start, command), 0o600)
 
 
 def is_loopback(host: str) -> bool:
@@ -415,13 +415,17 @@ WantedBy=default.target
 """
 
 
-def _start(name: str, folder: str) -> str:
+def _start(name: str, folder: str, command: str) -> str:
     """Return the script that installs and starts the service; it returns when the node serves or has exited.
 
     Without lingering, a user's services stop with the last session; without polkit only root can enable lingering.
     """
     return f"""\
 # Starts this node now, and whenever its machine starts. To stop it: systemctl --user stop {name}
+if ! command -v systemctl > /dev/null; then
+    echo "{name} has not started: there is no systemd. In its folder, run: raclette {command}" >&2
+    exit 1
+fi
 me=$(id -un)
 test -e "/var/lib/systemd/linger/$me" || loginctl enable-linger ||
     echo "The node ends when $me logs out, until an administrator runs: loginctl enable-linger $me" >&2

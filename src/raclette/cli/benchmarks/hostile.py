@@ -14,6 +14,7 @@ import typer
 from raclette.cli.app import examples
 from raclette.cli.benchmarks.commands import group
 from raclette.cli.output import VERDICT_FAILED, Json, one_line_errors, print_json, print_table
+from raclette.live.process_usage import used_per
 from raclette.primitives.errors import ConfigError
 
 # Allowed payment latency: this multiple of the idle latency plus this many milliseconds.
@@ -57,8 +58,9 @@ def hostile(
     if json:
         print_json(result)
     else:
+        keys = ("p50_ms", "p99_ms", "allowed_ms", "payments", "cpu_percent")
         rows = [
-            [name, *(f"{row[key]:,.1f}" for key in ("p50_ms", "p99_ms", "allowed_ms", "payments", "cpu_percent"))]
+            [name, *("-" if row[key] is None else f"{row[key]:,.1f}" for key in keys)]
             for name, row in (("none", result["idle"]), *result["loads"].items())
         ]
         print_table("payments beside hostile load", HEAD, rows, numbers=HEAD[1:])
@@ -98,7 +100,7 @@ async def _measure(names: Sequence[str], seconds: float, nodes: int, history: in
                 while loop.time() < start + time or len(latencies) < 2:
                     latencies += await pay(1)
                 median, most = percentiles(latencies)
-                cpu = 100 * (node.cpu_seconds() - used) / (loop.time() - start)
+                cpu = used_per((loop.time() - start) / 100, used, node.cpu_seconds())
                 return {"p50_ms": median, "p99_ms": most, "payments": len(latencies), "cpu_percent": cpu}
 
             await pay(history)

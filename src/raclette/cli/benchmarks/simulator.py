@@ -3,12 +3,12 @@
 The real clock is read only here, around a run, never within one. Compilation is timed separately.
 """
 
-import resource
 from collections.abc import Callable
 from heapq import heappop, heappush
 from time import process_time
 from typing import Any
 
+from raclette.live.process_usage import peak_memory
 from raclette.primitives.errors import ConfigError
 from raclette.primitives.randomness import mix64
 from raclette.sim.fast import choose_kernel
@@ -117,7 +117,7 @@ def measure(
         compiling = warm(fidelity)
     bare = heapq_seconds_per_event(loop_events)
     run, cpu, asked = _timed(nodes, blocks, seed, chosen, fidelity, share=share, heard=heard)
-    rss = resource.getrusage(resource.RUSAGE_SELF).ru_maxrss // 1024
+    rss = peak_memory() >> 20
     bare = (bare + heapq_seconds_per_event(loop_events)) / 2
     p10, p50, p90 = (round(figure) for figure in run.quantiles_ms(10, 50, 90))
     result = {

@@ -1,10 +1,10 @@
 """Benchmark of all-to-all voting in the simulator, against a bare event loop in the same run."""
 
-import resource
 from time import process_time
 from typing import Any
 
 from raclette.cli.benchmarks.simulator import heapq_seconds_per_event
+from raclette.live.process_usage import peak_memory
 from raclette.protocols import DEFAULT_PROTOCOL, find_protocol
 from raclette.sim.engines.run import EnginesReport, EnginesRun, run_engines
 
@@ -35,7 +35,7 @@ def measure(nodes: int, blocks: int, seed: int = 1, policy: str = "quorum", kern
         "cpu_s": round(cpu, 3),
         "messages_per_s": round(report.messages / cpu),
         "target": TARGET_PER_S,
-        "rss_mb": resource.getrusage(resource.RUSAGE_SELF).ru_maxrss // 1024,
+        "rss_mb": peak_memory() >> 20,
         "heapq_s_per_event": bare,
         "ratio": round(report.messages * bare / cpu, 3),
     }

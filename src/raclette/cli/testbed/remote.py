@@ -213,9 +213,9 @@ class RemoteNode(LocalNode):
     async def wipe(self) -> None:
         await self.word(f"rm -rf {self._home}/db")
 
-    def cpu_seconds(self, *, alone: bool = False) -> float:
-        """Return 0: remote CPU time is not measured."""
-        return 0.0
+    def cpu_seconds(self, *, alone: bool = False) -> float | None:
+        """Return None: remote CPU time is not measured."""
+        return None
 
 
 class Hosts:

@@ -1,14 +1,12 @@
 """Driver of an exploration: deepens the search within its limits, replays findings, and saves them like the hunt."""
 
 import os
-import sys
 import time
 from collections.abc import Callable
 from contextlib import closing
 from copy import copy
 from dataclasses import dataclass, field
 from pathlib import Path
-from resource import RUSAGE_SELF, getrusage
 from typing import Any, NamedTuple
 
 from raclette.lab.explore.plan import TACTIC, Plan, make_plan
@@ -23,6 +21,7 @@ from raclette.lab.hunt.tactics import TACTICS
 from raclette.lab.hunt.trial import planted, run_schedule
 from raclette.lab.mutants import find_mutant
 from raclette.lab.workers import Died, each
+from raclette.live.process_usage import peak_memory
 from raclette.primitives.errors import ConfigError
 from raclette.protocols import declaration_of, find_protocol
 from raclette.sim.harness.adapter import find_adapter
@@ -129,7 +128,7 @@ class Limits:
         """Return whether a limit is reached."""
         if self.deadline and time.monotonic() >= self.deadline:
             self.ended = "time"
-        elif _memory() >= self.memory:
+        elif peak_memory() >= self.memory:
             self.ended = "memory"
         return bool(self.ended)
 
@@ -281,11 +280,6 @@ def _write(report: ExploreReport, plan: Plan) -> None:
         report.unwritten = f"{folder}: {error.strerror or error}"
     else:
         report.folder = str(folder)
-
-
-def _memory() -> int:
-    """Return this process's peak memory in bytes."""
-    return getrusage(RUSAGE_SELF).ru_maxrss * (1 if sys.platform == "darwin" else 1024)
 
 
 __all__ = ["ExploreConfig", "ExploreReport", "explore"]

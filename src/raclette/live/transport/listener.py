@@ -9,6 +9,7 @@ import socket
 import ssl
 from collections import Counter
 from collections.abc import Callable, Coroutine
+from contextlib import suppress
 
 from raclette.live.addresses import network_of
 from raclette.live.deadlines import LIBRARY_SECONDS, patient_timeout
@@ -85,6 +86,9 @@ class Listener:
             except OSError:
                 await asyncio.sleep(_ACCEPT_PAUSE_SECONDS)
                 continue
+            if not address:  # macOS gives none for a connection that the peer has reset already
+                connection.close()
+                continue
             network = network_of(str(address[0]))
             reason = self._why_refused(loop.time(), network)
             if reason:
@@ -150,7 +154,8 @@ class Listener:
         """Complete TLS and hello within the time limit; return None on failure."""
         loop = asyncio.get_running_loop()
         seconds = self._limits.handshake_timeout / SECOND
-        connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+        with suppress(OSError):  # macOS refuses options once the peer has reset the connection
+            connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         link = self._make_link()
         try:
             async with patient_timeout(seconds):

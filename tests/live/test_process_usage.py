@@ -1,0 +1,38 @@
+"""Tests that processor time and memory have the same units on every system, and are None where they are unknown."""
+
+import os
+import sys
+import time
+from pathlib import Path
+from types import SimpleNamespace
+
+import pytest
+from system_features import needs_proc
+
+from raclette.cli.load_command import show
+from raclette.live import process_usage
+from raclette.live.process_usage import cpu_seconds_of, peak_memory, total, used_per
+
+
+@pytest.mark.parametrize(("system", "reported"), [("linux", 2_048), ("darwin", 2 << 20)])
+def test_peak_memory_is_in_bytes(monkeypatch: pytest.MonkeyPatch, system: str, reported: int) -> None:
+    monkeypatch.setattr(process_usage, "sys", SimpleNamespace(platform=system))
+    monkeypatch.setattr("resource.getrusage", lambda _: SimpleNamespace(ru_maxrss=reported))
+    assert peak_memory() == 2 << 20
+
+
+@needs_proc
+def test_cpu_time_comes_from_proc_or_psutil_or_is_unknown(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
+    assert cpu_seconds_of(os.getpid()) == pytest.approx(time.process_time(), rel=0.2)
+    monkeypatch.setattr(process_usage, "Path", lambda _: tmp_path / "absent")
+    assert cpu_seconds_of(os.getpid()) == pytest.approx(time.process_time(), rel=0.2)
+    monkeypatch.setitem(sys.modules, "psutil", None)
+    assert cpu_seconds_of(os.getpid()) is None
+
+
+def test_unknown_cpu_time_stays_unknown(capsys: pytest.CaptureFixture[str]) -> None:
+    assert (total(1.0, 0.0, 2.0), total(1.0, None)) == (3.0, None)
+    assert (used_per(4, 0.0, 2.0), used_per(4, None, 2.0), used_per(4, 1.0, None)) == (0.5, None, None)
+    names = "transactions ledger transaction_bytes nodes protocol committed_per_s p50_ms p99_ms height"
+    show(dict.fromkeys(names.split(), 1) | {"cpu_us_per_transaction": None, "messages": {}, "bytes": {}})
+    assert "CPU time not measured" in " ".join(capsys.readouterr().out.split())
