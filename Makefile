@@ -1,9 +1,13 @@
 # `make demo` and `make test` install what is missing first, so they work on a fresh checkout.
 .DEFAULT_GOAL := help
 SHELL := /bin/bash
-PYTHON ?= python3
+# The interpreter of .venv. If empty: that of the present .venv, else python3, else a supported python3.x on the PATH.
+PYTHON ?=
 VENV := .venv
 BIN := $(VENV)/bin
+CORES = $(shell getconf _NPROCESSORS_ONLN)
+# One process more than cores, since tests of real processes mostly wait.
+RUN_TESTS = $(BIN)/python -m pytest -n $(shell echo $$(($(CORES) + 1))) --dist worksteal
 SEEDS ?= 1000
 PROTOCOL ?= pbft
 # The oldest commit whose nodes and data folders the current code is compatible with.
@@ -12,25 +16,31 @@ FROM ?= 9d743fe
 unexport PYTHONDONTWRITEBYTECODE
 # Install exactly the locked versions: without --no-deps pip would resolve again, and find releases newer than the lock.
 # --no-compile halves the time; modules are compiled on first import.
-INSTALL := $(BIN)/pip install --quiet --disable-pip-version-check --no-deps --no-compile
+PIP_INSTALL := install --quiet --disable-pip-version-check --no-deps --no-compile
+INSTALL := $(BIN)/pip $(PIP_INSTALL)
 COMPILE := uv pip compile -q --no-strip-markers --generate-hashes --no-emit-index-url --no-header --no-annotate --python-version 3.11
 
-.PHONY: help setup demo test long check lint types imports pages ci format hunt mutants experiments matrix kill upgrade
+.PHONY: help setup demo test test-slow test-all long check lint types imports pages ci format hunt mutants experiments matrix kill upgrade
 .PHONY: evm-tests rpc-tests evm-fuzz web3-tests contracts clients browser newest speed bench nightly protobuf docs pictures
-.PHONY: requirements clean nightly-clients nightly-hunts
+.PHONY: requirements clean nightly-clients nightly-evm nightly-hunts lowest unusable-venv
 
 help: ## List the targets
 	@awk -F':.*## ' '/^[a-z0-9-]+:.*## / {printf "  make %-14s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
 
+# A stamp exists only while its step is complete.
+$(VENV)/run.stamp: $(shell .ci/venv check $(VENV) $(PYTHON) 2> /dev/null || echo unusable-venv)
 $(VENV)/run.stamp: $(wildcard requirements/*.in) requirements/pip.txt requirements/run.txt requirements/lab.txt pyproject.toml
-	test -x $(BIN)/pip || $(PYTHON) -m venv --clear $(VENV)
+	@.ci/venv make $(VENV) $(PYTHON)
+	@rm -f $@
 	$(INSTALL) --require-hashes -r requirements/pip.txt
 	$(INSTALL) --require-hashes -r requirements/run.txt -r requirements/lab.txt
 	$(INSTALL) --no-build-isolation --editable .
 	$(BIN)/pip check
+	@rm -f $(VENV)/unfinished
 	touch $@
 
 $(VENV)/dev.stamp: $(VENV)/run.stamp requirements/dev.txt
+	@rm -f $@
 	$(INSTALL) --require-hashes -r requirements/dev.txt
 	$(BIN)/pip check
 	touch $@
@@ -40,13 +50,21 @@ setup: $(VENV)/run.stamp ## Create .venv and install `raclette` into it
 demo: setup ## Run five node processes with a crash, a restart and a late joiner; then the same in the simulator
 	$(BIN)/raclette demo
 
-test: $(VENV)/dev.stamp ## Run the tests
-	$(BIN)/python -m pytest -n $$(($$(nproc) + 1)) --dist worksteal
+test: $(VENV)/dev.stamp ## Run the quick tests, which cross the whole product
+	$(RUN_TESTS) -m 'not slow and not long'
 
-long: $(VENV)/dev.stamp ## Run the slow tests
-	$(BIN)/python -m pytest -m long -n $$(nproc)
+test-slow: $(VENV)/dev.stamp ## Run the slow tests
+	$(RUN_TESTS) -m 'slow and not long'
 
-check: lint types imports test ## Run all required checks: lint, types, import rules, tests
+# Not as prerequisites: `make -j` would run both at once.
+test-all: $(VENV)/dev.stamp ## Run the quick tests, then the slow ones
+	$(MAKE) test
+	$(MAKE) test-slow
+
+long: $(VENV)/dev.stamp ## Run the tests that take too long for `make test-all`
+	$(BIN)/python -m pytest -m long -n $(CORES)
+
+check: lint types imports test-all ## Run all required checks: lint, types, import rules, tests
 
 lint: $(VENV)/dev.stamp
 	$(BIN)/ruff check .
@@ -61,7 +79,7 @@ imports: $(VENV)/dev.stamp
 pages: $(VENV)/dev.stamp ## Run the commands of README and docs/ on real networks (PAGE selects one page; ALL=1 includes slow commands)
 	RACLETTE_PAGES=$(if $(ALL),all,quick) $(BIN)/python -m pytest -s tests/cli/test_pages_run.py -k "$(PAGE)"
 
-ci: test lint types imports ## Run the checks of .ci/run
+ci: test-all lint types imports ## Run the checks of .ci/run
 
 format: $(VENV)/dev.stamp ## Format the code
 	$(BIN)/ruff check --fix --quiet . ; $(BIN)/ruff format --quiet .
@@ -82,10 +100,12 @@ kill: $(VENV)/dev.stamp ## Kill a node KILLS (60) times under load and check dur
 	RACLETTE_KILLS=$(or $(KILLS),60) RACLETTE_SEED=$(or $(SEED),10) $(BIN)/python -m pytest -q -s tests/live/test_kill_node.py
 
 upgrade: $(VENV)/dev.stamp ## Upgrade a running network of commit FROM node by node, with every protocol
-	rm -rf build/from && mkdir -p build/from && git archive $(FROM) src requirements | tar x -C build/from
-	$(PYTHON) -m venv build/from/venv
-	build/from/venv/bin/pip install --quiet --no-deps --require-hashes -r build/from/requirements/run.txt
-	RACLETTE_FROM=$(CURDIR)/build/from $(BIN)/python -m pytest -q tests/live/test_rolling_upgrade.py
+	rm -rf build/from && mkdir -p build/from
+	set -o pipefail && git archive $(FROM) | tar -xf - -C build/from
+	$(BIN)/python -m venv build/from/venv
+	build/from/venv/bin/pip $(PIP_INSTALL) --require-hashes -r build/from/requirements/run.txt
+	build/from/venv/bin/pip $(PIP_INSTALL) ./build/from
+	RACLETTE_FROM="$(CURDIR)/build/from" $(BIN)/python -m pytest -q tests/live/test_rolling_upgrade.py
 
 evm-tests: setup ## Run Ethereum's test fixtures in FOLDER on MACHINE (plain); EVERY=20 runs every 20th, ONLY=TEXT filters by name
 	$(if $(FOLDER),,$(error set FOLDER=/path to the folder of the fixtures))$(BIN)/python -m raclette.lab.ethereum "$(FOLDER)" --machine $(or $(MACHINE),plain) --every $(or $(EVERY),1) --only "$(ONLY)"
@@ -109,8 +129,11 @@ clients: setup ## Test ethers, viem, Hardhat and Foundry against Raclette (needs
 browser: $(VENV)/dev.stamp ## Run the explorer's tests in Chromium (installs it if run as root on Debian)
 	.ci/browser
 
-newest: ## Install into a separate environment with Python 3.14, and run the demo
+newest: ## Install into a separate environment with the newest supported Python, and run the demo
 	.ci/newest
+
+lowest: ## Install the lower bounds of all requirements with the oldest supported Python; run the demo and tests
+	.ci/lowest
 
 speed: setup ## Run all benchmarks on this machine, which should be idle, and write docs/speed.md
 	mkdir -p build
@@ -123,10 +146,13 @@ bench: setup ## Benchmark this machine against the goals; then verification, the
 
 nightly: setup ## Run the checks that take hours, on an idle machine: hostile load, long tests, matrix, upgrades, clients, hunts
 	$(BIN)/raclette bench hostile --seconds 10
-	$(MAKE) --keep-going long kill matrix upgrade browser newest nightly-clients nightly-hunts
+	$(MAKE) --keep-going long kill matrix upgrade browser newest lowest nightly-clients nightly-evm nightly-hunts
 
 nightly-clients:
 	@if command -v npm > /dev/null; then $(MAKE) clients; else echo "SKIPPED clients: needs Node.js 22 and npm"; fi
+
+nightly-evm: $(VENV)/dev.stamp
+	.ci/ethereum
 
 nightly-hunts: setup
 	names=$$($(BIN)/python -c 'from raclette import PROTOCOLS; print(*PROTOCOLS)') && for name in $$names; do \
@@ -136,7 +162,7 @@ protobuf: $(VENV)/dev.stamp ## Regenerate the protobuf code
 	$(INSTALL) --require-hashes -r requirements/protobuf.txt
 	cd src && for file in $$(find raclette -name '*.proto' | sort); do \
 		../$(BIN)/python -m grpc_tools.protoc -I. --python_out=. --pyi_out=. $$file && \
-		echo "# sha256 of the .proto: $$(sha256sum < $$file | cut -c-64)" >> $${file%.proto}_pb2.py || exit 1; done
+		echo "# sha256 of the .proto: $$(openssl dgst -sha256 -r < $$file | cut -c-64)" >> $${file%.proto}_pb2.py || exit 1; done
 
 docs: $(VENV)/dev.stamp ## Regenerate the reference pages and README's first picture
 	$(BIN)/python -m raclette.rpc.reference > docs/rpc.md

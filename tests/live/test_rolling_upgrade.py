@@ -1,7 +1,7 @@
 """Rolling upgrade test: each node of a running network is upgraded to this version, then one is downgraded.
 
 Payments are executed by all nodes after every step, on the genesis file and the folders that the earlier version made.
-`make upgrade FROM=COMMIT` runs it; RACLETTE_FROM is a folder with that commit's sources, and its environment in `venv`.
+`make upgrade FROM=COMMIT` runs it; RACLETTE_FROM is a folder with that commit's sources, installed in `venv`.
 """
 
 import asyncio
@@ -22,8 +22,8 @@ from raclette.version import software
 from raclette.wallet.client import RpcClient, RpcError, Unreachable
 
 EARLIER = os.environ.get("RACLETTE_FROM", "")
-EARLIER_PYTHON = f"{EARLIER}/venv/bin/python"
-EARLIER_PATH = {"PYTHONPATH": f"{EARLIER}/src"}
+# Isolated, so that neither PYTHONPATH nor the current folder can supply the present code.
+EARLIER_PYTHON = (f"{EARLIER}/venv/bin/python", "-I")
 # This process runs for the whole test, because it holds the lock on the ports that it chose.
 MAKE_NETWORK = """
 import json
@@ -35,7 +35,7 @@ except ModuleNotFoundError:  # 0.1.0
     from raclette.cli.network import LocalNetwork, NetworkPlan
 folder, protocol, parameters = sys.argv[1:]
 LocalNetwork(NetworkPlan(Path(folder), nodes=4, protocol=protocol, accounts=10, parameters=json.loads(parameters)))
-print("made", flush=True)
+print(sys.modules["raclette"].__file__, flush=True)
 sys.stdin.read()
 """
 # Work that a busy machine does within a second; and none while there are no transfers, where a protocol allows that.
@@ -63,11 +63,10 @@ class Member:
         self.process: subprocess.Popen[bytes] | None = None
 
     def start(self, kind: str = "node", *, earlier: bool) -> None:
-        paths = EARLIER_PATH if earlier else {}
-        python = EARLIER_PYTHON if earlier else sys.executable
-        words = [python, "-m", "raclette", kind, "--config", str(self.folder / f"{kind}.toml")]
+        python = EARLIER_PYTHON if earlier else (sys.executable,)
+        words = [*python, "-m", "raclette", kind, "--config", str(self.folder / f"{kind}.toml")]
         with (self.folder / "log").open("ab") as log:
-            self.process = subprocess.Popen(words, stdout=log, stderr=log, env=os.environ | paths)
+            self.process = subprocess.Popen(words, stdout=log, stderr=log)
 
     def stop(self) -> None:
         if self.process is not None:
@@ -130,11 +129,11 @@ async def upgrade(members: list[Member]) -> None:
 def test_nodes_are_upgraded_one_by_one(tmp_path: Path, protocol: str) -> None:
     if not Path(EARLIER, "src/raclette/protocols", protocol).is_dir():
         pytest.skip(f"the earlier version has no {protocol}")
-    command = [EARLIER_PYTHON, "-c", MAKE_NETWORK, str(tmp_path), protocol, json.dumps(PARAMETERS.get(protocol, {}))]
-    environment = os.environ | EARLIER_PATH
-    with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, env=environment) as maker:
+    command = [*EARLIER_PYTHON, "-c", MAKE_NETWORK, str(tmp_path), protocol, json.dumps(PARAMETERS.get(protocol, {}))]
+    with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as maker:
         assert maker.stdout is not None
-        assert maker.stdout.readline() == b"made\n"
+        code = Path(maker.stdout.readline().decode().strip()).parent
+        assert code.resolve().is_relative_to(Path(EARLIER, "venv").resolve())
         run(tmp_path)
 
 

@@ -1,0 +1,213 @@
+"""Tests that supported systems, Python versions and requirements are stated alike, and that `make` keeps to them."""
+
+import os
+import re
+import shutil
+import subprocess
+import sys
+import tomllib
+from pathlib import Path
+
+import pytest
+from packaging.requirements import Requirement
+from packaging.specifiers import SpecifierSet
+from packaging.utils import canonicalize_name
+
+from raclette.cli import main
+
+ROOT = Path(__file__).parents[1]
+PROJECT = tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]
+VERSIONS = re.findall(r"Python :: (3\.\d+)", " ".join(PROJECT["classifiers"]))
+RANGE = f"Python {VERSIONS[0]} to {VERSIONS[-1]}"
+THIS = f"{sys.version_info.major}.{sys.version_info.minor}"
+
+
+def test_python_versions_agree_everywhere() -> None:
+    accepted = SpecifierSet(PROJECT["requires-python"])
+    assert [f"3.{minor}" for minor in range(100) if f"3.{minor}.1" in accepted] == VERSIONS
+    for page in ("README.md", "CONTRIBUTING.md"):
+        assert set(re.findall(r"Python 3\.\d+ (?:to 3\.\d+|or newer)", (ROOT / page).read_text())) == {RANGE}
+    assert f"--python-version {VERSIONS[0]}\n" in (ROOT / "Makefile").read_text()
+    assert subprocess.check_output([ROOT / ".ci/python", "versions"], text=True).split() == VERSIONS
+
+
+def test_command_line_names_wsl_on_windows(monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]) -> None:
+    with monkeypatch.context() as windows:
+        windows.setattr(sys, "platform", "win32")
+        with pytest.raises(SystemExit, match="2"):
+            main()
+    assert re.fullmatch(r"error: .*WSL\n", capsys.readouterr().err)
+
+
+# Requirements
+
+
+def requirements_in(name: str) -> list[Requirement]:
+    lines = (ROOT / "requirements" / name).read_text().splitlines()
+    return [Requirement(line.rstrip(" \\")) for line in lines if line[:1].isalnum()]
+
+
+@pytest.mark.parametrize("file", sorted((ROOT / "requirements").glob("*.in")), ids=lambda file: file.name)
+def test_requirements_have_lower_bounds_and_are_locked_within_them(file: Path) -> None:
+    lock = "dev.txt" if file.name == "testing.in" else f"{file.stem}.txt"
+    locked = {canonicalize_name(one.name): one for one in requirements_in(lock)}
+    for wanted in requirements_in(file.name):
+        assert {bound.operator for bound in wanted.specifier} & {">=", "=="}, wanted
+        found = locked[canonicalize_name(wanted.name)]
+        (pin,) = found.specifier
+        assert wanted.specifier.contains(pin.version, prereleases=True), wanted
+        assert found.marker or not wanted.marker, wanted
+    assert "://" not in (ROOT / "requirements" / lock).read_text()
+
+
+def test_developers_exclude_no_release_that_users_get() -> None:
+    assert "\n-r testing.in\n" in (ROOT / "requirements/dev.in").read_text()
+    assert {bound.operator for one in requirements_in("dev.in") for bound in one.specifier} == {">="}
+
+
+# What macOS lacks: GNU's tools and flags, bash 4, make 3.82. Comments are not searched.
+NOT_ON_MACOS = re.compile(
+    r"\b(nproc|sha\d+sum|md5sum|realpath +[\"$]|timeout +\d|tac|flock|setsid|mapfile|readarray|declare -A|wait -n"
+    r"|readlink -f|sed -[ir]|grep -\w*P|stat -c|date -d|xargs -r|cp -\w*[uT])"
+    r"|\.ONESHELL|\$\(file |&>>|\|&|\$\{\w+(,,|\^\^)"
+)
+
+
+@pytest.mark.parametrize("file", [ROOT / "Makefile", *sorted((ROOT / ".ci").iterdir())], ids=lambda file: file.name)
+def test_scripts_use_only_tools_that_macos_has(file: Path) -> None:
+    lines = [line for line in file.read_text().splitlines() if not line.lstrip().startswith("#")]
+    assert [line for line in lines if NOT_ON_MACOS.search(line)] == []
+
+
+@pytest.mark.parametrize(
+    ("pattern", "files"),
+    [
+        (r"\b(fsync|fdatasync)\(|import .*\b(fsync|fdatasync)\b", {"store/files.py"}),
+        (r"ru_maxrss", {"live/process_usage.py"}),
+        (r"setrlimit", {"store/open_files.py"}),
+        # Each of these works without /proc, or runs only on Linux.
+        (
+            r"[\"']/(proc|sys|dev/shm)\b",
+            {"cli/benchmarks/all.py", "cli/dev.py", "cli/testbed/namespaces.py", "live/process_usage.py"}
+            | {"live/transport/tls.py", "store/view.py"},
+        ),
+        (
+            r"os\.(sched_[gs]etaffinity|posix_fa|O_DIRECT\b|O_TMPFILE|O_PATH|pipe2|eventfd|pidfd|waitid\b|fork)|prctl"
+            r"|SIGRTM|sig(timedwait|waitinfo)|TCP_(KEEPIDLE|CORK|QUICKACK|USER_TIMEOUT)|epoll|[\"']fork[\"']\)\.",
+            set(),
+        ),
+    ],
+)
+def test_calls_that_differ_between_systems_have_one_place(pattern: str, files: set[str]) -> None:
+    package = ROOT / "src/raclette"
+    found = {str(file.relative_to(package)) for file in package.rglob("*.py") if re.search(pattern, file.read_text())}
+    assert found == files
+
+
+# The environment that `make` creates
+
+# An interpreter that reports VERSION, lacks the module MISSING, and makes environments with a stand-in for pip.
+PYTHON = """#!{python} -S
+import os, sys
+if sys.argv[1] == "-c":
+    sys.version_info, sys._base_executable = {version}, sys.argv[0]
+    sys.modules |= {{"venv": os, "ensurepip": os, {missing!r}: None}}
+    exec(sys.argv[2])
+else:
+    import venv
+    folder = os.path.abspath(sys.argv[3])
+    venv.create(folder, symlinks=True)
+    open(f"{{folder}}/lib/python{this}/site-packages/pip.py", "w").close()
+    with open(f"{{folder}}/bin/pip", "w") as pip:
+        pip.write(f'#!/bin/sh\\n# {{folder}}/bin/python\\necho "$*" >> installed\\ntest ! -e offline\\n')
+    os.chmod(pip.name, 0o755)
+"""
+
+
+class Checkout:
+    """A copy of the files that `make setup` reads, with a PATH that has no Python but those that a test adds."""
+
+    def __init__(self, folder: Path) -> None:
+        self.folder, self.tools = folder / "checkout", folder / "tools"
+        for name in (".ci", "requirements"):
+            shutil.copytree(ROOT / name, self.folder / name)
+        for name in ("Makefile", "pyproject.toml"):
+            shutil.copy(ROOT / name, self.folder)
+        self.tools.mkdir()
+        for name in ("make", "bash", "dirname", "sed", "uname", "rm", "mkdir", "touch", "getconf"):
+            (self.tools / name).symlink_to(shutil.which(name) or name)
+
+    def add_python(self, name: str, version: str, missing: str = "nothing") -> None:
+        numbers = tuple(map(int, version.split(".")))
+        (self.tools / name).write_text(
+            PYTHON.format(python=sys.executable, version=numbers, missing=missing, this=THIS)
+        )
+        (self.tools / name).chmod(0o755)
+
+    def make(self, *words: str) -> subprocess.CompletedProcess[str]:
+        environment = {"PATH": str(self.tools)}
+        return subprocess.run(["make", "-s", *words], cwd=self.folder, env=environment, capture_output=True, text=True)
+
+    def is_replaced(self, *words: str) -> bool:
+        """Run `make setup`, which must succeed; return whether it made a new environment."""
+        (self.folder / ".venv/old").touch()
+        done = self.make("setup", *words)
+        assert done.returncode == 0, done.stderr
+        assert (self.folder / ".venv/run.stamp").exists()
+        return not (self.folder / ".venv/old").exists()
+
+
+@pytest.fixture
+def checkout(tmp_path: Path) -> Checkout:
+    return Checkout(tmp_path)
+
+
+@pytest.mark.parametrize(
+    ("version", "missing", "said"),
+    [
+        ("3.9", "nothing", f"needs {RANGE}, and python3 is 3.9"),
+        ("3.1", "nothing", f"needs {RANGE}, and python3 is 3.1:"),
+        ("3.99", "nothing", f"needs {RANGE}, and python3 is 3.99"),
+        (None, "nothing", f"needs {RANGE}, and python3 cannot be run"),
+        (THIS, "ensurepip", "lacks the module venv or ensurepip"),
+    ],
+)
+def test_make_refuses_an_unusable_python(checkout: Checkout, version: str | None, missing: str, said: str) -> None:
+    if version:
+        checkout.add_python("python3", version, missing)
+    done = checkout.make("setup")
+    (line,) = [line for line in done.stderr.splitlines() if not line.startswith("make")]
+    assert done.returncode != 0
+    assert said in line
+    assert not (checkout.folder / ".venv").exists()
+
+
+def test_make_finds_a_supported_python_unless_one_is_given(checkout: Checkout) -> None:
+    checkout.add_python("python3", "3.9")
+    checkout.add_python(f"python{THIS}", THIS)
+    assert "python3 is 3.9" in checkout.make("setup", "PYTHON=python3").stderr
+    assert checkout.make("setup").returncode == 0
+    (checkout.folder / "installed").unlink()
+    assert not checkout.is_replaced()
+    assert not (checkout.folder / "installed").exists()
+
+
+@pytest.mark.parametrize("change", ["unfinished", "moved", "another Python"])
+def test_make_replaces_an_unusable_environment(checkout: Checkout, change: str) -> None:
+    checkout.add_python("python3", THIS)
+    checkout.add_python("other", next(version for version in VERSIONS if version != THIS))
+    if change == "unfinished":
+        (checkout.folder / "offline").touch()
+    assert (checkout.make("setup").returncode != 0) == (change == "unfinished")
+    (checkout.folder / "offline").unlink(missing_ok=True)
+    if change == "moved":
+        checkout.folder = checkout.folder.rename(checkout.folder.with_name("moved"))
+    assert checkout.is_replaced(*(["PYTHON=other"] if change == "another Python" else []))
+
+
+def test_make_runs_quick_then_slow_tests_on_all_cores(checkout: Checkout) -> None:
+    checkout.add_python("python3", THIS)
+    assert checkout.make(".venv/dev.stamp").returncode == 0
+    runs = re.findall(r"pytest -n (\d+) .* -m '(.*)'", checkout.make("-n", "-j", "check").stdout)
+    workers = str(os.sysconf("SC_NPROCESSORS_ONLN") + 1)
+    assert runs == [(workers, "not slow and not long"), (workers, "slow and not long")]
