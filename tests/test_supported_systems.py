@@ -79,6 +79,7 @@ def test_scripts_use_only_tools_that_macos_has(file: Path) -> None:
     assert [line for line in lines if NOT_ON_MACOS.search(line)] == []
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("pattern", "files"),
     [
@@ -162,6 +163,7 @@ def checkout(tmp_path: Path) -> Checkout:
     return Checkout(tmp_path)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("version", "missing", "said"),
     [
@@ -182,6 +184,7 @@ def test_make_refuses_an_unusable_python(checkout: Checkout, version: str | None
     assert not (checkout.folder / ".venv").exists()
 
 
+@pytest.mark.slow
 def test_make_finds_a_supported_python_unless_one_is_given(checkout: Checkout) -> None:
     checkout.add_python("python3", "3.9")
     checkout.add_python(f"python{THIS}", THIS)
@@ -192,6 +195,7 @@ def test_make_finds_a_supported_python_unless_one_is_given(checkout: Checkout) -
     assert not (checkout.folder / "installed").exists()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("change", ["unfinished", "moved", "another Python"])
 def test_make_replaces_an_unusable_environment(checkout: Checkout, change: str) -> None:
     checkout.add_python("python3", THIS)
@@ -205,6 +209,7 @@ def test_make_replaces_an_unusable_environment(checkout: Checkout, change: str) 
     assert checkout.is_replaced(*(["PYTHON=other"] if change == "another Python" else []))
 
 
+@pytest.mark.slow
 def test_make_runs_quick_then_slow_tests_on_all_cores(checkout: Checkout) -> None:
     checkout.add_python("python3", THIS)
     assert checkout.make(".venv/dev.stamp").returncode == 0

@@ -73,6 +73,7 @@ asyncio.run(serve())
 """
 
 
+@pytest.mark.slow
 @pytest.mark.live
 def test_installation_without_sources_works(tmp_path: Path) -> None:
     package = tmp_path / "installed" / "raclette"

@@ -2,6 +2,7 @@
 
 import asyncio
 import json
+import multiprocessing
 import os
 import shutil
 import signal
@@ -96,6 +97,9 @@ def use(ground: Ground, database: Path) -> None:
 
 def run(*words: str) -> subprocess.CompletedProcess[str]:
     """`raclette` with these words: a process of its own, but forked from this one, which has all imports already."""
+    if multiprocessing.get_start_method() == "spawn":  # macOS, whose system libraries can crash after a fork
+        command = [sys.executable, "-m", "raclette", *words]
+        return subprocess.run(command, stdin=subprocess.DEVNULL, capture_output=True, text=True, timeout=ENDS_WITHIN_S)
     with tempfile.TemporaryFile("w+") as out, tempfile.TemporaryFile("w+") as err:
         child = os.fork()
         if child == 0:
@@ -234,9 +238,10 @@ def test_a_key_file_that_cannot_be_used(ground: Ground, damage: Callable[[Path],
     assert start(ground, USAGE) == f"key file {path}: {says.format(path=path)}"
 
 
-def test_a_key_file_where_none_can_be_made(ground: Ground) -> None:
-    change(ground.config, "[network]", 'key_file = "/dev/null/nowhere/node.key"\n[network]')
-    assert start(ground, USAGE) == "key file /dev/null/nowhere/node.key: cannot be made: Not a directory"
+def test_a_key_file_where_none_can_be_made(ground: Ground, tmp_path: Path) -> None:
+    (tmp_path / "keys").symlink_to(tmp_path / "unmounted")
+    change(ground.config, "[network]", f'key_file = "{tmp_path}/keys/node.key"\n[network]')
+    assert start(ground, USAGE) == f"key file {tmp_path}/keys/node.key: cannot be made: File exists"
 
 
 # Genesis

@@ -37,6 +37,7 @@ _OWN = {
     "lab/mutants/page.py",
     "lab/scenario/library.py",
     "ledgers/evm/contracts/__init__.py",
+    "live/process_usage.py",
     "sim/models.py",
     "store/synced.py",
     "testing/suite_work.py",

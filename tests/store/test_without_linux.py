@@ -70,6 +70,7 @@ def test_store_counts_as_synced_only_what_left_the_drives_cache(tmp_path: Path, 
     store.close()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("lacks", ["/proc", "/proc and hard links"])
 def test_reader_keeps_files_that_the_writer_deletes(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, lacks: str
