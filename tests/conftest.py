@@ -12,6 +12,7 @@ from process_state import restore_process_state  # noqa: F401
 
 from raclette.chain.compiled_functions import enable_compiled_functions
 from raclette.primitives.gc_tuning import collect_seldom
+from raclette.store.open_files import raise_limit
 
 HERE = Path(__file__).parent
 # A test without one of these marks is listed if it takes more CPU seconds, those of its child processes included.
@@ -25,6 +26,11 @@ settings.load_profile("same")
 
 def pytest_addoption(parser: pytest.Parser) -> None:
     parser.addoption("--shuffle", type=int, metavar="SEED", help="run the tests in the random order of this seed")
+
+
+def pytest_configure() -> None:
+    """Raise the limit of open files as the commands do: macOS allows only 256 by default."""
+    raise_limit()
 
 
 def pytest_sessionstart() -> None:
