@@ -1,5 +1,6 @@
 """Tests of `raclette bench all`, which collects the other benchmarks' figures, goals and references in one table."""
 
+import platform
 from typing import Any
 
 import pytest
@@ -38,6 +39,7 @@ def test_bench_all_compares_with_goals_and_runs_each_command_once(
 
     written = page(outcome.json)
     assert "| 26,000,000 /s | 25,000,000 /s | 18.2 times hashlib | `raclette bench mine` |" in written
+    assert f"Python {platform.python_version()} ({platform.python_compiler().strip()}, " in written
     assert WHERE["trie"] in written, "where the time goes in what is missed"
 
     shown = shell("bench", "all", "--only", "mine").out

@@ -177,28 +177,6 @@ def mix(at: u64) -> u64:
     assert int.from_bytes(memory[size + 8 : size + 40], "little") == (swapped * wide + 1) % WORD
 
 
-def test_vector_lanes_compute_four_words_in_parallel(compiled) -> None:
-    text = """
-@exported
-def weave(at: u64, more: u64) -> u64:
-    a, b = load_lanes(at), load_lanes(at + 32)
-    for place in unrolled(3):
-        if place > 1:
-            store_lanes(at + 64, a + b * 3 - lanes(more))
-    store_lanes(at + 96, (a >> 60 | b << 8) ^ lanes(5))
-    store_lanes(at + 128, choose_lanes(a, b, 0, 7, 4, 3) & 255)
-    return u64(a == b) + u64(a << 64 == 0)
-"""
-    weave = compiled(text, "weave", 2)
-    left, right = [2**63 + 5, 2**32, 7, 2**64 - 1], [2**32 + 2, 2**31, 0, 2**40 + 3]
-    memory = (ctypes.c_uint64 * 20)(*left, *right)
-    assert weave(ctypes.addressof(memory), 9) == 1
-    both = list(zip(left, right, strict=True))
-    assert memory[8:12] == [(a + b % 2**32 * 3 - 9) % 2**64 for a, b in both]
-    assert memory[12:16] == [(a >> 60 | b << 8) % 2**64 ^ 5 for a, b in both]
-    assert memory[16:20] == [5, 3, 2, 255]
-
-
 @pytest.mark.parametrize(
     ("body", "said"),
     [
@@ -207,9 +185,6 @@ def weave(at: u64, more: u64) -> u64:
         ("return a.size", "no field of a record"),
         ("return 1.5", "no integer"),
         ("return u64(u256(a) // 3)", "cannot divide 256 bits; at most 64"),
-        ("return u64(lanes(1) >> a)", "lanes are shifted by a constant"),
-        ("return u64(lanes(1) + a)", "combined only with lanes"),
-        ("return u64(lanes(1) // 3)", "FloorDiv is not for lanes"),
         ("pass", "ends without a result"),
         ("return [a for a in range(3)]", "is not supported"),
         ("try:\n        return a\n    finally:\n        pass", "Try is not supported"),

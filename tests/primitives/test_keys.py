@@ -1,9 +1,15 @@
 """Tests of account keys, signatures and addresses against eth-keys and published vectors."""
 
 import contextlib
+from concurrent.futures import ThreadPoolExecutor
+from itertools import product
 
 import pytest
+from btclib_secp256k1 import recovery
+from eth_keys import KeyAPI
 from eth_keys import keys as eth_keys
+from eth_keys.backends import NativeECCBackend
+from eth_keys.exceptions import BadSignature
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
@@ -110,6 +116,78 @@ def test_a_signature_out_of_range_is_refused(r: int, s: int, y_parity: int) -> N
         recover_address(keccak256(b"x"), r, s, y_parity)
     with pytest.raises(DecodeError):
         recover_public_key(keccak256(b"x"), r, s, y_parity)
+
+
+FIELD_PRIME = 2**256 - 2**32 - 977
+GENERATOR_X = 0x79BE667EF9DCBBAC55A06295CE870B07029BFCDB2DCE28D959F2815B16F81798
+# No point has x = 5. With recovery id 2 or 3, x is r + CURVE_ORDER, which must be below FIELD_PRIME.
+EDGE_R = (0, 1, 2, 5, FIELD_PRIME - CURVE_ORDER - 1, FIELD_PRIME - CURVE_ORDER, GENERATOR_X, CURVE_ORDER, 2**256 - 1)
+EDGE_S = (0, 1, LOW_S_MAX, LOW_S_MAX + 1, CURVE_ORDER - 1, CURVE_ORDER, 2**256 - 1)
+
+
+def signer(digest: bytes, signature: bytes) -> bytes | None:
+    try:
+        return recover_compact(digest, signature)
+    except DecodeError as error:
+        reason = error.reason
+    assert reason == "bad-signature"
+    return None
+
+
+@pytest.mark.parametrize("library", ["binding", "coincurve"])
+def test_recovery_equals_library_on_edge_values(library: str) -> None:
+    coincurve = pytest.importorskip("coincurve") if library == "coincurve" else None
+
+    def expected(digest: bytes, signature: bytes) -> bytes | None:
+        try:
+            if coincurve is None:
+                point = recovery.recover(digest, signature[:64], signature[64], compressed=False)
+            else:
+                point = coincurve.PublicKey.from_signature_and_message(signature, digest, None).format(False)
+        except ValueError:
+            return None
+        return keccak256(point[1:])[12:]
+
+    accepted_ids = set()
+    for number, r, s, recovery_id in product((0, 1, CURVE_ORDER, 2**256 - 1), EDGE_R, EDGE_S, (0, 1, 2, 3, 4, 27, 255)):
+        digest, signature = number.to_bytes(32), r.to_bytes(32) + s.to_bytes(32) + bytes((recovery_id,))
+        found = signer(digest, signature)
+        assert found == expected(digest, signature), (number, r, s, recovery_id)
+        accepted_ids |= {recovery_id} if found else set()
+    assert accepted_ids == {0, 1, 2, 3}
+
+
+@pytest.mark.parametrize(("r", "s", "parity"), [*product((1, 5, GENERATOR_X), (2, CURVE_ORDER - 2), (0, 1))])
+def test_recovery_equals_independent_python_implementation(r: int, s: int, parity: int) -> None:
+    digest, python = keccak256(b"x"), KeyAPI(NativeECCBackend)
+    try:
+        expected = python.ecdsa_recover(digest, python.Signature(vrs=(parity, r, s))).to_canonical_address()
+    except BadSignature:
+        expected = None
+    assert (expected is None) == (r == 5)
+    assert signer(digest, r.to_bytes(32) + s.to_bytes(32) + bytes((parity,))) == expected
+
+
+def test_recovery_rejects_point_at_infinity() -> None:
+    # The key is (s * R - digest * G) / r. R is G for parity 0 and -G for parity 1.
+    digest, r_and_s = (7).to_bytes(32), GENERATOR_X.to_bytes(32) + (7).to_bytes(32)
+    assert signer(digest, r_and_s + b"\0") is None
+    assert signer(digest, r_and_s + b"\1") is not None
+
+
+def test_recovery_rejects_wrong_lengths() -> None:
+    key, digest = AccountKey(b"\x11" * 32), keccak256(b"x")
+    signature = key.sign_compact(digest)
+    assert signer(digest, signature) == signer(bytearray(digest), memoryview(signature)) == key.address
+    assert not any(signer(digest, wrong) for wrong in (b"", signature[:64], signature + b"\0"))
+    assert not any(signer(wrong, signature) for wrong in (b"", digest[:31], digest + b"\0"))
+
+
+def test_recovery_is_thread_safe() -> None:
+    keys, digest = [AccountKey(number.to_bytes(32)) for number in range(1, 101)] * 5, keccak256(b"x")
+    signatures = [key.sign_compact(digest) for key in keys]
+    with ThreadPoolExecutor(4) as threads:
+        assert list(threads.map(recover_compact, [digest] * len(keys), signatures)) == [key.address for key in keys]
 
 
 def test_both_forms_of_a_public_key_are_one_key() -> None:

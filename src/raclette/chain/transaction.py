@@ -2,7 +2,7 @@
 
 EIP-4844 and EIP-7702 transactions are decoded only if the ledger asks for them.
 
-The sender is recovered from the signature (about 43 us), so the rest is kept cheap: one pass over the RLP without
+The sender is recovered from the signature (about 50 us), so the rest is kept cheap: one pass over the RLP without
 re-encoding. The signed payload is a slice of the input; only the list prefix and EIP-155's suffix are new.
 
 Strict means one byte string per transaction: integers are canonical, `s` is in the lower half (EIP-2), nothing follows

@@ -12,7 +12,6 @@ import structlog
 
 from raclette.chain.indexing import Index
 from raclette.live.addresses import parse_host_port, parse_peer
-from raclette.live.compiler_process import foreseeing
 from raclette.live.config import NodeConfigFile, TrackerConfigFile
 from raclette.live.faucet import Faucet, GrantBook, load_account_key
 from raclette.live.host import HostSettings, LiveHost, stop_and_flush
@@ -198,8 +197,7 @@ async def open_process(config: NodeConfigFile) -> AsyncIterator[NodeProcess]:
             _log.warning("unsafe-genesis", what=caution)
         _log.info("node-ready", node_id=node.node_id.hex(), port=transport.port, head=node.view.head.number)
         _tune_interpreter()
-        async with foreseeing():
-            yield NodeProcess(config, node, host, transport, store, tracker)
+        yield NodeProcess(config, node, host, transport, store, tracker)
 
 
 def _places(config: NodeConfigFile) -> int:

@@ -8,16 +8,16 @@ from concurrent.futures import ThreadPoolExecutor
 import structlog
 
 from raclette.chain.ledger import Transaction
-from raclette.chain.sender_recovery import prefetch_senders
 from raclette.live.effects import EffectQueue
 from raclette.node.host import HostEffect
 from raclette.primitives.errors import Refused
-from raclette.primitives.secp256k1 import SIGNATURES_MAX
 
 _log = structlog.get_logger(room="host")
 
-# Transactions of one client that are worked on before another client's get their turn: some 10 ms for the thread.
+# Transactions of one client that are worked on before another client's get their turn: some 20 ms for the thread.
 JOB_TRANSACTIONS = 256
+# Single transactions that are decoded in one turn of the event loop, so that votes wait only milliseconds.
+TURN_TRANSACTIONS = 64
 # Seconds of processor time on the loop that clients' transactions may take in one go. Many at a time make large blocks,
 # which cost less for each; consensus waits no longer than this.
 INTAKE_S = 0.02
@@ -28,8 +28,7 @@ LOOKS_AT_CLOCK = 8
 class Submissions:
     """Transaction intake.
 
-    Answers only after the node's `Flush`, so an accepted transaction is on disk. Decoding takes 35 us each in a batch,
-    75 us alone.
+    Answers only after the node's `Flush`, so an accepted transaction is on disk. Decoding takes about 75 us each.
     """
 
     def __init__(
@@ -66,11 +65,11 @@ class Submissions:
 
     def _take_arrived(self) -> None:
         """Submit the transactions of this loop turn; leave any excess for the next."""
-        arrived, self._arrived = self._arrived[:SIGNATURES_MAX], self._arrived[SIGNATURES_MAX:]
+        arrived, self._arrived = self._arrived[:TURN_TRANSACTIONS], self._arrived[TURN_TRANSACTIONS:]
         if self._arrived:
             asyncio.get_running_loop().call_soon(self._take_arrived)
         decoded, answers = list[Transaction | Refused](), list[asyncio.Future[bytes | Refused]]()
-        for raw, (_, answer) in zip(prefetch_senders([raw for raw, _ in arrived]), arrived, strict=True):
+        for raw, answer in arrived:
             try:
                 decoded.append(self._decode_one(raw))
                 answers.append(answer)
@@ -94,7 +93,7 @@ class Submissions:
         return results
 
     async def _take_in(self, raws: Sequence[bytes]) -> list[bytes | Refused]:
-        decoded: Iterable[Transaction | Refused] = map(self._decode_any, prefetch_senders(raws))
+        decoded: Iterable[Transaction | Refused] = map(self._decode_any, raws)
         if self._decoder is not None:
             decoded = await asyncio.get_running_loop().run_in_executor(self._decoder, list, decoded)
         results: list[bytes | Refused] = []

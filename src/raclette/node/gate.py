@@ -11,7 +11,6 @@ from raclette.chain.block import BLOCK_TRANSACTIONS_MAX, Block
 from raclette.chain.header import Header
 from raclette.chain.ledger import Transaction
 from raclette.chain.mempool import SHORT_ID_BYTES
-from raclette.chain.sender_recovery import prefetch_senders
 from raclette.engine.contract import Engine
 from raclette.engine.message import Message, carries_block, only_decides_block
 from raclette.engine.vote_counting import CountsVotes
@@ -211,7 +210,7 @@ class NodeGate:
         return "block-transactions", BlockTransactions(block_hash, items)
 
     def _decoded(self, raws: Sequence[bytes]) -> Iterable[Transaction]:
-        for raw in prefetch_senders(raws, self._decode_transaction.known):
+        for raw in raws:
             try:
                 yield self._decode_transaction(raw)
             except Refused as error:

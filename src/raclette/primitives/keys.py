@@ -9,12 +9,12 @@ releases the GIL.
 """
 
 import re
-from collections.abc import Mapping
 from string import hexdigits
 from typing import NamedTuple
 
-from btclib_secp256k1 import ecdh, recovery
+from btclib_secp256k1 import ecdh, ffi, lib, recovery
 from btclib_secp256k1 import keys as points
+from btclib_secp256k1.context import ctx
 
 from raclette.primitives.errors import DecodeError, Misuse
 from raclette.primitives.hashing import keccak256
@@ -31,6 +31,14 @@ SIGNATURE_BYTES = 65
 CURVE_ORDER = 0xFFFFFFFFFFFFFFFFFFFFFFFFFFFFFFFEBAAEDCE6AF48A03BBFD25E8CD0364141
 # Largest s that EIP-2 accepts.
 LOW_S_MAX = CURVE_ORDER // 2
+# A recovery id holds the parity of y, and whether x is r or r + CURVE_ORDER (SEC 1 v2.0, section 4.1.6).
+_RECOVERY_ID_MAX = 3
+# `SECP256K1_EC_UNCOMPRESSED` and the C types of secp256k1.h.
+_UNCOMPRESSED = 2
+_SIGNATURE = ffi.typeof("secp256k1_ecdsa_recoverable_signature *")
+_PUBLIC_KEY = ffi.typeof("secp256k1_pubkey *")
+_POINT = ffi.typeof(f"unsigned char[{UNCOMPRESSED_KEY_BYTES}]")
+_SIZE = ffi.typeof("size_t *")
 
 
 class Signature(NamedTuple):
@@ -90,27 +98,12 @@ class AccountKey:
         return f"AccountKey({checksum_address(self.address)})"
 
 
-# Addresses by digest and signature, from `chain.sender_recovery`. Each is read once; the cache is cleared when full.
-_SIGNERS: dict[bytes, bytes] = {}
-_SIGNERS_MAX = 4_096
-
-
-def learn_signers(signers: Mapping[bytes, bytes]) -> None:
-    """Cache addresses (20 zeros: unknown) by digest (32 bytes) and signature (65). They are trusted."""
-    if len(_SIGNERS) > _SIGNERS_MAX:
-        _SIGNERS.clear()
-    _SIGNERS.update(signers)
-
-
 def recover_compact(digest: bytes, signature: bytes) -> bytes:
     """Return the address that signed `digest` (32 bytes) with `signature` (r, s, y_parity in 65 bytes).
 
-    The hot path of every node: about 43 us in libsecp256k1, unless cached. Raises DecodeError ("bad-signature"). A high
-    s is accepted here and rejected by the transaction decoder.
+    The hot path of every node: about 50 us. Raises DecodeError ("bad-signature"). A high s and the recovery ids 2 and 3
+    are accepted here; callers reject them where their format does.
     """
-    known = _SIGNERS.pop(digest + signature, None) if _SIGNERS else None
-    if known is not None and any(known):
-        return known
     return keccak256(_signer(digest, signature)[1:])[12:]
 
 
@@ -125,13 +118,26 @@ def recover_public_key(digest: bytes, r: int, s: int, y_parity: int) -> bytes:
 
 
 def _signer(digest: bytes, signature: bytes) -> bytes:
-    """Recover the 65-byte public key that signed `digest`. Raises DecodeError."""
+    """Recover the 65-byte public key that signed `digest`; every recovery goes through here. Raises DecodeError.
+
+    Calls the C functions without the binding's wrappers. They read fixed sizes and require a recovery id in range, so
+    both are checked first. Thread-safe: the context is only read, and buffers are per call.
+    """
     if len(signature) != SIGNATURE_BYTES:
         raise DecodeError("bad-signature", f"{len(signature)} bytes, not {SIGNATURE_BYTES}")
-    try:
-        return recovery.recover(digest, signature[:-1], signature[-1], compressed=False)
-    except ValueError as wrong:
-        raise DecodeError("bad-signature", str(wrong)) from None
+    if len(digest) != 32:
+        raise DecodeError("bad-signature", f"a digest of {len(digest)} bytes, not 32")
+    recovery_id = signature[-1]
+    if recovery_id > _RECOVERY_ID_MAX:
+        raise DecodeError("bad-signature", f"recovery id {recovery_id}; expected 0 to {_RECOVERY_ID_MAX}")
+    parsed, key = ffi.new(_SIGNATURE), ffi.new(_PUBLIC_KEY)
+    if not lib.secp256k1_ecdsa_recoverable_signature_parse_compact(ctx, parsed, bytes(signature), recovery_id):
+        raise DecodeError("bad-signature", "r or s is not below the curve's order")
+    if not lib.secp256k1_ecdsa_recover(ctx, key, parsed, bytes(digest)):
+        raise DecodeError("bad-signature", "public key recovery failed")
+    point = ffi.new(_POINT)
+    lib.secp256k1_ec_pubkey_serialize(ctx, point, ffi.new(_SIZE, UNCOMPRESSED_KEY_BYTES), key, _UNCOMPRESSED)
+    return bytes(ffi.buffer(point))
 
 
 def _compact(r: int, s: int, y_parity: int) -> bytes:

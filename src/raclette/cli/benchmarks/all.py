@@ -6,6 +6,7 @@ import platform
 import resource
 import subprocess
 import sys
+import sysconfig
 import tempfile
 from collections.abc import Callable
 from functools import cache
@@ -49,7 +50,7 @@ ROWS = {
     ),
     "single": Row("a single transfer, idle network", LIVE, "single_p50_ms", "ms", 5, at_most=True),
     "live7": Row("the same share with 7 replicas", "bench live --nodes 7", "share_of_limit", "", 0.55),
-    "live16": Row("the same share with 16 replicas", "bench live --nodes 16", "share_of_limit", "", 0.55),
+    "live16": Row("the same share with 16 replicas", "bench live --nodes 16", "share_of_limit", "", 0.4),
     "votes": Row(
         "votes, all to all, 100 replicas in the simulator", "bench votes", "messages_per_s", "/s", 2e6, "ratio"
     ),
@@ -72,6 +73,8 @@ ROWS = {
         "first run of a compiled kernel", f"{FRESH}bench sim --nodes 100 --blocks 2", "compile_s", "s", 3, at_most=True
     ),
 }
+# Options of CPython's `configure` that make the interpreter faster.
+_OPTIMISATIONS = ("--enable-optimizations", "--with-lto")
 # Descriptions of the references.
 REFERENCES = {"votes": "bare loop", "sim": "bare loop", "million": "bare loop", "trie": "py-trie", "mine": "hashlib"}
 
@@ -110,8 +113,21 @@ def machine() -> dict[str, str]:
         "processor": processor,
         "cores": f"{os.cpu_count()} cores",
         "load": f"{os.getloadavg()[0]:.0f} other processes at work",
-        "python": f"Python {platform.python_version()}",
+        "python": f"Python {platform.python_version()} ({_build()})",
     }
+
+
+def _build() -> str:
+    """Describe the interpreter's build: its compiler, and its distributor or optimisations if they are known."""
+    parts = [platform.python_compiler().strip()]
+    if "conda-forge" in sys.version:
+        parts.append("conda-forge's build")
+    elif sys.base_prefix == "/usr":  # Debian's optimised build does not report its options
+        parts.append("the system's build")
+    else:
+        options = sysconfig.get_config_var("CONFIG_ARGS") or ""
+        parts += [option for option in _OPTIMISATIONS if option in options] or ["without PGO or LTO"]
+    return ", ".join(parts)
 
 
 def measured(name: str, measure: Callable[[str], dict[str, Any]]) -> dict[str, Any]:

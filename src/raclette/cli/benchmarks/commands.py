@@ -23,7 +23,6 @@ app.add_typer(group, name="bench", rich_help_panel="Explore")
 PREPARED_BATCHES = 50  # of trie updates, drawn before the clock starts
 # Targets and references, each with where it comes from.
 VERIFY_TARGET = 14_000  # senders a second a core: libsecp256k1 and a slicing decoder, measured when it was designed
-TOGETHER = 50  # transactions that are checked at once
 TRIE_TARGET = 100_000  # updates a second
 MINE_TARGET = 25_000_000  # hashes a second a core with AVX-512; gcc's best vector code gave 23 to 26 million
 
@@ -77,28 +76,18 @@ def rate(work: Callable[[], int], seconds: float) -> tuple[float, int]:
     return units / (time.process_time() - start), units
 
 
-def senders_per_s(seconds: float, *, at_once: int = 0) -> float:
-    """Measure transfers decoded per second on one core, including sender recovery.
-
-    Senders are recovered one by one, or in batches of `at_once` as in a node. Returns 0 if this machine has no batch
-    code.
-    """
+def senders_per_s(seconds: float) -> float:
+    """Measure transfers decoded per second on one core, including sender recovery."""
     from raclette.chain.genesis import CHAIN_ID_DEFAULT
-    from raclette.chain.sender_recovery import prefetch_senders
-    from raclette.chain.senders import enable_batch_recovery
     from raclette.ledgers import make_ledger
     from raclette.ledgers.bank.samples import sample_transfers
 
     ledger = make_ledger("bank", {}, CHAIN_ID_DEFAULT)
     transfers = sample_transfers(2_000, 1, CHAIN_ID_DEFAULT)
-    if at_once and not enable_batch_recovery():
-        return 0.0
 
     def work() -> int:
-        for start in range(0, len(transfers), at_once or len(transfers)):
-            some = transfers[start : start + (at_once or len(transfers))]
-            for raw in prefetch_senders(some) if at_once else some:
-                ledger.decode(raw)
+        for raw in transfers:
+            ledger.decode(raw)
         return len(transfers)
 
     return rate(work, seconds)[0]
@@ -107,13 +96,11 @@ def senders_per_s(seconds: float, *, at_once: int = 0) -> float:
 @group.command(epilog=examples("raclette bench verify --json"))
 @one_line_errors
 def verify(seconds: Seconds = 3.0, json: bool = Json) -> None:
-    """Measure senders recovered per second on one core, from raw Ethereum transactions.
-
-    Compares libsecp256k1, one at a time, with batches of the size that clients and peers send.
-    """
-    found, at_once = senders_per_s(seconds), senders_per_s(seconds, at_once=TOGETHER)
+    """Measure senders that libsecp256k1 recovers per second on one core, from raw Ethereum transactions."""
+    found = senders_per_s(seconds)
     result = {"senders_per_s": found, "target": VERIFY_TARGET, "ratio": found / VERIFY_TARGET}
-    result |= {"at_once_per_s": at_once, "times_one_by_one": at_once / found}
+    if json:  # scripts read these keys; a batch is recovered one by one, so it has the same rate
+        result |= {"at_once_per_s": found, "times_one_by_one": 1.0}
     show(result, json, "sender recovery, one core")
 
 

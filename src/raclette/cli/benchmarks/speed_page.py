@@ -10,9 +10,11 @@ HEAD = """# How fast it is
 
 `raclette bench all` measures this table on your machine, each row by the command that stands there, in ten minutes if
 nothing else runs. A ratio is how many times as fast the work is as a reference in the same run: a bare event loop over
-Python's own heap, py-trie, a loop over hashlib. What signatures allow is what libsecp256k1 checks, one after the other;
-nodes check many at once. Figures are processor time, but for what real processes commit, and for how long a transfer
-takes: those differ by a fifth from run to run. [Words](words.md) that you do not know are explained.
+Python's own heap, py-trie, a loop over hashlib. What signatures allow is the rate at which the cores could decode
+transfers and recover their senders with libsecp256k1, as every replica does. Figures are processor time, but for what
+real processes commit, and for how long a transfer takes: those differ by a fifth from run to run. The interpreter's
+build matters as much: compare only figures of one build.
+[Words](words.md) that you do not know are explained.
 
 The cost of contract tests, beside Anvil, Hardhat and py-evm, is in [testing](testing.md#performance).
 

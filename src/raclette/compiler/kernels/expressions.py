@@ -5,12 +5,12 @@ import inspect
 from collections.abc import Callable, Iterator
 from typing import Any
 
-from raclette.compiler.kernels.vectors import BY_LANE, LaneWriter
-from raclette.compiler.kernels.writer import Kind, Signature, Value, result_type
+from raclette.compiler.kernels.flow import ARITHMETIC
+from raclette.compiler.kernels.writer import Kind, Signature, Value, Writer, result_type
 from raclette.primitives import kernel
-from raclette.primitives.kernel import WIDTHS, Lanes, Record
+from raclette.primitives.kernel import WIDTHS, Record
 
-_ARITHMETIC = BY_LANE | {ast.FloorDiv: "udiv", ast.Mod: "urem"}
+_ARITHMETIC = ARITHMETIC | {ast.RShift: "lshr", ast.FloorDiv: "udiv", ast.Mod: "urem"}
 _FOLDED: dict[type[ast.operator], Callable[[int, int], int]] = {
     ast.Add: lambda a, b: a + b,
     ast.Sub: lambda a, b: a - b,
@@ -41,7 +41,7 @@ _DECLARED = {
 }
 
 
-class Expressions(LaneWriter):
+class Expressions(Writer):
     """The expression translator. Each `_get_…` handles one kind of AST node."""
 
     def _truth(self, node: ast.expr) -> str:
@@ -91,8 +91,6 @@ class Expressions(LaneWriter):
             return Value(str(_FOLDED[type(operator)](int(left.text), int(right.text))), 0)
         if type(operator) not in _ARITHMETIC:
             self._wrong(f"{type(operator).__name__} is for constants")
-        if Lanes in (left.record, right.record):
-            return self._by_lane(operator, left, right)
         what = _ARITHMETIC[type(operator)]
         bits = left.bits or right.bits
         if bits == 1 and what not in ("and", "or", "xor"):
@@ -267,8 +265,6 @@ class Expressions(LaneWriter):
     def _cast_call(self, node: ast.Call, name: str) -> Value:
         if name == "bool":
             return self._as(self._condition(node.args[0]), 1)
-        if name == "lanes":
-            return self._spread(self._value(node.args[0]))
         return self._cast(self._value(node.args[0]), WIDTHS[name])
 
     def _call_kernel(self, signature: Signature, arguments: list[Value]) -> list[Value]:
@@ -356,7 +352,4 @@ _INTRINSICS: dict[Any, Callable[..., list[Value]]] = {
     kernel.less_signed: Expressions._less_signed,
     kernel.shift_signed: Expressions._shift_signed,
     kernel.scratch: Expressions._scratch,
-    kernel.load_lanes: Expressions._load_lanes,
-    kernel.store_lanes: Expressions._store_lanes,
-    kernel.choose_lanes: Expressions._choose_lanes,
 }

@@ -10,7 +10,7 @@ from collections.abc import Sequence
 from types import ModuleType
 from typing import Any
 
-from raclette.compiler.kernels import expressions, flow, vectors, writer
+from raclette.compiler.kernels import expressions, flow, writer
 from raclette.compiler.kernels.expressions import Expressions
 from raclette.compiler.kernels.writer import KernelError, Kind, Shared, Value, kind_of, result_type, signature_of
 from raclette.primitives import kernel
@@ -30,7 +30,7 @@ def identity(kernels: Sequence[ModuleType], *others: ModuleType) -> str:
 
     `others` are modules from which tables are computed. Raises CodeUnavailable if the sources are not installed.
     """
-    translator: tuple[ModuleType, ...] = (kernel, flow, writer, vectors, expressions, sys.modules[__name__])
+    translator: tuple[ModuleType, ...] = (kernel, flow, writer, expressions, sys.modules[__name__])
     sources = [source_of(module) for module in (*kernels, *others, *translator)]
     constants = [
         f"{name}={value!r}" for module in kernels for name, value in vars(module).items() if _is_constant(value)

@@ -6,7 +6,7 @@ from typing import Any, NamedTuple, NoReturn
 
 from raclette.compiler.kernels.flow import Flow, alignment
 from raclette.primitives.errors import RacletteError
-from raclette.primitives.kernel import WIDTHS, Lanes, Record
+from raclette.primitives.kernel import WIDTHS, Record
 
 
 class KernelError(RacletteError):
@@ -69,7 +69,7 @@ def kind_of(module: ModuleType, annotation: ast.expr | None) -> Kind | None:
     """Return the type of an annotation, or None if it is unsupported."""
     if isinstance(annotation, ast.Name):
         if annotation.id in WIDTHS:
-            return Kind(WIDTHS[annotation.id], Lanes if annotation.id == "lanes" else None)
+            return Kind(WIDTHS[annotation.id])
         target = getattr(module, annotation.id, None)
         if isinstance(target, type) and issubclass(target, Record):
             return Kind(64, target)

@@ -13,9 +13,6 @@ No operation has undefined behaviour: integers are unsigned and wrap around; a s
 (`shift_signed`: all sign bits), a division by zero and a table index out of range give 0. Only addresses are unchecked:
 the kernel must validate them. Widths never convert implicitly: `u256(x)` extends or truncates. Division is limited to
 64 bits.
-
-`lanes` is a vector of four u64. `+ - & | ^` and shifts by a constant work per lane, as does `*` on the lower 32 bits.
-`lanes(x)` broadcasts x.
 """
 
 from collections.abc import Callable, Iterator
@@ -27,10 +24,9 @@ u64: TypeAlias = int
 u128: TypeAlias = int
 u256: TypeAlias = int
 u512: TypeAlias = int
-lanes: TypeAlias = int
 
 # Width in bits by the name that annotations use.
-WIDTHS = {"bool": 1, "u8": 8, "u32": 32, "u64": 64, "u128": 128, "u256": 256, "u512": 512, "lanes": 256}
+WIDTHS = {"bool": 1, "u8": 8, "u32": 32, "u64": 64, "u128": 128, "u256": 256, "u512": 512}
 
 F = TypeVar("F", bound=Callable[..., object])
 
@@ -66,10 +62,6 @@ class Record:
     def __int__(self) -> int:
         """Return the record's address."""
         return _compiled_only()
-
-
-class Lanes(Record):
-    """The translator's marker for a 256-bit value that is a vector of four words."""
 
 
 def exported(function: F) -> F:
@@ -132,21 +124,6 @@ def store64(address: int, value: u64) -> None:
 def store256(address: int, value: u256) -> None:
     """Store 32 bytes, little-endian."""
     _compiled_only(address, value)
-
-
-def load_lanes(address: int) -> lanes:
-    """Load four consecutive words."""
-    return _compiled_only(address)
-
-
-def store_lanes(address: int, value: lanes) -> None:
-    """Store four consecutive words."""
-    _compiled_only(address, value)
-
-
-def choose_lanes(left: lanes, right: lanes, first: int, second: int, third: int, fourth: int) -> lanes:
-    """Select four lanes by constant index: 0 to 3 from `left`, 4 to 7 from `right`."""
-    return _compiled_only(left, right, first, second, third, fourth)
 
 
 def copy(to: int, source: int, count: int) -> None:
