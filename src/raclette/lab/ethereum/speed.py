@@ -83,21 +83,21 @@ class BenchmarkState:
         return result
 
 
-def _blocks(scene: BenchmarkState, people: Sequence[bytes]) -> dict[str, list[Message]]:
+def _blocks(bench: BenchmarkState, people: Sequence[bytes]) -> dict[str, list[Message]]:
     """Return one block per workload: a transaction per account but the first, or one call of similar length."""
     of_token, of_exchange = contract_called("Token").interface, contract_called("Exchange").interface
     # Recipients are new accounts, whose creation is half of a transfer's work.
     pairs = list(zip(people[1:], _people(2 * len(people))[len(people) :], strict=False))
     blocks = {
-        "transfers": [scene.message(who, other, value=1, gas=21_000) for who, other in pairs],
-        "token_transfers": [scene.message(who, scene.token, of_token.call("transfer", to, 1)) for who, to in pairs],
+        "transfers": [bench.message(who, other, value=1, gas=21_000) for who, other in pairs],
+        "token_transfers": [bench.message(who, bench.token, of_token.call("transfer", to, 1)) for who, to in pairs],
         "swaps": [
-            scene.message(who, scene.exchange, of_exchange.call("swap", scene.token, 10**15, 1)) for who, _ in pairs
+            bench.message(who, bench.exchange, of_exchange.call("swap", bench.token, 10**15, 1)) for who, _ in pairs
         ],
     }
     for name, (contract, function, arguments) in _PROGRAMS.items():
         data = contract_called(contract).interface.call(function, *arguments(len(pairs)))
-        blocks[name] = [scene.message(people[0], scene.places[contract], data, gas=2**40)]
+        blocks[name] = [bench.message(people[0], bench.places[contract], data, gas=2**40)]
     return blocks
 
 
@@ -132,13 +132,13 @@ def measure_works(size: int, seconds: float) -> dict[str, dict[str, Throughput]]
     The best of several runs counts, since other processes can only slow a run down.
     """
     people = _people(size + 1)
-    scene = BenchmarkState(people)
-    machines = {name: _prepare(name, scene.state) for name in MACHINES}
+    bench = BenchmarkState(people)
+    machines = {name: _prepare(name, bench.state) for name in MACHINES}
     if find_spec("eth") is not None:
         from raclette.lab.ethereum.py_evm import PyEvm
 
-        machines["py-evm"] = PyEvm(scene.state).prepare
-    blocks = _blocks(scene, people)
+        machines["py-evm"] = PyEvm(bench.state).prepare
+    blocks = _blocks(bench, people)
     return {name: _race(messages, machines, seconds / len(blocks)) for name, messages in blocks.items()}
 
 

@@ -111,7 +111,7 @@ class CallTree:
         self._logs = len(frame.world.logs)
         told = self._open.pop()
         told.gas_used, told.output = frame.call.gas - ending.gas, ending.output
-        told.is_precompiled = frame.call.code_address in frame.scene.precompiles
+        told.is_precompiled = frame.call.code_address in frame.context.precompiles
         told.error = None if ending.error is None else explain_failure(frame, ending)
         self._budget.hold(len(ending.output))
 
@@ -119,7 +119,7 @@ class CallTree:
 def explain_failure(frame: "Frame", ending: "CallResult") -> str:
     """Return geth's error message for a failed call."""
     number, stack = frame.code.padded[frame.pc - 1], len(frame.stack)
-    opcode = opcodes_of(frame.scene.fork)[number]
+    opcode = opcodes_of(frame.context.fork)[number]
     if opcode is None and ending.error == "invalid-opcode":
         return f"invalid opcode: {name_of(number, opcode)}"
     if opcode is not None and ending.error == "stack-underflow":

@@ -1,8 +1,8 @@
 """Native field arithmetic of BN254 in Montgomery form. `precompiles.bn254.field` is the Python reference.
 
 x is stored as x * 2**256, so products need no division (Montgomery, Modular Multiplication Without Trial Division,
-1985); `enter` and `leave` convert. A *pair* (Fp2) is a + b*i with i * i = -1, in 512 bits with b above a. A *dozen*
-(Fp12) is six pairs at an address: the coefficients of 1, w, w**2 ... w**5, where w**6 = 9 + i.
+1985); `enter` and `leave` convert. An Fp2 element is a + b*i with i * i = -1, in 512 bits with b above a. An Fp12
+element is six of them at an address: the coefficients of 1, w, w**2 ... w**5, where w**6 = 9 + i.
 """
 
 from __future__ import annotations
@@ -11,8 +11,8 @@ from raclette.ledgers.evm.precompiles.bn254 import field
 from raclette.primitives.kernel import copy, fill, inline, load256, scratch, store256, u64, u128, u256, u512, unrolled
 
 PRIME = field.PRIME
-PAIR = 64
-DOZEN = 6 * PAIR
+FP2_BYTES = 64
+FP12_BYTES = 6 * FP2_BYTES
 _RADIX = 2**256
 ONE = _RADIX % PRIME
 _RADIX_SQUARED = _RADIX**2 % PRIME
@@ -88,11 +88,11 @@ def invert(a: u256) -> u256:
     return found
 
 
-# Pairs
+# Fp2
 
 
 @inline
-def pair(a: u256, b: u256) -> u512:
+def fp2(a: u256, b: u256) -> u512:
     """Return a + b*i."""
     return u512(a) | u512(b) << 256
 
@@ -110,53 +110,53 @@ def imaginary(a: u512) -> u256:
 
 
 @inline
-def load_pair(address: u64) -> u512:
-    """Load a pair from memory."""
-    return pair(load256(address), load256(address + 32))
+def load_fp2(address: u64) -> u512:
+    """Load an Fp2 element from memory."""
+    return fp2(load256(address), load256(address + 32))
 
 
 @inline
-def store_pair(address: u64, a: u512) -> None:
-    """Store a pair in memory."""
+def store_fp2(address: u64, a: u512) -> None:
+    """Store an Fp2 element in memory."""
     store256(address, real(a))
     store256(address + 32, imaginary(a))
 
 
-def add_pairs(a: u512, b: u512) -> u512:
+def add_fp2(a: u512, b: u512) -> u512:
     """Return a + b."""
-    return pair(add(real(a), real(b)), add(imaginary(a), imaginary(b)))
+    return fp2(add(real(a), real(b)), add(imaginary(a), imaginary(b)))
 
 
-def subtract_pairs(a: u512, b: u512) -> u512:
+def subtract_fp2(a: u512, b: u512) -> u512:
     """Return a - b."""
-    return pair(subtract(real(a), real(b)), subtract(imaginary(a), imaginary(b)))
+    return fp2(subtract(real(a), real(b)), subtract(imaginary(a), imaginary(b)))
 
 
-def multiply_pairs(a: u512, b: u512) -> u512:
+def multiply_fp2(a: u512, b: u512) -> u512:
     """Return a * b with three multiplications (Karatsuba)."""
     low, high = multiply(real(a), real(b)), multiply(imaginary(a), imaginary(b))
     both = multiply(add(real(a), imaginary(a)), add(real(b), imaginary(b)))
-    return pair(subtract(low, high), subtract(both, add(low, high)))
+    return fp2(subtract(low, high), subtract(both, add(low, high)))
 
 
-def square_pair(a: u512) -> u512:
+def square_fp2(a: u512) -> u512:
     """Return a * a."""
     both = multiply(real(a), imaginary(a))
-    return pair(multiply(add(real(a), imaginary(a)), subtract(real(a), imaginary(a))), add(both, both))
+    return fp2(multiply(add(real(a), imaginary(a)), subtract(real(a), imaginary(a))), add(both, both))
 
 
 def scale(a: u512, factor: u256) -> u512:
-    """Multiply a pair by a base field element."""
-    return pair(multiply(real(a), factor), multiply(imaginary(a), factor))
+    """Multiply an Fp2 element by a base field element."""
+    return fp2(multiply(real(a), factor), multiply(imaginary(a), factor))
 
 
 @inline
 def conjugate(a: u512) -> u512:
     """Return the conjugate, which is a ** prime."""
-    return pair(real(a), subtract(0, imaginary(a)))
+    return fp2(real(a), subtract(0, imaginary(a)))
 
 
-def invert_pair(a: u512) -> u512:
+def invert_fp2(a: u512) -> u512:
     """Return 1 / a; 0 for 0."""
     norm = add(multiply(real(a), real(a)), multiply(imaginary(a), imaginary(a)))
     return scale(conjugate(a), invert(norm))
@@ -164,75 +164,75 @@ def invert_pair(a: u512) -> u512:
 
 def times_root(a: u512) -> u512:
     """Multiply by 9 + i, which is w**6."""
-    twice = add_pairs(a, a)
-    eight = add_pairs(add_pairs(twice, twice), add_pairs(twice, twice))
-    return add_pairs(add_pairs(eight, a), pair(subtract(0, imaginary(a)), real(a)))
+    twice = add_fp2(a, a)
+    eight = add_fp2(add_fp2(twice, twice), add_fp2(twice, twice))
+    return add_fp2(add_fp2(eight, a), fp2(subtract(0, imaginary(a)), real(a)))
 
 
-# Dozens
+# Fp12
 
 
-def multiply_dozens(to: u64, a: u64, b: u64) -> None:
+def multiply_fp12(to: u64, a: u64, b: u64) -> None:
     """Store a * b: the product of polynomials in w, reduced by w**6 = 9 + i."""
-    found = scratch(2 * DOZEN)
-    fill(found, 0, 2 * DOZEN)
+    found = scratch(2 * FP12_BYTES)
+    fill(found, 0, 2 * FP12_BYTES)
     for first in range(6):
-        factor = load_pair(a + PAIR * first)
+        factor = load_fp2(a + FP2_BYTES * first)
         if factor == 0:
             continue
         for second in range(6):
-            place = found + PAIR * (first + second)
-            store_pair(place, add_pairs(load_pair(place), multiply_pairs(factor, load_pair(b + PAIR * second))))
+            place = found + FP2_BYTES * (first + second)
+            store_fp2(place, add_fp2(load_fp2(place), multiply_fp2(factor, load_fp2(b + FP2_BYTES * second))))
     for index in range(6):
-        above = times_root(load_pair(found + DOZEN + PAIR * index))
-        store_pair(to + PAIR * index, add_pairs(load_pair(found + PAIR * index), above))
+        above = times_root(load_fp2(found + FP12_BYTES + FP2_BYTES * index))
+        store_fp2(to + FP2_BYTES * index, add_fp2(load_fp2(found + FP2_BYTES * index), above))
 
 
 def set_one(to: u64) -> None:
-    """Store the dozen 1."""
-    fill(to, 0, DOZEN)
+    """Store 1 in Fp12."""
+    fill(to, 0, FP12_BYTES)
     store256(to, ONE)
 
 
-def conjugate_dozen(to: u64, a: u64) -> None:
-    """Replace w by -w. This inverts an element of norm one, such as a pairing's result."""
-    copy(to, a, DOZEN)
+def conjugate_fp12(to: u64, a: u64) -> None:
+    """Replace w by -w. This inverts an element of norm one, such as an Fp2 elementing's result."""
+    copy(to, a, FP12_BYTES)
     for place in unrolled(3):
-        at = to + PAIR * (2 * place + 1)
-        store_pair(at, subtract_pairs(0, load_pair(at)))
+        at = to + FP2_BYTES * (2 * place + 1)
+        store_fp2(at, subtract_fp2(0, load_fp2(at)))
 
 
 def frobenius(to: u64, a: u64, times: u64) -> None:
     """Raise to the power of the prime, `times` times."""
-    copy(to, a, DOZEN)
+    copy(to, a, FP12_BYTES)
     for _ in range(times):
         for place in unrolled(6):
-            at = to + PAIR * place
-            store_pair(at, multiply_pairs(conjugate(load_pair(at)), ROOT_POWERS[place]))
+            at = to + FP2_BYTES * place
+            store_fp2(at, multiply_fp2(conjugate(load_fp2(at)), ROOT_POWERS[place]))
 
 
-def invert_dozen(to: u64, a: u64) -> None:
-    """Store 1 / a by norms: a * conjugate has only even powers of w, and its three conjugates multiply to a pair."""
-    conjugated, even = scratch(DOZEN), scratch(DOZEN)
-    second, others = scratch(DOZEN), scratch(DOZEN)
-    conjugate_dozen(conjugated, a)
-    multiply_dozens(even, a, conjugated)
+def invert_fp12(to: u64, a: u64) -> None:
+    """Store 1 / a by norms: a * conjugate has only even powers of w, and its three conjugates multiply into Fp2."""
+    conjugated, even = scratch(FP12_BYTES), scratch(FP12_BYTES)
+    second, others = scratch(FP12_BYTES), scratch(FP12_BYTES)
+    conjugate_fp12(conjugated, a)
+    multiply_fp12(even, a, conjugated)
     frobenius(second, even, 2)
     frobenius(others, even, 4)
-    multiply_dozens(others, second, others)
-    multiply_dozens(even, even, others)
-    norm = invert_pair(load_pair(even))
-    multiply_dozens(to, conjugated, others)
+    multiply_fp12(others, second, others)
+    multiply_fp12(even, even, others)
+    norm = invert_fp2(load_fp2(even))
+    multiply_fp12(to, conjugated, others)
     for place in range(6):
-        at = to + PAIR * place
-        store_pair(at, multiply_pairs(load_pair(at), norm))
+        at = to + FP2_BYTES * place
+        store_fp2(at, multiply_fp2(load_fp2(at), norm))
 
 
 def square_of_norm_one(to: u64, a: u64) -> None:
     """Square an element of the cyclotomic subgroup in half the time (Granger, Scott, PKC 2010)."""
-    first, first_root = _square_half(load_pair(a), load_pair(a + PAIR * 3))
-    second, second_root = _square_half(load_pair(a + PAIR), load_pair(a + PAIR * 4))
-    third, third_root = _square_half(load_pair(a + PAIR * 2), load_pair(a + PAIR * 5))
+    first, first_root = _square_half(load_fp2(a), load_fp2(a + FP2_BYTES * 3))
+    second, second_root = _square_half(load_fp2(a + FP2_BYTES), load_fp2(a + FP2_BYTES * 4))
+    third, third_root = _square_half(load_fp2(a + FP2_BYTES * 2), load_fp2(a + FP2_BYTES * 5))
     _put_square(to, a, 0, first, 0)
     _put_square(to, a, 1, times_root(third_root), 1)
     _put_square(to, a, 2, second, 0)
@@ -243,12 +243,12 @@ def square_of_norm_one(to: u64, a: u64) -> None:
 
 def _square_half(a: u512, b: u512) -> tuple[u512, u512]:
     """Square a + b * w**3."""
-    product = multiply_pairs(a, b)
-    return add_pairs(square_pair(a), times_root(square_pair(b))), add_pairs(product, product)
+    product = multiply_fp2(a, b)
+    return add_fp2(square_fp2(a), times_root(square_fp2(b))), add_fp2(product, product)
 
 
 def _put_square(to: u64, a: u64, place: u64, square: u512, grows: u64) -> None:
     """Store 3 * square plus (if `grows`) or minus twice the old coefficient."""
-    old = load_pair(a + PAIR * place)
-    change = add_pairs(square, old) if grows else subtract_pairs(square, old)
-    store_pair(to + PAIR * place, add_pairs(add_pairs(change, change), square))
+    old = load_fp2(a + FP2_BYTES * place)
+    change = add_fp2(square, old) if grows else subtract_fp2(square, old)
+    store_fp2(to + FP2_BYTES * place, add_fp2(add_fp2(change, change), square))

@@ -10,27 +10,27 @@ from __future__ import annotations
 
 from raclette.ledgers.evm.native.bn254_curve import is_point
 from raclette.ledgers.evm.native.bn254_field import (
-    DOZEN,
+    FP2_BYTES,
+    FP12_BYTES,
     ONE,
-    PAIR,
     PRIME,
     ROOT_POWERS,
-    add_pairs,
+    add_fp2,
     conjugate,
-    conjugate_dozen,
+    conjugate_fp12,
     enter,
+    fp2,
     frobenius,
-    invert_dozen,
-    load_pair,
-    multiply_dozens,
-    multiply_pairs,
-    pair,
+    invert_fp12,
+    load_fp2,
+    multiply_fp2,
+    multiply_fp12,
     scale,
     set_one,
+    square_fp2,
     square_of_norm_one,
-    square_pair,
-    store_pair,
-    subtract_pairs,
+    store_fp2,
+    subtract_fp2,
 )
 from raclette.ledgers.evm.precompiles.bn254 import pairing
 from raclette.primitives.kernel import copy, fill, load64, load256, scratch, swap_bytes, u64, u256, u512
@@ -49,7 +49,7 @@ _PAIR_BYTES = 192
 
 def check_pairing(source: u64, length: u64) -> u64:
     """Return 1 if the product of all pairings is one, 0 if not, and 2 for invalid points."""
-    value, factor = scratch(DOZEN), scratch(DOZEN)
+    value, factor = scratch(FP12_BYTES), scratch(FP12_BYTES)
     set_one(value)
     if length % _PAIR_BYTES:
         return 2
@@ -57,10 +57,10 @@ def check_pairing(source: u64, length: u64) -> u64:
         set_one(factor)
         if not _pair(source + _PAIR_BYTES * index, factor):
             return 2
-        multiply_dozens(value, value, factor)
+        multiply_fp12(value, value, factor)
     _raise(value)
     set_one(factor)
-    for place in range(DOZEN // 8):
+    for place in range(FP12_BYTES // 8):
         if load64(value + 8 * place) != load64(factor + 8 * place):
             return 0
     return 1
@@ -77,8 +77,8 @@ def _pair(words: u64, factor: u64) -> bool:
         return True
     if x0 >= PRIME or x1 >= PRIME or y0 >= PRIME or y1 >= PRIME:
         return False
-    other_x, other_y = pair(enter(x0), enter(x1)), pair(enter(y0), enter(y1))
-    if square_pair(other_y) != add_pairs(multiply_pairs(square_pair(other_x), other_x), _B):
+    other_x, other_y = fp2(enter(x0), enter(x1)), fp2(enter(y0), enter(y1))
+    if square_fp2(other_y) != add_fp2(multiply_fp2(square_fp2(other_x), other_x), _B):
         return False
     if not _loop(factor, enter(x), enter(y), other_x, other_y):
         return False
@@ -93,13 +93,13 @@ def _loop(value: u64, x: u256, y: u256, qx: u512, qy: u512) -> bool:
     The loop ends at (6X + 2) * Q + F(Q) - F(F(Q)), where F is the Frobenius map. That equals -F(F(F(Q))) exactly in the
     subgroup. A degenerate step gives Z = 0, which persists and also fails.
     """
-    at = scratch(3 * PAIR)
-    store_pair(at, qx)
-    store_pair(at + PAIR, qy)
-    store_pair(at + 2 * PAIR, u512(ONE))
-    minus = subtract_pairs(0, qy)
+    at = scratch(3 * FP2_BYTES)
+    store_fp2(at, qx)
+    store_fp2(at + FP2_BYTES, qy)
+    store_fp2(at + 2 * FP2_BYTES, u512(ONE))
+    minus = subtract_fp2(0, qy)
     for index in range(_LOOP_LENGTH):
-        multiply_dozens(value, value, value)
+        multiply_fp12(value, value, value)
         _double(value, at, x, y)
         digit = _LOOP[index]
         if digit:
@@ -107,73 +107,73 @@ def _loop(value: u64, x: u256, y: u256, qx: u512, qy: u512) -> bool:
     ax, ay = _raise_point(qx, qy)
     _add(value, at, x, y, ax, ay)
     ax, ay = _raise_point(ax, ay)
-    _add(value, at, x, y, ax, subtract_pairs(0, ay))
+    _add(value, at, x, y, ax, subtract_fp2(0, ay))
     ax, ay = _raise_point(ax, ay)
-    z = load_pair(at + 2 * PAIR)
-    x_fits = load_pair(at) == multiply_pairs(ax, z)
-    y_fits = load_pair(at + PAIR) == subtract_pairs(0, multiply_pairs(ay, z))
+    z = load_fp2(at + 2 * FP2_BYTES)
+    x_fits = load_fp2(at) == multiply_fp2(ax, z)
+    y_fits = load_fp2(at + FP2_BYTES) == subtract_fp2(0, multiply_fp2(ay, z))
     return z != 0 and x_fits and y_fits
 
 
 def _raise_point(x: u512, y: u512) -> tuple[u512, u512]:
     """Apply the Frobenius map to a point of the twist."""
-    return multiply_pairs(conjugate(x), ROOT_POWERS[2]), multiply_pairs(conjugate(y), ROOT_POWERS[3])
+    return multiply_fp2(conjugate(x), ROOT_POWERS[2]), multiply_fp2(conjugate(y), ROOT_POWERS[3])
 
 
 def _double(value: u64, at: u64, px: u256, py: u256) -> None:
     """Double the point, and multiply `value` by the tangent, taken at (px, py)."""
-    x, y, z = load_pair(at), load_pair(at + PAIR), load_pair(at + 2 * PAIR)
-    half = scale(multiply_pairs(x, y), _HALF)
-    y2, z2, x2 = square_pair(y), square_pair(z), square_pair(x)
-    e = multiply_pairs(add_pairs(z2, add_pairs(z2, z2)), _B)
-    f = add_pairs(e, add_pairs(e, e))
-    g = scale(add_pairs(y2, f), _HALF)
-    h = subtract_pairs(square_pair(add_pairs(y, z)), add_pairs(y2, z2))
-    e2 = square_pair(e)
-    store_pair(at, multiply_pairs(half, subtract_pairs(y2, f)))
-    store_pair(at + PAIR, subtract_pairs(square_pair(g), add_pairs(e2, add_pairs(e2, e2))))
-    store_pair(at + 2 * PAIR, multiply_pairs(y2, h))
-    second = scale(add_pairs(x2, add_pairs(x2, x2)), px)
-    _times_line(value, subtract_pairs(0, scale(h, py)), second, subtract_pairs(e, y2))
+    x, y, z = load_fp2(at), load_fp2(at + FP2_BYTES), load_fp2(at + 2 * FP2_BYTES)
+    half = scale(multiply_fp2(x, y), _HALF)
+    y2, z2, x2 = square_fp2(y), square_fp2(z), square_fp2(x)
+    e = multiply_fp2(add_fp2(z2, add_fp2(z2, z2)), _B)
+    f = add_fp2(e, add_fp2(e, e))
+    g = scale(add_fp2(y2, f), _HALF)
+    h = subtract_fp2(square_fp2(add_fp2(y, z)), add_fp2(y2, z2))
+    e2 = square_fp2(e)
+    store_fp2(at, multiply_fp2(half, subtract_fp2(y2, f)))
+    store_fp2(at + FP2_BYTES, subtract_fp2(square_fp2(g), add_fp2(e2, add_fp2(e2, e2))))
+    store_fp2(at + 2 * FP2_BYTES, multiply_fp2(y2, h))
+    second = scale(add_fp2(x2, add_fp2(x2, x2)), px)
+    _times_line(value, subtract_fp2(0, scale(h, py)), second, subtract_fp2(e, y2))
 
 
 def _add(value: u64, at: u64, px: u256, py: u256, qx: u512, qy: u512) -> None:
     """Add (qx, qy) to the point, and multiply `value` by the line through both, taken at (px, py)."""
-    x, y, z = load_pair(at), load_pair(at + PAIR), load_pair(at + 2 * PAIR)
-    rise, run = subtract_pairs(y, multiply_pairs(qy, z)), subtract_pairs(x, multiply_pairs(qx, z))
-    run2 = square_pair(run)
-    run3 = multiply_pairs(run, run2)
-    g = multiply_pairs(x, run2)
-    h = subtract_pairs(add_pairs(run3, multiply_pairs(z, square_pair(rise))), add_pairs(g, g))
-    store_pair(at, multiply_pairs(run, h))
-    store_pair(at + PAIR, subtract_pairs(multiply_pairs(rise, subtract_pairs(g, h)), multiply_pairs(run3, y)))
-    store_pair(at + 2 * PAIR, multiply_pairs(run3, z))
-    rest = subtract_pairs(multiply_pairs(rise, qx), multiply_pairs(run, qy))
-    _times_line(value, scale(run, py), subtract_pairs(0, scale(rise, px)), rest)
+    x, y, z = load_fp2(at), load_fp2(at + FP2_BYTES), load_fp2(at + 2 * FP2_BYTES)
+    rise, run = subtract_fp2(y, multiply_fp2(qy, z)), subtract_fp2(x, multiply_fp2(qx, z))
+    run2 = square_fp2(run)
+    run3 = multiply_fp2(run, run2)
+    g = multiply_fp2(x, run2)
+    h = subtract_fp2(add_fp2(run3, multiply_fp2(z, square_fp2(rise))), add_fp2(g, g))
+    store_fp2(at, multiply_fp2(run, h))
+    store_fp2(at + FP2_BYTES, subtract_fp2(multiply_fp2(rise, subtract_fp2(g, h)), multiply_fp2(run3, y)))
+    store_fp2(at + 2 * FP2_BYTES, multiply_fp2(run3, z))
+    rest = subtract_fp2(multiply_fp2(rise, qx), multiply_fp2(run, qy))
+    _times_line(value, scale(run, py), subtract_fp2(0, scale(rise, px)), rest)
 
 
 def _times_line(value: u64, first: u512, second: u512, fourth: u512) -> None:
     """Multiply `value` by first + second * w + fourth * w**3."""
-    line = scratch(DOZEN)
-    fill(line, 0, DOZEN)
-    store_pair(line, first)
-    store_pair(line + PAIR, second)
-    store_pair(line + 3 * PAIR, fourth)
-    multiply_dozens(value, line, value)
+    line = scratch(FP12_BYTES)
+    fill(line, 0, FP12_BYTES)
+    store_fp2(line, first)
+    store_fp2(line + FP2_BYTES, second)
+    store_fp2(line + 3 * FP2_BYTES, fourth)
+    multiply_fp12(value, line, value)
 
 
 def _power_x(to: u64, a: u64) -> None:
     """Raise an element of norm one to the curve's parameter X."""
-    value, inverse, found = scratch(DOZEN), scratch(DOZEN), scratch(DOZEN)
-    copy(value, a, DOZEN)
-    copy(found, a, DOZEN)
-    conjugate_dozen(inverse, a)
+    value, inverse, found = scratch(FP12_BYTES), scratch(FP12_BYTES), scratch(FP12_BYTES)
+    copy(value, a, FP12_BYTES)
+    copy(found, a, FP12_BYTES)
+    conjugate_fp12(inverse, a)
     for index in range(_X_LENGTH):
         square_of_norm_one(found, found)
         digit = _X_DIGITS[index]
         if digit:
-            multiply_dozens(found, found, value if digit == 1 else inverse)
-    copy(to, found, DOZEN)
+            multiply_fp12(found, found, value if digit == 1 else inverse)
+    copy(to, found, FP12_BYTES)
 
 
 def _raise(value: u64) -> None:
@@ -181,31 +181,31 @@ def _raise(value: u64) -> None:
 
     Source: Fuentes-Castaneda, Knapp, Rodriguez-Henriquez, Faster Hashing to G2 (SAC 2011), section 5.1.
     """
-    a, b, other = scratch(DOZEN), scratch(DOZEN), scratch(DOZEN)
-    twice, six_squared, result = scratch(DOZEN), scratch(DOZEN), scratch(DOZEN)
-    conjugate_dozen(a, value)
-    invert_dozen(b, value)
-    multiply_dozens(value, a, b)
+    a, b, other = scratch(FP12_BYTES), scratch(FP12_BYTES), scratch(FP12_BYTES)
+    twice, six_squared, result = scratch(FP12_BYTES), scratch(FP12_BYTES), scratch(FP12_BYTES)
+    conjugate_fp12(a, value)
+    invert_fp12(b, value)
+    multiply_fp12(value, a, b)
     frobenius(a, value, 2)
-    multiply_dozens(value, a, value)
+    multiply_fp12(value, a, value)
     _power_x(twice, value)
     square_of_norm_one(twice, twice)
     square_of_norm_one(b, twice)
-    multiply_dozens(b, b, twice)  # six
+    multiply_fp12(b, b, twice)  # six
     _power_x(six_squared, b)
     square_of_norm_one(a, six_squared)
     _power_x(a, a)
-    multiply_dozens(a, a, six_squared)
-    multiply_dozens(a, a, b)
-    conjugate_dozen(b, twice)
-    multiply_dozens(b, a, b)
-    multiply_dozens(result, a, six_squared)
-    multiply_dozens(result, result, value)
+    multiply_fp12(a, a, six_squared)
+    multiply_fp12(a, a, b)
+    conjugate_fp12(b, twice)
+    multiply_fp12(b, a, b)
+    multiply_fp12(result, a, six_squared)
+    multiply_fp12(result, result, value)
     frobenius(other, b, 1)
-    multiply_dozens(result, result, other)
+    multiply_fp12(result, result, other)
     frobenius(other, a, 2)
-    multiply_dozens(result, result, other)
-    conjugate_dozen(other, value)
-    multiply_dozens(other, b, other)
+    multiply_fp12(result, result, other)
+    conjugate_fp12(other, value)
+    multiply_fp12(other, b, other)
     frobenius(other, other, 3)
-    multiply_dozens(value, result, other)
+    multiply_fp12(value, result, other)

@@ -20,7 +20,7 @@ class _Precompiled(Frame):
     __slots__ = ()
 
     def run(self) -> CallResult:
-        gas, function = self.scene.precompiles[self.call.code_address]
+        gas, function = self.context.precompiles[self.call.code_address]
         left = self.gas - gas(self.call.data)
         if left < 0:
             return CallResult("out-of-gas", 0, b"")
@@ -37,7 +37,7 @@ class _NotStarted(Frame):
         return CallResult(self.call.obstacle, 0 if self.call.obstacle == "address-taken" else self.gas, b"")
 
 
-def execute(scene: TransactionContext, call: Call, watcher: ExecutionObserver | None = None) -> CallResult:
+def execute(context: TransactionContext, call: Call, watcher: ExecutionObserver | None = None) -> CallResult:
     """Execute a call. A failed call changes nothing."""
     frames: list[Frame] = []
     outcome: Call | CallResult = call
@@ -45,7 +45,7 @@ def execute(scene: TransactionContext, call: Call, watcher: ExecutionObserver | 
         if isinstance(outcome, Call):
             if watcher is not None:
                 watcher.enter(outcome)
-            frames.append(_enter(scene, outcome))
+            frames.append(_enter(context, outcome))
             outcome = frames[-1].run()
             continue
         frame = frames.pop()
@@ -58,11 +58,11 @@ def execute(scene: TransactionContext, call: Call, watcher: ExecutionObserver | 
         outcome = frames[-1].run()
 
 
-def _enter(scene: TransactionContext, call: Call) -> Frame:
+def _enter(context: TransactionContext, call: Call) -> Frame:
     if call.obstacle is not None:
-        return _NotStarted(scene, call)
-    frame = (_Precompiled if call.code_address in scene.precompiles else Frame)(scene, call)
-    world = scene.world
+        return _NotStarted(context, call)
+    frame = (_Precompiled if call.code_address in context.precompiles else Frame)(context, call)
+    world = context.world
     if call.depth and (call.creates or (call.kind == "CALL" and call.value)):
         world.moves.append(Move(_MOVES[call.kind], call.sender, call.address, call.value))
     if call.paid:
@@ -70,7 +70,7 @@ def _enter(scene: TransactionContext, call: Call) -> Frame:
         world.credit(call.address, call.value)
     if call.creates:
         world.put(world.created, call.address, True)
-        if scene.fork >= Fork.SPURIOUS:  # EIP-161
+        if context.fork >= Fork.SPURIOUS:  # EIP-161
             world.change(call.address, nonce=1)
     return frame
 
@@ -85,7 +85,7 @@ def _leave(frame: Frame, ending: CallResult) -> CallResult:
 
 def _deposit(frame: Frame, ending: CallResult) -> CallResult:
     """Validate, charge and store the output of init code as the contract's code."""
-    fork, code_max, code = frame.scene.fork, frame.scene.prices.code_max, ending.output
+    fork, code_max, code = frame.context.fork, frame.context.prices.code_max, ending.output
     left = ending.gas - GAS_CODE_BYTE * len(code)
     if left < 0:
         # EIP-2: before, the contract was made without code.

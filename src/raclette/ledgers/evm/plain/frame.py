@@ -95,12 +95,12 @@ class TransactionContext:
 class Frame:
     """The state of one call. `returned` is what the last call within it gave back (EIP-211)."""
 
-    __slots__ = ("call", "code", "gas", "mark", "memory", "pc", "returned", "scene", "stack", "world")
+    __slots__ = ("call", "code", "context", "gas", "mark", "memory", "pc", "returned", "stack", "world")
 
-    def __init__(self, scene: TransactionContext, call: Call) -> None:
-        self.scene = scene
-        self.world = scene.world
-        self.mark = scene.world.mark()
+    def __init__(self, context: TransactionContext, call: Call) -> None:
+        self.context = context
+        self.world = context.world
+        self.mark = context.world.mark()
         self.call = call
         self.code = call.code
         self.gas = call.gas
@@ -111,7 +111,7 @@ class Frame:
 
     def run(self) -> Call | CallResult:
         """Carry out opcodes until the call ends, or waits for another."""
-        code, steps, stack = self.code.padded, self.scene.steps, self.stack
+        code, steps, stack = self.code.padded, self.context.steps, self.stack
         outcome: Outcome = None
         try:
             while outcome is None:
@@ -140,11 +140,11 @@ class Frame:
             self.stack.append(int(succeeded))
             self.memory.put(call.output_at, ending.output[: call.output_size])
 
-    def take(self, count: int) -> list[int]:
+    def pop(self, count: int) -> list[int]:
         """Pop `count` items, top first."""
-        taken = self.stack[: -count - 1 : -1]
+        items = self.stack[: -count - 1 : -1]
         del self.stack[-count:]
-        return taken
+        return items
 
     def charge(self, gas: int) -> None:
         """Deduct gas. Raises Halt if it runs out."""
@@ -152,7 +152,7 @@ class Frame:
         if self.gas < 0:
             raise Halt("out-of-gas")
 
-    def reach(self, offset: int, size: int) -> None:
+    def expand_memory(self, offset: int, size: int) -> None:
         """Expand the memory to cover `size` bytes at `offset`, and charge for it."""
         if size and offset + size > len(self.memory):
             self.charge(self.memory.price(offset + size))
@@ -160,26 +160,26 @@ class Frame:
 
     def read(self, offset: int, size: int) -> bytes:
         """Read from memory, expanding it if necessary."""
-        self.reach(offset, size)
+        self.expand_memory(offset, size)
         return bytes(self.memory[offset : offset + size])
 
     def copy(self, data: bytes, target: int, offset: int, size: int) -> None:
         """Copy `size` bytes of `data` from `offset` to `target` in memory, padding with zeros."""
         self.charge(GAS_COPY_WORD * words(size))
-        self.reach(target, size)
+        self.expand_memory(target, size)
         if size:
             self.memory.put(target, data[offset : offset + size].ljust(size, b"\0"))
 
-    def is_first(self, met: bytes | tuple[bytes, int]) -> bool:
+    def warm(self, key: bytes | tuple[bytes, int]) -> bool:
         """Warm an address or slot; return whether it was cold (EIP-2929)."""
-        if self.scene.fork < Fork.BERLIN or self.world.warm[met]:
+        if self.context.fork < Fork.BERLIN or self.world.warm[key]:
             return False
-        self.world.put(self.world.warm, met, True)
+        self.world.put(self.world.warm, key, True)
         return True
 
-    def meet(self, address: bytes) -> None:
+    def charge_access(self, address: bytes) -> None:
         """Warm an account and charge the additional gas if it was cold."""
-        if self.is_first(address):
+        if self.warm(address):
             self.charge(GAS_COLD_ACCOUNT - GAS_WARM)
 
     def require(self, holds: bool, reason: str) -> None:

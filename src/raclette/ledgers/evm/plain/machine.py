@@ -133,7 +133,7 @@ class PlainMachine:
             self._world.begin()
             self._warm_up(Message(SYSTEM_ADDRESS, 0, to, 0, data, SYSTEM_GAS))
             call = Call("CALL", SYSTEM_ADDRESS, to, to, code, data, 0, SYSTEM_GAS)
-            execute(self._scene(SYSTEM_ADDRESS, 0), call, self._watcher)
+            execute(self._context(SYSTEM_ADDRESS, 0), call, self._watcher)
             self._world.finish()
 
     def credit(self, address: bytes, amount: int) -> None:
@@ -146,7 +146,7 @@ class PlainMachine:
         """Return all differences from the parent's state, sorted by address."""
         return self._world.changes()
 
-    def _scene(self, origin: bytes, price: int, blobs: tuple[bytes, ...] = ()) -> TransactionContext:
+    def _context(self, origin: bytes, price: int, blobs: tuple[bytes, ...] = ()) -> TransactionContext:
         fork = self._fork
         return TransactionContext(
             fork,
@@ -193,17 +193,17 @@ class PlainMachine:
         """Execute the outermost call or creation."""
         world, to, data = self._world, message.to, message.data
         gas = message.gas - intrinsic_gas(message, self._fork)
-        scene = self._scene(message.sender, price, message.blobs or ())
+        context = self._context(message.sender, price, message.blobs or ())
         if to is None:
             to = created_address(message.sender, message.nonce)
             obstacle = "address-taken" if world.is_taken(to) else None
             world.warm[to] = True
             call = Call("CREATE", message.sender, to, to, Code(data), b"", message.value, gas, obstacle=obstacle)
-            return execute(scene, call, self._watcher)
+            return execute(context, call, self._watcher)
         code = world.code(to)
         delegate = delegate_of(code.raw) if self._fork >= Fork.PRAGUE else None
         if delegate is not None:
             world.warm[delegate] = True
             code = world.code(delegate)
         call = Call("CALL", message.sender, to, to, code, data, message.value, gas)
-        return execute(scene, call, self._watcher)
+        return execute(context, call, self._watcher)

@@ -59,7 +59,7 @@ def mulmod(_: Frame, stack: list[int]) -> None:
 def exp(frame: Frame, stack: list[int]) -> None:
     """Exponentiate, charging for each byte of the exponent."""
     base, exponent = stack.pop(), stack.pop()
-    frame.charge(frame.scene.prices.exp_byte * ((exponent.bit_length() + 7) >> 3))
+    frame.charge(frame.context.prices.exp_byte * ((exponent.bit_length() + 7) >> 3))
     stack.append(pow(base, exponent, 2**256))
 
 

@@ -18,7 +18,7 @@ from raclette.ledgers.evm.schedule import (
 
 
 def _call(frame: Frame, _: list[int]) -> Outcome:
-    gas, to, value, *places = frame.take(7)
+    gas, to, value, *places = frame.pop(7)
     if value:
         frame.require_writable()
     address = address_of(to)
@@ -27,21 +27,21 @@ def _call(frame: Frame, _: list[int]) -> Outcome:
 
 def _call_code(frame: Frame, _: list[int]) -> Outcome:
     """Run another account's code on the caller's storage; the value goes from the caller to itself."""
-    gas, to, value, *places = frame.take(7)
+    gas, to, value, *places = frame.pop(7)
     me = frame.call.address
     return _begin(frame, "CALLCODE", gas, places, me, me, address_of(to), value)
 
 
 def _delegate_call(frame: Frame, _: list[int]) -> Outcome:
     """Run like CALLCODE, keeping the caller's sender and value (EIP-7)."""
-    gas, to, *places = frame.take(6)
+    gas, to, *places = frame.pop(6)
     call = frame.call
     return _begin(frame, "DELEGATECALL", gas, places, call.sender, call.address, address_of(to), call.value)
 
 
 def _static_call(frame: Frame, _: list[int]) -> Outcome:
     """Call with state changes forbidden, also in nested calls (EIP-214)."""
-    gas, to, *places = frame.take(6)
+    gas, to, *places = frame.pop(6)
     address = address_of(to)
     return _begin(frame, "STATICCALL", gas, places, frame.call.address, address, address, 0)
 
@@ -50,10 +50,10 @@ def _begin(
     frame: Frame, kind: str, gas: int, places: list[int], sender: bytes, address: bytes, code_address: bytes, value: int
 ) -> Outcome:
     input_at, input_size, output_at, output_size = places
-    world, fork, paid = frame.world, frame.scene.fork, kind != "DELEGATECALL"
+    world, fork, paid = frame.world, frame.context.fork, kind != "DELEGATECALL"
     data = frame.read(input_at, input_size)
-    frame.reach(output_at, output_size)
-    frame.meet(code_address)
+    frame.expand_memory(output_at, output_size)
+    frame.charge_access(code_address)
     code = _code_behind(frame, code_address)
     sent = value if paid else 0
     if sent:
@@ -87,11 +87,11 @@ def _begin(
 def _code_behind(frame: Frame, address: bytes) -> Code:
     """Return the code that a call of `address` runs, following a delegation (EIP-7702)."""
     code = frame.world.code(address)
-    delegate = delegate_of(code.raw) if frame.scene.fork >= Fork.PRAGUE else None
+    delegate = delegate_of(code.raw) if frame.context.fork >= Fork.PRAGUE else None
     if delegate is None:
         return code
     frame.charge(GAS_WARM)
-    frame.meet(delegate)
+    frame.charge_access(delegate)
     return frame.world.code(delegate)
 
 
@@ -108,30 +108,30 @@ def _obstacle(frame: Frame, sent: int) -> str | None:
 
 
 def _create(frame: Frame, _: list[int]) -> Outcome:
-    value, offset, size = frame.take(3)
+    value, offset, size = frame.pop(3)
     return _initialise(frame, "CREATE", value, offset, size, None)
 
 
 def _create2(frame: Frame, _: list[int]) -> Outcome:
     """Create a contract at an address derived from salt and init code (EIP-1014)."""
-    value, offset, size, salt = frame.take(4)
+    value, offset, size, salt = frame.pop(4)
     return _initialise(frame, "CREATE2", value, offset, size, salt)
 
 
 def _initialise(frame: Frame, kind: str, value: int, offset: int, size: int, salt: int | None) -> Outcome:
     frame.require_writable()
-    world, prices, me = frame.world, frame.scene.prices, frame.call.address
+    world, prices, me = frame.world, frame.context.prices, frame.call.address
     frame.charge(words(size) * (prices.initcode_word + (0 if salt is None else GAS_KECCAK_WORD)))
     initcode = frame.read(offset, size)
     frame.require(prices.initcode_max is None or size <= prices.initcode_max, "initcode-size")  # EIP-3860
-    gas = _most(frame) if frame.scene.fork >= Fork.TANGERINE else frame.gas
+    gas = _most(frame) if frame.context.fork >= Fork.TANGERINE else frame.gas
     frame.charge(gas)
     nonce = world.account(me).nonce
     address = created_address(me, nonce) if salt is None else salted_address(me, salt, initcode)
     obstacle = _obstacle(frame, value) or ("nonce-max" if nonce > NONCE_MAX else None)
     if obstacle is None:
         world.change(me, nonce=nonce + 1)
-        frame.is_first(address)
+        frame.warm(address)
         obstacle = "address-taken" if world.is_taken(address) else None
     return Call(kind, me, address, address, Code(initcode), b"", value, gas, frame.call.depth + 1, obstacle=obstacle)
 

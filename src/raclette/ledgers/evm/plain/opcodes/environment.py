@@ -27,8 +27,8 @@ def _tells(answer: Callable[[Frame], int]) -> Operation:
 
 def _random(frame: Frame) -> int:
     """Return PREVRANDAO, or the difficulty before the merge (EIP-4399)."""
-    environment = frame.scene.environment
-    return int.from_bytes(environment.random) if frame.scene.fork >= Fork.PARIS else environment.difficulty
+    environment = frame.context.environment
+    return int.from_bytes(environment.random) if frame.context.fork >= Fork.PARIS else environment.difficulty
 
 
 def _keccak256(frame: Frame, stack: list[int]) -> None:
@@ -39,7 +39,7 @@ def _keccak256(frame: Frame, stack: list[int]) -> None:
 
 def _balance(frame: Frame, stack: list[int]) -> None:
     address = address_of(stack.pop())
-    frame.meet(address)
+    frame.charge_access(address)
     stack.append(frame.world.account(address).balance)
 
 
@@ -58,20 +58,20 @@ def _code_copy(frame: Frame, stack: list[int]) -> None:
 
 def _ext_code_size(frame: Frame, stack: list[int]) -> None:
     address = address_of(stack.pop())
-    frame.meet(address)
+    frame.charge_access(address)
     stack.append(len(frame.world.code(address).raw))
 
 
 def _ext_code_copy(frame: Frame, stack: list[int]) -> None:
     address = address_of(stack.pop())
-    frame.meet(address)
+    frame.charge_access(address)
     frame.copy(frame.world.code(address).raw, stack.pop(), stack.pop(), stack.pop())
 
 
 def _ext_code_hash(frame: Frame, stack: list[int]) -> None:
     """Push the code hash; 0 for an absent or empty account (EIP-1052)."""
     address = address_of(stack.pop())
-    frame.meet(address)
+    frame.charge_access(address)
     world = frame.world
     stack.append(0 if world.is_dead(address) else int.from_bytes(world.account(address).code_hash))
 
@@ -84,14 +84,14 @@ def _return_data_copy(frame: Frame, stack: list[int]) -> None:
 
 
 def _block_hash(frame: Frame, stack: list[int]) -> None:
-    wanted, now = stack.pop(), frame.scene.environment.number
+    wanted, now = stack.pop(), frame.context.environment.number
     is_known = max(now - HASHES_KEPT, 0) <= wanted < now
-    stack.append(int.from_bytes(frame.scene.block_hash(wanted)) if is_known else 0)
+    stack.append(int.from_bytes(frame.context.block_hash(wanted)) if is_known else 0)
 
 
 def _blob_hash(frame: Frame, stack: list[int]) -> None:
     """Push one of the transaction's blob hashes (EIP-4844)."""
-    index, blobs = stack.pop(), frame.scene.blobs
+    index, blobs = stack.pop(), frame.context.blobs
     stack.append(int.from_bytes(blobs[index]) if index < len(blobs) else 0)
 
 
@@ -99,7 +99,7 @@ OPERATIONS: dict[str, Operation] = {
     "KECCAK256": _keccak256,
     "ADDRESS": _tells(lambda frame: int.from_bytes(frame.call.address)),
     "BALANCE": _balance,
-    "ORIGIN": _tells(lambda frame: int.from_bytes(frame.scene.origin)),
+    "ORIGIN": _tells(lambda frame: int.from_bytes(frame.context.origin)),
     "CALLER": _tells(lambda frame: int.from_bytes(frame.call.sender)),
     "CALLVALUE": _tells(lambda frame: frame.call.value),
     "CALLDATALOAD": _call_data_load,
@@ -107,21 +107,21 @@ OPERATIONS: dict[str, Operation] = {
     "CALLDATACOPY": _call_data_copy,
     "CODESIZE": _tells(lambda frame: len(frame.code.raw)),
     "CODECOPY": _code_copy,
-    "GASPRICE": _tells(lambda frame: frame.scene.gas_price),
+    "GASPRICE": _tells(lambda frame: frame.context.gas_price),
     "EXTCODESIZE": _ext_code_size,
     "EXTCODECOPY": _ext_code_copy,
     "RETURNDATASIZE": _tells(lambda frame: len(frame.returned)),
     "RETURNDATACOPY": _return_data_copy,
     "EXTCODEHASH": _ext_code_hash,
     "BLOCKHASH": _block_hash,
-    "COINBASE": _tells(lambda frame: int.from_bytes(frame.scene.environment.beneficiary)),
-    "TIMESTAMP": _tells(lambda frame: frame.scene.environment.timestamp),
-    "NUMBER": _tells(lambda frame: frame.scene.environment.number),
+    "COINBASE": _tells(lambda frame: int.from_bytes(frame.context.environment.beneficiary)),
+    "TIMESTAMP": _tells(lambda frame: frame.context.environment.timestamp),
+    "NUMBER": _tells(lambda frame: frame.context.environment.number),
     "PREVRANDAO": _tells(_random),
-    "GASLIMIT": _tells(lambda frame: frame.scene.environment.gas_limit),
-    "CHAINID": _tells(lambda frame: frame.scene.environment.chain_id),
+    "GASLIMIT": _tells(lambda frame: frame.context.environment.gas_limit),
+    "CHAINID": _tells(lambda frame: frame.context.environment.chain_id),
     "SELFBALANCE": _tells(lambda frame: frame.world.account(frame.call.address).balance),
-    "BASEFEE": _tells(lambda frame: frame.scene.environment.base_fee),
+    "BASEFEE": _tells(lambda frame: frame.context.environment.base_fee),
     "BLOBHASH": _blob_hash,
-    "BLOBBASEFEE": _tells(lambda frame: frame.scene.environment.blob_base_fee),
+    "BLOBBASEFEE": _tells(lambda frame: frame.context.environment.blob_base_fee),
 }

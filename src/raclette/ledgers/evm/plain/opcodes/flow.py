@@ -40,13 +40,13 @@ def _load(frame: Frame, stack: list[int]) -> None:
 
 def _store(frame: Frame, stack: list[int]) -> None:
     offset, word = stack.pop(), stack.pop()
-    frame.reach(offset, 32)
+    frame.expand_memory(offset, 32)
     frame.memory.put(offset, word.to_bytes(32))
 
 
 def _store_byte(frame: Frame, stack: list[int]) -> None:
     offset, word = stack.pop(), stack.pop()
-    frame.reach(offset, 1)
+    frame.expand_memory(offset, 1)
     frame.memory[offset] = word & 0xFF
 
 
@@ -54,7 +54,7 @@ def _copy_memory(frame: Frame, stack: list[int]) -> None:
     """Copy within memory; the ranges may overlap (EIP-5656)."""
     target, source, size = stack.pop(), stack.pop(), stack.pop()
     frame.charge(GAS_COPY_WORD * words(size))
-    frame.reach(max(target, source), size)
+    frame.expand_memory(max(target, source), size)
     frame.memory.put(target, frame.memory[source : source + size])
 
 

@@ -19,24 +19,24 @@ from raclette.ledgers.evm.schedule import (
 
 def _load(frame: Frame, stack: list[int]) -> None:
     address, slot = frame.call.address, stack.pop()
-    if frame.is_first((address, slot)):
+    if frame.warm((address, slot)):
         frame.charge(GAS_COLD_SLOT - GAS_WARM)
     stack.append(frame.world.slots(address)[slot])
 
 
 def _store(frame: Frame, stack: list[int]) -> None:
     frame.require_writable()
-    scene, world, address = frame.scene, frame.world, frame.call.address
+    context, world, address = frame.context, frame.world, frame.call.address
     slot, new = stack.pop(), stack.pop()
     # EIP-2200: a frame with no more than the stipend may not write, whatever the write costs.
-    frame.require(scene.fork < Fork.ISTANBUL or frame.gas > STIPEND, "out-of-gas")
-    cold = GAS_COLD_SLOT if frame.is_first((address, slot)) else 0
+    frame.require(context.fork < Fork.ISTANBUL or frame.gas > STIPEND, "out-of-gas")
+    cold = GAS_COLD_SLOT if frame.warm((address, slot)) else 0
     now = world.slots(address)[slot]
-    if scene.fork >= Fork.ISTANBUL or scene.fork == Fork.CONSTANTINOPLE:
-        gas, refund = _net_price(scene.fork, world.original(address, slot), now, new, scene.prices.refund_clearing)
+    if context.fork >= Fork.ISTANBUL or context.fork == Fork.CONSTANTINOPLE:
+        gas, refund = _net_price(context.fork, world.original(address, slot), now, new, context.prices.refund_clearing)
     else:
         gas = GAS_WRITE if now or not new else GAS_WRITE_NEW
-        refund = scene.prices.refund_clearing if now and not new else 0
+        refund = context.prices.refund_clearing if now and not new else 0
     frame.charge(cold + gas)
     world.refund += refund
     world.write(address, slot, new)
@@ -72,7 +72,7 @@ def _store_transient(frame: Frame, stack: list[int]) -> None:
 def _log(topics: int) -> Operation:
     def operation(frame: Frame, stack: list[int]) -> None:
         frame.require_writable()
-        offset, size, *words = frame.take(2 + topics)
+        offset, size, *words = frame.pop(2 + topics)
         frame.charge(GAS_LOG_BYTE * size)
         data = frame.read(offset, size)
         frame.world.logs.append(Log(frame.call.address, tuple(word.to_bytes(32) for word in words), data))
@@ -83,9 +83,9 @@ def _log(topics: int) -> Operation:
 def _self_destruct(frame: Frame, stack: list[int]) -> CallResult:
     """Send the balance away and schedule the account's deletion; since EIP-6780 only if created just now."""
     frame.require_writable()
-    fork, world, address = frame.scene.fork, frame.world, frame.call.address
+    fork, world, address = frame.context.fork, frame.world, frame.call.address
     heir, balance = address_of(stack.pop()), world.account(address).balance
-    if frame.is_first(heir):
+    if frame.warm(heir):
         frame.charge(GAS_COLD_ACCOUNT)
     # EIP-150, EIP-161
     if fork >= Fork.TANGERINE and world.is_dead(heir) and (balance or fork < Fork.SPURIOUS):
@@ -97,7 +97,7 @@ def _self_destruct(frame: Frame, stack: list[int]) -> CallResult:
         # An account that names itself as beneficiary burns its balance.
         world.change(address, balance=0)
         if not world.destroyed[address]:
-            world.refund += frame.scene.prices.refund_selfdestruct
+            world.refund += frame.context.prices.refund_selfdestruct
             world.put(world.destroyed, address, True)
     return CallResult(None, frame.gas, b"")
 

@@ -1,6 +1,6 @@
-"""Arithmetic in BN254's extension fields Fp2 (`Pair`) and Fp12 (`Dozen`).
+"""Arithmetic in BN254's extension fields Fp2 and Fp12.
 
-A `Pair` (a, b) is a + b*i with i * i = -1. A `Dozen` is six pairs: the coefficients of 1, w, w**2 ... w**5, where w**6
+An `Fp2` (a, b) is a + b*i with i * i = -1. An `Fp12` is six `Fp2`: the coefficients of 1, w, w**2 ... w**5, where w**6
 = 9 + i. Results are reduced; arguments may be negative or a few times the prime.
 
 Source: Beuchat et al., High-Speed Software Implementation of the Optimal Ate Pairing over Barreto-Naehrig Curves
@@ -14,46 +14,46 @@ X = 4965661367192848881
 PRIME = 36 * X**4 + 36 * X**3 + 24 * X**2 + 6 * X + 1
 ORDER = 36 * X**4 + 36 * X**3 + 18 * X**2 + 6 * X + 1
 
-Pair: TypeAlias = tuple[int, int]
-Dozen: TypeAlias = tuple[Pair, ...]
+Fp2: TypeAlias = tuple[int, int]
+Fp12: TypeAlias = tuple[Fp2, ...]
 
-ONE: Dozen = ((1, 0),) + ((0, 0),) * 5
+ONE: Fp12 = ((1, 0),) + ((0, 0),) * 5
 
 
-def add(a: Pair, b: Pair) -> Pair:
+def add(a: Fp2, b: Fp2) -> Fp2:
     """Return a + b."""
     return (a[0] + b[0]) % PRIME, (a[1] + b[1]) % PRIME
 
 
-def subtract(a: Pair, b: Pair) -> Pair:
+def subtract(a: Fp2, b: Fp2) -> Fp2:
     """Return a - b."""
     return (a[0] - b[0]) % PRIME, (a[1] - b[1]) % PRIME
 
 
-def multiply(a: Pair, b: Pair) -> Pair:
+def multiply(a: Fp2, b: Fp2) -> Fp2:
     """Return a * b."""
     a0, a1 = a
     b0, b1 = b
     return (a0 * b0 - a1 * b1) % PRIME, (a0 * b1 + a1 * b0) % PRIME
 
 
-def scale(a: Pair, factor: int) -> Pair:
-    """Multiply a pair by an integer."""
+def scale(a: Fp2, factor: int) -> Fp2:
+    """Multiply an Fp2 element by an integer."""
     return a[0] * factor % PRIME, a[1] * factor % PRIME
 
 
-def invert(a: Pair) -> Pair:
+def invert(a: Fp2) -> Fp2:
     """Return 1 / a. Raises ValueError for zero."""
     norm = pow(a[0] * a[0] + a[1] * a[1], -1, PRIME)
     return a[0] * norm % PRIME, -a[1] * norm % PRIME
 
 
-def conjugate(a: Pair) -> Pair:
+def conjugate(a: Fp2) -> Fp2:
     """Return the conjugate, which is a ** prime."""
     return a[0], -a[1] % PRIME
 
 
-def _root_powers() -> list[Pair]:
+def _root_powers() -> list[Fp2]:
     """Return the Frobenius coefficients: (9 + i) ** ((prime - 1) / 6) to the powers 0 to 5."""
     root, square, exponent = (1, 0), (9, 1), (PRIME - 1) // 6
     while exponent:
@@ -70,7 +70,7 @@ def _root_powers() -> list[Pair]:
 ROOT_POWERS = _root_powers()
 
 
-def multiply_dozens(a: Dozen, b: Dozen) -> Dozen:
+def multiply_fp12(a: Fp12, b: Fp12) -> Fp12:
     """Return a * b: the product of polynomials in w, reduced by w**6 = 9 + i."""
     real, imaginary = [0] * 11, [0] * 11
     for start, (a0, a1) in enumerate(a):
@@ -86,31 +86,31 @@ def multiply_dozens(a: Dozen, b: Dozen) -> Dozen:
     return tuple((real[place] % PRIME, imaginary[place] % PRIME) for place in range(6))
 
 
-def conjugate_dozen(a: Dozen) -> Dozen:
+def conjugate_fp12(a: Fp12) -> Fp12:
     """Replace w by -w. This inverts an element of norm one, such as a pairing's result."""
     return tuple(((-a0 % PRIME, -a1 % PRIME) if place & 1 else (a0, a1)) for place, (a0, a1) in enumerate(a))
 
 
-def frobenius(a: Dozen, times: int = 1) -> Dozen:
+def frobenius(a: Fp12, times: int = 1) -> Fp12:
     """Raise to the power of the prime, `times` times."""
     for _ in range(times):
-        a = tuple(multiply(conjugate(pair), power) for pair, power in zip(a, ROOT_POWERS, strict=True))
+        a = tuple(multiply(conjugate(part), power) for part, power in zip(a, ROOT_POWERS, strict=True))
     return a
 
 
-def invert_dozen(a: Dozen) -> Dozen:
+def invert_fp12(a: Fp12) -> Fp12:
     """Return 1 / a. Raises ValueError for zero.
 
-    a * conjugate has only even powers of w, and the product of its three conjugates is a pair, which is easy to invert.
+    a * conjugate has only even powers of w, and the product of its three conjugates is in Fp2, which is easy to invert.
     """
-    conjugated = conjugate_dozen(a)
-    even = multiply_dozens(a, conjugated)
-    others = multiply_dozens(frobenius(even, 2), frobenius(even, 4))
-    norm = invert(multiply_dozens(even, others)[0])
-    return tuple(multiply(pair, norm) for pair in multiply_dozens(conjugated, others))
+    conjugated = conjugate_fp12(a)
+    even = multiply_fp12(a, conjugated)
+    others = multiply_fp12(frobenius(even, 2), frobenius(even, 4))
+    norm = invert(multiply_fp12(even, others)[0])
+    return tuple(multiply(part, norm) for part in multiply_fp12(conjugated, others))
 
 
-def square_of_norm_one(a: Dozen) -> Dozen:
+def square_of_norm_one(a: Fp12) -> Fp12:
     """Square an element of the cyclotomic subgroup in half the time (Granger, Scott, PKC 2010)."""
     first, second, third = _square_half(a[0], a[3]), _square_half(a[1], a[4]), _square_half(a[2], a[5])
     # Times w**3, whose square is 9 + i.
@@ -128,7 +128,7 @@ def square_of_norm_one(a: Dozen) -> Dozen:
     )
 
 
-def _square_half(a: Pair, b: Pair) -> tuple[Pair, Pair]:
+def _square_half(a: Fp2, b: Fp2) -> tuple[Fp2, Fp2]:
     """Square a + b * w**3, without reduction."""
     a0, a1 = a
     b0, b1 = b

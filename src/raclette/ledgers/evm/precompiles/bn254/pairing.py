@@ -1,6 +1,6 @@
 """The optimal ate pairing on BN254, and the group of its second argument.
 
-Points of that group lie on the twist y**2 = x**3 + 3 / (9 + i), in pairs; (x * w**2, y * w**3) takes them to the curve
+Points of that group lie on the twist y**2 = x**3 + 3 / (9 + i), over Fp2; (x * w**2, y * w**3) takes them to the curve
 itself. Coordinates are affine: an inversion costs Python no more than a few products.
 
 Source: Vercauteren, Optimal Pairings (IEEE Transactions on Information Theory, 2010), section IV.
@@ -12,23 +12,23 @@ from typing import TypeAlias
 from raclette.ledgers.evm.precompiles.bn254.field import (
     ONE,
     ROOT_POWERS,
-    Dozen,
-    Pair,
+    Fp2,
+    Fp12,
     X,
     add,
     conjugate,
-    conjugate_dozen,
+    conjugate_fp12,
     frobenius,
     invert,
-    invert_dozen,
+    invert_fp12,
     multiply,
-    multiply_dozens,
+    multiply_fp12,
     scale,
     square_of_norm_one,
     subtract,
 )
 
-Twist: TypeAlias = tuple[Pair, Pair]
+Twist: TypeAlias = tuple[Fp2, Fp2]
 
 B = multiply((3, 0), invert((9, 1)))
 
@@ -62,7 +62,7 @@ def _frobenius(point: Twist) -> Twist:
     return multiply(conjugate(point[0]), ROOT_POWERS[2]), multiply(conjugate(point[1]), ROOT_POWERS[3])
 
 
-def _step(a: Twist, b: Twist) -> tuple[Twist, Pair]:
+def _step(a: Twist, b: Twist) -> tuple[Twist, Fp2]:
     """Return (a + b, the slope of their line). Raises ValueError if vertical, which subgroup points never cause."""
     (ax, ay), (bx, by) = a, b
     if a == b:
@@ -94,11 +94,11 @@ def is_in_subgroup(point: Twist) -> bool:
     return total == _negate(_frobenius(second))
 
 
-def _times_line(value: Dozen, at: Twist, slope: Pair, x: int, y: int) -> Dozen:
+def _times_line(value: Fp12, at: Twist, slope: Fp2, x: int, y: int) -> Fp12:
     """Multiply `value` by the line through `at`, at (x, y): y - slope * x * w + (slope * at.x - at.y) * w**3."""
-    zero: Pair = (0, 0)
+    zero: Fp2 = (0, 0)
     rest = subtract(multiply(slope, at[0]), at[1])
-    return multiply_dozens(((y, 0), scale(slope, -x), zero, rest), value)
+    return multiply_fp12(((y, 0), scale(slope, -x), zero, rest), value)
 
 
 def is_product_one(pairs: Sequence[tuple[tuple[int, int], Twist]]) -> bool:
@@ -113,7 +113,7 @@ def is_product_one(pairs: Sequence[tuple[tuple[int, int], Twist]]) -> bool:
         value = _times_line(value, at, slope, x, y)
 
     for digit in LOOP:
-        value = multiply_dozens(value, value)
+        value = multiply_fp12(value, value)
         for index, (_, second) in enumerate(pairs):
             advance(index, points[index])
             if digit:
@@ -125,30 +125,30 @@ def is_product_one(pairs: Sequence[tuple[tuple[int, int], Twist]]) -> bool:
     return _final_power(value) == ONE
 
 
-def _power_x(value: Dozen) -> Dozen:
+def _power_x(value: Fp12) -> Fp12:
     """Raise an element of norm one to the power X."""
-    result, inverse = value, conjugate_dozen(value)
+    result, inverse = value, conjugate_fp12(value)
     for digit in X_DIGITS:
         result = square_of_norm_one(result)
         if digit:
-            result = multiply_dozens(result, value if digit > 0 else inverse)
+            result = multiply_fp12(result, value if digit > 0 else inverse)
     return result
 
 
-def _final_power(value: Dozen) -> Dozen:
+def _final_power(value: Fp12) -> Fp12:
     """Apply the final exponentiation, by a multiple of (PRIME**12 - 1) / ORDER.
 
     Source: Fuentes-Castaneda, Knapp, Rodriguez-Henriquez, Faster Hashing to G2 (SAC 2011), section 5.1.
     """
-    value = multiply_dozens(conjugate_dozen(value), invert_dozen(value))
-    value = multiply_dozens(frobenius(value, 2), value)
+    value = multiply_fp12(conjugate_fp12(value), invert_fp12(value))
+    value = multiply_fp12(frobenius(value, 2), value)
     twice = square_of_norm_one(_power_x(value))
-    six = multiply_dozens(square_of_norm_one(twice), twice)
+    six = multiply_fp12(square_of_norm_one(twice), twice)
     six_squared = _power_x(six)
     cubed = _power_x(square_of_norm_one(six_squared))
-    a = multiply_dozens(multiply_dozens(cubed, six_squared), six)
-    b = multiply_dozens(a, conjugate_dozen(twice))
-    result = multiply_dozens(multiply_dozens(a, six_squared), value)
-    result = multiply_dozens(result, frobenius(b))
-    result = multiply_dozens(result, frobenius(a, 2))
-    return multiply_dozens(result, frobenius(multiply_dozens(b, conjugate_dozen(value)), 3))
+    a = multiply_fp12(multiply_fp12(cubed, six_squared), six)
+    b = multiply_fp12(a, conjugate_fp12(twice))
+    result = multiply_fp12(multiply_fp12(a, six_squared), value)
+    result = multiply_fp12(result, frobenius(b))
+    result = multiply_fp12(result, frobenius(a, 2))
+    return multiply_fp12(result, frobenius(multiply_fp12(b, conjugate_fp12(value)), 3))
