@@ -86,7 +86,7 @@ class Rows:
         is_repeated = sender in row.spoke
         row.spoke.add(sender)
         reached, repeats, *wake = compiled.file_votes(
-            self.book, row.index, sender, tag, is_repeated, now, own, receivers, fates, row.thresholds
+            self.book, row.index, sender, tag, int(is_repeated), now, own, receivers, fates, row.thresholds
         )
         return reached, repeats, tuple(wake)
 
@@ -111,7 +111,7 @@ class Rows:
 
     def reach(self, row: Row, node: int, *, is_closed: bool) -> tuple[list[int], int, Wake]:
         """Advance past a reached threshold; return the results of `take` (empty if `is_closed`) and `next_wake`."""
-        taken, content, *wake = compiled.wake(self.book, row.index, node, is_closed, row.thresholds)
+        taken, content, *wake = compiled.wake(self.book, row.index, node, int(is_closed), row.thresholds)
         return self.book.authors[:taken].tolist(), content, tuple(wake)
 
     def arrived(self, row: Row, node: int, time: int, order: int) -> int:
