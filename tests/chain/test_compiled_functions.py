@@ -1,17 +1,14 @@
-"""Tests that compiled hashing, transfer decoding and subtree updates match the library and plain Python."""
+"""Tests of compiled hashing and subtree updates. `lab/test_library_comparison.py` has digests and the decoder."""
 
 import pytest
 
 from raclette.chain import transaction
 from raclette.chain.compiled_functions import enable_compiled_functions
-from raclette.chain.transaction import sign_transaction
 from raclette.chain.trie import subtrees as subtrees
 from raclette.chain.trie.persistent import Trie
 from raclette.chain.trie.table import difference
 from raclette.primitives import hashing
-from raclette.primitives.errors import DecodeError, Refused
 from raclette.primitives.hashing import keccak256
-from raclette.primitives.keys import AccountKey
 from raclette.primitives.randomness import Random
 
 
@@ -24,49 +21,11 @@ def quick(monkeypatch: pytest.MonkeyPatch) -> subtrees.SubtreeOperations:
     return subtrees.work
 
 
-def test_compiled_keccak_matches_the_library(quick) -> None:
+def test_compiled_keccak_takes_buffers_and_rejects_text(quick) -> None:
     assert hashing._keccak256 is not hashing._by_library
-    texts = [bytes((7 * place + size) % 256 for place in range(size)) for size in (*range(0, 300, 7), 4096, 100_001)]
-    expected = [hashing._by_library(text) for text in texts]
-    assert [keccak256(text) for text in texts] == expected
-    assert keccak256(bytearray(texts[9])) == keccak256(memoryview(texts[9])) == expected[9]
+    assert keccak256(bytearray(b"text")) == keccak256(memoryview(b"text")) == hashing._by_library(b"text")
     with pytest.raises(TypeError):
         keccak256("text")  # type: ignore[arg-type]
-
-
-def signed(random: Random, size: int) -> bytes:
-    """Sign a transfer with `size` bytes of data and random integer fields of varied widths."""
-    return sign_transaction(
-        AccountKey(random.bytes(32)),
-        chain_id=1,
-        nonce=random.below(2 ** random.choice((1, 7, 8, 64))) % 2**64,
-        to=random.bytes(20),
-        value=random.below(2 ** random.choice((1, 7, 80, 256))),
-        data=random.bytes(size),
-        max_fee=random.below(2 ** random.choice((1, 8, 70))),
-        gas=random.choice((0, 21_000, 2**64 - 1)),
-    )
-
-
-def test_compiled_decoder_matches_python_on_valid_and_corrupt_transfers(quick, monkeypatch: pytest.MonkeyPatch) -> None:
-    random = Random(1)
-    raws = [signed(random, size) for size in (0, 0, 0, 1, 54, 55, 56, 140, 255, 256, 1_900, 3_000)]
-    read = transaction._read_transfer
-    assert [len(read(raw)) > 0 for raw in raws] == [True] * 11 + [False]
-    for raw in raws[:7]:
-        places = range(len(raw))
-        raws += [raw[:place] + bytes((raw[place] ^ 1 << random.below(8),)) + raw[place + 1 :] for place in places]
-        raws += [raw[:place] + random.bytes(random.below(2)) + raw[place + random.below(2) :] for place in places[::5]]
-
-    def answer(raw: bytes) -> object:
-        try:
-            return transaction.decode_authored(raw, 1)
-        except (DecodeError, Refused) as wrong:
-            return type(wrong), wrong.reason, str(wrong)
-
-    answers = list(map(answer, raws))
-    monkeypatch.setattr(transaction, "_read_transfer", transaction._read_no_transfer)
-    assert answers == list(map(answer, raws))
 
 
 def drawn(random: Random, keys: list[bytes]) -> dict[bytes, bytes | None]:

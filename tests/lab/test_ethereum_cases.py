@@ -2,6 +2,11 @@
 
 import gzip
 import json
+import mmap
+import os
+import re
+import subprocess
+import sys
 
 import pytest
 
@@ -148,3 +153,68 @@ def test_a_file_that_cannot_be_read_has_failed(tmp_path, capsys):
 def test_runner_reports_folder_without_cases(tmp_path, capsys):
     assert main([str(tmp_path)]) == 2
     assert "no cases in" in capsys.readouterr().out
+
+
+@pytest.fixture
+def folder(tmp_path):
+    """A folder with two files of one correct case each."""
+    folder = tmp_path / "some cases"
+    folder.mkdir()
+    for name in ("first", "second"):
+        (folder / f"{name}.json").write_text(json.dumps({name: state_test(hash=text(root_after()))}))
+    return folder
+
+
+def test_runner_fails_if_one_of_several_folders_has_no_cases(folder, tmp_path, capsys):
+    assert main([str(folder), str(tmp_path / "missing"), "--jobs", "1"]) == 2
+    output = capsys.readouterr().out
+    assert "2 of 2 cases passed" in output
+    assert f"no cases in {tmp_path / 'missing'}" in output
+
+
+def test_runner_counts_skipped_cases_and_fails_if_none_is_left(folder, capsys):
+    assert main([str(folder), "--without", "first", "--jobs", "1"]) == 0
+    assert "1 of 1 cases passed on the plain machine\n1 cases skipped: first" in capsys.readouterr().out
+    assert main([str(folder), "--without", "first", "--without", "second", "--jobs", "1"]) == 2
+
+
+def test_runner_says_that_default_fork_was_not_tested(tmp_path, capsys):
+    (tmp_path / "cases.json").write_text(json.dumps({"a": transaction_test(**KNOWN)}))
+    assert main([str(tmp_path), "--jobs", "1"]) == 0
+    assert "no case ran under Osaka" in capsys.readouterr().out
+
+
+# Uses `spawn` as macOS does, and notes the size of each machine's memory beyond its 1 GiB.
+STARTUP = """
+import multiprocessing, sys
+multiprocessing.set_start_method("spawn", force=True)
+def note(event, arguments):
+    if event == "mmap.__new__" and arguments[1] >= 1 << 30:
+        print("guard bytes", arguments[1] - (1 << 30), flush=True)
+sys.addaudithook(note)
+"""
+
+
+def run_module(words, **environment):
+    command = [sys.executable, "-m", *words]
+    return subprocess.run(command, env=os.environ | environment, capture_output=True, text=True, check=False)
+
+
+@pytest.fixture(params=["runner", "fuzzer"])
+def native_run(request, folder):
+    if request.param == "runner":
+        return ["raclette.lab.ethereum", str(folder), "--machine", "native", "--jobs", "2"]
+    return ["raclette.lab.ethereum.differential_fuzzing", "--seeds", "1", "--jobs", "1"]
+
+
+def test_spawned_workers_have_guard_pages(native_run, tmp_path):
+    (tmp_path / "sitecustomize.py").write_text(STARTUP)
+    done = run_module([*native_run, "--fence", "after"], PYTHONPATH=str(tmp_path))
+    assert done.returncode == 0, done.stdout + done.stderr
+    assert set(re.findall(r"guard bytes (\d+)", done.stdout)) == {str(2 * mmap.PAGESIZE)}
+
+
+def test_native_run_fails_without_compiled_code(native_run):
+    done = run_module(native_run, RACLETTE_NODE__COMPILED_CODE="false")
+    assert done.returncode == 2
+    assert done.stdout.startswith("the native machine cannot run: compiled code is disabled")

@@ -37,14 +37,9 @@ def test_one_byte_too_far_ends_the_process(side):
     assert between_fences(_go_too_far, side) == Died(-signal.SIGSEGV)
 
 
-def _agree(seeds):
-    fence("after")
-    return run(seeds)
-
-
 def test_both_machines_agree_on_what_seeds_make_up():
     """More of them: make evm-fuzz SEEDS=100000."""
-    assert between_fences(_agree, Task(0, 40)) == []
+    assert between_fences(run, Task(0, 40, fence="after")) == []
 
 
 def test_py_evm_agrees_with_the_compiled_machine():

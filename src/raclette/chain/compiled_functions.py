@@ -6,7 +6,7 @@ Hashing a short input takes a third of the library's time, since the library cre
 from raclette.chain import transaction, transfer_kernel
 from raclette.chain.trie import subtree_kernel
 from raclette.chain.trie import subtrees as subtrees
-from raclette.compiler.bytes_code import Wanted, bytes_functions
+from raclette.compiler.bytes_code import BytesFunction, Wanted, bytes_functions
 from raclette.primitives import hashing
 from raclette.primitives.errors import CodeUnavailable
 from raclette.primitives.kernel import keccak
@@ -28,12 +28,15 @@ _WANTED = (
 )
 
 
+def load_compiled_functions() -> list[BytesFunction]:
+    """Return Keccak, the transfer decoder and the subtree operations, not yet installed. Raises CodeUnavailable."""
+    return bytes_functions("hashes", (keccak, transfer_kernel, subtree_kernel), _WANTED)
+
+
 def enable_compiled_functions() -> bool:
     """Enable the compiled functions in this process (0.5 s to compile, once). Return False if unavailable."""
     try:
-        keccak256, read_transfer, *others = bytes_functions(
-            "hashes", (keccak, transfer_kernel, subtree_kernel), _WANTED
-        )
+        keccak256, read_transfer, *others = load_compiled_functions()
     except CodeUnavailable:
         return False
     hashing.keccak256_by(keccak256)

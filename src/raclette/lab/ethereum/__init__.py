@@ -1,9 +1,10 @@
 """EVM testing: a runner for Ethereum's test fixtures (`python -m raclette.lab.ethereum FOLDER`), fuzzing, benchmarks.
 
-The fixtures are not included: github.com/ethereum/tests, legacytests and execution-spec-tests publish them as JSON
+The package has no fixtures: github.com/ethereum/tests, legacytests and execution-spec-tests publish them as JSON
 files, which may be gzipped. `state_cases` runs state tests, `block_cases` blockchain tests, and `transaction_cases`
 transaction tests.
 
 `programs` generates random blocks from seeds, and `differential_fuzzing` compares both machines on them. `guard_pages`
-detects out-of-bounds memory accesses of the native machine.
+detects out-of-bounds memory accesses of the native machine. `library_comparison` checks BN254, Keccak and the transfer
+decoder against independent code. `.ci/ethereum` runs all of these (docs/evm-tests.md).
 """

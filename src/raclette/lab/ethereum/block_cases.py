@@ -66,7 +66,7 @@ class _Point(NamedTuple):
 
 def block_cases(name: str, test: Json) -> Iterator[Case]:
     """Yield one case for the whole chain."""
-    yield Case(f"{name} {test['network']}", partial(_run, test))
+    yield Case(f"{name} {test['network']}", partial(_run, test), test["network"])
 
 
 def _run(test: Json, make: MachineFactory) -> str | None:

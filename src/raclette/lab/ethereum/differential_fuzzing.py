@@ -17,7 +17,9 @@ from raclette.lab.workers import Died, Workers
 from raclette.ledgers.evm.contract import Message
 from raclette.ledgers.evm.forks import Fork
 from raclette.ledgers.evm.machines import machine_called
+from raclette.ledgers.evm.native.machine import kernels
 from raclette.ledgers.evm.schedule import opcodes_of
+from raclette.primitives.errors import CodeUnavailable
 
 # Seeds per worker task.
 _SHARE = 100
@@ -30,11 +32,12 @@ PLAIN, PY_EVM = "plain", "py-evm"
 
 
 class Task(NamedTuple):
-    """Seeds from `first` to before `end`."""
+    """Seeds from `first` to before `end`; `fence` is the side of the guard pages, if any."""
 
     first: int
     end: int
     against: str = PLAIN
+    fence: str | None = None
 
 
 def play(plot: RandomCase, machine: str) -> Iterator[Any]:
@@ -159,8 +162,16 @@ def plain(value: Any) -> str:
     return str(value)
 
 
+def _fenced_difference(against: str, side: str | None, plot: RandomCase) -> tuple[str, str] | None:
+    if side:
+        fence(side)
+    return difference(plot, against)
+
+
 def run(task: Task) -> list[int]:
-    """Return the task's seeds on which the machines disagree."""
+    """Return the task's seeds on which the machines disagree. Guard pages stay in this process."""
+    if task.fence:
+        fence(task.fence)
     return [seed for seed in range(task.first, task.end) if difference(plot_of(seed), task.against)]
 
 
@@ -176,12 +187,12 @@ def search(tasks: Iterator[Task], jobs: int) -> Iterator[int]:
             else:
                 ended.append(task)
     for task in ended:
-        yield from search((Task(seed, seed + 1, task.against) for seed in range(task.first, task.end)), jobs)
+        yield from search((task._replace(first=seed, end=seed + 1) for seed in range(task.first, task.end)), jobs)
 
 
-def tell(seed: int, against: str = PLAIN) -> str:
-    """Shrink a failing seed and format the mismatch."""
-    with Workers(partial(difference, against=against), 1, silence=_PATIENCE_S) as judge:
+def tell(seed: int, against: str = PLAIN, side: str | None = None) -> str:
+    """Shrink a failing seed with guard pages on this side, and format the mismatch."""
+    with Workers(partial(_fenced_difference, against, side), 1, silence=_PATIENCE_S) as judge:
 
         def ask(plot: RandomCase) -> tuple[str, str] | Died | None:
             return next(judge.run(iter([plot])))[1]
@@ -199,20 +210,27 @@ def _options() -> argparse.Namespace:
     parser.add_argument("--against", choices=(PLAIN, PY_EVM), default=PLAIN, help="reference implementation")
     parser.add_argument("--fence", choices=SIDES, help="put a guard page before or after each memory region")
     parser.add_argument("--jobs", type=int, default=os.cpu_count() or 1, help="processes")
-    return parser.parse_args()
+    options = parser.parse_args()
+    if options.seeds < 1:
+        parser.error(f"--seeds is {options.seeds}; expected at least 1")
+    return options
 
 
 def main() -> int:
-    """Run the fuzzer. Return 1 if the machines disagreed or one crashed."""
+    """Run the fuzzer. Return 1 if the machines disagreed or one crashed, 2 if the native one is missing."""
     options = _options()
-    if options.fence:
-        fence(options.fence)
+    try:
+        kernels()
+    except CodeUnavailable as error:
+        print(f"the native machine cannot run: {error}")
+        return 2
     end = options.first + options.seeds
-    tasks = (Task(first, min(first + _SHARE, end), options.against) for first in range(options.first, end, _SHARE))
+    firsts = range(options.first, end, _SHARE)
+    tasks = (Task(first, min(first + _SHARE, end), options.against, options.fence) for first in firsts)
     wrong = 0
     for seed in search(tasks, options.jobs):
         wrong += 1
-        print(f"\n{tell(seed, options.against)}" if wrong <= _SHOWN else f"seed {seed}", flush=True)
+        print(f"\n{tell(seed, options.against, options.fence)}" if wrong <= _SHOWN else f"seed {seed}", flush=True)
     print(f"{options.seeds} seeds, {wrong} of them wrong")
     return int(wrong > 0)
 

@@ -1,4 +1,4 @@
-"""Test aid for Linux: guard pages around the native EVM's memory, so that an out-of-bounds access kills the process.
+"""Test aid: guard pages around the native EVM's memory, so that an out-of-bounds access kills the process.
 
 Regions start at their minimum size, so that they are reallocated often.
 """
@@ -21,7 +21,7 @@ _allot_usual = Region.allot
 
 
 def fence(side: str) -> None:
-    """Put a guard page directly "before" or "after" each new region, in this process and its children."""
+    """Put a guard page directly "before" or "after" each new region, in this process. Each worker must call it."""
     memory_pool.idle.clear()
     memory_pool.LINE_BYTES = memory_pool.CHUNK_BYTES = memory_pool.INDEX_BYTES = 2 * STEP_BYTES
     memory_pool.SPARE_BYTES = STEP_BYTES

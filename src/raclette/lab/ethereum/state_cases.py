@@ -25,7 +25,7 @@ def state_cases(name: str, test: Json) -> Iterator[Case]:
     """Yield one case per expected result."""
     for fork, results in test["post"].items():
         for index, expected in enumerate(results):
-            yield Case(f"{name} {fork} {index}", partial(_run, test, fork, expected))
+            yield Case(f"{name} {fork} {index}", partial(_run, test, fork, expected), fork)
 
 
 def _run(test: Json, fork: str, expected: Json, make: MachineFactory) -> str | None:

@@ -28,7 +28,8 @@ def _run(raw: bytes, network: str, expected: Json, _: MachineFactory) -> str | N
         if fork < Fork.SPURIOUS and transaction.chain_id is not None:
             raise Refused("bad-signature")  # EIP-155
         message = message_of(sender, transaction)
-        refusal = flaw(message, fork)
+        # These tests have no state, so they accept a value that no account could pay together with the gas.
+        refusal = flaw(message._replace(value=0), fork)
     except (DecodeError, Refused) as refused:
         refusal = refused.reason
     if "exception" in expected:

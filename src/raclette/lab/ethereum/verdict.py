@@ -10,10 +10,11 @@ from raclette.ledgers.evm.machines import MachineFactory
 
 
 class Case(NamedTuple):
-    """A named test case; `run` returns an error text, or None if it passes."""
+    """A named test case; `run` returns an error text, or None if it passes. `fork` is empty if no EVM runs."""
 
     name: str
     run: Callable[[MachineFactory], str | None]
+    fork: str = ""
 
 
 # Fixture exception names (of two generations) and the reason codes that match them.

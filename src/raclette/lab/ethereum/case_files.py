@@ -1,0 +1,97 @@
+"""Execution of one fixture file in a worker process.
+
+This is not part of `__main__`, which a worker that is not forked cannot import.
+"""
+
+import signal
+import time
+from collections.abc import Iterator
+from pathlib import Path
+from typing import NamedTuple
+
+from raclette.lab.ethereum.block_cases import block_cases
+from raclette.lab.ethereum.guard_pages import fence
+from raclette.lab.ethereum.reading import tests_in
+from raclette.lab.ethereum.state_cases import state_cases
+from raclette.lab.ethereum.transaction_cases import transaction_cases
+from raclette.lab.ethereum.verdict import Case
+from raclette.ledgers.evm.machines import MachineFactory, machine_called
+
+# The JSON key that identifies each kind of fixture.
+_KINDS = {"post": state_cases, "blocks": block_cases, "txbytes": transaction_cases}
+
+
+class Task(NamedTuple):
+    """A fixture file, of whose cases with `only` in the name each `every`-th runs, with a CPU limit of `seconds`.
+
+    `fence` is the side of the guard pages, if any. Cases with one of `without` in the name are skipped.
+    """
+
+    path: Path
+    machine: str
+    every: int
+    only: str
+    seconds: float
+    fence: str | None = None
+    without: tuple[str, ...] = ()
+
+
+class Report(NamedTuple):
+    """Results of one file. A failure is (case name, error); `forks` are those under which the EVM ran."""
+
+    passed: int
+    failures: list[tuple[str, str]]
+    seconds: float
+    forks: frozenset[str] = frozenset()
+    skipped: int = 0
+
+
+class _TooSlow(Exception):
+    pass
+
+
+def _cases_in(path: Path) -> Iterator[Case]:
+    for name, test in tests_in(path):
+        for key, cases in _KINDS.items():
+            if key in test:
+                yield from cases(name, test)
+
+
+def _give_up(*_: object) -> None:
+    raise _TooSlow
+
+
+def run(task: Task) -> Report:
+    """Run the cases of one file."""
+    if task.fence:
+        fence(task.fence)
+    make, began = machine_called(task.machine), time.process_time()
+    passed, failures = 0, []
+    signal.signal(signal.SIGPROF, _give_up)
+    try:
+        chosen = [case for case in _cases_in(task.path) if task.only in case.name]
+    except ValueError as error:
+        return Report(0, [("", f"cannot be read: {error}")], 0)
+    kept = [case for case in chosen if not any(text in case.name for text in task.without)]
+    skipped, chosen = len(chosen) - len(kept), kept[task.every - 1 :: task.every]
+    for case in chosen:
+        wrong = _judge(case, make, task.seconds)
+        if wrong is None:
+            passed += 1
+        else:
+            failures.append((case.name, wrong))
+    forks = frozenset(case.fork for case in chosen if case.fork)
+    return Report(passed, failures, time.process_time() - began, forks, skipped)
+
+
+def _judge(case: Case, make: MachineFactory, seconds: float) -> str | None:
+    try:
+        signal.setitimer(signal.ITIMER_PROF, seconds)
+        try:
+            return case.run(make)
+        finally:
+            signal.setitimer(signal.ITIMER_PROF, 0)
+    except _TooSlow:
+        return f"not done after {seconds:g} s"
+    except Exception as error:  # count it as a failure and continue
+        return f"{type(error).__name__}: {error}"
