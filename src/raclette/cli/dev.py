@@ -322,10 +322,13 @@ async def _run(
 async def _quicken() -> None:
     """Load the native EVM, compiling it if needed. Until then contracts run in plain Python."""
     from raclette.chain.compiled_functions import enable_compiled_functions
+    from raclette.compiler.machine_code import why_unavailable
     from raclette.ledgers.evm.ledger import best_machine
     from raclette.ledgers.evm.native.machine import is_compiled
     from raclette.live.compiler_process import run_in_subprocess
 
+    if why_unavailable():
+        return
     if not is_compiled():
         while time.process_time() < _COMPILE_AFTER_S:
             await asyncio.sleep(1)

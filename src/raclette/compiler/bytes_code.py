@@ -9,10 +9,8 @@ from collections.abc import Callable, Sequence
 from types import ModuleType
 from typing import NamedTuple, TypeAlias
 
-import llvmlite.binding as llvm
-
 from raclette.compiler.kernels.translate import identity, translate
-from raclette.compiler.machine_code import MachineCode
+from raclette.compiler.machine_code import MachineCode, load_llvm
 
 BytesFunction: TypeAlias = Callable[..., bytes]
 
@@ -40,7 +38,7 @@ class Wanted(NamedTuple):
 
 def bytes_functions(name: str, kernels: Sequence[ModuleType], wanted: Sequence[Wanted]) -> list[BytesFunction]:
     """Return the wanted functions, compiled once per machine and cached as `name`. Raises CodeUnavailable."""
-    declared = []
+    llvm, declared = load_llvm(), []
     for function, kind in _DECLARED.items():
         result, _, parameters = kind.partition(" ")
         declared.append(f"declare {result} @{function}{parameters}")

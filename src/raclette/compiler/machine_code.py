@@ -1,7 +1,10 @@
 """Compilation of LLVM IR to machine code, with an on-disk cache that loads in milliseconds.
 
 The file name in the user's cache directory depends on the source, the processor, its features and the llvmlite version.
-A file whose digest does not match is never run; it is replaced.
+A file whose digest does not match is never run; it is replaced. SECURITY.md says what the cache is trusted with.
+
+All machine code passes `load_llvm`, which refuses if compiled code is disabled or llvmlite is not installed. Other
+modules import llvmlite only after it has succeeded.
 """
 
 import ctypes
@@ -11,16 +14,17 @@ import tempfile
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager, suppress
 from hashlib import sha256
+from importlib.util import find_spec
 from pathlib import Path
 from typing import Any
-
-import llvmlite
-import llvmlite.binding as llvm
 
 from raclette.primitives.errors import CodeUnavailable
 from raclette.store.files import default_cache
 from raclette.store.slow_work_notice import explained
 
+# The variable of the setting `[node] compiled_code`. It holds the switch, so that child processes inherit it.
+SWITCH = "RACLETTE_NODE__COMPILED_CODE"
+_ENABLED = ("true", "yes", "on", "1")
 _DIGEST_BYTES = 32
 # `METH_FASTCALL` of Python's headers: a function that gets objects side by side in memory.
 _FAST_CALL = 0x80
@@ -36,6 +40,29 @@ class _Method(ctypes.Structure):
 _BUILTINS: list[tuple[Any, _Method]] = []
 
 
+def disable_compiled_code() -> None:
+    """Refuse to compile or load machine code from now on, in this process and its children."""
+    os.environ[SWITCH] = "false"
+
+
+def why_unavailable() -> str:
+    """Return why no machine code can be used, or an empty string. Imports nothing."""
+    if os.environ.get(SWITCH, "true").strip().strip("\"'").lower() not in _ENABLED:
+        return f"compiled code is disabled ({SWITCH})"
+    return "" if find_spec("llvmlite") else "llvmlite is not installed (pip install llvmlite)"
+
+
+def load_llvm() -> Any:
+    """Return the module `llvmlite.binding`. Raises CodeUnavailable."""
+    if reason := why_unavailable():
+        raise CodeUnavailable(reason)
+    try:
+        import llvmlite.binding
+    except (ImportError, OSError) as error:
+        raise CodeUnavailable(f"llvmlite cannot be loaded: {' '.join(str(error).split())}") from error
+    return llvmlite.binding
+
+
 class MachineCode:
     """Compiled functions. Calls release the interpreter lock for as long as they last."""
 
@@ -44,6 +71,7 @@ class MachineCode:
 
         `source` is the cache key: all that `write_ir` depends on. `cache` defaults to the user's cache directory.
         """
+        llvm = load_llvm()
         try:
             llvm.initialize_native_target()
             llvm.initialize_native_asmprinter()
@@ -78,18 +106,22 @@ class MachineCode:
 
 
 def is_kept(name: str, source: str, cache: Path | None = None) -> bool:
-    """Return whether `MachineCode` can load the code from the cache."""
+    """Return whether `MachineCode` can load the code from the cache. Raises CodeUnavailable."""
     path = _place(name, source, cache or default_cache())
     return path is not None and _read(path) is not None
 
 
 def _place(name: str, source: str, cache: Path | None) -> Path | None:
-    identity = (llvmlite.__version__, llvm.get_default_triple(), llvm.get_host_cpu_name(), _features(), source)
+    llvm = load_llvm()
+    from llvmlite import __version__
+
+    identity = (__version__, llvm.get_default_triple(), llvm.get_host_cpu_name(), _features(), source)
     key = sha256("\n".join(identity).encode()).hexdigest()
     return cache / f"{name}-{key[:32]}.o" if cache is not None else None
 
 
 def _target_machine() -> Any:
+    llvm = load_llvm()
     target = llvm.Target.from_default_triple()
     return target.create_target_machine(
         cpu=llvm.get_host_cpu_name(), features=_features(), opt=3, codemodel="jitdefault"
@@ -125,13 +157,13 @@ def _alone(path: Path) -> Iterator[None]:
 
 
 def _features() -> str:
-    features: str = llvm.get_host_cpu_features().flatten()
+    features: str = load_llvm().get_host_cpu_features().flatten()
     return features
 
 
 def compile_ir(source: str) -> bytes:
     """Compile IR to object code for this processor. Raises RuntimeError."""
-    machine = _target_machine()
+    llvm, machine = load_llvm(), _target_machine()
     module = llvm.parse_assembly(source)
     module.verify()
     builder = llvm.create_pass_builder(machine, llvm.create_pipeline_tuning_options(speed_level=3))

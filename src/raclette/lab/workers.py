@@ -2,6 +2,9 @@
 
 The item of a dead worker is reported and never retried; a new worker takes the next. Workers ignore Ctrl-C, which the
 parent handles, and exit when the parent does.
+
+Workers are not forked on macOS, nor from Python 3.14 on. So the function and its items must carry all settings, such as
+a planted bug or guard pages, and the function must not be defined in a package's `__main__`.
 """
 
 import multiprocessing
@@ -15,7 +18,7 @@ from itertools import islice
 from multiprocessing.connection import Connection, wait
 from typing import Any, Generic, TypeVar
 
-from raclette.primitives.errors import ConfigError, Misuse, RacletteError
+from raclette.primitives.errors import CodeUnavailable, ConfigError, Misuse, RacletteError
 from raclette.primitives.gc_tuning import collect_only_new
 
 Item = TypeVar("Item")
@@ -64,7 +67,7 @@ def _answer(function: Callable[[Any], Any], item: Any) -> Any:
     """Return the function's result, or its exception in a picklable form."""
     try:
         return function(item)
-    except Misuse as error:
+    except (Misuse, CodeUnavailable) as error:
         return ConfigError(str(error))
     except Exception:
         return RuntimeError(traceback.format_exc())

@@ -172,6 +172,12 @@ class NodeSection(Section):
         description="Index transactions by account, for explorers. The index is built in the "
         "background, and can be turned on at any time, also for existing blocks.",
     )
+    compiled_code: bool = Field(
+        default=True,
+        description="Use machine code for Keccak, the trie, transfer decoding, the EVM and the nonce search. false: "
+        "Python and libraries give the same results more slowly, and the cache of machine code is not touched "
+        "([security](../SECURITY.md#compiled-code)).",
+    )
 
     @property
     def history_depth(self) -> int:

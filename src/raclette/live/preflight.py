@@ -1,5 +1,6 @@
 """Check a node's settings without starting it."""
 
+from raclette.compiler.machine_code import disable_compiled_code
 from raclette.live.addresses import host_and_port, parse_host_port
 from raclette.live.config import NodeConfigFile
 from raclette.live.faucet import load_account_key
@@ -17,6 +18,8 @@ def check_settings(settings: NodeConfigFile) -> dict[str, str]:
 
     Changes nothing. Raises ConfigError, StoreRefused, StoreDamaged.
     """
+    if not settings.node.compiled_code:
+        disable_compiled_code()
     genesis = load_genesis(settings.node.genesis)
     identity = chain_identity(genesis)
     found = {

@@ -11,6 +11,7 @@ from dataclasses import dataclass
 import structlog
 
 from raclette.chain.indexing import Index
+from raclette.compiler.machine_code import disable_compiled_code, why_unavailable
 from raclette.live.addresses import parse_host_port, parse_peer
 from raclette.live.config import NodeConfigFile, TrackerConfigFile
 from raclette.live.faucet import Faucet, GrantBook, load_account_key
@@ -72,7 +73,7 @@ def _advertised(config: NodeConfigFile) -> tuple[str, int] | None:
 
 
 def _searcher_factory(config: NodeConfigFile) -> SearcherFactory:
-    from raclette.live.miner.driver import Miner  # with it comes LLVM, which only miners need
+    from raclette.live.miner.driver import Miner  # only miners need it
 
     threads = max(1, config.node.miner_threads)
     return lambda on_found: Miner(on_found, threads=threads)
@@ -123,6 +124,8 @@ def _tune_interpreter() -> None:
 @asynccontextmanager
 async def open_process(config: NodeConfigFile) -> AsyncIterator[NodeProcess]:
     """Run a node within the block. Raises ConfigError, StoreRefused, StoreDamaged before anything listens."""
+    if not config.node.compiled_code:
+        disable_compiled_code()
     origin = open_origin(config.node.genesis, config.node.data_dir, with_chain=True, options=config.storage.options())
     store, chain = origin.store, origin.chain
     async with AsyncExitStack() as ending:
@@ -195,6 +198,8 @@ async def open_process(config: NodeConfigFile) -> AsyncIterator[NodeProcess]:
         _connect(config, host, transport, tracker)
         for caution in find_protocol(origin.genesis.protocol).cautions(origin.genesis.protocol_parameters):
             _log.warning("unsafe-genesis", what=caution)
+        if reason := why_unavailable():
+            _log.info("no-compiled-code", why=reason)
         _log.info("node-ready", node_id=node.node_id.hex(), port=transport.port, head=node.view.head.number)
         _tune_interpreter()
         yield NodeProcess(config, node, host, transport, store, tracker)

@@ -9,6 +9,9 @@
 
 `translate` defines the language. Such functions may call each other and ordinary functions that follow the same rules;
 only those called from Python need the decorator. They release the GIL.
+
+Pass numbers as `int` or `np.uint64`. A `bool` or another numpy integer works, but each such call derives and converts
+all argument types again, which takes many times as long as the call.
 """
 
 import ctypes
@@ -19,7 +22,6 @@ from functools import cache, update_wrapper
 from types import ModuleType
 from typing import Any, TypeAlias, TypeVar, cast
 
-import llvmlite.binding as llvm
 import numpy as np
 
 from raclette.compiler.arrays import entry, expressions, translate
@@ -27,7 +29,7 @@ from raclette.compiler.arrays.expressions import Array, Kind, Record, Scalar
 from raclette.compiler.arrays.translate import Program
 from raclette.compiler.kernels import flow
 from raclette.compiler.kernels.translate import source_of
-from raclette.compiler.machine_code import MachineCode
+from raclette.compiler.machine_code import MachineCode, load_llvm
 from raclette.primitives.errors import Misuse
 
 F = TypeVar("F", bound=Callable[..., Any])
@@ -92,12 +94,13 @@ def _is_row(array: np.ndarray[Any, Any]) -> bool:
 
 @cache
 def _make(function: Callable[..., Any], kinds: tuple[Kind, ...]) -> Callable[[Any, Any], Any]:
-    """Compile the function for these argument types, or load it from the user's cache."""
+    """Compile the function for these argument types, or load it from the user's cache. Raises CodeUnavailable."""
 
     def write_ir() -> str:
         program = Program()
         return entry.whole_program(program, program.add(function, kinds, is_inner=False), kinds)
 
+    llvm = load_llvm()
     entry.check_layout()
     for name in entry.DECLARED:
         llvm.add_symbol(name, ctypes.cast(getattr(ctypes.pythonapi, name), ctypes.c_void_p).value)

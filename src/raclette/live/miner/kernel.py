@@ -13,12 +13,7 @@ from hashlib import sha256
 from pathlib import Path
 from typing import Protocol
 
-import llvmlite.binding as llvm
-from llvmlite import ir
-
-from raclette.compiler.machine_code import MachineCode
-from raclette.live.miner import sha_instructions_ir
-from raclette.live.miner.sha256_ir import FUNCTION, search_module
+from raclette.compiler.machine_code import MachineCode, load_llvm
 from raclette.primitives.errors import CodeUnavailable as KernelUnavailable
 
 PREHASH_BYTES = 32
@@ -69,12 +64,15 @@ class VectorKernel:
     """The compiled search. The call releases the interpreter lock for as long as it lasts."""
 
     def __init__(
-        self, lanes: int, cache: Path | None, write: Callable[[int], ir.Module] = search_module, name: str = ""
+        self, lanes: int, cache: Path | None, write: Callable[[int], object] | None = None, name: str = ""
     ) -> None:
-        """Compile the kernel, or load it from `cache`. Raises KernelUnavailable."""
+        """Compile the kernel, or load it from `cache`; `write` makes its IR. Raises KernelUnavailable."""
+        load_llvm()
+        from raclette.live.miner.sha256_ir import FUNCTION, search_module
+
         self.lanes = lanes
         self.name = name or f"llvm-{lanes}x32"
-        source = str(write(lanes))
+        source = str((write or search_module)(lanes))
         arguments = (ctypes.c_void_p, ctypes.c_uint32, ctypes.c_uint64, ctypes.c_uint32)
         self._function = MachineCode("miner", source, lambda: source, cache).function(
             FUNCTION, ctypes.c_int64, *arguments
@@ -102,8 +100,8 @@ class VectorKernel:
 
 
 def native_lanes() -> int:
-    """Return the number of 32-bit lanes in this processor's widest vectors."""
-    features = llvm.get_host_cpu_features()
+    """Return the number of 32-bit lanes in this processor's widest vectors. Raises KernelUnavailable."""
+    features = load_llvm().get_host_cpu_features()
     if features.get("avx512f"):
         return 16
     return 8 if features.get("avx2") else 4
@@ -111,8 +109,10 @@ def native_lanes() -> int:
 
 def by_instructions(cache: Path | None) -> VectorKernel:
     """Return the kernel for SHA-256 instructions (most of AMD's, Intel's since 2019). Raises KernelUnavailable."""
-    if not llvm.get_host_cpu_features().get("sha"):
+    if not load_llvm().get_host_cpu_features().get("sha"):
         raise KernelUnavailable("this processor has no instructions for SHA-256")
+    from raclette.live.miner import sha_instructions_ir
+
     return VectorKernel(ABREAST, cache, sha_instructions_ir.search_module, "llvm-sha")
 
 
@@ -148,7 +148,7 @@ def make_kernel(lanes: int | None = None, cache: Path | None = None, *, compiled
         return fastest(
             [
                 by_instructions(cache) if way == "instructions" else VectorKernel(native_lanes(), cache)
-                for way in ways(llvm.get_host_cpu_features())
+                for way in ways(load_llvm().get_host_cpu_features())
             ]
         )
     except KernelUnavailable:

@@ -7,6 +7,7 @@ engines) and `model` (proof of work without engines); `compiled` and `translate`
 
 from importlib.util import find_spec
 
+from raclette.compiler.machine_code import why_unavailable
 from raclette.primitives.errors import ConfigError
 
 KERNELS = ("auto", "reference", "fast")
@@ -16,7 +17,7 @@ def why_not() -> str:
     """Return why compilation is unavailable, or an empty string."""
     if not __file__.endswith(".py"):
         return "Raclette's .py files are not installed"
-    return "" if find_spec("numpy") else "numpy is not installed (pip install 'raclette[lab]')"
+    return why_unavailable() if find_spec("numpy") else "numpy is not installed (pip install 'raclette[lab]')"
 
 
 def require_compiler() -> None:
