@@ -1,4 +1,4 @@
-"""Tests of real nodes and commands with compiled code disabled, and without llvmlite."""
+"""Tests of real nodes and the simulator with compiled code disabled, and without llvmlite."""
 
 import asyncio
 import json
@@ -18,9 +18,10 @@ from raclette.lab.ethereum.assembly import assemble
 from raclette.ledgers.bank.samples import sample_key
 from raclette.live.keyfile import load_or_create_key
 from raclette.live.open_database import LARGE_BYTES
-from raclette.primitives.errors import CodeUnavailable
+from raclette.primitives.errors import CodeUnavailable, ConfigError
 from raclette.primitives.signing import Ed25519Signer
 from raclette.primitives.units import ETHER
+from raclette.sim.engines import run_engines
 from raclette.wallet.client import RpcClient, RpcError, Unreachable
 
 # Runs a command, and then says whether it has imported llvmlite. None in `sys.modules` means "not installed".
@@ -115,13 +116,11 @@ def test_nodes_without_compiled_code_reach_same_state_and_load_none(tmp_path: Pa
         assert ("no-compiled-code" in text) == (name != "compiled")
 
 
-def test_simulator_without_llvmlite_uses_reference_kernel_and_refuses_fast_one() -> None:
-    words = command("uninstalled", "bench", "votes", "--nodes", "4", "--blocks", "1", "--json")
-    assert '"reference"' in subprocess.run(words, capture_output=True, text=True, check=True).stdout
-    done = subprocess.run([*words, "--kernel", "fast"], capture_output=True, text=True, check=False)
-    assert done.returncode == 2
-    (line,) = done.stderr.splitlines()
-    assert "llvmlite is not installed" in line
+def test_simulator_without_llvmlite_uses_reference_kernel_and_refuses_fast_one(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setitem(sys.modules, "llvmlite", None)
+    assert run_engines(nodes=4, blocks=1).kernel == "reference"
+    with pytest.raises(ConfigError, match="llvmlite is not installed"):
+        run_engines(nodes=4, blocks=1, kernel="fast")
 
 
 def test_disabled_code_is_not_loaded_from_the_cache(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -1,4 +1,4 @@
-"""Tests that the simulator calls compiled functions with the exact types that their fast path takes."""
+"""Tests that simulator and experiments call compiled functions with the exact types that their fast path takes."""
 
 from collections import Counter
 from collections.abc import Callable
@@ -8,6 +8,7 @@ from typing import Any
 import pytest
 
 from raclette.compiler.arrays import compiled
+from raclette.lab.experiments.mining_policy import optimal
 from raclette.primitives.units import MILLISECOND, SECOND
 from raclette.sim.engines import run_engines
 from raclette.sim.faults import Crash
@@ -15,6 +16,7 @@ from raclette.sim.pow import run_pow
 
 VOTES = partial(
     run_engines,
+    kernel="fast",
     nodes=4,
     blocks=12,
     pace=50 * MILLISECOND,
@@ -26,8 +28,9 @@ VOTES = partial(
 RUNS = {
     "every-vote": partial(VOTES, policy="every"),
     "quorums": partial(VOTES, policy="quorum"),
-    "relay": partial(run_pow, nodes=12, blocks=5),
-    "model": partial(run_pow, nodes=12, blocks=5, fidelity="model"),
+    "relay": partial(run_pow, kernel="fast", nodes=12, blocks=5),
+    "model": partial(run_pow, kernel="fast", nodes=12, blocks=5, fidelity="model"),
+    "mining-policy": partial(optimal, 0.35, 0.5, 4),
 }
 
 
@@ -41,5 +44,5 @@ def test_run_enters_slow_path_at_most_once_per_function(name: str, monkeypatch: 
         return make(function, kinds)
 
     monkeypatch.setattr(compiled, "_make", counting)
-    assert RUNS[name](kernel="fast").kernel == "fast"
+    RUNS[name]()
     assert {function.__name__: count for function, count in entries.items() if count > 1} == {}

@@ -16,7 +16,7 @@ from typing import Any
 
 from raclette.primitives.errors import ConfigError
 from raclette.primitives.units import MILLISECOND, SECOND
-from raclette.sim.fast import choose_kernel
+from raclette.sim.fast import choose_kernel, why_not
 from raclette.sim.hash_rates import packed_search
 from raclette.sim.miners import difficulty_for, draw_power, make_miners
 from raclette.sim.models import Regions, assign_regions, internet_2019
@@ -182,7 +182,8 @@ def run_pow(
         wiring = make_wiring(nodes, seed=seed, **network)
     chosen = choose_kernel(kernel)
     if fidelity == "model" and (chosen != "fast" or parameters):
-        raise ConfigError("fidelity: the model runs on the fast kernel only, and takes no engine parameters")
+        why = f"; {reason}" if (reason := why_not()) else ""
+        raise ConfigError(f"fidelity: the model runs on the fast kernel only, and takes no engine parameters{why}")
     rates = draw_power(wiring.nodes, wiring.seed) if power is None else power
     if fidelity == "engine" or parameters or chosen != "fast":
         relay = make_miners(wiring, rates, interval_ms, kernel=chosen, parameters=parameters)

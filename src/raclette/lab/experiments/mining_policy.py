@@ -41,10 +41,11 @@ class Tables:
         """Return the revenue of the best policy at `rho`, and a bound on its error at this truncation."""
         from raclette.lab.experiments.jit.policy import earnings, iterate
 
+        ties, overpays = int(self._random_ties), int(overpay)
         low, high, _ = iterate(
-            self.values, self.scratch, self.policy, alpha, gamma, rho, self._random_ties, overpay, _GAIN, _SWEEPS_MAX
+            self.values, self.scratch, self.policy, alpha, gamma, rho, ties, overpays, _GAIN, _SWEEPS_MAX
         )
-        num, den = earnings(self.policy, alpha, gamma, overpay, self.weight, self.scratch, _WEIGHT, _SWEEPS_MAX)
+        num, den = earnings(self.policy, alpha, gamma, overpays, self.weight, self.scratch, _WEIGHT, _SWEEPS_MAX)
         return num / den, max(high - low, 0.0) / (1 - alpha)
 
     def best(self, alpha: float, gamma: float, *, overpay: bool, start: float) -> tuple[float, float]:

@@ -378,7 +378,7 @@ def file_votes(
     row: Number,
     sender: Number,
     tag: Number,
-    is_repeated: bool,
+    is_repeated: int,
     now: Number,
     own: Number,
     receivers: Words,
@@ -463,7 +463,7 @@ def take(b: Book, row: Number, node: Number, count: Number) -> tuple[Number, Num
 
 @compiled
 def wake(
-    b: Book, row: Number, node: Number, is_closed: bool, thresholds: Words
+    b: Book, row: Number, node: Number, is_closed: int, thresholds: Words
 ) -> tuple[Number, Number, Number, Number, Number]:
     """Advance past a reached threshold; return the results of `take` ((0, 0) if `is_closed`) and `next_wake`."""
     reached = thresholds[b.stage[row, node]]

@@ -54,8 +54,8 @@ def iterate(
     alpha: float,
     gamma: float,
     rho: float,
-    random_ties: bool,
-    overpay: bool,
+    random_ties: int,
+    overpay: int,
     precision: float,
     sweeps_max: int,
 ) -> tuple[float, float, int]:
@@ -80,8 +80,8 @@ def _sweep(
     alpha: float,
     gamma: float,
     rho: float,
-    random_ties: bool,
-    overpay: bool,
+    random_ties: int,
+    overpay: int,
 ) -> tuple[float, float]:
     """Update all states; return the least and the greatest change."""
     top = values.shape[1] - 1
@@ -130,7 +130,7 @@ def earnings(
     policy: np.ndarray,
     alpha: float,
     gamma: float,
-    overpay: bool,
+    overpay: int,
     weight: np.ndarray,
     fresh: np.ndarray,
     precision: float,
