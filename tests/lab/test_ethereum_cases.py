@@ -207,6 +207,7 @@ def native_run(request, folder):
     return ["raclette.lab.ethereum.differential_fuzzing", "--seeds", "1", "--jobs", "1"]
 
 
+@pytest.mark.slow
 def test_spawned_workers_have_guard_pages(native_run, tmp_path):
     (tmp_path / "sitecustomize.py").write_text(STARTUP)
     done = run_module([*native_run, "--fence", "after"], PYTHONPATH=str(tmp_path))
@@ -214,6 +215,7 @@ def test_spawned_workers_have_guard_pages(native_run, tmp_path):
     assert set(re.findall(r"guard bytes (\d+)", done.stdout)) == {str(2 * mmap.PAGESIZE)}
 
 
+@pytest.mark.slow
 def test_native_run_fails_without_compiled_code(native_run):
     done = run_module(native_run, RACLETTE_NODE__COMPILED_CODE="false")
     assert done.returncode == 2

@@ -8,7 +8,10 @@ from raclette.ledgers.evm.precompiles.bn254 import curve
 from raclette.primitives.randomness import Random
 
 
-@pytest.mark.parametrize("comparison", COMPARISONS, ids=lambda comparison: comparison.__name__)
+@pytest.mark.parametrize(
+    "comparison",
+    [pytest.param(one, id=one.__name__, marks=[pytest.mark.slow] * ("pairing" in one.__name__)) for one in COMPARISONS],
+)
 def test_own_code_equals_reference(comparison) -> None:
     checks = list(comparison(Random(1)))
     assert [check for check in checks if check.found != check.expected] == []
