@@ -21,7 +21,9 @@ def test_own_code_equals_reference(comparison) -> None:
 def test_comparison_reports_wrong_sum_with_its_seed(monkeypatch: pytest.MonkeyPatch, capsys) -> None:
     monkeypatch.setattr(curve, "add", lambda a, b: a or b)
     assert not library_comparison._compare(library_comparison.bn254_add, range(7, 9))
-    assert "bn254_add (plain) differs; repeat it with --first 7 --rounds 1" in capsys.readouterr().out
+    output = capsys.readouterr().out
+    assert "bn254_add (plain) differs" in output
+    assert "library_comparison --first 7 --rounds 1" in output
 
 
 def test_comparison_without_rounds_fails() -> None:

@@ -23,6 +23,8 @@ from raclette.primitives.errors import CodeUnavailable, DecodeError, Refused
 from raclette.primitives.keys import AccountKey
 from raclette.primitives.randomness import Random
 
+_COMMAND = "python -m raclette.lab.ethereum.library_comparison"
+
 
 class Check(NamedTuple):
     """The result of our implementation `name` for an input, and the reference's."""
@@ -258,7 +260,7 @@ def _compare(comparison: Callable[[Random], Iterator[Check]], seeds: range) -> b
     for seed in seeds:
         for name, data, found, expected in comparison(Random(seed)):
             if found != expected:
-                print(f"{comparison.__name__} ({name}) differs; repeat it with --first {seed} --rounds 1")
+                print(f"{comparison.__name__} ({name}) differs; repeat it with {_COMMAND} --first {seed} --rounds 1")
                 print(f"  input:    {plain(data)[:2_000]}\n  found:    {plain(found)}\n  expected: {plain(expected)}")
                 return False
             count += 1
@@ -268,7 +270,7 @@ def _compare(comparison: Callable[[Random], Iterator[Check]], seeds: range) -> b
 
 def main() -> int:
     """Run all comparisons. Return 1 if a result differs, 2 if compiled code is missing."""
-    parser = argparse.ArgumentParser(prog="python -m raclette.lab.ethereum.library_comparison", description=__doc__)
+    parser = argparse.ArgumentParser(prog=_COMMAND, description=__doc__)
     parser.add_argument("--rounds", type=int, default=200, help="number of seeds; each takes about two seconds")
     parser.add_argument("--first", type=int, default=0, metavar="SEED", help="first seed")
     options = parser.parse_args()
