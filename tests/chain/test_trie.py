@@ -14,7 +14,7 @@ from raclette.chain.compiled_functions import enable_compiled_functions
 from raclette.chain.header import EMPTY_ROOT
 from raclette.chain.roots import ordered_root
 from raclette.chain.trie import subtrees as subtrees
-from raclette.chain.trie.nodes import Extension, Kept, Leaf, decode_node, decode_path, encode_path, key_of, path_of
+from raclette.chain.trie.nodes import Extension, Kept, Leaf, decode_node, decode_path, encode_path, path_of
 from raclette.chain.trie.persistent import Trie, child_of, kid_of, root_of_mapping
 from raclette.chain.trie.proof import InvalidProof, verify_proof
 from raclette.chain.trie.state_trie import StateTrie
@@ -177,6 +177,11 @@ def test_node_decoder_accepts_only_canonical_encodings(data: bytes) -> None:
 def test_hex_prefix_round_trip(nibbles: list[int], ends: bool) -> None:
     path = bytes(nibbles) + (b"\x10" if ends else b"")
     assert decode_path(encode_path(path)) == path
+
+
+def key_of(path: bytes) -> bytes:
+    """Return the key of a full path (terminator included)."""
+    return bytes(high << 4 | low for high, low in zip(path[:-1:2], path[1::2], strict=True))
 
 
 def test_hex_prefix_vectors() -> None:
