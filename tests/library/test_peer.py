@@ -15,6 +15,7 @@ from waiting import PATIENCE_S, eventually
 from raclette import Blockchain, Identity, Peer, Record, Status
 from raclette.library.background_loop import Background, NotConnected, NotRunning
 from raclette.library.values import History
+from raclette.live.peer_exchange import PeerExchange
 from raclette.primitives.errors import ConfigError, Misuse
 from raclette.primitives.units import HOUR
 
@@ -91,6 +92,32 @@ def test_disconnected_peer_stays_away_until_it_is_connected_again() -> None:
         eventually(lambda: bob._transport.counters.refusals["banned"], "alice dials and is refused")
         assert bob.peers == []
         assert bob.connect(*alice.address) == "alice"
+
+
+def test_disconnect_covers_peers_that_are_discovered_but_not_linked_yet(monkeypatch: pytest.MonkeyPatch) -> None:
+    with monkeypatch.context() as patch:
+        patch.setattr(PeerExchange, "_dial", lambda *_: None)
+        with group("alice", "bob", "carol") as (_, bob, carol):
+            eventually(lambda: bob.node_id in carol._exchange._records, "carol learns bob's address")
+            eventually(lambda: carol.node_id in bob._exchange._records, "bob learns carol's address")
+            assert carol.disconnect() == 1
+            patch.undo()
+            carol._background.call(carol._exchange.look)
+            assert carol._transport.wanted == ()
+            assert carol._background.call(lambda: carol._transport.obstacles([bob.node_id])) == {bob.node_id: "banned"}
+            assert carol.connect(*bob.address) == "bob"
+
+
+def test_connect_says_that_the_other_peer_refuses() -> None:
+    def is_explained() -> bool:
+        with pytest.raises(NotConnected) as failure:
+            alice.connect(*bob.address, timeout=0.2)
+        return "it has disconnected or banned this peer" in str(failure.value)
+
+    with group("alice", "bob") as (alice, bob):
+        assert bob.disconnect("alice") == 1
+        eventually(lambda: alice.peers == [], "alice loses the link")
+        eventually(is_explained, "a dial that is refused in time")
 
 
 def test_peer_connects_to_an_inbound_peer_that_it_has_disconnected() -> None:

@@ -305,9 +305,12 @@ class Peer:
                     await asyncio.sleep(_POLL_SECONDS)
                 return link.hello.name
         except TimeoutError:
+            why = ""
             if node_id is not None:
+                if self._transport.obstacles().get(node_id, "").startswith("refused-banned"):
+                    why = ": it has disconnected or banned this peer; after a disconnect, call connect there"
                 self._transport.unwant(node_id)
-            raise NotConnected(f"no link with {host}:{port} after {timeout:g} s") from None
+            raise NotConnected(f"no link with {host}:{port} after {timeout:g} s{why}") from None
         except (OSError, PeerFault) as error:
             raise NotConnected(f"{host}:{port}: {error}") from None
 
@@ -342,20 +345,20 @@ class Peer:
         return self._background.call(lambda: self._disconnect(who))
 
     def _disconnect(self, who: str | bytes | None) -> int:
-        cut = 0
         if who is None and self._tracker is not None:
             self._leave_tracker()
-        for link in self._transport.links():
-            if link.hello.role is Role.NODE and (who is None or who in (link.hello.name, link.hello.node_id)):
-                self._exchange.avoid(link.hello.node_id)
-                self._transport.unwant(link.hello.node_id)
-                self._transport.drop(link.hello.node_id, "disconnected", DISCONNECT_BAN)
-                self._disconnected.add(link.hello.node_id)
-                cut += 1
+        hellos = [link.hello for link in self._transport.links() if link.hello.role is Role.NODE]
+        cut = [hello.node_id for hello in hellos if who in (None, hello.name, hello.node_id)]
+        # Peers that are discovered but not linked yet would be dialled within a second.
+        for peer in {*cut, *(known for known in self._exchange.known if who in (None, known))}:
+            self._exchange.avoid(peer)
+            self._transport.unwant(peer)
+            self._transport.drop(peer, "disconnected", DISCONNECT_BAN)
+            self._disconnected.add(peer)
         for wanted in self._transport.wanted:
             if who is None or who == wanted.node_id:
                 self._transport.unwant(wanted.node_id)
-        return cut
+        return len(cut)
 
     def _leave_tracker(self) -> None:
         """Tell the tracker that we leave; `connect()` joins it again."""

@@ -69,6 +69,11 @@ class PeerExchange:
         if self._task is not None:
             self._task.cancel()
 
+    @property
+    def known(self) -> tuple[bytes, ...]:
+        """The node ids of all peers with a record, linked or not."""
+        return tuple(self._records)
+
     def avoid(self, peer: bytes) -> None:
         """Do not dial this peer at a learned address."""
         self._avoided.add(peer)
