@@ -1,6 +1,8 @@
 """Tests that the version, the changelog and the code's fingerprint identify a release."""
 
 import re
+import subprocess
+import sys
 import tomllib
 from pathlib import Path
 
@@ -61,6 +63,17 @@ def test_fingerprint_changes_with_code_and_data_only(tmp_path, name, content, co
     before = fingerprint(tmp_path)
     (tmp_path / name).write_bytes(content)
     assert (fingerprint(tmp_path) != before) == counts
+
+
+@pytest.mark.slow
+def test_build_in_an_updated_clone_has_the_fingerprint_of_the_clone(tmp_path):
+    pytest.importorskip("setuptools")
+    source, built = tmp_path / "src" / "raclette", tmp_path / "build" / "lib" / "raclette"
+    for file in (source / "__init__.py", built / "removed.py"):
+        file.parent.mkdir(parents=True)
+        file.touch()
+    subprocess.run([sys.executable, ROOT / "setup.py", "-q", "build_py"], cwd=tmp_path, check=True)
+    assert fingerprint(built) == fingerprint(source)
 
 
 def test_transport_tells_peers_its_software():
