@@ -348,11 +348,17 @@ def test_a_flipped_byte_in_any_table_is_found_and_named(ground: Ground) -> None:
 
 @pytest.mark.parametrize("table", ["consensus", "outbox", "meta"])
 def test_damage_that_a_starting_node_meets_stops_it_with_one_line(ground: Ground, table: str) -> None:
-    """A node must not run without its records of votes and promised transactions."""
-    file = next(path.name for path in ground.stopped.glob("*.sst") if table.encode() in path.read_bytes())
+    """A node must not run without its records of votes and promised transactions, so it does not try its ports."""
+    # The property `rocksdb.column.family.name`, whose key shares its beginning with the one before.
+    mark = b"name" + table.encode()
+    file = min(path.name for path in ground.stopped.glob("*.sst") if mark in path.read_bytes())
     use(ground, ground.stopped)
     flip(ground.database / file, 30)
-    told = start(ground, STORE)
+    with socket.create_server(("127.0.0.1", 0)) as taken:
+        change(
+            ground.config, f'listen = "127.0.0.1:{ground.node.port}"', f'listen = "127.0.0.1:{taken.getsockname()[1]}"'
+        )
+        told = start(ground, STORE)
     assert told.startswith(f"{ground.database}, table {table}")
     assert "Corruption: " in told
     assert file in told

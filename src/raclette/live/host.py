@@ -247,11 +247,13 @@ class LiveHost:
     # -- life
 
     async def start(self) -> None:
-        """Start the node, then listen and dial. Raises ConfigError if the port cannot be had."""
+        """Start the node, then listen and dial. Raises the node's failure, or ConfigError if the port is taken."""
         self._alive = True
         self.started_at = self.now()
         self._lag_task = asyncio.get_running_loop().create_task(self._watch_lag())
         self._happen(NodeStarted(self.now()))
+        if self.failure is not None:
+            raise self.failure
         await self.transport.start(self)
 
     def end(self) -> None:
