@@ -29,6 +29,21 @@ def test_process_opens_as_many_files_as_it_may() -> None:
     assert files == hard or (hard == resource.RLIM_INFINITY and files >= 10_240)
 
 
+@pytest.mark.parametrize(("soft", "expected"), [(256, 10_240), (10_241, 10_241), (65_536, 65_536)])
+def test_limit_is_never_lowered_where_the_hard_limit_is_refused(soft: int, expected: int) -> None:
+    limits = [(soft, resource.RLIM_INFINITY)]
+
+    def set_as_macos(_: int, wanted: tuple[int, int]) -> None:
+        if wanted[0] == resource.RLIM_INFINITY:
+            raise ValueError("current limit exceeds maximum limit")
+        limits.append(wanted)
+
+    with pytest.MonkeyPatch.context() as macos:
+        macos.setattr(resource, "getrlimit", lambda _: limits[-1])
+        macos.setattr(resource, "setrlimit", set_as_macos)
+        assert raise_limit() == expected
+
+
 @pytest.mark.parametrize("files", [160, 256, 1_024])
 @pytest.mark.parametrize("config", [NodeConfigFile(), TrackerConfigFile()])
 def test_connections_leave_files_for_the_database(config: NodeConfigFile | TrackerConfigFile, files: int) -> None:

@@ -10,8 +10,8 @@ _MOST = 10_240
 
 def raise_limit() -> int:
     """Let this process open as many files as its hard limit allows. Return how many that are."""
-    _, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
-    for wanted in (hard, _MOST):
+    soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
+    for wanted in (hard, max(soft, _MOST)):
         with suppress(ValueError, OSError):
             resource.setrlimit(resource.RLIMIT_NOFILE, (wanted, hard))
             break
