@@ -220,3 +220,11 @@ def test_native_run_fails_without_compiled_code(native_run):
     done = run_module(native_run, RACLETTE_NODE__COMPILED_CODE="false")
     assert done.returncode == 2
     assert done.stdout.startswith("the native machine cannot run: compiled code is disabled")
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("words", [["--jobs", "0"], ["--jobs", "-1"], ["--seeds", "0"]])
+def test_fuzzer_refuses_a_run_that_would_compare_nothing(words):
+    done = run_module(["raclette.lab.ethereum.differential_fuzzing", *words])
+    assert done.returncode == 2
+    assert f"{words[0]} is {words[1]}; expected at least 1" in done.stderr

@@ -211,8 +211,9 @@ def _options() -> argparse.Namespace:
     parser.add_argument("--fence", choices=SIDES, help="put a guard page before or after each memory region")
     parser.add_argument("--jobs", type=int, default=os.cpu_count() or 1, help="processes")
     options = parser.parse_args()
-    if options.seeds < 1:
-        parser.error(f"--seeds is {options.seeds}; expected at least 1")
+    for name, value in (("--seeds", options.seeds), ("--jobs", options.jobs)):
+        if value < 1:
+            parser.error(f"{name} is {value}; expected at least 1")
     return options
 
 
