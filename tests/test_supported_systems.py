@@ -210,6 +210,28 @@ def test_make_replaces_an_unusable_environment(checkout: Checkout, change: str) 
 
 
 @pytest.mark.slow
+@pytest.mark.parametrize(("folder", "file"), [(".venv", ".venv"), (".venv", ".venv/.notes"), ("work", "work/notes")])
+def test_make_deletes_nothing_that_is_not_an_environment(checkout: Checkout, folder: str, file: str) -> None:
+    checkout.add_python("python3", THIS)
+    (checkout.folder / file).parent.mkdir(exist_ok=True)
+    (checkout.folder / file).write_text("kept")
+    done = checkout.make("setup", f"VENV={folder}")
+    assert done.returncode != 0
+    assert f"{folder} is not a virtual environment" in done.stderr
+    assert (checkout.folder / file).read_text() == "kept"
+
+
+@pytest.mark.slow
+def test_make_fills_an_empty_mount_point(checkout: Checkout) -> None:
+    checkout.add_python("python3", THIS)
+    (checkout.folder / ".venv").mkdir()
+    (checkout.tools / "rm").unlink()
+    (checkout.tools / "rm").write_text(f'#!/bin/sh\ntest "$2" != .venv && exec {shutil.which("rm")} "$@"\n')
+    (checkout.tools / "rm").chmod(0o755)
+    assert checkout.make("setup").returncode == 0
+
+
+@pytest.mark.slow
 def test_make_runs_quick_then_slow_tests_on_all_cores(checkout: Checkout) -> None:
     checkout.add_python("python3", THIS)
     assert checkout.make(".venv/dev.stamp").returncode == 0
