@@ -12,10 +12,11 @@ import pytest
 
 from raclette.chain.genesis import CHAIN_ID_DEFAULT, Genesis, even_alloc
 from raclette.chain.transaction import sign_transaction
-from raclette.compiler.machine_code import SWITCH, MachineCode, disable_compiled_code, is_kept
+from raclette.compiler.machine_code import SWITCH, MachineCode, disable_compiled_code, is_kept, why_unavailable
 from raclette.deploy.ports import free_port
 from raclette.lab.ethereum.assembly import assemble
 from raclette.ledgers.bank.samples import sample_key
+from raclette.live.config import NodeConfigFile, load_config
 from raclette.live.keyfile import load_or_create_key
 from raclette.live.open_database import LARGE_BYTES
 from raclette.primitives.errors import CodeUnavailable, ConfigError
@@ -115,6 +116,14 @@ def test_nodes_without_compiled_code_reach_same_state_and_load_none(tmp_path: Pa
         assert node.returncode == 0, text
         assert f"imported llvmlite: {name == 'compiled'}" in text
         assert ("no-compiled-code" in text) == (name != "compiled")
+    # Commands that open the node's database execute its blocks, so they take the key from its node.toml.
+    (tmp_path / "disabled.toml").rename(tmp_path / "node.toml")
+    for words in (["check"], ["index", "--again"], ["alloc"]):
+        words = command("disabled", "db", *words, str(tmp_path / "disabled"))
+        environment = os.environ | {"XDG_CACHE_HOME": str(tmp_path / "cache")}
+        done = subprocess.run(words, env=environment, capture_output=True, text=True, check=False)
+        assert done.returncode == 0, done.stderr
+        assert "imported llvmlite: False" in done.stdout
 
 
 def test_simulator_without_llvmlite_uses_reference_kernel_and_refuses_fast_one(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -133,3 +142,9 @@ def test_disabled_code_is_not_loaded_from_the_cache(tmp_path: Path, monkeypatch:
         MachineCode("five", five, lambda: five, tmp_path)
     with pytest.raises(CodeUnavailable, match="disabled"):
         is_kept("five", five, tmp_path)
+
+
+@pytest.mark.parametrize("value", ["t", "Y", " TRUE", "on", "1", "f", "n", "off", "0", '"false"'])
+def test_variable_means_the_same_to_configuration_and_compiler(value: str, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv(SWITCH, value)
+    assert load_config(NodeConfigFile, None).node.compiled_code == (not why_unavailable())

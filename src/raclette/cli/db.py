@@ -18,6 +18,7 @@ from raclette.cli.inspection import ask
 from raclette.cli.output import STORE, Json, console, one_line_errors, print_json, print_table
 from raclette.cli.payments import DEFAULT_RPC, Rpc
 from raclette.cli.progress_bars import progress_bar
+from raclette.compiler.machine_code import disable_compiled_code
 from raclette.ledgers import ledger_of
 from raclette.live.config import NodeConfigFile, load_config
 from raclette.live.open_database import block_as_kept, read_genesis
@@ -28,7 +29,6 @@ from raclette.store.database import Identity, open_existing
 from raclette.store.paths import parse_path
 from raclette.store.rocks import RocksStore
 from raclette.store.stats import TableCheck, check_table, table_stats
-from raclette.store.tables import BUILT_IN, StoreOptions
 from raclette.store.text_files import read_toml
 
 group = typer.Typer(help="Inspect and verify a node's database.", no_args_is_help=True)
@@ -202,7 +202,7 @@ def index(
     A running node builds it slowly in the background, unless node.toml has index = false. Stop the node first.
     """
     folder = database_folder(path)
-    store, identity = open_existing(folder, read_only=False, options=_options_nearby(folder))
+    store, identity = open_existing(folder, read_only=False, options=_settings_nearby(folder).storage.options())
     try:
         chosen = matching_genesis(folder, genesis, store, identity)
         found = chain_in(store, chosen)
@@ -228,7 +228,12 @@ def database_folder(path: Path) -> Path:
 
 
 def matching_genesis(database: Path, given: Path | None, store: RocksStore, identity: Identity) -> Genesis:
-    """Return the database's genesis: the given file, or the first matching one nearby. Raises ConfigError."""
+    """Return the database's genesis: the given file, or the first matching one nearby. Raises ConfigError.
+
+    Callers go on to execute the node's blocks, so this first disables compiled code if its node.toml does.
+    """
+    if not _settings_nearby(database).node.compiled_code:
+        disable_compiled_code()
     if given is not None:
         genesis = read_genesis(given)
         if not _is_of(genesis, store, identity):
@@ -244,15 +249,15 @@ def matching_genesis(database: Path, given: Path | None, store: RocksStore, iden
     raise ConfigError(f"no genesis file of this chain beside {database}: pass --genesis FILE, or use --records-only")
 
 
-def _options_nearby(database: Path) -> StoreOptions:
-    """Return the storage options of a readable node.toml nearby, else the built-in ones."""
+def _settings_nearby(database: Path) -> NodeConfigFile:
+    """Return the settings of a readable node.toml nearby, else the defaults."""
     for folder in _folders(database.resolve()):
         if (folder / "node.toml").exists():
             try:
-                return load_config(NodeConfigFile, folder / "node.toml").storage.options()
+                return load_config(NodeConfigFile, folder / "node.toml")
             except ConfigError:
                 break
-    return BUILT_IN
+    return NodeConfigFile()
 
 
 def _folders(database: Path) -> tuple[Path, ...]:

@@ -24,7 +24,7 @@ from raclette.store.slow_work_notice import explained
 
 # The variable of the setting `[node] compiled_code`. It holds the switch, so that child processes inherit it.
 SWITCH = "RACLETTE_NODE__COMPILED_CODE"
-_ENABLED = ("true", "yes", "on", "1")
+_ENABLED = ("true", "t", "yes", "y", "on", "1")
 _DIGEST_BYTES = 32
 # `METH_FASTCALL` of Python's headers: a function that gets objects side by side in memory.
 _FAST_CALL = 0x80
