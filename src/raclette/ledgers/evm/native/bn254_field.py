@@ -195,7 +195,7 @@ def set_one(to: u64) -> None:
 
 
 def conjugate_fp12(to: u64, a: u64) -> None:
-    """Replace w by -w. This inverts an element of norm one, such as an Fp2 elementing's result."""
+    """Replace w by -w. This inverts an element of norm one, such as a pairing's result."""
     copy(to, a, FP12_BYTES)
     for place in unrolled(3):
         at = to + FP2_BYTES * (2 * place + 1)
