@@ -60,7 +60,7 @@ class Ring:
     def key(self, state: tuple[int]) -> int:
         return state[0]
 
-    def look(self, state: tuple[int]) -> int:
+    def coarse_hash(self, state: tuple[int]) -> int:
         return 0
 
     def tables(self) -> list[object]:
