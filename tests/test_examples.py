@@ -42,17 +42,20 @@ def example(monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str])
     return run_here
 
 
+@pytest.mark.slow
 def test_simulate_gives_the_same_run_twice(example: Example) -> None:
     first, second = (example("simulate.py", "5") for _ in range(2))
     assert "agreed: True" in first
     assert first == second
 
 
+@pytest.mark.slow
 def test_attack_leaves_the_honest_in_agreement(example: Example) -> None:
     out = example("attack.py")
     assert out.count("honest nodes agree: True") == 3
 
 
+@pytest.mark.slow
 def test_own_ledger_passes_the_exam_and_runs_under_two_protocols() -> None:
     out = asyncio.run(run("own_ledger.py"))
     assert out.count("agreed: True, 100 lines") == 2
@@ -67,6 +70,7 @@ def test_draw_a_crash_draws_the_picture_in_the_readme(tmp_path: Path, example: E
     assert all(words in drawn for words in (">down<", "view-change (", "new-view (", "final 2 "))
 
 
+@pytest.mark.slow
 @pytest.mark.live
 def test_pay_with_web3_on_a_real_network(tmp_path: Path) -> None:
     async def story() -> str:
@@ -87,6 +91,7 @@ def voters(name: str, *arguments: str) -> subprocess.Popen[str]:
     return subprocess.Popen(words, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
 
 
+@pytest.mark.slow
 @pytest.mark.live
 def test_two_voting_programs_count_the_same_votes() -> None:
     ann, bob = voters("ann"), None

@@ -7,6 +7,7 @@ from raclette.exams.ledgers import exam_of
 from raclette.exams.protocols import exam_runs, examine
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", PROTOCOLS)
 def test_every_protocol_passes(name: str) -> None:
     assert len(list(next(exam_runs(name)).questions)) > 10
@@ -19,6 +20,7 @@ def test_every_protocol_passes_with_other_parameters(name: str) -> None:
     examine(name)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", LEDGERS)
 def test_every_ledger_passes(name: str) -> None:
     assert len(list(exam_of(name).questions())) > 10

@@ -3,6 +3,8 @@
 import subprocess
 import sys
 
+import pytest
+
 from raclette.protocols import PROTOCOLS
 
 PROGRAM = """
@@ -19,6 +21,7 @@ print(*sys.modules)
 """
 
 
+@pytest.mark.slow
 def test_node_loads_no_lab_module_with_any_protocol_or_ledger():
     loaded = subprocess.run([sys.executable, "-c", PROGRAM], check=True, capture_output=True, text=True).stdout.split()
     assert {f"raclette.protocols.{name}.engine" for name in PROTOCOLS} <= set(loaded)

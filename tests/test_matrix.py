@@ -46,6 +46,7 @@ def test_every_ledger_runs_as_processes_with_the_suite() -> None:
     assert {ledger for _, ledger in LIVE} | {"bank"} == set(LEDGERS)
 
 
+@pytest.mark.slow
 @pytest.mark.live
 @pytest.mark.parametrize(("protocol", "ledger"), PAIRS)
 def test_as_processes_all_agree(protocol: str, ledger: str, tmp_path: Path) -> None:

@@ -159,6 +159,7 @@ def test_a_file_that_cannot_be_a_module_is_told_why(here: Path) -> None:
         find_protocol("./my_own.py")
 
 
+@pytest.mark.slow
 def test_hunt_respects_a_protocols_declared_fault_tolerance(here: Path) -> None:
     (here / "mine.py").write_text(MINE)
     assert too_many("mine", [0], 4, ()) == ""
@@ -172,6 +173,7 @@ def test_hunt_respects_a_protocols_declared_fault_tolerance(here: Path) -> None:
     assert all(run.nodes - run.observers >= 6 for run in runs if run.liars)
 
 
+@pytest.mark.slow
 def test_hunt_accepts_majority_quorums_of_a_crash_fault_protocol(here: Path) -> None:
     text = Path(example.__file__).read_text().replace("    patience_ms", "    bears_liars = False\n    patience_ms")
     (here / "meek.py").write_text(text)
@@ -184,6 +186,7 @@ def test_hunt_accepts_majority_quorums_of_a_crash_fault_protocol(here: Path) -> 
     assert "one crash may stop the chain" in find_protocol("meek").cautions(three | {"weights": [1, 2, 1]})[0]
 
 
+@pytest.mark.slow
 def test_a_timer_of_a_nanosecond_stops_the_run_with_its_name(here: Path) -> None:
     (here / "hasty.py").write_text(HASTY)
     with pytest.raises(InvariantBroken, match=r"node \d sets its timer 'engine/tick' again and again"):

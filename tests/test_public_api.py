@@ -30,6 +30,7 @@ def test_importing_raclette_loads_nothing_but_itself() -> None:
     assert not loaded & HEAVY
 
 
+@pytest.mark.slow
 def test_a_program_that_simulates_loads_no_server_and_no_compiler() -> None:
     loaded = modules_after("from raclette import SimConfig, simulate")
     assert not loaded & {"llvmlite", "uvicorn", "uvloop", "starlette", "rocksdict", "typer", "rich"}

@@ -56,6 +56,7 @@ def test_every_documented_make_target_is_phony() -> None:
 MODULES = {"protobuf": "google", "pycryptodome": "Crypto", "pynacl": "nacl", "safe-pysha3": "sha3"}
 
 
+@pytest.mark.slow
 def test_every_requirement_of_a_node_is_imported() -> None:
     lines = (ROOT / "requirements/run.in").read_text().splitlines()
     required = {re.split(r"[<>=]", line)[0].lower() for line in lines if line and not line.startswith("#")}

@@ -63,6 +63,7 @@ def selections(text: str, constants: Mapping[str, set[str]], own: set[str]) -> I
             yield node.lineno
 
 
+@pytest.mark.slow
 def test_source_selects_no_protocol_or_ledger_by_name() -> None:
     texts = {file.relative_to(SOURCE): file.read_text("utf-8") for file in SOURCE.rglob("*.py")}
     defined = {

@@ -101,6 +101,7 @@ def test_size_and_shape_are_bounded() -> None:
         assembly.fill(dict(enumerate(item.raw for item in large)))
 
 
+@pytest.mark.slow
 @settings(max_examples=60)
 @given(
     have=st.sets(st.integers(0, 19)),

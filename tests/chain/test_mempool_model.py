@@ -1,5 +1,6 @@
 """Model-based test of the mempool: after each random step it must equal a model recomputed from scratch."""
 
+import pytest
 from pool_ledger import State, TinyLedger, make
 
 from raclette.chain.ledger import Transaction
@@ -75,6 +76,7 @@ def step(pool: Mempool, state: State, random: Random, mined: list[list[Transacti
     return state
 
 
+@pytest.mark.slow
 def test_the_pool_equals_its_model_through_random_histories() -> None:
     most, evicted, replaced, expired = 0, 0, 0, 0
     for seed in range(40):

@@ -56,6 +56,7 @@ def random_life(store: MemoryStore, seed: int, steps: int, *, finalize: bool) ->
     return seen
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("seed", "finalize"), [(1, True), (2, True), (3, False), (4, False)])
 def test_chain_opens_consistently_after_a_crash_at_any_batch(seed: int, finalize: bool) -> None:
     store = MemoryStore(crash_model=True)
@@ -235,6 +236,7 @@ def test_a_false_undo_record_does_not_move_the_base() -> None:
         chain.check(rival)
 
 
+@pytest.mark.slow
 @given(st.integers(0, 2**64), st.dictionaries(st.binary(max_size=60), st.none() | st.binary(min_size=1, max_size=300)))
 def test_undo_records_round_trip(reward: int, before: dict[bytes, bytes | None]) -> None:
     assert decode_undo(encode_undo(reward, before)) == (reward, before)

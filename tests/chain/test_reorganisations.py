@@ -121,6 +121,7 @@ def state_of(chain: Chain, header: Header) -> dict[bytes, bytes]:
     return {name: value for name, value in found.items() if value is not None}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", range(8))
 def test_whatever_branch_is_adopted_the_chain_equals_a_replay_of_it(seed: int) -> None:
     world = World(seed)
@@ -162,6 +163,7 @@ def claim_moved(world: World, before: Header, moved: Reorganisation) -> None:
         assert len(executed.receipts) == len(executed.transactions)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", [0, 1, *(pytest.param(seed, marks=pytest.mark.long) for seed in (2, 3))])
 def test_every_state_within_reach_can_be_read_and_proven(seed: int) -> None:
     """Above the base from layers, below it from undo records, beside the head's branch by executing again."""

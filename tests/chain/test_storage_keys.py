@@ -1,5 +1,7 @@
 """Tests of contract storage tries: roots and proofs of slots below the state trie, in memory and on disk."""
 
+import pytest
+
 from raclette.chain.header import EMPTY_ROOT
 from raclette.chain.state import FlatState, StateJournal, StateLayer
 from raclette.chain.storage_keys import HAS_STORAGE, code_key, slot_key, slots_of, with_root
@@ -48,6 +50,7 @@ def expected_root(state: dict[bytes, bytes]) -> bytes:
     return root_of_mapping(accounts)
 
 
+@pytest.mark.slow
 def test_versions_in_memory_and_on_disk_agree_with_the_yellow_paper() -> None:
     random = Random(5)
     store, paths = MemoryStore(), Paths()

@@ -76,6 +76,7 @@ def as_eth_account(wanted: dict[str, Any]) -> dict[str, Any]:
     return theirs
 
 
+@pytest.mark.slow
 @given(fields())
 @settings(max_examples=80)
 def test_eth_account_signs_the_same_bytes_and_we_read_them_back(wanted: dict[str, Any]) -> None:
@@ -203,6 +204,7 @@ def decodes(raw: bytes) -> bytes | None:
     return transaction.sender
 
 
+@pytest.mark.slow
 @given(st.binary(max_size=300))
 @settings(max_examples=300)
 def test_decoding_random_bytes_raises_only_raclette_errors(noise: bytes) -> None:
@@ -210,6 +212,7 @@ def test_decoding_random_bytes_raises_only_raclette_errors(noise: bytes) -> None
         assert decodes(raw) != KEY.address
 
 
+@pytest.mark.slow
 @given(st.data())
 @settings(max_examples=300)
 def test_tampered_transaction_never_keeps_its_sender(data: st.DataObject) -> None:

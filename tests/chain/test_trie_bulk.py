@@ -1,5 +1,7 @@
 """Tests of one-pass trie construction: its nodes and root equal those of a trie built the usual way."""
 
+import pytest
+
 from raclette.chain.trie.bulk import nodes_of_rows, nodes_of_state, root_of_nodes
 from raclette.chain.trie.nodes import path_of
 from raclette.chain.trie.persistent import Trie, build, root_of_mapping
@@ -8,6 +10,7 @@ from raclette.primitives.randomness import Random
 from raclette.primitives.rlp import encode_bytes
 
 
+@pytest.mark.slow
 def test_any_set_of_hashed_keys_gives_the_nodes_of_its_trie() -> None:
     random = Random(1)
     for _ in range(500):

@@ -1,10 +1,13 @@
 """Tests of `raclette audit`: its table, JSON output and exit code."""
 
+import pytest
+
 from cli.shell import Shell
 from raclette.lab.mutants.planting import Swap, swapped
 from raclette.ledgers.coins.records import Unspent
 
 
+@pytest.mark.slow
 def test_audit_command_fails_if_the_ledger_lets_an_output_be_spent_twice(shell: Shell) -> None:
     words = ("audit", "--protocol", "pbft", "--ledger", "coins", "-n", "4", "--spenders", "1", "--blocks", "6")
     honest = shell(*words)

@@ -47,6 +47,7 @@ def test_bench_all_compares_with_goals_and_runs_each_command_once(
     assert "18.2 times hashlib" in shown
 
 
+@pytest.mark.slow
 def test_bench_all_runs_a_real_benchmark_and_rejects_unknown_rows(shell: Shell) -> None:
     """Only a cheap benchmark is run."""
     outcome = shell("bench", "all", "--only", "version", "--json")

@@ -8,6 +8,7 @@ from raclette.lab.ethereum import slowest, speed
 SMALL = ("bench", "evm", "--transactions", "1", "--seconds", "0.1")
 
 
+@pytest.mark.slow
 def test_bench_evm_runs_every_workload_on_every_implementation(shell: Shell) -> None:
     """A workload that does not execute as intended would raise."""
     found = shell(*SMALL, "--json").json

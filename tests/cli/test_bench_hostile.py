@@ -16,6 +16,7 @@ from raclette.primitives.hashing import sha256
 CHAIN = ChainIdentity(1, b"g" * 32)
 
 
+@pytest.mark.slow
 def test_bench_hostile_measures_payments_beside_a_load(shell: Shell) -> None:
     outcome = shell("bench", "hostile", "--load", "headers", "--seconds", "0.1", "--history", "2", "--json")
     found = outcome.json

@@ -12,6 +12,7 @@ KINDS = ("transfers", "token_transfers", "token_balances")
 WORKS = {f"{kind}{how}" for kind in KINDS for how in ("", "_in_batches")}
 
 
+@pytest.mark.slow
 def test_bench_rpc_compares_both_nodes_on_the_same_requests(shell: Shell, tmp_path) -> None:
     """A second `raclette dev` stands in for Anvil, behind a wrapper script like npm's."""
     anvil = tmp_path / "anvil"

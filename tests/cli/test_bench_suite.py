@@ -10,6 +10,7 @@ from raclette.testing import Chain
 from raclette.testing.suite_work import Suite
 
 
+@pytest.mark.slow
 def test_one_test_of_each_kind_passes_in_process():
     with Chain() as chain:
         suite = Suite(chain.web3)

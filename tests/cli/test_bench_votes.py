@@ -12,6 +12,7 @@ def _short_loop(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(heapq_seconds_per_event, "__defaults__", (2_000,))
 
 
+@pytest.mark.slow
 def test_bench_votes_gives_equal_digests_on_both_kernels(shell: Shell) -> None:
     results = []
     for kernel in ("reference", "fast"):

@@ -22,6 +22,7 @@ def till(shell: Shell, people: Wallet) -> Iterator[World]:
         yield world
 
 
+@pytest.mark.slow
 def test_coins_are_sent_with_change_and_a_fee(shell: Shell, till: World) -> None:
     sent = shell("send", "bob", "2.5", "--json").json
     assert (sent["succeeded"], sent["block"], sent["nonce"]) == (True, 1, None)
@@ -33,6 +34,7 @@ def test_coins_are_sent_with_change_and_a_fee(shell: Shell, till: World) -> None
     assert shell("send", "alice", "102.4", "--from", "bob").code == 0, "from two coins together"
 
 
+@pytest.mark.slow
 def test_a_newcomer_gets_coins_and_a_name(shell: Shell, till: World) -> None:
     backend = till.backend
     till.do(lambda: setattr(backend, "faucet", Faucet(backend, sample_key(4), GrantBook(backend.store))))

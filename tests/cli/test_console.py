@@ -1,5 +1,7 @@
 """Tests of `raclette console`: it runs one command per line, and only `quit` or the end of input ends it."""
 
+import pytest
+
 from cli.shell import BALANCE, Shell, World
 from raclette.cli.console import VERBS
 from raclette.primitives.units import ETHER
@@ -13,6 +15,7 @@ def test_console_runs_a_line_from_a_pipe(shell: Shell, people: Wallet, node: Wor
     assert "100" in outcome.out
 
 
+@pytest.mark.slow
 def test_console_session_sends_and_queries(shell: Shell, people: Wallet, node: World) -> None:
     lines = ("accounts", 'send bob 1 -m "a letter"', "use bob", "inbox", "block 1", "peers", "votes", "leader", "mine")
     outcome = shell("console", typed="\n".join((*lines, "balance")))
@@ -28,6 +31,7 @@ def test_console_json_option_applies_to_every_command(shell: Shell, people: Wall
     assert len(outcome.out.splitlines()) == 4
 
 
+@pytest.mark.slow
 def test_console_prints_one_line_per_error_and_continues(shell: Shell, people: Wallet, node: World) -> None:
     typed = (
         'frobnicate\nsend bob\nsend bob 1 --colour red\nsend nobody 1\nblock newest\nsend "bob\nbalance bob --json\n'
@@ -56,6 +60,7 @@ def test_console_shows_the_help_of_a_command(shell: Shell) -> None:
     assert "A memo that only the" in shell("console", typed="help send\n").out
 
 
+@pytest.mark.slow
 def test_a_passphrase_is_asked_for_once(shell: Shell, people: Wallet, node: World) -> None:
     """The passphrase comes from the same input as the commands, so a second prompt would consume a command."""
     shell.env["RACLETTE_PASSPHRASE"] = None
@@ -63,6 +68,7 @@ def test_a_passphrase_is_asked_for_once(shell: Shell, people: Wallet, node: Worl
     assert outcome.json == {"bob": str(BALANCE + 3 * ETHER)}
 
 
+@pytest.mark.slow
 def test_console_reads_any_encoding_and_line_ending(shell: Shell, people: Wallet, node: World) -> None:
     """A byte order mark does not lose the first payment, and an undecodable line fails alone."""
     lines = "send\u00a0bob 1\r\nbalance bob --json"  # with a space from a web page

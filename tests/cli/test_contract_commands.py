@@ -23,6 +23,7 @@ def evm(shell: Shell) -> Iterator[World]:
         yield world
 
 
+@pytest.mark.slow
 def test_token_is_deployed_minted_and_transferred(shell: Shell, people: Wallet, evm: World) -> None:
     token = shell("deploy", "Token", "Emmental", "EMM", "--json").json
     assert (token["succeeded"], token["block"]) == (True, 1)
@@ -42,6 +43,7 @@ def test_token_is_deployed_minted_and_transferred(shell: Shell, people: Wallet, 
     assert "the call returned no data" in shell.refusal(5, "call", "bob", "balanceOf(address)(uint256)", "bob")
 
 
+@pytest.mark.slow
 def test_deploy_reads_hardhat_foundry_and_solc_output(shell: Shell, people: Wallet, evm: World, tmp_path: Path) -> None:
     vault = contract_called("Vault")
     code, file = "0x" + vault.code.hex(), tmp_path / "out.json"

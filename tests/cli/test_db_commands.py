@@ -70,6 +70,7 @@ def edit(data: Path, table: Table, change: bytes | None) -> bytes:
     return key
 
 
+@pytest.mark.slow
 def test_db_index_completes_and_rebuilds_the_index(shell: Shell, data: Path) -> None:
     assert shell("db", "index", str(data), "--json").json["blocks"] == BLOCKS + 1
     assert "; 0 of them are new" in shell("db", "index", str(data / "db")).out
@@ -78,6 +79,7 @@ def test_db_index_completes_and_rebuilds_the_index(shell: Shell, data: Path) -> 
     assert shell("db", "check", str(data), "--json").json["ok"]
 
 
+@pytest.mark.slow
 def test_the_index_is_stored_as_the_nodes_configuration_says(shell: Shell, data: Path) -> None:
     for text, used in (('[storage.index]\ncompression = "zstd"\n', "zstd"), ("[storage.index]\nsize = 1\n", "lz4")):
         (data / "node.toml").write_text(text)
@@ -153,6 +155,7 @@ def test_another_chains_genesis_is_refused(shell: Shell, data: Path, tmp_path: P
     assert "is not the genesis of this database" in shell.refusal(2, "db", "check", str(data), "--genesis", str(other))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("table", "change"),
     [
@@ -184,6 +187,7 @@ def test_a_changed_balance_is_found(shell: Shell, data: Path) -> None:
     assert "table state: its root is" in outcome.json["problems"][0]
 
 
+@pytest.mark.slow
 def test_flipped_bytes_on_disk_are_found_and_the_other_tables_still_read(shell: Shell, data: Path) -> None:
     edit(data, Table.META, b"\x01")  # opened for writing, so that RocksDB moves its log into table files
     shell("db", "stats", str(data))

@@ -42,6 +42,7 @@ def test_secrets_come_from_variables(shell: Shell) -> None:
     assert "invalid fork URL" in shell.refusal(2, *START, RACLETTE_FORK="ftp://127.0.0.1/KEY")
 
 
+@pytest.mark.slow
 @needs_proc
 def test_dev_hides_a_secret_argument_from_the_process_list() -> None:
     code = (
@@ -102,6 +103,7 @@ def test_dev_rejects_invalid_fork_options(shell: Shell) -> None:
     assert "invalid fork URL" in shell.refusal(2, *START, "--fork", "ftp://127.0.0.1/KEY")
 
 
+@pytest.mark.slow
 def test_dev_folder_resumes_only_its_own_chain(shell: Shell, tmp_path: Path) -> None:
     mine = (*START, "--json", "--folder", str(tmp_path / "mine"))
     first = shell(*mine, "--accounts", "2").json

@@ -27,6 +27,7 @@ class Staked(MiningBackend):
         return super().consensus() | {"protocol": "senate", "stake_age": 3}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("ledger", ["bank", "coins", "poll"])
 def test_a_node_enters_and_leaves_the_roll(
     ledger: str, shell: Shell, people: Wallet, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
@@ -48,6 +49,7 @@ def test_a_node_enters_and_leaves_the_roll(
         assert roll() == ()
 
 
+@pytest.mark.slow
 def test_enroll_leave_reports_when_node_can_be_switched_off(
     shell: Shell, people: Wallet, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -1,11 +1,14 @@
 """Tests of `raclette add` and `raclette entries` on the signed-data ledger."""
 
+import pytest
+
 from cli.shell import MiningBackend, Shell, World, serve
 from raclette.chain.genesis import Genesis, even_alloc
 from raclette.cli.entries import _read, _shown
 from raclette.wallet.folder import Wallet
 
 
+@pytest.mark.slow
 def test_entries_lists_added_data_and_duplicates_are_refused(shell: Shell, people: Wallet) -> None:
     for world in serve(backend=MiningBackend(Genesis("pbft", "data", 4242, alloc=even_alloc(2, 10**18)))):
         shell.env["RACLETTE_RPC"] = world.url

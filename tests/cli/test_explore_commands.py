@@ -79,6 +79,7 @@ def test_sim_rejects_bad_options_in_one_line(shell: Shell, tmp_path: Path) -> No
     assert said == f"{missing}: No such file or directory"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("words", "keys"),
     [

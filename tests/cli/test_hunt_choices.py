@@ -41,6 +41,7 @@ def failing(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(Pbft, "checkers", lambda self: [Failing(), *checkers(self)])
 
 
+@pytest.mark.slow
 def test_hunt_uses_only_chosen_tactics(shell: Shell) -> None:
     found = shell("hunt", "pbft", "--seeds", "4", "--jobs", "1", "--tactic", "twins", "--tactic", "gossip", "--json")
     assert (found.json["tactics"], found.json["coverage"]["tactics"]) == (

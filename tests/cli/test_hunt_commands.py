@@ -15,6 +15,7 @@ def here(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     return tmp_path
 
 
+@pytest.mark.slow
 def test_a_hunt_that_finds_nothing_says_what_happened_and_ends_with_0(shell: Shell, here: Path) -> None:
     programs = shell("hunt", "pbft", "--seeds", "5", "--jobs", "1", "--json")
     assert programs.code == 0
@@ -36,6 +37,7 @@ def test_hunt_prints_the_questions_that_it_left_out(shell: Shell, here: Path) ->
     assert "all members restarted" in told
 
 
+@pytest.mark.slow
 def test_a_mutant_that_is_caught_ends_with_0_and_names_its_replay(shell: Shell, here: Path) -> None:
     found = shell("hunt", "pbft", "--mutant", "P1", "--seeds", "20", "--jobs", "1", "--json")
     assert found.code == 0
@@ -49,10 +51,12 @@ def test_a_mutant_that_is_caught_ends_with_0_and_names_its_replay(shell: Shell, 
     assert "everything held" in shell("hunt", "pbft", "--replay", str(found.json["seed"])).out
 
 
+@pytest.mark.slow
 def test_uncaught_mutant_has_exit_code_1(shell: Shell, here: Path) -> None:
     assert shell("hunt", "pbft", "--mutant", "H2", "--seeds", "1", "--jobs", "1", "--json").code == 1
 
 
+@pytest.mark.slow
 def test_a_finding_is_shrunk_written_and_replayed_from_its_file(shell: Shell, here: Path) -> None:
     words = ("hunt", "pbft", "--mutant", "P1", "--seeds", "3", "--first", "1", "--jobs", "1", "--shrink", "1")
     person = shell(*words, "--out", "found")
@@ -71,6 +75,7 @@ def test_a_finding_is_shrunk_written_and_replayed_from_its_file(shell: Shell, he
     assert (here / "again" / "transcript.txt").is_file()
 
 
+@pytest.mark.slow
 def test_the_table_of_mutants_has_a_row_for_each(shell: Shell) -> None:
     rows = shell("mutants", "pbft", "--only", "p1", "--only", "P2", "--seeds", "40", "--jobs", "1", "--json")
     assert rows.code == 0

@@ -112,6 +112,7 @@ def test_join_through_a_tracker_needs_no_other_node(
     assert (config.peers, config.node.name, config.node.active, config.node.miner_threads) == ((), "ann", True, 0)
 
 
+@pytest.mark.slow
 def test_tracker_of_another_chain_changes_nothing(
     tmp_path: Path, shell: Shell, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -128,6 +129,7 @@ def test_tracker_of_another_chain_changes_nothing(
     assert {path.name for path in tmp_path.iterdir()} == {"ann", "bread", "cheese", "wallet"}
 
 
+@pytest.mark.slow
 def test_tracker_refuses_a_missing_or_foreign_genesis(
     tmp_path: Path, shell: Shell, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -159,6 +161,7 @@ def test_join_leaves_out_loopback_addresses_of_another_machine() -> None:
     assert join_folder._reachable([HERE, ELSEWHERE, HERE], is_here=True) == [HERE, ELSEWHERE]
 
 
+@pytest.mark.slow
 def test_join_stores_nothing_if_the_chain_is_another(
     tmp_path: Path, shell: Shell, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -229,6 +232,7 @@ def test_join_has_one_line_and_an_exit_code_for_each_cause(
     assert list(tmp_path.iterdir()) == []
 
 
+@pytest.mark.slow
 @pytest.mark.live
 def test_new_machine_joins_a_network_with_one_command_and_is_paid(tmp_path: Path) -> None:
     """Real processes; the command gets only an address. Ports come from the environment: the defaults may be taken."""

@@ -121,6 +121,7 @@ def test_network_folder_can_be_claimed_only_once(tmp_path: Path) -> None:
         pass  # free again
 
 
+@pytest.mark.slow
 @pytest.mark.live
 def test_a_process_ends_with_the_one_that_started_it(tmp_path: Path) -> None:
     """However the parent ends, the pipe to the child's standard input closes."""

@@ -50,6 +50,7 @@ def test_address_without_a_public_key_gets_coins_but_no_message(shell: Shell, pe
     assert shell("balance", stranger, "--json").json == {stranger: str(ETHER)}
 
 
+@pytest.mark.slow
 def test_register_makes_an_account_reachable_by_name(shell: Shell, people: Wallet, node: World) -> None:
     shell("wallet", "new", "eve")
     shell("send", "eve", "5")
@@ -76,6 +77,7 @@ def test_invalid_amount_is_refused_before_sending(shell: Shell, people: Wallet, 
     assert "is not an amount; accepted: a number like 1.5, at most 18 decimals" in said
 
 
+@pytest.mark.slow
 def test_unknown_recipient_is_refused_with_a_suggestion(shell: Shell, people: Wallet, node: World) -> None:
     assert shell.refusal(2, "send", "nobody", "1").startswith("unknown recipient 'nobody' (searched ")
     assert "digits; expected 40" in shell.refusal(2, "balance", "0x12")
@@ -129,6 +131,7 @@ def test_an_amount_survives_being_written_and_read(wei: int) -> None:
     assert parse_amount(format_amount(wei)) == wei
 
 
+@pytest.mark.slow
 @settings(max_examples=100)
 @given(st.text(max_size=30) | st.from_regex(r"\A[0-9]{0,3}[.,eE+-]?[0-9]{0,20}\Z"))
 def test_whatever_is_typed_is_an_exact_amount_or_refused(text: str) -> None:

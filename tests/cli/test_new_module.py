@@ -20,6 +20,7 @@ def here(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     return tmp_path
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("kind", ["protocol", "ledger"])
 def test_a_new_module_passes_its_exam(kind: str, shell: Shell, here: Path) -> None:
     said = shell("new", kind, "agora", "--json").json
@@ -42,6 +43,7 @@ def test_new_module_refuses_existing_files_and_reserved_names(shell: Shell, here
     assert "accepted is a module's name" in shell.refusal(2, "new", "ledger", "my-book")
 
 
+@pytest.mark.slow
 def test_people_use_a_new_ledger_from_the_command_line(shell: Shell, here: Path) -> None:
     assert shell("new", "ledger", "visitors").code == 0
     with up_here("visitors", here / "net", shell):
@@ -53,6 +55,7 @@ def test_people_use_a_new_ledger_from_the_command_line(shell: Shell, here: Path)
         assert shell("ask", "lines", "1", "--json").json == []
 
 
+@pytest.mark.slow
 def test_exam_fails_a_protocol_whose_timeout_does_not_adapt(
     shell: Shell, here: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -78,6 +81,7 @@ def test_exam_rejects_inapplicable_or_unknown_options(shell: Shell) -> None:
     assert "config.protocol.names: unknown key" in shell.refusal(2, "exam", "pbft", "--set", "names=1", "--json")
 
 
+@pytest.mark.slow
 def test_exam_reports_the_exception_and_location_in_a_broken_protocol(shell: Shell, here: Path) -> None:
     shell("new", "protocol", "agora")
     text = (here / "agora.py").read_text()
@@ -91,6 +95,7 @@ def test_exam_reports_the_exception_and_location_in_a_broken_protocol(shell: She
     assert "look: " not in outcome.out, "what the question was about has nothing to do with it"
 
 
+@pytest.mark.slow
 def test_exam_fails_a_nondeterministic_ledger(shell: Shell, here: Path) -> None:
     """Replicas in one process would agree while a real network would not, so the exam starts two processes."""
     shell("new", "ledger", "visitors")

@@ -66,6 +66,7 @@ def test_nodes_listen_on_every_family_that_their_names_may_lead_to(
     assert listen_host_like([f"{'ab' * 32}@{host_and_port(host, PEER_PORT)}" for host in hosts]) == newcomer
 
 
+@pytest.mark.slow
 def test_each_protocol_and_ledger_gets_a_genesis_in_which_every_machine_counts(tmp_path: Path, shell: Shell) -> None:
     for protocol, ledger in {*zip(PROTOCOLS, cycle(LEDGERS), strict=False), *product(["senate"], LEDGERS)}:
         folder = tmp_path / f"{protocol}-{ledger}"
@@ -257,6 +258,7 @@ class Follower:
         asyncio.run(look())
 
 
+@pytest.mark.slow
 @pytest.mark.live
 @needs_gnu_tar
 def test_network_page_starts_a_chain_on_four_machines(

@@ -135,6 +135,7 @@ def is_for_us(line: Line) -> bool:
     return words[0] in ("export", "raclette", "python") and near and line.seconds <= SECONDS_MAX
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "page",
     [

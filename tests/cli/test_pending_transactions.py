@@ -99,6 +99,7 @@ def test_send_reports_that_its_change_is_still_pending(shell: Shell, people: Wal
         assert REASON in said
 
 
+@pytest.mark.slow
 def test_send_asks_a_person_before_it_repeats_a_payment(
     shell: Shell, people: Wallet, quick: None, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -111,6 +112,7 @@ def test_send_asks_a_person_before_it_repeats_a_payment(
         assert _waiting(world) == 2
 
 
+@pytest.mark.slow
 def test_send_compares_the_message_and_the_receiver(shell: Shell, people: Wallet, quick: None) -> None:
     for world in _serve(shell, "bank"):
         for words in (["bob", "1", "-m", "rent"], ["bob", "1"], ["bob", "1", "-m", "cheese"], ["sample-2", "1"]):
@@ -119,6 +121,7 @@ def test_send_compares_the_message_and_the_receiver(shell: Shell, people: Wallet
         assert _waiting(world) == 4
 
 
+@pytest.mark.slow
 def test_deploy_and_call_do_not_repeat_a_pending_transaction(shell: Shell, halted_evm: World) -> None:
     token = shell("deploy", "Token", "Brie", "BRI", "--json")
     assert (token.code, token.json["waits"]) == (WAITS, REASON)
@@ -245,6 +248,7 @@ def test_node_that_has_forgotten_a_payment_gets_the_same_again(quick: None) -> N
         asyncio.run(pending_transactions.included(replaced, PAYMENT_HASH, 0, PAYMENT))
 
 
+@pytest.mark.slow
 def test_killed_send_is_continued_by_the_next_one(shell: Shell, halted: World, monkeypatch: pytest.MonkeyPatch) -> None:
     """Holds whether or not the node received the payment. After a long pause, an equal payment counts as a new one."""
     call = RpcClient.call

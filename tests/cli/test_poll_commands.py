@@ -37,6 +37,7 @@ def booth(shell: Shell, people: Wallet) -> Iterator[World]:
         yield world
 
 
+@pytest.mark.slow
 def test_each_voter_votes_once_and_the_tally_is_public(shell: Shell, booth: World) -> None:
     assert shell("vote", "dinner", "fondue", "--json").json["succeeded"]
     assert "Invalid/duplicate vote" in shell.refusal(5, "vote", "dinner", "raclette")
@@ -49,6 +50,7 @@ def test_each_voter_votes_once_and_the_tally_is_public(shell: Shell, booth: Worl
     assert "What?" in shell("elections").out
 
 
+@pytest.mark.slow
 def test_a_sealed_vote_shows_nothing_and_is_revealed_later(shell: Shell, booth: World) -> None:
     sealed = shell("vote", "board", "Bo")
     assert "voting closes in 1 block, within 1 s; then: raclette reveal board" in sealed.out
@@ -64,6 +66,7 @@ def test_a_sealed_vote_shows_nothing_and_is_revealed_later(shell: Shell, booth: 
     assert (counted["counts"], counted["ends_in_blocks"], counted["ends_in_seconds"]) == ({"Ann": 1, "Bo": 1}, 1, 1)
 
 
+@pytest.mark.slow
 def test_each_sealed_vote_has_a_salt_of_its_own(shell: Shell, people: Wallet, booth: World) -> None:
     """So a rehearsal with the same genesis exposes no vote. Only the wallet folder with the seed can reveal it."""
     assert shell("vote", "board", "Bo").code == 0
@@ -108,6 +111,7 @@ def test_invalid_votes_and_reveals_are_one_line_errors(shell: Shell, people: Wal
     assert "nothing to reveal: it has not voted" in shell.refusal(5, "reveal", "board")
 
 
+@pytest.mark.slow
 def test_choices_ignore_unicode_normalisation_and_case(shell: Shell, booth: World) -> None:
     """Decomposed accents, as in PDFs and macOS file names, and capitals do not make a different choice."""
     together, apart = "Cr\u00e8me br\u00fbl\u00e9e", "Cre\u0300me bru\u0302le\u0301e"
@@ -129,6 +133,7 @@ def test_a_chain_without_elections_says_so(shell: Shell, people: Wallet, node: W
         assert "the ledger of this chain is bank" in shell.refusal(5, *words)
 
 
+@pytest.mark.slow
 def test_an_organiser_opens_an_election(shell: Shell, booth: World) -> None:
     words = ("open-election", "lunch", "What for lunch?", "-c", "soup", "-c", "salad", "-v", "bob, sample-2")
     assert shell(*words, "--lasting", "2", "--json").json["succeeded"]
@@ -141,6 +146,7 @@ def test_an_organiser_opens_an_election(shell: Shell, booth: World) -> None:
     assert shell("elections", "--json").json[2]["organiser"] == ALICE
 
 
+@pytest.mark.slow
 def test_the_console_votes(shell: Shell, booth: World) -> None:
     opening = 'open-election lunch "And at noon?" -c soup -c salad -v bob'
     done = shell("console", typed=f"{opening}\nvote dinner fondue\ntally dinner\nelections\nvote dinner raclette\n")

@@ -46,6 +46,7 @@ def test_send_needs_a_sender_before_it_prompts(
     assert "name the account with --from" in shell.refusal(2, "send")
 
 
+@pytest.mark.slow
 def test_send_prompts_for_recipient_amount_and_message(
     shell: Shell, people: Wallet, tracked: World, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -59,6 +60,7 @@ def test_send_prompts_for_recipient_amount_and_message(
     assert "1 to bob: in block 2" in shell("send", typed="2\n1\n\n").out, "by its number in the list"
 
 
+@pytest.mark.slow
 def test_inbox_names_a_peer_that_only_the_tracker_knows(shell: Shell, people: Wallet, tracked: World) -> None:
     shell("send", "bob", "1", "-m", "hello")
     assert "alice to bob" in shell("inbox").out

@@ -22,6 +22,7 @@ def faucet(node: World) -> World:
     return node
 
 
+@pytest.mark.slow
 def test_a_newcomer_without_a_coin_gets_money_and_a_name(shell: Shell, people: Wallet, faucet: World) -> None:
     shell("wallet", "new", "erin")
     done = shell("register", "erin", "--from", "erin", "--fund", "25", "--json").json
@@ -53,6 +54,7 @@ def test_register_refuses_an_invalid_faucet_amount(
     assert says in shell.refusal(code, "register", "erin", "--from", "erin", f"--fund={amount}")
 
 
+@pytest.mark.slow
 def test_limits_and_taken_names_are_refused_before_anything_is_paid(
     shell: Shell, people: Wallet, faucet: World
 ) -> None:

@@ -20,6 +20,7 @@ def file(tmp_path: Path) -> str:
     return str(tmp_path / "small.toml")
 
 
+@pytest.mark.slow
 def test_sim_json_of_one_seed_has_the_run_report_and_metrics(shell: Shell, file: str) -> None:
     outcome = shell("sim", file, "--seed", "3", "--json")
     assert outcome.code == 0
@@ -30,6 +31,7 @@ def test_sim_json_of_one_seed_has_the_run_report_and_metrics(shell: Shell, file:
     assert {"violations", "failures", "height", "messages", "expect", "as_expected"} <= found.keys()
 
 
+@pytest.mark.slow
 def test_several_seeds_and_values_from_the_command_line(shell: Shell, file: str) -> None:
     found = shell("sim", file, "--seeds", "3", "--jobs", "1", "--set", "count=6", "--set", "network=wan", "--json").json
     assert found["seeds"] == [1, 2, 3]
@@ -40,6 +42,7 @@ def test_several_seeds_and_values_from_the_command_line(shell: Shell, file: str)
     }  # fmt: skip
 
 
+@pytest.mark.slow
 def test_a_report_is_written_with_the_scenario_and_the_records(shell: Shell, file: str, tmp_path: Path) -> None:
     out = tmp_path / "out"
     outcome = shell("sim", file, "--out", str(out))
@@ -74,6 +77,7 @@ def test_sim_needs_beyond_for_more_faulty_nodes_than_tolerated(shell: Shell, tmp
     assert "1 run broke a property, the file expects 'holds'" in text
 
 
+@pytest.mark.slow
 def test_sim_blames_a_fork_and_limits_violations_per_checker(shell: Shell, tmp_path: Path) -> None:
     liars = 'liars=[{kind="equivocate", nodes=[0,3,4,5,6], lie_percent=100, open_percent=0}]'
     small = ("nodes=13", "workload.count=8", "stop.seconds=2", "stop.settle='1s'")
@@ -116,6 +120,7 @@ def test_the_library_is_listed_shown_and_checked(shell: Shell) -> None:
 RACE = ("selfish-race", "--set", "attacker.blocks=300")
 
 
+@pytest.mark.slow
 def test_a_race_shows_theory_beside_what_was_measured(shell: Shell, tmp_path: Path) -> None:
     out = tmp_path / "race"
     words = ("sim", *RACE, "--set", "checkers=[]", "--set", "expect=holds", "--seeds", "2", "--jobs", "1")

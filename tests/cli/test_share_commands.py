@@ -69,6 +69,7 @@ def test_get_fetches_public_file_from_node(shell: Shell, node: World, scan: Path
     assert [path.name for path in here.iterdir()] == ["scan.dcm"]
 
 
+@pytest.mark.slow
 def test_get_decrypts_for_readers_only(
     shell: Shell, node: World, people: Wallet, scan: Path, here: Path, tmp_path: Path
 ) -> None:
@@ -87,6 +88,7 @@ def test_get_decrypts_for_readers_only(
     assert (here / "scan.dcm").stat().st_mode & 0o077 == 0
 
 
+@pytest.mark.slow
 def test_file_that_does_not_match_its_hash_is_not_written(
     shell: Shell, node: World, scan: Path, here: Path, tmp_path: Path
 ) -> None:
@@ -108,6 +110,7 @@ def test_file_that_does_not_match_its_hash_is_not_written(
         assert [(path.name, path.read_text()) for path in here.iterdir()] == [("scan.dcm", "mine")]
 
 
+@pytest.mark.slow
 def test_get_overwrites_only_with_force(shell: Shell, node: World, scan: Path, here: Path) -> None:
     for options in ((), ("--for", "bob")):
         entry = shell("share", str(scan), *options, "--json").json["hash"]
@@ -119,6 +122,7 @@ def test_get_overwrites_only_with_force(shell: Shell, node: World, scan: Path, h
     assert "there is no folder missing" in shell.refusal(2, "get", entry, "-o", "missing/scan.dcm")
 
 
+@pytest.mark.slow
 def test_unshare_deletes_stored_file_and_share_restores_it(shell: Shell, node: World, scan: Path, here: Path) -> None:
     shared = shell("share", str(scan), "--json").json
     address = f"{node.url}/files/{shared['sha256']}"
@@ -144,6 +148,7 @@ def test_link_to_public_file_stores_nothing(shell: Shell, node: World, scan: Pat
         assert "secret" not in said
 
 
+@pytest.mark.slow
 def test_link_that_ends_with_slash_gets_hash(shell: Shell, node: World, scan: Path, here: Path, tmp_path: Path) -> None:
     shared = shell("share", str(scan), "--for", "bob", "--link", f"{node.url}/files/", "--json").json
     assert shared["link"] == f"{node.url}/files/{shared['sha256']}"
@@ -186,6 +191,7 @@ def test_get_ignores_an_unsafe_file_name_in_a_record(shell: Shell, node: World, 
     assert set(tmp_path.rglob("*")) - before == {here / digest}
 
 
+@pytest.mark.slow
 def test_entries_of_data_are_fetched_by_number(shell: Shell, node: World, scan: Path, here: Path) -> None:
     assert "readers on other machines need a link" in shell("share", str(scan), "--for", "bob").out
     shell("add", "no file")

@@ -4,6 +4,8 @@ import subprocess
 import sys
 from pathlib import Path
 
+import pytest
+
 # Modules that the command list and the help of common commands must not import.
 HEAVY = {
     *("gmpy2", "httpx", "llvmlite", "numpy", "pydantic", "raclette.lab", "raclette.ledgers.evm"),
@@ -35,6 +37,7 @@ print(*sys.modules, file=sys.stderr)
 """
 
 
+@pytest.mark.slow
 def test_help_and_tracker_import_no_heavy_modules(tmp_path: Path) -> None:
     done = subprocess.run([sys.executable, "-c", PROGRAM], capture_output=True, text=True, check=True, cwd=tmp_path)
     assert done.stdout.startswith("raclette ")
@@ -49,6 +52,7 @@ def test_help_and_tracker_import_no_heavy_modules(tmp_path: Path) -> None:
     assert not HEAVIEST & set(for_all_help.split())
 
 
+@pytest.mark.slow
 def test_dev_imports_neither_protobuf_nor_structlog(tmp_path: Path) -> None:
     program = "import atexit, sys; atexit.register(lambda: print(*sys.modules)); from raclette.cli import main; main()"
     command = [sys.executable, "-c", program, "dev", "--port", "0", "--seconds", "0.1"]

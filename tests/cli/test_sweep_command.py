@@ -12,6 +12,7 @@ from raclette.lab.sweep import read_rows
 SMALL = ("--set", "attacker.blocks=200", "--workers", "0")
 
 
+@pytest.mark.slow
 def test_revenue_against_share_by_gamma_beside_equation_8(shell: Shell, tmp_path: Path) -> None:
     out = tmp_path / "grid"
     words = ("sweep", "selfish-race", "--over", "attacker.share=0.1:0.45:8", "--over", "gamma=0,0.5,1", "--seeds", "1")
@@ -33,6 +34,7 @@ def test_revenue_against_share_by_gamma_beside_equation_8(shell: Shell, tmp_path
     assert "By the formula the attack pays from 0.333 on." in page
 
 
+@pytest.mark.slow
 def test_sweep_does_not_repeat_finished_runs(shell: Shell, tmp_path: Path) -> None:
     out = tmp_path / "spends"
     words = ["sweep", "double-spend-race", "--over", "confirmations=1,3", "--seeds", "2", *SMALL, "--out", str(out)]
@@ -55,6 +57,7 @@ def test_sweep_refuses_an_invalid_value_before_running(shell: Shell, tmp_path: P
     assert not out.exists()
 
 
+@pytest.mark.slow
 def test_sweep_needs_beyond_for_a_majority_attacker(shell: Shell, tmp_path: Path) -> None:
     words = ("sweep", "selfish-race", "--over", "attacker.share=0.4,0.55", "--seeds", "1", *SMALL)
     assert "accepted is less than half" in shell.refusal(2, *words, "--out", str(tmp_path / "a"))

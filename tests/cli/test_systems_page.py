@@ -138,6 +138,7 @@ class Author:
         return self._shell("up", *options).code == 0 and len(plans) == 1
 
 
+@pytest.mark.slow
 def test_each_row_of_the_five_designs_is_run(shell: Shell, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.chdir(tmp_path)
     monkeypatch.setattr(prompts, "is_terminal", lambda: True)

@@ -55,6 +55,7 @@ def run(*words: str) -> tuple[int, str]:
     return result.exit_code, result.stdout or result.stderr
 
 
+@pytest.mark.slow
 @pytest.mark.live
 def test_a_scenario_runs_on_processes_and_in_the_simulator_and_both_agree(tmp_path: Path) -> None:
     path = tmp_path / "scenario.toml"

@@ -87,6 +87,7 @@ def test_series_of_an_earlier_model_is_reported_but_repeats_no_failed_run(
     assert "the remaining 1 of 2 are not added" in outcome.err
 
 
+@pytest.mark.slow
 def test_series_makes_a_failed_run_a_row_and_tries_only_that_one_again(
     shell: Shell, runs: Runs, tmp_path: Path
 ) -> None:

@@ -192,6 +192,7 @@ def test_namespaces_name_the_missing_prerequisite(lacks: str, said: str, monkeyp
         assert isinstance(asyncio.run(_open(SimConfig(), "auto", None, print)), Loopback)
 
 
+@pytest.mark.slow
 @pytest.mark.live
 @pytest.mark.skipif(bool(why_not()), reason=f"no namespaces here: {why_not()}")
 def test_processes_in_namespaces_hear_each_other_only_through_the_emulator() -> None:

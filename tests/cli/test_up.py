@@ -170,6 +170,7 @@ VERBS_FOR = {
 }
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("ledger", LEDGERS)
 def test_commands_suggested_by_up_work_on_each_ledger(
     ledger: str, shell: Shell, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
@@ -191,6 +192,7 @@ def test_up_rejects_unknown_ledger_and_protocol(shell: Shell) -> None:
     assert "accepted are nakamoto, " in shell.refusal(2, "up", "--protocol", "frobnicate", "--json")
 
 
+@pytest.mark.slow
 @pytest.mark.live
 def test_a_network_stays_up_serves_a_wallet_and_ends_when_told(shell: Shell, tmp_path: Path) -> None:
     words = ["up", "-n", "4", "--accounts", "10", "--folder", str(tmp_path / "net"), "--rpc-port", "0", "--json"]

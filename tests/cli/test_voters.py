@@ -42,6 +42,7 @@ def test_voters_by_name_are_one_a_line() -> None:
             voters_in(text)
 
 
+@pytest.mark.slow
 def test_large_electorate_is_enrolled_in_parts(shell: Shell, people: Wallet, tmp_path: Path) -> None:
     parameters = written_out("poll", {"elections": []})
     genesis = Genesis("pbft", "poll", 4242, ledger_parameters=parameters, alloc=even_alloc(2, 10**18))

@@ -81,6 +81,7 @@ def test_watching_runs_to_the_end_and_gives_the_same_report() -> None:
     asyncio.run(look_on())
 
 
+@pytest.mark.slow
 def test_watch_advances_time_until_it_is_stopped() -> None:
     async def look_on() -> None:
         app = WatchApp(Simulation(CONFIG, record=True), "silence")

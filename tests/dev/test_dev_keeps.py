@@ -153,6 +153,7 @@ def test_batched_store_passes_the_store_exam() -> None:
     assert list(store.snapshot().scan(Table.STATE)) == rows
 
 
+@pytest.mark.slow
 def test_dev_folder_keeps_settings_and_waiting_transactions(tmp_path) -> None:
     def told(dev: DevChain) -> object:
         gas_limit = dev.ledger.terms_after(dev.head).gas_limit

@@ -63,6 +63,7 @@ def holdings(world, other, block="latest"):
     return world.number("eth_call", {"to": other.token, "data": data}, block)
 
 
+@pytest.mark.slow
 def test_fork_continues_from_the_upstream_head(other, fork):
     assert (fork.number("eth_blockNumber"), fork.number("eth_chainId")) == (2, 31_337)
     assert holdings(fork, other) == 7
@@ -80,6 +81,7 @@ def test_a_chain_can_go_on_from_the_very_first_block(other, tmp_path):
     fork.close()
 
 
+@pytest.mark.slow
 def test_fork_forwards_queries_about_earlier_blocks_unchanged(other, fork):
     mint(fork, other, 5)
     for method, *params in (
@@ -101,6 +103,7 @@ def test_fork_forwards_queries_about_earlier_blocks_unchanged(other, fork):
     assert [log["blockNumber"] for log in logs] == ["0x2", "0x3"]
 
 
+@pytest.mark.slow
 def test_fork_ignores_later_upstream_blocks(other, fork):
     later = mint(other, other, 100)
     assert holdings(fork, other) == 7
@@ -136,6 +139,7 @@ def test_fork_call_traces_see_state_edits(fork):
     assert told["output"] == f"0x{7:064x}"
 
 
+@pytest.mark.slow
 def test_filters_fees_and_values_cover_both_chains(other, fork):
     word = f"0x{77:064x}"
     fork.ask("anvil_setStorageAt", SOMEBODY, "0x0", word)
@@ -239,6 +243,7 @@ def test_fork_refuses_proofs_of_state_outside_its_root(other, fork):
     assert "in no state root of ours" in fork.ask("eth_getProof", other.token, ["0x0"], "latest")
 
 
+@pytest.mark.slow
 def test_fork_retries_a_busy_node_and_honours_retry_after(other, between, tmp_path, monkeypatch):
     monkeypatch.setattr("raclette.dev.fork.node.PAUSE_S", 0.01)
     told, busy = [], [(429, {"retry-after": "1"}, {}), (503, {}, {}), (200, {}, {"error": {"code": -32005}})]
@@ -249,6 +254,7 @@ def test_fork_retries_a_busy_node_and_honours_retry_after(other, between, tmp_pa
     fork.close()
 
 
+@pytest.mark.slow
 def test_a_node_that_takes_few_calls_at_once_gets_them_one_by_one(other, between, tmp_path):
     refusal = {"jsonrpc": "2.0", "id": None, "error": {"code": -32600, "message": "no batches here"}}
     between.trouble = lambda calls: (400, {}, refusal) if len(calls) > 1 else None
@@ -276,6 +282,7 @@ def test_fork_start_errors_are_one_line_without_secrets(between, tmp_path, answe
     assert not [word for word in ("password", "KEY", "TOKEN", "\x1b", "\n") if word in str(wrong.value)]
 
 
+@pytest.mark.slow
 def test_fork_reports_pruned_upstream_state(other, between, fork):
     """The transaction that needs it can be sent again once a node has the state."""
     gone = {"code": -32000, "message": "missing trie node 5b5b (path )"}
@@ -287,6 +294,7 @@ def test_fork_reports_pruned_upstream_state(other, between, fork):
     assert fork.send(to=SOMEBODY, value="0x5")["status"] == "0x1"
 
 
+@pytest.mark.slow
 def test_a_chain_in_a_folder_goes_on_without_the_other_node(other, between, tmp_path):
     """Fetched state is kept in the folder; other state needs the URL of a node of the same chain."""
     secret = between.url + "/v3/KEY"
@@ -307,6 +315,7 @@ def test_a_chain_in_a_folder_goes_on_without_the_other_node(other, between, tmp_
     assert b"KEY" not in kept
 
 
+@pytest.mark.slow
 def test_fork_refetches_state_after_its_cache_was_deleted(other, tmp_path):
     folder = tmp_path / "chain"
     first = reopened(tmp_path, folder=folder, url=other.url)
@@ -332,6 +341,7 @@ def test_saved_fork_state_has_its_changes_and_loads_only_into_a_fork(other, betw
     assert "and this chain does not" in other.ask("anvil_loadState", packed)
 
 
+@pytest.mark.slow
 def test_damaged_fork_cache_is_reported_and_ignored(other, between, tmp_path):
     file, told = tmp_path / "memory.db", []
     continued(between.url, file).close()
@@ -346,6 +356,7 @@ def test_damaged_fork_cache_is_reported_and_ignored(other, between, tmp_path):
     assert [line.split(" (")[0] for line in told] == [f"{file} is damaged and left out; delete it"] * 2
 
 
+@pytest.mark.slow
 def test_reset_switches_between_a_plain_chain_and_a_fork(other, between, fork, world):
     """Uses the calls of viem's `reset` and Hardhat's helpers, on a chain that did not start as a fork."""
     assert world.ask("anvil_nodeInfo")["forkConfig"]["forkUrl"] is None

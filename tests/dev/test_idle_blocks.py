@@ -41,6 +41,7 @@ def test_bulk_mining_gives_the_blocks_of_mining_one_by_one(interval, plan):
     assert opened(store, **plan).dev.head == plain.dev.head
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", range(8))
 def test_bulk_mining_agrees_with_plain_mining_through_snapshots_and_rollbacks(seed, monkeypatch):
     monkeypatch.setattr(backend_module, "IDLE_BLOCKS_MIN", 2)
@@ -124,6 +125,7 @@ def test_bulk_mining_tells_subscribers_of_every_block():
     assert asyncio.run(heard()) == list(range(1, 201))
 
 
+@pytest.mark.slow
 def test_hardhat_mine_executes_few_of_many_blocks_and_filters_survive_their_revert(world):
     logs = world.ask("eth_newFilter", {})
     world.ask("eth_sendTransaction", {"from": world.accounts[0], "data": "0x5f5fa0"})  # LOG0
@@ -183,6 +185,7 @@ def test_log_filter_created_above_a_reverted_run_reports_new_logs(world):
     assert len(world.ask("eth_getFilterChanges", logs)) == 1
 
 
+@pytest.mark.slow
 def test_block_filter_repeats_no_block_after_a_run_is_reverted(world):
     blocks = world.ask("eth_newBlockFilter")
     world.ask("hardhat_mine", hex(3))

@@ -41,6 +41,7 @@ def test_an_engine_with_a_hidden_counter_is_not_pure() -> None:
         check_engine(Impure, parameters)
 
 
+@pytest.mark.slow
 def test_exam_rejects_engine_whose_decoder_raises_other_errors() -> None:
     class Fragile(PbftEngine):
         def decode(self, payload: bytes) -> Message:
@@ -52,6 +53,7 @@ def test_exam_rejects_engine_whose_decoder_raises_other_errors() -> None:
         check_engine(Fragile, parameters)
 
 
+@pytest.mark.slow
 def test_an_engine_that_raises_on_a_strange_event_fails() -> None:
     class Touchy(PbftEngine):
         def handle(self, event: Event) -> tuple[Effect, ...]:
@@ -63,6 +65,7 @@ def test_an_engine_that_raises_on_a_strange_event_fails() -> None:
         check_engine(Touchy, parameters)
 
 
+@pytest.mark.slow
 def test_an_engine_that_swallows_unknown_parameters_fails() -> None:
     def lenient(setup: EngineSetup) -> PbftEngine:
         known = {key: value for key, value in setup.parameters.items() if key != "no_such_parameter"}
@@ -72,6 +75,7 @@ def test_an_engine_that_swallows_unknown_parameters_fails() -> None:
         check_engine(lenient, parameters)
 
 
+@pytest.mark.slow
 def test_exam_rejects_engine_that_miscounts_batched_votes() -> None:
     class Careless(PbftEngine):
         def handle(self, event: Event) -> tuple[Effect, ...]:
@@ -81,6 +85,7 @@ def test_exam_rejects_engine_that_miscounts_batched_votes() -> None:
         check_engine(Careless, parameters)
 
 
+@pytest.mark.slow
 def test_exam_rejects_engine_whose_ballot_depends_on_the_receiver() -> None:
     class Biased(PbftEngine):
         def ballot(self, message: Message) -> VoteInfo | None:
@@ -91,6 +96,7 @@ def test_exam_rejects_engine_whose_ballot_depends_on_the_receiver() -> None:
         check_engine(Biased, parameters)
 
 
+@pytest.mark.slow
 def test_exam_rejects_engine_that_attributes_a_vote_to_another_author() -> None:
     class Generous(PbftEngine):
         def ballot(self, message: Message) -> VoteInfo | None:
@@ -101,6 +107,7 @@ def test_exam_rejects_engine_that_attributes_a_vote_to_another_author() -> None:
         check_engine(Generous, parameters)
 
 
+@pytest.mark.slow
 def test_an_engine_that_takes_a_certificate_of_one_replica_fails(monkeypatch: pytest.MonkeyPatch) -> None:
     def lenient(committee: Committee, signers: Item, signatures: Item) -> Votes:
         easy = Committee(committee.ids, committee.chain_id)
@@ -112,6 +119,7 @@ def test_an_engine_that_takes_a_certificate_of_one_replica_fails(monkeypatch: py
         check_engine(make_engine, parameters)
 
 
+@pytest.mark.slow
 def test_an_engine_whose_verdict_on_a_header_depends_on_its_past_fails() -> None:
     class Forgetful(PbftEngine):
         def check_header(self, header: Header, parent: Header, lookup: Lookup, now: int) -> None:
@@ -135,6 +143,7 @@ def test_exam_rejects_engine_that_fails_at_a_parameter_bound() -> None:
         check_engine(narrow, parameters, model=Parameters)
 
 
+@pytest.mark.slow
 def test_an_engine_that_signs_and_keeps_no_record_fails() -> None:
     class Forgetful(PbftEngine):
         def handle(self, event: Event) -> tuple[Effect, ...]:
@@ -144,6 +153,7 @@ def test_an_engine_that_signs_and_keeps_no_record_fails() -> None:
         check_engine(Forgetful, parameters)
 
 
+@pytest.mark.slow
 def test_exam_rejects_engine_that_misdecodes_view_changes() -> None:
     """View changes occur only if the first leader is silent."""
 

@@ -26,10 +26,12 @@ def examine(engine: type[PbftEngine]) -> None:
     check_catching_up(exam)
 
 
+@pytest.mark.slow
 def test_pbft_catches_up_despite_invalid_answers() -> None:
     examine(PbftEngine)
 
 
+@pytest.mark.slow
 def test_exam_rejects_engine_that_bans_header_after_bad_body() -> None:
     """Bitcoin's CVE-2012-2459: one invalid transaction list made nodes reject the valid block permanently."""
 
@@ -65,6 +67,7 @@ def test_exam_rejects_engine_that_caches_certificates_without_their_block() -> N
         examine(Hasty)
 
 
+@pytest.mark.slow
 def test_exam_rejects_engine_that_never_retries_a_fetch() -> None:
     class Shy(PbftEngine):
         has_asked = False

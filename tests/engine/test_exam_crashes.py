@@ -27,6 +27,7 @@ def crash(factory: EngineFactory, told: EngineFactory = make_engine) -> None:
     check_crashes(partial(ExamWorld, factory, parameters), *worlds)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("record", "claim"),
     [("vote", "does not equivocate"), ("prepared", "stays final"), ("view", "does not equivocate")],
@@ -40,6 +41,7 @@ def test_exam_rejects_engine_that_ignores_a_record_on_restart(record: str, claim
         crash(forgetful)
 
 
+@pytest.mark.slow
 def test_exam_rejects_engine_that_persists_after_sending() -> None:
     class Hasty(PbftEngine):
         def handle(self, event: Event) -> tuple[Effect, ...]:

@@ -89,6 +89,7 @@ def test_exam_crash_finds_replica_that_forgets_its_vote() -> None:
             next(asked)
 
 
+@pytest.mark.slow
 def test_exam_skips_only_the_omitted_invariant() -> None:
     with find_mutant("nakamoto", "N5").plant():
         skipped, *asked = start("nakamoto", without=["fork-choice"])
@@ -98,11 +99,13 @@ def test_exam_skips_only_the_omitted_invariant() -> None:
             list(start("nakamoto", without=["difficulty"]))
 
 
+@pytest.mark.slow
 def test_exam_by_name_includes_the_invariants() -> None:
     with find_mutant("nakamoto", "N5").plant(), pytest.raises(InvariantBroken, match="invariant fork-choice"):
         examine("nakamoto")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("name", "text"), [("sparse", SPARSE), ("required", REQUIRED), ("work", UNDECLARED_WORK)])
 def test_exam_invariants_accept_correct_custom_protocol(outline: Any, name: str, text: str) -> None:
     assert outline(name, text) == ["run", "run"]
@@ -129,6 +132,7 @@ def test_exam_adversary_runs_with_chosen_parameters(outline: Any) -> None:
         outline("pbft", checkpoint_interval=4, window=16)
 
 
+@pytest.mark.slow
 def test_exam_says_why_the_adversary_is_skipped(outline: Any, monkeypatch: pytest.MonkeyPatch) -> None:
     assert outline("nakamoto", finality_depth=2)[1].startswith("finality_depth 2: a tenth of the hash power")
     sixth = "from raclette.protocols.senate import DECLARATION, Parameters, make_engine"

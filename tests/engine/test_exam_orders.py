@@ -46,6 +46,7 @@ def test_exam_rejects_latest_block_as_head(worlds: list[ExamWorld], monkeypatch:
         check_orders(*worlds)
 
 
+@pytest.mark.slow
 def test_exam_rejects_engine_that_drops_messages_of_the_next_height(monkeypatch: pytest.MonkeyPatch) -> None:
     """Such messages arrive early at a replica that decides the previous height slightly late."""
     parameters = {"seats": 10, "entry_window_ms": 20, "round_timeout_ms": 1_000}

@@ -27,6 +27,7 @@ def examine() -> None:
     check_signatures(world[1].engine, messages, world.signatures.holds)
 
 
+@pytest.mark.slow
 def test_pbft_signatures_cover_whole_messages() -> None:
     examine()
 
@@ -45,6 +46,7 @@ def test_exam_detects_an_unsigned_vote_field(forgotten: str, monkeypatch: pytest
         examine()
 
 
+@pytest.mark.slow
 def test_exam_detects_an_unsigned_certificate_in_a_view_change(monkeypatch: pytest.MonkeyPatch) -> None:
     """A view change names the sender's prepared block; without it the next leader could propose another one."""
     whole = Codec.view_change_content

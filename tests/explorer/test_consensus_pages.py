@@ -43,6 +43,7 @@ def run(protocol, node=0, **settings):
     return Visitor(view_of(simulation.world.hosts[node]))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("protocol", ["pbft", "simplex", "hotstuff", "mysticeti", "senate"])
 def test_a_block_is_final_because_a_quorum_signed_it(protocol):
     visitor = run(protocol)
@@ -56,6 +57,7 @@ def test_a_block_is_final_because_a_quorum_signed_it(protocol):
     assert ("Current leader" in told) is (protocol != "mysticeti")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("protocol", "witness"), [("hotstuff", 1), ("mysticeti", 0)])
 def test_explorer_names_an_equivocator_with_the_proof(protocol, witness):
     """In hotstuff only leaders receive votes, so not every node holds the proof."""
@@ -63,6 +65,7 @@ def test_explorer_names_an_equivocator_with_the_proof(protocol, witness):
     assert "signed two conflicting messages. Its own signatures prove it" in told
 
 
+@pytest.mark.slow
 def test_elected_block_shows_its_rivals_and_their_voters():
     visitor = run("ballot", blocks=4, duration=SECOND)
     told = visitor.read("block/2")
@@ -71,6 +74,7 @@ def test_elected_block_shows_its_rivals_and_their_voters():
     assert "4 votes" in visitor.read("consensus")
 
 
+@pytest.mark.slow
 def test_hybrid_block_is_judged_by_the_committee_of_its_day():
     """Two of the four nodes sign the block, which is that committee's quorum."""
     told = run("hybrid").read("block/1")
@@ -78,6 +82,7 @@ def test_hybrid_block_is_judged_by_the_committee_of_its_day():
     assert "2 are needed" in told
 
 
+@pytest.mark.slow
 def test_explorer_shows_configured_and_registered_account_names():
     simulation = Simulation(SimConfig(nodes=4, seed=5, workload=Workload(count=3)))
     simulation.run()
@@ -101,6 +106,7 @@ def test_stopwatch_measures_time_from_acceptance_to_finality():
     assert watch.seconds == 3.0
 
 
+@pytest.mark.slow
 def test_mined_block_shows_its_reversal_risk():
     visitor = run("nakamoto", blocks=6, duration=SECOND)
     assert "with 25 % of the hash power" in visitor.read("block/1")
@@ -120,6 +126,7 @@ def test_the_chance_to_undo_a_block_is_that_of_the_paper():
         assert abs(catches_up(share, confirmations) - chance) < 1e-7
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("ledger", "place", "told"),
     [

@@ -4,6 +4,7 @@ import json
 import re
 from urllib.parse import urlencode
 
+import pytest
 from test_pages import words
 
 from raclette.ledgers.evm.contracts import contract_called
@@ -24,6 +25,7 @@ def call(world, function, *arguments, **fields):
     return world.send(to=world.token, data=data, **fields)
 
 
+@pytest.mark.slow
 def test_a_payment_in_tokens_reads_like_one_in_coins(world):
     bob = bytes.fromhex(world.accounts[1][2:])
     receipt = call(world, "mint", bob, 15 * 10**17)
@@ -33,6 +35,7 @@ def test_a_payment_in_tokens_reads_like_one_in_coins(world):
     assert "State changes" in words(page)
 
 
+@pytest.mark.slow
 def test_contract_form_calls_a_view_function(world):
     query = urlencode({"function": "balanceOf(address)", "0": world.accounts[5]})
     told = words(world.visit(f"/account/{world.token}?{query}"))
@@ -41,6 +44,7 @@ def test_contract_form_calls_a_view_function(world):
     assert "There is no account 'nobody'" in words(world.visit(f"/account/{world.token}?{query}"))
 
 
+@pytest.mark.slow
 def test_contract_form_prepares_a_transaction_for_the_wallet(world):
     before = world.number("eth_blockNumber")
     query = urlencode({"function": "mint(address,uint256)", "0": world.accounts[1], "1": "5"})
@@ -50,12 +54,14 @@ def test_contract_form_prepares_a_transaction_for_the_wallet(world):
     assert world.number("eth_blockNumber") == before
 
 
+@pytest.mark.slow
 def test_names_from_contracts_are_html_escaped(world):
     page = world.visit(f"/account/{world.token}?function=name()")
     assert "&lt;b&gt;Cheese&lt;/b&gt;" in page.text
     assert "<b>Cheese" not in page.text
 
 
+@pytest.mark.slow
 def test_explorer_shows_the_revert_reason(world):
     bob = bytes.fromhex(world.accounts[1][2:])
     receipt = call(world, "transfer", bob, 10**30, gas="0x30000")
@@ -64,12 +70,14 @@ def test_explorer_shows_the_revert_reason(world):
     assert re.search(r"sent 0x709979…79C8 1,000,000,000,000 CHS It failed", words(world.visit()))
 
 
+@pytest.mark.slow
 def test_token_symbol_cannot_reverse_text_direction(world):
     address, _ = world.create("Token", "Cheese", "\u202eSHC")
     page = world.visit(f"/account/{address}?function=symbol()")
     assert "Its token SHC" in words(page)
 
 
+@pytest.mark.slow
 def test_uploaded_artifact_supplies_the_abi_and_verifies_the_source(world):
     address = world.send(data="0x" + CREATION.hex())["contractAddress"]
     assert "No ABI is known" in words(world.visit(f"/account/{address}"))
@@ -88,12 +96,14 @@ def test_changed_source_or_metadata_fails_verification():
     assert notes_digest(contract_called("Token").code[:8]) is None
 
 
+@pytest.mark.slow
 def test_upload_without_a_contract_is_refused_with_the_reason(world):
     answer = world._client.post("/explorer/contracts", files=[("files", ("a.json", "{}"))])
     assert answer.status_code == 400
     assert "a.json has no contract with code" in words(answer)
 
 
+@pytest.mark.slow
 def test_explorer_shows_token_balances_activity_and_holders(world):
     call(world, "mint", bytes.fromhex(world.accounts[3][2:]), 3 * 10**18)
     page = words(world.visit(f"/account/{world.accounts[3]}"))
@@ -103,6 +113,7 @@ def test_explorer_shows_token_balances_activity_and_holders(world):
     assert "0x90F79b…b906 : 3 CHS" in holders
 
 
+@pytest.mark.slow
 def test_a_payable_function_takes_an_amount_of_coins(world):
     address, _ = world.create("Vault")
     page = world.visit(f"/account/{address}?{urlencode({'function': 'deposit()', 'amount': '1.5'})}")

@@ -65,6 +65,7 @@ def test_a_block_of_the_film_says_what_was_paid(crash):
     assert all(re.fullmatch(r"Account \d+ paid [\d,]+ wei to account \d+", sentence) for sentence in told)
 
 
+@pytest.mark.slow
 def test_film_shows_withheld_blocks_only_at_the_attacker_until_published():
     changes = {"liars[0].confirmations": 2, "stop.blocks": 12, "stop.settle": "1s", "checkers": ["agreement"]}
     film, _ = film_of("nakamoto-majority", changes)
@@ -76,6 +77,7 @@ def test_film_shows_withheld_blocks_only_at_the_attacker_until_published():
     assert scenes.known_to(0)[block] < shown[0].time <= min(scenes.known_to(node)[block] for node in range(1, 5))
 
 
+@pytest.mark.slow
 def test_film_shows_a_dag_as_the_resulting_chain():
     """The DAG's vertices are narrated but not drawn as blocks."""
     film, _ = film_of("mysticeti-equivocate", {"workload.count": 4, "stop.seconds": 1})
@@ -84,6 +86,7 @@ def test_film_shows_a_dag_as_the_resulting_chain():
     assert any("references the proposals that it has seen" in step.text for step in film.steps)
 
 
+@pytest.mark.slow
 def test_film_narrates_an_equivocation_that_was_not_delivered():
     """The hunt generates such runs; in this one the Byzantine node sends over a broken link."""
     tactic = tactic_of("pbft", 3)
@@ -155,6 +158,7 @@ def test_without_scripts_the_page_has_the_turning_points_and_a_picture(crash):
     assert not re.search(r"""(?:src|href)=["'](?!data:|#)""", page), "it would load something from elsewhere"
 
 
+@pytest.mark.slow
 @pytest.mark.skipif(CHROMIUM is None, reason="needs Chromium")
 def test_film_responds_to_keys_and_clicks(crash, tmp_path):
     (tmp_path / "run.html").write_text(draw_film(crash[0]))

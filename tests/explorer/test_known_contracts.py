@@ -51,6 +51,7 @@ def test_code_match_ignores_only_immutables_and_library_addresses():
     assert is_made_by(b"\0" + library % bytes(20), library % (b"a" * 20))
 
 
+@pytest.mark.slow
 def test_explorer_shows_uploaded_names_only_to_the_uploader(world):
     address = world.send(data="0x" + CREATION.hex())["contractAddress"]
     with httpx.Client() as visitor, httpx.Client() as other:
@@ -83,6 +84,7 @@ def test_artifact_index_trusts_operator_files_but_not_earlier_uploads(tmp_path):
     assert ArtifactIndex(keep=tmp_path).find(RUNTIME).name == "Forged"
 
 
+@pytest.mark.slow
 def test_visitors_share_a_bounded_memory():
     visitors, source = Visitors(), read_shown("x" * 2_000_000, "a.sol")
     tokens = [visitors.show("", client, source) for client in "aaaaabcdefghij"]

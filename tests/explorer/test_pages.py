@@ -12,6 +12,7 @@ def words(page):
     return re.sub(r"\s+", " ", unescape(re.sub(r"<[^>]*>", " ", page.text)))
 
 
+@pytest.mark.slow
 def test_a_payment_is_told_in_a_sentence_with_links(world):
     page = world.visit()
     assert page.status_code == 200
@@ -23,6 +24,7 @@ def test_a_payment_is_told_in_a_sentence_with_links(world):
     assert "21,000 gas" in told
 
 
+@pytest.mark.slow
 def test_explorer_has_no_broken_links(world):
     """Crawls every page that is reachable from the front page."""
     seen, waiting = set(), [""]
@@ -37,6 +39,7 @@ def test_explorer_has_no_broken_links(world):
     assert len(seen) > 10
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("typed", "place"),
     [
@@ -51,11 +54,13 @@ def test_the_search_understands_what_people_type(world, typed, place):
     assert (answer.status_code, answer.headers["location"]) == (303, f"/explorer{place}")
 
 
+@pytest.mark.slow
 def test_the_search_finds_a_transaction_by_its_hash(world):
     digest = world.paid["transactionHash"]
     assert world.visit(f"/search?q={digest[2:]}").headers["location"] == f"/explorer/transaction/{digest}"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("place", ["/nothing", "/block/99", "/block/x", "/transaction/0x12", "/search?q=<script>"])
 def test_explorer_answers_unknown_paths_with_a_404_page(world, place):
     page = world.visit(place)
@@ -74,11 +79,13 @@ def test_explorer_refuses_foreign_origins_and_hosts(world):
     assert world.visit(host="evil.example").status_code == 403
 
 
+@pytest.mark.slow
 def test_a_query_has_a_bounded_number_of_fields(world):
     found = [world.visit("/search?q=1" + "&a=1" * more).status_code for more in (1_000, 1_001)]
     assert found == [303, 400]
 
 
+@pytest.mark.slow
 def test_live_stream_delivers_the_next_block(world):
     with world._client.stream("GET", "/explorer/live", timeout=20) as page:
         lines = page.iter_lines()
@@ -88,6 +95,7 @@ def test_live_stream_delivers_the_next_block(world):
         assert next(line for line in lines if pan in line)
 
 
+@pytest.mark.slow
 def test_explorer_lists_pending_and_queued_transactions(world):
     world.ask("evm_setAutomine", False)
     try:
@@ -99,6 +107,7 @@ def test_explorer_lists_pending_and_queued_transactions(world):
     assert re.search(r"highest fee first. 0x15d34A…6A65 paid 0x709979…79C8 1 coin .*Queued", told), told
 
 
+@pytest.mark.slow
 @pytest.mark.skipif(CHROMIUM is None, reason="no Chromium")
 def test_live_update_keeps_focus_and_scroll_position(world, tmp_path):
     page = Page(tmp_path, width=500)

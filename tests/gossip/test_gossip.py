@@ -1,5 +1,6 @@
 """Tests of Plumtree gossip: complete delivery, forming and repairing the tree, and limits on untrusted peers."""
 
+import pytest
 from mesh import Mesh
 
 from raclette.gossip import (
@@ -54,6 +55,7 @@ def copies_per_node(mesh: Mesh, start: int, count: int) -> float:
     return (mesh.copies - before) / (count * (len(mesh.nodes) - 1))
 
 
+@pytest.mark.slow
 def test_gossip_reaches_all_nodes_and_copies_fall_towards_one() -> None:
     mesh = Mesh(50, 8, seed=4)
     first = copies_per_node(mesh, 0, 50)
@@ -96,6 +98,7 @@ def test_nothing_is_delivered_twice() -> None:
     assert all(mesh.got[name][item] == 1 for name in mesh.nodes for item in items)
 
 
+@pytest.mark.slow
 def test_loss_is_repaired_by_grafts() -> None:
     mesh = Mesh(50, 8, seed=7, loss=5)
     items = traffic(mesh, 0, 200)
@@ -104,6 +107,7 @@ def test_loss_is_repaired_by_grafts() -> None:
     assert sum(node.stats()["transactions"]["grafts"] for node in mesh.nodes.values()) > 0
 
 
+@pytest.mark.slow
 def test_a_crash_in_the_tree_is_repaired_without_losing_an_item() -> None:
     mesh = Mesh(50, 8, seed=11)
     traffic(mesh, 0, 150)
@@ -248,6 +252,7 @@ def test_the_seen_set_forgets_by_count_and_by_age_and_never_too_early() -> None:
     assert seen.fresh(5_000, recent, None) == recent
 
 
+@pytest.mark.slow
 def test_random_events_never_raise_and_keep_every_bound() -> None:
     for seed in range(30):
         random = Random(seed)

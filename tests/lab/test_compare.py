@@ -26,6 +26,7 @@ from raclette.sim.simulate import Simulation, view_of
 SMALL = Comparison(protocols=("pbft", "simplex"), nodes=4, network="wan", seeds=1, seconds=6, rate=4)
 
 
+@pytest.mark.slow
 def test_two_protocols_are_compared_in_every_case(tmp_path: Path) -> None:
     heard: list[Row] = []
     rows = run_comparison(SMALL, progress=heard.append)
@@ -114,6 +115,7 @@ def test_comparison_extends_run_only_for_depth_finality() -> None:
     assert aftermath(comparison) == 30 * SECOND
 
 
+@pytest.mark.slow
 def test_what_is_final_by_depth_may_be_reverted_and_is_counted() -> None:
     """Two halves of a network, each with a branch of its own: one of them was wrong about what is final."""
     config = SimConfig(

@@ -79,6 +79,7 @@ def test_figures_have_intervals_only_with_several_seeds() -> None:
     assert single[0].to_json()["latency_p50_ms"] == {"value": 88, "low": None, "high": None}
 
 
+@pytest.mark.slow
 def test_warm_up_is_excluded_from_latency_but_not_from_the_pause() -> None:
     comparison = Comparison(("pbft",), nodes=4, seconds=3, rate=2, parameters={"pbft": {"view_timeout_ms": 400}})
     whole, warm = (run_job(replace(comparison, warm_up=s), Job("pbft", "liar", 1)) for s in (0, 1))

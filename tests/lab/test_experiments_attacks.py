@@ -54,6 +54,7 @@ def test_poisson_thresholds_grow_to_all_draws() -> None:
     assert mean == pytest.approx(10 * 0.3 / 0.7, rel=1e-9)
 
 
+@pytest.mark.slow
 def test_double_spend_experiment_matches_nakamoto_and_rosenfeld() -> None:
     result = quick("double-spend")
     assert result.verdict == "pass", [row for row in result.rows if row.verdict != "pass"]
@@ -77,6 +78,7 @@ def test_at_the_threshold_selfish_mining_earns_its_share() -> None:
         assert revenue(threshold_share(gamma), gamma) == pytest.approx(threshold_share(gamma), abs=1e-12)
 
 
+@pytest.mark.slow
 def test_selfish_experiment_passes_at_every_fidelity() -> None:
     result = quick("selfish")
     assert result.verdict == "pass", [row for row in result.rows if row.verdict != "pass"]

@@ -140,6 +140,7 @@ def test_figures_in_the_data_file_carry_their_source() -> None:
     assert published("nakamoto-estimate", {"q": 0.11, "z": 5}) is None
 
 
+@pytest.mark.slow
 def test_the_command_prints_rows_for_programs_and_fails_on_nonsense() -> None:
     run = CliRunner().invoke(
         app, ["lab", "run", "double-spend", "--quick", "--set", "q=0.2", "--set", "z=5", "--seed", "9", "--json"]
@@ -154,6 +155,7 @@ def test_the_command_prints_rows_for_programs_and_fails_on_nonsense() -> None:
     assert refused.exit_code == 2
 
 
+@pytest.mark.slow
 def test_wrong_reference_value_gives_exit_code_1(monkeypatch: pytest.MonkeyPatch) -> None:
     import raclette.lab.experiments.double_spend as module
 

@@ -107,6 +107,7 @@ def test_theories_of_spreading_have_their_known_values() -> None:
     assert flood_theory(1_000, 8) == pytest.approx(3.3219, abs=1e-4)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "name",
     [
@@ -153,6 +154,7 @@ def test_intervals_of_another_mean_are_refused() -> None:
 # Networks
 
 
+@pytest.mark.slow
 def test_pbft_sends_two_n_times_n_minus_one_messages_and_takes_three_delays() -> None:
     result = quick("pbft-messages")
     assert result.verdict == PASS, failures(result)
@@ -196,6 +198,7 @@ def test_the_page_has_every_experiment_as_it_is_and_none_that_fails() -> None:
         assert holding == judged > 0
 
 
+@pytest.mark.slow
 def test_page_and_report_are_made_of_runs(tmp_path: Path) -> None:
     experiment = find("pbft-messages")
     results = [(experiment, experiment.run(experiment.settings({}, seed=1), no_progress))]
@@ -206,6 +209,7 @@ def test_page_and_report_are_made_of_runs(tmp_path: Path) -> None:
     assert "Yin et al. 2019, HotStuff" in text
 
 
+@pytest.mark.slow
 def test_hops_experiment_passes_and_matches_the_docs() -> None:
     result = quick("hops", n="4")
     assert result.verdict == PASS, failures(result)

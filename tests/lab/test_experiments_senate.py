@@ -1,5 +1,7 @@
 """Tests that the senate's experiments pass in their quick form, and can fail."""
 
+import pytest
+
 from raclette.lab.experiments import find, no_progress
 from raclette.lab.experiments.contract import PASS
 from raclette.lab.experiments.statistics import binomial_tolerance
@@ -7,6 +9,7 @@ from raclette.protocols.senate.lab.experiments.grinding import abstaining, leadi
 from raclette.protocols.senate.lab.experiments.seats import chi_square_point
 
 
+@pytest.mark.slow
 def test_seats_and_blocks_follow_the_stake() -> None:
     experiment = find("senate-seats")
     result = experiment.run(experiment.settings({}, quick=True), no_progress)
@@ -14,6 +17,7 @@ def test_seats_and_blocks_follow_the_stake() -> None:
     assert len(result.rows) == 2 * (8 + 1)
 
 
+@pytest.mark.slow
 def test_grinding_contents_gains_nothing_and_grinding_hashes_does() -> None:
     experiment = find("grinding")
     result = experiment.run(experiment.settings({"heights": "250"}, quick=True), no_progress)

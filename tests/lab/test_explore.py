@@ -17,6 +17,7 @@ CALM = {"ballot": 30, "hybrid": 14, "nakamoto": 17, "pbft": 12, "senate": 22}
 SIMPLEX = [12, 284]
 
 
+@pytest.mark.slow
 def test_one_delay_leads_to_the_same_states_in_one_process_and_in_two(monkeypatch: pytest.MonkeyPatch) -> None:
     """On any machine: so a change of these numbers is a change of the protocol, or of what counts as a deviation."""
     monkeypatch.setattr(exploring, "WIDE", 0)
@@ -31,6 +32,7 @@ def test_in_calm_every_protocol_makes_two_blocks_final(protocol: str) -> None:
     assert (report.states, report.caught) == ([CALM[protocol]], False)
 
 
+@pytest.mark.slow
 def test_a_planted_bug_is_found_with_the_fewest_deviations_and_its_replay_shows_it(tmp_path: Path) -> None:
     """A replica that restarts without its consensus state: one crash, and it votes for another block. A crash counts
     twice, so all single delays were tried before."""
@@ -90,6 +92,7 @@ def stranger(monkeypatch: pytest.MonkeyPatch) -> str:
     return "example"
 
 
+@pytest.mark.slow
 def test_custom_protocol_can_be_explored_and_hunted(stranger: str) -> None:
     assert explore(ExploreConfig(stranger, seconds=1e-9)).states == [12]
     outcome = run_seed(stranger, TURNS.index("engines"))

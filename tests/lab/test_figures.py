@@ -41,6 +41,7 @@ def figure(*layers: Layer, scale: bool = False) -> Figure:
     return Figure("stale-rate", "Stale blocks", axis, Axis("share"), layers, caption="What <is> seen")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("layers", [(LINE, POINTS), BARS, (HEAT,), (TREE,), (FAULTS, LINE)])
 def test_every_kind_of_layer_becomes_a_page_a_picture_and_a_table(tmp_path: Path, layers: tuple[Layer, ...]) -> None:
     html, png, table = write_figure(figure(*layers, scale=layers[0] is LINE), tmp_path / "new")
@@ -111,6 +112,7 @@ def test_columns_of_different_lengths_are_refused_by_name() -> None:
         figure(Line("bad", [1, 2], [1]))
 
 
+@pytest.mark.slow
 def test_pictures_are_reproducible_in_every_format(tmp_path: Path) -> None:
     files = []
     for _ in range(2):
@@ -124,6 +126,7 @@ def test_pictures_are_reproducible_in_every_format(tmp_path: Path) -> None:
     assert b"/Type3" not in pdf
 
 
+@pytest.mark.slow
 @pytest.mark.filterwarnings("error")
 def test_long_legend_stands_beside_a_plot_of_full_size() -> None:
     canvas = draw(figure(*(Line(f"curve {n}, " + "a long name, " * 7, [0, 1], [0, n]) for n in range(16))))

@@ -166,6 +166,7 @@ def test_hoarding_gain_is_bounded_by_the_window() -> None:
     assert expected - spread < worst < expected + 5 * spread
 
 
+@pytest.mark.slow
 def test_every_row_holds_and_every_broken_chain_is_unfair() -> None:
     result = quick()
     assert result.verdict == PASS, [row for row in result.rows if row.verdict == FAIL]
@@ -184,6 +185,7 @@ def test_experiment_fails_if_fruit_pointer_depth_is_too_small() -> None:
     }
 
 
+@pytest.mark.slow
 def test_rows_are_the_same_for_the_same_seed() -> None:
     again = find("fruits").run(find("fruits").settings(QUICK, seed=1, quick=True), no_progress)
     assert again.rows == quick().rows

@@ -35,6 +35,7 @@ def _literature(self: Committee, ids: Any, chain_id: int, weights: Any = (), *, 
 _committee = Committee.__init__
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("protocol", "place", "name", "wrong"),
     [

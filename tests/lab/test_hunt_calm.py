@@ -17,6 +17,7 @@ def found(protocol: str, *seeds: int) -> set[str]:
     return {checker for outcome in outcomes for checker in outcome.checkers}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("protocol", ["pbft", "simplex", "senate"])
 def test_liars_change_nothing(protocol: str) -> None:
     assert not found(protocol, 15, 55)

@@ -52,6 +52,7 @@ def test_sync_is_not_stalled_by_peer_that_repeats_old_headers() -> None:
     assert told(FaultyResponse("headers", "older", lasting=True)) == ()
 
 
+@pytest.mark.slow
 def test_hunt_finds_sync_that_does_not_retry_with_another_peer(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(BlockQueue, "put_back", lambda *_: None)
     assert told(FaultyResponse("bodies", "silent")) == ("catching-up",)
@@ -68,6 +69,7 @@ def test_hunt_finds_sync_that_penalises_all_peers_for_one_lie(monkeypatch: pytes
     assert told(FaultyResponse("bodies", "crossed")) == ("honest-blamed",)
 
 
+@pytest.mark.slow
 def test_hunt_blames_for_false_bodies_only_while_the_node_waits_for_them(monkeypatch: pytest.MonkeyPatch) -> None:
     """Sync skips bodies unread that came by another way meanwhile."""
     monkeypatch.setattr(Sync, "_punish", lambda *_: None)
@@ -76,12 +78,14 @@ def test_hunt_blames_for_false_bodies_only_while_the_node_waits_for_them(monkeyp
     assert told(FaultyResponse("bodies", "changed")) == ()
 
 
+@pytest.mark.slow
 def test_hunt_finds_penalty_for_slow_peer(monkeypatch: pytest.MonkeyPatch) -> None:
     """Even a small penalty adds up."""
     monkeypatch.setattr(scores, "PENALTIES", {**scores.PENALTIES, "stalled": 1})
     assert told(FaultyResponse("headers", "silent")) == ("honest-blamed",)
 
 
+@pytest.mark.slow
 def test_two_parts_of_a_network_find_the_last_block_that_both_have(monkeypatch: pytest.MonkeyPatch) -> None:
     """The common ancestor is genesis, and each side has made a dozen blocks since."""
     parted = LateSchedule("nakamoto", 1, votes=True, grown=0, returns=(Return(ALONE, missed=1, apart=60),))
@@ -90,6 +94,7 @@ def test_two_parts_of_a_network_find_the_last_block_that_both_have(monkeypatch: 
     assert play(parted, "catching-up").checkers == ("catching-up",)
 
 
+@pytest.mark.slow
 def test_a_certificate_of_another_block_must_not_be_kept(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(_TrueClaims, "check", lambda *_: None)
     assert told(FaultyResponse("headers", "crossed"))[0] == "false-certificate"

@@ -82,6 +82,7 @@ def schedule(protocol: str, *steps) -> EngineSchedule:
     return EngineSchedule(protocol=protocol, seed=1, nodes=4, duration=6_000, steps=(Submit(1, 0, ALL), *steps))
 
 
+@pytest.mark.slow
 def test_slots_are_measured_for_clocked_protocols_only(install: Install, monkeypatch: pytest.MonkeyPatch) -> None:
     assert slots_of(install(Metronome)) == Slots(1_000, 1_000, signs_idle=True, finalizes_idle=True)
     assert slots_of(install(Quiet)) == Slots(100, 100, signs_idle=False, finalizes_idle=False)
@@ -96,17 +97,20 @@ def test_hunt_accepts_idle_slots_with_and_without_empty_blocks(install: Install,
     assert (outcome.breaches, bool(outcome.happened["blocks"])) == ((), True)
 
 
+@pytest.mark.slow
 def test_hunt_finds_livelock_of_clocked_protocol(install: Install) -> None:
     restarts = [Crash(500 + 300 * place, 100, place) for place in ALL]
     assert play(schedule(install(Restless), *restarts), "engines").checkers == ("livelock",)
 
 
+@pytest.mark.slow
 def test_hunt_finds_liveness_bug_of_clocked_protocol(install: Install) -> None:
     assert play(schedule(install(Stuck), Crash(1_500, 3_000, 1), Crash(1_500, 3_000, 2)), "engines").checkers == (
         "liveness",
     )
 
 
+@pytest.mark.slow
 def test_hunt_finds_safety_bug_of_clocked_protocol(install: Install) -> None:
     found = next(one for seed in range(10) if (one := run_seed(install(Hasty), seed, tactics=["engines"])).failed)
     assert found.checkers == ("agreement",)

@@ -17,6 +17,7 @@ def test_coverage_counts_excuses_apart_from_what_happened() -> None:
     assert coverage.to_json()["excused"] == {"liveness: healed first": 2}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("tactic", "heals"), [("engines", True), ("steady", False)])
 def test_only_steady_asks_for_progress_before_the_network_heals(tactic: str, heals: bool) -> None:
     outcome = run_seed("pbft", TURNS.index(tactic))

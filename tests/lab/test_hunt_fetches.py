@@ -26,6 +26,7 @@ PARAMETERS = {
 }
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("quorum", ["1/3", "2/3"])
 def test_engine_fetches_future_candidate_at_most_once_per_mention(quorum: str) -> None:
     """All clocks but one are ahead. That one is shown candidates whose time has not come, until they are elected."""
@@ -45,6 +46,7 @@ def test_engine_fetches_future_candidate_at_most_once_per_mention(quorum: str) -
     assert world[0].chain.head.number > 10, "what the others elect is not early"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("protocol", ["ballot", "nakamoto"])
 def test_node_with_slow_clock_fetches_at_most_once_per_mention(protocol: str) -> None:
     config = SimConfig(

@@ -286,6 +286,7 @@ def replayed(name: str) -> Outcome:
     return run_schedule(tactic, tactic.read(protocol, values, name))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", SCHEDULES)
 def test_past_finding_stays_fixed(name: str) -> None:
     outcome = replayed(name)
@@ -294,6 +295,7 @@ def test_past_finding_stays_fixed(name: str) -> None:
     assert outcome.happened["events"] < 20_000
 
 
+@pytest.mark.slow
 def test_a_validator_comes_back_although_each_event_costs_it_half_a_millisecond() -> None:
     """A frame was charged twice, so what its peers said of votes kept it from their blocks for ever."""
     away = {"kind": "crash", "at": 2_000_000_000, "node": 0, "mode": "clean", "lasting": 17_000_000_000}

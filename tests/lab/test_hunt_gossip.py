@@ -14,6 +14,7 @@ def found(seeds: int) -> set[str]:
     return {checker for seed in range(seeds) for checker in play(draw_gossip("pbft", seed), "gossip").checkers}
 
 
+@pytest.mark.slow
 def test_gossip_requests_item_again_after_link_breaks() -> None:
     """Regression: when the announcer announced the item again, it was treated as a peer that had failed to answer."""
     assert found(20) == set()

@@ -16,16 +16,19 @@ SEEDS = range(1, 40, 10)
 QUICK = {"S1": 1, "P1": 1, "N10b": 1}
 
 
+@pytest.mark.slow
 def test_a_few_schedules_of_engines_are_clean_and_see_days_end() -> None:
     outcomes = [run_seed("hybrid", seed) for seed in SEEDS]
     assert [outcome.breaches for outcome in outcomes] == [()] * len(SEEDS)
     assert sum(outcome.happened.get("rotations", 0) for outcome in outcomes) >= len(SEEDS)
 
 
+@pytest.mark.slow
 def test_a_seed_gives_the_same_digest_twice() -> None:
     assert run_seed("hybrid", 1).digest == run_seed("hybrid", 1).digest
 
 
+@pytest.mark.slow
 def test_hybrid_full_node_schedule_is_clean() -> None:
     outcome = run_seed("hybrid", 0)
     assert outcome.tactic == "nodes"
@@ -56,6 +59,7 @@ def test_a_schedule_is_read_again_as_it_was_written() -> None:
     assert TACTICS["engines"].read("hybrid", schedule.to_json(), "schedule") == schedule
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("id", QUICK)
 def test_the_hunt_catches_the_mutant(id: str) -> None:
     outcome = run_seed("hybrid", QUICK[id], id)

@@ -20,6 +20,7 @@ def run(ledger, seed):
     return play(LedgerSchedule("pbft", seed, (draw_case(ledger, seed),)), "ledger")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("ledger", MODELS)
 def test_a_sound_ledger_does_what_its_rules_say(ledger):
     outcomes = [run(ledger, seed) for seed in range(12)]
@@ -60,11 +61,13 @@ def test_probe_finds_ledger_without_a_limit(bug: str, probe: Probe) -> None:
         assert run_probe(probe) is not None
 
 
+@pytest.mark.slow
 def test_sound_ledgers_accept_or_refuse_odd_values_and_refuse_lookalikes() -> None:
     for kind in ("odd", "alike"):
         assert [run_probe(Probe(kind, size)) for size in range(48)] == [None] * 48
 
 
+@pytest.mark.slow
 def test_ledger_finding_shrinks_and_replays(monkeypatch):
     """A directory that takes less than it should."""
     monkeypatch.setattr("raclette.ledgers.bank.directory.GAS_PER_REGISTRATION", 39_999)

@@ -9,6 +9,7 @@ from raclette.lab.hunt.tactics import TACTICS
 LONG = LongSchedule("nakamoto", 1, 1_300, 1)
 
 
+@pytest.mark.slow
 def test_long_chain_finds_a_walk_through_the_whole_chain_for_one_old_block() -> None:
     assert run_schedule(TACTICS["long-chain"], LONG).breaches == ()
     assert run_schedule(TACTICS["long-chain"], LONG, "N21").checkers == ("work-of-event",)

@@ -12,6 +12,7 @@ from raclette.protocols.pbft import Parameters
 from raclette.sim.harness.adapter import find_adapter
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("protocol", PROTOCOLS)
 def test_every_parameter_of_the_model_is_drawn_in_running_worlds_and_at_its_ends(protocol: str) -> None:
     model, adapter = find_protocol(protocol).parameters, find_adapter(protocol)
@@ -29,6 +30,7 @@ def test_every_parameter_of_the_model_is_drawn_in_running_worlds_and_at_its_ends
     assert set(model.model_fields) - {"validators", "faults"} <= asked
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("protocol", PROTOCOLS)
 def test_full_node_schedules_draw_unusual_parameters(protocol: str) -> None:
     """Those of chains on which nothing happens have seeds of their own."""

@@ -10,6 +10,7 @@ from raclette.protocols.nakamoto.lab.plans import APART, OLD
 SHOWN = [("ballot", "N1", 186), ("ballot", "H5", 51), ("nakamoto", "N23", 41), ("hybrid", "S3b", 21)]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("protocol", "mutant", "seed"), SHOWN)
 def test_hunt_catches_the_planted_bug_at_this_seed(protocol: str, mutant: str, seed: int) -> None:
     tactic = tactic_of(protocol, seed)

@@ -56,6 +56,7 @@ def old_and_new() -> Outcome:
     )
 
 
+@pytest.mark.slow
 def test_senators_lock_two_blocks_at_one_height() -> None:
     outcome = old_and_new()
     assert outcome.checkers == ()

@@ -51,6 +51,7 @@ def test_time_limit_does_not_interrupt_fast_code() -> None:
     assert total == 45
 
 
+@pytest.mark.slow
 def test_two_workers_give_what_one_process_gives() -> None:
     """In another order; and a mutant is planted in the workers too."""
     seeds = [seed for seed, tactic in enumerate(TURNS) if tactic == "engines"][:4]
@@ -67,6 +68,7 @@ def fragile(protocol: str, mutant: str, seed: int, **choices: object) -> Outcome
     return Outcome(seed, "nodes")
 
 
+@pytest.mark.slow
 def test_a_worker_that_dies_is_its_seeds_failure_and_the_others_are_run(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("raclette.lab.hunt.pool.run_one", fragile)
     outcomes = {outcome.seed: outcome for outcome in run_seeds("pbft", "", iter(range(1, 11)), 2)}
@@ -113,6 +115,7 @@ def test_a_hunt_by_the_clock_ends(calm: list[int]) -> None:
     assert calm
 
 
+@pytest.mark.slow
 def test_a_hunt_with_a_mutant_ends_at_the_first_seed_that_fails() -> None:
     found = hunt(HuntConfig("pbft", seeds=200, mutant="P1", jobs=1, dissect=False)).to_json()
     assert found["caught"]

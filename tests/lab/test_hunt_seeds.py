@@ -39,6 +39,7 @@ def told_of_nakamoto() -> str:
     return told("nakamoto")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("protocol", "there"), [("pbft", told_of_pbft), ("nakamoto", told_of_nakamoto)])
 def test_seeds_pass_reach_required_coverage_and_repeat_with_another_hash_seed(
     protocol: str, there: Callable[[], str]
@@ -70,6 +71,7 @@ def test_coverage_lists_missing_events_only_after_many_seeds() -> None:
     assert empty.missing == []
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("protocol", PROTOCOLS)
 def test_a_schedule_follows_from_its_seed_alone(protocol: str) -> None:
     drawn = [tactic_of(protocol, seed).draw(protocol, seed) for seed in range(60)]
@@ -78,6 +80,7 @@ def test_a_schedule_follows_from_its_seed_alone(protocol: str) -> None:
     assert len({repr(schedule) for schedule in drawn}) == 60
 
 
+@pytest.mark.slow
 def test_every_kind_of_fault_and_of_liar_that_there_is_gets_drawn() -> None:
     for protocol in PROTOCOLS:
         drawn = [draw_config(protocol, seed).config for seed in range(800)]
@@ -86,6 +89,7 @@ def test_every_kind_of_fault_and_of_liar_that_there_is_gets_drawn() -> None:
         assert lies == {kind.name for kind in fitting_liars(protocol)}
 
 
+@pytest.mark.slow
 def test_now_and_then_a_node_comes_back_slow_while_clients_go_on() -> None:
     """Long enough for it to be level again, or to be found left behind."""
     for protocol in PROTOCOLS:
@@ -96,6 +100,7 @@ def test_now_and_then_a_node_comes_back_slow_while_clients_go_on() -> None:
         assert sum(1 for run in runs if run.slowness) > 30
 
 
+@pytest.mark.slow
 def test_liars_stay_within_the_fault_bound_of_the_protocol() -> None:
     for protocol in PROTOCOLS:
         for seed in range(200):
@@ -123,6 +128,7 @@ def test_twins_scenarios_are_partitions_per_round_around_replicas_that_run_twice
     assert len({cut.groups for cut in cuts}) > 60
 
 
+@pytest.mark.slow
 def test_hunt_waits_for_the_timeout_of_a_replica_that_left_a_view_alone() -> None:
     """It follows the others' announcements without a timer, so 16 blocks undo one doubling (PBFT-56)."""
     outcome = run_seed("pbft", 62, tactics=["engines"])

@@ -35,6 +35,7 @@ def fails_with(checker: str, mutant: str, schedule: Schedule) -> bool:
     return checker in run_schedule(TACTICS["engines"], schedule, mutant).checkers
 
 
+@pytest.mark.slow
 def test_a_known_failing_schedule_is_reduced_to_its_core() -> None:
     schedule = forgetful()
     assert fails_with("view-base", "P5", schedule)
@@ -49,6 +50,7 @@ def test_a_known_failing_schedule_is_reduced_to_its_core() -> None:
     assert fails_with("view-base", "P5", shrunk.schedule)
 
 
+@pytest.mark.slow
 def test_shrinking_stops_when_its_time_is_over_with_the_best_so_far() -> None:
     left = iter(range(5))
     shrunk = Shrinker(
@@ -67,6 +69,7 @@ def test_a_schedule_from_which_a_node_was_taken_can_be_read_again() -> None:
     assert EngineSchedule.from_json("pbft", smaller[0].to_json(), "schedule") == smaller[0]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("protocol", ["pbft", "nakamoto"])
 def test_every_schedule_survives_being_written_down(protocol: str) -> None:
     for seed in range(40):
@@ -77,6 +80,7 @@ def test_every_schedule_survives_being_written_down(protocol: str) -> None:
         assert schedule.describe()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", ["nodes", "engines", "twins", "phases"])
 def test_a_finding_leaves_a_replay_a_transcript_and_a_diagram(name: str, tmp_path: Path) -> None:
     mutant = "P1"
@@ -96,6 +100,7 @@ def test_a_finding_leaves_a_replay_a_transcript_and_a_diagram(name: str, tmp_pat
     assert (tmp_path / "a" / DIAGRAM).read_text().startswith("<svg")
 
 
+@pytest.mark.slow
 def test_a_hunt_shrinks_and_writes_what_it_finds(tmp_path: Path) -> None:
     config = HuntConfig("pbft", seeds=4, first=1, mutant="P1", jobs=1, out=tmp_path / "out", shrink_seconds=2)
     report = hunt(config)

@@ -38,6 +38,7 @@ def test_latency_counts_payments_that_are_never_executed() -> None:
     assert (found.unfinished, found.median_ms, found.maximum_ms) == (3, -1, -1)
 
 
+@pytest.mark.slow
 def test_steady_finds_a_timeout_that_cannot_grow_to_the_delay(monkeypatch: pytest.MonkeyPatch) -> None:
     conditions = Conditions(hop_ms=100, payments=2, parameters=TIMEOUT)
     schedule = conditions.schedule(find_adapter("pbft"), 1)
@@ -73,6 +74,7 @@ def test_steady_draws_long_delays_and_offline_members_that_last(protocol: str) -
     assert any(isinstance(step, Crash) for schedule in schedules for step in schedule.steps)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("mutant", "hop_ms", "offline", "payments"), [("R3", 50, (), 4), ("R4", 10, (1,), 24)])
 def test_steady_finds_senate_rounds_lost_needlessly(
     mutant: str, hop_ms: int, offline: tuple[int, ...], payments: int

@@ -29,6 +29,7 @@ def test_every_protocol_is_hunted_with_undo() -> None:
         assert "undo" in {tactic_of(protocol, seed).name for seed in range(40)}
 
 
+@pytest.mark.slow
 def test_sound_nodes_forget_the_branches_they_leave() -> None:
     happened: set[str] = set()
     for seed in range(12):
@@ -81,6 +82,7 @@ def test_accepted_transaction_survives_reorg_and_restart() -> None:
         assert play.happened["restarted"] == 1
 
 
+@pytest.mark.slow
 def test_what_a_planted_bug_has_changed_is_computed_anew_without_it() -> None:
     """The bug takes transactions of other chains, so that a schedule has more clients to draw from."""
     fixture_of.cache_clear()

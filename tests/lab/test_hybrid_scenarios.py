@@ -26,6 +26,7 @@ def run(name: str, **workload: float) -> tuple[list[Past], Simulation]:
     return found[::-1], simulation
 
 
+@pytest.mark.slow
 def test_committees_take_turns_and_sign_their_days_off() -> None:
     days, simulation = run("hybrid-rotation", count=60, rate=1.5)
     assert len(days) >= 3
@@ -35,6 +36,7 @@ def test_committees_take_turns_and_sign_their_days_off() -> None:
     assert waits[len(waits) * 9 // 10] < 20 * 10**6  # ns: no payment in ten waits for a snail block
 
 
+@pytest.mark.slow
 def test_a_committee_that_vanished_is_closed_by_force() -> None:
     days, _ = run("hybrid-vanish")
     assert days[0].end.forced
@@ -43,6 +45,7 @@ def test_a_committee_that_vanished_is_closed_by_force() -> None:
     assert not set(days[1].day.members) & set(days[0].day.members)
 
 
+@pytest.mark.slow
 def test_complaints_elect_before_the_day_is_over() -> None:
     days, simulation = run("hybrid-complaints")
     length = simulation.config.parameters["committee_size"]

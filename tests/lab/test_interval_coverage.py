@@ -108,6 +108,7 @@ def test_batched_share_covers_bursts_where_wilson_does_not(runs: int) -> None:
     assert coverage(lambda random: share(sum(bursts(random, 240)), 240), 0.4) < 0.7
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("counted", [True, False])
 @pytest.mark.parametrize("chance", [0.0005, 0.004, 0.05])
 def test_stale_rate_covers_rare_events(chance: float, counted: bool) -> None:
@@ -119,6 +120,7 @@ def test_stale_rate_covers_rare_events(chance: float, counted: bool) -> None:
     assert coverage(study, 100 * chance) > LEAST
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("runs", [2, 5])
 def test_revenue_covers_runs_that_differ_by_more_than_chance(runs: int) -> None:
     def study(random: Random) -> Estimate | None:

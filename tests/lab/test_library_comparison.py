@@ -8,6 +8,7 @@ from raclette.ledgers.evm.precompiles.bn254 import curve
 from raclette.primitives.randomness import Random
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "comparison",
     [pytest.param(one, id=one.__name__, marks=[pytest.mark.slow] * ("pairing" in one.__name__)) for one in COMPARISONS],

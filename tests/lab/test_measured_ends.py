@@ -83,6 +83,7 @@ def test_finality_of_mysticeti_takes_three_message_delays(fidelity):
     assert 60 <= run_seed(scenario_from(given), 1).metrics["finality-p50"] < 120
 
 
+@pytest.mark.slow
 def test_messages_per_block_do_not_depend_on_the_idle_end_of_a_run():
     given = {"network": NETWORK, "workload": {"count": 5}}
     short, long = (run_seed(scenario_from(given | {"stop": {"seconds": seconds}}), 1).metrics for seconds in (2, 30))

@@ -54,6 +54,7 @@ def test_planting_is_reversible(mutant: Mutant) -> None:
     assert all(found(path) is honest for path, honest in zip(mutant.where, before, strict=True))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("mutant", MUTANTS, ids=IDS)
 def test_a_quiet_network_runs_with_the_bug(mutant: Mutant) -> None:
     """A mutant that does not fit the code it is planted in would be caught by its own mistake."""
@@ -98,6 +99,7 @@ def test_a_mutant_of_code_that_has_gone_is_refused() -> None:
         pass
 
 
+@pytest.mark.slow
 def test_a_clean_run_is_the_same_after_a_planted_one() -> None:
     config = SimConfig(seed=3, workload=Workload(count=5), accounts=5)
     before = simulate(config)

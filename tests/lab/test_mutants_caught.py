@@ -29,6 +29,7 @@ SLOW = ("nodes", "catching-up", "long-chain", "steady")
 SEEDS = sorted(range(40), key=lambda seed: TURNS[seed] in SLOW)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("name", "first"), QUICK.items(), ids=QUICK)
 def test_the_hunt_catches_the_mutant_within_a_few_seeds(name: str, first: int) -> None:
     protocol, _, id = name.partition("-")

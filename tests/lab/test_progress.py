@@ -29,6 +29,7 @@ def test_progress_reports_payments_that_never_become_final() -> None:
     assert latency.why == f"0 of {PAYMENTS} payments became final"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("protocol", PROTOCOLS)
 def test_progress_measures_every_protocol(protocol: str) -> None:
     assert measure(Case(protocol, 4, 0, 5)).median_ms
@@ -55,6 +56,7 @@ def test_progress_table_has_a_row_for_each_committee() -> None:
     assert "| `pbft` | 4 | 0 | 15 ms | 3 s / 6 s |\n" in markdown(FOUND)
 
 
+@pytest.mark.slow
 def test_progress_page_names_runs_without_progress(tmp_path: Path) -> None:
     page = write_page(FOUND, tmp_path).read_text()
     assert "1 of 3 runs had payments that did not become final." in page

@@ -136,6 +136,7 @@ def test_messages_are_ordered_by_how_many_there_were() -> None:
     assert "1 (liar)" in cells.layers[0].x  # type: ignore[union-attr]
 
 
+@pytest.mark.slow
 def test_the_report_of_a_run_is_one_page_with_pictures_and_tables(tmp_path: Path) -> None:
     config = SimConfig(
         workload=Workload(count=20),
@@ -164,6 +165,7 @@ def test_the_report_of_a_run_is_one_page_with_pictures_and_tables(tmp_path: Path
     assert any(isinstance(layer, Spans) for layer in growth(runs[0].record).layers)
 
 
+@pytest.mark.slow
 def test_a_broken_run_is_named_first(tmp_path: Path) -> None:
     report = {"protocol": "pbft", "network": "lan", "nodes": 3, "agreed": False, "digest": "d"}
     report["violations"] = [

@@ -54,6 +54,7 @@ def test_a_quantity_that_no_row_has_is_no_figure() -> None:
     assert metric_figures(rows(), AXES, "nonsense") == []
 
 
+@pytest.mark.slow
 def test_errors_and_broken_properties_are_counted_apart(tmp_path: Path) -> None:
     bad = {
         "cell": "x",

@@ -109,6 +109,7 @@ def test_yes_and_no_become_bars_without_error_bars_for_one_seed() -> None:
     assert figure.layers == [Bars("mean", ["no", "yes"], [0, 1], [], [])]
 
 
+@pytest.mark.slow
 def test_point_with_a_censored_run_is_reported_and_not_averaged(tmp_path: Path) -> None:
     axes = [Axis("x", (1, 2))]
     rows = [{"x": x, "agreed": True, "latency-p50": value} for x, value in ((1, 5), (1, 5), (2, 5), (2, None))]
@@ -118,6 +119,7 @@ def test_point_with_a_censored_run_is_reported_and_not_averaged(tmp_path: Path) 
     assert "(1 point without a value)" in text
 
 
+@pytest.mark.slow
 def test_small_difference_is_written_with_enough_digits(tmp_path: Path) -> None:
     rows = [{"x": x, "agreed": True, "latency-p50": 2.6 + x / 100} for x in (1, 1, 2, 2)]
     text = write_sweep_report(rows, [Axis("x", (1, 2))], tmp_path, title="Sweep").read_text()

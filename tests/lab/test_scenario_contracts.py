@@ -45,6 +45,7 @@ def test_unexpected_call_outcome_is_a_violation() -> None:
     ]
 
 
+@pytest.mark.slow
 def test_minimum_output_limits_loss_to_front_running() -> None:
     """Without front-running, trades execute in the order sent and there is no slippage."""
     file, few = open_scenario("evm-front-running"), {"workload.count": 10, "stop.seconds": 2}

@@ -20,6 +20,7 @@ def test_generated_page_is_current(name, text_of) -> None:
     assert (DOCS / name).read_text() == text_of(), "run `make docs`"
 
 
+@pytest.mark.slow
 def test_metrics_page_example_runs() -> None:
     names = {}
     exec(EXAMPLE, names)

@@ -44,6 +44,7 @@ def attack_of(outcome: Outcome) -> dict[str, Any]:
 # Results
 
 
+@pytest.mark.slow
 def test_instant_scenario_equals_run_attack_block_for_block() -> None:
     there = run_attack(Selfish(), 0.38, 0.25, 1_500, seed=7)
     found = attack_of(run("share = 0.38\ngamma = 0.25\nblocks = 1500", 7))
@@ -57,6 +58,7 @@ def test_instant_scenario_equals_run_attack_block_for_block() -> None:
     assert found["reorganisations"] == {str(depth): count for depth, count in there.reorganisations.items()}
 
 
+@pytest.mark.slow
 def test_selfish_mining_earns_equation_8_with_an_interval_over_seeds() -> None:
     scenario = read(race("share = 0.4\ngamma = 0.5\nblocks = 1000", "seeds = { first = 1, count = 8 }"))
     found = verdict("race", scenario, run_scenario(scenario))
@@ -69,6 +71,7 @@ def test_selfish_mining_earns_equation_8_with_an_interval_over_seeds() -> None:
     assert found["agreed"], found["violations"]
 
 
+@pytest.mark.slow
 def test_double_spends_succeed_as_rosenfeld_says() -> None:
     attacker = 'strategy = "private-chain"\nshare = 0.25\nconfirmations = 2\ngive_up = 15\nblocks = 4000'
     outcome = run(attacker)
@@ -81,6 +84,7 @@ def test_double_spends_succeed_as_rosenfeld_says() -> None:
     assert "revenue" not in attack_of(outcome)["published"]
 
 
+@pytest.mark.slow
 def test_an_honest_pool_earns_its_share_and_breaks_nothing() -> None:
     outcome = run(
         'strategy = "honest"\nshare = 0.3\nblocks = 2000', more='checkers = ["fair-share", "attack-happened"]'
@@ -128,6 +132,7 @@ def test_asert_slows_the_selfish_pool() -> None:
 # Verdicts
 
 
+@pytest.mark.slow
 def test_fair_share_says_whether_the_attack_paid() -> None:
     asked = 'checkers = ["fair-share"]'
     (violation,) = run("share = 0.42\ngamma = 0.5\nblocks = 2500", more=asked).violations
@@ -143,6 +148,7 @@ def test_a_payment_taken_back_is_a_violation_only_where_it_is_asked_about() -> N
     assert "payments were reverted after 1 confirmations" in violation["detail"]
 
 
+@pytest.mark.slow
 def test_a_majority_breaks_the_common_prefix() -> None:
     """Nakamoto 2008, section 11: with more than half it always catches up, from however far behind."""
     attacker = 'strategy = "private-chain"\nshare = 0.6\nconfirmations = 40\ngive_up = 200\nblocks = 1000'
@@ -154,6 +160,7 @@ def test_a_majority_breaks_the_common_prefix() -> None:
 # Records and reports
 
 
+@pytest.mark.slow
 def test_the_same_seed_is_the_same_run_in_another_process() -> None:
     here = run("share = 0.4\ngamma = 0.5\nblocks = 300", 5)
     program = (
@@ -184,6 +191,7 @@ def test_groups_without_power_are_no_nodes() -> None:
     assert [run(f"share = 0.3\ngamma = {gamma}\nblocks = 50").report["nodes"] for gamma in (0, 0.5, 1)] == [2, 3, 2]
 
 
+@pytest.mark.slow
 def test_the_report_has_a_picture_of_what_was_earned_with_theory_beside_it(tmp_path: Path) -> None:
     outcomes = [run("share = 0.4\ngamma = 0.5\nblocks = 300", seed) for seed in (1, 2)]
     runs = [Run(outcome.report, outcome.record) for outcome in outcomes if outcome.record is not None]
@@ -197,6 +205,7 @@ def test_the_report_has_a_picture_of_what_was_earned_with_theory_beside_it(tmp_p
         assert (tmp_path / "figures" / f"{name}.png").stat().st_size > 5_000
 
 
+@pytest.mark.slow
 def test_the_report_of_double_spends_has_rosenfelds_figure(tmp_path: Path) -> None:
     attacker = 'strategy = "private-chain"\nshare = 0.3\nconfirmations = 2\nblocks = 600'
     runs = [Run(o.report, o.record) for o in (run(attacker, seed) for seed in (1, 2)) if o.record is not None]
@@ -206,6 +215,7 @@ def test_the_report_of_double_spends_has_rosenfelds_figure(tmp_path: Path) -> No
     assert "0.432" in table
 
 
+@pytest.mark.slow
 def test_the_example_of_the_page_is_as_it_expects() -> None:
     scenario = read(RACE)
     assert verdict("page", scenario, run_scenario(scenario))["as_expected"]

@@ -197,6 +197,7 @@ def test_fault_on_share_below_one_node_is_dropped(kind: str) -> None:
     assert [len(resolve(read(text.format(share)), 1).faults) for share in (5, 25)] == [0, 1]
 
 
+@pytest.mark.slow
 def test_drawn_liars_depend_only_on_the_seed() -> None:
     text = 'nodes = 31\n[[liars]]\nkind = "silent"\nnodes = 10\n'
     drawn = {seed: tuple(resolve(read(text), seed).liars) for seed in range(1, 9)}

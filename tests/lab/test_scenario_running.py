@@ -75,6 +75,7 @@ def run(text: str, seed: int = 1) -> Outcome:
     return run_seed(read_scenario(ScenarioFile("mine", "mine.toml", text, Path())), seed, record=True)
 
 
+@pytest.mark.slow
 def test_library_has_core_scenarios_and_all_have_titles() -> None:
     names = set(scenario_names())
     assert len(names) >= 14
@@ -85,6 +86,7 @@ def test_library_has_core_scenarios_and_all_have_titles() -> None:
         assert file.text.startswith("# ")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "name",
     [
@@ -123,6 +125,7 @@ seconds = 3
 """
 
 
+@pytest.mark.slow
 def test_the_same_seed_is_the_same_run_in_another_process() -> None:
     here = run(MIXED, 5)
     program = (
@@ -135,6 +138,7 @@ def test_the_same_seed_is_the_same_run_in_another_process() -> None:
     assert run(MIXED, 6).report["digest"] != here.report["digest"]
 
 
+@pytest.mark.slow
 def test_recording_changes_nothing() -> None:
     config = to_config(resolve(read_scenario(open_scenario("pbft-twins")), 2))
     plain = simulate(config)
@@ -143,6 +147,7 @@ def test_recording_changes_nothing() -> None:
     assert recorded.record is not None
 
 
+@pytest.mark.slow
 def test_record_has_block_arrival_times_and_survives_json() -> None:
     outcome = run('nodes = 5\nobservers = 1\nnetwork = "internet-2019"\n[workload]\ncount = 20\n[stop]\nseconds = 4\n')
     record = outcome.record
@@ -162,6 +167,7 @@ def test_record_has_block_arrival_times_and_survives_json() -> None:
     assert len(record.orders) == 20
 
 
+@pytest.mark.slow
 def test_a_record_of_forks_has_the_branch_that_lost() -> None:
     text = """
 protocol = { name = "nakamoto", block_interval_s = 2 }
@@ -281,6 +287,7 @@ block_interval_s = 4
 """
 
 
+@pytest.mark.slow
 def test_miners_keep_to_the_interval_by_the_rule_that_the_protocol_has() -> None:
     """A short half life holds them to it, a long one hardly, and a file that names neither has a fixed one."""
     short = run(MINERS.format("half_life_s = 30"))
@@ -353,6 +360,7 @@ def test_a_workload_of_poisson_arrivals_has_its_rate() -> None:
     assert 37 * SECOND < times[-1] - load.start < 43 * SECOND
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("protocol", ["pbft", "simplex"])
 @pytest.mark.parametrize("degree", [2, 4])
 def test_a_sparse_network_decides_in_the_same_time_at_both_fidelities(protocol: str, degree: int) -> None:

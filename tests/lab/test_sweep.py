@@ -111,6 +111,7 @@ def die(scenario: Mapping[str, Any], values: tuple[tuple[str, Any], ...], seed: 
     return {"agreed": True}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("workers", [1, 2])
 def test_a_run_that_kills_its_worker_fails_alone_and_is_not_repeated(tmp_path: Path, workers: int) -> None:
     """The row of the run before it is not lost with the worker, nor is one that would have come next."""
@@ -140,6 +141,7 @@ def test_a_sweep_without_its_scheduler_says_what_is_kept_and_goes_on_later(tmp_p
         assert len(kept.rows) == 12
 
 
+@pytest.mark.slow
 def test_sweep_refuses_a_worker_with_other_code_and_resumes(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """The worker's code changes after two rows, as if it had been replaced."""
     distributed = pytest.importorskip("distributed")
@@ -227,6 +229,7 @@ def test_columns_whose_rows_disagree_become_text(tmp_path: Path) -> None:
     assert [row["b"] for row in rows] == [1.0, 0.5, None]
 
 
+@pytest.mark.slow
 def test_a_scheduler_that_is_not_there_is_named(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("raclette.lab.sweep.run.CONNECT_S", 1)
     with journal(tmp_path, plan()) as kept, pytest.raises(ConfigError, match=r"--scheduler tcp://127.0.0.1:1"):

@@ -1,5 +1,6 @@
 """Model-based test of the bank ledger against a simple reference that executes one transaction at a time."""
 
+import pytest
 from bank_world import CHAIN
 
 from raclette.chain.ledger import BlockContext, Transaction
@@ -37,6 +38,7 @@ def candidates(random: Random, bank: Bank) -> list[Transaction]:
     return made
 
 
+@pytest.mark.slow
 def test_random_blocks_do_what_the_model_does() -> None:
     executed = refused = 0
     for seed in range(120):

@@ -212,6 +212,7 @@ def test_strangers_bytes_raise_refused_and_nothing_else(raw: bytes) -> None:
     assert World().reason(b"\x55" + raw)
 
 
+@pytest.mark.slow
 @given(st.lists(st.integers(1, 400_000), min_size=1, max_size=6), st.integers(0, 50_000))
 def test_what_is_signed_decodes_to_itself(amounts: list[int], fee: int) -> None:
     world = World()
@@ -507,6 +508,7 @@ def test_a_bad_question_is_misuse(path: str, arguments: list[object]) -> None:
         world.coins.query(path, arguments, world.state)
 
 
+@pytest.mark.slow
 @given(st.lists(st.tuples(st.integers(0, 2), st.integers(0, 2), st.integers(1, 10**6)), max_size=25), st.integers(0, 9))
 def test_whatever_is_paid_the_index_agrees_with_the_outputs(moves: list[tuple[int, int, int]], reward: int) -> None:
     """A model: the owner's record is the sum of what is listed, and all of it together is the supply."""

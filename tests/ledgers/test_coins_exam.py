@@ -14,6 +14,7 @@ def samples() -> LedgerSamples:
     return exam_of("coins").samples
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("beneficiary", [MINER, ALICE.address, CAROL.address], ids=["stranger", "sender", "receiver"])
 def test_coins_pass(beneficiary: bytes) -> None:
     check_ledger(lambda: Coins(CHAIN), replace(samples(), context=replace(samples().context, beneficiary=beneficiary)))

@@ -141,6 +141,7 @@ def test_any_two_scripts_succeed_or_are_refused(unlock: bytes, lock: bytes) -> N
 pieces = st.one_of(st.binary(max_size=ITEM_BYTES_MAX).map(push), st.just(CHECK), st.just(push(ALICE.address)))
 
 
+@pytest.mark.slow
 @given(st.lists(pieces, max_size=12))
 def test_parsed_script_encodes_to_the_same_bytes(parts: list[bytes]) -> None:
     script = b"".join(parts)
@@ -148,6 +149,7 @@ def test_parsed_script_encodes_to_the_same_bytes(parts: list[bytes]) -> None:
     assert b"".join(read) == script
 
 
+@pytest.mark.slow
 @given(st.lists(pieces, max_size=12), st.lists(pieces, max_size=12))
 def test_no_lock_opens_without_a_signature(unlock: list[bytes], lock: list[bytes]) -> None:
     """Among well-formed scripts without valid signatures, only the empty ones succeed."""

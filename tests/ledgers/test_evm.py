@@ -52,6 +52,7 @@ def send(key: AccountKey, nonce: int, to: bytes | None, data: str = "", value: i
     )
 
 
+@pytest.mark.slow
 def test_it_passes_the_exam_of_a_ledger(evm: Evm) -> None:
     check_ledger(lambda: evm, samples())
 

@@ -38,6 +38,7 @@ def some_type(draw: Random, depth: int = 0):
     )
 
 
+@pytest.mark.slow
 def test_values_have_the_bytes_that_ethereum_gives_them():
     draw = Random(1)
     for _ in range(300):

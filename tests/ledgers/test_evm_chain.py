@@ -82,6 +82,7 @@ class Maker:
         return block
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", range(3))
 def test_storage_is_that_of_a_chain_that_never_saw_the_other_branch(seed: int) -> None:
     maker, store = Maker(seed), MemoryStore()

@@ -37,11 +37,13 @@ def test_one_byte_too_far_ends_the_process(side):
     assert between_fences(_go_too_far, side) == Died(-signal.SIGSEGV)
 
 
+@pytest.mark.slow
 def test_both_machines_agree_on_what_seeds_make_up():
     """More of them: make evm-fuzz SEEDS=100000."""
     assert between_fences(run, Task(0, 40, fence="after")) == []
 
 
+@pytest.mark.slow
 def test_py_evm_agrees_with_the_compiled_machine():
     """More of them: make evm-fuzz SEEDS=100000 AGAINST=py-evm."""
     assert run(Task(0, 40, "py-evm")) == []

@@ -4,6 +4,7 @@ import hashlib
 import struct
 from random import Random
 
+import pytest
 from cryptography.hazmat.primitives.asymmetric import ec, utils
 from cryptography.hazmat.primitives.hashes import SHA256
 from evm_world import World
@@ -169,6 +170,7 @@ def _inputs():
     yield 9, bytes(212)
 
 
+@pytest.mark.slow
 def test_what_the_native_machine_computes_itself_is_the_same():
     """Output and gas, also where it fails."""
     native, plain = World("native"), World("plain")

@@ -26,6 +26,7 @@ def make_bank() -> Bank:
     return Bank(CHAIN)
 
 
+@pytest.mark.slow
 def test_the_bank_passes_where_the_beneficiary_is_a_sender() -> None:
     check_ledger(make_bank, replace(samples(), context=replace(samples().context, beneficiary=ALICE.address)))
 

@@ -110,6 +110,7 @@ def test_invalid_query_or_parameter_error_lists_the_accepted_ones() -> None:
         Counter(CHAIN, parameters={"last": 1})
 
 
+@pytest.mark.slow
 def test_the_exam_says_what_a_method_has_raised() -> None:
     samples = LedgerSamples({}, CONTEXT, [add("x"), add(1, 1)], [add(1, 9)], [b""])
     with pytest.raises(InvariantBroken, match="add: TypeError: unsupported operand"):

@@ -48,6 +48,7 @@ def samples() -> LedgerSamples:
     return exam_of("poll").samples
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("beneficiary", [MINER, ALICE.address], ids=["stranger", "voter"])
 def test_poll_passes_the_exam(beneficiary: bytes) -> None:
     parameters = {"elections": [DINNER, secret()]}
@@ -55,6 +56,7 @@ def test_poll_passes_the_exam(beneficiary: bytes) -> None:
     check_ledger(lambda: Poll(CHAIN, parameters=parameters), wanted)
 
 
+@pytest.mark.slow
 def test_poll_passes_the_exam_where_failures_are_kept() -> None:
     """A failing ballot is a valid transaction here; only one with the wrong nonce is invalid."""
     given = samples()

@@ -280,6 +280,7 @@ def test_other_ledgers_take_their_own_transactions() -> None:
         Blockchain(genesis, valid=one_each)
 
 
+@pytest.mark.slow
 def test_hundred_blocks_in_quick_succession_have_valid_timestamps() -> None:
     chain = grown(100)
     assert len(chain) == 101
@@ -362,6 +363,7 @@ def test_threads_mine_on_one_chain() -> None:
     assert chain.chain[1] in blocks
 
 
+@pytest.mark.slow
 def test_difficulty_of_a_new_chain_follows_a_steady_load() -> None:
     chain = Blockchain()
     first = chain.difficulty

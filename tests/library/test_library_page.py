@@ -4,9 +4,12 @@ import re
 from pathlib import Path
 from typing import Any
 
+import pytest
+
 PAGE = Path(__file__).parents[2] / "docs" / "library.md"
 
 
+@pytest.mark.slow
 def test_the_code_of_the_page_runs() -> None:
     pieces = re.findall(r"```python\n(.*?)```", PAGE.read_text(), re.DOTALL)
     assert len(pieces) == 6

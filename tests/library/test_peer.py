@@ -46,6 +46,7 @@ def group(*names: str) -> Iterator[list[Peer]]:
         yield peers
 
 
+@pytest.mark.slow
 def test_data_added_by_one_peer_reaches_all() -> None:
     with group("alice", "bob", "carol") as (alice, bob, carol):
         answer = carol.add_data({"cheese": "gruyere"})
@@ -66,6 +67,7 @@ def test_peer_lists_the_node_id_of_its_neighbour() -> None:
         assert [neighbour.node_id for neighbour in bob.peers] == [alice.node_id]
 
 
+@pytest.mark.slow
 def test_late_or_reconnected_peer_catches_up() -> None:
     with group("alice", "bob") as (alice, bob):
         for number in range(5):
@@ -126,6 +128,7 @@ def test_peer_connects_to_an_inbound_peer_that_it_has_disconnected() -> None:
         assert alice.connect(*bob.address) == "bob"
 
 
+@pytest.mark.slow
 def test_many_threads_may_add_at_once() -> None:
     with group("alice", "bob") as (alice, bob):
 
@@ -155,6 +158,7 @@ def test_many_threads_may_add_at_once() -> None:
         assert len(set(found)) == len(found)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("protocol", ["pbft", "simplex", "senate"])
 def test_replicas_with_votes(protocol: str) -> None:
     identities = [Identity(bytes([number]) * 32) for number in range(1, 5)]
@@ -173,6 +177,7 @@ def test_replicas_with_votes(protocol: str) -> None:
         assert peers[0].blockchain().verify_chain()
 
 
+@pytest.mark.slow
 def test_a_folder_keeps_key_and_chain(tmp_path: Path) -> None:
     with Peer("alice", valid=not_sour, folder=tmp_path) as alice:
         assert alice.wait(alice.add_data("kept"))
@@ -206,6 +211,7 @@ def test_a_peer_may_begin_with_a_chain_that_was_made_when_the_clock_was_ahead(mo
         assert values(alice) == ["old"]
 
 
+@pytest.mark.slow
 def test_another_rule_is_another_chain() -> None:
     def not_sweet(record: Record, past: History) -> bool:
         return True

@@ -20,6 +20,7 @@ def other_rule(record: Record, past: History) -> bool:
     return True
 
 
+@pytest.mark.slow
 def test_peers_stay_linked_when_the_one_that_all_joined_leaves() -> None:
     with Peer("ben", valid=one_vote) as ben, Peer("cem", valid=one_vote) as cem:
         with Peer("ann", valid=one_vote) as ann:
@@ -30,6 +31,7 @@ def test_peers_stay_linked_when_the_one_that_all_joined_leaves() -> None:
         assert cem.wait(ben.add_data({"voter": "ben"}))
 
 
+@pytest.mark.slow
 def test_peers_meet_through_a_tracker() -> None:
     with Tracker("127.0.0.1", 0, valid=one_vote) as tracker:
         where = "{}:{}".format(*tracker.address)
@@ -47,6 +49,7 @@ def test_peers_meet_through_a_tracker() -> None:
             eventually(lambda: names(ben) == ["ann"], "ben is linked again")
 
 
+@pytest.mark.slow
 def test_peer_names_what_is_wrong_with_its_tracker() -> None:
     with Tracker("127.0.0.1", 0, valid=other_rule) as tracker, Peer("ann", valid=one_vote) as ann:
         with pytest.raises(Misuse, match="this peer has no tracker"):

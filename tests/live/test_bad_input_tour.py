@@ -162,6 +162,7 @@ def change(path: Path, old: str, new: str) -> None:
 # Configuration
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("old", "new", "says"),
     [
@@ -186,6 +187,7 @@ def test_a_configuration_that_is_not_there() -> None:
     )
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("key", ["network.listen", "rpc.listen", "metrics.listen"])
 def test_a_port_in_use_is_named_with_its_key(ground: Ground, key: str) -> None:
     section = key.partition(".")[0]
@@ -199,6 +201,7 @@ def test_a_port_in_use_is_named_with_its_key(ground: Ground, key: str) -> None:
         assert start(ground, USAGE) == f"{key}: cannot listen on {here}: Address already in use"
 
 
+@pytest.mark.slow
 def test_a_trackers_port_in_use(ground: Ground) -> None:
     with socket.socket() as taken:
         taken.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)  # recent connections may linger
@@ -224,6 +227,7 @@ def folder(path: Path) -> None:
     path.mkdir()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("damage", "says"),
     [
@@ -238,6 +242,7 @@ def test_a_key_file_that_cannot_be_used(ground: Ground, damage: Callable[[Path],
     assert start(ground, USAGE) == f"key file {path}: {says.format(path=path)}"
 
 
+@pytest.mark.slow
 def test_a_key_file_where_none_can_be_made(ground: Ground, tmp_path: Path) -> None:
     (tmp_path / "keys").symlink_to(tmp_path / "unmounted")
     change(ground.config, "[network]", f'key_file = "{tmp_path}/keys/node.key"\n[network]')
@@ -256,6 +261,7 @@ def edit(change_it: Callable[[Any], object]) -> Callable[[Path], None]:
     return damage
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("damage", "says"),
     [
@@ -291,6 +297,7 @@ def test_a_genesis_that_cannot_be_used(ground: Ground, damage: Callable[[Path], 
 # Databases
 
 
+@pytest.mark.slow
 def test_the_database_of_another_chain(ground: Ground) -> None:
     edit(lambda file: file["config"].update(chainId=4711))(ground.genesis)
     assert start(ground, STORE).startswith(f"{ground.database}: holds chain ")
@@ -299,6 +306,7 @@ def test_the_database_of_another_chain(ground: Ground) -> None:
     assert start(ground, STORE).startswith(f"{ground.database}: holds a chain with genesis ")
 
 
+@pytest.mark.slow
 def test_database_in_use_by_another_process_is_refused(ground: Ground) -> None:
     code = "import sys; from raclette.store.rocks import RocksStore; s = RocksStore(sys.argv[1]); print(); input()"
     with subprocess.Popen(
@@ -321,6 +329,7 @@ def flip(path: Path, place: int) -> None:
     path.write_bytes(content)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", ["MANIFEST-*", "CURRENT", "*.log"])
 def test_a_damaged_file_keeps_the_node_from_starting(ground: Ground, name: str) -> None:
     use(ground, ground.killed)
@@ -331,6 +340,7 @@ def test_a_damaged_file_keeps_the_node_from_starting(ground: Ground, name: str) 
     assert complaint(STORE, "db", "check", str(ground.node.folder)) == told
 
 
+@pytest.mark.slow
 def test_a_flipped_byte_in_any_table_is_found_and_named(ground: Ground) -> None:
     """A node reads what it needs when it needs it, so it may even start; `db check` reads everything."""
     tables = sorted(ground.stopped.glob("*.sst"))
@@ -346,6 +356,7 @@ def test_a_flipped_byte_in_any_table_is_found_and_named(ground: Ground) -> None:
         assert path.name in told
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("table", ["consensus", "outbox", "meta"])
 def test_damage_that_a_starting_node_meets_stops_it_with_one_line(ground: Ground, table: str) -> None:
     """A node must not run without its records of votes and promised transactions, so it does not try its ports."""
@@ -364,6 +375,7 @@ def test_damage_that_a_starting_node_meets_stops_it_with_one_line(ground: Ground
     assert file in told
 
 
+@pytest.mark.slow
 def test_db_check_passes_on_an_undamaged_database(ground: Ground) -> None:
     for database in (ground.killed, ground.stopped):
         use(ground, database)

@@ -145,6 +145,7 @@ def test_part_beyond_the_end_is_empty_and_large_requests_are_cut(tmp_path: Path)
         assert bool(part.peers) == (offset == 0)
 
 
+@pytest.mark.slow
 @settings(max_examples=200)
 @given(st.binary(max_size=300))
 def test_no_bytes_harm_the_decoder_of_genesis_parts(data: bytes) -> None:

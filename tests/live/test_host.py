@@ -120,6 +120,7 @@ def test_blocks_are_not_starved_by_a_backlog_of_consensus_frames() -> None:
     uvloop.run(story())
 
 
+@pytest.mark.slow
 def test_a_peer_with_a_full_backlog_waits_and_loses_nothing() -> None:
     async def story() -> None:
         alice, bob = StubHost(1), StubHost(2)

@@ -140,6 +140,7 @@ async def settled(network: LocalNetwork, load: Load) -> int:
         await asyncio.sleep(0.2)
 
 
+@pytest.mark.slow
 @pytest.mark.live
 @pytest.mark.timeout(120 + 10 * KILLS)
 def test_a_node_killed_over_and_over_keeps_every_promise(tmp_path: Path) -> None:

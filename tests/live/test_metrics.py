@@ -210,6 +210,7 @@ def test_failed_log_writes_are_counted_and_raise_nothing() -> None:
     assert orjson.loads(line)["number"] == 3
 
 
+@pytest.mark.slow
 @needs_full_device
 def test_a_log_on_a_full_disk_does_not_change_the_exit_code() -> None:
     """Python exits with 120 if it cannot flush its streams, whatever code the program gave."""

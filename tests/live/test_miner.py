@@ -66,6 +66,7 @@ def test_the_constants_are_those_of_fips_180_4() -> None:
     assert [hex(word) for word in (INITIAL_STATE[0], INITIAL_STATE[7])] == ["0x6a09e667", "0x5be0cd19"]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("way", [4, 8, 16, "instructions"])
 def test_every_way_finds_the_same_nonces_as_hashlib(way: int | str, cache: Path) -> None:
     fast = supported(way, cache) if isinstance(way, int) else by_instructions(cache)
@@ -126,6 +127,7 @@ def test_nothing_outside_the_asked_range_is_reported(fast: Kernel) -> None:
     assert fast.search(prehash, EASY, 0, nonce + 1) == nonce
 
 
+@pytest.mark.slow
 def test_the_kernel_is_compiled_once_and_loaded_afterwards(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     lanes = kernel.native_lanes()
     supported(lanes, tmp_path)
@@ -138,6 +140,7 @@ def test_the_kernel_is_compiled_once_and_loaded_afterwards(tmp_path: Path, monke
     assert supported(lanes, tmp_path).search(ZERO_HASH, EASY, 0, 50_000) == REFERENCE.search(ZERO_HASH, EASY, 0, 50_000)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("damage", ["truncated", "flipped", "empty"])
 def test_a_damaged_cache_is_replaced_and_never_run(damage: str, tmp_path: Path) -> None:
     lanes = kernel.native_lanes()
@@ -153,12 +156,14 @@ def test_a_damaged_cache_is_replaced_and_never_run(damage: str, tmp_path: Path) 
     assert sha256(path.read_bytes()[32:]).digest() == path.read_bytes()[:32]
 
 
+@pytest.mark.slow
 def test_a_cache_that_cannot_be_written_is_done_without(tmp_path: Path) -> None:
     blocked = tmp_path / "file"
     blocked.write_text("not a directory")
     assert supported(kernel.native_lanes(), blocked / "cache").search(ZERO_HASH, EASY, 0, 50_000) is not None
 
 
+@pytest.mark.slow
 def test_without_a_compiler_hashlib_mines_the_same(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
     def broken(source: str) -> bytes:
         raise RuntimeError("no target")

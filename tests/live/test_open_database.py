@@ -48,6 +48,7 @@ def test_a_later_start_reads_no_accounts_and_has_the_same_state(file: Path, monk
     again.store.close()
 
 
+@pytest.mark.slow
 def test_a_database_of_a_version_that_left_no_digest_opens_and_gets_one(file: Path) -> None:
     first = start(file)
     batch = Batch()
@@ -60,6 +61,7 @@ def test_a_database_of_a_version_that_left_no_digest_opens_and_gets_one(file: Pa
     second.store.close()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("with_chain", [True, False])
 def test_respelled_genesis_accounts_open_the_same_chain(file: Path, with_chain: bool) -> None:
     """This holds for a node's database and for a tracker's, which has no state."""
@@ -95,6 +97,7 @@ def test_all_mistakes_of_a_genesis_file_are_told_at_once(file: Path) -> None:
     assert not (file.parent / "node").exists()
 
 
+@pytest.mark.slow
 def test_another_file_is_read_and_must_be_of_the_same_chain(file: Path) -> None:
     start(file).store.close()
     file.write_text(json.dumps(GENESIS.to_json(), indent=2))

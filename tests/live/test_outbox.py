@@ -175,6 +175,7 @@ def test_a_damaged_entry_is_named() -> None:
         open_box(store)
 
 
+@pytest.mark.slow
 def test_outbox_delivers_every_payload_despite_loss_and_crashes() -> None:
     """The sender crashes at random, and messages and acknowledgements get lost."""
     for seed in range(20):

@@ -68,6 +68,7 @@ def is_done(process: NodeProcess, hashes: list[bytes]) -> bool:
     return all(process.node.view.locate(name) is not None for name in hashes)
 
 
+@pytest.mark.slow
 def test_four_replicas_agree_through_a_restart_and_a_late_joiner(tmp_path: Path) -> None:
     genesis = make_chain(tmp_path, 4)
 
@@ -107,6 +108,7 @@ def test_four_replicas_agree_through_a_restart_and_a_late_joiner(tmp_path: Path)
     uvloop.run(story())
 
 
+@pytest.mark.slow
 def test_two_miners_agree_on_a_chain_of_work(tmp_path: Path) -> None:
     make_chain(tmp_path, 2, "nakamoto", difficulty_rule="fixed", initial_difficulty=2_000_000, mine_empty=True)
 
@@ -124,6 +126,7 @@ def test_two_miners_agree_on_a_chain_of_work(tmp_path: Path) -> None:
     uvloop.run(story())
 
 
+@pytest.mark.slow
 def test_a_database_of_another_chain_is_refused(tmp_path: Path) -> None:
     make_chain(tmp_path, 4)
 

@@ -358,6 +358,7 @@ def test_requests_are_rationed() -> None:
     assert meeting.faults == []
 
 
+@pytest.mark.slow
 def test_the_list_comes_in_pages() -> None:
     meeting = Meeting()
     people = [Person(f"peer-{number}") for number in range(150)]
@@ -406,6 +407,7 @@ def test_damaged_peer_record_is_reported_with_table_and_key() -> None:
         meeting.restart()
 
 
+@pytest.mark.slow
 @settings(max_examples=200)
 @given(st.binary(max_size=300))
 def test_no_frame_harms_the_tracker(frame: bytes) -> None:

@@ -86,6 +86,7 @@ def tracker_transport(host: TrackerHost) -> TlsTransport:
     return host.transport
 
 
+@pytest.mark.slow
 def test_peers_find_each_other_through_a_tracker_and_go_on_without_it() -> None:
     async def story() -> None:
         host = tracker(MemoryStore())

@@ -1,5 +1,6 @@
 """Tests of the tracker's neighbour policies (all, a fixed fan-out, a random third): each gives a connected network."""
 
+import pytest
 import uvloop
 from live_stubs import until
 from test_tracker_network import Peer, tracker, tracker_transport
@@ -78,18 +79,22 @@ def meet(policy: str) -> None:
     uvloop.run(story())
 
 
+@pytest.mark.slow
 def test_all_makes_a_full_mesh() -> None:
     meet("all")
 
 
+@pytest.mark.slow
 def test_fixed_fanout_gives_each_newcomer_that_many_neighbours() -> None:
     meet("fanout:2")
 
 
+@pytest.mark.slow
 def test_a_third_gives_each_newcomer_a_third() -> None:
     meet("third")
 
 
+@pytest.mark.slow
 def test_a_restarted_peer_returns_to_its_neighbours_not_to_all_it_knows() -> None:
     async def story() -> None:
         host = tracker(MemoryStore(), policy="fanout:2")

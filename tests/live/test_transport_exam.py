@@ -2,6 +2,7 @@
 
 import asyncio
 
+import pytest
 import uvloop
 
 from raclette.exams.transport import check_transport
@@ -20,9 +21,11 @@ def address_of(transport: TlsTransport) -> PeerAddress:
     return PeerAddress(transport.node_id, "127.0.0.1", transport.port)
 
 
+@pytest.mark.slow
 def test_the_tls_transport_passes_the_exam_on_uvloop() -> None:
     uvloop.run(check_transport(make, address_of))
 
 
+@pytest.mark.slow
 def test_the_tls_transport_passes_the_exam_on_asyncio_alone() -> None:
     asyncio.run(check_transport(make, address_of))

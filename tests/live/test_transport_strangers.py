@@ -622,6 +622,7 @@ def test_counter_of_refusal_reasons_is_bounded() -> None:
     assert (len(counted), counted["full"], counted.total()) == (REASONS_MAX + 1, 2, 1_002)
 
 
+@pytest.mark.slow
 def test_many_simultaneous_dials_end_in_one_link_each_time() -> None:
     async def story() -> None:
         for attempt in range(15):
@@ -706,6 +707,7 @@ def test_a_port_in_use_is_one_clear_line() -> None:
     run(story)
 
 
+@pytest.mark.slow
 @settings(max_examples=200)
 @given(st.lists(st.tuples(st.sampled_from([0x10, 0x11, 0x22, 0]), st.binary(max_size=300))), st.randoms())
 def test_frames_survive_any_cutting_of_the_stream(frames: list[tuple[int, bytes]], random) -> None:  # type: ignore[no-untyped-def]
@@ -724,6 +726,7 @@ def test_peer_name_may_contain_characters_of_a_newer_unicode() -> None:
     assert told.hello.name == "anna \U0001fae9"
 
 
+@pytest.mark.slow
 @settings(max_examples=300)
 @given(st.binary(max_size=400))
 def test_no_bytes_harm_the_decoders(data: bytes) -> None:

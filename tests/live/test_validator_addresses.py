@@ -46,6 +46,7 @@ def lacks(process: NodeProcess) -> int:
     return len(process.node.vote_relay.missing())
 
 
+@pytest.mark.slow
 def test_moved_validators_meet_through_a_boot_node_and_remember_the_addresses(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -84,8 +84,8 @@ async def results(urls: list[str]) -> list[object]:
     return found
 
 
-@pytest.mark.live
 @pytest.mark.slow
+@pytest.mark.live
 def test_nodes_without_compiled_code_reach_same_state_and_load_none(tmp_path: Path) -> None:
     """The node with the setting mines; one without llvmlite and one with compiled code execute its blocks."""
     work = {"initial_difficulty": 1 << 10, "difficulty_rule": "fixed", "mine_empty": False}

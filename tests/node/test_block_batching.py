@@ -10,6 +10,7 @@ from raclette.primitives.units import MILLISECOND
 GATHER = 50 * MILLISECOND
 
 
+@pytest.mark.slow
 def test_while_transactions_keep_coming_there_are_fewer_and_larger_blocks() -> None:
     sizes = {}
     for gather in (0, GATHER):

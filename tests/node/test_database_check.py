@@ -59,6 +59,7 @@ def replace(store: MemoryStore, table: Table, key: bytes, value: bytes | None) -
     store.write(batch)
 
 
+@pytest.mark.slow
 def test_check_finds_nothing_in_an_intact_database(cluster: Cluster) -> None:
     assert problems(cluster) == []
 

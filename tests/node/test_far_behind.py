@@ -2,6 +2,7 @@
 
 from collections.abc import Callable
 
+import pytest
 from cluster import Cluster
 
 from raclette.ledgers.bank.samples import sample_transfers
@@ -43,6 +44,7 @@ def last_commit(cluster: Cluster) -> bytes:
     return [sent.frame for _, sent in cluster.sent if sent.kind == "commit"][-1]
 
 
+@pytest.mark.slow
 def test_node_far_behind_does_not_verify_distant_votes() -> None:
     cluster = come_back(lambda sender, receiver, sent: sent.kind != "bodies")
     verifier = Suspicious()
@@ -57,6 +59,7 @@ def test_node_far_behind_does_not_verify_distant_votes() -> None:
     assert isinstance(node.gate.open(last_commit(cluster), Ed25519Verifier()).content, ConsensusMessage)
 
 
+@pytest.mark.slow
 def test_node_votes_again_as_soon_as_it_has_caught_up() -> None:
     cluster = come_back(lambda sender, receiver, sent: True)
     cluster.run_until(lambda: len(cluster.heads()) == 1)

@@ -127,6 +127,7 @@ def opens(gate: NodeGate, frame: bytes) -> bool:
 # Bytes
 
 
+@pytest.mark.slow
 def test_there_is_a_valid_frame_of_every_kind() -> None:
     contents = {Frame.FromString(frame).WhichOneof("content") for _, _, frame in valid_frames()}
     assert contents == {field.name for field in Frame.DESCRIPTOR.oneofs_by_name["content"].fields}
@@ -135,6 +136,7 @@ def test_there_is_a_valid_frame_of_every_kind() -> None:
     assert all(opens(gate, frame) for _, gate, frame in valid_frames())
 
 
+@pytest.mark.slow
 @settings(max_examples=300)
 @given(st.binary(max_size=600))
 def test_arbitrary_bytes_raise_nothing_but_faults(frame: bytes) -> None:
@@ -142,6 +144,7 @@ def test_arbitrary_bytes_raise_nothing_but_faults(frame: bytes) -> None:
         opens(gate, frame)
 
 
+@pytest.mark.slow
 @settings(max_examples=600)
 @given(st.data())
 def test_mutated_frames_raise_nothing_but_faults(data: st.DataObject) -> None:
@@ -163,6 +166,7 @@ def test_mutated_frames_raise_nothing_but_faults(data: st.DataObject) -> None:
     opens(gate, bytes(damaged))
 
 
+@pytest.mark.slow
 @settings(max_examples=200)
 @given(st.data())
 def test_the_right_shape_with_the_wrong_content_raises_nothing_but_faults(data: st.DataObject) -> None:
@@ -239,6 +243,7 @@ def largest() -> list[tuple[str, bytes]]:
     return [(name, frame.SerializeToString()) for name, frame in out] + plain
 
 
+@pytest.mark.slow
 def test_the_largest_frames_are_refused_before_they_cost_anything() -> None:
     gates = {gate: None for _, gate, _ in valid_frames()}
     for name, frame in largest():
@@ -364,6 +369,7 @@ def absurd_claims(scene: Scene) -> bool:
     return False  # an honest node that lost blocks in a crash looks the same, so it is only asked less often
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "lie",
     [
@@ -381,6 +387,7 @@ def test_lying_peer_causes_no_penalty_for_honest_peers(lie: Callable[[Scene], bo
     scene.check(guilty=lie(scene))
 
 
+@pytest.mark.slow
 def test_proposals_full_of_unknown_ids_push_out_only_their_senders_own() -> None:
     """A replica sends a hundred proposals for its own views, each listing transactions that do not exist."""
     scene = Scene()

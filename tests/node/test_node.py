@@ -101,6 +101,7 @@ def test_a_vote_is_on_disk_before_it_leaves() -> None:
     assert votes >= 8
 
 
+@pytest.mark.slow
 def test_every_node_restarted_at_once_goes_on_where_it_was() -> None:
     cluster = Cluster().start()
     first = transfers(cluster, 20)

@@ -90,6 +90,7 @@ def test_a_damaged_promise_stops_the_node() -> None:
         PromisedTransactions(store).recover(0)
 
 
+@pytest.mark.slow
 def test_a_transaction_is_decoded_once_while_it_is_remembered() -> None:
     calls: list[bytes] = []
 

@@ -342,6 +342,7 @@ def relay(node: Node, now: int, peer: bytes, frame: bytes) -> int:
     return sum(isinstance(effect, host.Transmit) and effect.kind == "block" for effect in effects)
 
 
+@pytest.mark.slow
 def test_request_flood_is_penalised_and_a_normal_rate_is_not() -> None:
     cluster = Cluster(accounts=2).start()
     node, stranger = cluster.node(0), cluster.signers[1].public_key

@@ -420,6 +420,7 @@ def test_a_locator_is_short_and_ends_at_genesis() -> None:
     assert len(locator) < 25
 
 
+@pytest.mark.slow
 def test_random_networks_of_liars_never_keep_an_honest_chain_away() -> None:
     lies = [silent, no_bodies, wrong_bodies, no_headers, bad_seals]
     for seed in range(12):
@@ -475,6 +476,7 @@ def trickle(request: GetHeaders | GetBodies, answer: Answer) -> Answer:
     return Headers(answer.request, answer.items[:1]) if isinstance(answer, Headers) else None
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("certificates", [False, True])
 @pytest.mark.parametrize(("pause_ms", "behave"), [(5_000, None), (31_000, trickle), (900, trickle), (1, trickle)])
 def test_sync_takes_its_pace_from_the_fastest_peer(certificates: bool, pause_ms: int, behave: Behaviour | None) -> None:
@@ -491,6 +493,7 @@ def test_sync_takes_its_pace_from_the_fastest_peer(certificates: bool, pause_ms:
     assert {price_of(reason) for _, reason in world.penalties} <= {0}
 
 
+@pytest.mark.slow
 def test_sync_accepts_answers_that_arrived_during_a_suspend() -> None:
     def asked(*sleeps: int) -> int:
         world = World()

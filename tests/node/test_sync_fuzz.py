@@ -1,5 +1,6 @@
 """Fuzz test of chain sync: random events raise nothing, bounds hold, and one honest peer then completes the sync."""
 
+import pytest
 from sync_world import GENESIS, TinyChain, World, extend
 
 from raclette.chain.block import Block
@@ -77,6 +78,7 @@ def step(world: World, random: Random, requests: list[Ask]) -> None:
     world.carry(effects)
 
 
+@pytest.mark.slow
 def test_nonsense_never_raises_and_keeps_every_bound() -> None:
     imported = 0
     for seed in range(15):

@@ -45,6 +45,7 @@ def test_sync_asks_for_no_body_of_a_light_branch_however_long(length: int) -> No
     assert world.peak["held"] < 64 + 512
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("length", [2_001, 3_000])
 def test_sync_adopts_a_heavier_branch_however_long(length: int) -> None:
     world = behind()
@@ -56,6 +57,7 @@ def test_sync_adopts_a_heavier_branch_however_long(length: int) -> None:
     assert server.headers < 2 * length + 1_024, "two passes, not three"
 
 
+@pytest.mark.slow
 def test_sync_resumes_a_long_branch_with_another_peer() -> None:
     world = behind()
     heavy = extend(GENESIS, 2_500, salt=b"heavy")

@@ -54,6 +54,7 @@ def commits_heard(cluster: Cluster) -> int:
     return heard
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("replicas", [4, 7])
 def test_votes_are_verified_when_they_complete_a_quorum_and_later_ones_are_not(replicas: int) -> None:
     cluster = busy(replicas=replicas)
@@ -122,6 +123,7 @@ def test_votes_are_verified_at_once_when_the_buffer_is_full(monkeypatch: pytest.
     assert 0 < len(busy(blocks=6).aside) < 6 * 12
 
 
+@pytest.mark.slow
 def test_quorum_is_detected_when_only_some_votes_fit_the_buffer(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(votes, "PLACES_MAX", 2)
     assert busy(blocks=8, replicas=7).aside

@@ -4,6 +4,8 @@ import ctypes
 import operator
 from pathlib import Path
 
+import pytest
+
 from raclette.compiler.kernels.translate import translate
 from raclette.compiler.machine_code import MachineCode
 from raclette.primitives.randomness import Random
@@ -175,6 +177,7 @@ class Author:
         return f"@exported\ndef {name}(x: u64, y: u64) -> u64:\n{body}\n    return {sums} ^ u64(a256 >> 190)\n"
 
 
+@pytest.mark.slow
 def test_random_functions_compute_the_same_compiled_as_in_python(tmp_path: Path, monkeypatch) -> None:
     names = [f"f{seed}" for seed in range(FUNCTIONS)]
     texts = [Author(seed).function(name) for seed, name in enumerate(names)]

@@ -103,6 +103,7 @@ def test_a_key_never_shows_its_secret_by_accident() -> None:
     assert checksum_address(key.address) in repr(key)
 
 
+@pytest.mark.slow
 @given(digests, st.binary(min_size=65, max_size=65))
 @settings(max_examples=200)
 def test_recovering_from_noise_gives_an_address_or_our_error(digest: bytes, signature: bytes) -> None:

@@ -3,6 +3,8 @@
 from copy import deepcopy
 from itertools import pairwise
 
+import pytest
+
 from raclette.primitives.linked import Linked
 
 
@@ -17,6 +19,7 @@ class Part(Linked):
             below.above += (self,)
 
 
+@pytest.mark.slow
 def test_deepcopy_copies_a_chain_of_any_length_with_its_links() -> None:
     parts = [Part(None)]
     for _ in range(5_000):

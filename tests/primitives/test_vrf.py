@@ -116,6 +116,7 @@ def test_a_secret_of_another_length_is_misuse() -> None:
         vrf.vrf_key(b"short")
 
 
+@pytest.mark.slow
 def test_outputs_of_many_inputs_are_uniform_bytes() -> None:
     """Chi-square over the first byte's four top bits, 15 degrees of freedom, 0.1 % point 37.7; a fixed seed."""
     counts = [0] * 16

@@ -38,6 +38,7 @@ def run(protocol: str, *faults: Any, count: int, duration: int, **parameters: An
     )
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("protocol", "inner"), ALL)
 def test_a_chain_made_by_clocks_that_were_ahead_goes_on_when_they_are_right(protocol: str, inner: str) -> None:
     """An hour ahead, all of them; then set right, and half of them start again. Those that run on date blocks by the
@@ -50,6 +51,7 @@ def test_a_chain_made_by_clocks_that_were_ahead_goes_on_when_they_are_right(prot
     assert not result.violations
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("protocol", "inner"), ALL)
 def test_one_node_whose_clock_was_ahead_goes_on_with_the_others_once_it_is_right(protocol: str, inner: str) -> None:
     ahead = SkewClock(at=4 * SECOND, node=1, lasting=2 * SECOND, skew=10 * MINUTE)

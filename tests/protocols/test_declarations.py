@@ -37,6 +37,7 @@ def test_registry_lists_a_new_folder_after_the_others(tmp_path: Path, monkeypatc
     assert protocols._built_in() == [*ORDER, "agora", "zeta"]
 
 
+@pytest.mark.slow
 def test_registry_imports_no_protocol() -> None:
     program = "import sys, raclette.protocols; print(*sys.modules)"
     loaded = subprocess.run([sys.executable, "-c", program], capture_output=True, text=True, check=True).stdout.split()

@@ -90,6 +90,7 @@ def test_program_with_fixed_difficulty_makes_the_genesis_of_earlier_versions() -
         assert make_genesis(valid, "nakamoto", {"difficulty_rule": "fixed"}, []) == former
 
 
+@pytest.mark.slow
 def test_peer_keeps_ledger_rules_of_the_chain_in_its_folder(tmp_path: Path) -> None:
     def everything(record: Record, past: object) -> bool:
         return True

@@ -110,6 +110,7 @@ def test_senate_spec_seat_table_matches_calculation() -> None:
             assert same(printed, by_lot(share, int(seats), (int(seats) - 1) // 3 + 1)), (seats, share)
 
 
+@pytest.mark.slow
 def test_hybrid_spec_command_prints_documented_output() -> None:
     command, printed = re.findall(r'(?m)^\$ python -c "(.*)"\n(.*)$', (ROOT / "spec" / "hybrid.md").read_text())[0]
     run = subprocess.run([sys.executable, "-c", command], capture_output=True, text=True, check=True, timeout=60)

@@ -39,6 +39,7 @@ CODECS: dict[str, tuple[Codec, int]] = {
 each_codec = pytest.mark.parametrize("protocol", CODECS)
 
 
+@pytest.mark.slow
 @each_codec
 @settings(max_examples=300)
 @given(data=st.binary(max_size=400), kind=st.integers(0, 10))

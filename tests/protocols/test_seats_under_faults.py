@@ -64,6 +64,7 @@ def play_all(protocol: str, seeds: int) -> None:
         play(protocol, seed)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", range(8))
 @pytest.mark.parametrize("protocol", PROTOCOLS)
 def test_liars_with_at_most_f_seats_break_nothing(protocol: str, seed: int) -> None:

@@ -56,6 +56,7 @@ def test_every_rule_is_cited_by_the_code_and_every_citation_is_a_rule(name: str)
     assert cited_by(name) == set(rules(name)) != set()
 
 
+@pytest.mark.slow
 def test_whatever_is_cited_elsewhere_is_a_rule_too() -> None:
     """Covers checkers, tests, examples and docs."""
     everywhere = cited("src") | cited("tests") | cited("examples") | cited("spec", "md") | cited("docs", "md")

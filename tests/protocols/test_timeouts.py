@@ -31,6 +31,7 @@ def test_timeout_resets_within_a_few_blocks_after_long_outage(protocol: str, uni
     assert all(replica.engine.status()[f"{unit}_ms"] == base for replica in world.replicas)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("protocol", "unit", "base"), [("pbft", "view_timeout", 2_000), ("simplex", "delta", 500)])
 def test_timeout_stays_long_enough_for_slow_messages(protocol: str, unit: str, base: int) -> None:
     """With hops of a second a decision takes three, and the timeouts that genesis gives are shorter."""
@@ -46,6 +47,7 @@ def test_timeout_stays_long_enough_for_slow_messages(protocol: str, unit: str, b
     assert median(waits) == 3_000
 
 
+@pytest.mark.slow
 def test_faulty_primaries_cannot_raise_the_cap_of_view_timeouts() -> None:
     """Four of 13 lead the first views, show their blocks to too few, and hand the votes over again when it is late."""
     faulty = range(4)

@@ -83,6 +83,7 @@ def send(world: World, to: str, key: int = 0) -> dict[str, Any]:
     return receipt
 
 
+@pytest.mark.slow
 def test_web3_deploys_a_token_calls_it_and_reads_its_events(world: World) -> None:
     web3 = Web3(HTTPProvider(world.url))
     made = json.loads((files("raclette.ledgers.evm.contracts") / "Token.json").read_text())

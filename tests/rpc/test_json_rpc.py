@@ -42,6 +42,7 @@ def transfer(sender: int, nonce: int, value: int = 1) -> str:
     return "0x" + raw.hex()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("body", "code", "message"),
     [
@@ -71,6 +72,7 @@ def test_a_bad_request_is_answered_with_the_right_code(world: World, body: Any, 
     assert post(world, body)["error"] == {"code": code, "message": message}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("method", "params", "message"),
     [
@@ -144,6 +146,7 @@ def test_a_block_can_be_required_to_be_canonical(world: World) -> None:
     assert unknown == {"code": -32000, "message": "header for hash not found"}
 
 
+@pytest.mark.slow
 def test_ids_come_back_as_they_were_written(world: World) -> None:
     """Also where a double would change them; and from bodies that an editor saved with a byte-order mark."""
     ids = ["18446744073709551617", "-9223372036854775809", "1.0", "12345678901234567890123", "7"]

@@ -38,6 +38,7 @@ def test_log_index_reads_no_block_without_wanted_logs():
     assert index.may_be_in(bloom_of([Log(A, (), b"")]))
 
 
+@pytest.mark.slow
 def test_log_index_bounds_what_a_client_names():
     index, most = LogIndex(), CHOICES_KEPT_MAX // CLIENTS_MIN
     many = LogCriteria(frozenset(number.to_bytes(20) for number in range(most)))

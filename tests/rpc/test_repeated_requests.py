@@ -69,6 +69,7 @@ def test_pipelined_requests_are_answered_in_order(client):
     assert ids(client, 8) == list(range(1, 9))
 
 
+@pytest.mark.slow
 def test_late_body_is_answered_and_missing_body_times_out(client):
     whole = body(3)
     client.sendall(head(len(whole)))

@@ -5,6 +5,7 @@ import json
 from functools import cache
 from typing import Any
 
+import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 from rpc_world import FakeBackend
@@ -18,6 +19,8 @@ from raclette.rpc.loop_time_budget import LoopTimeBudget
 from raclette.rpc.methods import method_table
 from raclette.rpc.methods.fees import pick_percentiles
 from raclette.rpc.table import Context
+
+pytestmark = pytest.mark.slow
 
 EXAMPLES = 150
 TABLE = method_table()

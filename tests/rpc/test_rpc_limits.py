@@ -136,6 +136,7 @@ def test_more_requests_than_can_wait_are_turned_away(tight: World) -> None:
     assert (refused.json()["id"], refused.json()["error"]["code"]) == (1, -32005)
 
 
+@pytest.mark.slow
 def test_request_from_a_foreign_origin_is_refused(tight: World) -> None:
     for origin, status in (
         ("https://evil.example", 403),
@@ -255,6 +256,7 @@ def test_endless_or_slow_headers_are_cut(tight: World) -> None:
     assert is_alive(tight)
 
 
+@pytest.mark.slow
 def test_many_headers_and_long_queries_are_refused(tight: World) -> None:
     assert httpx.get(f"{tight.url}/ready", headers={f"x-{i}": "y" for i in range(90)}).status_code == 200
     assert httpx.get(f"{tight.url}/ready", headers={f"x-{i}": "y" for i in range(100)}).status_code == 400
@@ -346,6 +348,7 @@ def test_an_idle_connection_makes_room_for_a_new_one(tight: World) -> None:
         connection.close()
 
 
+@pytest.mark.slow
 def test_memos_are_searched_a_bounded_number_of_blocks_at_a_time(tight: World) -> None:
     for _ in range(4):
         tight.mine()

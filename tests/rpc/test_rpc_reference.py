@@ -3,6 +3,7 @@
 from pathlib import Path
 
 import httpx
+import pytest
 from rpc_world import World
 
 from raclette.rpc.methods import method_table
@@ -32,6 +33,7 @@ def test_every_method_explains_itself() -> None:
         assert method.returns, method.name
 
 
+@pytest.mark.slow
 def test_every_example_of_the_page_is_taken_by_the_server(world: World) -> None:
     for method in method_table().methods.values():
         answer = httpx.post(world.url, json=example(method), verify=False).json()

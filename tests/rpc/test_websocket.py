@@ -204,6 +204,7 @@ def test_strangers_pages_and_too_many_sockets_are_turned_away(tight: World) -> N
     asyncio.run(run())
 
 
+@pytest.mark.slow
 def test_a_subscriber_that_does_not_read_is_cut_and_others_are_not(tight: World) -> None:
     """A client with a tiny receive buffer that never reads, while another follows every head."""
 

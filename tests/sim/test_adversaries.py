@@ -110,6 +110,7 @@ def test_adversary_of_a_whole_node_has_neither_other_keys_nor_a_seal() -> None:
     assert not hasattr(world, "seal")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("protocol", ["nakamoto", "ballot", "hybrid"])
 def test_liar_adversary_runs_beside_miners_without_free_seals(protocol: str) -> None:
     adapter = find_adapter(protocol)

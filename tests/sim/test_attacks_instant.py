@@ -47,6 +47,7 @@ def measured(make: Callable[[], Strategy], alpha: float, gamma: float, blocks: i
     return fmean(revenues), stdev(revenues) / sqrt(RUNS)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("alpha", "gamma", "pays"), [(0.4, 0.0, True), (0.2, 0.0, False), (0.35, 0.5, True)])
 def test_selfish_mining_earns_what_equation_8_says(alpha: float, gamma: float, pays: bool) -> None:
     """It pays above the threshold and costs below it. Eyal & Sirer 2014, observation 1: (1 - gamma) / (3 - 2 gamma), a
@@ -63,6 +64,7 @@ def honest() -> AttackReport:
     return run_attack(Honest(), 0.3, 0.5, 3_000)
 
 
+@pytest.mark.slow
 def test_honest_pool_earns_its_share_without_stale_blocks() -> None:
     report = honest()
     assert (report.stale, report.reorganisations) == (0, {})
@@ -88,6 +90,7 @@ def lead_stubborn() -> Strategy:
     return Stubborn(lead=True)
 
 
+@pytest.mark.slow
 def test_a_policy_that_plays_selfish_mining_is_selfish_mining() -> None:
     """SM1 as a table of Sapirshtein et al.: the two ways of writing it down give the same run."""
 
@@ -105,6 +108,7 @@ def test_a_policy_that_plays_selfish_mining_is_selfish_mining() -> None:
     assert (table.pool_main, table.height, table.stale) == (paper.pool_main, paper.height, paper.stale)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("q", "z"), [pytest.param(0.1, 1, marks=pytest.mark.long), (0.3, 3)])
 def test_double_spends_succeed_as_often_as_rosenfeld_says(q: float, z: int) -> None:
     reports = [run_attack(PrivateChain(z, give_up=10), q, 0, 4_000, seed) for seed in (1, 2)]
@@ -115,6 +119,7 @@ def test_double_spends_succeed_as_often_as_rosenfeld_says(q: float, z: int) -> N
     assert abs(rate - expected) < SIGMAS * sqrt(expected * (1 - expected) / ended)
 
 
+@pytest.mark.slow
 def test_a_majority_double_spends_whenever_it_likes() -> None:
     report = run_attack(PrivateChain(6, give_up=60), 0.6, 0, 2_000)
     assert report.successes > 20
@@ -122,6 +127,7 @@ def test_a_majority_double_spends_whenever_it_likes() -> None:
     assert min(report.reorganisations) >= 6
 
 
+@pytest.mark.slow
 def test_withholding_pool_earns_nothing_and_slows_the_chain_by_its_share() -> None:
     report = run_attack(Withhold(), 0.3, 0.5, 3_000)
     assert report.pool_main == 0
@@ -129,6 +135,7 @@ def test_withholding_pool_earns_nothing_and_slows_the_chain_by_its_share() -> No
     assert abs(report.height / report.seconds - 0.7 * honest().height / honest().seconds) < 0.05 * 0.7 / 600
 
 
+@pytest.mark.slow
 def test_ghost_does_not_stop_selfish_mining() -> None:
     """Without delays there are few blocks beside the chain for GHOST to count: the same pool earns about the same."""
     heaviest = run_attack(Selfish(), 0.4, 0.5, 2_000, 3)
@@ -138,6 +145,7 @@ def test_ghost_does_not_stop_selfish_mining() -> None:
     assert abs(ghost.revenue - heaviest.revenue) < 0.05
 
 
+@pytest.mark.slow
 def test_the_same_seed_gives_the_same_run() -> None:
     def run(seed: int) -> AttackReport:
         return run_attack(Stubborn(fork=True, trail=1), 0.4, 0.5, 500, seed)
@@ -160,6 +168,7 @@ def soonest(now: int, earliest: int) -> int:
     return earliest
 
 
+@pytest.mark.slow
 def test_a_false_clock_gains_what_the_limit_allows_and_no_more() -> None:
     """Under asert a lie of two hours is twelve blocks, once: the schedule is absolute, so nothing accumulates. Luck is
     small here, because the half-life is short: twelve intervals."""

@@ -74,6 +74,7 @@ def races_won(simulation: Simulation, pool: bytes) -> int:
     return won
 
 
+@pytest.mark.slow
 def test_gamma_is_where_the_pool_sits_in_the_network() -> None:
     """Where the honest are linked through the pool alone its answer comes first; in a mesh the honest block does."""
     duration = 120
@@ -87,6 +88,7 @@ def test_gamma_is_where_the_pool_sits_in_the_network() -> None:
     assert won[1] == 0
 
 
+@pytest.mark.slow
 def test_a_selfish_pool_earns_at_the_cost_of_honest_blocks() -> None:
     report = run(LiarSpec("selfish"), (4, 2, 2, 2), duration=120 * SECOND)
     assert report.agreed
@@ -98,6 +100,7 @@ def test_a_selfish_pool_earns_at_the_cost_of_honest_blocks() -> None:
     assert sum(report.attack["reorganisations"].values()) > 5
 
 
+@pytest.mark.slow
 def test_accomplices_mine_on_each_others_hidden_blocks() -> None:
     simulation = world(LiarSpec("withhold"), (3, 3, 2, 2), (0, 1))
     simulation.world.run_until(60 * SECOND)
@@ -109,6 +112,7 @@ def test_accomplices_mine_on_each_others_hidden_blocks() -> None:
     assert any(a != b for a, b in pairwise(tags))
 
 
+@pytest.mark.slow
 def test_withholding_miner_has_no_block_on_the_chain() -> None:
     report = run(LiarSpec("withhold"), (2, 2, 2, 2))
     assert report.agreed
@@ -116,6 +120,7 @@ def test_withholding_miner_has_no_block_on_the_chain() -> None:
     assert group(report, "withhold")["found"] > 5
 
 
+@pytest.mark.slow
 def test_a_private_chain_takes_the_payment_back() -> None:
     """After a success the merchant has nothing: the same money went back to the purse, and the audit agrees."""
     spec = LiarSpec.of("private-chain", confirmations=2, give_up=6)
@@ -145,6 +150,7 @@ def test_a_private_chain_takes_the_payment_back() -> None:
     assert fates[False] > 0, "money that was lost with an attempt"
 
 
+@pytest.mark.slow
 def test_the_same_attack_twice_leaves_the_same_trace() -> None:
     digests = {run(LiarSpec.of("stubborn", trail=1), (4, 2, 2, 2), duration=20 * SECOND).digest for _ in range(2)}
     assert len(digests) == 1
@@ -153,6 +159,7 @@ def test_the_same_attack_twice_leaves_the_same_trace() -> None:
 # Eclipse and balance attacks.
 
 
+@pytest.mark.slow
 def test_an_eclipsed_victim_follows_the_attackers_until_one_honest_link_is_there() -> None:
     """Heilman et al. 2015: the victim's other links are cut for 40 seconds."""
     spec = LiarSpec.of("eclipse", victim=3)
@@ -169,6 +176,7 @@ def test_an_eclipsed_victim_follows_the_attackers_until_one_honest_link_is_there
     assert group(report, str(spec))["stale"] > 4
 
 
+@pytest.mark.slow
 def test_balance_keeps_two_halves_from_being_decided() -> None:
     """Natoli & Gramoli 2017: by themselves the halves drift apart; a fifth of the power keeps them even."""
     halves, drifts, kept = apart(((1, 2), (3, 4)), 200), [0], [0]
@@ -185,6 +193,7 @@ def test_balance_keeps_two_halves_from_being_decided() -> None:
 # Long-range and majority attacks.
 
 
+@pytest.mark.slow
 def test_a_newcomer_shown_another_history_ends_on_the_one_with_more_work() -> None:
     """With depth taken for finality, too: the first branch shown does not bind."""
     newcomer = (Crash(25 * SECOND, 3, "lose", 20 * SECOND, wipe=True),)
@@ -195,6 +204,7 @@ def test_a_newcomer_shown_another_history_ends_on_the_one_with_more_work() -> No
         assert group(report, "long-range")["main"] == 0
 
 
+@pytest.mark.slow
 def test_headers_without_work_are_refused() -> None:
     newcomer = (Crash(25 * SECOND, 3, "lose", 20 * SECOND, wipe=True),)
     spec = LiarSpec.of("long-range", forged=20)
@@ -203,6 +213,7 @@ def test_headers_without_work_are_refused() -> None:
     assert honest_node(simulation, 3).penalties.counts().get("proof-of-work", 0) > 0
 
 
+@pytest.mark.slow
 def test_more_than_half_of_the_work_rewrites_history() -> None:
     """The attack works: beyond its bound nothing that a newcomer believes is safe, and the checkers say so."""
     newcomer = (Crash(25 * SECOND, 3, "lose", 20 * SECOND, wipe=True),)
@@ -212,6 +223,7 @@ def test_more_than_half_of_the_work_rewrites_history() -> None:
     assert "agreement" in {violation["checker"] for violation in report.violations}
 
 
+@pytest.mark.slow
 def test_more_than_half_of_the_work_reverts_what_was_settled() -> None:
     spec = LiarSpec.of("private-chain", confirmations=26, give_up=200)
     report = run(spec, (12, 3, 3, 2), beyond=True, duration=120 * SECOND, settle=5 * SECOND)
@@ -219,6 +231,7 @@ def test_more_than_half_of_the_work_reverts_what_was_settled() -> None:
     assert group(report, str(spec))["successes"] > 0
 
 
+@pytest.mark.slow
 def test_mining_everywhere_gains_nothing() -> None:
     report = run(LiarSpec("nothing-at-stake"), (2, 2, 2, 2), network="internet-2019", duration=60 * SECOND)
     assert report.agreed

@@ -18,6 +18,7 @@ KILLED = Crash(LEFT, 3, "clean", BACK - LEFT)
 STOPPED = Standstill(LEFT, 3, BACK - LEFT, cut=True)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("protocol", "absence", "trouble"),
     [

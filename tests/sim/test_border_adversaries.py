@@ -46,6 +46,7 @@ def honest(simulation: Simulation) -> list[Node]:
     return [host.node for host in simulation.world.hosts if isinstance(host.node, Node)]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("protocol", PROTOCOLS)
 def test_honest_nodes_hold_against_all_border_adversaries_at_once(protocol: str) -> None:
     liars = {HONEST + place: LiarSpec.of(kind, burst=1) for place, kind in enumerate(KINDS)}
@@ -55,6 +56,7 @@ def test_honest_nodes_hold_against_all_border_adversaries_at_once(protocol: str)
     assert min(sent.values()) >= 5, sent
 
 
+@pytest.mark.slow
 def test_peer_that_asks_without_end_is_refused_and_banned(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(answer_rate_limit, "SERVED_BYTES_BURST", MEBIBYTE)
     monkeypatch.setattr(answer_rate_limit, "SERVED_BYTES_PER_SECOND", 256 * KIBIBYTE)
@@ -79,6 +81,7 @@ def test_peer_that_asks_without_end_is_refused_and_banned(monkeypatch: pytest.Mo
     assert max(received.values()) < MEBIBYTE + FRAME_BYTES_MAX
 
 
+@pytest.mark.slow
 def test_replayed_votes_change_nothing() -> None:
     """Only validators are sent votes, so one of the four repeats them."""
     simulation = play({3: LiarSpec.of("replay", burst=50)}, patient=True)
@@ -87,6 +90,7 @@ def test_replayed_votes_change_nothing() -> None:
     assert sent["prepare"] > 10
 
 
+@pytest.mark.slow
 def test_slow_reader_gets_bounded_answers_and_keeps_its_links() -> None:
     simulation = play({HONEST: LiarSpec("slow-reader")})
     reader = adversary(simulation, HONEST)
@@ -96,6 +100,7 @@ def test_slow_reader_gets_bounded_answers_and_keeps_its_links() -> None:
     assert all(simulation.world.network.is_up(node, HONEST) for node in range(HONEST))
 
 
+@pytest.mark.slow
 def test_more_sybil_identities_than_honest_nodes_do_not_delay_payments() -> None:
     """Each identity claims a better chain in its turn. Payments are judged that clients hand to an honest node."""
     identities = range(HONEST, 2 * HONEST + 2)

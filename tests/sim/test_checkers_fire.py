@@ -206,6 +206,7 @@ def test_the_bound_on_views_follows_from_the_timeouts_and_the_committee() -> Non
 # Forks and accountability
 
 
+@pytest.mark.slow
 def test_a_fork_by_conspirators_is_proved_against_them() -> None:
     spec = LiarSpec.of("equivocate", lie_percent=100, open_percent=0)
     simulation = Simulation(replace(QUICK, liars={0: spec, 3: spec}, settle=SECOND))
@@ -233,6 +234,7 @@ def test_fork_by_wrong_quorum_convicts_no_node(monkeypatch: pytest.MonkeyPatch) 
     assert "signatures of only 2 of 4 validators" in broken["certificates"][0]
 
 
+@pytest.mark.slow
 def test_an_honest_node_that_is_convicted_breaks_accountability(monkeypatch: pytest.MonkeyPatch) -> None:
     """A replica that forgets what it committed to when the view changes: Castro & Liskov 1999, 4.4 forbids it."""
     start = ViewChanging.start
@@ -249,6 +251,7 @@ def test_an_honest_node_that_is_convicted_breaks_accountability(monkeypatch: pyt
     assert all(detail.startswith("an honest node is convicted: committed in view 0") for detail in details)
 
 
+@pytest.mark.slow
 def test_a_view_that_starts_beside_what_was_prepared_is_found(monkeypatch: pytest.MonkeyPatch) -> None:
     """The new primary starts from genesis, whatever the VIEW-CHANGEs show: a block may be committed twice."""
     config = replace(QUICK, faults=(Crash(SECOND, 0, lasting=SECOND),), settle=SECOND)
@@ -278,6 +281,7 @@ def test_new_view_with_a_single_view_change_is_found(monkeypatch: pytest.MonkeyP
 # Evidence, bans and memory bounds
 
 
+@pytest.mark.slow
 def test_an_equivocation_that_leaves_no_evidence_is_found(monkeypatch: pytest.MonkeyPatch) -> None:
     lies = replace(QUICK, liars={2: LiarSpec.of("equivocate", lie_percent=100, open_percent=100)})
     simulation = Simulation(lies)
@@ -318,6 +322,7 @@ def two_prepares(simulation: Simulation, signer: int) -> bytes:
     return encode_evidence(*votes)
 
 
+@pytest.mark.slow
 def test_evidence_against_an_honest_node_is_found() -> None:
     broken = found(run_with_evidence(lambda simulation: two_prepares(simulation, 1), accused=1))
     assert broken == {"no-false-accusation": ["n00 holds evidence of equivocation-prepare against an honest node"]}
@@ -328,6 +333,7 @@ def test_evidence_that_convicts_another_node_is_found() -> None:
     assert "evidence of equivocation-prepare convicts a node other than the accused" in broken["no-false-accusation"]
 
 
+@pytest.mark.slow
 def test_invalid_evidence_is_found() -> None:
     forged = found(run_with_evidence(lambda simulation: two_prepares(simulation, 2), accused=1))
     assert "evidence of equivocation-prepare has an invalid signature" in forged["no-false-accusation"]
@@ -355,6 +361,7 @@ def test_an_honest_node_that_is_banned_by_another_is_found() -> None:
     assert "banned by n00 for 300 s (equivocation 1)" in checker.violations[0].detail
 
 
+@pytest.mark.slow
 def test_every_measure_has_a_limit_and_an_excess_is_found_once() -> None:
     simulation = Simulation(QUICK)
     simulation.world.run_until(SECOND)

@@ -64,6 +64,7 @@ def judged_again(simulation: Simulation, kind: type, lie: Callable[[], None]) ->
     return told
 
 
+@pytest.mark.slow
 def test_a_selfish_minority_keeps_within_what_the_backbone_promises(played: Simulation) -> None:
     for kind in BACKBONE:
         assert checker(played, kind).violations == []
@@ -108,6 +109,7 @@ def test_common_prefix_fires_on_a_reorganisation_that_the_share_does_not_explain
     found._deepest = before
 
 
+@pytest.mark.slow
 def test_quality_and_growth_are_not_checked_with_nodes_down() -> None:
     """A node that is down adds no work: growth and quality are not judged then."""
     simulation = play(faults=(Crash(SECOND, 1, "clean", 100 * SECOND),))

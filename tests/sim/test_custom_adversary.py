@@ -126,6 +126,7 @@ def run_liar(protocol: str, kind: str, **parameters: int) -> Any:
     return world.hosts[1].node
 
 
+@pytest.mark.slow
 def test_adversary_of_the_manual_tells_its_lie(package: Package) -> None:
     protocol = package("hotstuff", adversary=EXAMPLE)
     assert find_adapter(protocol).lies["early-vote"] == ("vote",)

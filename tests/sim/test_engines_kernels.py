@@ -46,6 +46,7 @@ RUNS: dict[str, dict[str, Any]] = {
 }
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("policy", "seed"), [("every", 1), ("quorum", 2)])
 @pytest.mark.parametrize("name", sorted(RUNS))
 def test_both_kernels_leave_the_same_trace(name: str, policy: str, seed: int) -> None:
@@ -103,5 +104,6 @@ def digests() -> str:
     return " ".join(run_engines(kernel=kernel, **arguments).digest for kernel in ("reference", "fast"))
 
 
+@pytest.mark.slow
 def test_two_processes_with_different_hash_seeds_and_two_kernels_make_one_trace() -> None:
     assert len({*digests().split(), *elsewhere(digests).split()}) == 1

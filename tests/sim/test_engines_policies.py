@@ -27,6 +27,7 @@ def both(**arguments: Any) -> tuple[EnginesReport, EnginesReport]:
     return every, quorum
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "arguments",
     [
@@ -62,6 +63,7 @@ def test_a_crashed_primary_is_replaced_under_either_policy() -> None:
         assert report.sent["new-view"] > 0
 
 
+@pytest.mark.slow
 def test_work_goes_on_through_heavy_loss_and_reordering() -> None:
     """Here the two policies may differ by microseconds, and so in what a block contains; both decide everything."""
     noise = Impair(SECOND, lasting=SECOND, loss_ppm=200_000, duplicate_ppm=100_000, reorder_ppm=300_000)

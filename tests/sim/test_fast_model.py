@@ -56,6 +56,7 @@ WORLDS: dict[str, dict[str, Any]] = {
 }
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("world", WORLDS)
 def test_the_model_makes_the_run_of_the_engines(world: str) -> None:
     for seed in (1, 2):
@@ -140,6 +141,7 @@ print(run.digest, run.kernel, run.fidelity)
 """
 
 
+@pytest.mark.slow
 def test_a_process_with_another_hash_seed_and_kernel_has_the_same_digest() -> None:
     run = run_pow(nodes=40, blocks=8, interval_ms=9_000, seed=5)
     env = os.environ | {"PYTHONHASHSEED": "4711"}
@@ -188,6 +190,7 @@ def test_a_cut_must_be_a_link() -> None:
         make_wiring(12, topology="regular", degree=2, delay_ms=5, cuts=(Cut(0, strangers, 0, MILLISECOND),))
 
 
+@pytest.mark.slow
 def test_the_benchmark_reports_the_same_run_on_every_kernel() -> None:
     arrived: list[int] = []
     found = [measure(30, 3, loop_events=3_000, heard=arrived.append, **kinds) for kinds in KINDS]

@@ -15,6 +15,8 @@ from raclette.sim.relay import Relayed
 from raclette.sim.relay_network import Cut, RelayNetwork, regional, uniform
 from raclette.sim.topology import bitcoin_like, full_mesh, random_regular
 
+pytestmark = pytest.mark.slow
+
 NODES = 40
 INTERVAL_MS = 15_000  # so short that branches, and now and then orphans, occur
 

@@ -61,6 +61,7 @@ WORLDS: dict[str, tuple[int, dict[str, Any], dict[str, Any]]] = {
 }
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("world", WORLDS)
 def test_shared_relay_gives_the_same_run_as_separate_engines(world: str) -> None:
     interval_ms, parameters, network = WORLDS[world]

@@ -49,6 +49,7 @@ def sum_up(pair: Any, weight: Any) -> Any:
     return most, least, bool(0 <= least < most) and not weight
 
 
+@pytest.mark.slow
 def test_compiled_loops_give_what_python_gives() -> None:
     for seed in range(4):
         draws = np.random.default_rng(seed).integers(-90, 200, (9, 12))

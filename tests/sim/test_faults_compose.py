@@ -214,6 +214,7 @@ def test_timers_of_a_fast_clock_run_out_early() -> None:
     assert {later - earlier for times in beats for earlier, later in pairwise(times)} == {HEARTBEAT}
 
 
+@pytest.mark.slow
 def test_a_node_whose_disk_is_full_stops_and_comes_back_when_there_is_room() -> None:
     """It has acknowledged nothing that it could not write, so nothing is lost."""
     config = SimConfig(

@@ -73,6 +73,7 @@ def with_inner(config: SimConfig, inner: str) -> SimConfig:
 # Whole nodes that lie
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("inner", "liars"), [("pbft", (0, 3)), ("simplex", (1, 2))])
 def test_fork_by_two_of_four_convicts_exactly_them(inner: str, liars: tuple[int, ...]) -> None:
     simulation = Simulation(replace(with_inner(ONE_DAY, inner), liars=dict.fromkeys(liars, LIES)))
@@ -83,6 +84,7 @@ def test_fork_by_two_of_four_convicts_exactly_them(inner: str, liars: tuple[int,
     assert "is proved against n0" in court(simulation).verdict
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("inner", ["pbft", "simplex"])
 def test_liar_without_conflicting_entries_is_convicted_by_inner_protocol(
     monkeypatch: pytest.MonkeyPatch, inner: str
@@ -121,6 +123,7 @@ def test_liar_without_conflicting_entries_is_convicted_by_inner_protocol(
     assert [crime for crime in crimes.values() if "entries" in crime or "day 1" not in crime] == []
 
 
+@pytest.mark.slow
 def test_report_names_the_convicted_nodes() -> None:
     report = Simulation(replace(ONE_DAY, liars=dict.fromkeys((0, 3), LIES))).run()
     assert "is proved against" in report.verdict
@@ -128,6 +131,7 @@ def test_report_names_the_convicted_nodes() -> None:
     assert Simulation(ONE_DAY).run().verdict == ""
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("inner", ["pbft", "simplex"])
 def test_fork_by_too_small_inner_quorum_convicts_no_node(monkeypatch: pytest.MonkeyPatch, inner: str) -> None:
     """Two halves of an honest committee, each of which orders: the code is wrong, whatever the snail chain does. Of
@@ -149,6 +153,7 @@ def test_fork_by_too_small_inner_quorum_convicts_no_node(monkeypatch: pytest.Mon
     ]
 
 
+@pytest.mark.slow
 def test_fork_of_snail_chain_convicts_no_node_and_verdict_says_why() -> None:
     """A partition that lasts: each half closes the day of four that cannot order, and elects a committee of its own."""
     parameters = {**ONE_DAY.parameters, "committee_size": 4, "stable_depth": 2, "patience": 3}
@@ -165,6 +170,7 @@ def test_fork_of_snail_chain_convicts_no_node_and_verdict_says_why() -> None:
     assert "disagree about stable snail block" in court(simulation).verdict
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("inner", ["pbft", "simplex"])
 def test_loss_and_restarts_during_handovers_convict_no_node(inner: str) -> None:
     storm = (
@@ -183,6 +189,7 @@ def test_loss_and_restarts_during_handovers_convict_no_node(inner: str) -> None:
     assert guilty(simulation) == {}
 
 
+@pytest.mark.slow
 def test_snail_watch_ignores_node_with_wiped_disk() -> None:
     """With an empty disk it mines on genesis until it has caught up."""
     wiped = Crash(2 * SECOND, 0, wipe=True, lasting=SECOND)
@@ -193,6 +200,7 @@ def test_snail_watch_ignores_node_with_wiped_disk() -> None:
     assert set(judge.snail._looks) == {1, 2, 3}
 
 
+@pytest.mark.slow
 def test_inner_evidence_verifies_only_under_its_own_election() -> None:
     """It names the day's election (HYB-39); with another election it convicts no node."""
     liar = LiarSpec.of("equivocate", lie_percent=100, open_percent=100)
@@ -217,6 +225,7 @@ def test_inner_evidence_verifies_only_under_its_own_election() -> None:
         judge.convict(encode_inner(bytes(32), inner))
 
 
+@pytest.mark.slow
 def test_a_message_that_one_node_cannot_read_is_opened_by_the_next(monkeypatch: pytest.MonkeyPatch) -> None:
     """What an inner engine says is closed to those who do not run it; the world must not remember that for others."""
     parameters = {**ONE_DAY.parameters, "validators": 3}

@@ -50,6 +50,7 @@ STORM = (
 )
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("kind", ["equivocate", "withhold-votes", "forge", "mutate", "spam"])
 def test_one_liar_of_four_changes_nothing_that_matters(kind: str) -> None:
     for seed, liar in ((1, 0), (2, 2)):
@@ -58,6 +59,7 @@ def test_one_liar_of_four_changes_nothing_that_matters(kind: str) -> None:
         assert report.transactions == 40
 
 
+@pytest.mark.slow
 def test_two_conspirators_of_four_fork_the_chain_and_are_seen_to() -> None:
     """Quorums of three that share only the two liars: the bound f is tight."""
     spec = LiarSpec.of("equivocate", lie_percent=100, open_percent=0)
@@ -65,6 +67,7 @@ def test_two_conspirators_of_four_fork_the_chain_and_are_seen_to() -> None:
     assert "agreement" in {violation["checker"] for violation in report.violations}
 
 
+@pytest.mark.slow
 def test_open_equivocator_is_disconnected_and_alone_accused() -> None:
     simulation = Simulation(replace(QUICK, liars={2: LiarSpec.of("equivocate", lie_percent=100, open_percent=100)}))
     report = simulation.run()
@@ -98,6 +101,7 @@ def frames_of(simulation: Simulation, index: int) -> Frames:
     return Frames(LiarContext(lambda disk: host.node, index, ids, signer, "pbft", Random(2)))
 
 
+@pytest.mark.slow
 def test_mutated_messages_differ_and_pass_the_gate() -> None:
     """A mutant that the gate refused would test the gate, and nothing behind it."""
     simulation, ear = Simulation(replace(QUICK, seed=5, faults=STORM)), Ear(0)
@@ -139,6 +143,7 @@ def test_mutation_step_changes_a_value_minimally() -> None:
         mutate_field(object(), {}, random)
 
 
+@pytest.mark.slow
 def test_a_proposal_and_its_rival_are_both_valid_and_so_are_their_children() -> None:
     """A liar that proposes rubbish is caught at once; one that offers two good chains is not."""
     simulation = Simulation(
@@ -199,6 +204,7 @@ def many_lies() -> str:
     return simulate(replace(QUICK, nodes=13, seed=9, workload=short, faults=STORM, liars=liars, duration=0)).to_text()
 
 
+@pytest.mark.slow
 def test_liars_tell_the_same_lies_in_every_process() -> None:
     """Whatever they choose from has an order: bytes hash differently in each process."""
     told = many_lies()
@@ -206,6 +212,7 @@ def test_liars_tell_the_same_lies_in_every_process() -> None:
     assert json.loads(told)["violations"] == []
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("kind", ["equivocate", "withhold-votes", "forge", "mutate", "spam"])
 def test_lying_observer_causes_no_violation_or_evidence(kind: str) -> None:
     config = replace(QUICK, nodes=5, observers=1, liars={4: LiarSpec(kind)}, duration=2 * SECOND)

@@ -11,6 +11,8 @@ from raclette.sim.liars import LiarSpec
 from raclette.sim.liars.forge import Forge
 from raclette.sim.simulate import Simulation, simulate, view_of
 
+pytestmark = pytest.mark.slow
+
 # Long enough for two rotations; node 2 mines next to nothing, and has a seat on the first committee alone.
 QUICK = SimConfig(
     protocol="hybrid",

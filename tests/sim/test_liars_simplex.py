@@ -10,6 +10,8 @@ from raclette.sim.faults import Crash, Impair
 from raclette.sim.liars import LiarSpec
 from raclette.sim.simulate import Simulation, simulate, view_of
 
+pytestmark = pytest.mark.slow
+
 QUICK = SimConfig(
     protocol="simplex",
     nodes=4,

@@ -170,6 +170,7 @@ def test_invariants_report_too_few_seats_of_a_hybrid_day() -> None:
         assert found(Simulation(voters("hybrid")))["invariants"][0].startswith("certificates: ")
 
 
+@pytest.mark.slow
 def test_invariants_report_a_ballot_won_by_a_third(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(Fraction, "is_exceeded", lambda self, amount, total: 3 * amount > total)
     assert any(detail.startswith("certificates: ") for detail in found(Simulation(voters("ballot")))["invariants"])

@@ -71,6 +71,7 @@ def broken_by(seed: int = 1) -> list[str]:
     return [v.detail for checker in simulation.checkers if checker.name == "one-vote" for v in checker.violations]
 
 
+@pytest.mark.slow
 def test_an_honest_ledger_breaks_nothing_and_a_tally_that_is_not_the_sum_is_found(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:

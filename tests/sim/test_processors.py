@@ -114,6 +114,7 @@ def slow_return(seed: int = 1) -> SimReport:
     return simulate(SimConfig(seed=seed, workload=load, faults=faults, duration=5 * SECOND, slowness=(1, 1, 1, 2)))
 
 
+@pytest.mark.slow
 def test_a_world_of_slow_processors_repeats_itself_and_settles() -> None:
     one, again = slow_return(), slow_return()
     assert one == again
@@ -121,6 +122,7 @@ def test_a_world_of_slow_processors_repeats_itself_and_settles() -> None:
     assert one.digest != slow_return(2).digest
 
 
+@pytest.mark.slow
 def test_node_that_bans_peers_after_its_own_standstill_is_found() -> None:
     config = SimConfig(
         workload=Workload(count=30), faults=(Standstill(2 * SECOND, 3, 3 * SECOND),), duration=6 * SECOND

@@ -1,11 +1,14 @@
 """Tests that chains of UTXO payments, each spending the previous change, survive reorganisations."""
 
+import pytest
+
 from raclette import SimConfig, simulate
 from raclette.primitives.units import MILLISECOND, SECOND
 from raclette.sim.config import Workload
 from raclette.sim.faults import Partition
 
 
+@pytest.mark.slow
 def test_a_chain_of_payments_outlives_the_branch_it_was_on() -> None:
     """Two halves mine apart for eight seconds, so that one of them takes back a dozen blocks; four accounts pay twenty
     times each, always from the change of the payment before."""

@@ -29,6 +29,7 @@ MINING = SimConfig(
 )
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("protocol", ["pbft", "nakamoto"])
 @pytest.mark.parametrize("seed", [1, 2])
 def test_false_bodies_do_not_take_the_place_of_true_ones(protocol: str, seed: int) -> None:
@@ -45,6 +46,7 @@ def test_a_tree_of_pairs_is_blind_to_the_tail_that_the_liar_repeats() -> None:
     assert _tree_of_pairs([b"a", b"b", b"a", b"b"]) != _tree_of_pairs([b"a", b"b"])
 
 
+@pytest.mark.slow
 def test_a_hash_with_two_lists_of_transactions_gets_two_verdicts() -> None:
     """CVE-2012-2459: with Bitcoin's tree the fooled replica finds invalid what the others execute."""
     load = replace(LOAD, interval=2 * MILLISECOND)
@@ -74,6 +76,7 @@ def test_the_liar_tells_some_the_truth_and_leaves_lists_of_one_alone() -> None:
         assert (set(heard.values()) == {frame}) == (count == 1)
 
 
+@pytest.mark.slow
 def test_half_of_body_liars_use_only_mutation_invisible_to_weak_tree() -> None:
     ways = [make_bodies(seed).ways for seed in range(40)]
     assert 12 < sum(some == [WAYS[-1]] for some in ways) < 32

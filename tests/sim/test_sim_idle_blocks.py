@@ -109,6 +109,7 @@ def test_leader_that_omits_a_due_idle_block_is_replaced(protocol: str) -> None:
     assert times(idle(protocol, Crash(SECOND // 2, 0), 20, parameters=every(2)))[0] <= 8
 
 
+@pytest.mark.slow
 def test_validator_cut_off_for_many_intervals_starts_no_view_change() -> None:
     """PBFT-57"""
     apart = idle("pbft", Partition(2 * SECOND, ((0, 1, 3), (2,)), 15 * SECOND), 21, parameters=every(1))
@@ -117,6 +118,7 @@ def test_validator_cut_off_for_many_intervals_starts_no_view_change() -> None:
     assert apart.world.hosts[2].node.engine.status()["active"]
 
 
+@pytest.mark.slow
 def test_a_network_that_was_down_soon_makes_the_block_that_was_due_meanwhile() -> None:
     down = [Crash(SECOND, node, "clean", 30 * SECOND) for node in range(4)]
     back = network("pbft", *down, seconds=54, parameters=every(20))
@@ -142,6 +144,7 @@ class Hasty(StandaloneFrame):
         return True
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("interval", [0.5, 1])
 def test_a_primary_that_hurries_makes_no_more_than_two_empty_blocks_an_interval(interval: float) -> None:
     """PBFT-58"""
@@ -152,6 +155,7 @@ def test_a_primary_that_hurries_makes_no_more_than_two_empty_blocks_an_interval(
     assert 8 / interval <= len(times(flood)) <= 20 / interval
 
 
+@pytest.mark.slow
 def test_a_primary_that_makes_nothing_but_empty_blocks_is_replaced(monkeypatch: pytest.MonkeyPatch) -> None:
     """PBFT-59"""
     honest = Mempool.candidates

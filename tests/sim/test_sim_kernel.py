@@ -84,6 +84,7 @@ def test_the_fixed_point_logarithm_is_right_to_eleven_digits(value: int) -> None
     assert abs(fixed_point.log2(value) / fixed_point.ONE - math.log2(value)) < 1e-11
 
 
+@pytest.mark.slow
 @given(st.floats(0, 30))
 @settings(max_examples=200)
 def test_the_fixed_point_power_is_right_to_eleven_digits(exponent: float) -> None:
@@ -173,5 +174,6 @@ def relayed() -> str:
     return relay.digest()
 
 
+@pytest.mark.slow
 def test_a_relay_has_the_same_digest_in_a_process_with_another_hash_seed() -> None:
     assert elsewhere(relayed) == relayed()

@@ -44,6 +44,7 @@ def test_every_ledger_has_attacks() -> None:
     assert set(filter(attacks_of, LEDGERS)) == set(LEDGERS) == set(TOLD)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("ledger", LEDGERS)
 @pytest.mark.parametrize("protocol", ["pbft", "nakamoto"])
 def test_client_attacks_cause_no_violation(protocol: str, ledger: str) -> None:
@@ -57,12 +58,14 @@ def test_client_attacks_cause_no_violation(protocol: str, ledger: str) -> None:
     assert TOLD[ledger] <= set(report.refused)
 
 
+@pytest.mark.slow
 def test_mischief_is_drawn_from_the_seed() -> None:
     one, same, other = (run_of("pbft", seed, "data").run() for seed in (2, 2, 3))
     assert one == same
     assert one.digest != other.digest
 
 
+@pytest.mark.slow
 def test_honest_clients_are_not_disturbed() -> None:
     """The attacks have accounts of their own: without them the same orders are executed."""
     quiet = simulate(SimConfig(accounts=20, workload=Workload(count=20), duration=6 * SECOND))

@@ -31,6 +31,7 @@ def quiet(protocol: str = "pbft") -> SimReport:
     return run(protocol)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("protocol", PROTOCOLS)
 def test_nodes_agree_on_one_ledger_and_execute_everything(protocol: str) -> None:
     report = quiet(protocol)
@@ -40,6 +41,7 @@ def test_nodes_agree_on_one_ledger_and_execute_everything(protocol: str) -> None
     assert report.misbehaved == {}
 
 
+@pytest.mark.slow
 def test_a_quiet_network_commits_within_milliseconds() -> None:
     assert quiet().p99_ms < 20
 
@@ -51,12 +53,14 @@ def test_the_report_is_json_with_what_the_command_line_promises(protocol: str) -
     assert len(report["digest"]) == 64
 
 
+@pytest.mark.slow
 def test_real_keys_agree_as_ideal_ones_do() -> None:
     report = run(real_keys=True)
     assert report.agreed, report.violations
     assert report.height == quiet().height
 
 
+@pytest.mark.slow
 def test_the_primary_crashes_and_the_others_go_on_and_wait_for_it() -> None:
     crash = Crash(at=SECOND, node=0, mode="lose", lasting=4 * SECOND)
     report = run(faults=(crash,), parameters={"view_timeout_ms": 300})
@@ -65,6 +69,7 @@ def test_the_primary_crashes_and_the_others_go_on_and_wait_for_it() -> None:
     assert report.messages["new-view"] >= 2
 
 
+@pytest.mark.slow
 def test_a_minority_cut_off_catches_up() -> None:
     split = Partition(at=SECOND, groups=((0, 1, 2), (3,)), lasting=5 * SECOND)
     report = run(faults=(split,))
@@ -72,6 +77,7 @@ def test_a_minority_cut_off_catches_up() -> None:
     assert report.lost["partition"] > 0
 
 
+@pytest.mark.slow
 def test_loss_is_repaired() -> None:
     report = run(faults=(Impair(at=0, lasting=4 * SECOND, loss_ppm=200_000),))
     assert report.agreed, report.violations
@@ -85,24 +91,28 @@ def test_two_lying_replicas_of_four_are_found_out_by_the_checkers() -> None:
     assert "liveness" in {violation["checker"] for violation in report.violations}
 
 
+@pytest.mark.slow
 def test_an_equivocating_primary_changes_nothing() -> None:
     for seed in range(1, 6):
         report = run(seed=seed, liars={0: LiarSpec("twins")}, parameters={"view_timeout_ms": 300})
         assert report.agreed, (seed, report.violations)
 
 
+@pytest.mark.slow
 def test_an_observer_follows_without_a_vote() -> None:
     report = run(nodes=5, observers=1)
     assert report.agreed, report.violations
     assert report.messages["pre-prepare"] == 3 * report.height
 
 
+@pytest.mark.slow
 def test_far_away_nodes_agree_more_slowly() -> None:
     near, far = run(), run(network="internet-2019")
     assert far.agreed, far.violations
     assert far.p50_ms > 10 * near.p50_ms
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("protocol", PROTOCOLS)
 def test_the_demo_survives_its_crash_and_its_late_joiner(protocol: str) -> None:
     report = simulate(demo_config(protocol, transfers=150))
@@ -155,6 +165,7 @@ def troubled() -> str:
     )
 
 
+@pytest.mark.slow
 def test_a_process_with_another_hash_seed_reports_the_same_to_the_byte() -> None:
     told = troubled()
     assert elsewhere(troubled) == told

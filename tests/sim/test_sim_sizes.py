@@ -58,6 +58,7 @@ def test_packed_search_holds_long_means_in_64_bits(bits: int) -> None:
     assert mean_search(1 << bits, 1) == 1 << bits
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("difficulty", [1_000, 1 << 78])
 def test_engine_fidelity_keeps_interval_and_difficulty(difficulty: int) -> None:
     keys = miners(difficulty, fidelity="engine", nodes=20, kernel="reference", stop={"blocks": 100})
@@ -86,6 +87,7 @@ def test_compiled_search_is_as_long_as_its_mean_says(bits: int) -> None:
         assert _end(arrays, 0, 5, 3) == 5 + 1 + (3 << bits - 48)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("difficulty", [3, 1 << 78])
 def test_whole_nodes_mine_at_any_difficulty(difficulty: int) -> None:
     power = {"kind": "list", "values": [10**12, 10**12, 1]}
@@ -139,6 +141,7 @@ def test_light_chain_contents_stay_small_and_twins_hold_the_same_blocks() -> Non
         assert full.contents == sparse.contents
 
 
+@pytest.mark.slow
 def test_pool_with_long_hidden_branch_can_be_copied() -> None:
     pool, tip = Pool(Withhold()), GENESIS
     pool.join(0, tip)

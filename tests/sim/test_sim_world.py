@@ -191,6 +191,7 @@ def test_links_come_up_once_on_each_side() -> None:
         assert sorted(ups) == sorted(host.node_id for host in world.hosts if host.index != i)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("network", ["lan", "wan", "internet-2019"])
 def test_the_same_seed_gives_the_same_trace_and_another_seed_another(network: str) -> None:
     def digest(seed: int) -> str:

@@ -46,6 +46,7 @@ def run(folder: Path, edges: Edges, protocol: str = "pbft", **changes: Any) -> S
     return simulate(config(folder, edges, protocol, **changes))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("protocol", ["pbft", "simplex", "senate", "hybrid"])
 @pytest.mark.parametrize("edges", [boot_node(4), two_clusters()], ids=["boot-node", "two-clusters"])
 def test_a_connected_network_commits_everything(tmp_path: Path, protocol: str, edges: Edges) -> None:
@@ -55,6 +56,7 @@ def test_a_connected_network_commits_everything(tmp_path: Path, protocol: str, e
     assert report.misbehaved == {}
 
 
+@pytest.mark.slow
 def test_a_ring_with_one_crash_is_a_chain_and_goes_on(tmp_path: Path) -> None:
     crash = Crash(at=2 * SECOND, node=2, mode="lose", lasting=5 * SECOND)
     report = run(tmp_path, ring(5), faults=(crash,))
@@ -107,6 +109,7 @@ def test_full_mesh_sends_no_vote_twice(tmp_path: Path) -> None:
     assert report.messages["commit"] == report.height * nodes * (nodes - 1)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "edges", [boot_node(7), ring(7), two_clusters(), [*ring(10), *((a, (a + 3) % 10) for a in range(10))]], ids=len
 )

@@ -64,6 +64,7 @@ def judge_of(simulation: Simulation) -> Any:
     return next(checker.judge for checker in simulation.checkers if isinstance(checker, Accountability))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("config", "liars"), [(replace(SENATE, seed=2), (1, 2)), (replace(BALLOT, seed=2), (0, 1, 2, 3))]
 )
@@ -101,6 +102,7 @@ def test_fork_by_too_small_seat_quorum_convicts_no_node(monkeypatch: pytest.Monk
     ]
 
 
+@pytest.mark.slow
 def test_fork_by_too_small_weight_quorum_convicts_no_node(monkeypatch: pytest.MonkeyPatch) -> None:
     def by_a_third(votes: Votes, register: Register, needed: Fraction) -> Outcome | None:
         weights = support(votes, register)
@@ -120,6 +122,7 @@ def test_fork_by_too_small_weight_quorum_convicts_no_node(monkeypatch: pytest.Mo
     ]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("protocol", ["pbft", "simplex"])
 def test_one_replica_with_more_seats_than_may_lie_forks_the_chain_alone_and_is_convicted(protocol: str) -> None:
     """Of six seats three are its own, and one may lie: one head, but enough."""
@@ -152,6 +155,7 @@ def test_certificate_of_many_signers_with_few_seats_is_found(monkeypatch: pytest
     assert "signatures of only 3 of 8 seats" in broken["certificates"][0]
 
 
+@pytest.mark.slow
 def test_a_block_of_the_log_that_one_seat_of_four_signed_is_no_entry(monkeypatch: pytest.MonkeyPatch) -> None:
     make = Day.__init__
 
@@ -166,6 +170,7 @@ def test_a_block_of_the_log_that_one_seat_of_four_signed_is_no_entry(monkeypatch
     assert "signatures of only 1 of 4 seats" in broken["certificates"][0]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "config",
     [
@@ -196,6 +201,7 @@ def test_bounds_on_views_and_quorums_count_seats() -> None:
     assert [quorum_of(seats) for seats in (1, 3, 4, 7, 10)] == [1, 2, 3, 5, 7]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("config", [SENATE, BALLOT])
 def test_loss_and_crashes_convict_no_node(config: SimConfig) -> None:
     storm = (Impair(SECOND // 2, SECOND, loss_ppm=300_000), Crash(SECOND, 1, lasting=SECOND))
@@ -204,6 +210,7 @@ def test_loss_and_crashes_convict_no_node(config: SimConfig) -> None:
     assert judge_of(simulation).culprits() == {}
 
 
+@pytest.mark.slow
 def test_the_judges_read_the_certificates_of_the_chain() -> None:
     """Not only what was sent: what a node keeps as proof is heard as well."""
     for config, judge_class in ((SENATE, SenateForensics), (BALLOT, BallotForensics)):

@@ -36,6 +36,7 @@ def words(config: SimConfig) -> dict[int, list[str]]:
     return said
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("protocol", list(PROTOCOLS))
 def test_node_crash_raises_only_missing_links_at_its_peers(protocol: str) -> None:
     """Four that vote or mine, and two that follow; one of the four is down for a while."""
@@ -50,6 +51,7 @@ def test_node_crash_raises_only_missing_links_at_its_peers(protocol: str) -> Non
     assert said[3][:2] == started
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("protocol", ["pbft", "simplex", "nakamoto"])
 def test_partitioned_node_is_isolated_until_reconnected(protocol: str) -> None:
     split = Partition(5 * SECOND, ((0, 1, 2), (3,)), 30 * SECOND)

@@ -7,6 +7,7 @@ from pathlib import Path
 from threading import Timer
 
 import kill_writer as writer
+import pytest
 
 from raclette.primitives.randomness import Random
 from raclette.store.contract import Table
@@ -65,6 +66,7 @@ def assert_votes_whole(store: RocksStore, view: int) -> None:
     assert votes == [b"vote" + writer.number_key(n) for n in range(view + 1)]
 
 
+@pytest.mark.slow
 def test_after_every_kill_all_that_was_acknowledged_is_there_and_nothing_is_half_applied(tmp_path: Path) -> None:
     random = Random(seed=2024)
     safe = {"vote": -1, "block": -1}

@@ -105,6 +105,7 @@ def test_missing_synced_vote_is_reported_as_damage(tmp_path: Path, lost: str) ->
             RocksStore(db)
 
 
+@pytest.mark.slow
 def test_a_power_cut_takes_no_synced_batch_and_the_store_opens(tmp_path: Path) -> None:
     check_power_cuts(MemoryDisk(), seed=1, cuts=100)
     disk = PageCache(tmp_path / "db")

@@ -3,6 +3,8 @@
 from pathlib import Path
 from threading import Event, Thread
 
+import pytest
+
 from raclette.exams.store import batch_of
 from raclette.primitives.randomness import Random
 from raclette.store.contract import Table
@@ -31,6 +33,7 @@ def test_reading_changes_no_file_and_needs_no_right_to_write(tmp_path: Path) -> 
         db.chmod(0o755)
 
 
+@pytest.mark.slow
 def test_reader_sees_an_intact_database_beside_a_busy_writer(tmp_path: Path) -> None:
     store = open_store(tmp_path / "db", 7, GENESIS)
     value, done = Random(1).bytes(3000), Event()

@@ -26,6 +26,7 @@ GENESIS = bytes(range(32))
 FLIP = 0xFF
 
 
+@pytest.mark.slow
 def test_the_rocks_store_passes_the_exam(tmp_path: Path) -> None:
     count = itertools.count()
     check_store(lambda: RocksStore(tmp_path / str(next(count))))
@@ -48,6 +49,7 @@ def test_what_was_written_is_there_after_reopening(tmp_path: Path) -> None:
     store.close()
 
 
+@pytest.mark.slow
 def test_closing_releases_scans_and_snapshots_so_that_it_can_be_opened_again(tmp_path: Path) -> None:
     fill(tmp_path / "db", 100)
     store = RocksStore(tmp_path / "db")
@@ -72,6 +74,7 @@ def test_closing_releases_scans_and_snapshots_so_that_it_can_be_opened_again(tmp
             use()
 
 
+@pytest.mark.slow
 def test_a_database_of_another_chain_is_refused(tmp_path: Path) -> None:
     fill(tmp_path / "db", 1)
     with pytest.raises(StoreRefused, match="holds chain 7, not chain 8"):
@@ -180,6 +183,7 @@ def test_a_missing_or_damaged_file_is_damage_not_an_empty_database(tmp_path: Pat
         open_store(db, 7, GENESIS)
 
 
+@pytest.mark.slow
 def test_a_record_of_the_manifest_with_a_wrong_length_is_damage_and_not_the_end(tmp_path: Path) -> None:
     """RocksDB would open the database as it was before that record, and delete what came later."""
     db, _ = crashed_copy(tmp_path, 3)
@@ -273,6 +277,7 @@ def is_open(fd: int) -> bool:
     return True
 
 
+@pytest.mark.slow
 def test_store_opens_after_the_system_allows_more_open_files(tmp_path: Path) -> None:
     fill(tmp_path / "db")
     soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)

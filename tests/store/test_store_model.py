@@ -3,6 +3,7 @@
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
+import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
@@ -32,6 +33,7 @@ def contents(store: Store) -> Model:
     return {(table, key): value for table in TABLES for key, value in store.scan(table)}
 
 
+@pytest.mark.slow
 @settings(max_examples=25)
 @given(st.lists(batches | st.just("reopen"), max_size=12))
 def test_a_rocks_store_holds_what_a_dictionary_would_through_reopening(steps: list[object]) -> None:
@@ -47,6 +49,7 @@ def test_a_rocks_store_holds_what_a_dictionary_would_through_reopening(steps: li
         store.close()
 
 
+@pytest.mark.slow
 @settings(max_examples=150)
 @given(st.lists(batches | st.just("sync"), max_size=12), st.integers(0, 12))
 def test_a_crashed_memory_store_holds_some_prefix_that_includes_all_that_was_synced(

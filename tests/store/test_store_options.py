@@ -20,6 +20,7 @@ def chosen(options: TableOptions) -> StoreOptions:
     return StoreOptions({**TABLE_OPTIONS, Table.BODIES: options})
 
 
+@pytest.mark.slow
 def test_a_database_is_read_and_continued_under_every_other_setting(tmp_path: Path) -> None:
     expected: dict[bytes, bytes] = {}
     for number, compression in enumerate([*Compression, Compression.NONE]):

@@ -4,6 +4,8 @@ import shutil
 from dataclasses import replace
 from pathlib import Path
 
+import pytest
+
 from raclette.primitives.randomness import Random
 from raclette.store.contract import Batch, Table
 from raclette.store.counts import FILE_NAME, read_counts
@@ -73,6 +75,7 @@ def test_stats_count_reads_and_writes_of_each_table(tmp_path: Path) -> None:
     store.close()
 
 
+@pytest.mark.slow
 def test_counts_of_a_running_and_of_a_stopped_program_are_read_from_its_folder(tmp_path: Path) -> None:
     store = filled(tmp_path / "db")
     batch = Batch()
@@ -104,6 +107,7 @@ def test_keys_of_a_table_with_many_deletions_are_counted_or_not_known(tmp_path: 
     reader.close()
 
 
+@pytest.mark.slow
 def test_counts_that_are_not_known_are_none_and_not_zero(tmp_path: Path) -> None:
     db = tmp_path / "db"
     filled(db).close()
@@ -123,6 +127,7 @@ def test_counts_that_are_not_known_are_none_and_not_zero(tmp_path: Path) -> None
     assert read_counts(db) is None
 
 
+@pytest.mark.slow
 def test_check_reads_every_record_and_names_the_damaged_table_only(tmp_path: Path) -> None:
     store = filled(tmp_path / "db")
     checks = {entry.table: entry for entry in check_tables(store)}

@@ -45,6 +45,7 @@ _OWN = {
 _TEXT_MODE = re.compile(r"[rwax]\+?t?")
 
 
+@pytest.mark.slow
 def test_source_reads_user_files_through_text_files_and_names_every_encoding() -> None:
     source = Path(raclette.__file__).parent
     for path in source.rglob("*.py"):

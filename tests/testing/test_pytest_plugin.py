@@ -128,6 +128,7 @@ def run(folder, **files):
     return pytest.main(["-q", "-p", "no:cacheprovider", "-p", "no:xdist", "--rootdir", str(folder), str(folder)])
 
 
+@pytest.mark.slow
 def test_plugin_restores_chains_when_the_scope_of_a_fixture_ends(tmp_path, capsys):
     assert run(tmp_path, test_scopes_one=SCOPES, test_scopes_two=AFTER, test_order=ORDER) == 0, capsys.readouterr().out
 

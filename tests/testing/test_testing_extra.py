@@ -11,6 +11,7 @@ import raclette.testing
 PAGE = Path(__file__).parents[2] / "docs" / "testing.md"
 
 
+@pytest.mark.slow
 def test_examples_of_the_testing_page_pass(tmp_path):
     pieces = re.findall(r"```python\n# (\S+)\n(.*?)```", PAGE.read_text("utf-8"), re.DOTALL)
     assert len(pieces) == 3

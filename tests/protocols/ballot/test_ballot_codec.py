@@ -64,6 +64,7 @@ def messages(draw: st.DrawFn) -> Message:
     return Question(number, draw(HASHES))
 
 
+@pytest.mark.slow
 @settings(max_examples=150)
 @given(messages())
 def test_every_message_survives_the_wire(message: Message) -> None:
@@ -72,6 +73,7 @@ def test_every_message_survives_the_wire(message: Message) -> None:
     assert CODEC.decode(payload).claims() == message.claims()
 
 
+@pytest.mark.slow
 @settings(max_examples=300)
 @given(messages(), st.data())
 def test_ballot_corrupt_message_is_refused_or_canonical(message: Message, data: st.DataObject) -> None:

@@ -41,6 +41,7 @@ def votes_of(world: OneVoter) -> list[tuple[int, bytes]]:
     return [(vote.round, vote.block_hash) for vote in world.own_votes]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("quorum", ["1/3", "2/3"])
 def test_engine_of_version_2_passes_the_exam(quorum: str, monkeypatch: pytest.MonkeyPatch) -> None:
     # So many messages end with a height, not between its two phases: what sync proves beyond them would differ.
@@ -255,6 +256,7 @@ QUICK = {
 }
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("hop_ms", [5, 500, 5_000])
 def test_network_with_a_third_offline_executes_payments_whatever_the_delay(hop_ms: int) -> None:
     """Seven of ten equal voters are online, and six names without money that never vote are on the roll."""

@@ -30,6 +30,7 @@ from raclette.protocols.ballot.voter import ROUND, WINDOW
 from raclette.protocols.ballot.weights import band_weight, register_of
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("quorum", ["1/3", "4/5"])
 def test_the_engine_passes_its_exam_with_any_quorum(quorum: str) -> None:
     quick = {"initial_difficulty": 4, "window_ms": 300, "claim_bound_ms": 100, "round_ms": 200}

@@ -13,6 +13,8 @@ from raclette.sim.faults import Crash
 from raclette.sim.liars import LiarSpec
 from raclette.sim.simulate import SimReport, Simulation, view_of
 
+pytestmark = pytest.mark.slow
+
 
 def run(seconds: int = 20, **changes: Any) -> tuple[Simulation, SimReport]:
     """A small network with short windows."""

@@ -6,6 +6,7 @@ from raclette.lab.hunt.trial import run_seed
 from raclette.lab.mutants import find_mutant
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("mutant", "seed"),
     [("H1", 96), ("H2", 3), ("H3", 28), ("H4", 81), ("H5", 276), ("H6", 81), ("H7", 189), ("H8", 5), ("H9", 4)],

@@ -115,6 +115,7 @@ def test_hotstuff_counts_own_timeouts_after_all_replicas_restart(replicas: int) 
     assert world.included_everywhere([b"pay bob"])
 
 
+@pytest.mark.slow
 def test_a_latecomer_and_an_observer_have_every_block() -> None:
     world = world_of(seed=7, observers=1)
     world.crash(0)
@@ -127,6 +128,7 @@ def test_a_latecomer_and_an_observer_have_every_block() -> None:
     assert not [message for message in world[4].sent if message.claims()]
 
 
+@pytest.mark.slow
 def test_hotstuff_lagging_replica_fetches_only_the_newest_block() -> None:
     """Ancestors come with it. Regression: each known certificate cost two requests at every event."""
     world = world_of(seed=3)
@@ -184,6 +186,7 @@ def test_hotstuff_keeps_increased_delta_until_blocks_are_final(replicas: int, ab
         assert world.run_until(lambda: world.included_everywhere(world.submitted), ms=100 * hop_ms)
 
 
+@pytest.mark.slow
 def test_hotstuff_stalls_if_delta_resets_at_first_certificate() -> None:
     """The planted bug H7, which the hunt finds with constant delays (tactic `steady`)."""
     with find_mutant("hotstuff", "H7").plant():
@@ -195,6 +198,7 @@ def test_hotstuff_stalls_if_delta_resets_at_first_certificate() -> None:
         assert world[0].engine.certificates
 
 
+@pytest.mark.slow
 def test_absent_leaders_do_not_make_delta_longer() -> None:
     """Five of sixteen in a row are away: each costs four Delta, not twice as much as the one before."""
     world = world_of(16, seed=1)

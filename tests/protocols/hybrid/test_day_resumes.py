@@ -1,5 +1,7 @@
 """Tests that a hybrid member that paused because its snail chain was stale resumes the same day where it stopped."""
 
+import pytest
+
 from raclette.node.node import Node
 from raclette.primitives.units import MILLISECOND, SECOND
 from raclette.protocols.hybrid import HybridEngine
@@ -19,6 +21,7 @@ def engine_of(host: Host) -> HybridEngine:
     return engine
 
 
+@pytest.mark.slow
 def test_hybrid_pause_within_a_day_keeps_inner_state_and_view() -> None:
     """HYB-37."""
     workload = Workload(count=100, interval=200 * MILLISECOND)

@@ -204,6 +204,7 @@ def test_every_fruit_survives_the_wire_and_is_small(fruit: Fruit) -> None:
     assert len(fruit.claim.encode()) <= CLAIM_BYTES_MAX
 
 
+@pytest.mark.slow
 @settings(max_examples=300)
 @given(FRUITS, st.data())
 def test_fruit_corrupt_encoding_is_refused_or_canonical(fruit: Fruit, data: st.DataObject) -> None:
@@ -340,6 +341,7 @@ def test_the_window_ends_at_genesis() -> None:
 # Seats.
 
 
+@pytest.mark.slow
 def test_fruits_hoarded_until_an_election_win_only_their_share_of_seats() -> None:
     """Eight fruits against a thousand: as the last of the chain they would have every seat of eight."""
     branch = Branch(12)
@@ -361,6 +363,7 @@ def test_seats_depend_on_the_fruits_and_the_election_and_not_on_their_order() ->
     assert len(elect(fruits[:3], 8, 5)) == 3
 
 
+@pytest.mark.slow
 def test_fruits_of_easier_blocks_win_no_more_seats_for_the_same_work() -> None:
     """Half as hard, so twice as many are found: with equal lots they would have two thirds of the seats."""
     branch = Branch(8)

@@ -47,6 +47,7 @@ def short(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(deep_branches, "BRANCH_BYTES_MAX", 8 * 1024)
 
 
+@pytest.mark.slow
 @pytest.mark.usefixtures("short")
 def test_hybrid_node_leaves_a_false_snail_branch_for_a_heavier_one_however_long() -> None:
     """HYB-9: what was too long to be kept was forgotten, and the next question began at the fork again."""

@@ -128,6 +128,7 @@ def answer(asked: Lone, asker: Lone, effects: Iterable[Effect]) -> list[Effect]:
     return log
 
 
+@pytest.mark.slow
 def test_a_branch_that_is_longer_than_an_answer_is_learned_page_by_page() -> None:
     """HYB-7. Regression: each page restarted at the fork, so a node more than a page away never rejoined."""
     here, there = Lone(IDS[0]), Lone(IDS[1])
@@ -138,6 +139,7 @@ def test_a_branch_that_is_longer_than_an_answer_is_learned_page_by_page() -> Non
     assert here.engine.snail.chain.head.hash == blocks[-1].hash
 
 
+@pytest.mark.slow
 def test_a_branch_without_enough_work_is_kept_nowhere_and_one_with_enough_is_taken_whole() -> None:
     """HYB-9: far below the head work may be cheap, and every block of the tree is kept for ever."""
     here, there = Lone(IDS[0]), Lone(IDS[1])

@@ -18,6 +18,8 @@ from raclette.sim.liars import LiarSpec
 from raclette.sim.simulate import SimReport, Simulation
 from raclette.sim.world import node_ids
 
+pytestmark = pytest.mark.slow
+
 QUICK = {"committee_size": 5, "stable_depth": 2, "patience": 6, "block_interval_s": 1, "timeout_ms": 300}
 
 

@@ -157,6 +157,7 @@ def lose_rounds(engine: Example, count: int) -> list:
     return effects
 
 
+@pytest.mark.slow
 def test_example_restarts_after_more_lost_rounds_than_a_tuple_has_items() -> None:
     engine = replica()
     effects = [*engine.handle(Started(NOW)), *lose_rounds(engine, 140)]
@@ -167,6 +168,7 @@ def test_example_restarts_after_more_lost_rounds_than_a_tuple_has_items() -> Non
     assert all(engine.decode(engine.encode(message)) == message for message in (*engine.shows(), *engine.helps(1)))
 
 
+@pytest.mark.slow
 def test_kit_reads_records_with_more_items_than_a_message_may_have() -> None:
     """Earlier versions of the example kept all endings in one note, which could not be read again."""
     engine = replica()

@@ -29,6 +29,7 @@ def worlds(factory):
     return make, normal, degraded
 
 
+@pytest.mark.slow
 def test_exam_finds_lock_that_is_not_persisted() -> None:
     class Forgetful(Tomme):
         def keep(self, note):
@@ -38,6 +39,7 @@ def test_exam_finds_lock_that_is_not_persisted() -> None:
         check_crashes(*worlds(Forgetful))
 
 
+@pytest.mark.slow
 def test_exam_finds_engine_that_never_times_out_a_silent_leader() -> None:
     class Polite(Tomme):
         def over(self, name, since, ms):
@@ -56,6 +58,7 @@ def test_a_misspelled_handler_is_named() -> None:
         list(questions(partial(world, Misspelled)))
 
 
+@pytest.mark.slow
 def test_a_certificate_that_proves_more_than_was_decided_is_found() -> None:
     class Credulous(Tomme):
         """Two certified blocks one on the other, whatever happened between them."""
@@ -68,6 +71,7 @@ def test_a_certificate_that_proves_more_than_was_decided_is_found() -> None:
     assert len(list(questions(partial(world, Tomme, silent=0)))) == 2
 
 
+@pytest.mark.slow
 def test_exam_finds_a_message_that_outgrows_its_limit() -> None:
     class Talkative(Example):
         """Shows all rounds since the last final block at once."""

@@ -52,6 +52,7 @@ def test_reference_to_unknown_author_stops_no_replica() -> None:
     assert world.run_until(lambda: world.included_everywhere([b"pay eve"]), ms=1_000)
 
 
+@pytest.mark.slow
 def test_payments_are_fast_beside_liar_that_hides_vertices() -> None:
     """Replicas asked the liar in vain, and not the one that had shown them its vertex on the hidden ones."""
     world = StoryWorld("mysticeti", seed=2, liars=[LIAR], checkers=[])
@@ -82,6 +83,7 @@ def test_hidden_chain_is_fetched_with_one_question() -> None:
     assert world.messages["want"] - wants < 8
 
 
+@pytest.mark.slow
 def test_lost_answers_are_repeated_within_seconds_however_long_the_outage() -> None:
     """The time after which a replica hands out a vertex again doubled without limit: after an hour, another hour."""
     world = world_with_liar()
@@ -96,6 +98,7 @@ def test_lost_answers_are_repeated_within_seconds_however_long_the_outage() -> N
     assert max(later - former for former, later in pairwise(answers)) <= longest + 4
 
 
+@pytest.mark.slow
 def test_lost_seals_are_repeated_though_no_eighth_block_exists(monkeypatch: pytest.MonkeyPatch) -> None:
     """All replicas waited for a quorum of SEALs, and repeated only that of each eighth block."""
     world = StoryWorld("mysticeti", seed=2)
@@ -118,6 +121,7 @@ def test_lost_seals_are_repeated_though_no_eighth_block_exists(monkeypatch: pyte
     assert world.run_until(lambda: world.included_everywhere([b"after"]), ms=5_000)
 
 
+@pytest.mark.slow
 def test_chain_goes_on_after_more_absent_leaders_than_rounds_may_lack_seals(monkeypatch: pytest.MonkeyPatch) -> None:
     """One replica has many seats in a row and is down. Nothing was left to seal, and all waited for SEALs."""
     monkeypatch.setattr(engine, "LAG_MAX", 8)
@@ -154,6 +158,7 @@ def test_old_transaction_in_liars_vertices_makes_no_blocks() -> None:
     assert world.run_until(lambda: any(payment in world[0].chain.included for payment in payments), ms=1_000)
 
 
+@pytest.mark.slow
 def test_replica_takes_few_vertices_that_only_their_author_refers_to() -> None:
     """Each may refer to another one in every round below: a liar filled the memory of an idle replica with them."""
     world = world_with_liar()

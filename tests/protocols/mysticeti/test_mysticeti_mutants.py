@@ -6,6 +6,7 @@ from raclette.lab.hunt.trial import run_seed
 from raclette.lab.mutants import find_mutant
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("mutant", "seed"), [("G1", 5), ("G2", 5), ("G3", 1), ("G4", 55), ("G5", 1), ("G6", 1), ("G8", 686)]
 )

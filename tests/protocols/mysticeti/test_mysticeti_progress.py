@@ -27,6 +27,7 @@ def test_votes_for_a_leader_are_waited_for(near_ms: int, far_ms: int) -> None:
     assert world.run_until(lambda: world.included_everywhere([b"pay bob"]), ms=100 * far_ms)
 
 
+@pytest.mark.slow
 def test_mysticeti_replica_that_receives_two_rounds_at_once_skips_neither() -> None:
     """Replica 4 hears of every second round only when the others are through with the next."""
     world = StoryWorld("mysticeti", 7, seed=2, liars=[5, 6], leaders=7)
@@ -39,6 +40,7 @@ def test_mysticeti_replica_that_receives_two_rounds_at_once_skips_neither() -> N
     assert all(set(range(7)) == set(rounds[round]) for round in range(1, world[0].engine.reached))
 
 
+@pytest.mark.slow
 def test_mysticeti_fetches_parents_of_honest_vertices_despite_fake_references() -> None:
     """A liar shows replica 0 alone a vertex on a hidden one. To the others it shows vertices that refer to hundreds
     that never were, and are older: they asked for these, and never took in anything of replica 0 again."""

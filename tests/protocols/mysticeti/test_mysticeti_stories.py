@@ -61,6 +61,7 @@ def test_mysticeti_retransmits_lost_vertices() -> None:
     assert world.included_everywhere([b"pay bob"])
 
 
+@pytest.mark.slow
 def test_mysticeti_orders_load_above_link_capacity_eventually() -> None:
     """Regression: retransmissions and catch-up messages saturated the links permanently."""
     slow = Lan(20 * MILLISECOND, 400_000)
@@ -149,6 +150,7 @@ def test_mysticeti_reference_below_first_round_does_not_affect_block_time() -> N
     assert len({replica.chain.canonical(1).hash for replica in world.replicas}) == 1
 
 
+@pytest.mark.slow
 def test_a_replica_that_was_away_takes_part_again() -> None:
     """It starts from the last block that a quorum has sealed; when another one falls, the chain needs it."""
     world = world_of(seed=7)
@@ -163,6 +165,7 @@ def test_a_replica_that_was_away_takes_part_again() -> None:
     assert world.included_everywhere(world.submitted)
 
 
+@pytest.mark.slow
 def test_mysticeti_catch_up_over_slow_links_sends_few_duplicates() -> None:
     """It repeats its request long before the first reply arrives; a slow processor would never finish the replies."""
     world = world_of(seed=7)
@@ -184,6 +187,7 @@ def test_mysticeti_catch_up_over_slow_links_sends_few_duplicates() -> None:
     assert world[0].height > 50
 
 
+@pytest.mark.slow
 def test_mysticeti_stops_searching_graph_at_reply_limit(monkeypatch: pytest.MonkeyPatch) -> None:
     """One message may name hundreds of vertices, and below each of them may lie thousands."""
     monkeypatch.setattr(engine, "HANDED_MAX", 10)
@@ -216,6 +220,7 @@ def test_restarts_leave_no_bodies_behind() -> None:
     assert bodies[0] == bodies[-1]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("replicas", [1, 2, 4])
 def test_mysticeti_restart_of_all_replicas_loses_nothing(replicas: int) -> None:
     world = world_of(replicas, seed=8)
@@ -232,6 +237,7 @@ def test_mysticeti_restart_of_all_replicas_loses_nothing(replicas: int) -> None:
     assert world.included_everywhere(world.submitted)
 
 
+@pytest.mark.slow
 def test_mysticeti_prunes_ordered_rounds() -> None:
     world = world_of(seed=9, depth=8)
     busy(world, 40)
@@ -272,6 +278,7 @@ def test_seals_that_come_before_the_graph_are_not_lost() -> None:
     assert world[0].chain.certificate(world[0].chain.finalized.hash)
 
 
+@pytest.mark.slow
 def test_a_crash_between_certificates_leaves_no_gap_below_the_last() -> None:
     """Blocks that one quorum of seals certifies are certified from the lowest on."""
     world = world_of(seed=3)
@@ -377,6 +384,7 @@ def test_mysticeti_liars_with_few_seats_cannot_set_block_time() -> None:
     assert blocks[-1].timestamp <= header.timestamp + 3
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", [2, 5])
 def test_mysticeti_replica_with_wiped_disk_does_not_equivocate_when_idle(seed: int) -> None:
     """It spoke again in the rounds that it had forgotten, and was convicted."""

@@ -58,6 +58,7 @@ def test_the_rule_in_the_engine_is_the_vectors_function_anchored_at_genesis() ->
     assert abs(rule.after(early) / (1 << 40) / 2**0.5 - 1) < 0.001
 
 
+@pytest.mark.slow
 @settings(max_examples=200)
 @given(behind=st.integers(-(2**40), 2**40), later=st.integers(0, 2**20), half_life=st.integers(1, 10**6))
 def test_asert_is_monotone_in_time_and_stays_within_its_bounds(behind: int, later: int, half_life: int) -> None:

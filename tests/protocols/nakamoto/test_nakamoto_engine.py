@@ -651,6 +651,7 @@ def test_messages_survive_the_wire_without_their_body() -> None:
         node.engine.decode(bytes(10_000))
 
 
+@pytest.mark.slow
 @settings(max_examples=150)
 @given(data=st.binary(max_size=700), cut=st.integers(0, 700), at=st.integers(0, 699))
 def test_nakamoto_corrupt_message_is_refused_or_canonical(data: bytes, cut: int, at: int) -> None:

@@ -232,6 +232,7 @@ def brute_heaviest(headers: list[Header]) -> bytes:
 shapes = st.lists(st.tuples(st.integers(0, 10**6), st.integers(1, 5)), min_size=1, max_size=40)
 
 
+@pytest.mark.slow
 @settings(max_examples=150)
 @given(shape=shapes)
 @pytest.mark.parametrize(("ghost", "brute"), [(False, brute_heaviest), (True, brute_ghost)])

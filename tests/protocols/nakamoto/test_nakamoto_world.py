@@ -82,6 +82,7 @@ def test_the_same_seed_gives_the_same_chain() -> None:
     assert runs[0] == runs[1]
 
 
+@pytest.mark.slow
 def test_blocks_are_shared_in_proportion_to_hash_power() -> None:
     world = started([100, 300], seed=11, parameters=SMALL)
     world.run_for(3_000_000)

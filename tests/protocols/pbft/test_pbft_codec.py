@@ -41,6 +41,7 @@ def test_votes_survive_the_wire(view: int, height: int, block_hash: bytes, sende
     assert CODEC.decode(CODEC.encode(checkpoint)) == checkpoint
 
 
+@pytest.mark.slow
 @settings(max_examples=60)
 @given(
     view=U64, block_hash=HASHES, signatures=st.tuples(SIGNATURES, SIGNATURES), spoilt=st.binary(min_size=3, max_size=3)
@@ -66,6 +67,7 @@ def test_pbft_cached_vote_decoding_is_as_strict_as_uncached(
         assert answers[0] == answers[1]
 
 
+@pytest.mark.slow
 @settings(max_examples=60)
 @given(
     view=st.integers(1, 2**64 - 1),

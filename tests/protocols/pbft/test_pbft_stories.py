@@ -320,6 +320,7 @@ def test_the_view_timer_runs_only_while_there_is_something_to_order() -> None:
     assert not any(replica.engine.status()["view_timer"] for replica in world.replicas)
 
 
+@pytest.mark.slow
 def test_the_view_timeout_doubles_up_to_its_cap_and_falls_back_after_progress() -> None:
     """4.4 and 4.5.2; P14."""
     world = World(4, seed=12, view_timeout_cap_ms=1_600)
@@ -425,6 +426,7 @@ def test_pbft_recovers_from_restart_of_all_replicas_during_view_change() -> None
     assert world.included_everywhere([b"a"])
 
 
+@pytest.mark.slow
 def test_a_laggard_fetches_what_it_missed_and_votes_again() -> None:
     world = World(4, seed=16)
     world.isolate(3)

@@ -86,6 +86,7 @@ def test_codec_refuses_timeout_and_lock_of_last_round() -> None:
     assert CODEC.decode(CODEC.encode(CODEC.make_timeout(1, last - 1, None, IDS[0], bytes(64))))
 
 
+@pytest.mark.slow
 @settings(max_examples=60)
 @given(height=U64, justification=justifications())
 def test_round_changes_survive_the_wire(height: int, justification: Justification) -> None:
@@ -93,6 +94,7 @@ def test_round_changes_survive_the_wire(height: int, justification: Justificatio
     assert CODEC.decode(CODEC.encode(message)) == message
 
 
+@pytest.mark.slow
 @settings(max_examples=100)
 @given(justification=justifications(), place=st.integers(0, 10_000), bit=st.integers(0, 7))
 def test_senate_corrupt_message_is_refused_or_canonical(justification: Justification, place: int, bit: int) -> None:

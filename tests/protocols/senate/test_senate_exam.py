@@ -9,6 +9,7 @@ from raclette.exams.engine.suite import check_engine
 from raclette.protocols.senate import make_engine
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("stakes", [(1, 10, 100, 1_000), pytest.param((0, 5, 7, 0), marks=pytest.mark.long)])
 def test_the_engine_passes_the_exam(stakes: tuple[int, ...]) -> None:
     """If one holder owns a quorum, no peer can supply a block that it voted for and lost in a crash."""

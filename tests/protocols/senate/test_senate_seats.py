@@ -140,6 +140,7 @@ def test_seats_follow_stake_over_many_heights() -> None:
     assert sum((counts[i] - expected[i]) ** 2 / expected[i] for i in range(len(stakes))) < 24.3
 
 
+@pytest.mark.slow
 def test_the_best_ticket_follows_stake_over_many_draws() -> None:
     """Chi-square over 4,000 draws, 3 degrees of freedom: 0.1 % point 16.3. The same bound fails for hash times stake,
     which gives the holder of half of everything far more than half."""
@@ -159,6 +160,7 @@ def test_the_best_ticket_follows_stake_over_many_draws() -> None:
     assert chi_square(fair) < 16.3 < chi_square(naive)
 
 
+@pytest.mark.slow
 def test_splitting_a_stake_does_not_change_ticket_odds() -> None:
     """The least of two tickets of stake 1 is distributed as one of stake 2: 6,000 duels, 4 standard deviations."""
     random, wins, duels = Random(3), 0, 6_000

@@ -93,6 +93,7 @@ def rounds_of(world: World, place: int = 0) -> list[int]:
     return [codec.decode_finality(header, chain.certificate(header.hash)).round for header in headers]
 
 
+@pytest.mark.slow
 def test_senate_with_offline_holder_loses_at_most_one_round_per_height() -> None:
     """SENATE-63: an owner of several seats leads once, however many of them were drawn first."""
     world = World(5, checkers=[])
@@ -105,6 +106,7 @@ def test_senate_with_offline_holder_loses_at_most_one_round_per_height() -> None
     assert sum(rounds) < 30
 
 
+@pytest.mark.slow
 def test_senate_learns_entry_window_from_slow_network() -> None:
     """SENATE-37: a hop takes five windows. Only the first height loses a round; when the network is fast again, so are
     the blocks."""
@@ -124,6 +126,7 @@ def test_senate_learns_entry_window_from_slow_network() -> None:
     assert world.elapsed_ms - began < 40
 
 
+@pytest.mark.slow
 def test_senate_timeouts_stay_below_their_cap_after_repeated_outages() -> None:
     """SENATE-37: each outage ends while a vote is under way, so that the vote seems to take a whole round."""
     world = World(4, checkers=[])

@@ -48,6 +48,7 @@ def test_votes_survive_the_wire(phase: Phase, iteration: int, block_hash: bytes,
     assert CODEC.decode(CODEC.encode(vote)) == vote
 
 
+@pytest.mark.slow
 @settings(max_examples=60)
 @given(certificate=certificates(), shown=st.lists(certificates(), max_size=4), iteration=st.integers(1, 2**64 - 1))
 def test_notarizations_and_proposals_survive_the_wire(
@@ -70,6 +71,7 @@ def test_status_survives_the_wire(numbers: tuple[int, int, int]) -> None:
     assert CODEC.decode(CODEC.encode(status)) == status
 
 
+@pytest.mark.slow
 @settings(max_examples=200)
 @given(certificate=certificates(), place=st.integers(0, 10_000), bit=st.integers(0, 7))
 def test_one_damaged_bit_is_refused_or_another_message(certificate: Certificate, place: int, bit: int) -> None:

@@ -12,6 +12,7 @@ QUICK = ("X1", "X2", "X3", "X4", "X5")
 SEEDS = sorted(range(40), key=lambda seed: TURNS[seed] in ("nodes", "catching-up"))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("mutant", QUICK)
 def test_the_hunt_catches_the_mutant_within_a_few_seeds(mutant: str) -> None:
     outcomes = (run_seed("simplex", seed, mutant) for seed in SEEDS)

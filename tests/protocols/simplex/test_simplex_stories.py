@@ -131,6 +131,7 @@ def test_a_notarized_block_that_was_not_finalized_becomes_final_with_a_block_abo
     assert all(world.signatures.holds(claim) for claim in claims)
 
 
+@pytest.mark.slow
 def test_simplex_idle_replicas_send_only_status() -> None:
     world = World(4, seed=6)
     world.submit(b"pay bob")
@@ -260,6 +261,7 @@ def test_an_honest_leader_after_the_network_is_healed_commits_its_block() -> Non
     assert agreed(world)
 
 
+@pytest.mark.slow
 def test_delta_grows_on_a_slow_network_and_comes_back_on_a_fast_one() -> None:
     world = World(4, seed=10, delta_ms=20, delta_cap_ms=5_000)
     world.delay = (150, 200)
