@@ -70,6 +70,7 @@ def test_an_unknown_name_is_an_attribute_error() -> None:
     assert not hasattr(raclette, "import_everything")
 
 
+@pytest.mark.slow
 def test_public_api_suffices_for_a_node_and_a_simulation() -> None:
     signer = raclette.Ed25519Signer(bytes(32))
     genesis = raclette.Genesis(

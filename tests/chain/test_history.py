@@ -81,6 +81,7 @@ def test_every_state_since_genesis_is_read_and_proven(seed, final):
     assert life.kept() == 0
 
 
+@pytest.mark.slow
 def test_enabling_full_history_keeps_the_states_still_stored():
     life = Life()
     life.grow(30, FEW)

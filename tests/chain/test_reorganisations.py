@@ -194,6 +194,7 @@ def test_every_state_within_reach_can_be_read_and_proven(seed: int) -> None:
     world.claim_all()
 
 
+@pytest.mark.slow
 def test_deep_reorganisation_is_undone_in_batches(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("raclette.chain.chain.RETREAT_BLOCKS_MAX", 16)
     world = World(7)

@@ -95,6 +95,7 @@ def test_eth_account_signs_the_same_bytes_and_we_read_them_back(wanted: dict[str
     assert Account.recover_transaction(raw) == checksum_address(KEY.address)
 
 
+@pytest.mark.slow
 @given(st.integers(0, NONCE_MAX), amounts, amounts, st.binary(max_size=60))
 @settings(max_examples=30)
 def test_sign_transfer_matches_sign_transaction(nonce: int, value: int, fee: int, data: bytes) -> None:

@@ -94,6 +94,7 @@ def test_ethereums_published_roots(pairs: list[tuple[str, str]], root: str) -> N
     assert one_by_one.root_hash.hex() == root
 
 
+@pytest.mark.slow
 @given(st.lists(CHANGES, min_size=1, max_size=6))
 @settings(max_examples=100)
 def test_any_history_of_updates_has_py_tries_root(history: list[dict[bytes, bytes | None]]) -> None:
@@ -118,6 +119,7 @@ def read_by_py_trie(root: bytes, key: bytes, proof: list[bytes]) -> bytes:
         return b""
 
 
+@pytest.mark.slow
 @given(st.lists(CHANGES, min_size=1, max_size=5), KEYS)
 @example([{b"\x02\x10": b"\x00", b"\x02\x11": b"\x00"}], b"\x02")
 @settings(max_examples=75)
@@ -154,6 +156,7 @@ def test_a_changed_cut_or_padded_proof_is_refused() -> None:
             verify_proof(trie.root_hash, key, case)
 
 
+@pytest.mark.slow
 @given(st.binary(min_size=1, max_size=80))
 @settings(max_examples=200)
 def test_a_proof_of_arbitrary_bytes_proves_nothing_it_should_not(data: bytes) -> None:
@@ -163,6 +166,7 @@ def test_a_proof_of_arbitrary_bytes_proves_nothing_it_should_not(data: bytes) ->
         assert value is None or value in data
 
 
+@pytest.mark.slow
 @given(st.binary(max_size=60))
 @settings(max_examples=300)
 def test_node_decoder_accepts_only_canonical_encodings(data: bytes) -> None:
@@ -173,6 +177,7 @@ def test_node_decoder_accepts_only_canonical_encodings(data: bytes) -> None:
     assert node.encode() == data
 
 
+@pytest.mark.slow
 @given(st.lists(st.integers(0, 15), max_size=12), st.booleans())
 def test_hex_prefix_round_trip(nibbles: list[int], ends: bool) -> None:
     path = bytes(nibbles) + (b"\x10" if ends else b"")
@@ -193,6 +198,7 @@ def test_hex_prefix_vectors() -> None:
     assert key_of(path_of(b"\x01\xab")) == b"\x01\xab"
 
 
+@pytest.mark.slow
 @given(st.lists(CHANGES, min_size=1, max_size=6))
 @settings(max_examples=75)
 def test_the_stored_trie_is_exactly_the_last_version(history: list[dict[bytes, bytes | None]]) -> None:
@@ -229,6 +235,7 @@ def _entries(trie: Trie) -> list[tuple[bytes, bytes]]:
     return found
 
 
+@pytest.mark.slow
 def test_trimming_loaded_nodes_does_not_change_the_trie() -> None:
     trie, mapping = secure_case(3, 3_000)
     store, batch = MemoryStore(), Batch()
@@ -270,6 +277,7 @@ def test_a_damaged_node_is_named(damage: str) -> None:
         stored.get(below)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("count", [1, 2, 17, 127, 128, 129, 300, 1000])
 def test_ordered_roots_equal_py_tries(count: int) -> None:
     draw = random.Random(count)

@@ -106,6 +106,7 @@ def keeps_the_index(write: Callable[..., None]) -> Callable[..., None]:
     return lambda self, header, moved: write(self, header, moved._replace(removed=()))
 
 
+@pytest.mark.slow
 def test_undo_exam_detects_a_ledger_that_caches_by_block_number() -> None:
     check_undo(TinyLedger, ALLOC, CONTEXT, RAWS)
     with pytest.raises(Exception, match=r"reorganisation|header"):

@@ -21,6 +21,7 @@ def test_bench_evm_runs_every_workload_on_every_implementation(shell: Shell) -> 
     assert rates == sorted(rates)
 
 
+@pytest.mark.slow
 def test_bench_evm_says_how_to_install_py_evm(shell: Shell, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(speed, "find_spec", lambda _: None)
     monkeypatch.setattr(slowest, "measure_slowest", lambda _: {"MULMOD": 150.0, "ADD": 600.0})

@@ -29,6 +29,7 @@ def test_bench_votes_gives_equal_digests_on_both_kernels(shell: Shell) -> None:
         assert all(result[key] >= 0 for key in measured)
 
 
+@pytest.mark.slow
 def test_bench_votes_prints_text_for_the_policy_every(shell: Shell) -> None:
     outcome = shell("bench", "votes", "--nodes", "4", "--blocks", "1", "--policy", "every", "--kernel", "reference")
     assert outcome.code == 0

@@ -26,6 +26,7 @@ def test_cli_reference_is_current(page: Path, written: Callable[[], str]) -> Non
     assert page.read_text() == written(), "run `make docs`"
 
 
+@pytest.mark.slow
 def test_every_command_has_examples_that_parse() -> None:
     root = get_command(app)
     for path, command in commands():

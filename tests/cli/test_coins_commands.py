@@ -61,6 +61,7 @@ class SlowBackend(MiningBackend):
         return super().pooled_transactions(limit)
 
 
+@pytest.mark.slow
 def test_a_second_payment_waits_for_the_change_of_the_first_and_never_replaces_it(shell: Shell, people: Wallet) -> None:
     for world in serve(backend=SlowBackend(GENESIS)):
         shell.env["RACLETTE_RPC"] = world.url
@@ -70,6 +71,7 @@ def test_a_second_payment_waits_for_the_change_of_the_first_and_never_replaces_i
         assert shell("balance", "bob", "--json").json == {"bob": str(BALANCE + 3 * ETHER)}
 
 
+@pytest.mark.slow
 def test_coins_ledger_refuses_zero_amounts_and_messages(shell: Shell, till: World) -> None:
     assert "the amount is 0; expected at least 1 wei" in shell.refusal(5, "send", "bob", "0")
     assert "carries no messages: send without" in shell.refusal(5, "send", "bob", "1", "--message", "hi")

@@ -25,6 +25,7 @@ def test_console_session_sends_and_queries(shell: Shell, people: Wallet, node: W
     assert "101" in outcome.out
 
 
+@pytest.mark.slow
 def test_console_json_option_applies_to_every_command(shell: Shell, people: Wallet, node: World) -> None:
     outcome = shell("console", "--json", typed="balance bob\n# a comment\n\nhelp\nmine\nbalance alice\n")
     assert outcome.json == {"alice": str(BALANCE)}

@@ -88,6 +88,7 @@ def test_the_index_is_stored_as_the_nodes_configuration_says(shell: Shell, data:
         assert [row["compression"] for row in tables if row["table"] == "index"] == [used]
 
 
+@pytest.mark.slow
 def test_statistics_have_every_table(shell: Shell, data: Path) -> None:
     found = shell("db", "stats", str(data), "--json").json
     assert found["chain_id"] == GENESIS.chain_id
@@ -103,6 +104,7 @@ def test_statistics_have_every_table(shell: Shell, data: Path) -> None:
     assert max(map(len, person.splitlines()[1:])) <= 80
 
 
+@pytest.mark.slow
 def test_statistics_leave_empty_what_an_older_version_has_not_counted(shell: Shell, data: Path) -> None:
     (data / "db" / FILE_NAME).unlink()
     found = shell("db", "stats", str(data), "--json").json
@@ -111,6 +113,7 @@ def test_statistics_leave_empty_what_an_older_version_has_not_counted(shell: She
     assert "reads and writes are not known" in shell("db", "stats", str(data)).out
 
 
+@pytest.mark.slow
 def test_db_stats_queries_a_running_node(
     shell: Shell, node: World, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -126,6 +129,7 @@ def test_db_stats_queries_a_running_node(
     store.close()
 
 
+@pytest.mark.slow
 def test_db_check_verifies_an_intact_database_with_the_nearby_genesis(shell: Shell, data: Path) -> None:
     outcome = shell("db", "check", str(data), "--json")
     assert outcome.code == 0
@@ -136,6 +140,7 @@ def test_db_check_verifies_an_intact_database_with_the_nearby_genesis(shell: She
     assert "the chain is whole" in shell("db", "check", str(data)).out
 
 
+@pytest.mark.slow
 def test_the_genesis_is_where_the_nodes_configuration_says(shell: Shell, data: Path, tmp_path: Path) -> None:
     (data.parent / "genesis.json").rename(tmp_path / "elsewhere.json")
     (data / "node.toml").write_text(f'[node]\ngenesis = "{tmp_path / "elsewhere.json"}"\n')
@@ -180,6 +185,7 @@ def test_damage_is_found_and_named(shell: Shell, data: Path, table: Table, chang
     assert "damaged" in shell("db", "check", str(data)).out
 
 
+@pytest.mark.slow
 def test_a_changed_balance_is_found(shell: Shell, data: Path) -> None:
     edit(data, Table.STATE, b"\xc2\x80\x80")
     outcome = shell("db", "check", str(data), "--json")

@@ -87,6 +87,7 @@ def test_dev_mines_on_an_interval_or_on_request(shell: Shell) -> None:
     assert "exclude each other" in shell.refusal(2, *START, "--no-mining", "--block-time", "1")
 
 
+@pytest.mark.slow
 def test_dev_prints_every_block_up_to_the_last(shell: Shell, monkeypatch: pytest.MonkeyPatch) -> None:
     """Blocks are printed in batches, a few times a second."""
     for print_s in (0.05, 3_600):  # the second leaves all blocks to the last batch

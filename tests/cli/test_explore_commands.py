@@ -12,6 +12,7 @@ from raclette.ledgers import LEDGERS
 from raclette.protocols import PROTOCOLS
 
 
+@pytest.mark.slow
 def test_protocols_with_their_parameters(shell: Shell) -> None:
     found = {entry["name"]: entry for entry in shell("protocols", "--json").json}
     assert set(found) == set(PROTOCOLS)
@@ -50,6 +51,7 @@ def test_protocols_shows_the_parameters_of_a_named_module(
     assert "view_timeout_ms" in {row["name"] for row in found["parameters"]}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("protocol", ["pbft", "nakamoto"])
 def test_sim_prints_one_json_object_and_is_deterministic(shell: Shell, protocol: str) -> None:
     words = ("sim", "--protocol", protocol, "--nodes", "4", "--seed", "3", "--seconds", "2", "--transactions", "5")
@@ -62,6 +64,7 @@ def test_sim_prints_one_json_object_and_is_deterministic(shell: Shell, protocol:
     assert second.json["digest"] == first.json["digest"]
 
 
+@pytest.mark.slow
 def test_sim_prints_text_and_writes_log_and_diagram(shell: Shell, tmp_path: Path) -> None:
     log, diagram = tmp_path / "run.log", tmp_path / "run.svg"
     outcome = shell("sim", "--seconds", "1", "--transactions", "2", "--log", str(log), "--diagram", str(diagram))

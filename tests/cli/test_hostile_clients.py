@@ -33,6 +33,7 @@ ANSWERS = {
 }
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", LOADS)
 def test_hostile_clients_send_what_a_node_answers(name: str, server: World, monkeypatch: pytest.MonkeyPatch) -> None:
     small = {"CLIENTS": 1, "CONNECTIONS": 1, "BODY_BYTES": 2_000, "AT_ONCE": 2}

@@ -50,6 +50,7 @@ def test_hunt_uses_only_chosen_tactics(shell: Shell) -> None:
     )
 
 
+@pytest.mark.slow
 def test_hunt_continues_after_omitted_invariant_and_replays_its_choices(
     shell: Shell, here: Path, failing: None
 ) -> None:

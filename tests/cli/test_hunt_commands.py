@@ -31,6 +31,7 @@ def test_a_hunt_that_finds_nothing_says_what_happened_and_ends_with_0(shell: She
     assert list(here.iterdir()) == []
 
 
+@pytest.mark.slow
 def test_hunt_prints_the_questions_that_it_left_out(shell: Shell, here: Path) -> None:
     told = shell("hunt", "pbft", "--seeds", "1", "--first", str(TURNS.index("engines")), "--jobs", "1").out
     assert "questions left out or made easier" in told

@@ -30,6 +30,7 @@ def test_protocols_that_count_votes_otherwise_say_so(
     assert told in shell("votes").out
 
 
+@pytest.mark.slow
 def test_status_is_short_and_readable(shell: Shell, people: Wallet, node: World) -> None:
     shell("send", "bob", "1")
     lines = shell("status").out.splitlines()
@@ -52,6 +53,7 @@ def test_status_all_prints_dotted_keys_and_full_values(shell: Shell, node: World
     assert not any(line.startswith("consensus.votes") for line in lines)  # they have a command of their own
 
 
+@pytest.mark.slow
 def test_status_begins_with_what_is_wrong_and_what_helps(
     shell: Shell, node: World, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -73,6 +75,7 @@ def test_status_begins_with_what_is_wrong_and_what_helps(
     assert (status["condition"], status["conditions"], status["ready"]) == ("isolated", [said, other], False)
 
 
+@pytest.mark.slow
 def test_status_prints_cautions_as_notes_and_keeps_json_and_exit_code(
     shell: Shell, node: World, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -125,6 +128,7 @@ def test_peers_are_grouped_by_version(shell: Shell, node: World, monkeypatch, ve
     assert [line for line in shell("peers").out.splitlines() if line.startswith("version")] == lines
 
 
+@pytest.mark.slow
 def test_a_block_is_found_by_number_hash_and_tag(shell: Shell, people: Wallet, node: World) -> None:
     shell("send", "bob", "1")
     by_number = shell("block", "1", "--json").json

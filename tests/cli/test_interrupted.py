@@ -20,6 +20,7 @@ from raclette.sim.record import RunRecord
 SMALL = ("quiet-pbft", "--set", "workload.count=1", "--set", "stop.seconds=1")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGTERM, signal.SIGHUP])
 def test_interrupted_sim_reports_and_keeps_finished_seeds(
     shell: Shell, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, number: signal.Signals

@@ -71,6 +71,7 @@ def served(genesis: Path, chain: ChainIdentity | None = None, role: Role = Role.
         loop.close()
 
 
+@pytest.mark.slow
 def test_join_makes_a_folder_from_which_a_node_starts(
     tmp_path: Path, shell: Shell, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -16,6 +16,7 @@ from raclette.primitives.units import ETHER
 from raclette.wallet.folder import Wallet
 
 
+@pytest.mark.slow
 def test_message_is_readable_only_by_sender_and_receiver(shell: Shell, people: Wallet, node: World) -> None:
     sent = shell("send", "bob", "2.5", "--message", "for the cheese", "--json").json
     assert sent["succeeded"]
@@ -43,6 +44,7 @@ def test_a_name_of_the_directory_can_be_paid_and_written_to(shell: Shell, people
     assert shell("balance", "sample-3", "--json").json == {"sample-3": str(BALANCE + ETHER)}
 
 
+@pytest.mark.slow
 def test_address_without_a_public_key_gets_coins_but_no_message(shell: Shell, people: Wallet, node: World) -> None:
     stranger = checksum_address(sample_key(99).address)
     assert "published no public key" in shell.refusal(5, "send", stranger, "1", "-m", "hello")
@@ -92,6 +94,7 @@ def test_non_utf8_arguments_are_refused_before_sending(shell: Shell, people: Wal
     assert "not UTF-8 text" in shell.refusal(2, "wallet", "new", "zoe", RACLETTE_PASSPHRASE=latin_1)
 
 
+@pytest.mark.slow
 def test_an_address_is_paid_however_it_is_written(shell: Shell, people: Wallet, node: World) -> None:
     digits = sample_key(99).address.hex()
     for typed, fee in ((digits.upper(), "2gwei"), (f"ethereum:0x{digits}@1", "7")):
@@ -115,6 +118,7 @@ def test_invalid_rpc_url_is_a_one_line_error(shell: Shell, url: str) -> None:
     assert "no JSON-RPC answer from" in shell.refusal(4, "status", "--rpc", url)
 
 
+@pytest.mark.slow
 def test_inbox_escapes_terminal_control_characters(shell: Shell, people: Wallet, node: World) -> None:
     """Control characters are escaped; the letters, spaces and joiners of every script are kept."""
     ordinary = "\u6771\u4eac\u3000\u99c5 \u0645\u06cc\u200c\u062e\u0648\u0627\u0647\u0645 \U0001fa77"

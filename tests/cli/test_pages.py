@@ -69,6 +69,7 @@ def test_every_page_links_to_the_glossary() -> None:
     assert [page.name for page in PAGES if page.stem != "words" and "words.md" not in page.read_text("utf-8")] == []
 
 
+@pytest.mark.slow
 @each_page
 def test_page_references_exist(page: Path, shell: Shell, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """Covers commands and their options, scenarios, experiments, protocols, and linked pages and files."""

@@ -61,6 +61,7 @@ def _waiting(world: World) -> int:
     return world.do(lambda: len(world.backend.pooled_transactions(10)))
 
 
+@pytest.mark.slow
 def test_send_reports_a_payment_that_waits_with_the_nodes_reason(shell: Shell, halted: World) -> None:
     sent = shell("send", "bob", "3")
     assert sent.code == WAITS
@@ -73,6 +74,7 @@ def test_send_reports_a_payment_that_waits_with_the_nodes_reason(shell: Shell, h
     assert _waiting(halted) == 2
 
 
+@pytest.mark.slow
 def test_send_refuses_an_equal_payment_while_the_first_waits(shell: Shell, halted: World) -> None:
     first = shell("send", "bob", "3", "--json").json["hash"]
     assert f"waits for a block: {first}; accepted: --again" in shell.refusal(REFUSED, "send", "bob", "3.0")
@@ -85,12 +87,14 @@ def test_send_refuses_an_equal_payment_while_the_first_waits(shell: Shell, halte
     assert shell("send", "bob", "3").code == WAITS
 
 
+@pytest.mark.slow
 def test_send_again_sends_a_second_payment(shell: Shell, people: Wallet, quick: None) -> None:
     for world in _serve(shell, "bank"):
         assert [shell("send", "bob", "3", "--again").code for _ in range(2)] == [WAITS, WAITS]
         assert _waiting(world) == 2
 
 
+@pytest.mark.slow
 def test_send_reports_that_its_change_is_still_pending(shell: Shell, people: Wallet, quick: None) -> None:
     for _ in _serve(shell, "coins"):
         shell("send", "bob", "3")
@@ -136,6 +140,7 @@ def test_deploy_and_call_do_not_repeat_a_pending_transaction(shell: Shell, halte
     assert "nothing was sent now" in shell(*call).out
 
 
+@pytest.mark.slow
 def test_register_continues_to_wait_for_its_first_transaction(shell: Shell, people: Wallet, quick: None) -> None:
     for world in _serve(shell, "bank"):
         people.keep("zoe", sample_key(9), PASSPHRASE)
@@ -272,6 +277,7 @@ def test_killed_send_is_continued_by_the_next_one(shell: Shell, halted: World, m
     assert _waiting(halted) == 1
 
 
+@pytest.mark.slow
 def test_retry_pays_once_if_the_node_was_away_meanwhile(shell: Shell, halted: World) -> None:
     first = shell("send", "bob", "3", "--json").json["hash"]
     assert shell("send", "bob", "3", RACLETTE_RPC="http://127.0.0.1:9").code == UNREACHABLE
@@ -296,6 +302,7 @@ def test_send_reports_a_payment_though_the_node_fails_afterwards(
     assert (sent.code, sent.json["unanswered"], _waiting(halted)) == (WAITS, True, 1)
 
 
+@pytest.mark.slow
 def test_equal_payments_of_the_same_moment_are_not_both_sent(shell: Shell, people: Wallet, quick: None) -> None:
     key, bob = sample_key(0), operations.Recipient(sample_key(1).address, None, "bob")
 

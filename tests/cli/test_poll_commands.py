@@ -101,6 +101,7 @@ def test_unreadable_vote_seed_raises_instead_of_counting_as_missing(tmp_path: Pa
         next(read_salts(tmp_path, key, 7, b"board", bytes(32)))
 
 
+@pytest.mark.slow
 def test_invalid_votes_and_reveals_are_one_line_errors(shell: Shell, people: Wallet, booth: World) -> None:
     assert "there are: dinner, board" in shell.refusal(5, "vote", "lunch", "soup")
     assert "there are: dinner, board" in shell.refusal(5, "tally", "lunch")
@@ -172,6 +173,7 @@ def test_election_end_is_estimated_from_the_block_rate_of_a_mined_chain(closes: 
     assert said in str(asyncio.run(ending_of(cast(RpcClient, MinedClient()), asked)))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("lasting", "blocks"), [("30 min", 1_800), ("1h", 3_600)])
 def test_open_election_takes_times_as_blocks_of_an_idle_chain(
     shell: Shell, people: Wallet, booth: World, lasting: str, blocks: int
@@ -187,6 +189,7 @@ def test_open_election_refuses_what_is_no_time(shell: Shell, people: Wallet, boo
     assert "accepted: a number of blocks, or a time such as 90s" in shell.refusal(2, *opening)
 
 
+@pytest.mark.slow
 def test_ask_and_errors_take_and_name_accounts_as_the_wallet_does(shell: Shell, people: Wallet, booth: World) -> None:
     shell("open-election", "lunch", "What?", "-c", "soup", "-c", "salad", "-v", "alice,bob")
     assert shell("vote", "lunch", "soup", "--from", "bob").code == 0

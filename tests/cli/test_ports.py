@@ -14,9 +14,17 @@ from raclette.deploy import ports
 from raclette.deploy.ports import BLOCK, END, FIRST, PortPool, is_free
 
 CHILD = (
-    "import sys; from pathlib import Path; from raclette.deploy.ports import PortPool; "
-    "pool = PortPool(Path(sys.argv[1])); print([pool.take() for _ in range(60)], flush=True); sys.stdin.read()"
+    "import sys; from pathlib import Path; from raclette.deploy import ports; ports.is_free = lambda port: True; "
+    "pool = ports.PortPool(Path(sys.argv[1])); print([pool.take() for _ in range(60)], flush=True); sys.stdin.read()"
 )
+
+
+@pytest.fixture(autouse=True)
+def in_use(monkeypatch: pytest.MonkeyPatch) -> set[int]:
+    """Stand in for the machine's ports: these pools have their own locks, and other tests use the same range."""
+    used: set[int] = set()
+    monkeypatch.setattr(ports, "is_free", lambda port: port not in used)
+    return used
 
 
 def test_ports_are_different_and_below_those_of_outgoing_connections(tmp_path: Path) -> None:
@@ -26,6 +34,7 @@ def test_ports_are_different_and_below_those_of_outgoing_connections(tmp_path: P
     assert all(FIRST <= port < END < 32_768 for port in ports)
 
 
+@pytest.mark.slow
 def test_another_process_chooses_others_until_the_first_has_ended(tmp_path: Path) -> None:
     command = [sys.executable, "-c", CHILD, str(tmp_path)]
     with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as child:
@@ -38,12 +47,16 @@ def test_another_process_chooses_others_until_the_first_has_ended(tmp_path: Path
     assert later.take() in theirs
 
 
-def test_port_pool_skips_a_port_in_use(tmp_path: Path) -> None:
-    first = PortPool(tmp_path / "a").take()
+def test_port_pool_skips_a_port_in_use(tmp_path: Path, in_use: set[int]) -> None:
+    in_use.add(FIRST)
+    assert PortPool(tmp_path / "a").take() == PortPool(tmp_path / "b").claim(FIRST) == FIRST + 1
+
+
+def test_is_free_tells_a_bound_port() -> None:
+    assert is_free(0)
     with socket.socket() as taken:
-        taken.bind(("127.0.0.1", first))
-        assert not is_free(first)
-        assert PortPool(tmp_path / "b").take() != first
+        taken.bind(("127.0.0.1", 0))
+        assert not is_free(taken.getsockname()[1])
 
 
 def test_programs_that_claim_at_once_get_different_ports(tmp_path: Path) -> None:

@@ -77,6 +77,7 @@ def test_a_node_without_a_faucet_says_so(shell: Shell, people: Wallet, node: Wor
     assert "no faucet" in shell.refusal(5, "register", "erin", "--from", "erin", "--fund", "1")
 
 
+@pytest.mark.slow
 def test_the_console_funds_too(shell: Shell, people: Wallet, faucet: World) -> None:
     typed = "new erin\nregister erin --from erin --fund '20000 gwei'\nbalance erin\n"
     done = shell("console", typed=typed)

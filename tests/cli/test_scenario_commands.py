@@ -54,6 +54,7 @@ def test_a_report_is_written_with_the_scenario_and_the_records(shell: Shell, fil
     assert (out / "report.html").stat().st_size > 10_000
 
 
+@pytest.mark.slow
 def test_a_log_and_a_picture_of_one_seed(shell: Shell, file: str, tmp_path: Path) -> None:
     log, diagram = tmp_path / "run.log", tmp_path / "run.svg"
     assert shell("sim", file, "--log", str(log), "--diagram", str(diagram)).code == 0
@@ -62,6 +63,7 @@ def test_a_log_and_a_picture_of_one_seed(shell: Shell, file: str, tmp_path: Path
     assert "one (--seed)" in shell.refusal(2, "sim", file, "--seeds", "2", "--log", str(log))
 
 
+@pytest.mark.slow
 def test_sim_needs_beyond_for_more_faulty_nodes_than_tolerated(shell: Shell, tmp_path: Path) -> None:
     path = tmp_path / "liars.toml"
     path.write_text(LIARS)

@@ -59,6 +59,7 @@ def elsewhere(tmp_path: Path) -> dict[str, str]:
     return {FOLDER_VARIABLE: str(tmp_path / "elsewhere")}
 
 
+@pytest.mark.slow
 @on_each_ledger
 def test_get_fetches_public_file_from_node(shell: Shell, node: World, scan: Path, here: Path, tmp_path: Path) -> None:
     shared = shell("share", str(scan), "--json").json
@@ -154,6 +155,7 @@ def test_link_that_ends_with_slash_gets_hash(shell: Shell, node: World, scan: Pa
     assert shared["link"] == f"{node.url}/files/{shared['sha256']}"
 
 
+@pytest.mark.slow
 def test_untrusted_link_reaches_private_address_only_if_allowed(
     shell: Shell, node: World, here: Path, tmp_path: Path
 ) -> None:
@@ -201,6 +203,7 @@ def test_entries_of_data_are_fetched_by_number(shell: Shell, node: World, scan: 
     assert "there is no entry 2" in shell.refusal(5, "get", "2")
 
 
+@pytest.mark.slow
 def test_share_and_get_refuse_invalid_arguments(shell: Shell, node: World, people: Wallet, tmp_path: Path) -> None:
     assert "a folder; accepted: a file" in shell.refusal(2, "share", str(tmp_path))
     assert "no such file" in shell.refusal(2, "share", str(tmp_path / "missing"))
@@ -215,6 +218,7 @@ def test_share_and_get_refuse_invalid_arguments(shell: Shell, node: World, peopl
     assert not (tmp_path / "stored").exists()
 
 
+@pytest.mark.slow
 def test_public_key_of_reader_is_enough(shell: Shell, node: World, people: Wallet, scan: Path, here: Path) -> None:
     """The data ledger has no directory of keys, so the key comes from the reader's own wallet."""
     key = next(one["publicKey"] for one in shell("wallet", "list", "--json").json if one["name"] == "bob")

@@ -51,6 +51,7 @@ def test_sweep_reports_rows_of_an_earlier_model_and_adds_none(
     assert (folder / "figures" / f"{metric}.csv").exists()
 
 
+@pytest.mark.slow
 def test_sweep_starts_anew_in_an_earlier_folder_without_rows(
     shell: Shell, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -69,6 +69,7 @@ def begin_without_model_name(shell: Shell, folder: Path, patch: pytest.MonkeyPat
     return words
 
 
+@pytest.mark.slow
 def test_series_continues_if_its_columns_show_the_current_model(
     shell: Shell, runs: Runs, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -114,6 +115,7 @@ def test_series_makes_a_failed_run_a_row_and_tries_only_that_one_again(
     assert only_here == {"wires", "skipped"}
 
 
+@pytest.mark.slow
 def test_interrupted_series_keeps_what_has_ended(shell: Shell, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     begun: Runs = []
 

@@ -57,6 +57,7 @@ def test_trace_shows_names_values_and_reasons_of_a_failed_trade(shell: Shell, ev
     ]
 
 
+@pytest.mark.slow
 def test_trace_prints_steps_and_json(shell: Shell, evm: World) -> None:
     _, made = deploy(evm, "Token", "Fondue", "FON")
     assert "creates Token(Fondue, FON) at Token" in shell("trace", made).out

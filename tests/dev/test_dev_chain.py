@@ -6,6 +6,7 @@ import re
 from hashlib import sha256
 from pathlib import Path
 
+import pytest
 from dev_world import NOW, World
 from eth_account import Account
 from eth_account.messages import encode_defunct
@@ -262,6 +263,7 @@ def test_dev_impersonates_accounts_and_contracts(world):
     assert "unknown account" in world.send(**pay)
 
 
+@pytest.mark.slow
 def test_signatures_are_those_that_wallets_make(world):
     """With eth-account as the wallet."""
     key, address = keys_of(world.dev.genesis)[0].secret, world.accounts[0]

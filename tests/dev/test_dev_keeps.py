@@ -103,6 +103,7 @@ def test_dev_folder_opens_after_a_kill_between_any_two_writes(step) -> None:
     assert 0 < writes < 99
 
 
+@pytest.mark.slow
 def test_dev_opens_folder_and_state_file_of_an_earlier_version(tmp_path: Path) -> None:
     """Commit 378ec31e made them: two payments, and in between a balance, a nonce and a code set by hand."""
     with tarfile.open(Path(__file__).with_name("chain_of_378ec31e.tar.xz")) as packed:
@@ -190,6 +191,7 @@ def test_dev_chain_with_state_edits_passes_verification() -> None:
     assert list(open_chain(store, GENESIS, Path()).verify(sides=False)) == []
 
 
+@pytest.mark.slow
 def test_saved_state_keeps_empty_accounts_empty() -> None:
     dev = open_dev(MemoryStore())
     for address in (OTHER.address, CONTRACT):

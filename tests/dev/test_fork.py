@@ -116,6 +116,7 @@ def test_fork_ignores_later_upstream_blocks(other, fork):
     assert "not found" in fork.ask("debug_traceTransaction", later["transactionHash"], {"tracer": "callTracer"})
 
 
+@pytest.mark.slow
 def test_blocks_and_transactions_named_by_hash_are_asked_for_once(other, between, fork):
     block = other.ask("eth_getBlockByNumber", "0x1", False)
     questions = {
@@ -172,6 +173,7 @@ def test_fork_does_not_retry_an_ordinary_error_as_a_rate_limit(other, between, f
         assert len(between.asked) == 1
 
 
+@pytest.mark.slow
 def test_fork_detects_an_upstream_reorganisation(other, between, fork):
     answer = {"jsonrpc": "2.0", "result": {"hash": "0x" + "77" * 32, "number": "0x0"}}
 
@@ -185,6 +187,7 @@ def test_fork_detects_an_upstream_reorganisation(other, between, fork):
     assert "has another block 2 by now" in fork.ask("eth_getBalance", "0x" + "5c" * 20, "latest")
 
 
+@pytest.mark.slow
 def test_a_node_that_names_no_final_block_is_seldom_asked_for_it(other, between, fork):
     def unknown(calls):
         results = [None if "finalized" in call["params"] else "0x5" for call in calls]
@@ -200,6 +203,7 @@ def test_a_node_that_names_no_final_block_is_seldom_asked_for_it(other, between,
     assert [len(calls) for calls in between.asked] == [3, 3, 2, 3, 2, 2, 2, 3]
 
 
+@pytest.mark.slow
 def test_fork_caches_and_batches_upstream_requests(other, between, fork, tmp_path):
     """An unknown contract takes two requests: the state that it touches is fetched together with it."""
     begun = len(between.asked)
@@ -215,6 +219,7 @@ def test_fork_caches_and_batches_upstream_requests(other, between, fork, tmp_pat
     again.close()
 
 
+@pytest.mark.slow
 def test_contracts_find_the_hashes_of_blocks_before(other, fork):
     """The code returns BLOCKHASH of its argument."""
     fork.ask("anvil_setCode", SOMEBODY, "0x5f35405f5260205ff3")
@@ -224,6 +229,7 @@ def test_contracts_find_the_hashes_of_blocks_before(other, fork):
         assert found == other.ask("eth_getBlockByNumber", hex(number), False)["hash"]
 
 
+@pytest.mark.slow
 def test_fork_does_not_refetch_locally_deleted_state(other, fork):
     """The upstream chain still has that state."""
     assert holdings(fork, other) == 7
@@ -237,6 +243,7 @@ def test_fork_does_not_refetch_locally_deleted_state(other, fork):
     assert fork.ask("eth_getCode", other.token, "latest") == "0x"
 
 
+@pytest.mark.slow
 def test_fork_refuses_proofs_of_state_outside_its_root(other, fork):
     mint(fork, other, 5)
     assert fork.ask("eth_getProof", fork.accounts[0], [], "latest")["nonce"] == "0x3"
@@ -327,6 +334,7 @@ def test_fork_refetches_state_after_its_cache_was_deleted(other, tmp_path):
     again.close()
 
 
+@pytest.mark.slow
 def test_saved_fork_state_has_its_changes_and_loads_only_into_a_fork(other, between, tmp_path):
     first = continued(between.url, tmp_path / "memory.db", accounts=1)
     mint(first, other, 5)
@@ -378,6 +386,7 @@ def test_reset_switches_between_a_plain_chain_and_a_fork(other, between, fork, w
     assert (world.number("eth_blockNumber"), world.ask("eth_getCode", other.token, "latest")) == (0, "0x")
 
 
+@pytest.mark.slow
 def test_development_methods_work_on_forked_state(other, fork):
     moment = fork.ask("evm_snapshot")
     assert fork.ask("anvil_dealERC20", SOMEBODY, other.token, 100) is None
@@ -406,6 +415,7 @@ def test_fork_reorg_rolls_back_once_even_with_an_unfetched_sender(other, fork):
     assert fork.number("eth_getBalance", SOMEBODY, "0x5") == 1
 
 
+@pytest.mark.slow
 def test_fork_reports_a_slow_upstream_and_times_out(other, between, tmp_path, monkeypatch):
     """Other requests are answered meanwhile."""
     told, silence = [], Event()

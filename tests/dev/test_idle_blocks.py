@@ -29,6 +29,7 @@ def one_by_one(backend):
     return backend
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("interval", "plan"), [(0, {}), (12, {"base_fee": 0}), (2**33, {"base_fee": 0})])
 def test_bulk_mining_gives_the_blocks_of_mining_one_by_one(interval, plan):
     store = MemoryStore()
@@ -176,6 +177,7 @@ def test_log_filter_continues_after_the_chain_evicted_reverted_blocks(request, m
     assert changes() == []
 
 
+@pytest.mark.slow
 def test_log_filter_created_above_a_reverted_run_reports_new_logs(world):
     snapshot = world.ask("evm_snapshot")
     world.ask("hardhat_mine", hex(400))

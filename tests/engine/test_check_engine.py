@@ -30,6 +30,7 @@ def parameters(ids: Sequence[bytes]) -> dict[str, Any]:
     return {"validators": ["0x" + node_id.hex() for node_id in ids], "checkpoint_interval": 4, "window": 16}
 
 
+@pytest.mark.slow
 def test_an_engine_with_a_hidden_counter_is_not_pure() -> None:
     counter = count()
 

@@ -25,6 +25,7 @@ def world() -> ExamWorld:
     return world
 
 
+@pytest.mark.slow
 def test_simplex_detects_equivocation_in_any_order(world: ExamWorld) -> None:
     check_accusations(world)
 
@@ -40,6 +41,7 @@ def test_exam_rejects_order_dependent_conflict_check(world: ExamWorld, monkeypat
         check_accusations(world)
 
 
+@pytest.mark.slow
 def test_exam_rejects_evidence_valid_in_one_order_only(world: ExamWorld, monkeypatch: pytest.MonkeyPatch) -> None:
     def careless(first: Vote, second: Vote) -> bytes:
         return evidence.encode_evidence(first, second if first.phase <= second.phase else first)

@@ -52,6 +52,7 @@ def test_exam_rejects_engine_that_bans_header_after_bad_body() -> None:
         examine(Unforgiving)
 
 
+@pytest.mark.slow
 def test_exam_rejects_engine_that_caches_certificates_without_their_block() -> None:
     class Hasty(PbftEngine):
         def __init__(self, setup: EngineSetup) -> None:

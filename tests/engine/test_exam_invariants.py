@@ -111,6 +111,7 @@ def test_exam_invariants_accept_correct_custom_protocol(outline: Any, name: str,
     assert outline(name, text) == ["run", "run"]
 
 
+@pytest.mark.slow
 def test_exam_adversary_runs_for_ballot_with_agreement_checked(outline: Any) -> None:
     assert outline("ballot") == ["run", "run"]
     assert outline("ballot", quorum="2/3", faults="1/9") == [

@@ -32,6 +32,7 @@ def test_pbft_signatures_cover_whole_messages() -> None:
     examine()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("forgotten", ["view", "height", "kind"])
 def test_exam_detects_an_unsigned_vote_field(forgotten: str, monkeypatch: pytest.MonkeyPatch) -> None:
     whole = Committee.prepare_digest

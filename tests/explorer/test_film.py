@@ -42,6 +42,7 @@ def crash():
     return film_of("pbft-crash")
 
 
+@pytest.mark.slow
 def test_film_narrates_a_leader_crash_in_order(crash):
     film, _ = crash
     assert turns(film) == [
@@ -54,6 +55,7 @@ def test_film_narrates_a_leader_crash_in_order(crash):
     assert any("3 of 4, a quorum" in step.text for step in film.steps)
 
 
+@pytest.mark.slow
 def test_a_film_changes_nothing_in_the_run(crash):
     scenario = read_scenario(open_scenario("pbft-crash"))
     assert Simulation(to_config(resolve(scenario, 1))).run().digest == crash[1]

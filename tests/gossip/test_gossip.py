@@ -91,6 +91,7 @@ def test_a_full_mesh_with_many_sources_settles_to_direct_sending() -> None:
         assert node.stats()["transactions"]["grafts"] == 0
 
 
+@pytest.mark.slow
 def test_nothing_is_delivered_twice() -> None:
     mesh = Mesh(30, 6, seed=2)
     items = traffic(mesh, 0, 100)

@@ -41,6 +41,7 @@ CURVES = [
 TROUBLES = [Trouble("pbft", 2_000.0, 2_100.0), Trouble("mysticeti", 600.0, 700.0), Trouble("nakamoto", None, 28_000.0)]
 
 
+@pytest.mark.slow
 def test_choice_idle_latency_of_engines_matches_full_nodes() -> None:
     """Nodes of the simulator's `wan` are 20 to 25 ms apart."""
     comparison = Comparison(protocols=("pbft",), nodes=4, seconds=4, rate=1, seeds=1)

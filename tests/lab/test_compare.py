@@ -103,6 +103,7 @@ def test_every_protocol_tolerates_the_liar_of_the_default_comparison() -> None:
     assert all(not parameters_of(comparison, protocol) for protocol in PROTOCOLS if protocol != "hybrid")
 
 
+@pytest.mark.slow
 def test_comparison_extends_run_only_for_depth_finality() -> None:
     """Hybrid mines all the time, and its blocks have certificates."""
     comparison = Comparison(protocols=("hybrid", "nakamoto"), nodes=6, seconds=3, depth=2)

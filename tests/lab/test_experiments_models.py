@@ -56,12 +56,14 @@ def test_below_the_threshold_the_best_policy_is_honest() -> None:
     assert optimal(0.3, 0.0, 40).revenue == pytest.approx(0.3, abs=1e-8)
 
 
+@pytest.mark.slow
 def test_thresholds_of_the_optimal_policy_are_the_papers() -> None:
     assert profitable_from(0.0) == pytest.approx(0.3294, abs=1e-4)
     assert profitable_from(0.5, random_ties=True) == pytest.approx(0.2321, abs=1e-4)
     assert profitable_from(0.5) == pytest.approx(0.25, abs=4e-4)
 
 
+@pytest.mark.slow
 def test_a_policy_executed_earns_what_was_computed_and_not_under_another_power() -> None:
     best = optimal(0.4, 0.5, 40)
     share, error = execute(1, 0.4, 0.5, best, 400_000)
@@ -131,6 +133,7 @@ def test_growth_under_load_is_told_apart_from_the_first_order() -> None:
     assert abs(grown.height / 5_000 - exp(-1.0)) > 4 * growth_error(1.0, 5_000)
 
 
+@pytest.mark.slow
 def test_load_costs_the_longest_chain_security_and_ghost_none() -> None:
     _, longest = measure(2, 2.0, 400, 3, ghost=False)
     _, ghost = measure(2, 2.0, 400, 3, ghost=True)
@@ -162,6 +165,7 @@ def test_pbft_sends_two_n_times_n_minus_one_messages_and_takes_three_delays() ->
     assert {row.simulated for row in result.rows if row.parameters == {"n": 16}} == {480.0, 3.0}
 
 
+@pytest.mark.slow
 def test_simblocks_uplink_gives_simblocks_tail_and_ours_a_shorter_one() -> None:
     theirs, ours = (spread(1_000, 600, 12, 1, stop_and_wait=both) for both in (True, False))
     printed = require("simblock-p90-ms", {"nodes": 1_000, "interval_s": 600}).value

@@ -136,6 +136,7 @@ def test_long_legend_stands_beside_a_plot_of_full_size() -> None:
     assert canvas.bbox.contains(legend.x1, legend.y1)
 
 
+@pytest.mark.slow
 @pytest.mark.filterwarnings("error")
 def test_bars_on_a_logarithmic_axis_become_dots() -> None:
     logarithmic = Figure("f", "F", Axis("kind"), Axis("count", "log"), BARS)

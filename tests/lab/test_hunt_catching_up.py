@@ -58,6 +58,7 @@ def test_hunt_finds_sync_that_does_not_retry_with_another_peer(monkeypatch: pyte
     assert told(FaultyResponse("bodies", "silent")) == ("catching-up",)
 
 
+@pytest.mark.slow
 def test_hunt_finds_sync_that_penalises_all_peers_for_one_lie(monkeypatch: pytest.MonkeyPatch) -> None:
     honest = Sync._punish
 

@@ -91,6 +91,7 @@ def test_slots_are_measured_for_clocked_protocols_only(install: Install, monkeyp
     assert slots_of("hotstuff") is None
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("engine", [Metronome, Quiet])
 def test_hunt_accepts_idle_slots_with_and_without_empty_blocks(install: Install, engine: type) -> None:
     outcome = play(schedule(install(engine), Crash(500, 500, 1)), "engines")

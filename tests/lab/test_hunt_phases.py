@@ -91,6 +91,7 @@ def test_with_phases_and_an_absent_replica_two_certificates_conflict() -> None:
     assert any(other.view == 1 and other.block_hash != mine.block_hash for other in locks if other is not None)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("mutant", "withheld", "blocks", "heals_at", "fires"),
     [("P8", "pre-prepare", 4, 1_500, "view-base"), ("I2", "commit", 2, 1_000, "liveness")],

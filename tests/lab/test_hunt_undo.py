@@ -19,6 +19,7 @@ from raclette.protocols import PROTOCOLS
 UNDO = TACTICS["undo"]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", [51, 212], ids=["receipts of a left block", "receipts of a left block of coins"])
 def test_check_finds_each_changed_bit_that_the_hunt_has_found(seed: int) -> None:
     assert run_schedule(UNDO, UNDO.draw("pbft" if seed % 2 == 0 else "nakamoto", seed)).breaches == ()

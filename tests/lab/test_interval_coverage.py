@@ -101,6 +101,7 @@ def test_share_covers_every_probability(trials: int) -> None:
     assert sum(covered) / len(covered) > 0.95
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("runs", [1, 2, 8])
 def test_batched_share_covers_bursts_where_wilson_does_not(runs: int) -> None:
     length = 240 // runs
@@ -129,6 +130,7 @@ def test_revenue_covers_runs_that_differ_by_more_than_chance(runs: int) -> None:
     assert LEAST < coverage(study, 0.4) < 0.99
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("runs", [1, 4])
 def test_success_rate_covers_with_unequal_numbers_of_attempts(runs: int) -> None:
     def study(random: Random) -> Estimate | None:

@@ -76,6 +76,7 @@ def test_stale_rate_leaves_out_undecided_blocks_and_propagation_contested_ones()
     assert found == {"stale-rate": 25.0, "blocks-made": 4, "stale-blocks": 1, "propagation-p90": 1.0}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("fidelity", ["full", "engine"])
 def test_finality_of_mysticeti_takes_three_message_delays(fidelity):
     stop = {"seconds": 2} if fidelity == "full" else {"blocks": 5}

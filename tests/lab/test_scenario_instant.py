@@ -95,6 +95,7 @@ def test_an_honest_pool_earns_its_share_and_breaks_nothing() -> None:
     assert abs(outcome.metrics["revenue"] - 0.3) < SIGMAS * sqrt(0.3 * 0.7 / 2_000)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("strategy", ["stubborn", "withhold"])
 def test_the_other_strategies_run_with_what_belongs_to_them(strategy: str) -> None:
     more = "\ntrail = 1\nequal_fork = true" if strategy == "stubborn" else ""
@@ -141,6 +142,7 @@ def test_fair_share_says_whether_the_attack_paid() -> None:
     assert run("share = 0.2\ngamma = 0\nblocks = 1000", more=asked).agreed
 
 
+@pytest.mark.slow
 def test_a_payment_taken_back_is_a_violation_only_where_it_is_asked_about() -> None:
     attacker = 'strategy = "private-chain"\nshare = 0.3\nconfirmations = 1\nblocks = 400'
     assert run(attacker).agreed

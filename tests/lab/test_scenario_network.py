@@ -19,6 +19,7 @@ WHOLE = {"protocol": "pbft", "nodes": 4, "workload": {"count": 5}}
 
 
 # The digests are those of commit ffce92e1, which had none of these keys.
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("given", "model", "digest"),
     [

@@ -192,6 +192,7 @@ settle = "600s"
     assert [stretch.what for stretch in record.faults] == ["partition"]
 
 
+@pytest.mark.slow
 def test_mysticeti_vertices_do_not_count_as_stale_blocks() -> None:
     record = run('protocol = "mysticeti"\nnodes = 4\n[workload]\ncount = 5\n[stop]\nseconds = 1').record
     assert record is not None
@@ -263,6 +264,7 @@ blocks = 30
 """
 
 
+@pytest.mark.slow
 def test_both_kernels_give_the_same_report_and_record() -> None:
     pytest.importorskip("numpy")
     one, other = run(ENGINE.format(kernel="reference")), run(ENGINE.format(kernel="fast"))

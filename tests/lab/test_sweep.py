@@ -91,6 +91,7 @@ def test_an_axis_given_twice_or_a_plan_without_end_is_refused() -> None:
         make_plan({}, [Axis("a", tuple(range(2_000)))], range(1_000), "1.0")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("workers", [0, 2])
 def test_every_cell_becomes_one_row_and_a_failure_is_one_too(tmp_path: Path, workers: int) -> None:
     told: list[str] = []

@@ -24,6 +24,7 @@ def halve(number: int) -> int:
     return number // 2
 
 
+@pytest.mark.slow
 def test_results_come_with_their_items_and_a_killed_worker_costs_one() -> None:
     found = dict(each(halve, [2, 4, 6, 8, 10], 2))
     assert {item: result for item, result in found.items() if item != 6} == {2: 1, 4: 2, 8: 4, 10: 5}

@@ -266,6 +266,7 @@ def test_questions_take_an_address_in_either_form() -> None:
             world.bank.query(path, arguments, world.state)
 
 
+@pytest.mark.slow
 @given(st.integers(0, 2**64 - 1), st.one_of(st.integers(0, 300), st.integers(0, 2**256 - 1)))
 @settings(max_examples=100)
 def test_an_account_is_ethereums_record(nonce: int, balance: int) -> None:

@@ -197,6 +197,7 @@ def test_a_signature_in_the_upper_half_or_written_otherwise_is_refused() -> None
         assert world.reason(encode_spend(CHAIN, coins, [padded], outputs)) in ("stack-left", "bad-signature")
 
 
+@pytest.mark.slow
 @given(st.data())
 def test_bytes_changed_by_a_stranger_are_refused(data: st.DataObject) -> None:
     world = World()

@@ -133,6 +133,7 @@ def test_an_owner_is_an_address_where_the_lock_has_just_one() -> None:
     assert shared != owner_of(lock_to(BOB.address, ALICE.address))
 
 
+@pytest.mark.slow
 @given(st.binary(max_size=200), st.binary(max_size=200))
 def test_any_two_scripts_succeed_or_are_refused(unlock: bytes, lock: bytes) -> None:
     assert refusal(unlock, lock) or (unlock, lock) == (b"", b"")

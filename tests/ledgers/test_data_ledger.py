@@ -117,6 +117,7 @@ def test_data_ledger_decides_on_deep_recursion_alike_at_any_stack_depth() -> Non
         ledger.admit(ledger.decode(signed(ALICE, b"100000")), DictState({}))
 
 
+@pytest.mark.slow
 def test_data_ledger_refuses_entry_for_which_rule_needs_too_much_memory() -> None:
     ledger = make(lambda entry, past: len("x" * int(entry.data)) > 0)
     with pytest.raises(Refused, match="does not allow"):

@@ -135,6 +135,7 @@ class Greedy(OwnLedger):
         return count + self.sum_to(count - 1) if count > 0 else 0
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("action", [["print", 10**15], ["series", 5_000]])
 def test_own_ledger_refuses_action_that_needs_too_much_memory_or_stack(action: list[Any]) -> None:
     ledger = Greedy(CHAIN)

@@ -334,6 +334,7 @@ actions = st.one_of(
 )  # fmt: skip
 
 
+@pytest.mark.slow
 @given(actions)
 def test_an_action_decodes_to_itself_and_its_gas_is_known_before_it_is_signed(action: Any) -> None:
     data = encode_action(action)

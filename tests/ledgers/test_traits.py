@@ -41,6 +41,7 @@ def test_ledgers_with_lists_matching_built_in_ledgers() -> None:
     assert ledgers_with(lambda traits: traits.has_payments) == "bank, coins, evm"
 
 
+@pytest.mark.slow
 def test_workload_of_one_ledger_imports_no_other() -> None:
     program = "import sys; from raclette.ledgers.samples import kit_of; kit_of('bank'); print(*sys.modules)"
     loaded = subprocess.run([sys.executable, "-c", program], capture_output=True, text=True, check=True).stdout.split()

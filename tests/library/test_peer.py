@@ -86,6 +86,7 @@ def test_late_or_reconnected_peer_catches_up() -> None:
             assert late.wait_until(lambda: "missed" in values(late))
 
 
+@pytest.mark.slow
 def test_disconnected_peer_stays_away_until_it_is_connected_again() -> None:
     """Although it did not dial the link, and has learned the address through peer discovery."""
     with group("alice", "bob") as (alice, bob):
@@ -96,6 +97,7 @@ def test_disconnected_peer_stays_away_until_it_is_connected_again() -> None:
         assert bob.connect(*alice.address) == "alice"
 
 
+@pytest.mark.slow
 def test_disconnect_covers_peers_that_are_discovered_but_not_linked_yet(monkeypatch: pytest.MonkeyPatch) -> None:
     with monkeypatch.context() as patch:
         patch.setattr(PeerExchange, "_dial", lambda *_: None)
@@ -110,6 +112,7 @@ def test_disconnect_covers_peers_that_are_discovered_but_not_linked_yet(monkeypa
             assert carol.connect(*bob.address) == "bob"
 
 
+@pytest.mark.slow
 def test_connect_says_that_the_other_peer_refuses() -> None:
     def is_explained() -> bool:
         with pytest.raises(NotConnected) as failure:
@@ -122,6 +125,7 @@ def test_connect_says_that_the_other_peer_refuses() -> None:
         eventually(is_explained, "a dial that is refused in time")
 
 
+@pytest.mark.slow
 def test_peer_connects_to_an_inbound_peer_that_it_has_disconnected() -> None:
     with group("alice", "bob") as (alice, bob):
         assert alice.disconnect("bob") == 1
@@ -188,6 +192,7 @@ def test_a_folder_keeps_key_and_chain(tmp_path: Path) -> None:
         assert again.add_data("kept").status is Status.INVALID
 
 
+@pytest.mark.slow
 def test_a_peer_may_begin_with_a_chain_from_a_file() -> None:
     chain = Blockchain(valid=not_sour)
     chain.add_data("old")

@@ -69,6 +69,7 @@ def test_peer_names_what_is_wrong_with_its_tracker() -> None:
         eve.connect()
 
 
+@pytest.mark.slow
 def test_peer_joins_the_right_tracker_after_a_wrong_one_at_the_same_address() -> None:
     with Tracker("127.0.0.1", 0, valid=other_rule) as wrong:
         _, port = address = wrong.address
@@ -86,6 +87,7 @@ def test_peer_refuses_what_is_no_address_of_a_tracker(tracker: Any) -> None:
         Peer("ann", valid=one_vote, tracker=tracker)
 
 
+@pytest.mark.slow
 def test_peer_reports_a_vote_that_lost_a_race() -> None:
     with Peer("ann", valid=one_vote) as ann, Peer("ben", valid=one_vote) as ben:
         votes = [(peer, peer.add_data({"voter": "zoe", "from": peer.name})) for peer in (ann, ben)]
@@ -100,6 +102,7 @@ def test_peer_reports_a_vote_that_lost_a_race() -> None:
         assert "rule" in ben.outcome(lost).reason
 
 
+@pytest.mark.slow
 def test_answer_is_a_number_and_true_only_if_accepted() -> None:
     with Peer("ann", valid=one_vote) as ann:
         accepted, invalid = ann.add_data({"voter": "ann"}), ann.add_data({"voter": "ann", "again": True})

@@ -180,6 +180,7 @@ def test_a_mistake_in_the_configuration_is_named_with_its_path(ground: Ground, o
     assert start(ground, USAGE).startswith(f"{ground.config}: {says}")
 
 
+@pytest.mark.slow
 def test_a_configuration_that_is_not_there() -> None:
     assert (
         complaint(USAGE, "node", "--config", "nowhere.toml")
@@ -318,6 +319,7 @@ def test_database_in_use_by_another_process_is_refused(ground: Ground) -> None:
         other.communicate(b"\n")
 
 
+@pytest.mark.slow
 def test_a_data_directory_that_cannot_be_made(ground: Ground) -> None:
     change(ground.config, f'data_dir = "{ground.node.folder}"', 'data_dir = "/dev/null/nowhere"')
     assert start(ground, USAGE) == "data directory /dev/null/nowhere: cannot be made: Not a directory"

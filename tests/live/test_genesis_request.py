@@ -64,6 +64,7 @@ def test_node_sends_genesis_file_validators_configured_peers_and_tracker(tmp_pat
     run(story)
 
 
+@pytest.mark.slow
 def test_genesis_download_resumes_in_a_new_connection(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """This is needed when a connection reaches the handshake time limit, or the node is busy."""
 

@@ -140,6 +140,7 @@ def test_a_peer_with_a_full_backlog_waits_and_loses_nothing() -> None:
     uvloop.run(story())
 
 
+@pytest.mark.slow
 def test_frame_rejected_by_the_gate_is_reported_and_the_host_continues() -> None:
     async def story() -> None:
         alice, bob = StubHost(1), StubHost(2)
@@ -302,6 +303,7 @@ def test_an_acknowledgement_waits_for_the_barrier_that_protects_it() -> None:
     uvloop.run(story())
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("error", [InvariantBroken("two blocks"), StoreDamaged("table state"), KeyError("a bug")])
 def test_a_node_that_breaks_is_stopped_and_never_asked_again(error: Exception) -> None:
     async def story() -> None:

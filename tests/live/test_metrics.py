@@ -32,6 +32,7 @@ from raclette.store.contract import Table
 from raclette.store.rocks import RocksStore
 
 
+@pytest.mark.slow
 def test_the_page_shows_what_happened() -> None:
     async def story() -> None:
         alice, bob = StubHost(1), StubHost(2)

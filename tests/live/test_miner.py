@@ -100,6 +100,7 @@ def test_the_processor_and_a_short_trial_decide_how_to_search() -> None:
     assert kernel.fastest([slow, disturbed], lambda: now) is disturbed
 
 
+@pytest.mark.slow
 def test_the_target_is_compared_in_all_256_bits(fast: Kernel) -> None:
     """The kernel compares only 32 bits; a digest equal to the target must pass, and one just above it must fail."""
     prehash = sha256(b"edge").digest()
@@ -119,6 +120,7 @@ def test_the_search_crosses_the_low_half_of_the_nonce_and_ends_with_it(fast: Ker
     assert fast.search(prehash, (1 << 256) - 1, 3, 0) is None
 
 
+@pytest.mark.slow
 def test_nothing_outside_the_asked_range_is_reported(fast: Kernel) -> None:
     prehash = sha256(b"range").digest()
     nonce = REFERENCE.search(prehash, EASY, 0, 50_000)
@@ -232,6 +234,7 @@ def test_stopping_takes_milliseconds(monkeypatch: pytest.MonkeyPatch) -> None:
     assert found.empty()
 
 
+@pytest.mark.slow
 def test_the_bench_compares_with_hashlib() -> None:
     speed = measure(0.05)
     assert speed["hashes_per_s"] > 0

@@ -110,6 +110,7 @@ def test_unreachable_peers_of_a_small_network_are_still_dialled() -> None:
     assert set(transport.wanted) == set(few)
 
 
+@pytest.mark.slow
 def test_restarted_client_dials_useful_peers_and_random_others() -> None:
     records = [record(number) for number in range(1, 201)]
     ids = sorted(one.node_id for one in records)

@@ -33,6 +33,7 @@ def no_accounts(*_: object) -> None:
     raise AssertionError("the accounts were read again")
 
 
+@pytest.mark.slow
 def test_a_later_start_reads_no_accounts_and_has_the_same_state(file: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(opening, "ROWS_AT_ONCE_MAX", 7)  # so that this state is a large one
     start(file).store.close()

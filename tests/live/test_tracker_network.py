@@ -122,6 +122,7 @@ def test_peers_find_each_other_through_a_tracker_and_go_on_without_it() -> None:
     uvloop.run(story())
 
 
+@pytest.mark.slow
 def test_a_peer_whose_clock_was_ahead_moves_and_is_found_at_once(monkeypatch: pytest.MonkeyPatch) -> None:
     """With a new data folder the peer cannot know that its clock was ahead; the tracker's refusal tells it."""
 
@@ -182,6 +183,7 @@ def test_a_peer_that_dies_is_struck_off_after_three_pings() -> None:
     run_steadily(story())
 
 
+@pytest.mark.slow
 def test_tracker_restarted_from_disk_keeps_its_members(tmp_path: Path) -> None:
     async def story() -> None:
         store = open_store(tmp_path / "tracker", CHAIN.chain_id, CHAIN.genesis_hash)

@@ -467,6 +467,7 @@ def test_a_peer_that_falls_silent_is_given_up() -> None:
     run(story)
 
 
+@pytest.mark.slow
 def test_pings_measure_the_round_trip_and_keep_a_quiet_link_alive() -> None:
     async def story() -> None:
         limits = TransportLimits(ping_interval=SECOND // 50, silence_timeout=SECOND // 4)

@@ -177,6 +177,7 @@ def test_a_validator_whose_votes_do_not_come_is_not_voting_however_slow_the_chai
     assert life.said == ["+not-voting", "-not-voting"]
 
 
+@pytest.mark.slow
 def test_validator_alone_in_a_view_change_is_not_voting_after_an_hour() -> None:
     """It left the view while it was cut off; the other validators keep their leader."""
     life = Life(replace(VOTER, final=100, stands_aside=True))
@@ -199,6 +200,7 @@ def test_sole_validator_is_healthy_without_peers() -> None:
     assert Life(alone).wait(60).said == []
 
 
+@pytest.mark.slow
 def test_new_key_that_replaces_a_validator_key_is_reported_until_it_can_vote() -> None:
     life = Life(replace(VOTER, has_vote=False, former_id=IDS[0])).wait(3_600)
     assert life.word == "new-key"

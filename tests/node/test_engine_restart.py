@@ -65,6 +65,7 @@ def test_simulated_node_reports_error_of_its_engine() -> None:
         _pay(cluster)
 
 
+@pytest.mark.slow
 def test_author_that_is_not_banned_restarts_engine_a_few_times(monkeypatch: pytest.MonkeyPatch) -> None:
     cluster = Cluster().start()
     node: Any = cluster.nodes[0]

@@ -63,6 +63,7 @@ def test_node_view_reports_cautions_of_genesis_parameters() -> None:
     assert caution.startswith("validators 3: ")
 
 
+@pytest.mark.slow
 def test_health_stays_behind_after_the_node_is_isolated() -> None:
     """The node remembers the height that its peers reported after they disconnect."""
     cluster = Cluster().start()

@@ -129,6 +129,7 @@ def test_a_subtree_wins_though_its_best_leaf_is_forgotten() -> None:
     assert node.chain.head == theirs[3].header
 
 
+@pytest.mark.slow
 def test_flood_of_unfunded_transactions_penalises_the_relaying_peer() -> None:
     cluster = Cluster(replicas=4, accounts=2).start()
     node, flooder = cluster.node(0), cluster.signers[1].public_key
@@ -368,6 +369,7 @@ def test_request_flood_is_penalised_and_a_normal_rate_is_not() -> None:
     assert node.penalties.counts() == {"flood": 1}
 
 
+@pytest.mark.slow
 def test_node_remembers_what_a_peer_was_sent_when_it_links_again() -> None:
     cluster = Cluster(accounts=2).start()
     node, stranger = cluster.node(0), cluster.signers[1].public_key

@@ -43,6 +43,7 @@ from raclette.primitives.units import MILLISECOND, SECOND
 HISTORY = extend(GENESIS, 1_500)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("certificates", [False, True])
 def test_a_newcomer_fetches_the_whole_history_from_several_peers(certificates: bool) -> None:
     world = World(certificates=certificates)
@@ -182,6 +183,7 @@ def test_a_heavier_branch_from_far_back_reorganises() -> None:
     assert world.penalties == []
 
 
+@pytest.mark.slow
 def test_peers_that_vanish_are_replaced_and_a_restart_resumes() -> None:
     world = World(seed=3)
     for name in (b"a", b"b", b"c"):
@@ -224,6 +226,7 @@ def test_sync_fetches_a_last_block_whose_certificate_comes_late() -> None:
     assert world.chain.head == HISTORY[39].header
 
 
+@pytest.mark.slow
 def test_with_no_peer_left_nothing_is_kept_and_nothing_breaks() -> None:
     world = World(seed=3)
     world.serve(b"a", HISTORY)
@@ -275,6 +278,7 @@ def test_what_the_engine_does_not_take_is_asked_for_seldom_however_many_have_it(
     assert sum(server.asked for server in servers) <= 150
 
 
+@pytest.mark.slow
 def test_memory_stays_bounded_while_a_long_history_comes() -> None:
     limits = SyncLimits(headers_max=1_100, bodies_ahead_max=16)
     world = World(limits=limits)
@@ -441,6 +445,7 @@ def test_random_networks_of_liars_never_keep_an_honest_chain_away() -> None:
         assert b"honest" not in {peer for peer, _ in world.penalties}, f"seed {seed}"
 
 
+@pytest.mark.slow
 def test_certificates_that_arrive_while_we_catch_up_bring_no_header_twice() -> None:
     """A validator that comes back under load hears of a new final block every 50 ms."""
     world = World(certificates=True)

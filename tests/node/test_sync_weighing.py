@@ -71,6 +71,7 @@ def test_sync_resumes_a_long_branch_with_another_peer() -> None:
     assert len(world.imported) == 2_500, "no block is imported twice"
 
 
+@pytest.mark.slow
 def test_sync_fetches_nothing_if_the_second_pass_shows_another_branch() -> None:
     world, count = behind(), Counting()
     heavy, light = extend(GENESIS, 2_100, salt=b"heavy"), extend(GENESIS, 1_500, salt=b"light")
@@ -130,6 +131,7 @@ def test_sync_gives_other_peers_a_turn_while_a_branch_weighs_too_little() -> Non
     assert (b"light", "claim-unproven") in world.penalties
 
 
+@pytest.mark.slow
 def test_sync_forgets_a_half_weighed_branch_whose_peer_claims_less() -> None:
     world = behind(replace(SMALL, turn_headers=500))
     light = world.serve(b"light", extend(GENESIS, 1_900, salt=b"light"), weight=10**6)
@@ -140,6 +142,7 @@ def test_sync_forgets_a_half_weighed_branch_whose_peer_claims_less() -> None:
     assert world.sync.stats()["waiting"] == 0
 
 
+@pytest.mark.slow
 def test_sync_follows_a_long_branch_of_a_peer_whose_answers_are_late() -> None:
     world = behind()
     heavy = extend(GENESIS, 2_100, salt=b"heavy", transactions=0)
@@ -151,6 +154,7 @@ def test_sync_follows_a_long_branch_of_a_peer_whose_answers_are_late() -> None:
     assert {reason for _, reason in world.penalties} == {"stalled"}
 
 
+@pytest.mark.slow
 def test_planted_bug_n22_of_nakamoto_fails_its_unit_test() -> None:
     with find_mutant("nakamoto", "N22").plant(), pytest.raises(AssertionError):
         test_sync_asks_for_no_body_of_a_light_branch_however_long(1_500)

@@ -129,6 +129,7 @@ def test_quorum_is_detected_when_only_some_votes_fit_the_buffer(monkeypatch: pyt
     assert busy(blocks=8, replicas=7).aside
 
 
+@pytest.mark.slow
 def test_simulation_reaches_the_same_head_with_deferred_votes() -> None:
     heads = []
     for patient in (False, True):

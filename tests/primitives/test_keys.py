@@ -34,6 +34,7 @@ secrets = st.integers(1, CURVE_ORDER - 1).map(lambda number: number.to_bytes(32)
 digests = st.binary(min_size=32, max_size=32)
 
 
+@pytest.mark.slow
 @given(secrets, digests)
 @settings(max_examples=40)
 def test_a_signature_is_the_one_that_eth_keys_makes_and_names_its_author(secret: bytes, digest: bytes) -> None:

@@ -60,6 +60,7 @@ def test_one_node_whose_clock_was_ahead_goes_on_with_the_others_once_it_is_right
     assert result.transactions == 15
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("protocol", ["pbft", "simplex", "senate", "ballot"])
 def test_a_newcomer_whose_clock_is_right_follows_a_quorum_whose_clocks_are_ahead(protocol: str) -> None:
     ahead = [SkewClock(at=1, node=node, lasting=0, skew=HOUR) for node in range(NODES - 1)]
@@ -69,6 +70,7 @@ def test_a_newcomer_whose_clock_is_right_follows_a_quorum_whose_clocks_are_ahead
     assert result.transactions == 8
 
 
+@pytest.mark.slow
 def test_miners_stopped_one_after_another_take_each_others_last_blocks() -> None:
     """NAK-33: the miner that stopped first lacks future-dated blocks, and receives them with a correct clock."""
     ahead = [SkewClock(at=SECOND // 2, node=node, lasting=39 * SECOND // 2, skew=HOUR) for node in range(NODES)]

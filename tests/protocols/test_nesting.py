@@ -121,6 +121,7 @@ def test_nested_proposal_that_cannot_be_judged_yet_waits_without_accusation(prot
         assert world[1].view == round_before == 0
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("protocol", PROTOCOLS)
 def test_nested_replica_times_out_if_proposal_can_never_be_judged(protocol: str) -> None:
     frame = Marking(heard=False)

@@ -200,6 +200,7 @@ def test_a_silent_member_counts_as_many_faults_as_it_has_seats(protocol: str) ->
     assert world.run_until(lambda: world.included_everywhere(world.submitted), 10_000)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("protocol", PROTOCOLS)
 def test_one_crashed_heavy_member_can_halt_the_chain(protocol: str) -> None:
     """Four of five are up, with four of seven seats: too few, until the fifth is back with three."""

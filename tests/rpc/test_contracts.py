@@ -215,6 +215,7 @@ def test_an_access_list_names_what_is_touched_and_makes_no_difference_to_a_trans
     assert call(world, "eth_createAccessList", {**transfer, "to": COUNTER})["error"] == "execution reverted"
 
 
+@pytest.mark.slow
 def test_logs_are_found_by_address_topic_and_range(world: World) -> None:
     receipt = send(world, COUNTER, key=1)
     (log,) = receipt["logs"]

@@ -85,6 +85,7 @@ def test_a_short_request_does_not_queue_behind_long_ones() -> None:
     run(story)
 
 
+@pytest.mark.slow
 def test_short_request_does_not_queue_behind_hundreds_of_new_batches() -> None:
     async def story(clock: Clock, turns: LoopTimeBudget) -> None:
         async def steps(count: int) -> None:

@@ -70,6 +70,7 @@ def error_of(world: World, body: Any) -> Any:
     return httpx.post(world.url, json=body).json()["error"]
 
 
+@pytest.mark.slow
 def test_a_large_body_is_refused_by_its_length_and_by_its_bytes(tight: World) -> None:
     big = json.dumps({**CHAIN_ID_CALL, "params": ["x" * 3_000]}).encode()
     told = httpx.post(tight.url, content=big, headers=JSON)
@@ -98,6 +99,7 @@ async def forever(raw: bytes) -> bytes:
     return raw
 
 
+@pytest.mark.slow
 def test_a_request_that_takes_too_long_is_answered_under_its_id_and_what_is_ready_is_kept(tight: World) -> None:
     tight.backend.submit = forever  # type: ignore[method-assign]
     slow = {"jsonrpc": "2.0", "id": "mine", "method": "eth_sendRawTransaction", "params": ["0x01"]}
@@ -167,12 +169,14 @@ def test_a_browser_wallet_connects_without_an_option(world: World) -> None:
     assert not Guard(origins=(), vhosts=()).allows_origin("extension://x")
 
 
+@pytest.mark.slow
 def test_unknown_host_name_is_refused_against_dns_rebinding(tight: World) -> None:
     for host, status in (("evil.example", 403), ("node.example:8545", 200), ("localhost", 200), ("192.168.1.7", 200)):
         response = httpx.post(tight.url, json=CHAIN_ID_CALL, headers={"host": host})
         assert response.status_code == status
 
 
+@pytest.mark.slow
 def test_a_preflight_is_answered_for_allowed_pages_only(tight: World) -> None:
     good = httpx.options(tight.url, headers={"origin": "https://good.example"})
     assert (good.status_code, good.headers["access-control-allow-methods"]) == (200, "POST")
@@ -185,6 +189,7 @@ def test_a_load_balancer_sees_that_the_node_lives(tight: World) -> None:
     assert httpx.get(tight.url, params={"method": "eth_chainId"}).status_code == 405
 
 
+@pytest.mark.slow
 def test_ready_endpoint_names_the_blocking_condition(tight: World, monkeypatch: pytest.MonkeyPatch) -> None:
     assert httpx.get(f"{tight.url}/ready").status_code == 200
     low = {"name": "disk-low", "detail": "9 MiB free", "ready": True}
@@ -218,6 +223,7 @@ def test_an_answer_comes_in_one_piece(tight: World) -> None:
         assert heads.count(b"HTTP/1.1 200") == 3
 
 
+@pytest.mark.slow
 def test_what_is_not_json_by_post_is_refused(tight: World) -> None:
     assert httpx.put(tight.url).status_code == 405
     form = httpx.post(tight.url, data={"a": "b"})
@@ -239,6 +245,7 @@ def test_guards_do_not_stumble_over_malformed_names() -> None:
     assert Guard(origins=("*",), vhosts=("*",)).allows_host("any.example")
 
 
+@pytest.mark.slow
 def test_endless_or_slow_headers_are_cut(tight: World) -> None:
     with socket.create_connection((tight.host, tight.port), 10) as endless:
         endless.sendall(b"POST / HTTP/1.1\r\nHost: localhost\r\n")
@@ -337,6 +344,7 @@ def test_too_many_connections_are_cut_at_once(tight: World) -> None:
             connection.close()
 
 
+@pytest.mark.slow
 def test_an_idle_connection_makes_room_for_a_new_one(tight: World) -> None:
     """An idle connection may otherwise stay for minutes, longer than clients keep theirs."""
     with httpx.Client() as idle:
@@ -370,6 +378,7 @@ def test_a_port_in_use_is_one_clear_line(tight: World) -> None:
         RpcConfig(port=70000)
 
 
+@pytest.mark.slow
 def test_stopping_twice_or_before_starting_is_nothing() -> None:
     async def run() -> None:
         server = RpcServer(FakeBackend(), RpcConfig(port=0))

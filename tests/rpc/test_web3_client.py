@@ -209,6 +209,7 @@ def test_py_trie_accepts_our_proofs_of_presence_and_absence(world: World, web3: 
         assert (storage_hash, code_hash) == (bytes(proof["storageHash"]), bytes(proof["codeHash"]))
 
 
+@pytest.mark.slow
 def test_blocks_are_found_by_number_hash_and_tag(world: World, web3: Web3) -> None:
     first = world.mine(final=True)
     second = world.mine()

@@ -124,6 +124,7 @@ def test_subscribing_wrongly_is_an_error(tight: World) -> None:
     asyncio.run(run())
 
 
+@pytest.mark.slow
 def test_a_connection_may_end_at_any_moment(world: World, caplog: pytest.LogCaptureFixture) -> None:
     """Connections end during a notification, with a close frame or without one; the server logs no error."""
 

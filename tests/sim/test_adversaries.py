@@ -78,6 +78,7 @@ class Run:
 run_of = cache(Run)
 
 
+@pytest.mark.slow
 @EVERY_PROTOCOL
 def test_gate_refuses_and_accepts_each_forgery_as_declared(protocol: str) -> None:
     run = run_of(protocol)

@@ -270,6 +270,7 @@ def test_a_view_that_starts_beside_what_was_prepared_is_found(monkeypatch: pytes
     assert "starts view 1 from height 0, prepared is height" in found(simulation)["new-views"][0]
 
 
+@pytest.mark.slow
 def test_new_view_with_a_single_view_change_is_found(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(ViewChanging, "proves", lambda self, message: True)
     lies = {3: LiarSpec.of("forge", refused_percent=0, every_ms=50)}
@@ -328,6 +329,7 @@ def test_evidence_against_an_honest_node_is_found() -> None:
     assert broken == {"no-false-accusation": ["n00 holds evidence of equivocation-prepare against an honest node"]}
 
 
+@pytest.mark.slow
 def test_evidence_that_convicts_another_node_is_found() -> None:
     broken = found(run_with_evidence(lambda simulation: two_prepares(simulation, 1), accused=3))
     assert "evidence of equivocation-prepare convicts a node other than the accused" in broken["no-false-accusation"]
@@ -346,6 +348,7 @@ def test_a_validator_that_lost_its_disk_may_be_accused() -> None:
     assert subject.forgetful == {1}
 
 
+@pytest.mark.slow
 def test_an_honest_node_that_is_banned_by_another_is_found() -> None:
     simulation = Simulation(QUICK)
     world = simulation.world

@@ -70,6 +70,7 @@ def test_a_selfish_minority_keeps_within_what_the_backbone_promises(played: Simu
         assert checker(played, kind).violations == []
 
 
+@pytest.mark.slow
 def test_quality_fires_when_attackers_have_more_blocks_than_their_power_allows(played: Simulation) -> None:
     def lie() -> None:
         played.world.hosts[0].hash_power //= 100

@@ -91,6 +91,7 @@ def test_kernels_agree_on_proof_of_work() -> None:
     assert run_engines(kernel="reference", **arguments).digest == run_engines(kernel="fast", **arguments).digest
 
 
+@pytest.mark.slow
 def test_counts_go_on_when_there_are_more_places_than_rows(monkeypatch: pytest.MonkeyPatch) -> None:
     """The oldest row goes on in the tallies, and nothing changes."""
     monkeypatch.setattr("raclette.sim.engines.rows.ROWS_MAX", 2)

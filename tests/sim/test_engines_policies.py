@@ -55,6 +55,7 @@ def test_a_quorum_wakes_each_replica_twice_a_block() -> None:
     assert report.told["Gathered"] == 2 * 13 * 10
 
 
+@pytest.mark.slow
 def test_a_crashed_primary_is_replaced_under_either_policy() -> None:
     faults = (Crash(SECOND + 2 * MILLISECOND, 0),)
     for report in both(nodes=7, blocks=20, pace=3 * MILLISECOND, parameters=QUICK, faults=faults):

@@ -97,6 +97,7 @@ def test_the_share_of_hash_power_is_the_share_of_blocks() -> None:
     assert 0.36 < run.miners[1:].count(0) / 600 < 0.52  # 7 of 16
 
 
+@pytest.mark.slow
 def test_the_integer_functions_are_those_of_the_reference() -> None:
     table = tables()
     edges = [0, 1, 2**48 - 1, 2**52, 2**63 - 1, 2**63, 2**64 - 2, 2**64 - 1]

@@ -83,6 +83,7 @@ def test_shared_relay_saves_calls_and_catches_up_later() -> None:
         assert relay.calls - relay.spare_calls == relay.happened
 
 
+@pytest.mark.slow
 def test_engines_that_cannot_be_copied_are_asked_themselves(monkeypatch: pytest.MonkeyPatch) -> None:
     def too_deep(engine: Nakamoto, memo: dict[int, Any]) -> Nakamoto:
         raise RecursionError

@@ -140,6 +140,7 @@ def test_difficulty_reports_a_wrong_retarget() -> None:
         assert ", expected " in found(Simulation(miners(difficulty_rule="asert")))["difficulty"][0]
 
 
+@pytest.mark.slow
 def test_difficulty_reports_a_chain_far_ahead_of_its_schedule() -> None:
     simulation = Simulation(replace(miners(half_life_s=10_000, difficulty_rule="asert"), duration=8 * SECOND))
     for host in simulation.world.hosts:

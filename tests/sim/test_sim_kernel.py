@@ -36,6 +36,7 @@ def run_plan(plan: Plan) -> tuple[list[tuple[int, int, int]], str]:
     return seen, kernel.digest()
 
 
+@pytest.mark.slow
 @given(st.sets(st.tuples(st.integers(0, 5), st.integers(0, 5), st.integers(0, 5)), max_size=40), st.randoms())
 @settings(max_examples=50)
 def test_the_order_of_events_does_not_depend_on_the_order_of_insertion(plan: set[tuple[int, int, int]], rng) -> None:  # type: ignore[no-untyped-def]
@@ -150,6 +151,7 @@ def test_an_edge_to_nowhere_is_refused() -> None:
         from_edges(4, [(0, 4)])
 
 
+@pytest.mark.slow
 def test_pruned_announcements_change_nothing_but_the_work() -> None:
     whole, pruned = make_relay(60, 5, prune=False), make_relay(60, 5)
     for relay in (whole, pruned):

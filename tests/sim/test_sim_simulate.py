@@ -46,6 +46,7 @@ def test_a_quiet_network_commits_within_milliseconds() -> None:
     assert quiet().p99_ms < 20
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("protocol", PROTOCOLS)
 def test_the_report_is_json_with_what_the_command_line_promises(protocol: str) -> None:
     report = json.loads(quiet(protocol).to_text())
@@ -120,6 +121,7 @@ def test_the_demo_survives_its_crash_and_its_late_joiner(protocol: str) -> None:
     assert (report.transactions, report.crashes) == (150, 2)
 
 
+@pytest.mark.slow
 def test_the_log_of_a_run_names_its_messages_and_commits() -> None:
     entries: list[Entry] = []
     config = SimConfig(workload=Workload(count=1, start=SECOND), duration=SECOND + 50 * MILLISECOND)

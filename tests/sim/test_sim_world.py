@@ -156,6 +156,7 @@ def test_a_clock_that_is_set_back_never_runs_backwards_for_its_process() -> None
     assert times == sorted(times)
 
 
+@pytest.mark.slow
 def test_loss_and_duplication_happen_about_as_often_as_asked() -> None:
     world = make_world(2)
     plan_faults(world, [Impair(at=SECOND, lasting=20 * SECOND, loss_ppm=300_000, duplicate_ppm=200_000)])

@@ -63,6 +63,7 @@ def test_a_ring_with_one_crash_is_a_chain_and_goes_on(tmp_path: Path) -> None:
     assert report.agreed, report.violations
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("lie", ["silent", "mutate", "forge"])
 def test_lying_relay_stops_no_node_with_an_honest_path(tmp_path: Path, lie: str) -> None:
     """It relays nothing, or garbage; the ring routes around it, and no honest node is penalised for its messages."""

@@ -79,6 +79,7 @@ def test_fork_by_conspirators_convicts_only_conspirators(config: SimConfig, liar
     assert guilty <= set(liars)
 
 
+@pytest.mark.slow
 def test_fork_by_too_small_seat_quorum_convicts_no_node(monkeypatch: pytest.MonkeyPatch) -> None:
     """Two halves of an honest network, each with two fifths of the seats: no signature contradicts another."""
     make_senate, make_codec = Senate.__init__, Codec.__init__

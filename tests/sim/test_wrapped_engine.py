@@ -35,6 +35,7 @@ SMALL = SimConfig(
 RESTART = (Crash(500 * MILLISECOND, 0, lasting=SECOND),)
 
 
+@pytest.mark.slow
 def test_invariants_watch_only_on_request_and_keep_the_digest() -> None:
     watched = Simulation(replace(SMALL, faults=RESTART))
     plain = Simulation(replace(SMALL, faults=RESTART, checkers=()))
@@ -45,6 +46,7 @@ def test_invariants_watch_only_on_request_and_keep_the_digest() -> None:
     assert "invariants" not in [each.name for each in plain.checkers]
 
 
+@pytest.mark.slow
 def test_invariants_report_a_small_quorum_once_for_each_node() -> None:
     with planted("pbft", "P1b"):
         report = simulate(SMALL)
@@ -52,6 +54,7 @@ def test_invariants_report_a_small_quorum_once_for_each_node() -> None:
     assert all(each["detail"].startswith("certificates: ") for each in report.violations)
 
 
+@pytest.mark.slow
 def test_invariants_watch_a_restarted_node(monkeypatch: pytest.MonkeyPatch) -> None:
     simulation = Simulation(replace(SMALL, faults=(Crash(MILLISECOND, 1, lasting=MILLISECOND),)))
     simulation.world.run_until(3 * MILLISECOND)

@@ -108,6 +108,7 @@ def test_records_without_an_identity_are_not_ours(tmp_path: Path) -> None:
         open_store(tmp_path / "db", 7, GENESIS)
 
 
+@pytest.mark.slow
 def test_a_locked_database_is_refused_in_this_process_and_in_another(tmp_path: Path) -> None:
     store = open_store(tmp_path / "db", 7, GENESIS)
     with pytest.raises(StoreRefused, match="in use by another process"):
@@ -152,6 +153,7 @@ def state_file(db: Path) -> Path:
     return max(db.glob("*.sst"), key=lambda path: path.stat().st_size)
 
 
+@pytest.mark.slow
 def test_a_damaged_table_file_is_reported_by_get_and_scan_with_table_and_key(tmp_path: Path) -> None:
     fill(tmp_path / "db")
     flip(state_file(tmp_path / "db"), 0.3)
@@ -228,6 +230,7 @@ def test_a_torn_last_record_of_the_log_is_dropped_whole(tmp_path: Path) -> None:
     store.close()
 
 
+@pytest.mark.slow
 def test_damage_in_a_synced_place_of_the_log_is_refused_because_a_vote_could_be_behind_it(tmp_path: Path) -> None:
     db, log = crashed_copy(tmp_path, 50, synced=True)
     flip(log, 0.5)

@@ -28,6 +28,7 @@ def filled(path: Path) -> RocksStore:
     return open_store(path, 1, bytes(32))
 
 
+@pytest.mark.slow
 def test_stats_tell_keys_bytes_and_compression_of_each_table(tmp_path: Path) -> None:
     store = filled(tmp_path / "db")
     stats = {entry.table: entry for entry in table_stats(store)}
@@ -51,6 +52,7 @@ def counts_in(path: Path) -> dict[str, dict[str, int | None]]:
     return rows
 
 
+@pytest.mark.slow
 def test_stats_count_reads_and_writes_of_each_table(tmp_path: Path) -> None:
     store = filled(tmp_path / "db")
     before = replace(store.counts[Table.BODIES])

@@ -88,6 +88,7 @@ def test_ballot_corrupt_message_is_refused_or_canonical(message: Message, data: 
     assert CODEC.encode(decoded) == bytes(payload)
 
 
+@pytest.mark.slow
 @settings(max_examples=200)
 @given(st.binary(max_size=400))
 def test_garbage_is_no_certificate(data: bytes) -> None:

@@ -137,6 +137,7 @@ def timetable(interval: int, **parameters: int) -> Rules:
     return Rules(parse_parameters(Parameters, given), LOG)
 
 
+@pytest.mark.slow
 def test_schedule_fixed_election_interval_defeats_timed_complaints() -> None:
     """An attacker with a third of the seats but one, and one honest complaint: it waits for a window that suits it."""
     random, evil, honest = Random(7), b"e" * 32, b"h" * 32

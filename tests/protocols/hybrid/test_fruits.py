@@ -97,6 +97,7 @@ class Branch:
 # 2-for-1 mining.
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("k", [1, 4, FRUITS_PER_BLOCK_MAX])
 def test_one_fruit_in_k_is_a_block_whatever_the_kind_of_seal(k: int) -> None:
     """Within four standard errors of 2,000 fruits, with nonces of a search and nonces of a simulated world."""
@@ -108,6 +109,7 @@ def test_one_fruit_in_k_is_a_block_whatever_the_kind_of_seal(k: int) -> None:
         assert abs(blocks - 2_000 / k) <= 4 * (2_000 / k * (1 - 1 / k)) ** 0.5
 
 
+@pytest.mark.slow
 def test_a_block_costs_its_difficulty_and_a_fruit_a_kth_of_it() -> None:
     """Hashes counted: 4,000 nonces at difficulty 64 with 8 fruits a block."""
     k, difficulty, parent = 8, 64, Header(bytes(32), 0, 0)
@@ -121,6 +123,7 @@ def test_a_block_costs_its_difficulty_and_a_fruit_a_kth_of_it() -> None:
     assert set(blocks) < set(fruits), "a block is a fruit too"
 
 
+@pytest.mark.slow
 def test_the_lottery_does_not_prefer_better_hashes() -> None:
     """Blocks are as frequent among the better half of the fruits as among the worse."""
     k, parent = 4, Header(bytes(32), 0, 0)
@@ -195,6 +198,7 @@ def test_fruit_hash_is_unique_per_proof_of_work() -> None:
     assert Fruit.decode(fruit.encode()).hash == fruit.hash
 
 
+@pytest.mark.slow
 @settings(max_examples=100)
 @given(FRUITS)
 def test_every_fruit_survives_the_wire_and_is_small(fruit: Fruit) -> None:
@@ -218,6 +222,7 @@ def test_fruit_corrupt_encoding_is_refused_or_canonical(fruit: Fruit, data: st.D
     assert decoded.encode() == damaged
 
 
+@pytest.mark.slow
 @settings(max_examples=200)
 @given(st.binary(max_size=400))
 def test_any_bytes_are_decoded_or_refused(data: bytes) -> None:

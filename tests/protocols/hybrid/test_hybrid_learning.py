@@ -69,6 +69,7 @@ def test_hybrid_node_keeps_nothing_of_a_long_snail_branch_that_is_lighter() -> N
     assert len(here.engine.snail._branches) == 0
 
 
+@pytest.mark.slow
 @pytest.mark.usefixtures("short")
 def test_hybrid_node_takes_no_branch_in_the_second_pass_that_it_has_not_weighed() -> None:
     here, there, other = Lone(IDS[0]), Lone(IDS[1]), Lone(IDS[2])
@@ -86,6 +87,7 @@ def test_hybrid_node_takes_no_branch_in_the_second_pass_that_it_has_not_weighed(
     assert here.engine.snail.chain.head.number == 100
 
 
+@pytest.mark.slow
 @pytest.mark.usefixtures("short")
 @pytest.mark.parametrize("trip", [3, 20])
 def test_hybrid_node_learns_a_branch_over_links_slower_than_its_patience(trip: int) -> None:

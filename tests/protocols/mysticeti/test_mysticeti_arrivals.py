@@ -62,6 +62,7 @@ def test_arrivals_request_real_parents_despite_fake_references() -> None:
     assert vertex(51) in wanted
 
 
+@pytest.mark.slow
 def test_arrivals_index_of_fake_references_is_bounded() -> None:
     """Regression: 100 vertices with hundreds of nonexistent parents each cost every replica 0.3 s per message."""
     story = Story()

@@ -247,6 +247,7 @@ def test_mysticeti_prunes_ordered_rounds() -> None:
     assert world[0].engine.graph.horizon > 0
 
 
+@pytest.mark.slow
 def test_mysticeti_transactions_too_late_for_any_leader_cause_no_extra_rounds() -> None:
     """What one replica says is heard when no leader can bring it into order any more. It made rounds go on until a
     block without transactions was due."""
@@ -298,6 +299,7 @@ def test_a_crash_between_certificates_leaves_no_gap_below_the_last() -> None:
     assert len(certified) > 4
 
 
+@pytest.mark.slow
 def test_mysticeti_replica_waiting_for_seals_retransmits_its_own(monkeypatch: pytest.MonkeyPatch) -> None:
     """A replica crashed between a block and its SEAL. All were too far ahead to propose, so no block followed."""
     world = world_of(seed=2)

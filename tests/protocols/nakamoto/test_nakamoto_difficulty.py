@@ -85,6 +85,7 @@ def test_a_cube_root_of_a_negative_number_is_refused() -> None:
         cube_root(-1)
 
 
+@pytest.mark.slow
 @settings(max_examples=200)
 @given(difficulty=st.integers(1, 2**128))
 def test_difficulty_and_target_are_each_other_s_inverse(difficulty: int) -> None:

@@ -91,6 +91,7 @@ def test_ema_restores_the_interval_after_ten_times_as_many_miners_have_come(inte
     assert min(miners.mine(100, power=10)) > 1 / 1.5
 
 
+@pytest.mark.slow
 @each_pace
 def test_ema_intervals_are_as_even_as_those_of_asert(interval: int, half_life: int) -> None:
     spread = {}
@@ -109,6 +110,7 @@ LIES: dict[str, Callable[[int, int], int]] = {
 }
 
 
+@pytest.mark.slow
 @each_pace
 @pytest.mark.parametrize("lie", LIES)
 def test_ema_false_timestamps_of_all_miners_bring_no_block_sooner(interval: int, half_life: int, lie: str) -> None:
@@ -129,6 +131,7 @@ def test_ema_minority_cannot_date_blocks_into_a_pause() -> None:
     assert sum(miners.mine(300, stamp=stamp)) > 0.85 * 300
 
 
+@pytest.mark.slow
 def test_ema_follows_the_miners_at_the_smallest_difficulties() -> None:
     """Rounding down would keep a difficulty of 20 from ever growing by its sixtieth part."""
     miners = Miners("ema", 5, 300, start=20, seed=1)

@@ -64,6 +64,7 @@ def test_nakamoto_makes_nothing_final_with_about_half_of_the_power(power: float)
     assert node.chain.head == others.header, "the halves find together"
 
 
+@pytest.mark.slow
 def test_nakamoto_resumes_finality_a_day_after_lasting_loss_of_power() -> None:
     node, forge = start("fixed", interval=600)
     shared = grow(node, forge, GENESIS, 4_000)

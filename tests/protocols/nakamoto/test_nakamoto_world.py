@@ -91,6 +91,7 @@ def test_blocks_are_shared_in_proportion_to_hash_power() -> None:
     assert 0.19 < miners.count(0) / len(miners) < 0.31
 
 
+@pytest.mark.slow
 def test_difficulty_follows_a_miner_that_joins_and_leaves() -> None:
     world = started([400, 0], seed=13, parameters=SMALL)
     world.run_for(500_000)

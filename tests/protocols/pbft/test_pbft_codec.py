@@ -89,6 +89,7 @@ def test_view_changes_and_new_views_survive_the_wire(
     assert len(set(decoded.claims())) == len(decoded.claims())
 
 
+@pytest.mark.slow
 @settings(max_examples=60)
 @given(numbers=st.tuples(U64, st.booleans(), U64, U64, U64))
 def test_status_survives_the_wire(numbers: tuple[int, bool, int, int, int]) -> None:

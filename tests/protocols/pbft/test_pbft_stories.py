@@ -310,6 +310,7 @@ def test_the_new_primary_cannot_leave_the_chosen_base() -> None:
     assert world[2].engine.core.voted.get(1) != fork.hash
 
 
+@pytest.mark.slow
 def test_the_view_timer_runs_only_while_there_is_something_to_order() -> None:
     world = World(4, seed=11)
     world.run_for(20_000)
@@ -500,6 +501,7 @@ def test_only_the_last_final_block_stands_in_for_proposals_that_were_missed() ->
     assert [shown(height) for height in (1, 2, 3)] == [0, 0, 3]
 
 
+@pytest.mark.slow
 def test_requests_commit_in_spite_of_heavy_loss() -> None:
     world = World(4, seed=18)
     world.loss_percent = 30

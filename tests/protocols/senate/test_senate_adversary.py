@@ -3,6 +3,7 @@
 from dataclasses import replace
 from typing import TypeVar
 
+import pytest
 from senate_world import World
 
 from raclette.engine.events import Received
@@ -46,6 +47,7 @@ def locked() -> World:
     return world
 
 
+@pytest.mark.slow
 def test_senate_accuses_relay_of_lock_with_removed_votes() -> None:
     """SENATE-25: a TIMEOUT signs which lock it has, and not whose PREPAREs show it."""
     world = locked()

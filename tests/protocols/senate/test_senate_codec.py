@@ -65,6 +65,7 @@ def test_entries_survive_the_wire(height: int, seed: bytes, sender: bytes, lot: 
     assert CODEC.decode(CODEC.encode(entry)) == entry
 
 
+@pytest.mark.slow
 @settings(max_examples=60)
 @given(height=U64, lock=st.none() | locks(), sender=HASHES, signature=SIGNATURES)
 def test_timeouts_survive_the_wire(height: int, lock: Lock | None, sender: bytes, signature: bytes) -> None:

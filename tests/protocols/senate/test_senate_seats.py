@@ -19,6 +19,7 @@ def holders(*stakes: int) -> tuple[Member, ...]:
     return tuple(Member(bytes((number,)) * 32, bytes((number,)) * 20, stake) for number, stake in enumerate(stakes))
 
 
+@pytest.mark.slow
 @settings(max_examples=100)
 @given(total=st.integers(1, 2**200), count=st.integers(1, 30))
 def test_drawn_points_are_deterministic_and_below_total_stake(total: int, count: int) -> None:
@@ -75,6 +76,7 @@ def test_residual_draw_gives_each_holder_its_share_of_seats_or_the_next_whole_nu
     assert max(drawn) > 7
 
 
+@pytest.mark.slow
 @settings(max_examples=60, deadline=None)
 @given(stakes=st.lists(st.integers(0, 2**192), min_size=1, max_size=12), count=st.integers(1, 40), seed=st.binary())
 def test_residual_draw_is_what_the_specification_says(stakes: list[int], count: int, seed: bytes) -> None:

@@ -68,6 +68,7 @@ def test_the_director_of_a_block_held_the_lowest_ticket_that_entered() -> None:
     assert read_extra(proposal.header).director == best.director
 
 
+@pytest.mark.slow
 def test_most_holders_stay_silent_when_they_hear_a_better_ticket() -> None:
     world = World(10, entry_window_ms=160)
     assert settle(world, 5)
@@ -366,6 +367,7 @@ def test_senate_refuses_false_senate_and_forged_lock_with_reason(lie: str, kind:
     assert world.run_until(lambda: world.included_everywhere(TX[:1]), 20_000)
 
 
+@pytest.mark.slow
 def test_senate_refuses_forged_ticket() -> None:
     world = World(4, liars=[0])
     lying(world, "false-ticket", "candidate", "entry")

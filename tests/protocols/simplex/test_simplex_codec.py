@@ -38,6 +38,7 @@ def header_of(iteration: int, **changes: Any) -> Header:
     return Header(**{"parent_hash": bytes(32), "number": 1, "timestamp": 0, "extra_data": extra, **changes})
 
 
+@pytest.mark.slow
 @settings(max_examples=60)
 @given(phase=PHASES, iteration=U64, block_hash=HASHES, sender=NUMBERS, signature=SIGNATURES)
 def test_votes_survive_the_wire(phase: Phase, iteration: int, block_hash: bytes, sender: int, signature: bytes) -> None:

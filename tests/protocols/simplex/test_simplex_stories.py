@@ -249,6 +249,7 @@ def test_simplex_forwarded_notarization_advances_all_replicas() -> None:
     assert any(isinstance(message, Notarized) for message in world[3].sent)
 
 
+@pytest.mark.slow
 def test_an_honest_leader_after_the_network_is_healed_commits_its_block() -> None:
     world = World(7, seed=9)
     world.isolate(0, 1, 2)
