@@ -59,6 +59,7 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
 
 def pytest_collection_finish() -> None:
     """Reduce garbage collection (an eighth of the suite's time otherwise) and enable compiled hashing."""
+    os.environ.pop("PYTEST_ADDOPTS", None)  # this run's options are not for the runs that tests start
     collect_seldom()
     enable_compiled_functions()
 

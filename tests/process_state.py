@@ -7,12 +7,18 @@ from collections.abc import Iterator
 import pytest
 import structlog
 
+from raclette.protocols.nakamoto import medians
+
 _configure = structlog.configure
 
 
 @pytest.fixture(autouse=True)
 def restore_process_state() -> Iterator[None]:
-    """Restore signal handlers, `sys.path`, the thread switch interval and the log settings after each test."""
+    """Restore signal handlers, `sys.path`, the thread switch interval and the log settings after each test.
+
+    Medians that other tests left are dropped: with them, a header passes although its ancestors are unknown.
+    """
+    medians._medians.clear()
     handlers = {number: signal.getsignal(number) for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)}
     path, switch_interval = list(sys.path), sys.getswitchinterval()
     # A cached logger would keep this test's level and stream.
