@@ -122,6 +122,7 @@ async def upgrade(members: list[Member]) -> None:
     assert sorted(link["version"] for link in links if link["role"] == "node") == sorted([earlier, *[software()] * 2])
 
 
+@pytest.mark.slow
 @pytest.mark.live
 @pytest.mark.timeout(2 * STEPS * PATIENCE_S)
 @pytest.mark.skipif(not EARLIER, reason="make upgrade FROM=COMMIT")

@@ -23,7 +23,6 @@ from raclette.primitives.kernel import (
     u512,
 )
 
-DIGIT = 64
 ONES = 2**64 - 1
 # Initial approximations of a reciprocal, indexed by the divisor's highest nine bits.
 _GUESSES = tuple((2**19 - 3 * 2**8) // (256 + low) for low in range(256))
