@@ -1,30 +1,33 @@
 """Tests of hybrid's forensics: which members a fork of the log convicts, and when it convicts none."""
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import replace
-from types import SimpleNamespace
+from types import MappingProxyType, SimpleNamespace
 from typing import Any
 
 import pytest
 from violations import found
 
+from raclette.chain.block import Block
 from raclette.chain.header import Header
 from raclette.node.host import HostEffect, Parcel, Transmit
 from raclette.node.node import Node
 from raclette.node.wire import ConsensusMessage
 from raclette.primitives.errors import DecodeError
 from raclette.primitives.hashing import sha256
-from raclette.primitives.signing import Claim
+from raclette.primitives.signing import SIGNATURE_BYTES, Claim
 from raclette.primitives.units import MILLISECOND, SECOND
-from raclette.protocols.hybrid.committee_schedule import Day, End, Entry, Past, Schedule
+from raclette.protocols.hybrid.committee_schedule import Day, Entry
 from raclette.protocols.hybrid.day import nonce_of
 from raclette.protocols.hybrid.engine import HybridEngine
 from raclette.protocols.hybrid.evidence import decode_inner, encode_evidence, encode_inner
+from raclette.protocols.hybrid.fruits import Claim as MinerClaim
+from raclette.protocols.hybrid.fruits import body_root
 from raclette.protocols.hybrid.lab.forensics import HybridForensics
 from raclette.protocols.hybrid.lab.snail_watch import SnailWatch
 from raclette.protocols.hybrid.messages import Daily, Signed
 from raclette.protocols.hybrid.parameters import Parameters
-from raclette.protocols.hybrid.records import Proof, encode_proof
+from raclette.protocols.hybrid.records import Proof, encode_proof, encode_records
 from raclette.protocols.parameters import parse_parameters
 from raclette.protocols.pbft import quorum as quorums
 from raclette.protocols.simplex import statements
@@ -392,30 +395,19 @@ def test_two_entries_are_evidence_and_nothing_else_is() -> None:
 # The snail chain as honest nodes see it
 
 
-class FakeSnail:
-    """Hashes of a branch, and the schedules that a test says."""
-
-    def __init__(self, branch: list[bytes], schedule: Schedule) -> None:
-        self.branch = branch
-        self.now = self.stable = schedule
-
-    @property
-    def head(self) -> Any:
-        return SimpleNamespace(number=len(self.branch) - 1, hash=self.branch[-1])
-
-    def canonical(self, number: int) -> Any:
-        return SimpleNamespace(hash=self.branch[number]) if number < len(self.branch) else None
-
-    def schedule(self, depth: int = 0) -> Schedule:
-        return self.stable if depth else self.now
+def snail_chain(miners: str, records: Mapping[int, Entry] = MappingProxyType({})) -> Any:
+    """Build a snail chain with one block for each letter of `miners`, which records entries at these heights."""
+    blocks = [Block(Header(bytes(32), 0, 0))]
+    for number, miner in enumerate(miners, 1):
+        proof = Proof(records[number], ((NAMES[0], bytes(SIGNATURE_BYTES)),)) if number in records else None
+        body = encode_records(MinerClaim(sha256(miner.encode()), bytes(32), 0), proof, (), ())
+        blocks.append(Block(Header(blocks[-1].hash, number, 0, transactions_root=body_root(body)), body))
+    return SimpleNamespace(head=blocks[-1].header, block={one.hash: one for one in blocks}.get, chain_id=1)
 
 
-def engine_on(snail: FakeSnail, log: dict[int, Header]) -> Any:
-    final = SimpleNamespace(number=max(log, default=0))
-    chain = SimpleNamespace(canonical=log.get)
-    return SimpleNamespace(
-        snail=SimpleNamespace(chain=snail), log=SimpleNamespace(final=final), core=SimpleNamespace(chain=chain)
-    )
+def engine_on(snail: Any, log: Mapping[int, Header] = MappingProxyType({})) -> Any:
+    chain = SimpleNamespace(canonical=log.get, finalized=SimpleNamespace(number=max(log, default=0)))
+    return SimpleNamespace(snail=SimpleNamespace(chain=snail), core=SimpleNamespace(chain=chain))
 
 
 def watch() -> SnailWatch:
@@ -424,66 +416,42 @@ def watch() -> SnailWatch:
     return SnailWatch(parse_parameters(Parameters, given))
 
 
-def first_schedule(number: int = 0) -> Schedule:
-    return Schedule(number, FIRST, None, None, None, frozenset(), 0, None)
-
-
-def branch(*names: str) -> list[bytes]:
-    return [sha256(name.encode()) for name in names]
-
-
 def test_a_reorganisation_of_what_was_stable_is_noticed_and_a_shallow_one_is_not() -> None:
-    watched, snail = watch(), FakeSnail(branch(*"gabcd"), first_schedule())
-    engine = engine_on(snail, {})
-    watched.look(0, engine)
-    snail.branch = branch(*"gabxyz")
-    watched.look(0, engine)
+    watched = watch()
+    watched.look(0, engine_on(snail_chain("abcd")))
+    watched.look(0, engine_on(snail_chain("abxyz")))
     assert watched.broken == ""
-    snail.branch = branch(*"gapqrst")
-    watched.look(0, engine)
+    watched.look(0, engine_on(snail_chain("apqrst")))
     assert watched.broken == "n00 and n00 disagree about stable snail block 3"
 
 
 def test_two_nodes_that_disagree_about_what_is_stable_are_noticed() -> None:
     watched = watch()
-    watched.look(0, engine_on(FakeSnail(branch(*"gabc"), first_schedule()), {}))
-    watched.look(1, engine_on(FakeSnail(branch(*"gxy"), first_schedule()), {}))
+    watched.look(0, engine_on(snail_chain("abc")))
+    watched.look(1, engine_on(snail_chain("xy")))
     assert watched.broken == ""
-    watched.look(2, engine_on(FakeSnail(branch(*"gxyz"), first_schedule()), {}))
+    watched.look(2, engine_on(snail_chain("xyz")))
     assert watched.broken == "n02 and n00 disagree about stable snail block 1"
 
 
-def test_snail_watch_names_node_that_takes_unrecorded_block_after_the_cut() -> None:
-    """Day 2 is elected at snail block 9, so day 1 is cut at 9 + 3 + 2."""
-    header = block(5, FIRST, 1)
-    entry = FIRST.entry(5, header.hash, ends=False)
-
-    def after(number: int, recorded: Entry | None = None, past: Past | None = None) -> Schedule:
-        before = FIRST if past is None else None
-        return Schedule(number, SECOND_DAY, before, None, recorded, frozenset(), 9, past)
-
-    closed = Past(FIRST, End(1, 4, sha256(b"four"), True, 16), None)
-    counted = Past(FIRST, End(1, 5, header.hash, False, 16), None)
-    for schedule, late in [
-        (after(13), False),
-        (after(14), True),
-        (after(14, entry), False),
-        (after(17, None, closed), True),
-        (after(17, None, counted), False),
-    ]:
-        watched, snail = watch(), FakeSnail(branch(*"gabc"), schedule)
-        log: dict[int, Header] = {}
-        watched.look(0, engine_on(snail, log))
-        log[5] = header
-        watched.look(0, engine_on(snail, log))
-        assert (header.hash in watched.late) == late, schedule
+@pytest.mark.parametrize(
+    ("height", "recorded_at", "late"),
+    [(8, 0, False), (9, 0, True), (9, 7, False), (9, 8, True), (13, 0, True), (13, 11, False)],
+)
+def test_snail_watch_names_node_that_takes_unrecorded_block_after_the_cut(
+    height: int, recorded_at: int, late: bool
+) -> None:
+    """Day 2 is elected at snail block 4, so day 1 is cut at 4 + 3 + 2, and closed at 11."""
+    header, watched = block(5, FIRST, 1), watch()
+    snail = snail_chain("a" * height, {recorded_at: FIRST.entry(5, header.hash, ends=False)})
+    watched.look(0, engine_on(snail))
+    watched.look(0, engine_on(snail, {5: header}))
+    assert (header.hash in watched.late) == late
 
 
 def test_days_are_learned_from_what_is_stable() -> None:
-    watched, snail = watch(), FakeSnail(branch(*"gabc"), first_schedule())
-    watched.look(0, engine_on(snail, {}))
-    assert list(watched.days) == [ELECTION]
-    snail.branch = branch(*"gabcd")
-    snail.stable = Schedule(9, SECOND_DAY, FIRST, None, None, frozenset(), 9, None)
-    watched.look(0, engine_on(snail, {}))
-    assert list(watched.days) == [ELECTION, NEXT_ELECTION]
+    watched = watch()
+    watched.look(0, engine_on(snail_chain("abcde")))
+    assert [day.seats for day in watched.days.values()] == [tuple(NAMES)]
+    watched.look(0, engine_on(snail_chain("abcdef")))
+    assert [day.seats for day in watched.days.values()][1:] == [tuple(sha256(name.encode()) for name in "abcd")]

@@ -19,7 +19,7 @@ from raclette.lab.hunt.engines.schedule import EngineSchedule
 from raclette.lab.hunt.engines.steps import Crash, Cut, KindLoss, LinkFaults, Step
 from raclette.primitives.randomness import Random
 from raclette.protocols.hybrid.lab.adversary import HybridAdversary
-from raclette.protocols.hybrid.lab.claim import Claim, snail_of
+from raclette.protocols.hybrid.lab.claim import Claim
 from raclette.protocols.hybrid.lab.invariants import (
     ClaimedAgreement,
     ClaimedFinality,
@@ -30,7 +30,6 @@ from raclette.protocols.hybrid.lab.invariants import (
     Honesty,
     Memory,
     Records,
-    check_schedules,
 )
 from raclette.protocols.hybrid.lab.plans import INTERVAL_S, LONG_HOPS, planned
 from raclette.protocols.hybrid.messages import Daily, DailyBlock, Signed
@@ -173,7 +172,7 @@ class Hybrid(Adapter):
     def checkers(self) -> list[Checker]:
         claim = self._claim = Claim()
         checks = [ClaimedAgreement(claim), ClaimedFinality(claim), Days(claim), Honesty(claim), Evidence(claim)]
-        return [claim, *checks, ClaimedInnocence(claim), Records(), ClaimedValidity(claim), Memory()]
+        return [claim, *checks, ClaimedInnocence(claim), Records(claim), ClaimedValidity(claim), Memory()]
 
     def round_of(self, message: Message) -> int | None:
         """Return the inner engine's round, or an entry's day; snail blocks have none."""
@@ -214,13 +213,13 @@ class Hybrid(Adapter):
 
     def finish(self, world: EngineWorld) -> None:
         """Check that without faults the committee rotates and the log grows."""
-        wanted = max(replica.engine.day.number for replica in world.alive) + CALM_DAYS
+        wanted = max(map(self._day_of, world.alive)) + CALM_DAYS
         world.submit(b"calm")
 
         def done() -> bool:
             if not self._claim.holds:
                 return True
-            changed = all(replica.engine.day.number >= wanted for replica in world.alive)
+            changed = all(self._day_of(replica) >= wanted for replica in world.alive)
             return changed and not self.unsettled(world)
 
         if not world.run_until(done, self.patience_ms(world)):
@@ -228,15 +227,18 @@ class Hybrid(Adapter):
             raise Violation(
                 "liveness", f"without faults no committee takes over from day {wanted - CALM_DAYS}: {states}"
             )
-        if self._claim.holds:
-            check_schedules(world)
+
+    def _day_of(self, replica: Replica) -> int:
+        """Return the day in charge after the replica's last final block; 0 if there is none."""
+        day = self._claim.head_of(replica).in_charge(replica.chain.finalized)
+        return day.number if day is not None else 0
 
     def tally(self, world: EngineWorld) -> dict[str, int]:
         claim = self._claim
         status = [replica.engine.status() for replica in world.replicas if replica.engine is not None]
         return {
             "blocks": max((replica.height for replica in world.replicas), default=0),
-            "snail-blocks": max((snail_of(replica).head.number for replica in world.replicas), default=0),
+            "snail-blocks": max((int(one["snail"]["number"]) for one in status), default=0),
             "snail-reorganisations": max((int(one["snail_reorganised"]) for one in status), default=0),
             "rotations": claim.rotations,
             "forced-closings": int(claim.forced > 0),

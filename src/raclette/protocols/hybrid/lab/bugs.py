@@ -16,7 +16,7 @@ from raclette.lab.mutants.planting import PROGRESS, SAFETY, Swap, mutant
 from raclette.protocols.hybrid import day as days
 from raclette.protocols.hybrid import fruit_pool as fruit_rules
 from raclette.protocols.hybrid import fruits, log, records
-from raclette.protocols.hybrid.committee_schedule import Day, Schedule
+from raclette.protocols.hybrid.committee_schedule import Day, Rules, Schedule
 from raclette.protocols.hybrid.day import DayFrame
 from raclette.protocols.hybrid.deep_branches import Branch, Branches
 from raclette.protocols.hybrid.fruit_pool import FruitRules
@@ -67,6 +67,10 @@ def _cut_for_a_day(self: Log, day: Day) -> bool:
     """Treat a day as cut only until the day after next is elected."""
     schedule = self.snail.schedule()
     return day.number + 1 == schedule.day.number and schedule.number >= self._rules.cut(schedule.day)
+
+
+def _closed_early(self: Rules, day: Day) -> int:
+    return self.cut(day) + self.patience // 2
 
 
 def _own_finals(self: Log, schedule: Schedule) -> Proof | None:
@@ -178,6 +182,14 @@ MUTANTS: tuple[Mutant, ...] = (
         source="Pass & Shi 2017 (hybrid consensus), section 4: only what is lambda blocks deep may decide anything",
         invariants=ROTATION,
         swaps=(Swap(Log, "is_cut", _cut_for_a_day),),
+    ),
+    mutant(
+        "R45",
+        "hybrid",
+        "a day is closed by force half of `patience` blocks after its cut",
+        source="Raclette, spec/hybrid.md: HYB-14",
+        invariants=ROTATION,
+        swaps=(Swap(Rules, "close", _closed_early),),
     ),
     mutant(
         "S3",

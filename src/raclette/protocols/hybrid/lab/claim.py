@@ -16,17 +16,9 @@ from raclette.engine.effects import Effect, Publish
 from raclette.engine.events import BlockReceived, Event, Received, Started
 from raclette.engine.message import Message
 from raclette.primitives.units import SECOND
-from raclette.protocols.hybrid.committee_schedule import Schedule
-from raclette.protocols.hybrid.day import LAG
+from raclette.protocols.hybrid.lab.reference import Branch, Reference
 from raclette.protocols.hybrid.messages import Logged
-from raclette.protocols.hybrid.snail_chain import SnailChain
 from raclette.sim.harness.world import Checker, Replica
-
-
-def snail_of(replica: Replica) -> SnailChain:
-    """Return the replica's snail chain."""
-    snail: SnailChain = replica.engine.snail.chain
-    return snail
 
 
 class Claim(Checker):
@@ -40,12 +32,14 @@ class Claim(Checker):
     def __init__(self) -> None:
         self.broken = self.reason = ""
         self.forced = 0
-        self.elections = 0
         self.rotations = 0
+        self.reference = Reference()
+        # Hashes of the log blocks whose days are checked; here, because all nodes share this checker.
+        self.final_blocks: set[bytes] = set()
         # place -> the head that was looked at last.
         self._heads: dict[int, bytes] = {}
-        # place -> (number, hash) of a block that the replica took for stable.
-        self._stable: dict[int, tuple[int, bytes]] = {}
+        # place -> the block that was stable at the replica when it was looked at last.
+        self._stable: dict[int, Branch] = {}
         # Blocks of the log that honest replicas published and not all have: hash -> number, and the height of the snail
         # chain at that time.
         self._news: dict[bytes, tuple[int, int]] = {}
@@ -69,17 +63,21 @@ class Claim(Checker):
             return "liars won too many seats"
         return "news came late" if self.broken.startswith("a day was closed") else "a stable snail block was replaced"
 
+    def head_of(self, replica: Replica) -> Branch:
+        """Return the replica's snail branch, as the reference model evaluates it."""
+        return self.reference.head_of(replica.engine, replica.world.parameters)
+
     def after(self, replica: Replica, event: Event, effects: tuple[Effect, ...]) -> None:
         if isinstance(event, Received) and isinstance(event.message, Logged):
             self._hear(replica, event.message.header.number)
         elif isinstance(event, BlockReceived) and event.certificate:
             self._hear(replica, event.block.number)
         elif isinstance(event, Started):
-            self._back[replica.place] = max((snail_of(other).head.number for other in replica.world.alive), default=0)
+            self._back[replica.place] = max((self.head_of(one).number for one in replica.world.alive), default=0)
         for effect in effects:
             if replica.honest and isinstance(effect, Publish) and isinstance(effect.message, Logged):
                 header = effect.message.header
-                self._news.setdefault(header.hash, (header.number, snail_of(replica).head.number))
+                self._news.setdefault(header.hash, (header.number, self.head_of(replica).number))
         self._look(replica)
 
     def _hear(self, replica: Replica, number: int) -> None:
@@ -99,68 +97,59 @@ class Claim(Checker):
         """Update the assumptions before other checkers judge the replica's last event."""
         if not replica.honest or self.broken or not replica.up:
             return
-        snail = snail_of(replica)
-        self._finals[replica.place] = max(replica.engine.log.final.number, self._finals.get(replica.place, 0))
-        if self._heads.get(replica.place) == snail.head.hash:
+        head = self.head_of(replica)
+        self._finals[replica.place] = max(replica.height, self._finals.get(replica.place, 0))
+        if self._heads.get(replica.place) == head.hash:
             return
-        self._heads[replica.place] = snail.head.hash
-        self._check_stable(replica, snail)
-        self._check_pace(replica, snail)
-        self._check_schedule(replica, snail.schedule(self._depth(replica)))
+        self._heads[replica.place] = head.hash
+        self._check_stable(replica, head)
+        self._check_pace(replica, head)
+        self._check_days(replica, head.stable)
 
-    def _depth(self, replica: Replica) -> int:
-        depth: int = replica.world.parameters["stable_depth"]
-        return depth - LAG
-
-    def _check_stable(self, replica: Replica, snail: SnailChain) -> None:
+    def _check_stable(self, replica: Replica, head: Branch) -> None:
         """Check that the stable prefix is unchanged, and equal at all replicas that have it that deep."""
-        number, block_hash = self._stable.get(replica.place, (0, b""))
-        found = snail.canonical(number) if number else None
-        if found is not None and found.hash != block_hash:
-            self._break("unstable", f"{replica.name} left a stable snail block {number}")
-        deep = snail.canonical(max(0, snail.head.number - self._depth(replica)))
-        if deep is None or not deep.number:
+        before = self._stable.get(replica.place)
+        if before is not None and before.number <= head.number and head.at(before.number) is not before:
+            self._break("unstable", f"{replica.name} left a stable snail block {before.number}")
+        deep = head.stable
+        if not deep.number:
             return
-        self._stable[replica.place] = (deep.number, deep.hash)
+        self._stable[replica.place] = deep
         for other in replica.world.alive:
-            theirs = snail_of(other)
-            if theirs.head.number - deep.number >= self._depth(replica):
-                rival = theirs.canonical(deep.number)
-                if rival is not None and rival.hash != deep.hash:
-                    detail = f"{replica.name} and {other.name} disagree about the stable snail block {deep.number}"
-                    self._break("unstable", detail)
+            theirs = self.head_of(other).stable
+            if theirs.number >= deep.number and theirs.at(deep.number) is not deep:
+                detail = f"{replica.name} and {other.name} disagree about the stable snail block {deep.number}"
+                self._break("unstable", detail)
 
-    def _check_pace(self, replica: Replica, snail: SnailChain) -> None:
+    def _check_pace(self, replica: Replica, head: Branch) -> None:
         """Check that published blocks reached this replica in time, and that no replica lags far behind."""
         if self._late:
             return
         patience: int = replica.world.parameters["patience"]
         honest = replica.world.replicas
-        mine = replica.engine.log.final.number
+        mine = replica.height
         heard = self._heard.get(replica.place, 0)
         for block_hash, (number, since) in list(self._news.items()):
             if all(self._finals.get(other.place, 0) >= number for other in honest):
                 del self._news[block_hash]
             elif number <= heard or since <= self._back.get(replica.place, 0):
                 continue
-            elif number > mine and snail.head.number >= since + patience:
+            elif number > mine and head.number >= since + patience:
                 self._late = f"{replica.name} has not heard of block {number}"
         for other in replica.world.alive:
             # A clock that stood still keeps a replica behind. That is no excuse: HYB-18 is there for it.
             is_stopped = other.skew < -replica.world.parameters["future_limit_s"] * SECOND
-            told = max(snail_of(other).head.number, self._back.get(other.place, 0))
-            if snail.head.number - told > patience and not is_stopped:
+            told = max(self.head_of(other).number, self._back.get(other.place, 0))
+            if head.number - told > patience and not is_stopped:
                 self._late = f"{other.name} has not heard of the last {patience} snail blocks"
 
-    def _check_schedule(self, replica: Replica, schedule: Schedule) -> None:
+    def _check_days(self, replica: Replica, stable: Branch) -> None:
         liars = {replica.world.ids[number] for number in replica.world.liars}
-        for day in (schedule.before, schedule.day):
-            if day is not None and day.weigh(sorted(liars & set(day.weights))) > (len(day.seats) - 1) // 3:
+        for day in stable.days[len(stable.ends) :]:
+            if day.has_third(liars):
                 self._break("seats", f"too many seats of day {day.number} lie")
-        self.elections = max(self.elections, schedule.day.number - 1)
-        past = schedule.past
-        self.rotations = max(self.rotations, past.end.day if past is not None else 0)
-        if past is not None and past.end.forced:
-            self.forced = max(self.forced, past.end.day)
+        self.rotations = max(self.rotations, len(stable.ends))
+        if stable.ends and stable.ends[-1].forced:
+            self.forced = max(self.forced, len(stable.ends))
         if self.forced and self._late:
             self._break("late", f"a day was closed by force while {self._late}")

@@ -27,10 +27,10 @@ from raclette.engine.contract import Engine
 from raclette.node.wire import ConsensusMessage
 from raclette.primitives.errors import DecodeError
 from raclette.protocols import find_protocol
-from raclette.protocols.hybrid.committee_schedule import Day, Entry
-from raclette.protocols.hybrid.day import day_of
+from raclette.protocols.hybrid.committee_schedule import Entry
 from raclette.protocols.hybrid.engine import HybridEngine
 from raclette.protocols.hybrid.evidence import check_evidence, decode_inner
+from raclette.protocols.hybrid.lab.reference import Committee, day_number
 from raclette.protocols.hybrid.lab.snail_watch import SnailWatch
 from raclette.protocols.hybrid.messages import Daily, DailyBlock, Logged, Signed, SnailBlock, SnailBlocks
 from raclette.protocols.hybrid.parameters import Parameters
@@ -138,7 +138,7 @@ class HybridForensics:
         self._entries.setdefault((entry.election, entry.number, node_id), {})[entry] = None
 
     def _mark(self, header: Header) -> None:
-        self._marks[header.hash] = (day_of(header), header.mix_hash)
+        self._marks[header.hash] = (day_number(header), header.mix_hash)
 
     # --- verdicts -----------------------------------------------------------------------------------------------------
 
@@ -221,7 +221,7 @@ class HybridForensics:
             weigh(day.weights, crimes.get(day.snail_hash, {})) > faults_of(len(day.seats)) for day in self._known(found)
         )
 
-    def _known(self, found: dict[Entry, set[bytes]]) -> list[Day]:
+    def _known(self, found: dict[Entry, set[bytes]]) -> list[Committee]:
         days = self.snail.days
         return [days[election] for election in dict.fromkeys(entry.election for entry in found) if election in days]
 

@@ -1,13 +1,10 @@
 """Invariants of `hybrid` engines, which apply while the assumptions in `claim` hold.
 
-Seats, records and cuts are recomputed from the snail blocks, and signers from the proofs. The engine supplies only its
-blocks and which days were elected and ended.
+Days, seats, records, cuts and closings come from the `reference` model, and signers from the proofs.
 """
 
-from collections.abc import Mapping, Set
-from fractions import Fraction
-from itertools import pairwise
-from typing import Any
+from collections.abc import Sequence, Set
+from itertools import islice, pairwise
 
 from raclette.chain.block import Block
 from raclette.chain.header import Header
@@ -15,87 +12,32 @@ from raclette.engine.effects import Accuse, Effect
 from raclette.engine.events import Event
 from raclette.engine.message import Message
 from raclette.primitives import signing
-from raclette.primitives.hashing import sha256
-from raclette.protocols.hybrid.committee_schedule import Day, Entry, Schedule
+from raclette.protocols.hybrid.committee_schedule import Entry
 from raclette.protocols.hybrid.evidence import decode_inner
 from raclette.protocols.hybrid.fruit_pool import WAITING_MAX
-from raclette.protocols.hybrid.lab.claim import Claim, snail_of
+from raclette.protocols.hybrid.fruits import Fruit
+from raclette.protocols.hybrid.lab.claim import Claim
+from raclette.protocols.hybrid.lab.reference import Branch, Committee, Reference, day_number
 from raclette.protocols.hybrid.log import AHEAD_MAX, HELD_MAX
 from raclette.protocols.hybrid.messages import Complaint, Signed, entry_digest
-from raclette.protocols.hybrid.records import Proof, decode_proof, decode_records
+from raclette.protocols.hybrid.records import Proof, decode_proof
 from raclette.protocols.hybrid.snail import CANDIDATES_MAX
-from raclette.protocols.hybrid.snail_chain import SEGMENT_WINDOWS, SnailChain
 from raclette.sim.harness import invariants
 from raclette.sim.harness.invariants import Agreement, FinalityKept, Innocence, Validity
 from raclette.sim.harness.quorum_rules import faults_of, require_weight, signers_of
-from raclette.sim.harness.world import Checker, EngineWorld, Replica, Violation
-
-
-def true_seats(snail: SnailChain, parameters: dict[str, Any], elected: bytes) -> tuple[bytes, ...]:
-    """Recompute the seats elected at this snail block from its ancestors (HYB-10, HYB-11)."""
-    header = snail.header(elected)
-    if header is None:
-        return ()
-    if header.number == 0:
-        return tuple(bytes.fromhex(text[2:]) for text in parameters["validators"])
-    wanted, number, fruits = parameters["committee_size"], header.number, parameters["fruits"]
-    miners: list[bytes] = []
-    found: list[tuple[Fraction, bytes]] = []
-    seed = b"raclette/fruit/seat" + number.to_bytes(8, "big")
-    by_work = parameters.get("fruit_lots") == "work"
-    length = SEGMENT_WINDOWS * parameters["freshness"] if fruits else wanted
-    while header is not None and header.number and len(miners) < length:
-        block = snail.block(header.hash)
-        if block is None:
-            break
-        body = decode_records(snail.chain_id, block.transactions)
-        miners.append(body.claim.node_id)
-        for fruit in body.fruits:  # HYB-44
-            pointer = snail.header(fruit.pointer)
-            work = pointer.difficulty if by_work and pointer is not None else 1
-            found.append((Fraction(int.from_bytes(sha256(seed + fruit.hash), "big"), work), fruit.claim.node_id))
-        header = snail.header(header.parent_hash)
-    if not fruits:
-        return tuple(reversed(miners))
-    return tuple(miner for _, miner in sorted(found, key=lambda one: one[0])[:wanted])
-
-
-def true_depth(snail: SnailChain, block_hash: bytes) -> int:
-    """Return a block's depth below the head; -1 if it is not canonical."""
-    header = snail.header(block_hash)
-    found = snail.canonical(header.number) if header is not None else None
-    return snail.head.number - found.number if found is not None and found.hash == block_hash else -1
-
-
-def is_cut(snail: SnailChain, parameters: Mapping[str, Any], day: int) -> bool:
-    """Return whether the day is cut and its end not yet stable (HYB-15), counting from the next election."""
-    following = snail.schedule().find(day + 1)
-    if following is None:
-        return False
-    cut: int = following.elected + parameters["stable_depth"] + parameters["patience"]
-    return snail.head.number >= cut and snail.schedule(parameters["stable_depth"] - 1).end_of(day) is None
-
-
-def record_depth(snail: SnailChain, day: int, number: int) -> int:
-    """Return the depth of the record of log block `number` or a later one of its day; -1 if there is none."""
-    found, header = -1, snail.canonical(snail.head.number)
-    while header is not None and header.number:
-        block = snail.block(header.hash)
-        proof = decode_records(snail.chain_id, block.transactions).proof if block is not None else None
-        if proof is not None and proof.entry.day < day:
-            break
-        if proof is not None and proof.entry.day == day and proof.entry.number >= number:
-            found = snail.head.number - header.number
-        header = snail.header(header.parent_hash)
-    return found
+from raclette.sim.harness.world import Checker, Replica, Violation
 
 
 class _Claimed(Checker):
-    """Mixin that checks a general invariant only while the assumptions hold."""
+    """Mixin that checks a general invariant only while the assumptions hold.
+
+    The invariant also sees, without a certificate, each block that becomes final through the proof of a descendant.
+    """
 
     def __init__(self, claim: Claim) -> None:
         super().__init__()
         self.claim = claim
+        self._shown: set[bytes] = set()
 
     def after(self, replica: Replica, event: Event, effects: tuple[Effect, ...]) -> None:
         if self.claim.holds:
@@ -103,7 +45,20 @@ class _Claimed(Checker):
 
     def finalized(self, replica: Replica, block: Block, certificate: bytes) -> None:
         if self.claim.holds:
+            for ancestor in _new_ancestors(replica, block, self._shown):
+                super().finalized(replica, ancestor, b"")
             super().finalized(replica, block, certificate)
+
+
+def _new_ancestors(replica: Replica, block: Block, shown: set[bytes]) -> list[Block]:
+    """Return the block's ancestors that are not in `shown`, oldest first; add them and the block to it."""
+    found: list[Block] = []
+    step = replica.chain.block(block.parent_hash)
+    while step is not None and step.number and step.hash not in shown:
+        found.append(step)
+        step = replica.chain.block(step.parent_hash)
+    shown.update(one.hash for one in (block, *found))
+    return found[::-1]
 
 
 class ClaimedAgreement(_Claimed, Agreement):
@@ -121,12 +76,16 @@ class ClaimedValidity(_Claimed, Validity):
 class Certificates(invariants.Certificates):
     """Invariant: more than f seats of its day sign a final block's entry, as the snail chain elected them (HYB-20)."""
 
+    def __init__(self, reference: Reference | None = None) -> None:
+        super().__init__()
+        self._reference = reference or Reference()
+
     def weigh(self, replica: Replica, header: Header, certificate: bytes, signers: Set[bytes]) -> bool:
         what, proof = f"final block {header.number}", decode_proof(certificate)
-        day = snail_of(replica).schedule().find(int.from_bytes(header.nonce, "big"))
+        day = self._reference.head_of(replica.engine, replica.world.parameters).day(day_number(header))
         if day is None:
             raise Violation("certificates", f"{what} is of a day that was never elected", replica.number)
-        entry = day.entry(header.number, header.hash, ends=header.mix_hash != day.snail_hash)
+        entry = Entry(day.number, header.number, header.hash, header.mix_hash != day.snail_hash, day.snail_hash)
         if proof.entry != entry:
             raise Violation("certificates", f"{what} has a proof for {proof.entry}", replica.number)
         if any(first >= second for first, second in pairwise(proof.nodes)):
@@ -138,57 +97,60 @@ class Certificates(invariants.Certificates):
         return True
 
 
-def _require_seats(replica: Replica, what: str, day: Day, signers: Set[bytes]) -> None:
-    held = sum(seat in signers for seat in day.seats)
-    require_weight(replica, what, held, len(day.seats), faults_of(len(day.seats)) + 1)
+def _require_seats(replica: Replica, what: str, day: Committee, signers: Set[bytes]) -> None:
+    require_weight(replica, what, day.seats_of(signers), len(day.seats), faults_of(len(day.seats)) + 1)
 
 
 class Days(Checker):
     """Invariant: a final block belongs to the day in charge.
 
-    Days never decrease, no block follows its day's end, the election is stable and seated the right miners, a third of
-    those seats signed the block, and a block of a cut day is recorded deep enough in the snail chain.
+    That day's election is stable, a third of its seats signed the block, and a block of a cut day is recorded deep
+    enough in the snail chain. The committee that a node takes to be in charge is one that the snail chain elected.
     """
 
     def __init__(self, claim: Claim) -> None:
         self.claim = claim
-        self._certificates = Certificates()
-        self._seats: dict[bytes, tuple[bytes, ...]] = {}
+        self._certificates = Certificates(claim.reference)
+        # place -> the election of the committee that was compared last.
+        self._compared: dict[int, bytes] = {}
+
+    def after(self, replica: Replica, event: Event, effects: tuple[Effect, ...]) -> None:
+        told = replica.engine.day
+        if self._compared.get(replica.place) == told.snail_hash or not (replica.honest and self.claim.holds):
+            return
+        self._compared[replica.place] = told.snail_hash
+        day = self.claim.reference.elected_by(told.snail_hash)
+        if day is None or day.number != told.number:
+            detail = f"{replica.name} follows day {told.number}, which snail block {told.elected} does not elect"
+            raise Violation("almanac", detail, replica.number)
+        if day.seats != told.seats:
+            raise Violation("seats", f"{replica.name} seats the wrong miners on day {day.number}", replica.number)
 
     def finalized(self, replica: Replica, block: Block, certificate: bytes) -> None:
         if not self.claim.holds:
             return
-        snail, header = snail_of(replica), block.header
-        number = int.from_bytes(header.nonce, "big")
-        day = snail.schedule().find(number)
-        parent = replica.chain.header(block.parent_hash)
+        for ancestor in _new_ancestors(replica, block, self.claim.final_blocks):
+            if day_number(ancestor.header) != day_number(block.header):
+                detail = f"{replica.name} takes block {ancestor.number} by the proof of another day"
+                raise Violation("days", detail, replica.number)
+            self._check_day(replica, ancestor)
+        self._check_day(replica, block)
+        self._certificates.check(replica, block.header, certificate)
+
+    def _check_day(self, replica: Replica, block: Block) -> None:
+        head, number = self.claim.head_of(replica), day_number(block.header)
+        day, parent = head.day(number), replica.chain.header(block.parent_hash)
+        what = f"{replica.name} takes block {block.number} of day {number}"
         if day is None or parent is None:
-            raise Violation("days", f"block {block.number} is of day {number}, which has no election", replica.number)
-        depth = true_depth(snail, day.snail_hash)
-        stable = replica.world.parameters["stable_depth"] - 1
-        if number > 1 and depth < stable:
-            raise Violation("stable-seats", f"day {number} was elected {depth} deep at {replica.name}", replica.number)
-        if is_cut(snail, replica.world.parameters, number):
-            depth = record_depth(snail, number, block.number)
-            if depth < stable:
-                detail = (
-                    f"{replica.name} takes block {block.number} of day {number}, which is cut, recorded {depth} deep"
-                )
-                raise Violation("cut", detail, replica.number)
-        if (block.hash, certificate) in self._certificates.right:
-            return
-        if parent.number:
-            before = int.from_bytes(parent.nonce, "big")
-            if number < before:
-                raise Violation("days", f"block {block.number} is of day {number} after {before}", replica.number)
-            earlier = snail.schedule().find(before)
-            if earlier is not None and number == before and parent.mix_hash != earlier.snail_hash:
-                raise Violation("days", f"block {block.number} follows the end of its day {number}", replica.number)
-        if day.snail_hash not in self._seats:
-            self._seats[day.snail_hash] = true_seats(snail, replica.world.parameters, day.snail_hash)
-        if self._seats[day.snail_hash] != day.seats:
-            raise Violation("seats", f"{replica.name} seats the wrong miners on day {day.number}", replica.number)
-        self._certificates.check(replica, header, certificate)
+            raise Violation("days", f"{what}, which has no election", replica.number)
+        if day.elected > head.stable.number:
+            raise Violation("stable-seats", f"{what}, elected {head.number - day.elected} deep", replica.number)
+        due = head.in_charge(parent)
+        if due != day:
+            expected = f"day {due.number}" if due is not None else "no day"
+            raise Violation("days", f"{what}, but {expected} is in charge after its parent", replica.number)
+        if not head.counts(block.header):
+            raise Violation("cut", f"{what}, which is cut, without a stable record", replica.number)
 
 
 class Honesty(Checker):
@@ -206,29 +168,28 @@ class Honesty(Checker):
         if not self.claim.holds:
             return
         if isinstance(message, Complaint) and message.author == replica.node_id:
-            if snail_of(replica).elected_at(message.election) is None:
+            if self.claim.reference.elected_by(message.election) is None:
                 raise Violation("complaints", f"{replica.name} complains about an unknown election", replica.number)
             return
         if not isinstance(message, Signed):
             return
-        entry, snail = message.entry, snail_of(replica)
+        entry, head = message.entry, self.claim.head_of(replica)
         is_repeated = (entry.day, entry.number, replica.number) in self.entries
         first = self.entries.setdefault((entry.day, entry.number, replica.number), entry)
         if first != entry:
             detail = f"{replica.name} signed two entries for block {entry.number} of day {entry.day}"
             raise Violation("equivocation", detail, replica.number)
-        schedule, parameters = snail.schedule(), replica.world.parameters
-        if not is_repeated and is_cut(snail, parameters, entry.day):
+        if not is_repeated and head.is_cut(entry.day):
             raise Violation("cut", f"{replica.name} signs for day {entry.day} after its cut", replica.number)
         header = replica.chain.header(entry.block_hash)
         if header is None:
             return
         # A lagging member signs what a quorum has seen to be stable.
-        depth = max(true_depth(snail_of(other), header.mix_hash) for other in replica.world.alive)
-        if entry.ends and depth < parameters["stable_depth"] - 1:
-            detail = f"{replica.name} ends day {entry.day} for an election {depth} deep"
+        stable = (self.claim.head_of(other).stable for other in replica.world.alive)
+        if entry.ends and not any(branch.elected_by(header.mix_hash) for branch in stable):
+            detail = f"{replica.name} ends day {entry.day} for an election that is stable at no node"
             raise Violation("stable-seats", detail, replica.number)
-        parent, day = replica.chain.header(header.parent_hash), schedule.find(entry.day)
+        parent, day = replica.chain.header(header.parent_hash), head.day(entry.day)
         if parent is None or day is None or not parent.number or parent.nonce != header.nonce:
             return
         if parent.mix_hash != day.snail_hash:
@@ -244,7 +205,7 @@ class Evidence(_Claimed, invariants.Evidence):
     def check(self, replica: Replica, effect: Accuse) -> None:
         if effect.reason in self.proven_reasons:
             super().check(replica, effect)
-        elif snail_of(replica).elected_at(decode_inner(effect.evidence)[0]) is None:
+        elif self.claim.reference.elected_by(decode_inner(effect.evidence)[0]) is None:
             raise Violation("evidence", f"{effect.reason}: of no day", replica.number)
 
 
@@ -253,53 +214,50 @@ class ClaimedInnocence(_Claimed, Innocence):
 
 
 class Records(Checker):
-    """Invariant: recorded entries have distinct signers with a third of the seats; fruits are fresh and unique."""
+    """Invariant: a recorded entry is new, of an open day and signed by a third of it; fruits are fresh and unique."""
 
-    def __init__(self) -> None:
-        # place -> the head that was looked at last.
-        self._heads: dict[int, bytes] = {}
-        # Block -> the fruits of it and of the blocks below that are in the window of its child.
-        self._recent: dict[bytes, tuple[tuple[bytes, ...], ...]] = {}
+    def __init__(self, claim: Claim) -> None:
+        self.claim = claim
+        self._checked: set[bytes] = set()
 
     def after(self, replica: Replica, event: Event, effects: tuple[Effect, ...]) -> None:
         if not replica.honest or not replica.up:
             return
-        snail = snail_of(replica)
-        if self._heads.get(replica.place) == snail.head.hash:
-            return
-        self._heads[replica.place] = snail.head.hash
-        fresh: list[Block] = []
-        block = snail.block(snail.head.hash)
-        while block is not None and block.number and block.hash not in self._recent:
-            fresh.append(block)
-            block = snail.block(block.parent_hash)
-        for block in reversed(fresh):
-            self._check(replica, snail, block)
+        branch = self.claim.head_of(replica)
+        while branch.hash not in self._checked and branch.parent is not None and branch.body is not None:
+            self._checked.add(branch.hash)
+            if branch.body.proof is not None:
+                _check_entry(replica, branch.parent, branch.body.proof)
+            if branch.body.fruits:
+                _check_fruits(replica, branch.parent, branch.body.fruits)
+            branch = branch.parent
 
-    def _check(self, replica: Replica, snail: SnailChain, block: Block) -> None:
-        window: int = replica.world.parameters["freshness"]
-        behind = self._recent.get(block.parent_hash, ())
-        names: list[bytes] = []
-        body = decode_records(snail.chain_id, block.transactions)
-        if body.proof is not None:
-            self._check_entry(replica, block, body.proof)
-        for fruit in body.fruits:
-            pointer = snail.header(fruit.pointer)
-            distance = block.number - pointer.number if pointer is not None else 0
-            if not 1 <= distance <= window:
-                detail = f"snail block {block.number} holds a fruit that hangs {distance} blocks behind it"
-                raise Violation("freshness", detail, replica.number)
-            if fruit.hash in names or any(fruit.hash in earlier for earlier in behind):
-                raise Violation("freshness", f"snail block {block.number} holds an old fruit again", replica.number)
-            names.append(fruit.hash)
-        self._recent[block.hash] = (*behind, tuple(names))[-window:]
 
-    def _check_entry(self, replica: Replica, block: Block, proof: Proof) -> None:
-        day = snail_of(replica).schedule().find(proof.entry.day)
-        what = f"the entry in snail block {block.number}"
-        if day is None or day.snail_hash != proof.entry.election:
-            raise Violation("certificates", f"{what} is of a day that was never elected", replica.number)
-        _require_seats(replica, what, day, set(proof.nodes))
+def _check_entry(replica: Replica, parent: Branch, proof: Proof) -> None:
+    """Check the entry that the child of `parent` records (HYB-13)."""
+    entry, what = proof.entry, f"the entry in snail block {parent.number + 1}"
+    day, known = parent.day(entry.day), parent.records.get(entry.day)
+    if day is None or day.snail_hash != entry.election:
+        raise Violation("certificates", f"{what} is of a day that was never elected", replica.number)
+    _require_seats(replica, what, day, set(proof.nodes))
+    if parent.end_of(day.number) is not None or (entry.ends and day == parent.days[-1]):
+        raise Violation("almanac", f"{what} is of a settled day, or ends the newest", replica.number)
+    if known is not None and entry.number <= known.number:
+        raise Violation("almanac", f"{what} has number {entry.number} after {known.number}", replica.number)
+
+
+def _check_fruits(replica: Replica, parent: Branch, fruits: Sequence[Fruit]) -> None:
+    """Check the fruits that the child of `parent` includes (HYB-42)."""
+    window, what = list(islice(parent.downwards(), replica.world.parameters["freshness"])), parent.number + 1
+    pointers = {branch.hash for branch in window}
+    included = {fruit.hash for branch in window if branch.body is not None for fruit in branch.body.fruits}
+    for fruit in fruits:
+        if fruit.pointer not in pointers:
+            detail = f"snail block {what} holds a fruit that hangs from none of its last {len(window)} ancestors"
+            raise Violation("freshness", detail, replica.number)
+        if fruit.hash in included:
+            raise Violation("freshness", f"snail block {what} holds an old fruit again", replica.number)
+        included.add(fruit.hash)
 
 
 class Memory(Checker):
@@ -322,37 +280,6 @@ class Memory(Checker):
         for name, (found, bound) in bounds.items():
             if found > bound:
                 raise Violation("memory", f"{replica.name} keeps {found} {name}, at most {bound}", replica.number)
-
-
-def history(schedule: Schedule) -> list[tuple[object, ...]]:
-    """Flatten a schedule into comparable tuples."""
-    words: list[tuple[object, ...]] = [(day.number, day.elected, day.snail_hash, day.seats) for day in schedule.days()]
-    past = schedule.past
-    while past is not None:
-        words.append(tuple(past.end))
-        past = past.before
-    return words
-
-
-def check_schedules(world: EngineWorld) -> None:
-    """Raise Violation unless honest replicas agree on the stable schedule and elections keep the timetable."""
-    stable, interval = world.parameters["stable_depth"], world.parameters.get("election_interval", 0)
-    chains = [(replica, snail_of(replica)) for replica in world.alive]
-    number = min(chain.head.number for _, chain in chains) - stable
-    if number < 1:
-        return
-    first: list[tuple[object, ...]] = []
-    for replica, chain in chains:
-        told = history(chain.schedule(chain.head.number - number))
-        first = first or told
-        if told != first:
-            raise Violation("almanac", f"{replica.name} has a different schedule of days up to snail block {number}")
-    for _, chain in chains:
-        for day in chain.schedule(chain.head.number - number).days():
-            if day.seats != true_seats(chain, world.parameters, day.snail_hash):
-                raise Violation("seats", f"the seats of day {day.number} went to the wrong miners")
-            if interval and day.elected % interval:
-                raise Violation("almanac", f"snail block {day.elected} elected out of turn")
 
 
 ON_NODES = invariants.OnNodes(certificates=Certificates)

@@ -1,0 +1,236 @@
+"""Reference model of `hybrid`: days, seats, records, cuts and closings, computed as spec/hybrid.md states them.
+
+The checkers take their expectations from here. Of a node the model reads only which snail block is its head, and the
+blocks below it; it shares the encoding of records with the engine, and no rule.
+"""
+
+from collections import Counter
+from collections.abc import Callable, Iterator, Mapping, Set
+from fractions import Fraction
+from itertools import islice
+from typing import Any, NamedTuple
+
+from raclette.chain.block import Block
+from raclette.chain.header import Header
+from raclette.primitives.hashing import sha256
+from raclette.protocols.hybrid.committee_schedule import Entry
+from raclette.protocols.hybrid.parameters import Parameters
+from raclette.protocols.hybrid.records import Body, decode_records
+
+# HYB-10: freshness windows whose fruits take part in an election.
+WINDOWS = 10
+
+
+class Committee(NamedTuple):
+    """Day `number`, elected by the snail block `snail_hash` at height `elected`, with the owner of each seat."""
+
+    number: int
+    elected: int
+    snail_hash: bytes
+    seats: tuple[bytes, ...]
+
+    @property
+    def weights(self) -> Mapping[bytes, int]:
+        """Seats by member."""
+        return Counter(self.seats)
+
+    def seats_of(self, nodes: Set[bytes]) -> int:
+        """Count the seats that these nodes own."""
+        return sum(seat in nodes for seat in self.seats)
+
+    def has_third(self, nodes: Set[bytes]) -> bool:
+        """Return whether these nodes own a third of the seats, and so reach the threshold (HYB-20)."""
+        return 3 * self.seats_of(nodes) >= len(self.seats)
+
+
+class End(NamedTuple):
+    """Last log block of a settled day; `forced` if the day was closed by force (HYB-14)."""
+
+    number: int
+    block_hash: bytes
+    forced: bool
+
+
+def day_number(header: Header) -> int:
+    """Return the day that a log block names as the one that ordered it; 0 for genesis (HYB-31)."""
+    return int.from_bytes(header.nonce, "big") if header.number else 0
+
+
+class Branch:
+    """A snail block, and the days that follow from it and its ancestors.
+
+    `days` and `ends` begin with day 1. `records` has the highest recorded entry of each day that is not settled.
+    """
+
+    def __init__(self, given: Mapping[str, Any], header: Header, body: Body | None, parent: "Branch | None") -> None:
+        """Extend `parent` by a block, or begin with the snail chain's genesis. `given` has all parameters."""
+        self.header, self.body, self.parent = header, body, parent
+        self.number, self.hash = header.number, header.hash
+        self._given = given
+        self.days: tuple[Committee, ...]
+        self.ends: tuple[End, ...] = ()
+        self.records: dict[int, Entry] = {}
+        self._complaints: Set[bytes] = frozenset()
+        # The height from which the newest day's length counts (HYB-16).
+        self._since = 0
+        if parent is None or body is None:
+            validators = tuple(bytes.fromhex(text[2:]) for text in given["validators"])
+            self.days = (Committee(1, 0, header.hash, validators),)  # HYB-11
+            self._log_genesis: bytes = header.transactions_root  # HYB-2
+            return
+        self.days, self.ends, self.records = parent.days, parent.ends, parent.records
+        self._since, self._log_genesis = parent._since, parent._log_genesis
+        self._complaints = parent._complaints | {complaint.author for complaint in body.complaints}
+        if body.proof is not None:
+            self.records = {**self.records, body.proof.entry.day: body.proof.entry}
+        self._settle()
+        self._elect()
+
+    # --- transitions --------------------------------------------------------------------------------------------------
+
+    def _settle(self) -> None:
+        """End the day before the newest by its recorded end, or by force (HYB-14)."""
+        day = len(self.days) - 1
+        if len(self.ends) == day:
+            return
+        record = self.records.get(day)
+        forced = record is None or not record.ends
+        if forced:
+            if self.number < self.cut_height(day) + self._given["patience"]:
+                return
+            self._since = self.number + self._given["stable_depth"]
+        last = record or (self.ends[-1] if self.ends else End(0, self._log_genesis, True))
+        self.ends = (*self.ends, End(last.number, last.block_hash, forced))
+        self.records = {number: entry for number, entry in self.records.items() if number > day}
+
+    def _elect(self) -> None:
+        """Elect the next day if one is due (HYB-10, HYB-12, HYB-16, HYB-19)."""
+        size, interval, newest = self._given["committee_size"], self._given["election_interval"], self.days[-1]
+        if interval:
+            is_due, least = self.number % interval == 0 and self.number >= self._since, size
+        else:
+            is_due = self.number >= self._since + size or newest.has_third(self._complaints)
+            least = min(size, len(newest.seats))
+        if is_due and len(self.ends) == newest.number - 1 and len(seats := self._seats(size)) >= least:
+            self.days = (*self.days, Committee(newest.number + 1, self.number, self.hash, seats))
+            self._complaints, self._since = frozenset(), self.number
+
+    def _seats(self, size: int) -> tuple[bytes, ...]:
+        """Return the miners of the last blocks, or the finders of the fruits with the lowest lots (HYB-10, HYB-44)."""
+        given = self._given
+        length = WINDOWS * given["freshness"] if given["fruits"] else size
+        last = [(branch, branch.body) for branch in islice(self.downwards(), length) if branch.body is not None]
+        if not given["fruits"]:
+            return tuple(body.claim.node_id for _, body in reversed(last))
+        seed = b"raclette/fruit/seat" + self.number.to_bytes(8, "big")
+        lots: list[tuple[Fraction, bytes]] = []
+        for branch, body in last:
+            for fruit in body.fruits:
+                pointer = branch.find(fruit.pointer) if given["fruit_lots"] == "work" else None
+                work = pointer.header.difficulty if pointer is not None else 1
+                lots.append((Fraction(int.from_bytes(sha256(seed + fruit.hash), "big"), work), fruit.claim.node_id))
+        return tuple(finder for _, finder in sorted(lots)[:size])
+
+    # --- queries ------------------------------------------------------------------------------------------------------
+
+    def downwards(self) -> Iterator["Branch"]:
+        """Yield this block and its ancestors, newest first."""
+        step: Branch | None = self
+        while step is not None:
+            yield step
+            step = step.parent
+
+    def at(self, number: int) -> "Branch":
+        """Return the ancestor at this height: genesis for a negative one, this block for a greater one."""
+        step = self
+        while step.number > number and step.parent is not None:
+            step = step.parent
+        return step
+
+    def find(self, block_hash: bytes) -> "Branch | None":
+        """Return this block or the ancestor with this hash."""
+        return next((step for step in self.downwards() if step.hash == block_hash), None)
+
+    @property
+    def stable(self) -> "Branch":
+        """The ancestor that is `stable_depth` - 1 deep, on which all honest nodes are assumed to agree."""
+        return self.at(self.number - self._given["stable_depth"] + 1)
+
+    def day(self, number: int) -> Committee | None:
+        """Return the day with this number, if it is elected."""
+        return self.days[number - 1] if 1 <= number <= len(self.days) else None
+
+    def elected_by(self, snail_hash: bytes) -> Committee | None:
+        """Return the day that this block of the branch elected."""
+        return next((day for day in reversed(self.days) if day.snail_hash == snail_hash), None)
+
+    def end_of(self, day: int) -> End | None:
+        """Return the end of a day, if it is settled."""
+        return self.ends[day - 1] if 1 <= day <= len(self.ends) else None
+
+    def cut_height(self, day: int) -> int:
+        """Return the height at which a day is cut (HYB-15). The next day must be elected."""
+        height: int = self.days[day].elected + self._given["stable_depth"] + self._given["patience"]
+        return height
+
+    def is_cut(self, day: int) -> bool:
+        """Return whether a day is past its cut while its end is not stable yet (HYB-15)."""
+        return day < len(self.days) and self.number >= self.cut_height(day) and self.stable.end_of(day) is None
+
+    def counts(self, header: Header) -> bool:
+        """Return whether the end or the cut of its day lets a proved log block become final (HYB-15, HYB-25)."""
+        day, stable = day_number(header), self.stable
+        end = stable.end_of(day)
+        if end is not None:
+            return header.number < end.number or (header.number, header.hash) == (end.number, end.block_hash)
+        record = stable.records.get(day)
+        return not self.is_cut(day) or (record is not None and record.number >= header.number)
+
+    def in_charge(self, last: Header) -> Committee | None:
+        """Return the day that orders the log block after `last` (HYB-17), however deep its election is.
+
+        None if `last` names no election of this branch, or if its day ended below it or with another block.
+        """
+        day, stable = self.elected_by(last.mix_hash) if last.number else self.days[0], self.stable
+        while day is not None and (end := stable.end_of(day.number)) is not None and end.number <= last.number:
+            day = self.day(day.number + 1) if end.block_hash == last.hash else None
+        return day
+
+
+class Reference:
+    """The model of one run; it evaluates each snail block once, for all nodes."""
+
+    def __init__(self) -> None:
+        self._branches: dict[bytes, Branch] = {}
+
+    def head_of(self, engine: Any, parameters: Mapping[str, Any]) -> Branch:
+        """Return the branch that ends with the head of this engine's snail chain."""
+        chain = engine.snail.chain
+        known = self._branches.get(chain.head.hash)
+        return known or self.branch(chain.head.hash, chain.block, chain.chain_id, parameters)
+
+    def branch(
+        self, tip: bytes, block_of: Callable[[bytes], Block | None], chain_id: int, parameters: Mapping[str, Any]
+    ) -> Branch:
+        """Return the branch that ends with `tip`. Raises LookupError if `block_of` lacks one of its blocks."""
+        path: list[Block] = []
+        while tip not in self._branches:
+            block = block_of(tip)
+            if block is None:
+                raise LookupError(f"snail block {tip.hex()[:12]} is missing below the head; expected all (HYB-5)")
+            if block.number:
+                path.append(block)
+                tip = block.parent_hash
+            else:
+                defaults = {name: field.default for name, field in Parameters.model_fields.items()}
+                self._branches[tip] = Branch({**defaults, **parameters}, block.header, None, None)
+        branch = self._branches[tip]
+        for block in reversed(path):
+            body = decode_records(chain_id, block.transactions)
+            branch = self._branches[block.hash] = Branch(branch._given, block.header, body, branch)
+        return branch
+
+    def elected_by(self, snail_hash: bytes) -> Committee | None:
+        """Return the day that this snail block elected, on any branch that was a node's."""
+        branch = self._branches.get(snail_hash)
+        return branch.days[-1] if branch is not None and branch.days[-1].snail_hash == snail_hash else None
