@@ -69,7 +69,9 @@ def test_steady_draws_long_delays_and_offline_members_that_last(protocol: str) -
     for schedule in schedules:
         rough = [step for step in schedule.steps if isinstance(step, LinkFaults)]
         assert [(step.at, step.lasting, step.low == step.high) for step in rough] == [(0, 0, True)]
-        assert all((step.at, step.lasting) == (0, 0) for step in schedule.steps if isinstance(step, Crash))
+        crashes = [step for step in schedule.steps if isinstance(step, Crash)]
+        # A member leaves late only if another one returns.
+        assert sum(bool(step.lasting) for step in crashes) == sum(step.at > 1 for step in crashes)
         assert EngineSchedule.from_json(protocol, schedule.to_json(), "schedule") == schedule
     assert any(isinstance(step, Crash) for schedule in schedules for step in schedule.steps)
 

@@ -2,6 +2,7 @@
 
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace
+from functools import partial
 from typing import Any, TypeAlias
 
 from raclette.lab.hunt import catching_up, ledgers, nodes
@@ -9,6 +10,7 @@ from raclette.lab.hunt.boundary_values.case import BorderSchedule
 from raclette.lab.hunt.boundary_values.run_schedule import draw_borders, has_borders, play_borders
 from raclette.lab.hunt.engines.conflicting_locks import draw_rivals
 from raclette.lab.hunt.engines.draw import draw_swarm, draw_twins
+from raclette.lab.hunt.engines.lasting_faults import with_lasting_faults
 from raclette.lab.hunt.engines.phases import draw_phases
 from raclette.lab.hunt.engines.run_schedule import play as play_engines
 from raclette.lab.hunt.engines.schedule import EngineSchedule, Fitter, fitted
@@ -35,7 +37,7 @@ def _of_engines(name: str, draw: _Draw) -> Tactic:
 
     def drawn(protocol: str, seed: int) -> Schedule:
         adapter = find_adapter(protocol)
-        return fitted(adapter, draw(adapter, seed))
+        return fitted(adapter, draw(adapter, seed), partial(with_lasting_faults, adapter))
 
     return Tactic(name, drawn, play_engines, EngineSchedule.from_json)
 

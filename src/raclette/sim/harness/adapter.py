@@ -44,7 +44,8 @@ class MinedChain(NamedTuple):
 class Adapter(ABC):
     """The hunt's view of one protocol. The defaults suit a BFT protocol without mining.
 
-    Further abilities are optional: see `schedule.Fitter`, `schedule.Planner`, `steady.Paced` and `steady.Bounded`.
+    Further abilities are optional: see `schedule.Fitter`, `schedule.Planner`, `steady.Paced`, `latency.Bounded` and
+    `lasting_faults.Tolerant`.
     """
 
     protocol: str

@@ -8,7 +8,7 @@ depend only on (seed, link, message number), so removing one message leaves the 
 """
 
 from collections import Counter
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from heapq import heapify, heappop, heappush
 from typing import Any, ClassVar, TypeAlias
@@ -262,14 +262,16 @@ class EngineWorld:
             for place in places:
                 self.instances[place].submit(transaction)
 
-    def settle(self) -> None:
-        """Heal the network, restart all instances, and resubmit all transactions."""
+    def settle(self, absent: Collection[int] = ()) -> None:
+        """Heal the network, stop the places in `absent`, restart all others, and resubmit all transactions."""
         self.loss_percent = self.duplicate_percent = 0
         self.delay = (1, 10)
         self.drops = lambda sender, receiver, message: False
         for instance in self.instances:
             instance.dies_after, instance.dies_when = -1, ""
-            if not instance.up:
+            if instance.place in absent:
+                instance.crash(0)
+            elif not instance.up:
                 instance.start()
         self.submit(*self.submitted)
 
@@ -346,7 +348,8 @@ class EngineWorld:
     def tell(self, sender: Replica, receiver: Replica, message: Message) -> None:
         """Deliver a Byzantine message if it decodes and its signatures are valid."""
         try:
-            decoded: Message = receiver.engine.decode(sender.engine.encode(message))
+            # A receiver that has not started yet has no engine.
+            decoded: Message = (receiver.engine or sender.engine).decode(sender.engine.encode(message))
         except DecodeError:
             self.refused += 1
             return

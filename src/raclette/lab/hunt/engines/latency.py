@@ -10,7 +10,7 @@ from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from functools import partial
 from statistics import median_low
-from typing import Any
+from typing import Any, Protocol, runtime_checkable
 
 from raclette.engine.effects import Adopt, Effect
 from raclette.engine.events import Event
@@ -20,6 +20,7 @@ from raclette.lab.hunt.engines.schedule import EngineSchedule
 from raclette.lab.hunt.engines.steps import Crash, LinkFaults, Step, StepRunner, Submit, payment_of
 from raclette.lab.hunt.parameters import of_new_genesis
 from raclette.lab.hunt.tactic import Sink
+from raclette.primitives.randomness import Random
 from raclette.primitives.units import MILLISECOND
 from raclette.sim.harness.adapter import Adapter
 from raclette.sim.harness.checker import Checker
@@ -60,6 +61,14 @@ class Conditions:
             parameters=parameters,
             steps=tuple(steps),
         )
+
+
+@runtime_checkable
+class Bounded(Protocol):
+    """An adapter whose protocol promises progress only within limits of its own."""
+
+    def promised(self, conditions: Conditions, random: Random) -> Conditions:
+        """Return the conditions, changed as little as the protocol's liveness claim requires."""
 
 
 @dataclass(frozen=True)
@@ -130,7 +139,7 @@ def latency_of_turns(unit_ms: int, conditions: Conditions) -> int:
 
 
 class PaymentRun:
-    """Run of a schedule whose faults last from start to end; nothing is healed or restarted."""
+    """Run of a schedule whose faults last as their steps say; the world is never healed."""
 
     def __init__(
         self, schedule: EngineSchedule, adapter: Adapter, sink: Sink | None = None, checkers: Iterable[Checker] = ()
@@ -179,4 +188,4 @@ def offline_of(steps: Sequence[Step]) -> frozenset[int]:
     return frozenset(step.place for step in steps if isinstance(step, Crash) and not step.at and not step.lasting)
 
 
-__all__ = ["Conditions", "Latency", "PaymentRun", "Waits", "latency_of_turns", "offline_of"]
+__all__ = ["Bounded", "Conditions", "Latency", "PaymentRun", "Waits", "latency_of_turns", "offline_of"]

@@ -29,6 +29,9 @@ class LeaderTurns(Adapter):
         if world.liars:
             world.excuse("pace: the timeout's return to its base is not asked beside liars")
             return
+        if len(world.voters) < len(world.ids):
+            world.excuse("pace: the timeout's return to its base is not asked while members are absent")
+            return
         self._run_blocks(world, range(CALM_BLOCKS))
         if more := self._slow_blocks(world):
             self._run_blocks(world, range(CALM_BLOCKS, CALM_BLOCKS + more))

@@ -53,7 +53,7 @@ class Liars:
         self.plans: list[Plan] = []
         self._world, self._adapter, self._tally = world, adapter, tally
         self._adversaries: dict[int, Adversary[Any]] = {}
-        self._memories: dict[Plan, LiePlan] = {}
+        self._memories: dict[tuple[int, int, str], LiePlan] = {}
         self._retorts: Counter[Lie] = Counter()
 
     def twist(self, sender: Replica, message: Message) -> Mapping[int, list[Message]] | None:
@@ -73,10 +73,11 @@ class Liars:
         return out or None
 
     def _follow(self, plan: Plan, sender: Replica, message: Message) -> Mapping[int, list[Message]]:
-        memory = self._memories.get(plan)
+        key = plan.at, plan.place, plan.plan
+        memory = self._memories.get(key)
         if memory is None:
             random = Random(self._world.seed, _STREAM_PLANS + sender.place)
-            memory = self._memories[plan] = plans_of(self._adapter)[plan.plan](sender, random)
+            memory = self._memories[key] = plans_of(self._adapter)[plan.plan](sender, random)
         self._tally[f"plan:{plan.plan}"] += 1
         receivers = [instance.place for instance in self._world.instances if instance is not sender]
         out: dict[int, list[Message]] = {}
@@ -100,6 +101,10 @@ class Liars:
                     for place in lie.fooled:
                         if place < len(self._world.instances) and place != replica.place:
                             self._world.tell(replica, self._world[place], answer)
+
+    def renew_retorts(self) -> None:
+        """Allow each lie `RETORTS_MAX` further answers."""
+        self._retorts.clear()
 
     def send_unsolicited(self, step: Unsolicited) -> None:
         """Send a step's unsolicited messages."""

@@ -60,10 +60,13 @@ def play(schedule: EngineSchedule, tactic: str, sink: Sink | None = None, checke
         if adapter.seals:
             greet(world, adapter)
         world.run_for(schedule.duration)
-        world.excuse(HEALED)
+        if not schedule.absent_end:
+            world.excuse(HEALED)
         if schedule.silent_end and schedule.liars:
             world.excuse(SILENCED)
-        runner.heal(silence_liars=schedule.silent_end)
+        runner.heal(silence_liars=schedule.silent_end, absent=schedule.absent_end)
+        if schedule.keeps_lying and not schedule.silent_end:
+            runner.keep_lying(max(schedule.duration, adapter.unit_ms(schedule.parameters)))
         _settle(world, adapter)
         adapter.finish(world)
     except Violation as violation:
@@ -108,6 +111,8 @@ def happened_in(schedule: EngineSchedule, world: EngineWorld, runner: StepRunner
     counts["wiped-disks"] = sum(isinstance(step, Crash) and step.wipe for step in schedule.steps)
     counts["liars"] = len(world.liars)
     counts["liar:twins"] = len(schedule.twins)
+    counts["lasting-lies"] = int(schedule.keeps_lying and runner.healed)
+    counts["lasting-absences"] = len(schedule.absent_end) * runner.healed
     counts["events"] = world.events
     counts |= {EXCUSED + reason: 1 for reason in world.excuses}
     return {key: count for key, count in sorted(counts.items()) if count}

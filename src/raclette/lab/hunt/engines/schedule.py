@@ -1,6 +1,6 @@
 """Schedule of an engine world: its replicas, the Byzantine ones among them, and all fault steps."""
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from typing import Any, Protocol, runtime_checkable
 
@@ -19,7 +19,7 @@ from raclette.lab.hunt.engines.steps import (
 )
 from raclette.lab.hunt.engines.unasked_messages import Unsolicited
 from raclette.lab.hunt.parameters import varied
-from raclette.lab.hunt.tactic import Schedule, format_pairs
+from raclette.lab.hunt.tactic import Schedule, format_pairs, with_one_removed
 from raclette.primitives.errors import ConfigError
 
 # Above this a world of engines is no longer small.
@@ -31,7 +31,11 @@ class EngineSchedule(Schedule):
     """Inputs of a run of engines.
 
     `liars` are the numbers of Byzantine replicas; those in `twins` run twice, with second instances placed after the
-    last replica. With `silent_end` they stop when the world heals.
+    last replica. Three fields describe the healed world, in which progress is judged:
+
+    - with `silent_end` the liars stop; otherwise their steps continue for as long as they last;
+    - with `keeps_lying` all their lies and plans are in force again, and their unsolicited messages are repeated;
+    - the members in `absent_end` stop, or do not restart.
     """
 
     protocol: str
@@ -44,6 +48,8 @@ class EngineSchedule(Schedule):
     observers: int = 0
     wire: bool = False
     silent_end: bool = False
+    keeps_lying: bool = False
+    absent_end: tuple[int, ...] = ()
     steps: tuple[Step, ...] = field(default=(), metadata={codec.FAMILY: STEPS})
     parts_field = "steps"
 
@@ -57,6 +63,11 @@ class EngineSchedule(Schedule):
         """Byzantine replicas and their second instances."""
         seconds = {self.nodes + number: f"twin of n{first:02d}" for number, first in enumerate(self.twins)}
         return dict.fromkeys(self.liars, "liar") | seconds
+
+    @property
+    def faulty(self) -> frozenset[int]:
+        """Members on which progress must not depend: liars, and those that are absent from the healed world."""
+        return frozenset((*self.liars, *self.twins, *self.absent_end))
 
     @property
     def parts(self) -> Sequence[Any]:
@@ -83,8 +94,12 @@ class EngineSchedule(Schedule):
         for liar in unused:
             yield replace(self, liars=tuple(other for other in self.liars if other != liar))
         if not self.silent_end and self.liars:
-            yield replace(self, silent_end=True)
-        if self.nodes > 4 and not self.twins and not self.observers:
+            yield replace(self, silent_end=True, keeps_lying=False)
+        if self.keeps_lying:
+            yield replace(self, keeps_lying=False)
+        for kept in with_one_removed(self.absent_end):
+            yield replace(self, absent_end=kept)
+        if self.nodes > 4 and not self.twins and not self.observers and not self.absent_end:
             yield from self._with_nodes(self.nodes - 1)
         last = max((step.at for step in self.steps), default=0)
         for duration in (last + 1, last + (self.duration - last) // 2):
@@ -117,14 +132,21 @@ class EngineSchedule(Schedule):
             words = codec.write(step, KIND_OF[type(step)])
             kind, at = words.pop("kind"), words.pop("at", 0)
             lines.append(f"{at:>7} ms  {kind:<9} {format_pairs(words)}")
+        if self.keeps_lying:
+            lines.append(f"{self.duration:>7} ms  the liars keep lying")
+        if self.absent_end:
+            lines.append(f"{self.duration:>7} ms  absent from now on: {', '.join(f'r{n}' for n in self.absent_end)}")
         return lines
 
     def check(self, path: str) -> None:
         if not 1 <= self.nodes <= NODES_MAX or not 0 <= self.observers <= NODES_MAX:
             raise ConfigError(f"{path}.nodes: {self.nodes}; accepted are 1 to {NODES_MAX}")
-        for number in (*self.liars, *self.twins):
+        for number in sorted(self.faulty):
             if not 0 <= number < self.nodes:
-                raise ConfigError(f"{path}.liars: there is no replica {number}; accepted are 0 to {self.nodes - 1}")
+                key = "absent_end" if number in self.absent_end else "liars"
+                raise ConfigError(f"{path}.{key}: there is no replica {number}; accepted are 0 to {self.nodes - 1}")
+        if len(set(self.absent_end)) == self.nodes:
+            raise ConfigError(f"{path}.absent_end: all {self.nodes} replicas are absent; at least one must stay")
         for number, step in enumerate(self.steps):
             named = [*_named(step), *(place for name in _SEVERAL for place in getattr(step, name, ()))]
             if any(not isinstance(place, int) or not 0 <= place < self.places for place in named):
@@ -197,16 +219,18 @@ class Planner(Protocol):
         """Return a planned schedule for some seeds, and `schedule` (already fitted) for the others."""
 
 
-def fitted(adapter: object, schedule: EngineSchedule) -> EngineSchedule:
-    """Apply the adapter's limits to a schedule, then replace it by a planned one or vary its parameters.
+def fitted(
+    adapter: object, schedule: EngineSchedule, extend: Callable[[EngineSchedule], EngineSchedule]
+) -> EngineSchedule:
+    """Apply the adapter's limits to a schedule, then plan another one, or vary its parameters and `extend` it.
 
-    A planned schedule keeps its parameters: its steps stay within the protocol's guarantees only with those.
+    A planned schedule is kept as it is: its steps stay within the protocol's guarantees only with its parameters.
     """
     fitting = adapter.fit(schedule) if isinstance(adapter, Fitter) else schedule
     if isinstance(adapter, Planner) and (planned := adapter.plan(fitting)) != fitting:
         return planned
     given = varied(fitting.protocol, fitting.seed, fitting.parameters, fitting.nodes, fitting.liars)
-    return replace(fitting, parameters=given)
+    return extend(replace(fitting, parameters=given))
 
 
 __all__ = ["EngineSchedule", "Fitter", "Planner", "fitted", "simpler_steps"]

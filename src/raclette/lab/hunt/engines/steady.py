@@ -1,25 +1,28 @@
-"""Tactic `steady`: no lost message, constant delay, and members that are offline, or lie by a plan, for the whole run.
+"""Tactic `steady`: no lost message, constant delay, and members that are offline, or lie, for the whole run.
 
-All other tactics restore a fast and complete network before they judge liveness (`EngineWorld.settle`). A protocol that
+All other tactics restore a fast network before they judge liveness (`EngineWorld.settle`). A protocol that
 makes progress only in such a network passes them. Here the conditions last from the first message to the last, and the
 latency of every payment is judged:
 
 - `liveness`: all online replicas execute each payment within `HOPS_MAX` hops and `UNITS_MAX` units of protocol time,
-  also after an outage of one kind of message;
+  also after an outage of one kind of message, if a hop exceeds the cap of the timeout, and if absent members return
+  and must replace the votes of others;
 - `pace`: after half of the payments, when timeouts have had time to adapt, none takes longer than a round of a working
   leader and the timeouts of all offline leaders in a row.
 """
 
+from collections.abc import Iterable, Mapping
 from dataclasses import replace
-from typing import Protocol, runtime_checkable
+from typing import Any, Protocol, runtime_checkable
 
-from raclette.lab.hunt.engines.latency import Conditions, PaymentRun, offline_of
-from raclette.lab.hunt.engines.lies import Plan
+from raclette.lab.hunt.engines.lasting_faults import is_tolerated
+from raclette.lab.hunt.engines.latency import Bounded, Conditions, PaymentRun, offline_of
+from raclette.lab.hunt.engines.lies import Lie, Plan
 from raclette.lab.hunt.engines.plans import plans_of
 from raclette.lab.hunt.engines.reached_situations import ReachedSituations
 from raclette.lab.hunt.engines.run_schedule import happened_in
 from raclette.lab.hunt.engines.schedule import EngineSchedule
-from raclette.lab.hunt.engines.steps import Crash, KindLoss, LinkFaults, Submit
+from raclette.lab.hunt.engines.steps import Crash, KindLoss, LinkFaults, Step, Submit
 from raclette.lab.hunt.outcome import Breach, Outcome
 from raclette.lab.hunt.parameters import of_new_genesis
 from raclette.lab.hunt.tactic import Sink
@@ -30,7 +33,7 @@ from raclette.sim.harness.checker import Violation
 from raclette.sim.harness.invariants import Innocence
 from raclette.sim.harness.slots import slots_of
 
-_STREAM = 151
+_STREAM, _STREAM_VARIANTS = 151, 172
 SIZES = (4, 4, 4, 5, 7)
 PAYMENTS = 6
 # A hop in percent of the protocol's unit of time. Replicas repeat themselves until timeouts have grown, which costs CPU
@@ -38,20 +41,18 @@ PAYMENTS = 6
 HOPS_PERCENT, SMALL, HOPS_OF_SMALL = (2, 10, 25, 50), 5, (100, 100, 200)
 # Timeouts may grow to so many times their base, and to so many hops: a round takes fewer.
 CAP_BASES, CAP_HOPS = 16, 16
+# A short cap in multiples of its base, and a hop in percent of that cap.
+SHORT_CAP_BASES, HOPS_PERCENT_OF_CAP = (1, 2), (60, 125, 125, 200)
+# Different lies of one liar.
+LIES_MAX = 3
 # Several times what a payment has ever taken where the protocol makes progress.
 HOPS_MAX, UNITS_MAX = 100, 60
 
 
 # An outage of one kind of message, in units; payments sent before it ends, of which the latency is not judged.
 OUTAGE_UNITS, PAYMENTS_BEFORE = (20, 100, 300), 2
-
-
-@runtime_checkable
-class Bounded(Protocol):
-    """An adapter whose protocol promises progress only within limits of its own."""
-
-    def promised(self, conditions: Conditions, random: Random) -> Conditions:
-        """Return the conditions, changed as little as the protocol's liveness claim requires."""
+# The absence of members that return, in units after those payments.
+ABSENCE_UNITS = (1, 5, 20)
 
 
 @runtime_checkable
@@ -63,7 +64,15 @@ class Paced(Protocol):
 
 
 def draw_steady(adapter: Adapter, seed: int) -> EngineSchedule:
-    """Draw the schedule of this seed."""
+    """Draw the schedule of this seed; about half of the seeds have one of the `_VARIANTS`."""
+    schedule = _draw_plain(adapter, seed)
+    random = Random(seed, _STREAM_VARIANTS)
+    if outage_of(schedule) or random.chance(1, 2):
+        return schedule
+    return random.choice(_VARIANTS)(adapter, random, schedule)
+
+
+def _draw_plain(adapter: Adapter, seed: int) -> EngineSchedule:
     random = Random(seed, _STREAM)
     nodes = random.choice(SIZES)
     parameters = of_new_genesis(adapter.protocol, adapter.draw_parameters(random))
@@ -71,8 +80,7 @@ def draw_steady(adapter: Adapter, seed: int) -> EngineSchedule:
     hop = max(1, unit * random.choice(HOPS_PERCENT + HOPS_OF_SMALL * (nodes <= SMALL)) // 100)
     if slots := slots_of(adapter.protocol):
         hop = min(hop, slots.hop_ms_max)
-    for name in [name for name in parameters if name.endswith("_cap_ms")]:
-        parameters[name] = max(CAP_BASES * int(parameters[name.replace("_cap", "")]), CAP_HOPS * hop)
+    parameters |= {name: max(CAP_BASES * base, CAP_HOPS * hop) for name, base in _bases_of_caps(parameters).items()}
     offline = random.sample(range(nodes), random.between(0, adapter.liars_max(nodes)))
     conditions = Conditions(
         nodes, hop, tuple(sorted(offline)), PAYMENTS, interval_ms=(unit + 10 * hop) // 2, parameters=parameters
@@ -87,6 +95,12 @@ def draw_steady(adapter: Adapter, seed: int) -> EngineSchedule:
     return schedule
 
 
+def _bases_of_caps(parameters: Mapping[str, Any]) -> dict[str, int]:
+    """Return the base of each timeout (`X_ms`) by the name of its cap (`X_cap_ms`)."""
+    bases = {name: name.replace("_cap", "") for name in parameters if name.endswith("_cap_ms")}
+    return {name: int(parameters[base]) for name, base in bases.items() if base in parameters}
+
+
 def _with_liars(adapter: Adapter, random: Random, schedule: EngineSchedule) -> EngineSchedule:
     """Replace the offline members by Byzantine ones that follow a plan for the whole run."""
     liars = sorted(offline_of(schedule.steps))
@@ -99,16 +113,64 @@ def _with_outage(adapter: Adapter, random: Random, schedule: EngineSchedule) -> 
     """Add an outage of one message kind for `OUTAGE_UNITS` timeouts, and move most payments after it."""
     lasting = random.choice(OUTAGE_UNITS) * adapter.unit_ms(schedule.parameters)
     loss = KindLoss(1, lasting, (random.choice(adapter.kinds),), tuple(range(schedule.places)))
+    return _with_later_payments(schedule, lasting, (loss,))
+
+
+def _with_later_payments(schedule: EngineSchedule, lasting: int, faults: Iterable[Step]) -> EngineSchedule:
+    """Add faults that last for `lasting` ms, and delay most payments by that time."""
     steps = [
         replace(step, at=step.at + lasting) if isinstance(step, Submit) and step.number >= PAYMENTS_BEFORE else step
         for step in schedule.steps
     ]
-    return replace(schedule, duration=schedule.duration + lasting, steps=(*steps, loss))
+    return replace(schedule, duration=schedule.duration + lasting, steps=(*steps, *faults))
+
+
+def _with_short_caps(adapter: Adapter, random: Random, schedule: EngineSchedule) -> EngineSchedule:
+    """Lower the caps of timeouts, and make a hop about as long as the longest turn that they allow, or longer."""
+    bases, factor = _bases_of_caps(schedule.parameters), random.choice(SHORT_CAP_BASES)
+    if not bases or schedule.nodes > SMALL or slots_of(adapter.protocol):
+        return schedule
+    hop = factor * adapter.unit_ms(schedule.parameters) * random.choice(HOPS_PERCENT_OF_CAP) // 100
+    steps = tuple(replace(step, low=hop, high=hop) if isinstance(step, LinkFaults) else step for step in schedule.steps)
+    parameters = {**schedule.parameters, **{name: factor * base for name, base in bases.items()}}
+    harder = replace(schedule, parameters=parameters, steps=steps)
+    return harder if is_tolerated(adapter, harder) else schedule
+
+
+def _with_return(adapter: Adapter, random: Random, schedule: EngineSchedule) -> EngineSchedule:
+    """Let the faulty members take part while as many others are absent; when those return, the faulty ones stop."""
+    faulty = conditions_of(schedule).offline
+    others = [member for member in range(schedule.nodes) if member not in faulty]
+    if not faulty or len(faulty) > len(others):
+        return schedule
+    submits = sorted(step.at for step in schedule.steps if isinstance(step, Submit))
+    lasting = random.choice(ABSENCE_UNITS) * adapter.unit_ms(schedule.parameters)
+    end = submits[PAYMENTS_BEFORE - 1] + lasting
+    crashes = [Crash(1, end, member) for member in random.sample(others, len(faulty))]
+    crashes += [Crash(end, 0, member) for member in faulty]
+    present = replace(schedule, steps=tuple(step for step in schedule.steps if not isinstance(step, Crash)))
+    return _with_later_payments(present, lasting, crashes)
+
+
+def _with_lies(adapter: Adapter, random: Random, schedule: EngineSchedule) -> EngineSchedule:
+    """Let the faulty members tell a few lies, each to some places, for the whole run."""
+    liars, names = conditions_of(schedule).offline, [*adapter.lies, *adapter.retorts]
+    steps: list[Step] = [step for step in schedule.steps if not isinstance(step, Crash | Plan)]
+    for liar in liars:
+        for name in random.sample(names, min(len(names), random.between(1, LIES_MAX))):
+            fooled = random.sample(range(schedule.nodes), random.between(1, schedule.nodes))
+            steps.append(Lie(0, 0, liar, name, tuple(sorted(fooled))))
+    harder = replace(schedule, liars=liars, steps=tuple(steps))
+    return harder if is_tolerated(adapter, harder) else schedule
+
+
+_VARIANTS = (_with_short_caps, _with_return, _with_lies)
 
 
 def outage_of(schedule: EngineSchedule) -> int:
-    """Return the end of the schedule's last outage (ms)."""
-    return max((step.at + step.lasting for step in schedule.steps if isinstance(step, KindLoss)), default=0)
+    """Return the end of the schedule's last outage of messages or members (ms)."""
+    outages = (step for step in schedule.steps if isinstance(step, KindLoss | Crash))
+    return max((step.at + step.lasting for step in outages), default=0)
 
 
 def conditions_of(schedule: EngineSchedule) -> Conditions:
@@ -117,7 +179,7 @@ def conditions_of(schedule: EngineSchedule) -> Conditions:
     Byzantine members count as `offline`, since they must do no more harm.
     """
     hop = max((step.high for step in schedule.steps if isinstance(step, LinkFaults)), default=10)
-    faulty = {*offline_of(schedule.steps), *schedule.liars}
+    faulty = {step.place for step in schedule.steps if isinstance(step, Crash) and not step.lasting} | {*schedule.liars}
     return Conditions(schedule.nodes, hop, tuple(sorted(faulty)), parameters=schedule.parameters)
 
 
@@ -138,12 +200,19 @@ def play_steady(schedule: EngineSchedule, tactic: str, sink: Sink | None = None)
         _judge_liveness(run, conditions, outage, limit)
         if outage:
             world.excuse("pace: timeouts may still be long after an outage")
+        elif _has_short_cap(conditions):
+            world.excuse("pace: the cap of a timeout must rise first")
         elif isinstance(adapter, Paced):
             _judge_pace(adapter, run, conditions)
     except Violation as violation:
         breaches = (Breach(violation.checker, violation.detail, world.now - world.start_time, violation.node),)
     happened = happened_in(schedule, world, run.runner, adapter) | {"payments": len(run.waits.latency)}
     return Outcome(schedule.seed, tactic, breaches, happened, f"{world.digest:016x}", frozenset(situations.seen))
+
+
+def _has_short_cap(conditions: Conditions) -> bool:
+    given = conditions.parameters
+    return any(given[name] < CAP_HOPS * conditions.hop_ms for name in _bases_of_caps(given))
 
 
 def _judge_liveness(run: PaymentRun, conditions: Conditions, outage_ms: int, limit_ms: int) -> None:

@@ -4,8 +4,8 @@
 """
 
 from collections import Counter
-from collections.abc import Callable, Mapping, Sequence
-from dataclasses import dataclass
+from collections.abc import Callable, Collection, Mapping, Sequence
+from dataclasses import dataclass, replace
 from functools import partial
 from typing import TypeAlias, TypeVar
 
@@ -197,6 +197,8 @@ class StepRunner:
         self._counts: Counter[tuple[int, int, str]] = Counter()
         self._liars = Liars(world, adapter, self.tally)
         self._ambushes: Isolations | None = None
+        self._steps = steps
+        self._absent: Collection[int] = ()
         self.healed = False
         for step in steps:
             self._plan(step)
@@ -294,7 +296,7 @@ class StepRunner:
         def die(replica: Replica) -> None:
             self.tally["crashes"] += 1
             replica.crash(step.kept, wipe=step.wipe)
-            self._later(step.lasting, lambda: None if replica.up else replica.start())
+            self._later(step.lasting, lambda: None if replica.up or step.place in self._absent else replica.start())
 
         if step.when:
             replica.on_death, replica.dies_when = die, step.when
@@ -356,9 +358,9 @@ class StepRunner:
 
     # The end
 
-    def heal(self, *, silence_liars: bool) -> None:
-        """End all faults. Byzantine replicas stop with `silence_liars`, and otherwise keep lying."""
-        self.healed = True
+    def heal(self, *, silence_liars: bool, absent: Collection[int] = ()) -> None:
+        """End all faults and restart all places but the `absent`, which stop; so do liars with `silence_liars`."""
+        self.healed, self._absent = True, absent
         world = self.world
         for active in (self._cuts, self._losses, self._link_faults):
             active.clear()
@@ -369,10 +371,23 @@ class StepRunner:
         for instance in world.instances:
             instance.skew = 0
         self._heal_notes()
-        world.settle()
+        world.settle(absent)
         if silence_liars:
             self._liars.lies.clear()
             self._liars.plans.clear()
             for instance in world.instances:
                 if not instance.honest:
                     instance.crash(0)
+
+    def keep_lying(self, period_ms: int) -> None:
+        """Put all lies and plans in force permanently; repeat unsolicited messages and retorts every `period_ms`."""
+        liars = self._liars
+        liars.lies[:] = [replace(step, lasting=0) for step in self._steps if isinstance(step, Lie)]
+        liars.plans[:] = [replace(step, lasting=0) for step in self._steps if isinstance(step, Plan)]
+        liars.renew_retorts()
+        for step in self._steps:
+            if isinstance(step, Unsolicited):
+                delay = step.at % period_ms
+                again = replace(step, at=self.world.elapsed_ms + delay)
+                self.world.at(delay * MILLISECOND, partial(liars.send_unsolicited, again))
+        self._later(period_ms, partial(self.keep_lying, period_ms))

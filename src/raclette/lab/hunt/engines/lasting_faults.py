@@ -1,0 +1,57 @@
+"""Faults that continue while progress is judged: liars that keep lying, and members that leave when others return.
+
+Both begin when a world heals, so they change nothing before that moment. An adapter's `plan` may set the two fields of
+`EngineSchedule` itself.
+"""
+
+from dataclasses import replace
+from typing import Protocol, runtime_checkable
+
+from raclette.lab.hunt.engines.latency import Bounded
+from raclette.lab.hunt.engines.schedule import EngineSchedule
+from raclette.lab.hunt.engines.steps import Crash
+from raclette.primitives.randomness import Random
+from raclette.sim.harness.adapter import Adapter
+from raclette.sim.harness.seats import faults_of
+
+_STREAM = 171
+# One schedule in so many has liars that keep lying, if they do not fall silent; one in so many has members that leave.
+LYING_ONE_IN, LEAVING_ONE_IN = 2, 4
+
+
+@runtime_checkable
+class Tolerant(Protocol):
+    """An adapter that decides which lasting faults are within its protocol's liveness claim."""
+
+    def tolerates(self, schedule: EngineSchedule) -> bool:
+        """Return whether progress is promised with the schedule's `faulty` members, parameters and lasting delay."""
+
+
+def is_tolerated(adapter: Adapter, schedule: EngineSchedule) -> bool:
+    """Ask a `Tolerant` adapter. Any other `Bounded` one tolerates nothing; for the rest, count members and seats."""
+    if isinstance(adapter, Tolerant):
+        return adapter.tolerates(schedule)
+    if isinstance(adapter, Bounded) or len(schedule.faulty) > adapter.liars_max(schedule.nodes):
+        return False
+    weights = schedule.parameters.get("weights")
+    return not weights or sum(weights[member] for member in schedule.faulty) <= faults_of(sum(weights))
+
+
+def with_lasting_faults(adapter: Adapter, schedule: EngineSchedule) -> EngineSchedule:
+    """Add lasting faults to some schedules, from a separate stream."""
+    random = Random(schedule.seed, _STREAM)
+    if random.chance(1, LYING_ONE_IN) and schedule.liars and not schedule.silent_end:
+        schedule = replace(schedule, keeps_lying=True)
+    if not random.chance(1, LEAVING_ONE_IN):
+        return schedule
+    # Members that never crashed leave first, so that a quorum needs the votes of those that return.
+    crashed = {step.place for step in schedule.steps if isinstance(step, Crash)}
+    members = random.sample(range(schedule.nodes), schedule.nodes)
+    for member in sorted(members, key=lambda member: member in crashed):
+        harder = replace(schedule, absent_end=tuple(sorted((*schedule.absent_end, member))))
+        if member not in schedule.liars and is_tolerated(adapter, harder):
+            schedule = harder
+    return schedule
+
+
+__all__ = ["Tolerant", "is_tolerated", "with_lasting_faults"]
