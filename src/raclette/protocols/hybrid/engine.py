@@ -101,8 +101,9 @@ class HybridEngine(DecidingEngine):
             case BlockReceived(_, peer, block, certificate):
                 if certificate:
                     self.log.show(peer, block, certificate)
-                elif self.run is not None:
-                    self.run.feed(event)
+                else:
+                    self.log.show_unproved(block)
+                    self._feed(event)
             case Sealed(_, header):
                 self.snail.sealed(header)
             case Pending():

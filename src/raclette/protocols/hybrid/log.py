@@ -3,7 +3,7 @@
 Signatures of more than a third of the seats (`th`) include an honest member's and so prove a block (HYB-20 to HYB-25).
 They cost one extra hop, but followers need no inner engine's codec, and the snail chain records the same proofs. A
 member's tip runs ahead of finality, and it persists a block before signing it. A proved block whose committee is not
-known yet is held.
+known yet is held. In a day that is cut or has ended, a proof also finalises the unproved blocks below it (HYB-25).
 """
 
 from collections.abc import Callable
@@ -246,14 +246,17 @@ class Log:
         return True
 
     def on_unproven(self, peer: bytes, number: int) -> None:
-        """Answer a peer's request for a block's proof (HYB-26)."""
-        header = self._core.chain.canonical(number)
-        if header is None or number > self.final.number or not self._core.may_answer(peer):
+        """Answer a peer's request for a block's proof: its own, or that of the descendant that proved it (HYB-26)."""
+        chain = self._core.chain
+        if not 0 < number <= self.final.number or not self._core.may_answer(peer):
             return
-        block, certificate = self._core.chain.block(header.hash), self._core.chain.certificate(header.hash)
-        if block is not None and certificate:
-            claims = claims_of(self._core.chain.chain_id, decode_proof(certificate))
-            self._core.emit(Send(peer, Logged(header, certificate, claims, block)))
+        while (header := chain.canonical(number)) is not None and number <= self.final.number:
+            if certificate := chain.certificate(header.hash):
+                if (block := chain.block(header.hash)) is not None:
+                    claims = claims_of(chain.chain_id, decode_proof(certificate))
+                    self._core.emit(Send(peer, Logged(header, certificate, claims, block)))
+                return
+            number += 1
 
     # --- members' signatures --------------------------------------------------------------------------------------
 
@@ -325,8 +328,13 @@ class Log:
             return
         self.take(peer, block, proof)
 
+    def show_unproved(self, block: Block) -> None:
+        """Import a fetched block without a proof if a descendant's proof may finalise it (HYB-25)."""
+        if self._held and self._proves_ancestors(block.header):
+            import_block(self._core.chain, block)
+
     def take(self, peer: bytes | None, block: Block, proof: Proof) -> None:
-        """Finalise a proved block if it is the log's next or one that we ordered (HYB-24)."""
+        """Finalise a proved block if it continues the log or is one that we ordered (HYB-24, HYB-25)."""
         if block.number <= self.final.number:
             return
         final, day = self.final, self._elected(proof.entry)
@@ -348,8 +356,8 @@ class Log:
         ours = self._ordered.get(header.number)
         if ours is not None and ours.hash == header.hash:
             self._take_ordered(peer, header, proof)
-        elif header.parent_hash == self.final.hash:
-            self._take_next(peer, block, proof)
+        elif (base := self._base_of(header)) is not None:
+            self._take_next(peer, block, proof, base)
         elif peer is not None and header.number > self.tip.number and header.hash not in self._held:
             kept = self._hold(peer, block, proof)
             # One request, for the lowest orphan, fetches all its ancestors.
@@ -357,23 +365,51 @@ class Log:
                 self._core.emit(Fetch(peer, header.hash))
 
     def _take_ordered(self, peer: bytes | None, header: Header, proof: Proof) -> None:
-        """Apply proofs in order, so every block has one. Rechecks waiting ones: the day may be cut (HYB-15)."""
+        """Apply proofs in order, so blocks keep their own. Rechecks waiting ones: the day may be cut (HYB-15)."""
         parent = self._core.chain.header(header.parent_hash)
         if parent is None or not self._passes(peer, Block(header), parent, proof):
             return
         self._ready[header.number] = proof
-        while (following := self._ready.pop(self.final.number + 1, None)) is not None:
-            ordered = self._ordered[following.entry.number]
+        while self._ready:
+            ordered = self._ordered[min(self._ready)]
+            if ordered.parent_hash != self.final.hash and not self._proves_ancestors(ordered):
+                return
+            following = self._ready.pop(ordered.number)
             if following is not proof and not self._passes(None, Block(ordered), self.final, following):
                 return
             self._finalize(ordered, following)
 
-    def _take_next(self, peer: bytes | None, block: Block, proof: Proof) -> None:
-        """Finalise the block after `final`, abandoning conflicting blocks that we ordered (HYB-28)."""
+    def _recorded_end(self, day: Day) -> int:
+        """Return the number of the highest block of a cut or ended day whose record is stable; else 0."""
+        schedule = self._schedule
+        end = schedule.end_of(day.number) or (schedule.record_of(day.number) if self.is_cut(day) else None)
+        return end.number if end is not None else 0
+
+    def _proves_ancestors(self, header: Header) -> bool:
+        """Return whether a proof of this block also finalises the blocks between `final` and it (HYB-25).
+
+        Until the day is cut its members can still prove each block, and nodes of older versions need those proofs.
+        """
+        day = self.next_day(self.final)
+        if day is None or day.number != day_of(header):
+            return False
+        return self.final.number < header.number <= self._recorded_end(day)
+
+    def _base_of(self, header: Header) -> Header | None:
+        """Return a block's highest ancestor in the log; None unless its proof would finalise all blocks in between."""
+        if header.parent_hash == self.final.hash:
+            return self.final
+        step = self._core.chain.header(header.parent_hash) if self._proves_ancestors(header) else None
+        while step is not None and step.number > self.final.number and step != self._ordered.get(step.number):
+            step = self._core.chain.header(step.parent_hash)
+        return step if step is not None and (step.number > self.final.number or step == self.final) else None
+
+    def _take_next(self, peer: bytes | None, block: Block, proof: Proof, base: Header) -> None:
+        """Finalise a descendant of `base`, abandoning conflicting blocks that we ordered (HYB-28)."""
         if not self._passes(peer, block, self.final, proof) or not import_block(self._core.chain, block):
             return
-        if self.tip.number > self.final.number:
-            self._abandon_above(self.final)
+        if self.tip.number > base.number:
+            self._abandon_above(base)
         self._extend(block)
         self._finalize(block.header, proof)
 
@@ -409,9 +445,12 @@ class Log:
         return block.hash in self._held
 
     def _finalize(self, header: Header, proof: Proof) -> None:
-        """Finalise a block, drop its records and announce it if that is our task (HYB-22)."""
+        """Finalise a block and its ancestors, drop their records and announce it if that is our task (HYB-22)."""
         core = self._core
-        self.final = self._ordered.pop(header.number)
+        for number in range(self.final.number + 1, header.number + 1):
+            self._ordered.pop(number, None)
+            self._ready.pop(number, None)
+        self.final = header
         core.emit(Finalize(header.hash, encode_proof(proof)))
         for block_hash in [known for known, number in self._bodies.items() if number <= header.number]:
             del self._bodies[block_hash]
@@ -458,9 +497,8 @@ class Log:
     def _take_recorded(self) -> None:
         """Finalise blocks of a cut or ended day with the proofs recorded in the snail chain (HYB-25)."""
         while (day := self.next_day(self.final)) is not None:
-            schedule, number = self._schedule, self.final.number + 1
-            end = schedule.end_of(day.number) or (schedule.record_of(day.number) if self.is_cut(day) else None)
-            if end is None or end.number < number:
+            number = self.final.number + 1
+            if self._recorded_end(day) < number:
                 return
             proof = self.snail.recorded(day, number)
             block = self._core.chain.block(proof.entry.block_hash) if proof is not None else None

@@ -192,14 +192,16 @@ class SnailChain:
         return self.head.number - leaf.block.number
 
     def recorded(self, day: Day, number: int) -> Proof | None:
-        """Return the proof that the head's branch records for log block `number` of `day`, if any."""
-        leaf = self._leaves[self.head.hash]
+        """Return the lowest proof that the head's branch records for log block `number` of `day` or a later one."""
+        leaf, lowest = self._leaves[self.head.hash], None
         while leaf.body is not None and leaf.block.number > day.elected:
             proof = leaf.body.proof
-            if proof is not None and proof.entry.election == day.snail_hash and proof.entry.number <= number:
-                return proof if proof.entry.number == number else None
+            if proof is not None and proof.entry.election == day.snail_hash:
+                if proof.entry.number < number:
+                    break
+                lowest = proof
             leaf = self._leaves[leaf.block.parent_hash]
-        return None
+        return lowest
 
     def work(self, block_hash: bytes) -> int:
         """Return the cumulative work of a known block, in expected hashes."""
