@@ -6,6 +6,7 @@ the node in mid-turn. `/live` answers while the loop runs; `/ready` returns 200 
 
 import asyncio
 import time
+from collections import Counter
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import Any
 
@@ -15,6 +16,7 @@ from prometheus_client.exposition import CONTENT_TYPE_LATEST, generate_latest
 from prometheus_client.metrics_core import Metric
 from prometheus_client.registry import Collector
 
+from raclette.live.addresses import network_of
 from raclette.live.host import LiveHost
 from raclette.live.sockets import bind
 from raclette.live.transport.tls_transport import TlsTransport
@@ -30,7 +32,8 @@ GATE_SECONDS_BUCKETS = (0.0001, 0.0002, 0.0005, 0.001, 0.002, 0.005, 0.01, 0.05,
 
 REQUEST_BYTES_MAX = 8_192
 REQUEST_SECONDS_MAX = 5.0
-SCRAPERS_MAX = 8
+# Part of `process_limits.OWN_FILES`.
+CONNECTIONS_MAX = 16
 # Largest share of the loop's time for rendering metrics; more frequent scrapes get the cached page.
 RENDER_SHARE = 0.1
 _TEXT = "text/plain; charset=utf-8"
@@ -182,14 +185,18 @@ def make_registry(host: LiveHost, transport: TlsTransport, view: NodeView | None
 
 
 class MetricsServer:
-    """A minimal HTTP/1.1 server, one request per connection."""
+    """A minimal HTTP/1.1 server, one request per connection.
+
+    A new connection is always accepted; a full server closes the oldest one of the network that has most.
+    """
 
     def __init__(self, render: Callable[[], bytes], readiness: Callable[[], tuple[bool, str]] | None = None) -> None:
         """Serve `render()` at `/metrics`, and `readiness()` (ready, health state) at `/ready` if given."""
         self._render = render
         self._readiness = readiness
         self._server: asyncio.Server | None = None
-        self._open = 0
+        # The client's network of each open connection, oldest first.
+        self._open: dict[asyncio.StreamWriter, str] = {}
         # The cached page and its expiry.
         self._page_kept = b""
         self._fresh_until = 0.0
@@ -213,18 +220,27 @@ class MetricsServer:
             self._server = None
 
     async def _serve(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-        self._open += 1
+        self._admit(writer)
         try:
-            if self._open <= SCRAPERS_MAX:
-                async with asyncio.timeout(REQUEST_SECONDS_MAX):
-                    head = await reader.readuntil(b"\r\n\r\n")
-                    writer.write(self._answer(head))
-                    await writer.drain()
+            async with asyncio.timeout(REQUEST_SECONDS_MAX):
+                head = await reader.readuntil(b"\r\n\r\n")
+                writer.write(self._answer(head))
+                writer.close()
+                await writer.wait_closed()
         except (OSError, TimeoutError, asyncio.IncompleteReadError, asyncio.LimitOverrunError):
             return
         finally:
-            self._open -= 1
-            writer.close()
+            self._open.pop(writer, None)
+            writer.transport.abort()  # `close` would keep the socket until the client has read everything
+
+    def _admit(self, writer: asyncio.StreamWriter) -> None:
+        address = writer.get_extra_info("peername")
+        self._open[writer] = network_of(address[0]) if address else ""
+        if len(self._open) > CONNECTIONS_MAX:
+            counts = Counter(self._open.values())
+            oldest = max(self._open, key=lambda one: counts[self._open[one]])
+            del self._open[oldest]
+            oldest.transport.abort()
 
     def _answer(self, head: bytes) -> bytes:
         method, _, rest = head.partition(b" ")
