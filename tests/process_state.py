@@ -1,7 +1,10 @@
 """Fixture that undoes what nodes and commands change in the whole process when a test runs them in it."""
 
+import logging
 import signal
 import sys
+import threading
+import warnings
 from collections.abc import Iterator
 
 import pytest
@@ -21,11 +24,13 @@ def restore_process_state() -> Iterator[None]:
     medians._medians.clear()
     handlers = {number: signal.getsignal(number) for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)}
     path, switch_interval = list(sys.path), sys.getswitchinterval()
+    hooks = logging.lastResort, warnings.showwarning, threading.excepthook, sys.unraisablehook
     # A cached logger would keep this test's level and stream.
     structlog.configure = lambda **settings: _configure(**settings | {"cache_logger_on_first_use": False})
     yield
     structlog.configure = _configure
     structlog.reset_defaults()
+    logging.lastResort, warnings.showwarning, threading.excepthook, sys.unraisablehook = hooks
     sys.path[:] = path
     sys.setswitchinterval(switch_interval)
     for number, handler in handlers.items():

@@ -69,6 +69,24 @@ def test_explorer_answers_unknown_paths_with_a_404_page(world, place):
     assert "Back to the front page" in page.text
 
 
+def test_explorer_answers_no_query_value_with_a_server_error(world):
+    account, digest = f"/account/{world.paid['from']}", world.paid["transactionHash"]
+    fields = [
+        (account, "before"),
+        ("/blocks", "newest"),
+        ("/block/1", "from"),
+        ("/entries", "before"),
+        ("/search", "q"),
+    ]
+    for value in (digest, "0x" + "ff" * 11, "0x00", "0x", "zz", "-1", "9" * 19, "9" * 5_000, "%00", "%D9%A3"):
+        for place, name in fields:
+            assert world.visit(f"{place}?{name}={value}").status_code < 500, (place, name, value)
+    wrong = world.visit(f"{account}?before={digest}")
+    assert wrong.status_code == 404
+    assert "before is a position from the link to older transactions" in words(wrong)
+
+
+@pytest.mark.slow
 def test_a_browser_at_the_bare_address_is_led_to_the_explorer_and_a_health_check_is_not(world):
     assert world._client.get("/", headers={"accept": "text/html,*/*"}).headers["location"] == "/explorer"
     assert world._client.get("/").status_code == 200

@@ -23,7 +23,7 @@ from system_features import needs_full_device
 
 from raclette.exams.store import batch_of
 from raclette.live.logs import PlainText, set_up_logs
-from raclette.live.metrics import MetricsServer, make_registry
+from raclette.live.metrics import CONNECTIONS_MAX, MetricsServer, make_registry
 from raclette.node.conditions import Facts
 from raclette.node.host import Flush, Lane, Noted, Transmit
 from raclette.primitives.errors import ConfigError
@@ -124,6 +124,32 @@ def test_scraping_without_a_pause_takes_little_of_the_loops_time(monkeypatch: py
     assert 0.02 < len(rendered) * 0.02 <= 0.02 + 0.1 * now[0]
 
 
+@pytest.mark.parametrize("sent", [b"", b"GET /live HTTP/1.1\r\nX: ", b"GET /metrics HTTP/1.1\r\n\r\n"])
+def test_full_server_closes_oldest_connection_of_the_network_that_has_most(sent: bytes, monkeypatch) -> None:
+    """The other client sends nothing, sends half a request, or does not read a long answer."""
+    networks = iter(["supervisor", *["other"] * 2 * CONNECTIONS_MAX, "other"])
+    monkeypatch.setattr("raclette.live.metrics.network_of", lambda ip: next(networks))
+    monkeypatch.setattr("raclette.live.metrics.REQUEST_SECONDS_MAX", 3_600)
+    page = bytes(8_000_000)
+
+    async def story() -> None:
+        server = MetricsServer(lambda: page)
+        await server.start("127.0.0.1", 0)
+        lines = [await asyncio.open_connection("127.0.0.1", server.port) for _ in range(2 * CONNECTIONS_MAX + 2)]
+        for _, writer in lines[1:-1]:
+            writer.write(sent)
+        for reader, writer in (lines[-1], lines[0]):
+            writer.write(b"GET /live HTTP/1.1\r\n\r\n")
+            assert (await reader.read()).endswith(b"alive\n")
+        assert len(server._open) <= CONNECTIONS_MAX
+        for _, writer in lines:
+            writer.transport.abort()
+        await until(lambda: not server._open, "the server has released every connection")
+        await server.stop()
+
+    uvloop.run(story())
+
+
 def test_conditions_appear_as_metrics_and_in_the_readiness_endpoint() -> None:
     async def story() -> None:
         host = StubHost(1)
@@ -170,6 +196,41 @@ def test_logs_are_json_lines_for_programs() -> None:
     assert entry == {"event": "new-head", "level": "info", "room": "test", "node": "alice", "number": 7, "key": "0x01"}
 
 
+@pytest.mark.slow
+def test_json_log_takes_logging_warnings_and_uncaught_exceptions() -> None:
+    program = """
+import asyncio, logging, threading, warnings
+from raclette.live.logs import set_up_logs
+
+class Leaky:
+    def __del__(self):
+        raise KeyError("finaliser")
+
+async def main():
+    asyncio.get_running_loop().call_soon(lambda: 1 / 0)
+    await asyncio.sleep(0)
+
+set_up_logs("info", "json")
+logging.getLogger("raclette.explorer").error("page %s", "100 %s\\n", exc_info=ValueError("page"))
+asyncio.run(main())
+warnings.warn("old")
+thread = threading.Thread(target=lambda: [].pop())
+thread.start()
+thread.join()
+Leaky()
+"""
+    log = subprocess.run([sys.executable, "-c", program], capture_output=True, text=True, check=True).stderr
+    entries = [orjson.loads(line) for line in log.splitlines()]
+    assert entries[0]["event"] == "page 100 %s\n"
+    assert [entry.get("exception", entry.get("what")).splitlines()[-1].partition(":")[0] for entry in entries] == [
+        "ValueError",
+        "ZeroDivisionError",
+        "UserWarning",
+        "IndexError",
+        "KeyError",
+    ]
+
+
 def test_logs_in_a_file_read_as_structlog_writes_them() -> None:
     said: list[dict[str, Any]] = [
         {"event": "new-head", "number": 5, "hash": "ab12", "removed": 0},
@@ -207,7 +268,7 @@ def test_failed_log_writes_are_counted_and_raise_nothing() -> None:
     finally:
         structlog.reset_defaults()
     lost, line = stream.getvalue().splitlines()
-    assert lost == "3 lines of this log could not be written"
+    assert orjson.loads(lost)["event"] == "3 lines of this log could not be written"
     assert orjson.loads(line)["number"] == 3
 
 

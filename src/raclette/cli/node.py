@@ -1,5 +1,6 @@
 """Commands `raclette node` and `tracker`, which each run one process of a network."""
 
+import json
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
@@ -126,7 +127,11 @@ async def run_node(settings: "NodeConfigFile", end_with_input: bool = False) -> 
             if settings.rpc.enabled:
                 host, port = await server.start()
                 url = f"http://{host_and_port(host, port)}"
-                console.print(f"JSON-RPC on {url}{f', explorer on {url}{explorer.path}' if explorer else ''}")
+                line = f"JSON-RPC on {url}{f', explorer on {url}{explorer.path}' if explorer else ''}"
+                if settings.log.format == "json":  # supervisors merge standard output into the log
+                    print(json.dumps({"event": line, "level": "info"}), flush=True)
+                else:
+                    console.print(line)
             end_when_told(process.host.end, with_input=end_with_input)
             report_ready()
             await process.host.wait()

@@ -4,11 +4,11 @@ from typing import Any, NamedTuple
 
 from raclette.chain.address_index import HOLDER, MET, SENT
 from raclette.chain.ledger import Transaction
-from raclette.explorer.reader import Reader
+from raclette.explorer.reader import NotFound, Reader
 from raclette.explorer.tokens import Token
 from raclette.explorer.transaction_summaries import Story, Tokens
 from raclette.rpc.errors import RpcError
-from raclette.rpc.methods.explorers import holders_of, page_of, tokens_of
+from raclette.rpc.methods.explorers import CURSOR, holders_of, page_of, tokens_of
 
 TRANSACTIONS_A_PAGE = 25
 HOLDINGS_MAX = 25
@@ -32,12 +32,14 @@ class Holding(NamedTuple):
 
 
 async def gather(reader: Reader, address: bytes, token: Token | None) -> dict[str, Any]:
-    """Return the history values of an account page. `no_history` holds the reason if they are unavailable."""
+    """Return the history values of an account page. `no_history` holds the reason if they are unavailable.
+
+    Raises NotFound for a malformed query.
+    """
     context = reader.context
     found: dict[str, Any] = {"deeds": [], "older": None, "holdings": [], "holders": [], "no_history": ""}
-    cursor = reader.visit.query.get("before", "").removeprefix("0x")
+    place = _read_cursor(reader.visit.query.get("before", ""))
     try:
-        place = bytes.fromhex(cursor) or None
         page, found["older"] = await page_of(context, (SENT, MET, HOLDER), address, place, TRANSACTIONS_A_PAGE)
         found["deeds"] = [
             TransactionRow(
@@ -54,6 +56,14 @@ async def gather(reader: Reader, address: bytes, token: Token | None) -> dict[st
     except (RpcError, ValueError) as error:
         found["no_history"] = str(error)
     return found
+
+
+def _read_cursor(text: str) -> bytes | None:
+    """Check the query parameter `before` as the RPC methods do. Raises NotFound."""
+    try:
+        return CURSOR.read("0x" + text.removeprefix("0x")) if text else None
+    except ValueError:
+        raise NotFound(f"before is a position from the link to older transactions, not {text[:70]!r}.") from None
 
 
 async def _holding(reader: Reader, row: dict[str, str | None], of: str, contract: str) -> Holding:

@@ -1,5 +1,8 @@
 """Structured logging to standard error, as console text or JSON lines.
 
+A JSON log also takes the records of Python's `logging` (RPC server, explorer, asyncio, libraries), warnings and
+uncaught exceptions of threads, so that every line is JSON.
+
 A log that cannot be written (full disk, closed pipe) does not stop the node: lines are dropped, and their number is
 reported once writing works again.
 """
@@ -8,6 +11,8 @@ import atexit
 import logging
 import os
 import sys
+import threading
+import warnings
 from contextlib import suppress
 from typing import Any, TextIO, cast
 
@@ -52,15 +57,17 @@ class PlainText:
 class SteadyStream:
     """A stream wrapper that swallows write errors and counts the lost lines."""
 
-    def __init__(self, stream: TextIO) -> None:
+    def __init__(self, stream: TextIO, *, is_json: bool = False) -> None:
         self._stream = stream
+        self._is_json = is_json
         self._lost = 0
 
     def write(self, text: str) -> None:
         """Write one line, or count it as lost."""
         try:
             if self._lost:
-                self._stream.write(f"{self._lost} lines of this log could not be written\n")
+                notice = f"{self._lost} lines of this log could not be written"
+                self._stream.write((_to_json({"event": notice, "level": "error"}) if self._is_json else notice) + "\n")
                 self._stream.flush()
                 self._lost = 0
             self._stream.write(text)
@@ -106,9 +113,34 @@ def set_up_logs(level: str = "info", style: str = "console", stream: TextIO | No
     structlog.configure(
         processors=processors,
         wrapper_class=structlog.make_filtering_bound_logger(getattr(logging, level.upper())),
-        logger_factory=structlog.WriteLoggerFactory(cast(TextIO, SteadyStream(stream))),
+        logger_factory=structlog.WriteLoggerFactory(cast(TextIO, SteadyStream(stream, is_json=style == "json"))),
         cache_logger_on_first_use=True,
     )
+    if style == "json":
+        logging.lastResort = _Forwarder(logging.WARNING)
+        warnings.showwarning = _log_warning
+        threading.excepthook = _log_uncaught
+        sys.unraisablehook = _log_uncaught
+
+
+class _Forwarder(logging.Handler):
+    """Handler that passes records to structlog. As `lastResort` it leaves a program's own handlers in charge."""
+
+    def emit(self, record: logging.LogRecord) -> None:
+        level = logging.WARNING if record.levelno < logging.ERROR else logging.ERROR
+        error = {"exc_info": record.exc_info} if record.exc_info else {}
+        structlog.get_logger().log(level, record.getMessage(), source=record.name, **error)
+
+
+def _log_warning(
+    message: Warning | str, category: type[Warning], filename: str, lineno: int, *_: Any, **__: Any
+) -> None:
+    structlog.get_logger().warning("python-warning", what=f"{category.__name__}: {message}", at=f"{filename}:{lineno}")
+
+
+def _log_uncaught(uncaught: Any) -> None:
+    if uncaught.exc_type is not SystemExit:
+        structlog.get_logger().error("uncaught-exception", exc_info=uncaught.exc_value)
 
 
 def traceback_of(error: BaseException) -> BaseException | None:
