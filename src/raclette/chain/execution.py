@@ -85,6 +85,7 @@ class Executor:
             reward,
             parent.hash,
             partial(self.hash_before, parent.hash),
+            is_ordered=draft.transactions is not None,
         )
         journal = StateJournal(layer)
         result = self._ledger.execute(

@@ -106,6 +106,8 @@ class BlockContext:
     parent_hash: bytes = ZERO_HASH
     # The hash of a block before this one, on its branch.
     block_hash: Callable[[int], bytes] = no_hash
+    # Consensus has ordered the candidates and every replica builds this block: no local policy may leave one out.
+    is_ordered: bool = False
 
     @classmethod
     def of(cls, header: Header, block_hash: Callable[[int], bytes], reward: int = 0) -> Self:

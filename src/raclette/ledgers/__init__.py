@@ -13,6 +13,7 @@ from typing import Any, Protocol, TypeVar
 
 from raclette.chain.genesis import GAS_LIMIT_DEFAULT, Genesis
 from raclette.chain.ledger import Ledger
+from raclette.ledgers.steps import STEP_LIMIT, cautions_of_steps
 from raclette.ledgers.traits import Traits
 from raclette.primitives.errors import ConfigError
 from raclette.store import extensions
@@ -75,20 +76,29 @@ def written_out(name: str, chosen: Mapping[str, Any], *, enrolls: bool = False) 
     """Return `config.ledger` of a new genesis: the recommended parameters, overridden by `chosen`.
 
     `enrolls`: the protocol weighs votes by the validator registry, and the chain is not simulated. A false
-    `rollByStake` is omitted, so that nodes without that rule accept the file.
+    `rollByStake` or `stepLimit` is omitted, so that nodes without that rule accept the file.
     """
     traits = traits_of(name)
     safe = {_ROLL_BY_STAKE: True} if enrolls and traits.open_registry else {}
+    if _counts_steps(name):
+        safe[STEP_LIMIT] = True
     parameters = {**traits.recommended, **safe, **chosen}
     if traits.open_registry and parameters.get(_ROLL_BY_STAKE) is False:
         del parameters[_ROLL_BY_STAKE]
+    if parameters.get(STEP_LIMIT) is False:
+        del parameters[STEP_LIMIT]
     return parameters
+
+
+def _counts_steps(name: str) -> bool:
+    """Return whether a custom ledger is a class on the kit, which has the parameter `stepLimit`."""
+    return name not in BUILT_IN and hasattr(getattr(module_of(name), "make_ledger", None), "steps_max")
 
 
 def cautions_of(name: str, parameters: Mapping[str, Any], *, enrolls: bool = False) -> list[str]:
     """Return one line per risk of this `config.ledger`. `enrolls`: the protocol weighs votes by the registry."""
     traits = traits_of(name)
-    found = list(traits.cautions(parameters))
+    found = [*traits.cautions(parameters), *(cautions_of_steps(parameters) if _counts_steps(name) else ())]
     if enrolls and traits.open_registry and not parameters.get(_ROLL_BY_STAKE):
         found.append(
             f"{_ROLL_BY_STAKE} false: 2,048 accounts without money can fill the roll, and then no owner can "

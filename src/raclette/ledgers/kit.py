@@ -14,8 +14,8 @@ are reverted and the block records a failure. Any other exception counts as a re
 on its arguments and the book: no clock, randomness, files, floats or set order.
 
 Any account can sign an action, so arguments are arbitrary JSON. Before calling a method, the ledger refuses floats,
-more than 64 brackets, and integers beyond `integer_max`. Lower that limit if an argument controls a loop or an
-allocation: a method that runs for minutes or exhausts memory stalls every node.
+more than 64 brackets, and integers beyond `integer_max`. It interrupts a method after `steps_max` steps (`steps`).
+Lower `integer_max` if an argument reaches a compiled function as a size: `size_probe` finds only the common cases.
 
 On the wire an action is an Ethereum transaction to `ACTIONS` with a JSON list as data, such as ["add", 5]. Any wallet
 can sign it, as can `raclette do add 5`.
@@ -25,6 +25,7 @@ import json
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from functools import cache
 from inspect import signature
+from itertools import takewhile
 from typing import Any
 
 from raclette.chain.canonical_json import check_plain
@@ -36,9 +37,11 @@ from raclette.chain.state import StateJournal
 from raclette.chain.transaction import EthereumTransaction, sign_transaction
 from raclette.chain.validator_registry import ROLL_ADDRESS, genesis_roll
 from raclette.ledgers import accounts
-from raclette.ledgers.accounts import Accounts, check_keys
+from raclette.ledgers.accounts import Accounts, check_keys, read_flag
 from raclette.ledgers.bank.account import decode_account, encode_account
 from raclette.ledgers.samples import Demand
+from raclette.ledgers.size_probe import largest_integer, probe_sizes
+from raclette.ledgers.steps import STEP_LIMIT, STEPS_MAX, Steps, check_steps_max, steps_for
 from raclette.ledgers.user_code import (
     CALLS_CHECKED,
     CALLS_PROPOSED,
@@ -101,7 +104,7 @@ class OpenBook(Book):
 
     def __setitem__(self, key: str, value: Any) -> None:
         check_plain(value, key)
-        if _largest(value) >= _WRITABLE:
+        if largest_integer(value) >= _WRITABLE:
             raise ValueError(f"an integer in {key!r} has more than {WRITTEN_DIGITS_MAX} digits")
         self._writer.set(_record(key), json.dumps(value, sort_keys=True, separators=(",", ":")).encode())
 
@@ -138,6 +141,8 @@ class OwnLedger(Accounts):
     parameters: Sequence[str] = ()
     # Largest absolute value of an integer in an action. A consensus rule, like the methods.
     integer_max: int = 10**DIGITS_MAX
+    # Most steps of an action or query (`steps`); also a consensus rule.
+    steps_max: int = STEPS_MAX
 
     def __init__(
         self,
@@ -149,7 +154,10 @@ class OwnLedger(Accounts):
     ) -> None:
         """Store the parameters. Raises ConfigError for unknown ones or a non-zero base fee."""
         self.chosen = dict(parameters or {})
-        check_keys(self.chosen, self.parameters, "config.ledger")
+        check_keys(self.chosen, (*self.parameters, STEP_LIMIT), "config.ledger")
+        self._validates_steps = read_flag(self.chosen, STEP_LIMIT)
+        self.chosen.pop(STEP_LIMIT, None)
+        check_steps_max(self.steps_max)
         super().__init__(chain_id, base_fee, gas_limit)
 
     def genesis(self, alloc: Mapping[str, Any]) -> dict[bytes, bytes]:
@@ -184,7 +192,7 @@ class OwnLedger(Accounts):
             raise Refused("bad-action", f"invalid JSON action: {wrong}") from None
         if not (isinstance(said, list) and said and isinstance(said[0], str)):
             raise Refused("bad-action", 'accepted: a list such as ["add", 5]')
-        if (largest := _largest(said)) > self.integer_max:
+        if (largest := largest_integer(said)) > self.integer_max:
             raise Refused("bad-action", f"an integer is {largest}; accepted: at most {self.integer_max}")
         try:
             self._method(_DO, said[0], (None, None, *said[1:]))
@@ -198,7 +206,7 @@ class OwnLedger(Accounts):
         if transaction.nonce != nonce:
             return Standing(nonce, 0, 0)
         try:
-            futile = self._attempt(transaction, StateJournal(state), CALLS_PROPOSED)
+            futile = self._attempt(transaction, StateJournal(state), CALLS_PROPOSED, Steps(self.steps_max))
         except TooLarge as wrong:
             raise Refused(RAISED, f"the action needs {wrong}") from None
         return Standing(nonce, 0, 0, futile)
@@ -206,26 +214,36 @@ class OwnLedger(Accounts):
     def execute(
         self, context: BlockContext, transactions: Iterable[Transaction], state: StateWriter, *, strict: bool
     ) -> Execution:
-        """Execute in order and pay the reward. A rejected action is included as failed and uses its nonce."""
+        """Execute in order and pay the reward. A rejected action is included as failed and uses its nonce.
+
+        A proposer adds no further action once those before have used `steps_max` together.
+        """
+        used = 0
 
         def run(transaction: Transaction) -> bool | str:
+            nonlocal used
             nonce, balance = decode_account(state.get(transaction.sender))
             if transaction.nonce != nonce:
                 return "nonce-too-low" if transaction.detail.nonce < nonce else "nonce-too-high"
             before = state.checkpoint()
             state.set(transaction.sender, encode_account(nonce + 1, balance))
             mark = state.checkpoint()
+            steps = steps_for(self.steps_max, strict=strict, is_validated=self._validates_steps)
             try:
-                refused = self._attempt(transaction, state, CALLS_CHECKED if strict else CALLS_PROPOSED)
+                refused = self._attempt(transaction, state, CALLS_CHECKED if strict else CALLS_PROPOSED, steps)
             except TooLarge as wrong:
                 if not strict:
                     state.revert(before)
                     return RAISED
                 refused = RAISED, str(wrong)
+            finally:
+                used += steps.used if steps else 0
             if refused is not None:
                 state.revert(mark)
             return refused is None
 
+        if not strict and not context.is_ordered:
+            transactions = takewhile(lambda _: used < self.steps_max, transactions)
         result = run_in_order(context, transactions, run, strict=strict)
         self.reward(context, state)
         return result
@@ -235,8 +253,16 @@ class OwnLedger(Accounts):
         if path in _STANDARD and len(arguments) == 1:
             return _STANDARD[path](arguments, state)
         method = self._method(_ASK, path, (None, *arguments))
+        book = Book(GuardedState(state))
+
+        def ask() -> Any:
+            probe_sizes(method, list(arguments), lambda watched: (self, book, *watched))
+            return method(self, book, *arguments)
+
         try:
-            return method(self, Book(state), *arguments)
+            return call_user_code(ask, calls=CALLS_CHECKED, steps=Steps(self.steps_max))
+        except TooLarge as wrong:
+            raise Misuse(f"query {path!r} needs {wrong}") from None
         except Refused as refused:
             raise Misuse(text_of(refused)) from None
         except (KeyboardInterrupt, StoreDamaged, StoreRefused):
@@ -244,10 +270,12 @@ class OwnLedger(Accounts):
         except BaseException as error:
             raise Misuse(f"query {path!r}: {type(error).__name__}: {text_of(error)}") from error
 
-    def _attempt(self, transaction: Transaction, state: StateWriter, calls: int) -> tuple[str, str] | None:
+    def _attempt(
+        self, transaction: Transaction, state: StateWriter, calls: int, steps: Steps | None
+    ) -> tuple[str, str] | None:
         """Run the action; return (reason code, message) if it is rejected, possibly after partial writes.
 
-        Raises TooLarge if the method needs more than `calls` nested calls, or too much memory.
+        Raises TooLarge if the method needs more than `calls` nested calls, more than `steps`, or too much memory.
         """
         if transaction.detail.to == ROLL_ADDRESS:
             if obstacle := self.obstacle_to_enter(transaction.sender, state):
@@ -255,9 +283,17 @@ class OwnLedger(Accounts):
             return None if self.enter(transaction, state) else ("roll", "the validator registry rejects this change")
         action, *arguments = self.read(transaction.detail, transaction.sender)
         method, guarded = getattr(self, _DO + action), GuardedState(state)
+        book, who = OpenBook(guarded), checksum_address(transaction.sender)
+
+        def act() -> None:
+            mark = state.checkpoint()
+            probe_sizes(method, arguments, lambda watched: (book, who, *watched))
+            state.revert(mark)
+            method(book, who, *arguments)
+
         found: tuple[str, str] | None = None
         try:
-            call_user_code(method, OpenBook(guarded), checksum_address(transaction.sender), *arguments, calls=calls)
+            call_user_code(act, calls=calls, steps=steps)
         except Refused as refused:
             found = refused.reason, text_of(refused)
         except (TooLarge, MemoryError, StoreDamaged, StoreRefused):
@@ -296,15 +332,6 @@ def _integer(digits: str) -> int:
     if len(digits) > DIGITS_MAX:
         raise ValueError(f"an integer of {len(digits)} digits")
     return int(digits)
-
-
-def _largest(said: Any) -> int:
-    """Return the largest absolute integer in a JSON value; 0 if it has none."""
-    if isinstance(said, Mapping):
-        return max(map(_largest, said.values()), default=0)
-    if isinstance(said, (list, tuple)):
-        return max(map(_largest, said), default=0)
-    return abs(said) if isinstance(said, int) else 0
 
 
 def _no_float(text: str) -> Any:

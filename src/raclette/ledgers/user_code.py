@@ -1,4 +1,4 @@
-"""Calls of user-defined rules and actions with the same recursion limit on every node.
+"""Calls of user-defined rules and actions with the same recursion limit on every node, and a step limit (`steps`).
 
 Python counts depth from the start of the thread, so the same recursion could fail on one node and succeed on another.
 Here depth is counted from the call itself. Admission and proposals allow `CALLS_PROPOSED`, validation allows
@@ -14,6 +14,7 @@ from threading import RLock
 from typing import TypeVar, cast
 
 from raclette.chain.ledger import StateReader, StateWriter
+from raclette.ledgers.steps import RUNNING, STEPS_OF_ACCESS, Steps
 from raclette.primitives.errors import StoreDamaged, StoreRefused
 from raclette.primitives.text import sendable
 
@@ -30,7 +31,7 @@ Result = TypeVar("Result")
 
 
 class TooLarge(Exception):
-    """A call that needs more stack or memory than there is for it. `str` names the cause."""
+    """A call that needs more steps, stack or memory than there is for it. `str` names the cause."""
 
 
 class EndsProgram(Exception):
@@ -38,7 +39,7 @@ class EndsProgram(Exception):
 
 
 class GuardedState:
-    """`StateWriter` for user code that remembers store failures, so that `check` can raise them again.
+    """`StateWriter` for user code that charges steps, and remembers store failures for `check` to raise again.
 
     User code that catches all exceptions would otherwise hide a local failure and diverge from other nodes.
     """
@@ -49,15 +50,18 @@ class GuardedState:
 
     def get(self, key: bytes) -> bytes | None:
         """Return the value of a key, or None."""
-        return self._read(self._state.get, key)
+        return self._access(self._state.get, key)
 
     def keys(self, prefix: bytes) -> list[bytes]:
         """Return the keys with this prefix."""
-        return self._read(self._state.keys, prefix)
+        keys = self._access(self._state.keys, prefix)
+        if (steps := RUNNING.get()) is not None:
+            steps.spend(len(keys))
+        return keys
 
     def set(self, key: bytes, value: bytes | None) -> None:
         """Set a value; None deletes the key."""
-        self._writer.set(key, value)
+        self._access(self._writer.set, key, value)
 
     def checkpoint(self) -> int:
         """Return a mark for `revert`."""
@@ -76,20 +80,40 @@ class GuardedState:
     def _writer(self) -> StateWriter:
         return cast(StateWriter, self._state)
 
-    def _read(self, method: Callable[[bytes], Result], key: bytes) -> Result:
+    def _access(self, method: Callable[..., Result], *arguments: object) -> Result:
         try:
-            return method(key)
+            steps = RUNNING.get()
+            if steps is None:
+                return method(*arguments)
+            steps.spend(STEPS_OF_ACCESS)
+            return steps.uncounted(method, *arguments)
         except (StoreDamaged, StoreRefused) as failure:
             self._failure = failure
             raise
 
 
-def call_user_code(function: Callable[..., Result], *arguments: object, calls: int) -> Result:
-    """Call `function`, allowing `calls` nested calls. Its own exceptions propagate.
+def call_user_code(
+    function: Callable[..., Result], *arguments: object, calls: int, steps: Steps | None = None
+) -> Result:
+    """Call `function`, allowing `calls` nested calls and the limit of `steps`. Its own exceptions propagate.
 
-    Raises TooLarge if it exceeds that depth or the memory, EndsProgram if it exits, and MemoryError if the process
-    itself is out of memory.
+    Raises TooLarge if it exceeds those or the memory, EndsProgram if it exits, and MemoryError if the process itself is
+    out of memory.
     """
+    if steps is None:
+        return _call(function, arguments, calls)
+    try:
+        result: Result = _call(steps.call, (function, *arguments), calls)
+    except Exception:
+        if steps.used <= steps.limit:
+            raise
+    else:
+        if steps.used <= steps.limit:  # else the code has caught the interruption
+            return result
+    raise TooLarge(f"more than {steps.limit:,} steps (steps_max)")
+
+
+def _call(function: Callable[..., Result], arguments: tuple[object, ...], calls: int) -> Result:
     with _TURN:
         limit = sys.getrecursionlimit()
         sys.setrecursionlimit(_depth() + calls)

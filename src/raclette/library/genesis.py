@@ -10,6 +10,7 @@ from raclette.chain.genesis import Genesis, make_genesis_block
 from raclette.chain.trie.bulk import root_of_state
 from raclette.ledgers import ledger_of
 from raclette.ledgers.data import Data
+from raclette.ledgers.steps import STEP_LIMIT
 from raclette.library.values import Valid, raw_rule
 from raclette.live.transport.contract import ChainIdentity
 from raclette.primitives.errors import ConfigError
@@ -79,6 +80,9 @@ def make_genesis(
     # A program with a fixed difficulty links with peers of versions that know no `maxDepth` (docs/library.md).
     if valid is not None and written_out and settings.get("difficulty_rule") != "fixed":
         ledger["maxDepth"] = DEPTH_MAX
+    # Only on request, since peers of versions without this parameter would not link.
+    if written_out and hasattr(valid, "steps_max"):
+        ledger[STEP_LIMIT] = True
     return Genesis(
         protocol=protocol, ledger=Data.name, protocol_parameters=settings, ledger_parameters=ledger, alloc=alloc
     )

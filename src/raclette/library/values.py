@@ -11,6 +11,8 @@ import orjson
 
 from raclette.ledgers.data import Entry, Past
 from raclette.ledgers.data import Rule as RawRule
+from raclette.ledgers.size_probe import probe_sizes
+from raclette.ledgers.steps import STEPS_MAX
 from raclette.primitives.errors import Misuse
 from raclette.primitives.keys import checksum_address
 
@@ -108,6 +110,9 @@ def raw_rule(valid: Valid) -> RawRule:
     """Adapt a program's rule to the ledger. Non-JSON data raises, which the ledger treats as invalid."""
 
     def rule(entry: Entry, past: Past) -> bool:
-        return bool(valid(as_record(entry), History(past)))
+        record = as_record(entry)
+        probe_sizes(valid, record.value, lambda value: (Record(record.author, value), History(past)))
+        return bool(valid(record, History(past)))
 
+    vars(rule)["steps_max"] = getattr(valid, "steps_max", STEPS_MAX)
     return rule

@@ -24,10 +24,10 @@ _unspent_init = Unspent.__init__
 _archive_init = Archive.__init__
 
 
-def _call_and_stop(function: Callable[..., Any], *arguments: object, calls: int) -> Any:
+def _call_and_stop(function: Callable[..., Any], *arguments: object, **limits: Any) -> Any:
     """Report a call that needs too much stack or memory as a process without memory, which stops the node."""
     try:
-        return call_user_code(function, *arguments, calls=calls)
+        return call_user_code(function, *arguments, **limits)
     except TooLarge as large:
         raise MemoryError(str(large)) from None
 

@@ -3,8 +3,9 @@
 The rule is a function of the entry and the earlier entries. Every peer runs it at admission, proposal and validation,
 so it is a consensus rule: a peer whose rule differs on one entry forks off. Genesis holds the rule's name (`rule`), so
 peers with different names reject each other at the handshake; rename a rule when you change it. It must be pure: no
-clock, randomness, files or decisions by floats. A rule that raises, or needs too much stack or memory (`user_code`),
-rejects the entry. Without a rule, every new signed entry is valid.
+clock, randomness, files or decisions by floats. A rule that raises, or needs too many steps, too much stack or memory
+(`user_code`), rejects the entry; its attribute `steps_max` sets the step limit. Without a rule, every new signed entry
+is valid.
 
 `maxDepth` bounds the JSON nesting of an entry before the rule runs. Without it, a recursive rule may exhaust the stack
 under some Python versions only.
@@ -21,9 +22,11 @@ from raclette.chain.ledger import BlockContext, Execution, Standing, StateReader
 from raclette.chain.receipt import Receipt
 from raclette.chain.transaction import intrinsic_gas
 from raclette.chain.validator_registry import genesis_roll
+from raclette.ledgers.accounts import read_flag
 from raclette.ledgers.data.entry import Entry, decode_entry
 from raclette.ledgers.data.records import Past, append
-from raclette.ledgers.user_code import CALLS_CHECKED, CALLS_PROPOSED, GuardedState, call_user_code
+from raclette.ledgers.steps import STEP_LIMIT, STEPS_MAX, Steps, cautions_of_steps, check_steps_max, steps_for
+from raclette.ledgers.user_code import CALLS_CHECKED, CALLS_PROPOSED, GuardedState, TooLarge, call_user_code
 from raclette.primitives.errors import (
     ConfigError,
     DecodeError,
@@ -44,7 +47,7 @@ Rule: TypeAlias = Callable[[Entry, Past], bool]
 # Maximum total of genesis balances; with rewards of 2**128 for 2**64 blocks it still fits 256 bits.
 SUPPLY_MAX = 2**192
 ENTRIES_SHOWN_MAX = 1_000
-_PARAMETERS = ("rule", "maxDepth")
+_PARAMETERS = ("rule", "maxDepth", STEP_LIMIT)
 # Most levels that JSON parsers of all peers read.
 DEPTH_MAX = 254
 # "name" and "publicKey" are accepted and ignored, so that the sample accounts can be used.
@@ -65,7 +68,7 @@ class Data:
         parameters: Mapping[str, Any] | None = None,
         rule: Rule | None = None,
     ) -> None:
-        """Take the function `rule` and the parameters `rule` (its name) and `maxDepth`.
+        """Take the function `rule` and the parameters `rule` (its name), `maxDepth` and `stepLimit`.
 
         Raises ConfigError if only one of the function and its name is given.
         """
@@ -87,6 +90,8 @@ class Data:
         self.chain_id = chain_id
         self.gas_limit = gas_limit
         self._rule = rule
+        self._steps_max = check_steps_max(getattr(rule, "steps_max", STEPS_MAX))
+        self._validates_steps = read_flag(parameters, STEP_LIMIT)
         self._depth_max = (
             quantity(parameters["maxDepth"], "config.ledger.maxDepth", high=DEPTH_MAX)
             if "maxDepth" in parameters
@@ -126,31 +131,35 @@ class Data:
 
     def admit(self, transaction: Transaction, state: StateReader) -> Standing:
         """Check an entry against the state and the rule. Raises Refused ("duplicate", "too-deep", "rule")."""
-        reason = self._objection(transaction.detail, state, CALLS_PROPOSED)
-        if reason is not None:
-            raise Refused(reason, _EXPLAINED[reason])
+        objection = self._objection(transaction.detail, state, CALLS_PROPOSED, Steps(self._steps_max))
+        if objection is not None:
+            raise Refused(*objection)
         return Standing(None, 0, 0)
 
     def execute(
         self, context: BlockContext, transactions: Iterable[Transaction], state: StateWriter, *, strict: bool
     ) -> Execution:
-        """Append in order, then pay the reward."""
-        result = Execution()
+        """Append in order, then pay the reward. A proposer stops once the rule has used `steps_max` in all."""
+        result, used = Execution(), 0
         for transaction in transactions:
+            if used >= self._steps_max and not strict and not context.is_ordered:
+                break
             if result.gas_used + transaction.gas > context.gas_limit:
                 if strict:
                     raise InvalidBlock("gas-limit", f"entry {len(result.included)} exceeds {context.gas_limit} gas")
                 break
-            reason = self._objection(transaction.detail, state, CALLS_CHECKED if strict else CALLS_PROPOSED)
-            if reason is None:
+            steps = steps_for(self._steps_max, strict=strict, is_validated=self._validates_steps)
+            objection = self._objection(transaction.detail, state, CALLS_CHECKED if strict else CALLS_PROPOSED, steps)
+            used += steps.used if steps else 0
+            if objection is None:
                 append(state, transaction.detail)
                 result.gas_used += transaction.gas
                 result.included.append(transaction)
                 result.receipts.append(Receipt(True, result.gas_used))
             elif strict:
-                raise InvalidBlock(reason, f"entry {len(result.included)}: {_EXPLAINED[reason]}")
+                raise InvalidBlock(objection[0], f"entry {len(result.included)}: {objection[1]}")
             else:
-                result.refused.append((transaction, reason))
+                result.refused.append((transaction, objection[0]))
         if context.reward:
             balance = self.stake(context.beneficiary, state) + context.reward
             state.set(context.beneficiary, int_to_bytes(balance))
@@ -185,30 +194,27 @@ class Data:
                 return 0
         raise Misuse(f"no query {path!r} with {len(arguments)} arguments; accepted: {', '.join(_QUERIES)}")
 
-    def _objection(self, entry: Entry, state: StateReader, calls: int) -> str | None:
-        """Return the reason code if the entry is invalid, else None. The rule may nest `calls` calls."""
+    def _objection(self, entry: Entry, state: StateReader, calls: int, steps: Steps | None) -> tuple[str, str] | None:
+        """Return (reason code, message) if the entry is invalid, else None. `calls` and `steps` limit the rule."""
         if entry in Past(state):
-            return "duplicate"
+            return "duplicate", "this author has added exactly this already"
         if self._depth_max is not None and is_nested_deeper(entry.data, self._depth_max):
-            return "too-deep"
+            return "too-deep", "lists and objects are nested more deeply than this chain allows"
         if self._rule is None:
             return None
-        guarded = GuardedState(state)
+        guarded, cause = GuardedState(state), ""
         try:
-            is_valid = call_user_code(self._rule, entry, Past(guarded), calls=calls)
+            is_valid = call_user_code(self._rule, entry, Past(guarded), calls=calls, steps=steps)
         except (MemoryError, StoreDamaged, StoreRefused):
             raise  # a local failure must not decide validity
+        except TooLarge as wrong:
+            is_valid, cause = False, f": it needs {wrong}"
         except Exception:
             is_valid = False
         guarded.check()
-        return None if is_valid else "rule"
+        return None if is_valid else ("rule", f"the rule of this chain does not allow it{cause}")
 
 
-_EXPLAINED = {
-    "duplicate": "this author has added exactly this already",
-    "too-deep": "lists and objects are nested more deeply than this chain allows",
-    "rule": "the rule of this chain does not allow it",
-}
 _QUERIES = ("count", "entries", "by", "balance", "nonce")
 
 
@@ -219,6 +225,8 @@ def cautions(parameters: Mapping[str, Any]) -> Iterator[str]:
             "maxDepth is missing: peers with different versions of Python may disagree on deeply nested entries; a new "
             "chain with 32 is safe"
         )
+    if "rule" in parameters:
+        yield from cautions_of_steps(parameters)
 
 
 def is_nested_deeper(data: bytes, levels: int) -> bool:

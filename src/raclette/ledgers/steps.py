@@ -1,0 +1,132 @@
+"""Step limit of user code, so that a loop over an argument cannot stop a node.
+
+A step is an executed line of Python outside Raclette. The count uses no clock, so it is the same in every run and on
+every processor; versions of Python count a few constructs differently. One operation such as `2 ** n` is a single line
+however long it takes: `size_probe` charges for those.
+"""
+
+import sys
+from collections.abc import Callable, Iterator, Mapping
+from contextvars import ContextVar
+from types import FrameType
+from typing import Any, TypeVar
+
+from raclette.primitives.errors import ConfigError
+
+# Default of `steps_max`: about a tenth of a second.
+STEPS_MAX = 1_000_000
+# Steps for a read or write of the state.
+STEPS_OF_ACCESS = 20
+# Validation allows this multiple of the limit, so that an honest proposal is valid under all versions of Python.
+CHECKED_FACTOR = 2
+# Parameter of `config.ledger`: the limit also applies to the blocks of other nodes.
+STEP_LIMIT = "stepLimit"
+
+# The counter of the running call.
+RUNNING: ContextVar["Steps | None"] = ContextVar("steps", default=None)
+
+Result = TypeVar("Result")
+
+
+class OutOfSteps(BaseException):
+    """Interruption of user code that has used all its steps. `except Exception` does not catch it."""
+
+    def __init__(self, resume_counting: Callable[[], None]) -> None:
+        self._resume_counting = resume_counting
+
+    def __del__(self) -> None:
+        # Python stops tracing when a trace function raises. Code that swallows this exception is traced again here.
+        self._resume_counting()
+
+
+class Steps:
+    """Counter of the steps of one call. `used` exceeds `limit` once the call was interrupted."""
+
+    def __init__(self, limit: int) -> None:
+        self.limit = limit
+        self.used = 0
+        self._caller: FrameType | None = None
+        self._is_paused = False
+
+    def spend(self, count: int) -> None:
+        """Add steps. Raises OutOfSteps beyond the limit."""
+        self.used += count
+        if self.used > self.limit:
+            raise OutOfSteps(self._resume)
+
+    def uncounted(self, function: Callable[..., Result], *arguments: object) -> Result:
+        """Call a function whose work depends on the node's caches, without counting."""
+        before, self._is_paused = self._is_paused, True
+        try:
+            return function(*arguments)
+        finally:
+            self._is_paused = before
+
+    def call(self, function: Callable[..., Result], *arguments: object) -> Result:
+        """Call `function` and count its steps. Raises OutOfSteps. A debugger's trace function is suspended."""
+        before, token = sys.gettrace(), RUNNING.set(self)
+        self._caller = sys._getframe()
+        sys.settrace(self._on_call)
+        try:
+            return function(*arguments)
+        finally:
+            self._caller = None
+            sys.settrace(before)
+            RUNNING.reset(token)
+
+    def _on_call(self, frame: FrameType, event: str, argument: object) -> Any:
+        if self._is_paused or _is_raclette(frame):
+            return None
+        if frame.f_code.co_filename.startswith("<frozen importlib"):  # a module is executed by its first import only
+            self._is_paused = True
+            return self._on_import
+        return self._on_line
+
+    def _on_line(self, frame: FrameType, event: str, argument: object) -> Any:
+        if event == "line":
+            self.used += 1
+            if self.used > self.limit:
+                raise OutOfSteps(self._resume)
+        return self._on_line
+
+    def _on_import(self, frame: FrameType, event: str, argument: object) -> Any:
+        self._is_paused = event != "return"
+        return self._on_import
+
+    def _resume(self) -> None:
+        if self._caller is None or RUNNING.get() is not self:
+            return
+        frame: FrameType | None = sys._getframe()
+        while frame is not None and frame is not self._caller:
+            if not _is_raclette(frame):
+                frame.f_trace = self._on_line
+            frame = frame.f_back
+        sys.settrace(self._on_call)
+
+
+def _is_raclette(frame: FrameType) -> bool:
+    """Return whether the frame runs code of this package, whose lines differ between its versions."""
+    return str(frame.f_globals.get("__package__")).startswith("raclette.")
+
+
+def steps_for(steps_max: int, *, strict: bool, is_validated: bool) -> Steps | None:
+    """Return the counter for one call; None for a block of a chain without `stepLimit`, whose rules have no limit."""
+    if not strict:
+        return Steps(steps_max)
+    return Steps(CHECKED_FACTOR * steps_max) if is_validated else None
+
+
+def cautions_of_steps(parameters: Mapping[str, Any]) -> Iterator[str]:
+    """Yield the risk of a chain with user code and without `stepLimit`."""
+    if not parameters.get(STEP_LIMIT):
+        yield (
+            f"{STEP_LIMIT} false: a Byzantine proposer can halt every node with a transaction whose code does not end; "
+            "a new chain with true is safe"
+        )
+
+
+def check_steps_max(steps_max: object) -> int:
+    """Return the limit that user code declares. Raises ConfigError."""
+    if type(steps_max) is not int or steps_max < 1:
+        raise ConfigError(f"steps_max is {steps_max!r:.60}; accepted: an integer from 1")
+    return steps_max

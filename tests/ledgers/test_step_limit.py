@@ -1,0 +1,202 @@
+"""Tests that user code ends, whatever a transaction or query passes to it."""
+
+import sys
+from dataclasses import replace
+from types import SimpleNamespace
+
+import pytest
+
+from raclette import ledgers
+from raclette.chain.dict_state import DictState
+from raclette.chain.ledger import BlockContext
+from raclette.chain.presets import sample_key
+from raclette.ledgers.data.entry import sign_entry
+from raclette.ledgers.kit import OwnLedger, sign_action
+from raclette.ledgers.steps import Steps
+from raclette.library.genesis import make_genesis, make_ledger
+from raclette.library.values import encode_value
+from raclette.primitives.errors import ConfigError, InvalidBlock, Misuse, Refused
+
+CHAIN, LIMIT, HUGE = 7, 5_000, 10**15
+CONTEXT = BlockContext(number=1, timestamp=1, beneficiary=bytes(20), base_fee=0, gas_limit=30_000_000)
+
+
+def loop(times):
+    for _ in range(times):
+        pass
+
+
+def one_line(times):
+    while times: times -= 1  # noqa: E701  # fmt: skip
+
+
+def swallow(times):
+    for _ in range(times):
+        try:  # noqa: SIM105
+            loop(times)
+        except BaseException:
+            pass
+
+
+def convert(times):
+    try:
+        loop(times)
+    except BaseException as error:
+        raise Refused("busy", "too much") from error
+
+
+def fibonacci(times):
+    def of(number):
+        return number if number < 2 else of(number - 1) + of(number - 2)
+
+    return of(min(times, 90))
+
+
+# Functions that end at once for 3, and practically never for HUGE.
+ENDLESS = {
+    **{function.__name__: function for function in (loop, one_line, swallow, convert, fibonacci)},
+    "text": lambda times: loop(int(str(times))),
+    "comprehension": lambda times: [0 for _ in range(int(str(times)))],
+    "generator": lambda times: any(False for _ in range(int(str(times)))),
+    "power": lambda times: 3**times,
+    "computed power": lambda times: pow(3, times // 2 + 1),
+    "shift": lambda times: 1 << min(times, times // 10**5),
+    "repeat": lambda times: [0] * min(times, times // 10**6),
+}
+
+
+class Lottery(OwnLedger):
+    name = "lottery"
+    steps_max = LIMIT
+
+    def do_run(self, book, who, name, times):
+        book["runs"] = book.get("runs", 0) + 1
+        ENDLESS[name](times)
+
+    def do_total(self, book, who, order):
+        book["total"] = sum(range(order["times"])) + sum(reversed(range(order["times"])))
+
+    def do_read(self, book, who, times):
+        book["found"] = len(list(map(book.get, ["a"] * times)))
+
+    def do_pay(self, book, who, amount):
+        if type(amount) is not int or amount not in range(1, 10**30):
+            raise Refused("bad-amount", "")
+        book["paid"] = [amount * 10**2, hex(amount), list(range(amount, amount + 2)), pow(3, amount, 7)]
+
+    def do_collect(self, book, who, amounts):
+        amounts.append(1)
+        book["collected"] = book.get("collected", 0) + sum(amounts)
+
+    def ask_run(self, book, name, times):
+        ENDLESS[name](times)
+
+    def ask_record(self, book, key):
+        return book.get(key)
+
+
+def action(*words, nonce=0, account=0):
+    return Lottery(CHAIN).decode(sign_action(sample_key(account), chain_id=CHAIN, nonce=nonce, action=words))
+
+
+def outcomes(ledger, sent, *, strict, context=CONTEXT):
+    return [one.succeeded for one in ledger.execute(context, sent, DictState({}), strict=strict).receipts]
+
+
+@pytest.mark.parametrize("name", ENDLESS)
+def test_own_ledger_ends_endless_action_and_query(name):
+    ledger, state, tracer = Lottery(CHAIN, parameters={"stepLimit": True}), DictState({}), sys.gettrace()
+    sent = action("run", name, HUGE)
+    with pytest.raises(Refused, match=r"needs more than 5,000 steps \(steps_max\)"):
+        ledger.admit(sent, state)
+    assert ledger.execute(CONTEXT, [sent], state, strict=False).refused == [(sent, "raised")]
+    assert [one.succeeded for one in ledger.execute(CONTEXT, [sent], state, strict=True).receipts] == [False]
+    assert ledger.query("record", ["runs"], state) is None
+    with pytest.raises(Misuse, match="query 'run' needs more than 5,000 steps"):
+        ledger.query("run", [name, HUGE], state)
+    assert outcomes(ledger, [action("run", name, 3)], strict=False) == [True]
+    assert sys.gettrace() is tracer
+
+
+@pytest.mark.parametrize("words", [("total", {"times": HUGE}), ("read", 1_000)])
+def test_own_ledger_counts_items_that_compiled_code_iterates(words):
+    with pytest.raises(Refused, match="5,000 steps"):
+        Lottery(CHAIN).admit(action(*words), DictState({}))
+
+
+def test_own_ledger_accepts_large_amounts_and_applies_them_once():
+    ledger, state, amount = Lottery(CHAIN), DictState({}), 10**24
+    sent = [action("pay", amount), action("collect", [amount], nonce=1)]
+    assert [one.succeeded for one in ledger.execute(CONTEXT, sent, state, strict=False).receipts] == [True, True]
+    assert ledger.query("record", ["paid"], state) == [100 * amount, hex(amount), [amount, amount + 1], 4]
+    assert ledger.query("record", ["collected"], state) == amount + 1
+
+
+def test_own_ledger_validates_long_action_by_the_rule_of_its_chain():
+    old, new = Lottery(CHAIN), Lottery(CHAIN, parameters={"stepLimit": True})
+    above_limit, far_above = [action("run", "loop", LIMIT // 2 + 100)], [action("run", "loop", 2 * LIMIT)]
+    assert outcomes(old, above_limit, strict=False) == []
+    assert outcomes(new, above_limit, strict=True) == [True]
+    assert outcomes(new, far_above, strict=True) == [False]
+    assert outcomes(old, far_above, strict=True) == [True]
+
+
+def test_proposer_limits_steps_of_a_block_unless_consensus_has_ordered_it():
+    ledger = Lottery(CHAIN, parameters={"stepLimit": True})
+    sent = [action("run", "loop", 900, account=account) for account in range(6)]
+    assert outcomes(ledger, sent, strict=False) == [True] * 3
+    assert outcomes(ledger, sent, strict=False, context=replace(CONTEXT, is_ordered=True)) == [True] * 6
+    assert outcomes(ledger, sent, strict=True) == [True] * 6
+
+
+def test_steps_do_not_depend_on_earlier_imports(tmp_path, monkeypatch):
+    (tmp_path / "long_module.py").write_text("for _ in range(1000):\n    pass\n")
+    monkeypatch.syspath_prepend(tmp_path)
+
+    def use():
+        import long_module  # noqa: F401
+
+        loop(10)
+
+    first, second = Steps(LIMIT), Steps(LIMIT)
+    first.call(use)
+    second.call(use)
+    del sys.modules["long_module"]
+    assert 20 < first.used == second.used < 30
+
+
+def test_new_genesis_of_own_ledger_has_step_limit_and_old_one_a_caution(monkeypatch):
+    monkeypatch.setattr(ledgers, "module_of", lambda name: SimpleNamespace(make_ledger=Lottery))
+    new = ledgers.written_out("lottery", {})
+    assert new == {"stepLimit": True}
+    assert Lottery(CHAIN, parameters=new).chosen == ledgers.written_out("lottery", {"stepLimit": False}) == {}
+    assert ledgers.cautions_of("lottery", new) == []
+    assert ledgers.cautions_of("lottery", {})[0].startswith("stepLimit false: a Byzantine proposer can halt")
+
+
+@pytest.mark.parametrize("value", [0, "many", None, True])
+def test_own_ledger_rejects_unusable_step_limit(value):
+    with pytest.raises(ConfigError, match="steps_max is"):
+        type("Odd", (Lottery,), {"steps_max": value})(CHAIN)
+
+
+@pytest.mark.parametrize("name", ENDLESS)
+def test_rule_of_a_program_ends_for_every_value(name):
+    def valid(record, history):
+        ENDLESS[name](record.value["times"])
+        return True
+
+    assert "stepLimit" not in make_genesis(valid, "nakamoto", None, []).ledger_parameters
+    valid.steps_max = LIMIT
+    genesis = make_genesis(valid, "nakamoto", None, [])
+    ledger = make_ledger(genesis, valid)
+    endless, short = (
+        ledger.decode(sign_entry(sample_key(0), chain_id=genesis.chain_id, data=encode_value({"times": times})))
+        for times in (HUGE, 3)
+    )
+    with pytest.raises(Refused, match="does not allow it: it needs more than 5,000 steps"):
+        ledger.admit(endless, DictState({}))
+    proposed = ledger.execute(CONTEXT, [short, endless], DictState({}), strict=False)
+    assert (proposed.included, proposed.refused) == ([short], [(endless, "rule")])
+    with pytest.raises(InvalidBlock, match="10,000 steps"):
+        ledger.execute(CONTEXT, [endless], DictState({}), strict=True)
