@@ -32,6 +32,12 @@ def test_readme_lists_and_counts_what_is_built_in(heading: str, known: dict[str,
     assert re.findall(rf"(\w+) {phrase} \(", README) == [COUNTS[len(known)]]
 
 
+def test_readme_marks_the_protocols_that_declare_a_research_design() -> None:
+    rows = rows_of(README, "protocol")
+    marked = {name: row[2] for name, row in zip(names_in(rows), rows, strict=True)}
+    assert marked == {name: "research" if one.declared.research else "proven" for name, one in PROTOCOLS.items()}
+
+
 def in_seconds(text: str) -> float:
     number, unit = re.findall(r"([\d.]+) (ms|s)", text)[0]
     return float(number) / (1000 if unit == "ms" else 1)

@@ -1,6 +1,7 @@
 """Tests of carrying the accounts of one chain into the genesis alloc of a new one."""
 
 import json
+import re
 from pathlib import Path
 
 import pytest
@@ -42,3 +43,5 @@ def test_new_network_begins_with_the_accounts_of_another_chain(tmp_path: Path, s
     assert {owner: found[owner]["name"] for owner in alloc} == {owner: entry["name"] for owner, entry in alloc.items()}
     assert len(found) == len(alloc) + (2 if protocol == "senate" else 0)
     assert ("vote for ever" in made.err) == (protocol == "pbft")
+    assert ("implements a research design" in made.err) == (protocol == "senate")
+    assert re.search(r"pbft (follows a published, proven design and )?is recommended for deployment", made.err)

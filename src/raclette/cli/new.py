@@ -3,7 +3,7 @@
 import os
 import re
 import shlex
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from pathlib import Path
 from typing import Annotated, Any
 
@@ -41,9 +41,7 @@ from raclette.store.paths import parse_path
 from raclette.store.text_files import read_text
 
 # Note for protocols whose validators are fixed in genesis.
-FIXED_MEMBERS = (
-    "under {} these nodes vote for ever: none can be added or removed. If members will change, use --protocol senate"
-)
+FIXED_MEMBERS = "under {} these nodes vote for ever: none can be added or removed without a new chain"
 
 group = typer.Typer(help="Create a network, a protocol or a ledger.", no_args_is_help=True)
 app.add_typer(group, name="new", rich_help_panel="Operate")
@@ -67,7 +65,10 @@ def network(
             "(docs/testbed.md, Ansible). Needed unless there are --tracker and --protocol nakamoto."
         ),
     ] = "",
-    protocol: Annotated[str, typer.Option(help="Consensus protocol: see `raclette protocols`.")] = DEFAULT_PROTOCOL,
+    protocol: Annotated[
+        str,
+        typer.Option(help="Consensus protocol: see `raclette protocols`. The default is recommended for deployment."),
+    ] = DEFAULT_PROTOCOL,
     ledger: Annotated[str, typer.Option(help="Ledger: see `raclette ledgers`.")] = "bank",
     coins: Annotated[int, typer.Option(min=1, max=10**12, help="Initial supply in coins.")] = 1_000_000,
     put: Annotated[
@@ -129,10 +130,8 @@ def network(
         {} if alloc is None else read_alloc(alloc),
     )
     found = create_network(folder, plan, new_passphrase)
-    if "validators" in find_protocol(protocol).parameters.model_fields:
-        errors.print(f"note: {FIXED_MEMBERS.format(protocol)}", markup=False, soft_wrap=True)
-    for caution in find_protocol(protocol).cautions(found.genesis.protocol_parameters):
-        errors.print(f"note: {caution}", markup=False, soft_wrap=True)
+    for note in (*_notes_on(protocol), *find_protocol(protocol).cautions(found.genesis.protocol_parameters)):
+        errors.print(f"note: {note}", markup=False, soft_wrap=True)
     tolerance = tolerance_of(found.genesis, len(machines)) if machines else None
     if tolerance is not None and tolerance.warning:
         errors.print(f"note: {tolerance.warning}", markup=False, soft_wrap=True)
@@ -142,6 +141,21 @@ def network(
         if tolerance is not None:
             console.print(told_tolerance(tolerance), markup=False, soft_wrap=True)
         console.print(_how_to_start(found, plan), markup=False, soft_wrap=True)
+
+
+def _notes_on(protocol: str) -> Iterator[str]:
+    """Yield what an operator should know about the protocol before deploying it."""
+    known = find_protocol(protocol)
+    recommended = f"{DEFAULT_PROTOCOL} is recommended for deployment"
+    if known.own is not None:
+        yield f"{protocol} is a custom protocol; {recommended}"
+    elif known.declared.research:
+        yield f"{protocol} implements a research design without a published proof of this form; {recommended}"
+    else:
+        ending = " and is recommended for deployment" if protocol == DEFAULT_PROTOCOL else f"; {recommended}"
+        yield f"{protocol} follows a published, proven design{ending}"
+    if "validators" in known.parameters.model_fields and not known.declared.seals:
+        yield FIXED_MEMBERS.format(protocol)
 
 
 def _machines(hosts: str, port: int = PEER_PORT, rpc_port: int | None = None) -> list[Machine]:

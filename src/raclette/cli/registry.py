@@ -67,7 +67,12 @@ def protocols(names: Names = None, json: bool = Json) -> None:
     "new genesis" is the value in a genesis file made today, "if absent" what a file without the parameter means.
     """
     found: list[dict[str, Any]] = [
-        {"name": p.name, "description": p.description, "parameters": _parameters(p.parameters)}
+        {
+            "name": p.name,
+            "description": p.description,
+            "research": p.declared.research,
+            "parameters": _parameters(p.parameters),
+        }
         for p in (find_protocol(name) for name in names or PROTOCOLS)
     ]
     own = [] if names else _own(PROTOCOL, protocol_names(), PROTOCOLS)
@@ -77,7 +82,8 @@ def protocols(names: Names = None, json: bool = Json) -> None:
     for protocol in found:
         rows = [(row["name"], row["new"], row["default"], row["meaning"]) for row in protocol["parameters"]]
         head = ("parameter", "new genesis", "if absent", "meaning")
-        print_table(f"{protocol['name']}: {protocol['description']}", head, rows)
+        kind = " (research design)" if protocol["research"] else ""
+        print_table(f"{protocol['name']}{kind}: {protocol['description']}", head, rows)
     _print_own(PROTOCOL, own)
 
 

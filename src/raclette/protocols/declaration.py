@@ -34,6 +34,7 @@ class Declaration:
 
     Attributes:
         description: One line for lists; by default the first line of the module's docstring.
+        research: It implements a research design: no published proof covers it, only the argument of its specification.
         seals: Blocks carry proof of work; `make_engine` accepts `seal_check`.
         enrolls: Votes are weighted by the stake of enrolled nodes (`chain.validator_registry`).
         enroll_delay_max: The most blocks after which an enrolment takes effect.
@@ -66,6 +67,7 @@ class Declaration:
     """
 
     description: str = ""
+    research: bool = False
     seals: bool = False
     enrolls: bool = False
     enroll_delay_max: int = 0

@@ -12,6 +12,7 @@ DECLARATION = Declaration(
     description=(
         "proof of work elects a committee each day, which orders blocks by a BFT protocol, at the network's speed"
     ),
+    research=True,
     seals=True,
     claim=CLAIM,
     fit=fit_committee,
