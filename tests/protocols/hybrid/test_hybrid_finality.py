@@ -194,13 +194,14 @@ def test_restarted_member_signs_nothing_before_a_snail_block_is_found() -> None:
     order(again, block)
     assert again.engine.log.tip.hash == block.hash
     assert said(tick(again), Signed) == []
-    # Early by its clock: this one was found, and proves that the clock stood still.
+    # Early by its clock, which stood still: the chain does not accept this one.
     again.now -= 60 * SECOND
     again.hear(IDS[1], SnailBlock(blocks[3], ()))
     assert said(tick(again), Signed) == []
     again.now += 60 * SECOND
     assert said(tick(again), Signed) == []
     again.hear(IDS[1], SnailBlock(blocks[4], ()))
+    again.hear(IDS[1], SnailBlock(blocks[3], ()))
     assert [word.entry.block_hash for word in said(tick(again), Signed)] == [block.hash]
 
 

@@ -12,7 +12,6 @@ from raclette.engine.effects import Accuse, Adopt, Effect, Fetch, Persist, Publi
 from raclette.engine.events import BlockReceived, Event, Pending, Sealed, Started, TimerFired
 from raclette.primitives import signing
 from raclette.primitives.errors import DecodeError, InvalidBlock, InvalidHeader, NotYet
-from raclette.primitives.units import SECOND
 from raclette.protocols import nakamoto
 from raclette.protocols.hybrid.committee_schedule import Rules, Schedule
 from raclette.protocols.hybrid.core import Core
@@ -67,17 +66,11 @@ class Snail:
         self._candidates: dict[bytes, tuple[bytes, ...]] = {}
         self._questions = Questions()
         self._branches = Branches()
-        self._growth = Growth(
-            self.chain.header, self.fruit_rules.block_seal, parameters.patience, is_new=not setup.records
-        )
+        self._growth = Growth(self.chain.on_branch, parameters, is_new=not setup.records)
 
     def has_grown(self) -> bool:
         """Return whether new blocks show that miners extend this chain now (HYB-18)."""
         return self._growth.is_proved()
-
-    def _note_found(self, header: Header) -> None:
-        latest = self._core.clock // SECOND + self._core.parameters.future_limit_s
-        self._growth.note(header, latest, self.chain.head.difficulty)
 
     # --- the proof-of-work engine ---------------------------------------------------------------------------------
 
@@ -126,7 +119,7 @@ class Snail:
     def sealed(self, header: Header) -> None:
         """Process an own nonce: a block, or with fruits on, a fruit that may also be a block (HYB-40)."""
         core = self._core
-        self._note_found(header)
+        self._growth.note(header, core.clock)
         if not self.fruit_rules.expected:
             self.feed(Sealed(core.now, header), relay=True)
             return
@@ -183,7 +176,7 @@ class Snail:
                 self.ask(peer, b"")
             return
         if self.chain.header(block.hash) is None and self._is_well_formed(peer, block):
-            self._note_found(block.header)
+            self._growth.note(block.header, self._core.clock)
             self.feed(BlockReceived(self._core.now, peer, block, b""), relay=True)
 
     def on_blocks(self, peer: bytes, answer: SnailBlocks) -> None:

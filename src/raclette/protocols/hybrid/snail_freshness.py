@@ -1,53 +1,34 @@
-"""Check that the local snail chain is the one that miners extend now, and that the clock has not stood still."""
+"""Check that a restarted node has seen the snail chain grow, and so knows the one that miners extend now."""
 
 from collections.abc import Callable
 
 from raclette.chain.header import Header
-from raclette.engine.contract import SealCheck
-from raclette.protocols.nakamoto.seal import DIFFICULTY_MAX, target_of
-
-# Early blocks remembered, so that none counts twice.
-EARLY_MAX = 256
+from raclette.primitives.units import SECOND
+from raclette.protocols.hybrid.parameters import Parameters
 
 
 class Growth:
-    """HYB-18: bounded count of newly mined blocks that joined the chain, minus future-dated ones.
+    """HYB-18: whether a newly mined block has joined the head's branch since the node started.
 
-    Only gossiped and own blocks count; synced ones prove nothing, since all peers may have been down. The bound lets a
-    running node notice a clock that stood still.
+    Only gossiped and own blocks count; synced ones prove nothing, since all peers may have been down. Nothing counts
+    against them: a block that the chain does not accept may be old work that any peer can replay.
     """
 
-    def __init__(self, known: Callable[[bytes], Header | None], seal: SealCheck, most: int, *, is_new: bool) -> None:
-        """Start the count at 0, or at its bound `most` for a node that `is_new` and so has never signed."""
-        self._known = known
-        self._seal = seal
-        self._most = most
-        self._score = most if is_new else 0
-        # The last one that was found in time: it joins the chain once its ancestors are here.
+    def __init__(self, on_branch: Callable[[bytes], Header | None], parameters: Parameters, *, is_new: bool) -> None:
+        """Start unproved, unless the node `is_new` and so has never signed."""
+        self._on_branch = on_branch
+        self._is_proved = is_new
+        # A node whose newest block is this old (s) lags by half of `patience`, even if clocks differ.
+        self._age_max = parameters.patience * parameters.block_interval_s // 2 + parameters.future_limit_s
+        # The last newly mined block: it joins the chain once its ancestors are here.
         self._found = b""
-        self._early: dict[bytes, None] = {}
 
-    def note(self, header: Header, latest: int, difficulty: int) -> None:
-        """Count a newly mined block. One dated after `latest` (s) counts against, if it has half the head's work."""
-        self._count()
-        if header.timestamp <= latest:
+    def note(self, header: Header, clock: int) -> None:
+        """Remember a block before the chain receives it, unless it is too old at `clock` (ns) to be newly mined."""
+        if not self.is_proved() and header.timestamp + self._age_max >= clock // SECOND:
             self._found = header.hash
-        elif (
-            header.hash not in self._early
-            and difficulty <= 2 * header.difficulty <= DIFFICULTY_MAX
-            and self._seal.holds(header, target_of(header.difficulty))
-        ):
-            self._early[header.hash] = None
-            if len(self._early) > EARLY_MAX:
-                del self._early[next(iter(self._early))]
-            self._score = max(0, self._score - 1)
 
     def is_proved(self) -> bool:
-        """Return whether blocks that joined the chain outnumber the future-dated ones."""
-        self._count()
-        return self._score > 0
-
-    def _count(self) -> None:
-        if self._found and self._known(self._found) is not None:
-            self._found = b""
-            self._score = min(self._most, self._score + 1)
+        """Return whether a newly mined block has joined the head's branch."""
+        self._is_proved = self._is_proved or self._on_branch(self._found) is not None
+        return self._is_proved
