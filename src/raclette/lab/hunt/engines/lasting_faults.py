@@ -1,21 +1,24 @@
 """Faults that continue while progress is judged: liars that keep lying, and members that leave when others return.
 
-Both begin when a world heals, so they change nothing before that moment. An adapter's `plan` may set the two fields of
-`EngineSchedule` itself.
+They begin when a world heals, so they change nothing before that moment. An adapter's `plan` may set the fields
+`keeps_lying` and `absent_end` of its schedule itself.
 """
 
 from dataclasses import replace
 from typing import Protocol, runtime_checkable
 
 from raclette.lab.hunt.engines.latency import Bounded
+from raclette.lab.hunt.engines.lies import Plan
 from raclette.lab.hunt.engines.schedule import EngineSchedule
 from raclette.lab.hunt.engines.steps import Crash
+from raclette.lab.hunt.engines.withheld_certificates import WITHHELD_CERTIFICATE
 from raclette.primitives.randomness import Random
 from raclette.sim.harness.adapter import Adapter
 from raclette.sim.harness.seats import faults_of
 
 _STREAM = 171
-# One schedule in so many has liars that keep lying, if they do not fall silent; one in so many has members that leave.
+# Liars that do not fall silent keep lying in one schedule of so many, and else may withhold certificates; in one
+# schedule of so many, members leave.
 LYING_ONE_IN, LEAVING_ONE_IN = 2, 4
 
 
@@ -40,13 +43,18 @@ def is_tolerated(adapter: Adapter, schedule: EngineSchedule) -> bool:
 def with_lasting_faults(adapter: Adapter, schedule: EngineSchedule) -> EngineSchedule:
     """Add lasting faults to some schedules, from a separate stream."""
     random = Random(schedule.seed, _STREAM)
-    if random.chance(1, LYING_ONE_IN) and schedule.liars and not schedule.silent_end:
-        schedule = replace(schedule, keeps_lying=True)
-    if not random.chance(1, LEAVING_ONE_IN):
+    keeps_lying, has_leavers = random.chance(1, LYING_ONE_IN), random.chance(1, LEAVING_ONE_IN)
+    members, withholds = random.sample(range(schedule.nodes), schedule.nodes), random.chance(1, 2)
+    if schedule.liars and not schedule.silent_end:
+        if keeps_lying:
+            schedule = replace(schedule, keeps_lying=True)
+        elif withholds and not adapter.seals:
+            plans = (Plan(schedule.duration, 0, liar, WITHHELD_CERTIFICATE) for liar in schedule.liars)
+            schedule = replace(schedule, steps=(*schedule.steps, *plans))
+    if not has_leavers:
         return schedule
     # Members that never crashed leave first, so that a quorum needs the votes of those that return.
     crashed = {step.place for step in schedule.steps if isinstance(step, Crash)}
-    members = random.sample(range(schedule.nodes), schedule.nodes)
     for member in sorted(members, key=lambda member: member in crashed):
         harder = replace(schedule, absent_end=tuple(sorted((*schedule.absent_end, member))))
         if member not in schedule.liars and is_tolerated(adapter, harder):

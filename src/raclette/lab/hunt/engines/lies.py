@@ -9,6 +9,7 @@ from typing import Any
 from raclette.engine.message import Message, carries_block
 from raclette.lab.hunt.engines.plans import LiePlan, plans_of
 from raclette.lab.hunt.engines.unasked_messages import Unsolicited, unsolicited_messages
+from raclette.lab.hunt.engines.withheld_certificates import WITHHELD_CERTIFICATE, WithheldCertificate
 from raclette.primitives.randomness import Random
 from raclette.primitives.units import MILLISECOND
 from raclette.sim.harness.adapter import Adapter
@@ -37,7 +38,7 @@ class Lie:
 
 @dataclass(frozen=True, slots=True)
 class Plan:
-    """The liar at `place` follows the plan called `plan` (see `plans`)."""
+    """The liar at `place` follows the plan called `plan` (see `plans` and `withheld_certificates`)."""
 
     at: int
     lasting: int
@@ -77,7 +78,9 @@ class Liars:
         memory = self._memories.get(key)
         if memory is None:
             random = Random(self._world.seed, _STREAM_PLANS + sender.place)
-            memory = self._memories[key] = plans_of(self._adapter)[plan.plan](sender, random)
+            withheld = partial(WithheldCertificate, duties=self._adapter.duties)
+            make = withheld if plan.plan == WITHHELD_CERTIFICATE else plans_of(self._adapter)[plan.plan]
+            memory = self._memories[key] = make(sender, random)
         self._tally[f"plan:{plan.plan}"] += 1
         receivers = [instance.place for instance in self._world.instances if instance is not sender]
         out: dict[int, list[Message]] = {}

@@ -23,6 +23,7 @@ from raclette.lab.hunt.engines.reached_situations import ReachedSituations
 from raclette.lab.hunt.engines.run_schedule import happened_in
 from raclette.lab.hunt.engines.schedule import EngineSchedule
 from raclette.lab.hunt.engines.steps import Crash, KindLoss, LinkFaults, Step, Submit
+from raclette.lab.hunt.engines.withheld_certificates import WITHHELD_CERTIFICATE
 from raclette.lab.hunt.outcome import Breach, Outcome
 from raclette.lab.hunt.parameters import of_new_genesis
 from raclette.lab.hunt.tactic import Sink
@@ -35,7 +36,10 @@ from raclette.sim.harness.slots import slots_of
 
 _STREAM, _STREAM_VARIANTS = 151, 172
 SIZES = (4, 4, 4, 5, 7)
-PAYMENTS = 6
+# Sizes at which a quorum needs every honest replica.
+TIGHT_SIZES = (4, 4, 7)
+# Payments of a run, and of one in which liars need several turns to do harm.
+PAYMENTS, LASTING_PAYMENTS = 6, 16
 # A hop in percent of the protocol's unit of time. Replicas repeat themselves until timeouts have grown, which costs CPU
 # time: the longest hops are for small committees.
 HOPS_PERCENT, SMALL, HOPS_OF_SMALL = (2, 10, 25, 50), 5, (100, 100, 200)
@@ -64,11 +68,13 @@ class Paced(Protocol):
 
 
 def draw_steady(adapter: Adapter, seed: int) -> EngineSchedule:
-    """Draw the schedule of this seed; about half of the seeds have one of the `_VARIANTS`."""
+    """Draw this seed's schedule. Half of the seeds get one of `_VARIANTS`, a sixth withheld certificates."""
     schedule = _draw_plain(adapter, seed)
     random = Random(seed, _STREAM_VARIANTS)
-    if outage_of(schedule) or random.chance(1, 2):
+    if outage_of(schedule):
         return schedule
+    if random.chance(1, 2):
+        return _with_withheld_certificates(adapter, random, schedule) if random.chance(1, 3) else schedule
     return random.choice(_VARIANTS)(adapter, random, schedule)
 
 
@@ -161,6 +167,21 @@ def _with_lies(adapter: Adapter, random: Random, schedule: EngineSchedule) -> En
             fooled = random.sample(range(schedule.nodes), random.between(1, schedule.nodes))
             steps.append(Lie(0, 0, liar, name, tuple(sorted(fooled))))
     harder = replace(schedule, liars=liars, steps=tuple(steps))
+    return harder if is_tolerated(adapter, harder) else schedule
+
+
+def _with_withheld_certificates(adapter: Adapter, random: Random, schedule: EngineSchedule) -> EngineSchedule:
+    """Let as many members as tolerated withhold certificates, on a fast network and for several rotations."""
+    nodes = random.choice(TIGHT_SIZES)
+    liars = tuple(sorted(random.sample(range(nodes), adapter.liars_max(nodes))))
+    if not liars or adapter.seals:
+        return schedule
+    unit = adapter.unit_ms(schedule.parameters)
+    hop = min(conditions_of(schedule).hop_ms, max(1, unit * random.choice(HOPS_PERCENT[:2]) // 100))
+    load = Conditions(nodes, hop, (), LASTING_PAYMENTS, unit * len(liars), schedule.parameters)
+    plain = load.schedule(adapter, schedule.seed)
+    plans = (Plan(0, 0, liar, WITHHELD_CERTIFICATE) for liar in liars)
+    harder = replace(plain, liars=liars, wire=schedule.wire, steps=(*plain.steps, *plans))
     return harder if is_tolerated(adapter, harder) else schedule
 
 
