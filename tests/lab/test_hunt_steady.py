@@ -45,7 +45,7 @@ def test_steady_finds_a_timeout_that_cannot_grow_to_the_delay(monkeypatch: pytes
     assert run_schedule(TACTICS["steady"], schedule).breaches == ()
     stiff = replace(schedule, parameters={**schedule.parameters, "view_timeout_cap_ms": 100})
     assert run_schedule(TACTICS["steady"], stiff).breaches == ()
-    monkeypatch.setattr(Patience, "on_lost", lambda self, turn, leader: None)
+    monkeypatch.setattr(Patience, "_raise_ceiling", lambda self: None)
     assert run_schedule(TACTICS["steady"], stiff).checkers == ("liveness",)
 
 

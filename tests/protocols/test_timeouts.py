@@ -1,14 +1,21 @@
 """Tests of adaptive leader timeouts: they grow with outages and delay, and shrink once blocks are final again."""
 
+from dataclasses import replace
 from statistics import median
 
 import pytest
+from payment_latency import measure
 from worlds import StoryWorld
 
-from raclette.engine.message import Message
+from raclette.engine.message import Message, carries_block
+from raclette.lab.hunt.engines.latency import Conditions, PaymentRun
+from raclette.lab.hunt.engines.lies import Plan
+from raclette.lab.hunt.engines.withheld_certificates import WITHHELD_CERTIFICATE
+from raclette.primitives.units import MILLISECOND
 from raclette.protocols.committee import Committee
 from raclette.protocols.pbft.messages import NewView, Prepare, PrePrepare, ViewChange
-from raclette.protocols.timeouts import SLOW_MAX, Patience
+from raclette.protocols.timeouts import SLOW_MAX, STALLED_MAX, Patience
+from raclette.sim.harness.adapter import find_adapter
 from raclette.sim.harness.replica import Replica
 
 
@@ -75,6 +82,67 @@ def test_faulty_primaries_cannot_raise_the_cap_of_view_timeouts() -> None:
     assert world.run_until(lambda: world.included_everywhere(world.submitted), 10_000)
     assert repeated
     assert {replica.engine.status()["view_timeout_ms"] for replica in world.replicas} == {400}
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("protocol", "unit"), [("pbft", "view_timeout"), ("simplex", "delta"), ("hotstuff", "delta")])
+@pytest.mark.parametrize(("hop_ms", "offline"), [(250, ()), (1_000, (1,))])
+def test_cap_rises_if_a_hop_exceeds_it(protocol: str, unit: str, hop_ms: int, offline: tuple[int, ...]) -> None:
+    parameters = {f"{unit}_ms": 100, f"{unit}_cap_ms": 100}
+    conditions = Conditions(hop_ms=hop_ms, offline=offline, payments=1, parameters=parameters)
+    assert measure(protocol, conditions, limit_ms=70 * hop_ms).unfinished == 0
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("protocol", "unit"), [("pbft", "view_timeout"), ("simplex", "delta"), ("hotstuff", "delta")])
+def test_cap_rises_if_only_blocks_are_slow(protocol: str, unit: str) -> None:
+    """Every replica has left a turn when its proposal arrives, so none votes."""
+    world = StoryWorld(protocol, **{f"{unit}_ms": 100, f"{unit}_cap_ms": 100})
+
+    def delays(sender: Replica, receiver: Replica, message: Message) -> bool:
+        if carries_block(message):
+            world.at(500 * MILLISECOND, world.arrival(sender, receiver, message))
+        return carries_block(message)
+
+    world.drops = delays
+    world.submit(b"payment")
+    assert world.run_until(lambda: world.included_everywhere(world.submitted), 6_000)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("nodes", "liars"), [(4, (1,)), (7, (1, 4)), (7, (4, 6)), (7, (2, 3)), (10, (1, 4, 7))])
+def test_withheld_certificates_do_not_lengthen_delta_of_hotstuff(nodes: int, liars: tuple[int, ...]) -> None:
+    adapter, parameters = find_adapter("hotstuff"), {"delta_ms": 500, "delta_cap_ms": 500 * (1 if nodes == 7 else 16)}
+    plain = Conditions(nodes, 10, (), 8, 2_000 * len(liars), parameters).schedule(adapter, 1)
+    plans = (Plan(0, 0, liar, WITHHELD_CERTIFICATE) for liar in liars)
+    run = PaymentRun(replace(plain, liars=liars, steps=(*plain.steps, *plans)), adapter)
+    run.run(2_000 * (2 * len(liars) + 2))
+    assert run.waits.result().unfinished == 0
+    for replica in run.world.alive:
+        rotations = replica.engine.round // nodes + 1
+        assert replica.engine.turns_lost > rotations * len(liars) - len(liars)
+        assert (replica.engine.delta.since, replica.engine.delta.ceiling_ms) == (0, parameters["delta_cap_ms"])
+
+
+def test_cap_rises_without_evidence_after_many_turns() -> None:
+    patience = Patience(Committee([bytes((number,)) * 32 for number in range(4)], 1), 100, 100)
+    for _ in range(2):
+        patience.on_final()
+        for turn in range(2 * STALLED_MAX - 1):
+            patience.lengthen(turn)
+    assert patience.ms == 100
+    patience.lengthen(2 * STALLED_MAX)
+    assert patience.ms == 200
+
+
+def test_delay_is_confirmed_by_more_than_f_leaders_until_a_block_is_quick() -> None:
+    patience = Patience(Committee([bytes((number,)) * 32 for number in range(7)], 1), 100, 200)
+    assert [patience.confirms_delay(leader) for leader in (1, 2, 1, 2, 3)] == [False, False, False, False, True]
+    patience.on_turn(1, 1)
+    patience.on_final()
+    assert patience.confirms_delay(1)
+    patience.on_final()
+    assert not patience.confirms_delay(1)
 
 
 def test_cap_rises_only_after_one_honest_leader_has_lost_a_turn_as_long() -> None:

@@ -1,7 +1,8 @@
 """Adaptive timeouts for a leader's turn (view, iteration or round).
 
 A turn fails if it is too short or its leader is down. The timeout grows until blocks become final, and shrinks only if
-they would also have become final within the shorter one.
+they would also have become final within the shorter one. Two rules hold for every protocol that uses it: f faulty
+replicas cannot supply the evidence of a slow network, and growth never depends on such evidence alone.
 """
 
 from raclette.protocols.committee import Committee
@@ -16,16 +17,17 @@ USED_MAX = 37
 # After this many slow final blocks in a row the timeout is halved anyway. Otherwise a slow Byzantine leader could keep
 # it as long as an outage made it.
 SLOW_MAX = 16
+# After this many times f+1 turns at the cap without a final block, the cap doubles without evidence: a slow network may
+# prevent the very messages whose lateness would show it.
+STALLED_MAX = 16
 
 
 class Patience:
     """Timeout in milliseconds that doubles when turns fail and halves when blocks become final.
 
     The configured cap itself doubles once f+1 live leaders have failed at the cap. One of them is honest, so f faulty
-    replicas alone cannot raise it.
+    replicas alone cannot raise it. Callers must not report turns that a faulty replica can take from an honest leader.
     """
-
-    __slots__ = ("_base_ms", "_cap_ms", "_committee", "_lost", "_slow", "_used", "ceiling_ms", "doublings", "since")
 
     def __init__(self, committee: Committee, base_ms: int, cap_ms: int) -> None:
         self.doublings = 0
@@ -37,6 +39,10 @@ class Patience:
         self._committee = committee
         # Leaders that are alive and have lost turns as long as the ceiling.
         self._lost: set[int] = set()
+        # Leaders that are alive and have lost any turn since blocks were last final with time to spare.
+        self._late: set[int] = set()
+        # Turns that failed at the ceiling since the last final block.
+        self._stalled = 0
         self._slow = self._used = 0
 
     @property
@@ -50,6 +56,10 @@ class Patience:
 
     def lengthen(self, turn: int) -> None:
         """Double the timeout from `turn` on, unless it is at the ceiling: long outages add no further doublings."""
+        if self.ms == self.ceiling_ms:
+            self._stalled += 1
+            if self._stalled >= STALLED_MAX * (self._committee.faults + 1):
+                self._raise_ceiling()
         if self.ms < self.ceiling_ms:
             self.doublings += 1
             self.since = turn
@@ -60,8 +70,17 @@ class Patience:
             return
         self._lost.add(leader)
         if self._committee.weigh(self._lost) > self._committee.faults:
-            self._lost.clear()
-            self.ceiling_ms = max(self.ceiling_ms, min(2 * self.ceiling_ms, LONGEST_MS))
+            self._raise_ceiling()
+
+    def confirms_delay(self, leader: int) -> bool:
+        """Record that a live leader lost a turn; return whether f+1 have since blocks were last final quickly."""
+        self._late.add(leader)
+        return self._committee.weigh(self._late) > self._committee.faults
+
+    def _raise_ceiling(self) -> None:
+        self._lost.clear()
+        self._stalled = 0
+        self.ceiling_ms = max(self.ceiling_ms, min(2 * self.ceiling_ms, LONGEST_MS))
 
     def on_turn(self, took: int, allowed: int) -> None:
         """Record that a leader used `took` of the `allowed` time (any unit)."""
@@ -70,7 +89,9 @@ class Patience:
     def on_final(self) -> None:
         """Undo one doubling if recent turns were short enough; restore the configured cap once back below it."""
         self._slow = self._slow + 1 if self._used > USED_MAX else 0
-        self._used = 0
+        self._used = self._stalled = 0
+        if not self._slow:
+            self._late.clear()
         if self._slow % SLOW_MAX == 0:
             self.doublings = max(0, self.doublings - 1)
             self._lost.clear()
@@ -78,4 +99,4 @@ class Patience:
             self.ceiling_ms = self._cap_ms
 
 
-__all__ = ["LONGEST_MS", "SLOW_MAX", "USED_MAX", "Patience"]
+__all__ = ["LONGEST_MS", "SLOW_MAX", "STALLED_MAX", "USED_MAX", "Patience"]

@@ -9,7 +9,19 @@ from raclette.lab.mutants import find_mutant
 @pytest.mark.slow
 @pytest.mark.parametrize(
     ("mutant", "seed"),
-    [("H1", 96), ("H2", 3), ("H3", 28), ("H4", 81), ("H5", 276), ("H6", 81), ("H7", 189), ("H8", 5), ("H9", 4)],
+    [
+        ("H1", 96),
+        ("H2", 3),
+        ("H3", 28),
+        ("H4", 81),
+        ("H5", 276),
+        ("H6", 81),
+        ("H7", 6),
+        ("H8", 5),
+        ("H9", 4),
+        ("R31", 46),
+        ("R55", 46),
+    ],
 )
 def test_the_hunt_catches_the_mutant(mutant: str, seed: int) -> None:
     outcome = run_seed("hotstuff", seed, mutant)

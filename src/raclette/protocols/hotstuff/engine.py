@@ -32,7 +32,7 @@ class HotStuffEngine(Replica):
         # HS-10: certificates by view, from that of the last final block on. The highest is our lock.
         self.certificates: dict[int, Quorum[Vote]] = {}
         self.timeouts: Quorum[Timeout] | None = None
-        self._relayed = self._reported = 0
+        self._relayed = self._reported = self._objected = 0
         self.delta = self.adapt(self.parameters.delta_ms, self.parameters.delta_cap_ms)
         self.on_standpoint(self.kept(Standpoint) or Standpoint(None, None))
         # HS-12: a crash may have come between a final block and the record of what made it final.
@@ -81,7 +81,7 @@ class HotStuffEngine(Replica):
         # A leader that holds a quorum of seats forms a quorum with any message, hence the type check.
         elif isinstance(quorum.word, Timeout) and (self.timeouts is None or view > self.timeouts.word.round):
             self.timeouts = quorum
-            self.lose_turn(quorum)
+            self.lose_turn(quorum, excused=self._is_outranked(view))
 
     def on_proposal(self, proposal: Proposal) -> None:
         """Record the certificate that a proposal carries."""
@@ -115,6 +115,7 @@ class HotStuffEngine(Replica):
     def advance(self) -> None:
         """Finalise, propose, vote or time out, as far as the state allows."""
         self._decide()
+        self._object(self.round)
         tip = self.tip()
         if tip is None:
             return
@@ -138,6 +139,20 @@ class HotStuffEngine(Replica):
     def is_safe(self, below: Quorum[Vote] | None) -> bool:
         """Return whether no known certificate ranks above `below` (HS-21)."""
         return rank(below) >= rank(self.high)
+
+    def _is_outranked(self, view: int) -> bool:
+        """Return whether the view's leader proposed on a lower certificate than a known one of an earlier view."""
+        leader = self.leader(view)
+        proposal = self.heard(Proposal, view).get(leader) or self.heard(Again, view).get(leader)
+        return proposal is not None and any(rank(proposal.below) < known < view for known in self.certificates)
+
+    def _object(self, view: int) -> None:
+        """Broadcast the certificate that prevents our vote, so that no replica blames the network (HS-24)."""
+        if view > self._objected and self._is_outranked(view):
+            self._objected = view
+            voted = self.said(Vote)
+            if voted is None or voted.round < view:
+                self.tell(self.shows()[0])
 
     def _report(self, view: int) -> None:
         """Send the highest certificate to the leader after a failed view, unless our TIMEOUT did (HS-20)."""

@@ -52,6 +52,8 @@ IDLE_TICKS = 16
 PAUSE_MS_MAX = 2_000
 # Where timeouts that adapt stop growing, unless messages prove to be slower.
 TIMEOUT_CAP_MS = 30_000
+# Faulty replicas cannot waste so many rotations of leaders; after that, every lost round lengthens timeouts.
+STALLED_ROTATIONS = 2
 
 
 class Parameters(CommitteeParameters):
@@ -106,8 +108,9 @@ class Replica(Learner, DecidingEngine):
         # Timeouts that `adapt` has made, and lost rounds whose leaders have sent nothing.
         self._adapting: list[Patience] = []
         self._silent: dict[int, None] = {}
-        # The longest timer that runs: its name, when it was set, and its milliseconds.
-        self._turn: tuple[str, int, int] | None = None
+        self._lost_since_final = 0
+        # The longest timer that runs: its name, when it was set, its milliseconds, and the round.
+        self._turn: tuple[str, int, int, int] | None = None
         # Ticks without progress, and the most ticks between retransmissions: a power of two.
         self._still = 0
         self._pause_max = 1 << (max(1, PAUSE_MS_MAX // parameters.repeat_ms).bit_length() - 1)
@@ -213,13 +216,21 @@ class Replica(Learner, DecidingEngine):
         self._adapting.append(Patience(self.committee, ms, max(ms, cap_ms)))
         return self._adapting[-1]
 
-    def lose_turn(self, quorum: Quorum[Any]) -> None:
-        """Record that `quorum` ended a round without a block. Call once per such round."""
+    def lose_turn(self, quorum: Quorum[Any], *, excused: bool = False) -> None:
+        """Record that `quorum` ended a round without a block. Call once per such round.
+
+        Timeouts grow once f+1 live leaders have lost rounds. If a Byzantine replica can waste an honest leader's round
+        on a timely network, report such a round as `excused`.
+        """
         self.turns_lost += 1
-        self._turn = None
         round = quorum.word.round
         leader = self.leader(round)
+        if self._turn is not None and self._turn[3] <= round:
+            self._turn = None
         if round <= self.round_of(self.final):
+            return
+        self._lost_since_final += 1
+        if excused and not self._is_stalled:
             return
         if self.committee.ids[leader] in {claim.author for claim in quorum.votes} or self.has_spoken(leader, round):
             self._learn(round, round + 1)
@@ -228,15 +239,22 @@ class Replica(Learner, DecidingEngine):
         if len(self._silent) > WINDOW:
             del self._silent[next(iter(self._silent))]
 
+    @property
+    def _is_stalled(self) -> bool:
+        return self._lost_since_final > STALLED_ROTATIONS * self.committee.seats
+
     def _learn(self, round: int, following: int) -> None:
-        """Lengthen timeouts from round `following` on, after `round` failed under a live leader."""
+        """Lengthen timeouts from round `following` on, if `round` and others failed under f+1 live leaders."""
+        leader = self.leader(round)
         for patience in self._adapting:
             if round >= patience.since:
-                patience.on_lost(round, self.leader(round))
-                patience.lengthen(following)
+                patience.on_lost(round, leader)
+                if patience.confirms_delay(leader) or self._is_stalled:
+                    patience.lengthen(following)
 
     def _moved(self, final: Header) -> None:
         super()._moved(final)
+        self._lost_since_final = 0
         self._silent = {round: None for round in self._silent if self.is_current(round)}
         self._measure_turn()
         for patience in self._adapting:
@@ -248,7 +266,7 @@ class Replica(Learner, DecidingEngine):
     def _measure_turn(self) -> None:
         """Record how much of its time the leader has used."""
         if self._turn is not None:
-            _, since, ms = self._turn
+            _, since, ms, _ = self._turn
             for patience in self._adapting:
                 patience.on_turn(self.now - since, max(ms, 1) * MILLISECOND)
 
@@ -259,7 +277,7 @@ class Replica(Learner, DecidingEngine):
         if self._turn is None or self._turn[0] == name or ms > self._turn[2]:
             if self._turn is not None and self._turn[0] == name:
                 self._measure_turn()
-            self._turn = name, self.now, ms
+            self._turn = name, self.now, ms, self.round
 
     def _end_timer(self, name: str) -> None:
         del self._running[name]

@@ -74,7 +74,7 @@ class PbftEngine(DecidingEngine):
             Commit: IgnorePeer(self._on_vote),
             CheckpointVote: IgnorePeer(self._on_checkpoint),
             ViewChange: IgnorePeer(self.view_changing.on_view_change),
-            NewView: IgnorePeer(self.view_changing.on_new_view),
+            NewView: IgnorePeer(self._on_new_view),
             Committed: self.finality.on_committed,
             Status: self.recovery.on_status,
         }
@@ -143,7 +143,12 @@ class PbftEngine(DecidingEngine):
         if message.header.number > self.core.high:
             self.recovery.note_beyond(message.sender, message.header.number)
         elif message.sender == self.core.committee.primary(message.view):
+            self.timers.on_vote(message.vote)
             self.ordering.on_pre_prepare(message)
+
+    def _on_new_view(self, message: NewView) -> None:
+        self.timers.on_new_view(message)
+        self.view_changing.on_new_view(message)
 
     def _on_vote(self, message: Prepare | Commit) -> None:
         self.timers.on_vote(message)

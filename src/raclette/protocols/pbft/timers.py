@@ -6,7 +6,7 @@ They are derived from the state after each event, never set inside a rule, so th
 from raclette.engine.effects import CancelTimer, SetTimer
 from raclette.primitives.units import MILLISECOND
 from raclette.protocols.pbft.core import Core
-from raclette.protocols.pbft.messages import Prepare, Vote
+from raclette.protocols.pbft.messages import NewView, Prepare, Vote
 from raclette.protocols.timeouts import Patience
 
 VIEW = "view"
@@ -28,6 +28,8 @@ class Timers:
         self._view_for: tuple[int, bool] | None = None
         # When the view timer was set, and for how many nanoseconds.
         self._view_set = (0, 1)
+        # The latest view that this replica has entered.
+        self._entered = 0
         self._batch_runs = False
         self._repeat_runs = False
 
@@ -68,11 +70,18 @@ class Timers:
         since, timeout = self._view_set
         self.patience.on_turn(timeout if self._view_for is None else self.core.now - since, timeout)
         self.patience.on_final()
+        # Late messages of earlier views say nothing about the present network.
+        self.patience.since = self.core.view
+
+    def on_new_view(self, message: NewView) -> None:
+        """Treat the NEW-VIEW of a view that was abandoned before it began like a late vote (PBFT-55)."""
+        if self._entered < message.view < self.core.view:
+            self.patience.on_lost(message.view, message.sender)
 
     def on_vote(self, vote: Vote) -> None:
         """Treat a new, late vote of an abandoned view as proof of a live primary and a slow network (PBFT-55).
 
-        Call before recording the vote.
+        A PRE-PREPARE is its primary's vote. Call before recording the vote.
         """
         core, view = self.core, vote.view
         if view >= core.view or vote.height <= core.final.number:
@@ -88,6 +97,8 @@ class Timers:
         """Start, restart and stop timers so that exactly the needed ones run."""
         core = self.core
         situation = (core.view, core.active)
+        if core.active:
+            self._entered = core.view
         if not view_needed:
             if self._view_for is not None:
                 core.emit(CancelTimer(VIEW))

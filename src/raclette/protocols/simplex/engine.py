@@ -55,7 +55,7 @@ class SimplexEngine(DecidingEngine):
         self._pending = False
         self._handlers: dict[type, Handler] = {
             **dict.fromkeys(VOTES.values(), self._on_vote),
-            Proposal: IgnorePeer(self.voting.on_proposal),
+            Proposal: IgnorePeer(self._on_proposal),
             Notarized: IgnorePeer(self._on_notarized),
             Finalized: self.finality.on_finalized,
             Status: self.recovery.on_status,
@@ -95,6 +95,10 @@ class SimplexEngine(DecidingEngine):
         # SIM-7: an observer listens to certificates only.
         if handler is not None and (self.core.me is not None or isinstance(message, Finalized)):
             handler(peer, message)
+
+    def _on_proposal(self, message: Proposal) -> None:
+        self.timers.on_vote(message.vote)
+        self.voting.on_proposal(message)
 
     def _on_vote(self, peer: bytes, message: Vote) -> None:
         self.timers.on_vote(message)

@@ -79,7 +79,7 @@ class Timers:
     def on_vote(self, vote: Vote) -> None:
         """Treat a new, late vote of an abandoned iteration as proof of a live leader and a slow network (SIM-55).
 
-        Call before recording the vote.
+        A proposal is its leader's vote. Call before recording the vote.
         """
         core, iteration = self.core, vote.iteration
         given_up = iteration in core.dummies or (iteration == core.iteration and core.promises.dummied)

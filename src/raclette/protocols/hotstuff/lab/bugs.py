@@ -13,6 +13,7 @@ from raclette.protocols.committee import Committee, Votes
 from raclette.protocols.hotstuff.engine import HotStuffEngine
 from raclette.protocols.hotstuff.messages import Again, Decision, Proposal, Standpoint, Timeout, Vote
 from raclette.protocols.kit import Quorum, field_encodings
+from raclette.protocols.timeouts import Patience
 
 _on_quorum = HotStuffEngine.on_quorum
 _on_proposal = HotStuffEngine.on_proposal
@@ -165,5 +166,24 @@ MUTANTS: tuple[Mutant, ...] = (
         source="Sheng et al., BFT Protocol Forensics, CCS 2021: evidence is there to exclude its author",
         invariants=("unpunished",),
         swaps=(Swap(peer_penalties, "convicts", lambda engine, peer, evidence: False),),
+    ),
+    mutant(
+        "R31",
+        "hotstuff",
+        "every lost view of a live leader doubles Delta, so withheld certificates keep it at its cap",
+        source="Raclette, spec/hotstuff.md, HS-33",
+        invariants=("pace", "liveness"),
+        swaps=(
+            Swap(HotStuffEngine, "_is_outranked", lambda self, view: False),
+            Swap(Patience, "confirms_delay", lambda self, leader: True),
+        ),
+    ),
+    mutant(
+        "R55",
+        "hotstuff",
+        "a view that is lost to a withheld certificate counts as a sign of a slow network",
+        source="Raclette, spec/hotstuff.md, HS-24",
+        invariants=("pace", "liveness"),
+        swaps=(Swap(HotStuffEngine, "_is_outranked", lambda self, view: False),),
     ),
 )

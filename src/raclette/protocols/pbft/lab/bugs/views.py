@@ -5,8 +5,9 @@ from raclette.chain.header import Header
 from raclette.lab.mutants.contract import Mutant
 from raclette.lab.mutants.planting import PROGRESS, SAFETY, Swap, mutant, with_quorum
 from raclette.primitives.rlp import Item
+from raclette.protocols import timeouts
 from raclette.protocols.pbft.codec import Codec, FinalityProof
-from raclette.protocols.pbft.messages import NewView, ViewChange
+from raclette.protocols.pbft.messages import NewView, ViewChange, Vote
 from raclette.protocols.pbft.ordering import Ordering
 from raclette.protocols.pbft.timers import Timers
 from raclette.protocols.pbft.view_change import ViewChanging
@@ -21,6 +22,7 @@ _accept_next = Ordering._accept_next
 _refusal = Ordering._refusal
 _decode_finality = Codec.decode_finality
 _update = Timers.update
+_on_vote = Timers.on_vote
 
 
 def _from_final(changing: ViewChanging) -> Base:
@@ -137,6 +139,12 @@ def _uncapped(self: Timers) -> int:
 
 def _ever_longer(self: Timers) -> None:
     self.patience.doublings += 1
+
+
+def _on_backup_vote(self: Timers, vote: Vote) -> None:
+    """Ignore the primary's late votes, among them its PRE-PREPARE."""
+    if vote.sender != self.core.committee.primary(vote.view):
+        _on_vote(self, vote)
 
 
 def _stay_behind(self: ViewChanging) -> None:
@@ -263,5 +271,17 @@ MUTANTS: tuple[Mutant, ...] = (
         source="hyperledger/besu #2095, #10917",
         invariants=PROGRESS,
         swaps=(Swap(Timers, "update", _always_impatient),),
+    ),
+    mutant(
+        "R30",
+        "pbft",
+        "only late votes of backups raise the cap of the view timeout, and none votes if a hop exceeds the cap",
+        source="Raclette, spec/pbft.md, PBFT-55",
+        invariants=PROGRESS,
+        swaps=(
+            Swap(Timers, "on_new_view", lambda self, message: None),
+            Swap(Timers, "on_vote", _on_backup_vote),
+            Swap(timeouts, "STALLED_MAX", 1 << 32),
+        ),
     ),
 )
