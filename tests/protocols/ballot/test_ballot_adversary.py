@@ -7,7 +7,7 @@ from raclette.chain.block import Block
 from raclette.chain.validator_registry import MEMBERS_MAX
 from raclette.engine.effects import Adopt, Effect, Fetch, Publish, Send
 from raclette.primitives.errors import InvalidCertificate
-from raclette.protocols.ballot import polls
+from raclette.protocols.ballot import admission
 from raclette.protocols.ballot.certificate import decode_certificate, encode_certificate, make_certificate
 from raclette.protocols.ballot.engine import ANSWERS_MAX, Answers
 from raclette.protocols.ballot.messages import Elected, Question
@@ -143,7 +143,7 @@ def test_a_heavier_candidate_on_another_branch_takes_nothing_from_this_one() -> 
 def test_ballot_counts_votes_when_candidate_limit_is_reached(monkeypatch: pytest.MonkeyPatch) -> None:
     """BAL-40: voters flooded with different candidates would vote for blocks that the others refuse, and the height
     would never end."""
-    monkeypatch.setattr(polls, "CANDIDATES_MAX", 2)
+    monkeypatch.setattr(admission, "CANDIDATES_MAX", 2)
     world = OneVoter(4, quorum="2/3")
     candidates(world, 1, 1, 2)
     late, unwanted, elected = (world.block(world.chain.genesis, miner, 600) for miner in (2, 3, 0))

@@ -13,10 +13,10 @@ from raclette.exams.engine.suite import check_engine
 from raclette.lab.hunt.engines.latency import Conditions
 from raclette.lab.mutants import find_mutant
 from raclette.protocols.ballot import make_engine
+from raclette.protocols.ballot.admission import OUTDONE_MAX
 from raclette.protocols.ballot.certificate import encode_certificate, make_certificate
 from raclette.protocols.ballot.mining import MINE
 from raclette.protocols.ballot.parameters import Parameters
-from raclette.protocols.ballot.polls import OUTDONE_MAX
 from raclette.protocols.ballot.vote_store import ROUNDS_KEPT
 from raclette.protocols.ballot.voter import ROUND, WINDOW
 from raclette.protocols.ballot.weights import SHARES, register_of

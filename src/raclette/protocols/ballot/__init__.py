@@ -5,9 +5,9 @@ candidates at low difficulty; after a window every enrolled voter signs one vote
 elected, and its votes are its certificate. The rules are numbered in `spec/ballot.md`; code cites them as BAL-1,
 BAL-2...
 
-Files: `weights` (voters and their weights), `rules` (candidate validity), `mining`, `vote_store`, `election`
-(vote counting), `certificate`, `tree` (fork choice by accumulated weight), `evidence` (double votes), `messages`,
-`codec`, `records` (persistent state), `engine` (the state machine).
+Files: `weights` (voters and their weights), `rules` (candidate validity), `mining`, `admission` (bounds on
+candidates), `vote_store`, `election` (vote counting), `certificate`, `tree` (fork choice by accumulated weight),
+`evidence` (double votes), `messages`, `codec`, `records` (persistent state), `engine` (the state machine).
 
 Deviations from the first design: the claimed time has milliseconds and counts only as far as the receiver's clock
 confirms it; with a quorum of one half or more, the elected candidate itself needs more than the quorum of the weight,

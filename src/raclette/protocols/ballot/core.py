@@ -10,6 +10,7 @@ from raclette.protocols.ballot.codec import Codec
 from raclette.protocols.ballot.election import is_decisive
 from raclette.protocols.ballot.messages import Candidate, Vote
 from raclette.protocols.ballot.parameters import Parameters
+from raclette.protocols.ballot.tree import WINDOW
 from raclette.protocols.ballot.vote_store import ROUNDS_MAX
 from raclette.protocols.ballot.weights import Register, register_of
 from raclette.protocols.core import EngineCore
@@ -62,10 +63,27 @@ class Core(EngineCore):
         """Build a candidate's message, with its parent's certificate (BAL-12)."""
         return self.codec.make_candidate(block.header, certificate).with_block(block)
 
+    def is_canonical(self, header: Header) -> bool:
+        """Return whether a block is on the branch of the adopted head."""
+        ours = self.chain.canonical(header.number)
+        return ours is not None and ours.hash == header.hash
+
+    def is_abandoned(self, header: Header) -> bool:
+        """Return whether an old side block is not elected, or older than the states that the node keeps (BAL-57).
+
+        The chain would rebuild its state by reverting every block since its fork.
+        """
+        ours = self.chain.canonical(header.number) if header.number + WINDOW < self.chain.head.number else None
+        if ours is None or ours.hash == header.hash:
+            return False
+        return not self.chain.certificate(header.hash) or self.register(ours) is None
+
     def register(self, header: Header) -> Register | None:
         """Return the voters on the children of `header` (BAL-1); None if its state was pruned."""
         known = self._registers.get(header.hash)
         if known is None:
+            if self.is_abandoned(header):
+                return None
             try:
                 known = register_of(self.chain.members(header.hash), by_stake=self.by_stake)
             except Misuse:

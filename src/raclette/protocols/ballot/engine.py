@@ -132,6 +132,7 @@ class Ballot:
             if self._mining is not None and self.core.by_stake and self.voter.has_voted:  # BAL-10
                 core.emit(*self._mining.rest())
         elif name == ROUND:
+            self.polls.prune_convictions()
             self.voter.on_round()
             core.emit(*(Broadcast(Question(*gap)) for gap in self.tree.gaps()))  # BAL-41
 
@@ -262,15 +263,21 @@ class Ballot:
         """Adopt the new head (BAL-29), and finalise it if the quorum allows."""
         core, head = self.core, self._head()
         core.emit(Adopt(head.hash))
-        step: Header | None = head
-        while step is not None and step.hash != before and step.number > core.final:
-            step = core.chain.header(step.parent_hash) if step.number else None
-        if step is None or step.hash != before:
+        if not self._extends(head, before):
             self._reorganisations += 1
         if makes_final(core.needed):  # BAL-30
             core.emit(Finalize(head.hash, self._kept(head.hash)))
             core.final = head.number
         self._on_head()
+
+    def _extends(self, head: Header, before: bytes) -> bool:
+        """Return whether `head` descends from the block `before`. Reads no header below that block."""
+        chain = self.core.chain
+        old = chain.header(before)
+        step: Header | None = head
+        while step is not None and old is not None and step.number > old.number:
+            step = chain.header(step.parent_hash)
+        return step is not None and step.hash == before
 
     def _on_head(self) -> None:
         head = self._head()

@@ -1,6 +1,6 @@
-"""Rounds of voting version 2: voters choose a candidate in even rounds and confirm it in odd ones (BAL-47 to BAL-50).
+"""Rounds of voting version 2: voters choose a candidate in even rounds and confirm it in odd ones (BAL-47 to BAL-51).
 
-Pure functions of the votes held. `spec/ballot.md` has the argument for the two thresholds.
+Pure functions of the votes held. `spec/ballot.md` has the argument for the thresholds.
 """
 
 from raclette.protocols.ballot.election import Votes, support
@@ -33,3 +33,15 @@ def locked(votes: Votes, register: Register, liars: Fraction, blank: bytes) -> b
     weights.pop(blank, None)
     best = min(weights, key=lambda block_hash: (-weights[block_hash], block_hash), default=None)
     return best if best is not None and liars.is_exceeded(weights[best], register.total) else None
+
+
+def joined(votes: Votes, register: Register, needed: Fraction, liars: Fraction) -> bytes | None:
+    """Return the vote to copy in an odd round that this node cannot open from the round before, or None (BAL-56).
+
+    It is the heaviest one, if more than 2 `quorum` - 1 of the weight has voted, and more than `faults` for it.
+    """
+    weights = support(votes, register)
+    if not Fraction(2 * needed.part - needed.whole, needed.whole).is_exceeded(sum(weights.values()), register.total):
+        return None
+    best = min(weights, key=lambda block_hash: (-weights[block_hash], block_hash))
+    return best if liars.is_exceeded(weights[best], register.total) else None

@@ -12,6 +12,7 @@ from raclette.chain.header import Header
 from raclette.engine.effects import Accuse, Fetch, Publish
 from raclette.primitives.errors import FalseBody, InvalidBlock, InvalidCertificate, InvalidHeader, NotYet, UnknownParent
 from raclette.primitives.units import MILLISECOND, SECOND
+from raclette.protocols.ballot.admission import Admission, Ground, Standing
 from raclette.protocols.ballot.certificate import Certificate, check_certificate, make_certificate
 from raclette.protocols.ballot.core import Core
 from raclette.protocols.ballot.election import Votes, tally
@@ -19,7 +20,7 @@ from raclette.protocols.ballot.evidence import encode_evidence
 from raclette.protocols.ballot.messages import Vote
 from raclette.protocols.ballot.phases import agreed, is_confirmation
 from raclette.protocols.ballot.rules import CandidateRules, claimed_ms
-from raclette.protocols.ballot.tree import BallotTree
+from raclette.protocols.ballot.tree import WINDOW, BallotTree
 from raclette.protocols.ballot.vote_store import HEIGHTS_KEPT, ROUNDS_KEPT, ROUNDS_MAX, Book
 from raclette.protocols.ballot.weights import Register
 
@@ -28,25 +29,8 @@ UNKNOWN_NS = 10 * SECOND
 # Blocks found invalid, or beside what is final, that are remembered, so that a second copy is not executed or asked for
 # again.
 INVALID_MAX = 1_024
-# Candidates per parent. Honest miners seal one each; more would only be an attempt to exhaust memory.
-CANDIDATES_MAX = 512
-# BAL-54: once there are so many candidates on one parent, another must be better than all of them.
-OUTDONE_MAX = 16
-# BAL-40: candidates on parents without a certificate, all parents together. An honest miner's candidate stands on an
-# elected block and brings its certificate along.
-UNPROVEN_MAX = 64
 # Certificates that wait for their blocks.
 UNPLACED_MAX = 16
-
-
-class Standing(NamedTuple):
-    """A candidate and its rank; voters prefer the smaller.
-
-    `rank` is its effective time (ms; BAL-14), or in voting version 2 its negated difficulty (BAL-53).
-    """
-
-    rank: int
-    block_hash: bytes
 
 
 class _Waiting(NamedTuple):
@@ -65,6 +49,7 @@ class Polls:
         self._tree = tree
         self._rules = rules
         self._elected = elected
+        self._admission = Admission(core, tree)
         self.book = Book(ROUNDS_KEPT if core.confirms else ROUNDS_MAX + 1)
         # Called with a candidate's header and an even round in which voters agreed on it (BAL-48).
         self.on_agreed: Callable[[Header, int], None] = lambda header, round_number: None
@@ -105,8 +90,9 @@ class Polls:
             elif peer is not None:
                 core.emit(Fetch(peer, header.hash))
             return False
-        is_known = kept or core.chain.header(header.hash) is not None
-        if not is_known and not self._has_room(header, parent) and not self._is_wanted(header, parent):
+        voters = self._voters_of(header)
+        ground = Ground.FREE if kept else self._ground(header, parent, voters)
+        if ground is None:
             core.refuse(peer, "too-many-candidates", blame=False)
             return False
         try:
@@ -126,24 +112,28 @@ class Polls:
                 del self._invalid[next(iter(self._invalid))]
             core.refuse(peer, fault.reason)
             return False
+        self._admission.charge(ground, header.number, voters)
         self._add_candidate(header)
         self._release(header)
         return True
 
-    def _has_room(self, header: Header, parent: Header) -> bool:
-        """Return whether to admit a candidate without votes, staying within the chain's side-block limit (BAL-40)."""
-        standing = self._standing.get(parent.hash, ())
-        if self._core.by_stake and len(standing) >= OUTDONE_MAX and min(standing) < self._rank(header):  # BAL-54
-            return False
-        if self._tree.is_certified(parent.hash):
-            return not self._tree.is_decided(parent.hash) and len(self._standing.get(parent.hash, ())) < CANDIDATES_MAX
-        unproven = (len(some) for known, some in self._standing.items() if not self._tree.is_certified(known))
-        return sum(unproven) < UNPROVEN_MAX
+    def _voters_of(self, header: Header) -> list[bytes]:
+        """Return the voters whose waiting votes name this block at its height."""
+        votes = (waiting.vote for waiting in self._waiting.values())
+        return [vote.voter for vote in votes if vote.block_hash == header.hash and vote.height == header.number]
 
-    def _is_wanted(self, header: Header, parent: Header) -> bool:
-        """Return whether a block has a waiting vote (one per voter) or is elected (BAL-40)."""
-        voted_for = (waiting.vote.block_hash for waiting in self._waiting.values())
-        return header.hash in voted_for or self._is_elected(header, parent)
+    def _ground(self, header: Header, parent: Header, voters: list[bytes]) -> Ground | None:
+        """Return why to admit a block, or None. A known or elected one is always admitted (BAL-40)."""
+        if self._core.chain.header(header.hash) is not None or self._is_elected(header, parent):
+            return Ground.FREE
+        return self._admission.ground(parent, self._rank(header), self._standing.get(parent.hash, ()), voters)
+
+    def require(self, block_hash: bytes) -> None:
+        """Fetch an unknown candidate that this node would vote for, and admit it whatever its votes weigh (BAL-58)."""
+        waiting = next((one for one in self._waiting.values() if one.vote.block_hash == block_hash), None)
+        if waiting is not None and block_hash not in self._admission.required:
+            self._admission.required.append(block_hash)
+            self._fetch(waiting.peer, waiting.vote)
 
     def _is_elected(self, header: Header, parent: Header) -> bool:
         """Return whether a waiting certificate elects this block."""
@@ -206,11 +196,13 @@ class Polls:
         if vote.height <= head.number - HEIGHTS_KEPT or vote.round > core.rounds_max:
             return
         header = core.chain.header(vote.block_hash)
-        parent = self._parent_of(vote, header) if header is not None else head
+        is_misplaced = header is not None and header.number != vote.height and not self._is_blank(vote, header)
+        # BAL-57: a vote that names a block of another height must not cause that block's state to be read.
+        parent = head if header is None or is_misplaced else self._parent_of(vote, header)
         register = core.register(parent) if parent is not None else None
         if register is None or not self._may_vote(peer, vote, register, known=header is not None):
             return
-        if header is not None and header.number != vote.height and not self._is_blank(vote, header):
+        if is_misplaced:
             core.refuse(vote.voter, "vote-height")
             return
         first = self.book.get(vote.height, vote.round, vote.voter)
@@ -298,12 +290,16 @@ class Polls:
     def _hold(self, peer: bytes | None, vote: Vote) -> None:
         """Set a vote aside and fetch its candidate; one per voter and phase (BAL-20)."""
         self._waiting[self._slot(vote)] = _Waiting(vote, peer, self._core.now)
+        self._fetch(peer, vote)
+        self._count(vote.height, vote.round)
+
+    def _fetch(self, peer: bytes | None, vote: Vote) -> None:
         if vote.block_hash not in self._invalid:
             self._core.emit(Fetch(peer if peer is not None else vote.voter, vote.block_hash))
 
     def _count(self, height: int, round_number: int) -> None:
-        """Tally a round on every parent; a vote on one branch counts as turnout on the others."""
-        chain, votes = self._core.chain, self.book.votes(height, round_number)
+        """Tally a round on every parent; votes on other branches and for unknown candidates count as turnout."""
+        chain, votes = self._core.chain, self.held(height, round_number)
         named = [chain.header(block_hash) for block_hash in dict.fromkeys(vote.block_hash for vote in votes.values())]
         candidates = [header for header in named if header is not None and header.number == height]
         chooses = self._core.confirms and not is_confirmation(round_number)
@@ -335,29 +331,37 @@ class Polls:
                 entitled = [vote for voter, vote in votes.items() if voter in register.weights]
                 self._elected(elected, make_certificate(outcome.weight, round_number, entitled))
                 return
-            # BAL-23: the candidate is on another branch, and takes no weight from this one.
+            # BAL-23: the candidate is unknown or on another branch, and takes no weight from this one.
             votes = {voter: vote for voter, vote in votes.items() if vote.block_hash != outcome.block_hash}
 
     # --- certificates ---------------------------------------------------------------------------------------------
 
-    def show(self, peer: bytes | None, header: Header, certificate: Certificate) -> bool:
-        """Check and record a known block's certificate, whose signatures are verified. Returns whether it is valid."""
+    def show(self, peer: bytes | None, header: Header, certificate: Certificate) -> None:
+        """Check and record a known block's certificate, whose signatures are verified."""
         core = self._core
+        if self._is_obsolete(header, certificate):
+            return
         parent = core.chain.header(header.parent_hash)
         register = core.register(parent) if parent is not None else None
         if register is None:
-            return False
+            return
         try:
             check_certificate(certificate, header, register, core.needed, confirms=core.confirms)
         except InvalidCertificate as fault:
             core.refuse(peer, fault.reason)
-            return False
+            return
         for vote in certificate.votes:
             first = self.book.get(vote.height, vote.round, vote.voter)
             if first is not None and first.block_hash != vote.block_hash:
                 self._convict(first, vote, is_known=self._may_relay(vote))
         self._elected(header, certificate)
-        return True
+
+    def _is_obsolete(self, header: Header, certificate: Certificate) -> bool:
+        """Return whether to ignore an old block's certificate without reading the state of its voters (BAL-57)."""
+        depth = self._core.chain.head.number - header.number
+        if depth > WINDOW and self._core.is_canonical(header):
+            return True
+        return depth >= HEIGHTS_KEPT and not self._tree.is_heavier(header, certificate.weight)
 
     def place_later(self, peer: bytes, block_hash: bytes, certificate: Certificate) -> None:
         """Keep a certificate and fetch its missing block."""
@@ -380,11 +384,17 @@ class Polls:
         self.book.forget(below)
         for parent in [parent for parent, number in self._parents.items() if number < max(below, core.final)]:
             del self._parents[parent], self._standing[parent]
-        for place in [place for place in self._convicted if place[0] < below]:
-            del self._convicted[place]
+        self._admission.forget(below)
         for slot in [slot for slot, one in self._waiting.items() if one.since + UNKNOWN_NS <= core.now]:
             del self._waiting[slot]
             core.refuse(None, "unknown-candidate")  # BAL-20
+        self.prune_convictions()
+
+    def prune_convictions(self) -> None:
+        """Forget equivocations whose first vote is no longer held: a voter can make any number of them."""
+        waiting = {(one.vote.height, one.vote.round, one.vote.voter) for one in self._waiting.values()}
+        for place in [place for place in self._convicted if place not in waiting and self.book.get(*place) is None]:
+            del self._convicted[place]
 
     def sizes(self) -> dict[str, int]:
         """Return the numbers of held votes, candidates and certificates for status output."""
@@ -392,5 +402,6 @@ class Polls:
             "votes": len(self.book),
             "candidates": sum(map(len, self._standing.values())),
             "votes_waiting": len(self._waiting),
+            "equivocations": len(self._convicted),
             "certificates_waiting": len(self._unplaced),
         }

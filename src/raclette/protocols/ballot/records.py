@@ -11,7 +11,7 @@ from raclette.chain.block import Block
 from raclette.primitives import rlp
 from raclette.primitives.errors import DecodeError
 from raclette.primitives.rlp import as_bytes, as_list, bytes_to_int, int_to_bytes
-from raclette.protocols.ballot.vote_store import ROUNDS_MAX
+from raclette.protocols.ballot.vote_store import ROUNDS_BEHIND, ROUNDS_MAX
 from raclette.protocols.records import BODY, read_records
 
 VOTE = b"vote/"
@@ -71,10 +71,11 @@ def _read(restored: Restored, key: bytes, value: bytes) -> None:
 
 
 def may_vote(own: OwnVotes, height: int, round_number: int) -> bool:
-    """Return whether `round_number` is above all own votes at a height that the ring still covers (BAL-16)."""
+    """Return whether the records show that there is no own vote in this round, and it is recent enough (BAL-16)."""
     if height <= max(own, default=0) - RING:
         return False
-    return max(own.get(height, {}), default=-1) < round_number
+    said = own.get(height, {})
+    return round_number not in said and round_number >= max(said, default=0) - ROUNDS_BEHIND
 
 
 def remember(own: OwnVotes, height: int, round_number: int, block_hash: bytes) -> None:

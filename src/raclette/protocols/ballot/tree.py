@@ -60,11 +60,6 @@ class BallotTree:
         is_far = header.hash not in self._entries and header.number + WINDOW < self._head.number
         return weight > (self._weigh(header) if is_far else self.weight(header.hash))
 
-    def is_certified(self, block_hash: bytes) -> bool:
-        """Return whether a block and all its ancestors have certificates."""
-        entry = self._entries.get(block_hash)
-        return entry is not None and entry.total is not None
-
     def is_decided(self, block_hash: bytes) -> bool:
         """Return whether a child of the block has a certificate."""
         entry = self._entries.get(block_hash)

@@ -9,6 +9,8 @@ HEIGHTS_KEPT = 8
 ROUNDS_MAX = 64
 # BAL-52: rounds whose votes are kept for each voter and height, the highest ones, in voting version 2.
 ROUNDS_KEPT = 4
+# BAL-51: rounds below its highest in which a voter still votes, and whose votes it repeats. Fewer than are kept.
+ROUNDS_BEHIND = 2
 
 
 class Book:

@@ -10,14 +10,15 @@ from raclette.chain.header import Header
 from raclette.engine.effects import Broadcast, CancelTimer, Persist, Publish, Send, SetTimer
 from raclette.primitives.units import MILLISECOND
 from raclette.protocols.ballot import records
+from raclette.protocols.ballot.admission import Standing
 from raclette.protocols.ballot.codec import BALLOTS_MAX
 from raclette.protocols.ballot.core import Core
 from raclette.protocols.ballot.election import Votes, is_split, still_possible, support
 from raclette.protocols.ballot.messages import Ballots, Vote
-from raclette.protocols.ballot.phases import agreed, is_confirmation, locked
-from raclette.protocols.ballot.polls import Polls, Standing
+from raclette.protocols.ballot.phases import agreed, is_confirmation, joined, locked
+from raclette.protocols.ballot.polls import Polls
 from raclette.protocols.ballot.records import Restored
-from raclette.protocols.ballot.vote_store import HEIGHTS_KEPT
+from raclette.protocols.ballot.vote_store import HEIGHTS_KEPT, ROUNDS_BEHIND
 from raclette.protocols.ballot.weights import Register
 
 WINDOW = "ballot/window"
@@ -163,7 +164,7 @@ class Voter:
         if not self._own.get(height):
             self._repeat_candidate()
         # Our round and those that justify it; a Byzantine voter may have invented any number of later ones.
-        first = self.round - (2 if core.confirms else 1)
+        first = self.round - (ROUNDS_BEHIND if core.confirms else 1)
         votes = [
             vote for number in range(first, self.round + 1) for vote in self._polls.book.votes(height, number).values()
         ]
@@ -219,8 +220,10 @@ class Voter:
         standing = {one.block_hash for one in polls.candidates(self._head.hash)}
         honest = {voter: vote for voter, vote in votes.items() if not polls.is_convicted(vote)}
         weights = support(honest, register)
-        choices = [block_hash for block_hash in eligible if block_hash in standing]
-        return min(choices, key=lambda block_hash: (-weights.get(block_hash, 0), block_hash), default=None)
+        ranked = sorted(eligible, key=lambda block_hash: (-weights.get(block_hash, 0), block_hash))
+        if ranked:
+            polls.require(ranked[0])
+        return next((block_hash for block_hash in ranked if block_hash in standing), None)
 
     # --- two phases -----------------------------------------------------------------------------------------------
 
@@ -231,34 +234,47 @@ class Voter:
             self._cast(round_number + 1, header.hash)
 
     def _next_phase(self, register: Register) -> None:
-        """Vote in the highest open round, unless already done (BAL-49 to BAL-51)."""
-        core, polls, height = self._core, self._polls, self._head.number + 1
-        for last in reversed(polls.rounds(height)):
-            if last + 1 < self.round:
-                return
-            if register.has_turnout(polls.held(height, last), core.needed):
+        """Vote in the highest open round; if that is done, in the skipped rounds just below it (BAL-51)."""
+        polls, height = self._polls, self._head.number + 1
+        rounds = polls.rounds(height)
+        for number in sorted({*rounds, *(last + 1 for last in rounds)}, reverse=True):
+            if number < self.round:
                 break
-        else:
-            return
-        choice = self._phase_choice(register, last)
-        if choice is not None:
-            self.round = last + 1
-            self._cast(self.round, choice)
+            if self._vote_in(register, number):
+                return
+        self._fill_in(register)
 
-    def _phase_choice(self, register: Register, last: int) -> bytes | None:
-        """Return what to vote for after round `last`; None while the candidate is not here."""
-        core, polls, height = self._core, self._polls, self._head.number + 1
-        votes, head = polls.held(height, last), self._head.hash
-        choice: bytes | None
-        if not is_confirmation(last):
-            bound = agreed(votes, register, core.liars)
-            choice = head if bound is None else bound
-        else:
-            bound = choice = locked(votes, register, core.liars, head)
-            if bound is None:
-                before = polls.held(height, last - 1)
-                choice = self._most_supported(before, register, sorted(support(before, register)))
-                standing = polls.candidates(head)
-                if choice is None and standing:
-                    choice = min(standing).block_hash
-        return choice if choice is not None and core.chain.header(choice) is not None else None
+    def _fill_in(self, register: Register) -> None:
+        """Vote in the skipped rounds below the highest one: other voters may need their turnout (BAL-51)."""
+        for number in range(max(0, self.round - ROUNDS_BEHIND), self.round):
+            self._vote_in(register, number)
+
+    def _vote_in(self, register: Register, number: int) -> bool:
+        """Vote in a round if it is open and has no own vote yet, and return whether the choice was made."""
+        if not records.may_vote(self._own, self._head.number + 1, number):
+            return False
+        choice = self._phase_choice(register, number)
+        if choice is None:
+            return False
+        if self._core.chain.header(choice) is None:
+            self._polls.require(choice)
+            return False
+        self.round = max(self.round, number)
+        self._cast(number, choice)
+        return True
+
+    def _phase_choice(self, register: Register, number: int) -> bytes | None:
+        """Return what to vote for in a round; None if it is not open (BAL-48 to BAL-50, BAL-56)."""
+        core, polls, height, head = self._core, self._polls, self._head.number + 1, self._head.hash
+        last = polls.held(height, number - 1)
+        has_turnout = register.has_turnout(last, core.needed)
+        if is_confirmation(number):
+            choice = agreed(last, register, core.liars) or (head if has_turnout else None)
+            return choice or joined(polls.held(height, number), register, core.needed, core.liars)
+        if number and not has_turnout:
+            return None
+        before = polls.held(height, number - 2)
+        choice = locked(last, register, core.liars, head)
+        choice = choice or self._most_supported(before, register, sorted(support(before, register)))
+        standing = polls.candidates(head)
+        return choice or (min(standing).block_hash if standing else None)

@@ -8,6 +8,7 @@ candidate in a later round. If that is r + 1: by BAL-33 X's weight among the vot
 
 Limit: a later vote carries no justification, so a vote in round r + 1 that breaks BAL-34 is no evidence. To deceive an
 honest voter in the round after that, Byzantine voters need the weight 1 - q + `faults`, more than is tolerated.
+With two phases, votes against BAL-48 to BAL-50 are no evidence either, and any weight above `faults` suffices.
 """
 
 from fractions import Fraction

@@ -1,0 +1,115 @@
+"""Bounds on the ballot candidates that a node executes and stores without a certificate (BAL-40, BAL-54, BAL-58).
+
+A candidate is cheap to make. Executing one may need an old state, and storing one may evict another side block.
+"""
+
+from collections import deque
+from collections.abc import Sequence
+from enum import Enum, auto
+from typing import NamedTuple
+
+from raclette.chain.header import Header
+from raclette.protocols.ballot.core import Core
+from raclette.protocols.ballot.tree import BallotTree
+from raclette.protocols.ballot.vote_store import HEIGHTS_KEPT, ROUNDS_KEPT
+
+# Candidates on the head. Honest miners seal a few each.
+CANDIDATES_MAX = 512
+# BAL-54: once there are so many candidates on one parent, another must be better than all of them.
+OUTDONE_MAX = 16
+# Candidates on other undecided parents, all together. An honest miner's candidate stands on an elected block and brings
+# its certificate along.
+BESIDE_MAX = 64
+# BAL-58: candidates of one height that the weight of all voters pays for.
+VOTED_MAX = 64
+
+
+class Standing(NamedTuple):
+    """A candidate and its rank; voters prefer the smaller.
+
+    `rank` is its effective time (ms; BAL-14), or in voting version 2 its negated difficulty (BAL-53).
+    """
+
+    rank: int
+    block_hash: bytes
+
+
+class Ground(Enum):
+    """The reason for which a candidate is admitted."""
+
+    FREE = auto()
+    BESIDE = auto()
+    VOTED = auto()
+
+
+class Admission:
+    """Budgets for candidates without a certificate."""
+
+    def __init__(self, core: Core, tree: BallotTree) -> None:
+        self._core = core
+        self._tree = tree
+        # Heights of the candidates that were admitted beside the head.
+        self._beside: list[int] = []
+        # height -> voter -> weight that it has paid for candidates.
+        self._paid: dict[int, dict[bytes, int]] = {}
+        # Candidates that this node's voter has asked for last.
+        self.required: deque[bytes] = deque(maxlen=ROUNDS_KEPT)
+
+    def ground(
+        self, parent: Header, new: Standing, standing: Sequence[Standing], voters: Sequence[bytes]
+    ) -> Ground | None:
+        """Return why to admit the candidate `new`, or None. `standing` are its known rivals, `voters` voted for it."""
+        is_on_head = parent.hash == self._tree.head
+        if not is_on_head and not self.is_near(parent):
+            return None
+        if is_on_head and new.block_hash in self.required:
+            return Ground.FREE
+        if not (self._core.by_stake and len(standing) >= OUTDONE_MAX and min(standing) < new):  # BAL-54
+            if is_on_head and len(standing) < CANDIDATES_MAX:
+                return Ground.FREE
+            if not is_on_head and not self._is_decided(parent) and len(self._beside) < BESIDE_MAX:
+                return Ground.BESIDE
+        return Ground.VOTED if self.shares(parent.number + 1, voters) else None
+
+    def charge(self, ground: Ground, height: int, voters: Sequence[bytes]) -> None:
+        """Count a valid candidate against the budget that admitted it."""
+        if ground is Ground.BESIDE:
+            self._beside.append(height)
+        elif ground is Ground.VOTED:
+            paid = self._paid.setdefault(height, {})
+            for voter, share in self.shares(height, voters).items():
+                paid[voter] = paid.get(voter, 0) + share
+
+    def is_near(self, parent: Header) -> bool:
+        """Return whether the branch of `parent` leaves the head's at most `HEIGHTS_KEPT` blocks below both (BAL-57)."""
+        chain = self._core.chain
+        cursor: Header | None = parent
+        for _ in range(HEIGHTS_KEPT + 1):
+            if cursor is None or cursor.number + HEIGHTS_KEPT < chain.head.number:
+                return False
+            if self._core.is_canonical(cursor):
+                return True
+            cursor = chain.header(cursor.parent_hash)
+        return False
+
+    def _is_decided(self, parent: Header) -> bool:
+        """Return whether `parent` has an elected child. After a restart the tree lacks the head's ancestors."""
+        is_ancestor = parent.number < self._core.chain.head.number and self._core.is_canonical(parent)
+        return is_ancestor or self._tree.is_decided(parent.hash)
+
+    def shares(self, height: int, voters: Sequence[bytes]) -> dict[bytes, int]:
+        """Return the weight that each voter pays for one more candidate; empty if they have too little (BAL-58)."""
+        register = self._core.register(self._core.chain.head)
+        if register is None:
+            return {}
+        paid, shares = self._paid.get(height, {}), dict[bytes, int]()
+        due = -(-register.total // VOTED_MAX)
+        for voter in dict.fromkeys(voters):
+            shares[voter] = min(due, max(0, register.weights.get(voter, 0) - paid.get(voter, 0)))
+            due -= shares[voter]
+        return {} if due else shares
+
+    def forget(self, below: int) -> None:
+        """Release the budgets of lower heights, where no candidate is admitted any more."""
+        self._beside = [height for height in self._beside if height >= below]
+        self._paid = {height: paid for height, paid in self._paid.items() if height >= below}
