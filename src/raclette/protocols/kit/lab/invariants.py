@@ -4,7 +4,7 @@ Quorums are located and counted independently of the engine.
 """
 
 from collections.abc import Iterator, Mapping, Sequence, Set
-from dataclasses import fields, is_dataclass
+from dataclasses import fields, is_dataclass, replace
 from typing import Any
 
 from raclette.chain.block import Block
@@ -14,7 +14,7 @@ from raclette.engine.events import Event
 from raclette.engine.message import Message
 from raclette.primitives.errors import InvalidCertificate
 from raclette.primitives.signing import Claim
-from raclette.protocols.kit import Quorum
+from raclette.protocols.kit.words import UNSIGNED, BlockWord, Quorum, Word
 from raclette.sim.harness.invariants import Evidence
 from raclette.sim.harness.quorum_rules import require_quorum
 from raclette.sim.harness.world import Checker, Replica, Violation
@@ -48,8 +48,12 @@ class Quorums(Checker):
     def __init__(self) -> None:
         # Quorums already checked; the reference prevents reuse of their `id()`.
         self._seen: dict[int, object] = {}
+        # Digest -> the vote that an honest replica sent with it, without its signature.
+        self._signed: dict[bytes, Word] = {}
 
     def said(self, replica: Replica, message: Message) -> None:
+        if isinstance(message, Word) and not isinstance(message, BlockWord) and message.sender == replica.node_id:
+            self._signed[message.claim.digest] = replace(message, claim=UNSIGNED)
         for quorum in shown_quorums(message):
             self._require(replica, quorum, f"a quorum in a {message.kind}")
 
@@ -79,12 +83,16 @@ class Quorums(Checker):
     def proves(self, replica: Replica, header: Header, proof: object) -> None:
         """Check protocol-specific conditions of a proof. Raises Violation."""
 
-    def _require(self, replica: Replica, quorum: Quorum[object], where: str) -> None:  # type: ignore[type-var]
+    def _require(self, replica: Replica, quorum: Quorum[Word], where: str) -> None:
         if self._seen.get(id(quorum)) is quorum:
             return
         self._seen[id(quorum)] = quorum
-        digest = replica.engine.codec.digest(quorum.word)
-        if any(claim.digest != digest for claim in quorum.votes):
+        digests = {claim.digest for claim in quorum.votes}
+        # Votes that honest replicas sent tell what a digest stands for; the codec is asked only about the others.
+        sent = next((self._signed[digest] for digest in digests if digest in self._signed), None)
+        word = replace(quorum.word, claim=UNSIGNED)
+        is_for_word = sent == word if sent is not None else replica.engine.codec.digest(word) in digests
+        if len(digests) > 1 or (digests and not is_for_word):
             raise Violation("certificates", f"{where}: signatures of another message", replica.number)
         require_quorum(replica, quorum.votes, where, lies=replica.engine.parameters.bears_liars)
 

@@ -1,19 +1,36 @@
 """Simulation check that Mysticeti skips no committed leader, by a reference implementation of its commit rule.
 
-The rule is taken from the paper alone (Babel et al. 2024, section 3) and does not use the engine under test.
+The rule is taken from the paper alone (Babel et al. 2024, section 3). Of the engine it reads only the parameters and
+the vertices that it holds, and walks their parents itself.
 """
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterator, Mapping
 from typing import NamedTuple
 
 from raclette.chain.block import Block
-from raclette.protocols.mysticeti.committer import ANCHOR, WAVE, Slot, Verdict
-from raclette.protocols.mysticeti.graph import Graph
-from raclette.protocols.mysticeti.messages import Ref
-from raclette.protocols.mysticeti.order import slot_of
+from raclette.primitives.signing import NODE_ID_BYTES
+from raclette.protocols.mysticeti.messages import Ref, Vertex
 from raclette.protocols.mysticeti.parameters import Parameters
 from raclette.sim.harness.quorum_rules import is_quorum, turns_of, weights_of
 from raclette.sim.harness.world import Checker, EngineWorld, Replica, Violation
+
+# Rounds from a leader to the vertices that certify it, and to the first slot that may decide it indirectly.
+WAVE, ANCHOR = 2, 3
+# MYS-31: a header names its slot as round * RANKS + rank.
+RANKS = 256
+
+
+class Slot(NamedTuple):
+    """Leader slot; `rank` is 0 for a round's first leader."""
+
+    round: int
+    rank: int
+
+
+class Verdict(NamedTuple):
+    """Decision on a slot: the committed vertex, or None if the slot is skipped."""
+
+    chosen: Ref | None
 
 
 class Slots(Checker):
@@ -27,7 +44,8 @@ class Slots(Checker):
     def finalized(self, replica: Replica, block: Block, certificate: bytes) -> None:
         if block.number != self._height + 1:
             return  # already checked at another replica
-        slot, rule = slot_of(block.header), Rule(replica.world, replica.engine.graph, replica.engine.parameters)
+        slot = Slot(*divmod(int.from_bytes(block.header.extra_data[NODE_ID_BYTES:], "big"), RANKS))
+        rule = Rule(replica.world, replica.engine.graph.vertices, replica.engine.parameters)
         for passed, verdict in rule.verdicts(self._last.round).items():
             chosen = verdict.chosen if verdict is not None and self._last < passed < slot else None
             if chosen is not None and not self._brought.issuperset(rule.cargo(chosen)):
@@ -37,68 +55,84 @@ class Slots(Checker):
         self._brought.update(block.transactions)
 
 
-class Rule(NamedTuple):
-    """Reference commit rule on one replica's graph."""
+class Rule:
+    """Reference commit rule on one replica's vertices, which are given by digest."""
 
-    world: EngineWorld
-    graph: Graph
-    parameters: Parameters
+    def __init__(self, world: EngineWorld, vertices: Mapping[bytes, Vertex], parameters: Parameters) -> None:
+        self._world = world
+        self._vertices = vertices
+        self._parameters = parameters
+        self._numbers = {node_id: number for number, node_id in enumerate(world.ids)}
 
     def verdicts(self, first: int) -> dict[Slot, Verdict | None]:
         """Return the verdicts of all slots from round `first` on, latest first; None if undecided."""
+        rounds: dict[int, list[Ref]] = {}
+        for digest, vertex in self._vertices.items():
+            if vertex.round >= first:
+                rounds.setdefault(vertex.round, []).append(Ref(vertex.round, self._numbers[vertex.sender], digest))
         found: dict[Slot, Verdict | None] = {}
-        top = max(self.graph.rounds, default=0)
-        for round in range(top - WAVE, max(first, 1) - 1, -1):
+        for round in range(max(rounds, default=0) - WAVE, max(first, 1) - 1, -1):
             for rank, author in reversed(list(enumerate(self._leaders(round)))):
-                found[Slot(round, rank)] = self._decide(round, author, found)
+                found[Slot(round, rank)] = self._decide(rounds, round, author, found)
         return found
 
     def cargo(self, chosen: Ref) -> Iterator[bytes]:
         """Yield the transactions in a vertex's history, within `depth` rounds."""
-        lowest = max(1, chosen.round - self.parameters.depth + 1)
-        for ref in self.graph.history(chosen, lowest):
-            block = self.graph.vertices[ref.digest].block
+        for ref in self._history(chosen, max(1, chosen.round - self._parameters.depth + 1)):
+            block = self._vertices[ref.digest].block
             yield from () if block is None else block.transactions
 
-    def _decide(self, round: int, author: int, later: Mapping[Slot, Verdict | None]) -> Verdict | None:
-        place = (round, author)
+    def _decide(
+        self, rounds: Mapping[int, list[Ref]], round: int, author: int, later: Mapping[Slot, Verdict | None]
+    ) -> Verdict | None:
         without = [
             ref.author
-            for ref in self._refs(round + 1)
-            if place not in {(one.round, one.author) for one in self._below(ref)}
+            for ref in rounds.get(round + 1, ())
+            if (round, author) not in {(one.round, one.author) for one in self._below(ref)}
         ]
-        if is_quorum(self.world, without):
+        if is_quorum(self._world, without):
             return Verdict(None)
         certifiers = {
-            proposal: [ref for ref in self._refs(round + WAVE) if self._certifies(ref, proposal)]
-            for proposal in self._refs(round)
+            proposal: [ref for ref in rounds.get(round + WAVE, ()) if self._certifies(ref, proposal)]
+            for proposal in rounds.get(round, ())
             if proposal.author == author
         }
         for proposal, refs in certifiers.items():
-            if is_quorum(self.world, [ref.author for ref in refs]):
+            if is_quorum(self._world, [ref.author for ref in refs]):
                 return Verdict(proposal)
         speaks = [slot for slot in sorted(later) if slot.round >= round + ANCHOR and later[slot] != Verdict(None)]
         anchor = later[speaks[0]] if speaks else None
         if anchor is None or anchor.chosen is None:
             return None
-        below = self.graph.history(anchor.chosen, round + WAVE)
-        return Verdict(next((one for one, refs in certifiers.items() if not set(refs).isdisjoint(below)), None))
+        below = self._history(anchor.chosen, round + WAVE)
+        return Verdict(next((one for one, refs in certifiers.items() if not below.isdisjoint(refs)), None))
 
     def _certifies(self, witness: Ref, proposal: Ref) -> bool:
-        between = [ref for ref in self._below(witness) if ref.round == proposal.round + 1 and ref in self.graph]
-        return is_quorum(self.world, [ref.author for ref in between if proposal in self._below(ref)])
+        between = [ref for ref in self._below(witness) if ref.round == proposal.round + 1 and self._holds(ref)]
+        return is_quorum(self._world, [ref.author for ref in between if proposal in self._below(ref)])
 
-    def _below(self, ref: Ref) -> Sequence[Ref]:
-        return self.graph.vertices[ref.digest].parents
+    def _history(self, top: Ref, lowest: int) -> set[Ref]:
+        """Return `top` and its ancestors from round `lowest` on, as far as the replica holds them."""
+        found, unvisited = {top}, [top]
+        while unvisited:
+            for ref in self._below(unvisited.pop()):
+                if ref.round >= lowest and ref not in found and self._holds(ref):
+                    found.add(ref)
+                    unvisited.append(ref)
+        return found
 
-    def _refs(self, round: int) -> list[Ref]:
-        return [ref for refs in self.graph.authors(round).values() for ref in refs]
+    def _holds(self, ref: Ref) -> bool:
+        vertex = self._vertices.get(ref.digest)
+        return vertex is not None and (vertex.round, self._numbers[vertex.sender]) == (ref.round, ref.author)
+
+    def _below(self, ref: Ref) -> tuple[Ref, ...]:
+        return self._vertices[ref.digest].parents
 
     def _leaders(self, round: int) -> list[int]:
         """Return a round's leaders, rotating by seats, each replica at most once."""
-        turns = turns_of(weights_of(self.world), alternate=self.parameters.alternate)
+        turns = turns_of(weights_of(self._world), alternate=self._parameters.alternate)
         first = round % len(turns)
-        return list(dict.fromkeys(turns[first:] + turns[:first]))[: self.parameters.leaders]
+        return list(dict.fromkeys(turns[first:] + turns[:first]))[: self._parameters.leaders]
 
 
 __all__ = ["Rule", "Slots"]

@@ -188,7 +188,7 @@ def logged_vote(engine: PbftEngine, message: Message) -> Vote | None:
     vote, core = message.vote if isinstance(message, PrePrepare) else message, engine.core
     if not isinstance(vote, Prepare | Commit) or core.me is None:
         return None
-    return vote if vote.sender != core.me and core.in_window(vote.height) else None
+    return vote if vote.sender != core.me and 0 < vote.height - core.low <= core.parameters.window else None
 
 
 def evidence_place(engine: PbftEngine, evidence: bytes) -> tuple[str, int, int, int]:

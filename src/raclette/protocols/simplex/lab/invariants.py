@@ -5,15 +5,17 @@ Source: Chan & Pass 2023 (protocol: section 2; consistency: section 3).
 
 from collections.abc import Iterable
 
+from raclette.chain.header import Header
 from raclette.engine.effects import Effect
 from raclette.engine.events import Event, TimerFired
 from raclette.engine.message import Message
+from raclette.primitives.signing import NODE_ID_BYTES
 from raclette.primitives.units import MILLISECOND
 from raclette.protocols.core import WANTED_MAX
 from raclette.protocols.simplex.engine import SimplexEngine
 from raclette.protocols.simplex.messages import BlockVote, Notarized, Proposal, Vote
 from raclette.protocols.simplex.parameters import Parameters
-from raclette.protocols.simplex.statements import Phase, iteration_of
+from raclette.protocols.simplex.statements import Phase
 from raclette.protocols.simplex.timers import ITERATION, PATIENCE
 from raclette.protocols.simplex.voting import ACCUSED_MAX
 from raclette.sim.harness import invariants, quorum_rules
@@ -84,7 +86,7 @@ class Honesty(Checker):
         if header is None or vote.iteration <= core.final_iteration:
             return
         parent = replica.chain.header(header.parent_hash)
-        begun = iteration_of(parent, replica.chain.genesis.number) if parent is not None else -1
+        begun = _iteration_of(parent, replica.chain.genesis) if parent is not None else -1
         known = core.notarized.get(begun)
         if begun > core.final_iteration and (known is None or known.block_hash != header.parent_hash):
             self._fail(replica, f"voted in iteration {vote.iteration} on a parent that is not notarized", "view-base")
@@ -94,6 +96,11 @@ class Honesty(Checker):
 
     def _fail(self, replica: Replica, detail: str, checker: str = "equivocation") -> None:
         raise Violation(checker, f"{replica.name} {detail}", replica.number)
+
+
+def _iteration_of(header: Header, genesis: Header) -> int:
+    """Return the iteration that follows the proposer's id in a header's extra data (SIM-5); 0 for genesis."""
+    return int.from_bytes(header.extra_data[NODE_ID_BYTES:], "big") if header.number > genesis.number else 0
 
 
 class Leaders(Checker):
