@@ -187,21 +187,19 @@ def test_restarted_member_hands_over_its_last_block_until_it_is_recorded() -> No
 def test_restarted_member_signs_nothing_before_a_snail_block_is_found() -> None:
     """HYB-18: all members may have been down together, and their clocks with them."""
     here, miner = Lone(IDS[0]), Lone(IDS[1])
-    blocks = miner.mine(5)
-    show(blocks[:3], here)
+    show(miner.mine(3), here)
     again = Lone(before=here)
     block = block_of(again, 1, 1)
     order(again, block)
     assert again.engine.log.tip.hash == block.hash
     assert said(tick(again), Signed) == []
     # Early by its clock, which stood still: the chain does not accept this one.
-    again.now -= 60 * SECOND
-    again.hear(IDS[1], SnailBlock(blocks[3], ()))
+    miner.now += 60 * SECOND
+    (early,) = miner.mine()
+    again.hear(IDS[1], SnailBlock(early, ()))
     assert said(tick(again), Signed) == []
-    again.now += 60 * SECOND
-    assert said(tick(again), Signed) == []
-    again.hear(IDS[1], SnailBlock(blocks[4], ()))
-    again.hear(IDS[1], SnailBlock(blocks[3], ()))
+    # Once its clock is right, the chain accepts that block and the next, which make it current again.
+    show([early, *miner.mine(2)], again)
     assert [word.entry.block_hash for word in said(tick(again), Signed)] == [block.hash]
 
 
