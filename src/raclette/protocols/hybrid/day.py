@@ -181,6 +181,13 @@ class DayFrame:
                 raise InvalidHeader("header-mark", "the day has ended with another mark")
         elif header.mix_hash != self._day.snail_hash:
             check_handover(self._snail, self._day, header.mix_hash, self._stable - LAG)
+        elif self._is_overdue():
+            raise NotYet("header-mark", f"day {self._day.number} is overdue, and block {header.number} does not end it")
+
+    def _is_overdue(self) -> bool:
+        """Return whether the next election is stable even at a proposer that lags (HYB-32)."""
+        following = self.due()
+        return following is not None and self._snail.head.number - following.elected > self._stable + LAG
 
     def worth(self, block: Block) -> bool:
         """Return whether a block is worth ordering; the day's end and later blocks may be empty."""
