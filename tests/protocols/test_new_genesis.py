@@ -27,6 +27,7 @@ BEFORE: dict[str, dict[str, Any]] = {
         "committee_size": 8,
         "election_interval": 0,
         "stable_depth": 4,
+        "patience": 8,
         "fruit_lots": "equal",
         "difficulty_rule": "asert",
     },
@@ -121,6 +122,8 @@ def test_hybrid_complain_ms_excludes_election_interval() -> None:
     assert "election_interval" not in Parameters.written_out({"complain_ms": 3_000})
     assert Parameters.written_out({"committee_size": 5})["election_interval"] == 5
     assert Parameters.written_out({"fruits": 2, "freshness": 20})["stable_depth"] == 10
+    depths = [{}, {"stable_depth": 32}, {"stable_depth": 12}, {"stable_depth": 3}, {"fruits": 2, "freshness": 20}]
+    assert [Parameters.written_out(chosen)["patience"] for chosen in depths] == [20, 20, 12, 8, 10]
     given = {"validators": ["0x" + MEMBERS[0].hex()], "complain_ms": 3_000, "election_interval": 8}
     with pytest.raises(ConfigError, match="complain_ms does not apply with an election_interval"):
         parse_parameters(Parameters, given)

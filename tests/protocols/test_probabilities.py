@@ -4,11 +4,14 @@ import re
 import subprocess
 import sys
 from fractions import Fraction
+from math import exp
 from pathlib import Path
+from random import Random
 
 import pytest
 
-from raclette.protocols.probabilities import by_blocks, by_lot, by_reorganisation
+from raclette.protocols.hybrid.failure_chance import of_new_genesis, pause, per_partition, per_year
+from raclette.protocols.probabilities import by_blocks, by_lot, by_private_branch, by_reorganisation, poisson_tail
 
 ROOT = Path(__file__).parents[2]
 # Blocks in hand that are told apart below: more than 200 are as rare as (1/3)^200.
@@ -67,6 +70,48 @@ def test_reorganisation_odds_match_stepwise_calculation(share: str, blocks: int)
     assert by_reorganisation(Fraction(1, 2), blocks) == 1
 
 
+@pytest.mark.parametrize(("share", "blocks"), [("1/10", 1), ("1/10", 20), ("1/4", 8), ("1/2", 3)])
+def test_private_branch_of_equal_work_is_a_reorganisation(share: str, blocks: int) -> None:
+    exact, power = by_reorganisation(Fraction(share), blocks), float(Fraction(share))
+    assert by_private_branch(power, lambda _: 1, replaced=blocks) / exact == pytest.approx(1)
+    assert by_private_branch(power, lambda _: 1, own=blocks) / exact == pytest.approx(1)
+
+
+def test_partition_without_attacker_is_a_poisson_tail() -> None:
+    assert poisson_tail(1, 2) == pytest.approx(1 - 2 * exp(-1))
+    assert poisson_tail(3, 2) == pytest.approx(1 - 4 * exp(-3))
+    assert by_private_branch(0, lambda _: 1, own=6, unheard=2) == pytest.approx(poisson_tail(2, 6))
+
+
+def drawn_race(random: Random, share: float, work: float, own: int, replaced: int) -> bool:
+    """Draw the race of `by_private_branch`, with one interval of partition, from the times of the blocks."""
+
+    def found_in_partition(rate: float) -> int:
+        count, time = 0, random.expovariate(rate)
+        while time < 1:
+            count, time = count + 1, time + random.expovariate(rate)
+        return count
+
+    shared, found, honest = found_in_partition(1 - share), found_in_partition(share), 1
+    while random.random() < share / (1 - share):
+        found += 1
+    while honest < found * work + 12:
+        if shared >= max(own, replaced) or (found + shared >= own and found * work >= max(honest, replaced - shared)):
+            return True
+        is_own = random.expovariate(share / work) < random.expovariate(1 - share)
+        found, honest = found + is_own, honest + (not is_own)
+    return False
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("work", "own", "replaced"), [(1.5, 0, 6), (0.75, 7, 0)])
+def test_private_branch_odds_match_drawn_races(work: float, own: int, replaced: int) -> None:
+    random, draws = Random(1), 20_000
+    won = sum(drawn_race(random, 0.2, work, own, replaced) for _ in range(draws))
+    expected = draws * by_private_branch(0.2, lambda _: work, own=own, replaced=replaced, unheard=1)
+    assert abs(won - expected) < 4 * expected**0.5
+
+
 def rows(page: str, start: str) -> list[list[str]]:
     text = (ROOT / "spec" / f"{page}.md").read_text()
     return [[cell.strip() for cell in line.strip("|").split("|")] for line in re.findall(rf"(?m)^{start}.*$", text)]
@@ -76,9 +121,9 @@ def share_of(text: str) -> Fraction:
     return Fraction(int(text.removesuffix(" %")), 100) if text.endswith(" %") else Fraction(text)
 
 
-def same(printed: str, exact: Fraction) -> bool:
+def same(printed: str, exact: Fraction | float) -> bool:
     """To the digits that are printed."""
-    return float(printed) == pytest.approx(float(exact), rel=0.05)
+    return float(printed) == pytest.approx(float(exact), rel=0.05, abs=0)
 
 
 def test_hybrid_spec_committee_table_matches_calculation() -> None:
@@ -99,6 +144,34 @@ def test_hybrid_spec_stable_depth_table_matches_calculation() -> None:
     for depth, *cells in found:
         for share, printed in zip(map(share_of, head[1:]), cells, strict=True):
             assert same(printed, by_reorganisation(share, int(depth))), (depth, share)
+
+
+@pytest.mark.slow
+def test_hybrid_spec_yearly_failure_table_matches_calculation() -> None:
+    found = rows("hybrid", r"\| [\d.]+ % \|")
+    assert len(found) == 7
+    for share, delay, changes, *cells in found:
+        chosen = {name: int(value) for name, value in re.findall(r"`(\w+)` (\d+)", changes)}
+        terms = per_year(of_new_genesis(**chosen), float(share[:-2]) / 100, float(delay[:-2]))
+        for printed, exact in zip(cells, (*terms, min(1, sum(terms))), strict=True):
+            assert same(printed, exact), (share, delay, changes)
+
+
+@pytest.mark.slow
+def test_hybrid_spec_partition_table_matches_calculation() -> None:
+    (head,), found = rows("hybrid", r"\| partition of \|"), rows("hybrid", r"\| against ")
+    assert len(found) == 2
+    for share, *cells in found:
+        power = float(share_of(share.removeprefix("against ")))
+        for lasting, printed in zip(head[1:], cells, strict=True):
+            assert same(printed, per_partition(of_new_genesis(), power, int(lasting[:-2]))), (share, lasting)
+
+
+def test_hybrid_spec_pauses_match_calculation() -> None:
+    text = " ".join((ROOT / "spec" / "hybrid.md").read_text().split())
+    ((new, old),) = re.findall(r"pauses for (\S+) of the time \(`pause`\), with a `patience` of 8 for (\S+)\.", text)
+    assert same(new, pause(of_new_genesis(), 0.1))
+    assert same(old, pause(of_new_genesis(patience=8), 0.1))
 
 
 def test_senate_spec_seat_table_matches_calculation() -> None:

@@ -39,7 +39,8 @@ def _check(liars: Collection[int], voters: int, power: Sequence[int], parameters
 CLAIM = Claim(
     "less than a third of the seats of every committee: f = floor((n - 1) / 3) of those that genesis names, and of "
     f"the hash power so little that work elects a worse committee with probability {CHANCE:g} at most; no snail "
-    "block being reverted that is stable_depth deep (Pass and Shi 2017, Hybrid Consensus)",
+    "block being reverted that is stable_depth deep; an honest miner recording each final block within patience "
+    "snail blocks (Pass and Shi 2017, Hybrid Consensus)",
     _check,
 )
 

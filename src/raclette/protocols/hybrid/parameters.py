@@ -23,6 +23,8 @@ ELECTION_INTERVAL = 8
 # A tenth of the hash power replaces a block that lies so deep in two attempts of ten thousand million; one that is 4
 # deep in one of 170, which is six elections a day.
 STABLE_DEPTH = 20
+# A miner that finds all blocks from the cut to the closing leaves final blocks unrecorded: the same race.
+PATIENCE = STABLE_DEPTH
 # Attacker share that a new genesis tolerates, and the failure probability per election above which we warn.
 ATTACKER = Fraction(1, 10)
 CHANCE_MAX = Fraction(1, 1_000_000)
@@ -43,6 +45,7 @@ class Parameters(ProtocolParameters):
             "committee_size": SEATS,
             "election_interval": ELECTION_INTERVAL,
             "stable_depth": STABLE_DEPTH,
+            "patience": PATIENCE,
             "fruit_lots": "work",
             "difficulty_rule": "ema",
         }
@@ -69,8 +72,8 @@ class Parameters(ProtocolParameters):
     )
     # The paper's lambda: a reorganisation that is deeper elects two committees.
     stable_depth: int = Field(4, ge=2, le=10_000, description="Depth at which a snail block counts as stable.")
-    # Also what tells a node that it is cut off: fewer blocks than this in three times as many intervals. With all
-    # miners at work that is so for 5e-5 of the time (Poisson), and the log waits for the next block.
+    # Also what tells a node that it is cut off: fewer blocks than this in three times as many intervals. How
+    # often that is so with all miners at work: `failure_chance.pause`.
     patience: int = Field(
         8,
         ge=1,
@@ -139,7 +142,7 @@ class Parameters(ProtocolParameters):
         """Return the parameters for a new genesis (HYB-61).
 
         `complain_ms` disables `election_interval`, few seats shorten it, and a short fruit window lowers
-        `stable_depth`.
+        `stable_depth`. A lower `stable_depth` lowers `patience` with it, but not below its default.
         """
         fresh = dict(cls.fresh)
         size = chosen.get("committee_size", SEATS)
@@ -152,6 +155,9 @@ class Parameters(ProtocolParameters):
         window = chosen.get("freshness")
         if isinstance(window, int) and chosen.get("fruits"):
             fresh["stable_depth"] = max(2, min(STABLE_DEPTH, window // 2))
+        depth = chosen.get("stable_depth", fresh["stable_depth"])
+        if isinstance(depth, int):
+            fresh["patience"] = max(cls.model_fields["patience"].default, min(PATIENCE, depth))
         return {**fresh, **chosen}
 
     @property
@@ -166,7 +172,7 @@ class Parameters(ProtocolParameters):
     def cautions(self) -> Iterator[str]:
         """Warn of values that do not tolerate an attacker with a tenth of the hash power (HYB-61)."""
         yield from cautions_of([1] * len(self.validators))
-        if self.committee_size < SEATS and (chance := self._owned()) > CHANCE_MAX:
+        if self.committee_size < SEATS and (chance := self.captured(ATTACKER)) > CHANCE_MAX:
             yield (
                 f"committee_size {self.committee_size}: a tenth of the hash power gets a third of the seats, and "
                 f"decides alone, in one election of {round(1 / chance):,}; {SEATS} are safe"
@@ -175,6 +181,11 @@ class Parameters(ProtocolParameters):
             yield (
                 f"stable_depth {self.stable_depth}: a tenth of the hash power can replace one election of "
                 f"{round(1 / chance):,}, and so split the chain; {STABLE_DEPTH} is safe"
+            )
+        if self.patience < PATIENCE and (chance := by_reorganisation(ATTACKER, self.patience)) > CHANCE_MAX:
+            yield (
+                f"patience {self.patience}: a tenth of the hash power can close a day below its final blocks, and so "
+                f"stop the log, in one hand-over of {round(1 / chance):,}; {PATIENCE} is safe"
             )
         if not self.election_interval:
             yield (
@@ -188,12 +199,12 @@ class Parameters(ProtocolParameters):
             )
         yield from cautions_of_difficulty(self.difficulty_rule)
 
-    def _owned(self) -> Fraction:
-        """Return the probability that the attacker wins a third of the seats in an election."""
+    def captured(self, share: Fraction) -> Fraction:
+        """Return the probability that this share of the hash power wins a third of the seats in an election."""
         third = (self.committee_size + 2) // 3
         if self.fruits:
-            return by_lot(ATTACKER + ATTACKER * (1 - ATTACKER) / 10, self.committee_size, third)
-        return by_blocks(ATTACKER, self.committee_size, third)
+            return by_lot(share + share * (1 - share) / 10, self.committee_size, third)
+        return by_blocks(share, self.committee_size, third)
 
     @property
     def node_ids(self) -> tuple[bytes, ...]:
