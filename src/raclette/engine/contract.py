@@ -182,6 +182,8 @@ class OptionalMembers(NamedTuple):
     light_fork_max: int | None = None
     # Whether one node can make a block alone when a client asks for it (`Node.request_block`).
     mines_on_request: bool = False
+    # Reads and checks the engine's archive, for `raclette db check`. Raises StoreDamaged.
+    check_archive: Callable[[], None] | None = None
 
 
 def optional_members(engine: Engine) -> OptionalMembers:
@@ -223,6 +225,9 @@ class EngineSetup(NamedTuple):
     active: bool = True
     # The engine around this one, if there is one: see `nesting`.
     frame: Frame = ALONE
+    # Reads a record whose key begins with `effects.ARCHIVE`, as the effects of all earlier events left it; `records`
+    # then omits those. None: they are in `records`. `protocols.records.Archive` serves both cases.
+    archive: Callable[[bytes], bytes | None] | None = None
 
 
 EngineFactory: TypeAlias = Callable[[EngineSetup], Engine]

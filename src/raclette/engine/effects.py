@@ -5,6 +5,9 @@ from typing import NamedTuple, TypeAlias
 from raclette.chain.header import Header
 from raclette.engine.message import Message
 
+# Key prefix of records that may grow with the chain: a node does not load them at the start (`EngineSetup.archive`).
+ARCHIVE = b"~archive/"
+
 
 class Persist(NamedTuple):
     """Write of `value` under `key` (None deletes). It and all earlier effects are durable before a later send.

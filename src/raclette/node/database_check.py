@@ -14,7 +14,7 @@ from raclette.chain.chain import Chain
 from raclette.chain.genesis import Genesis
 from raclette.chain.indexing import Index
 from raclette.chain.verify import problem
-from raclette.engine.contract import Engine
+from raclette.engine.contract import Engine, optional_members
 from raclette.node.node import Node, NodeConfig
 from raclette.node.promised_transactions import PromisedTransactions
 from raclette.primitives.errors import InvalidCertificate, Refused, StoreDamaged
@@ -64,6 +64,11 @@ def examine(subject: CheckedChain, verifier: Verifier = _VERIFIER) -> Iterator[s
     yield from chain.verify(None if engine is None else engine.reward, sides=sides)
     if engine is not None and engine.needs_certificate:
         yield from _verify_certificates(chain, store, engine, verifier)
+    if engine is not None and (check_archive := optional_members(engine).check_archive) is not None:
+        try:
+            check_archive()
+        except StoreDamaged as damage:
+            yield damage.what
     yield from _verify_mentions(chain, store)
     yield from _verify_evidence(store)
     try:

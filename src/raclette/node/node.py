@@ -13,6 +13,7 @@ The order of a turn (`Node.handle`):
 from collections import deque
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
+from functools import partial
 from typing import Any
 
 from raclette.chain.block import Block
@@ -48,6 +49,7 @@ from raclette.node.block_batching import BlockBatching
 from raclette.node.consensus_relay import ConsensusRelay
 from raclette.node.decode_cache import DecodeMemo
 from raclette.node.engine_effects import EngineDriver
+from raclette.node.engine_records import load_records
 from raclette.node.engine_restart import Muted, blame, can_take_over, take_over
 from raclette.node.gate import NodeGate
 from raclette.node.gossip_handler import GossipHandler
@@ -197,9 +199,10 @@ class Node:
             chain=self.chain,
             signer=config.signer,
             beneficiary=config.beneficiary,
-            records=dict(self.store.scan(Table.CONSENSUS)),
+            records=load_records(self.store),
             active=config.active,
             frame=idle.frame_of(self.chain, self.ledger, idle.interval_of(config.genesis)),
+            archive=partial(self.store.get, Table.CONSENSUS),
         )
         return make_engine(config.genesis.protocol, setup, seal_check=config.seal_check)
 

@@ -1,7 +1,9 @@
-"""Helpers for reading an engine's persisted records after a restart."""
+"""Helpers for reading an engine's persisted records after a restart, and its archive at any time."""
 
 from collections.abc import Callable, Mapping
 
+from raclette.engine.contract import EngineSetup
+from raclette.engine.effects import Persist
 from raclette.primitives.errors import DecodeError, StoreDamaged
 from raclette.primitives.spelling import quoted
 
@@ -21,3 +23,38 @@ def read_records(records: Mapping[bytes, bytes], read: Callable[[bytes, bytes], 
             read(key, records[key])
         except (DecodeError, ValueError) as error:
             raise damaged(key, error) from error
+
+
+class Archive:
+    """An engine's records under `effects.ARCHIVE`, including writes that the host has not carried out yet.
+
+    If the host has no `EngineSetup.archive`, as in worlds of engines, all writes stay in memory.
+    """
+
+    def __init__(self, setup: EngineSetup | None = None) -> None:
+        """Open the archive of this setup, or an empty one."""
+        self._read = setup.archive if setup is not None else None
+        self._loaded = setup.records if setup is not None and self._read is None else {}
+        self._written: dict[bytes, bytes | None] = {}
+        self._effects: list[Persist] = []
+
+    def get(self, key: bytes) -> bytes | None:
+        """Return a record, or None."""
+        if key in self._written:
+            return self._written[key]
+        return self._loaded.get(key) if self._read is None else self._read(key)
+
+    def put(self, key: bytes, value: bytes | None) -> None:
+        """Write a record (None deletes). The engine must return `take_effects()` in the same event."""
+        self._written[key] = value
+        self._effects.append(Persist(key, value))
+
+    def take_effects(self) -> list[Persist]:
+        """Return and clear the writes since the last call, in order."""
+        effects, self._effects = self._effects, []
+        return effects
+
+    def begin_event(self) -> None:
+        """Drop the copies of earlier events' writes, which the host has carried out."""
+        if self._read is not None:
+            self._written.clear()

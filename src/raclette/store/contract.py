@@ -9,6 +9,11 @@ from collections.abc import Iterable, Iterator
 from enum import StrEnum
 from typing import Protocol
 
+# The database's format, 4 bytes in `Table.META`. It rises when the node first writes something that older versions
+# would misread: from the first record of an engine's archive on, they would miss that engine's old records.
+FORMAT_KEY = b"store/format"
+FORMAT_FIRST, FORMAT_WITH_ARCHIVE = 1, 2
+
 
 class Table(StrEnum):
     """One per kind of record; RocksDB gives each its own column family and options."""
@@ -23,7 +28,7 @@ class Table(StrEnum):
     TRIE = "trie"  # nodes of the finalised state trie
     UNDO = "undo"  # block hash -> what reverting it needs; and the history by key (`chain.history`)
     INDEX = "index"  # transaction hash -> block hash + position (4 bytes); and `chain.address_index`
-    CONSENSUS = "consensus"  # the engine's own records (votes, view, prepared certificates)
+    CONSENSUS = "consensus"  # the engine's own records (votes, view, prepared certificates) and its archive
     OUTBOX = "outbox"  # outgoing items, until acknowledged or expired
     PEERS = "peers"  # known peers: signed records, scores, bans
     EVIDENCE = "evidence"  # proofs of misbehaviour

@@ -4,14 +4,13 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from raclette.primitives.errors import StoreDamaged, StoreRefused
-from raclette.store.contract import Batch, Reader, Table
+from raclette.store.contract import FORMAT_FIRST, FORMAT_KEY, FORMAT_WITH_ARCHIVE, Batch, Reader, Table
 from raclette.store.rocks import RocksStore
 from raclette.store.tables import BUILT_IN, StoreOptions
 
-# Raise by one whenever older code would misread what newer code writes.
-FORMAT_VERSION = 1
+# The newest format that this version reads.
+FORMAT_VERSION = FORMAT_WITH_ARCHIVE
 
-FORMAT_KEY = b"store/format"
 CHAIN_ID_KEY = b"store/chain-id"
 GENESIS_KEY = b"store/genesis"
 
@@ -34,7 +33,7 @@ def open_store(path: str | Path, chain_id: int, genesis_hash: bytes, options: St
     try:
         found = read_identity(store, path)
         if found is None:
-            _claim_fresh(store, Identity(FORMAT_VERSION, chain_id, genesis_hash))
+            _claim_fresh(store, Identity(FORMAT_FIRST, chain_id, genesis_hash))
         elif found.chain_id != chain_id:
             raise StoreRefused(f"{path}: holds chain {found.chain_id}, not chain {chain_id}")
         elif found.genesis_hash != genesis_hash:

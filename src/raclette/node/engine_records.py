@@ -1,0 +1,22 @@
+"""The engine's records in the table `consensus`: those that it gets at each start, and its archive."""
+
+from raclette.chain.state import end_of
+from raclette.engine.effects import ARCHIVE, Persist
+from raclette.store.contract import FORMAT_FIRST, FORMAT_KEY, FORMAT_WITH_ARCHIVE, Batch, Reader, Store, Table
+
+
+def load_records(store: Reader) -> dict[bytes, bytes]:
+    """Return the engine's records without reading those of its archive."""
+    return dict((*store.scan(Table.CONSENSUS, stop=ARCHIVE), *store.scan(Table.CONSENSUS, end_of(ARCHIVE))))
+
+
+def write_record(store: Store, effect: Persist) -> None:
+    """Write or delete a record. The first one of the archive raises the database's format in the same batch."""
+    batch = Batch()
+    if effect.value is None:
+        batch.delete(Table.CONSENSUS, effect.key)
+    else:
+        batch.put(Table.CONSENSUS, effect.key, effect.value)
+    if effect.key.startswith(ARCHIVE) and store.get(Table.META, FORMAT_KEY) == FORMAT_FIRST.to_bytes(4, "big"):
+        batch.put(Table.META, FORMAT_KEY, FORMAT_WITH_ARCHIVE.to_bytes(4, "big"))
+    store.write(batch)
