@@ -70,22 +70,46 @@ class End(NamedTuple):
     at: int
 
 
+class StoredLinks(NamedTuple):
+    """Names of an archived `Past` and of the two that it links to, and the function that loads one by its name."""
+
+    name: bytes
+    before: bytes
+    jump: bytes
+    load: Callable[[bytes], "Past | None"]
+
+
 class Past:
     """Linked list of ended days. `jump` gives O(log n) lookup (Myers, "An applicative random-access stack", 1983)."""
 
-    __slots__ = ("before", "day", "end", "jump")
+    __slots__ = ("_before", "_jump", "day", "end", "stored")
 
-    def __init__(self, day: Day, end: End, before: "Past | None") -> None:
+    def __init__(self, day: Day, end: End, before: "Past | None" = None) -> None:
         self.day = day
         self.end = end
-        self.before = before
-        self.jump = before
+        self.stored: StoredLinks | None = None
+        self._before = self._jump = before
         near = before.jump if before is not None else None
         far = near.jump if near is not None else None
         if before is not None and near is not None and far is not None:
             number = near.day.number
             if before.day.number - number == number - far.day.number:
-                self.jump = far
+                self._jump = far
+
+    @property
+    def before(self) -> "Past | None":
+        """The day that ended before this one."""
+        return self._before if self.stored is None else self.stored.load(self.stored.before)
+
+    @property
+    def jump(self) -> "Past | None":
+        """An earlier day, often far earlier."""
+        return self._jump if self.stored is None else self.stored.load(self.stored.jump)
+
+    def unlink(self, stored: StoredLinks) -> None:
+        """Replace the references to earlier days by their names, so that they can leave memory."""
+        self.stored = stored
+        self._before = self._jump = None
 
 
 class Schedule(NamedTuple):
@@ -295,4 +319,4 @@ def in_charge(schedule: Schedule, final: tuple[int, bytes], marked: Day) -> Day 
         day = following
 
 
-__all__ = ["Day", "End", "Entry", "Past", "Rules", "Said", "Schedule", "in_charge"]
+__all__ = ["Day", "End", "Entry", "Past", "Rules", "Said", "Schedule", "StoredLinks", "in_charge"]

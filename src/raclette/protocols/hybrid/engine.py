@@ -13,7 +13,7 @@ from typing import Any
 
 from raclette.chain.header import Header
 from raclette.engine.contract import EngineSetup, Lookup, SealCheck, VerifiesEvidence
-from raclette.engine.effects import Effect, Persist, SetTimer
+from raclette.engine.effects import ARCHIVE, Effect, Persist, SetTimer
 from raclette.engine.events import BlockReceived, Event, Pending, Received, Sealed, Started, TimerFired
 from raclette.engine.message import Message
 from raclette.primitives import rlp
@@ -71,7 +71,9 @@ class HybridEngine(DecidingEngine):
         # The day that orders the next block, and what it was last derived from.
         self._next: Day | None = None
         self._next_from: tuple[object, ...] = ()
-        self._records = dict(setup.records)
+        self._records = {key: value for key, value in setup.records.items() if not key.startswith(ARCHIVE)}
+        # Inner engines get records of their own, and these must not stay in memory.
+        self.core.setup = setup._replace(records={}, archive=None)
         self._handlers: dict[type, Handler] = {
             Signed: self.log.on_signed,
             Logged: self.log.on_logged,
@@ -92,6 +94,7 @@ class HybridEngine(DecidingEngine):
         """Process one event and return the resulting effects."""
         self.core.now = event.now
         self.snail.chain.ahead = getattr(self.core.chain, "ahead", 0)
+        self.snail.archive.begin_event()
         tip = self.log.tip.hash
         match event:
             case Received(_, peer, message):
@@ -113,6 +116,7 @@ class HybridEngine(DecidingEngine):
             case _:
                 pass  # no `Gathered` events: this engine has no `ballot` method
         self._settle(tip)
+        self.snail.archive_old()
         return self.core.take_effects()
 
     def _start(self) -> None:
@@ -213,7 +217,7 @@ class HybridEngine(DecidingEngine):
     def _find_next(self) -> Day | None:
         """Return the day that orders the next block, cached until the snail chain or the log changes."""
         snail, log = self.snail.chain, self.log
-        source = (len(snail), snail.head.hash, log.tip.hash, log.final.hash)
+        source = (snail.added, snail.head.hash, log.tip.hash, log.final.hash)
         if source != self._next_from:
             self._next_from = source
             self._next = self._day_of_tip() if log.ends_unproved else log.next_day(log.tip)
@@ -304,6 +308,10 @@ class HybridEngine(DecidingEngine):
         if run is None or run.day.snail_hash != election or not isinstance(run.engine, VerifiesEvidence):
             raise DecodeError("evidence", "of a day that does not run here")
         return run.engine.check_evidence(inner)
+
+    def check_archive(self) -> None:
+        """Check the archived snail blocks of the head's branch, and their days (HYB-5). Raises StoreDamaged."""
+        self.snail.chain.check_archive()
 
     def validators(self) -> tuple[bytes, ...]:
         """Return the members of the day in charge, as far as this node knows."""

@@ -24,9 +24,9 @@ from raclette.protocols.hybrid.snail_chain import SnailChain, check_shape, snail
 from raclette.protocols.hybrid.snail_freshness import Growth
 from raclette.protocols.hybrid.snail_requests import Questions
 from raclette.protocols.nakamoto.mining import REFRESH
-from raclette.protocols.records import damaged
+from raclette.protocols.records import Archive, damaged
 
-# HYB-5: key prefix of snail blocks. All branches are kept, for nodes that join later.
+# HYB-5: key prefix of the snail blocks, of all branches, that are not in the archive.
 RECORD = b"snail/"
 # Blocks and bytes of one answer.
 ANSWER_BLOCKS_MAX = 128
@@ -51,9 +51,10 @@ class Snail:
         self._proof_for = proof_for
         self.fruit_rules = FruitRules(parameters.fruits, parameters.freshness, seal, parameters.fruit_lots == "work")
         genesis = snail_genesis(core.chain.genesis, parameters.initial_difficulty)
-        self.chain = SnailChain(core.chain.chain_id, genesis, rules, self.fruit_rules, self._fill)
+        self.archive = Archive(setup)
+        self.chain = SnailChain(core.chain.chain_id, genesis, rules, self.fruit_rules, self._fill, self.archive)
         self._engine = nakamoto.make_engine(
-            setup._replace(parameters=parameters.snail, chain=self.chain, records={}),
+            setup._replace(parameters=parameters.snail, chain=self.chain, records={}, archive=None),
             seal_check=self.fruit_rules.block_seal,
         )
         self.moved = False
@@ -104,17 +105,27 @@ class Snail:
                 core.emit(effect)
 
     def start(self, records: list[Block]) -> None:
-        """Take up the blocks that our store kept, lowest first, and begin to mine."""
+        """Take up the stored blocks that are not archived, lowest first, and begin to mine."""
+        head = self.chain.head.hash
         for block in sorted(records, key=lambda block: (block.number, block.hash)):
+            if self.chain.is_archived(block.hash):  # a crash came before this deletion
+                self._core.emit(Persist(RECORD + block.hash, None))
             for effect in self._engine.handle(BlockReceived(self._core.now, None, block, b"")):
                 if isinstance(effect, Adopt):
-                    self.chain.adopt(effect.block_hash)
+                    head = effect.block_hash
                 elif isinstance(effect, SetTimer):
                     self._core.emit(effect)
+        # Only once: two branches may take the lead in turn, and each switch would rewrite the archive's index.
+        self.chain.adopt(head)
         # They are already stored, and need no relaying.
         self.chain.take_news()
         self.moved = True
         self.feed(Started(self._core.now))
+
+    def archive_old(self) -> None:
+        """Write the event's changes to the archive, and then delete the former records of its new blocks (HYB-5)."""
+        moved = self.chain.archive_old()
+        self._core.emit(*self.archive.take_effects(), *(Persist(RECORD + block_hash, None) for block_hash in moved))
 
     def sealed(self, header: Header) -> None:
         """Process an own nonce: a block, or with fruits on, a fruit that may also be a block (HYB-40)."""

@@ -1,12 +1,13 @@
-"""In-memory block tree of the snail chain, which the proof-of-work engine uses as its chain.
+"""Block tree of the snail chain, which the proof-of-work engine uses as its chain.
 
 A snail block has an ordinary header with empty state fields; its transactions root commits to its `records`
 (`fruits.body_root`). The tree keeps the committee schedule after each block and validates records against it.
+Recent blocks are in memory; older ones move to the `SnailArchive`, from which they are read when needed (HYB-5).
 """
 
 from collections.abc import Callable, Container, Iterator
+from heapq import heappop, heappush
 from itertools import islice
-from typing import NamedTuple
 
 from raclette.chain.block import Block
 from raclette.chain.header import ZERO_ADDRESS, Header
@@ -14,29 +15,23 @@ from raclette.chain.ledger import StateReader
 from raclette.chain.validator_registry import Member
 from raclette.engine.contract import Draft
 from raclette.engine.lightchain import NoState
-from raclette.primitives.errors import DecodeError, InvalidBlock, Misuse, UnknownParent
+from raclette.primitives.errors import DecodeError, InvalidBlock, Misuse, StoreDamaged, UnknownParent
 from raclette.primitives.hashing import ZERO_HASH
 from raclette.primitives.signing import Claim
 from raclette.protocols.hybrid.committee_schedule import Day, Rules, Schedule
 from raclette.protocols.hybrid.fruit_pool import FruitRules
 from raclette.protocols.hybrid.fruits import Fruit, body_root, elect
 from raclette.protocols.hybrid.records import Body, Proof, decode_records
+from raclette.protocols.hybrid.snail_archive import Leaf, SnailArchive
+from raclette.protocols.records import Archive
 
 # Seats are drawn from the fruits of this many freshness windows, so hoarding for a whole window gains a share a at most
 # a (1 - a) / 10 (see `fruits.elect`).
 SEGMENT_WINDOWS = 10
+# Blocks below the head that stay in memory, and are checked again at a start; more if an election needs more.
+RECENT_BLOCKS = 1_024
 # What a block on this parent shall record: (schedule after the parent, parent) -> records.
 Fill = Callable[[Schedule, Header], tuple[bytes, ...]]
-
-
-class Leaf(NamedTuple):
-    """A snail block with what follows from it."""
-
-    block: Block
-    body: Body | None
-    schedule: Schedule
-    # Of the block and all its ancestors, in expected hashes.
-    work: int
 
 
 def snail_genesis(log_genesis: Header, difficulty: int) -> Header:
@@ -52,23 +47,36 @@ def snail_genesis(log_genesis: Header, difficulty: int) -> Header:
 
 
 class SnailChain:
-    """Tree of all snail blocks, kept in memory (about a kilobyte each) and in the engine's records."""
+    """Tree of all snail blocks. `added` counts those that entered it since the start; `len` those in memory."""
 
-    def __init__(self, chain_id: int, genesis: Header, rules: Rules, fruit_rules: FruitRules, fill: Fill) -> None:
+    def __init__(
+        self,
+        chain_id: int,
+        genesis: Header,
+        rules: Rules,
+        fruit_rules: FruitRules,
+        fill: Fill,
+        records: Archive | None = None,
+    ) -> None:
+        """Open the tree of the blocks in `records`; the head is the highest indexed one. Raises StoreDamaged."""
         self.chain_id = chain_id
         self.genesis = genesis
-        self.head = genesis
         self.finalized = genesis
         # As the log's chain says: see `engine.contract.time_of_day`.
         self.ahead = 0
         self._rules = rules
         self._fruit_rules = fruit_rules
         self._fill = fill
-        self._leaves: dict[bytes, Leaf] = {
-            genesis.hash: Leaf(Block(genesis), None, rules.first(genesis.hash), 0),
-        }
-        # The head's branch.
-        self._canonical: list[bytes] = [genesis.hash]
+        self._recent = max(RECENT_BLOCKS, SEGMENT_WINDOWS * fruit_rules.freshness if fruit_rules.expected else 0)
+        first = rules.first(genesis.hash)
+        self._archive = SnailArchive(records or Archive(), chain_id, first.day)
+        # Genesis and the blocks that are not archived, and a heap of the latter's (number, hash).
+        self._leaves: dict[bytes, Leaf] = {genesis.hash: Leaf(Block(genesis), None, first, 0)}
+        self._lowest: list[tuple[int, bytes]] = []
+        # The head's branch, where the archive's index does not have it.
+        self._canonical: dict[int, bytes] = {0: genesis.hash}
+        self.head = self._leaf(self._at(self._archive.height)).block.header
+        self.added = 0
         # Blocks that entered the tree since `take_news`.
         self._news: list[Block] = []
 
@@ -78,17 +86,15 @@ class SnailChain:
     # --- chain view of the proof-of-work engine -------------------------------------------------------------------
 
     def header(self, block_hash: bytes) -> Header | None:
-        leaf = self._leaves.get(block_hash)
-        return leaf.block.header if leaf is not None else None
+        block = self.block(block_hash)
+        return block.header if block is not None else None
 
     def block(self, block_hash: bytes) -> Block | None:
         leaf = self._leaves.get(block_hash)
-        return leaf.block if leaf is not None else None
+        return leaf.block if leaf is not None else self._archive.block(block_hash)
 
     def canonical(self, number: int) -> Header | None:
-        if not 0 <= number < len(self._canonical):
-            return None
-        return self._leaves[self._canonical[number]].block.header
+        return self._leaf(self._at(number)).block.header if 0 <= number <= self.head.number else None
 
     def certificate(self, block_hash: bytes) -> bytes:
         return b""
@@ -113,7 +119,7 @@ class SnailChain:
 
     def build(self, parent: Header, draft: Draft) -> Block:
         """Build an unsealed block. It joins the tree once it is sealed."""
-        leaf = self._leaves.get(parent.hash)
+        leaf = self._find(parent.hash)
         if leaf is None:
             raise Misuse(f"building on unknown snail block {parent.number}")
         records = self._fill(leaf.schedule, parent)
@@ -129,9 +135,16 @@ class SnailChain:
 
     def check(self, block: Block) -> None:
         """Validate a block and add it to the tree (HYB-3, HYB-4). Raises UnknownParent, InvalidBlock."""
-        if block.hash in self._leaves:
+        if block.hash in self._leaves or self.is_archived(block.hash):
             return
-        parent = self._leaves.get(block.parent_hash)
+        self._leaves[block.hash] = self._derive(block)
+        heappush(self._lowest, (block.number, block.hash))
+        self._news.append(block)
+        self.added += 1
+
+    def _derive(self, block: Block) -> Leaf:
+        """Validate a block's records and return what follows from it. Raises UnknownParent, InvalidBlock."""
+        parent = self._find(block.parent_hash)
         if parent is None:
             raise UnknownParent("unknown-parent", block.parent_hash.hex())
         check_shape(block)
@@ -141,23 +154,54 @@ class SnailChain:
             raise InvalidBlock(error.reason, error.detail) from error
         self._fruit_rules.check(body.fruits, parent.block.header, self.header, self.fruits_of)
         schedule = self._rules.step(parent.schedule, block.hash, body.said, lambda: self._seats(block, body))
-        self._leaves[block.hash] = Leaf(block, body, schedule, parent.work + block.header.difficulty)
-        self._news.append(block)
+        return Leaf(block, body, schedule, parent.work + block.header.difficulty)
+
+    # --- the archive ----------------------------------------------------------------------------------------------
+
+    def archive_old(self) -> list[bytes]:
+        """Move the blocks of all branches that are far below the head to the archive, and return their hashes."""
+        moved: list[bytes] = []
+        upto = self.head.number - self._recent
+        while self._lowest and self._lowest[0][0] <= upto:
+            _, block_hash = heappop(self._lowest)
+            self._archive.add(self._leaves.pop(block_hash))
+            moved.append(block_hash)
+        while self._archive.height < upto:
+            self._archive.extend(self._canonical.pop(self._archive.height + 1))
+        return moved
+
+    def is_archived(self, block_hash: bytes) -> bool:
+        """Return whether the block is in the archive."""
+        return block_hash not in self._leaves and block_hash in self._archive
+
+    def check_archive(self) -> None:
+        """Derive each indexed block's work and schedule again, and compare its records. Raises StoreDamaged."""
+        parent = self.genesis.hash
+        for number in range(1, self._archive.height + 1):
+            block = self._leaf(self._at(number)).block
+            try:
+                if block.parent_hash != parent:
+                    raise InvalidBlock("snail-index", "it does not follow the block before it in the index")
+                self._archive.compare(self._derive(block))
+            except InvalidBlock as error:
+                raise StoreDamaged(f"table consensus, snail block {number}: {error}") from error
+            parent = block.hash
 
     # --- queries of the hybrid engine -----------------------------------------------------------------------------
 
     def adopt(self, block_hash: bytes) -> int:
         """Make a known block the head. Returns how many blocks of the former branch were left."""
-        branch: list[bytes] = []
-        leaf = self._leaves[block_hash]
-        self.head = leaf.block.header
-        while self._at(leaf.block.number) != leaf.block.hash:
-            branch.append(leaf.block.hash)
-            leaf = self._leaves[leaf.block.parent_hash]
-        left = len(self._canonical) - 1 - leaf.block.number
-        del self._canonical[leaf.block.number + 1 :]
-        self._canonical += reversed(branch)
-        return left
+        branch: dict[int, bytes] = {}
+        before, step = self.head, self._leaf(block_hash).block
+        self.head = step.header
+        while self._at(step.number) != step.hash:
+            branch[step.number] = step.hash
+            step = self._leaf(step.parent_hash).block
+        for number in range(step.number + 1, before.number + 1):
+            self._canonical.pop(number, None)
+        self._archive.truncate(step.number)
+        self._canonical |= branch
+        return before.number - step.number
 
     def take_news(self) -> list[Block]:
         """Return the blocks that entered the tree since the last call."""
@@ -166,46 +210,48 @@ class SnailChain:
 
     def schedule(self, depth: int = 0) -> Schedule:
         """Return the schedule after the block `depth` below the head, or after genesis if there is none."""
-        return self._leaves[self._canonical[max(0, len(self._canonical) - 1 - depth)]].schedule
+        return self._leaf(self._at(max(0, self.head.number - depth))).schedule
 
     def signatures_in(self, block_hash: bytes) -> tuple[Claim, ...]:
         """Return the signatures in a known block's records."""
-        body = self._leaves[block_hash].body
+        body = self._leaf(block_hash).body
         return body.signatures if body is not None else ()
 
     def elected_at(self, block_hash: bytes) -> Day | None:
         """Return the day that this block elected; None if it is unknown or elected none."""
-        leaf = self._leaves.get(block_hash)
+        leaf = self._find(block_hash)
         day = leaf.schedule.day if leaf is not None else None
         return day if day is not None and day.snail_hash == block_hash else None
 
     def elected_before(self, day: Day) -> Day | None:
         """Return the day before `day` on its electing block's branch."""
-        leaf = self._leaves.get(day.snail_hash)
+        leaf = self._find(day.snail_hash)
         return leaf.schedule.before if leaf is not None else None
 
     def depth_of(self, block_hash: bytes) -> int | None:
         """Return a block's depth below the head; None if it is not on the head's branch."""
-        leaf = self._leaves.get(block_hash)
-        if leaf is None or self._at(leaf.block.number) != block_hash:
+        block = self.block(block_hash)
+        if block is None or self._at(block.number) != block_hash:
             return None
-        return self.head.number - leaf.block.number
+        return self.head.number - block.number
 
     def recorded(self, day: Day, number: int) -> Proof | None:
         """Return the lowest proof that the head's branch records for log block `number` of `day` or a later one."""
-        leaf, lowest = self._leaves[self.head.hash], None
+        # No block after the one that settled the day's end records any of its entries.
+        end = self.schedule().end_of(day.number)
+        leaf, lowest = self._leaf(self.head.hash if end is None else self._at(end.at)), None
         while leaf.body is not None and leaf.block.number > day.elected:
             proof = leaf.body.proof
             if proof is not None and proof.entry.election == day.snail_hash:
                 if proof.entry.number < number:
                     break
                 lowest = proof
-            leaf = self._leaves[leaf.block.parent_hash]
+            leaf = self._leaf(leaf.block.parent_hash)
         return lowest
 
     def work(self, block_hash: bytes) -> int:
         """Return the cumulative work of a known block, in expected hashes."""
-        return self._leaves[block_hash].work
+        return self._leaf(block_hash).work
 
     def on_branch(self, block_hash: bytes) -> Header | None:
         """Return a block's header if it is on the head's branch."""
@@ -220,41 +266,56 @@ class SnailChain:
             if len(numbers) >= 8:
                 stride *= 2
             number -= stride
-        return tuple(self._canonical[number] for number in (*numbers, 0))
+        return tuple(self._at(number) for number in (*numbers, 0))
 
     def after(self, locator: tuple[bytes, ...], target: bytes) -> Iterator[Block]:
-        """Yield, oldest first, the blocks from the first matching `locator` hash to `target` (unknown: the head)."""
-        tip = self._leaves.get(target) or self._leaves[self.head.hash]
-        if self._at(tip.block.number) == tip.block.hash:
-            yield from self._after_on_branch(locator, tip.block.number)
+        """Yield, oldest first, the blocks from the first matching `locator` hash to `target`.
+
+        The head replaces a target that is unknown, or needs archived blocks of a side branch: to find the first of
+        those could take any number of reads.
+        """
+        tip = self.block(target) or self._leaf(self.head.hash).block
+        if self._at(tip.number) == tip.hash:
+            yield from self._after_on_branch(locator, tip.number)
             return
         side: list[Block] = []
         known = set(locator)
-        while self._at(tip.block.number) != tip.block.hash and tip.block.hash not in known:
-            side.append(tip.block)
-            tip = self._leaves[tip.block.parent_hash]
-        if tip.block.hash not in known:
-            yield from self._after_on_branch(locator, tip.block.number)
+        while self._at(tip.number) != tip.hash and tip.hash not in known:
+            if tip.hash not in self._leaves:
+                yield from self._after_on_branch(locator, self.head.number)
+                return
+            side.append(tip)
+            tip = self._leaf(tip.parent_hash).block
+        if tip.hash not in known:
+            yield from self._after_on_branch(locator, tip.number)
         yield from reversed(side)
 
     def _after_on_branch(self, locator: tuple[bytes, ...], end: int) -> Iterator[Block]:
         start = 0
         for block_hash in locator:
-            leaf = self._leaves.get(block_hash)
-            if leaf is not None and leaf.block.number <= end and self._at(leaf.block.number) == block_hash:
-                start = leaf.block.number
+            block = self.block(block_hash)
+            if block is not None and block.number <= end and self._at(block.number) == block_hash:
+                start = block.number
                 break
         for number in range(start + 1, end + 1):
-            yield self._leaves[self._canonical[number]].block
+            yield self._leaf(self._at(number)).block
 
     # --- inside ---------------------------------------------------------------------------------------------------
 
     def _at(self, number: int) -> bytes:
-        return self._canonical[number] if number < len(self._canonical) else b""
+        """Return the hash at this number on the head's branch; empty above the head."""
+        return self._archive.hash_at(number) if 0 < number <= self._archive.height else self._canonical.get(number, b"")
+
+    def _leaf(self, block_hash: bytes) -> Leaf:
+        """Return a known block. Raises StoreDamaged."""
+        return self._leaves.get(block_hash) or self._archive.leaf(block_hash)
+
+    def _find(self, block_hash: bytes) -> Leaf | None:
+        return self._leaf(block_hash) if block_hash in self._leaves or block_hash in self._archive else None
 
     def fruits_of(self, block_hash: bytes) -> tuple[bytes, ...]:
         """Return the hashes of the fruits in a known block."""
-        body = self._leaves[block_hash].body
+        body = self._leaf(block_hash).body
         return tuple(fruit.hash for fruit in body.fruits) if body is not None else ()
 
     def _seats(self, block: Block, body: Body) -> tuple[bytes, ...]:
@@ -270,14 +331,14 @@ class SnailChain:
 
     def _work_of(self, fruit: Fruit) -> int:
         """Return the difficulty of a fruit's pointer block (HYB-41)."""
-        return self._leaves[fruit.pointer].block.header.difficulty
+        return self._leaf(fruit.pointer).block.header.difficulty
 
     def _bodies(self, block: Block, body: Body) -> Iterator[Body]:
         """Yield the bodies of a new block and its ancestors, newest first."""
         step: Body | None = body
         while step is not None:
             yield step
-            leaf = self._leaves[block.parent_hash]
+            leaf = self._leaf(block.parent_hash)
             block, step = leaf.block, leaf.body
 
 

@@ -1,0 +1,219 @@
+"""Old snail blocks in the engine's archive, each with its work and committee schedule (HYB-5).
+
+Records of blocks, days and ends never change, and refer only to records that were written before them. The index
+always holds one branch from block 1 on, without gaps. So the archive is consistent after any number of its writes.
+
+| key            | value (RLP, except in the index)                                                       |
+|----------------|----------------------------------------------------------------------------------------|
+| block/HASH     | block, work, and its schedule: day, day before, two entries, complaints, since, end    |
+| day/HASH       | the day that this block elected: number, the block's number, seats                     |
+| end/HASH       | the end that this block settled: the day, `End`, and the ends that `Past` links to     |
+| number/NUMBER  | hash of the block on the head's branch                                                 |
+
+A day is named by the hash of the block that elected it, an end by that of the block that settled it.
+"""
+
+from collections.abc import Callable, Iterator
+from typing import NamedTuple, TypeVar
+
+from raclette.chain.block import Block
+from raclette.engine.effects import ARCHIVE
+from raclette.primitives import rlp
+from raclette.primitives.errors import DecodeError
+from raclette.primitives.hashing import HASH_BYTES
+from raclette.primitives.rlp import Item, as_bytes, as_list, bytes_to_int, int_to_bytes
+from raclette.protocols.hybrid.committee_schedule import Day, End, Entry, Past, Schedule, StoredLinks
+from raclette.protocols.hybrid.records import Body, decode_entry, decode_records, encode_entry
+from raclette.protocols.records import Archive, damaged
+
+BLOCK, DAY, END, NUMBER = (ARCHIVE + b"snail/" + kind for kind in (b"block/", b"day/", b"end/", b"number/"))
+# Decoded records of each kind that stay in memory: more than the blocks of one election, or the steps to one old day.
+CACHED_MAX = 128
+# A sum of up to 2**64 difficulties.
+WORK_BYTES_MAX = 40
+
+T = TypeVar("T")
+
+
+class Leaf(NamedTuple):
+    """A snail block with what follows from it."""
+
+    block: Block
+    body: Body | None
+    schedule: Schedule
+    # Of the block and all its ancestors, in expected hashes.
+    work: int
+
+
+class SnailArchive:
+    """Archived blocks of all branches, and an index of the head's branch up to `height`. Reads raise StoreDamaged."""
+
+    def __init__(self, records: Archive, chain_id: int, first: Day) -> None:
+        """Open the archive; `first` is the day of the genesis validators, which has no record."""
+        self._records = records
+        self._chain_id = chain_id
+        self._first = first
+        self._leaves: dict[bytes, Leaf] = {}
+        self._days: dict[bytes, Day] = {}
+        self._ends: dict[bytes, Past] = {}
+        self.height = self._find_height()
+
+    # --- index ----------------------------------------------------------------------------------------------------
+
+    def hash_at(self, number: int) -> bytes:
+        """Return the hash of an indexed block."""
+        return self._read(_number_key(number), lambda value: as_bytes(value, HASH_BYTES))
+
+    def extend(self, block_hash: bytes) -> None:
+        """Index an archived child of the highest indexed block."""
+        self.height += 1
+        self._records.put(_number_key(self.height), block_hash)
+
+    def truncate(self, height: int) -> None:
+        """Remove the index above `height`, highest first."""
+        while self.height > height:
+            self._records.put(_number_key(self.height), None)
+            self.height -= 1
+
+    def _find_height(self) -> int:
+        """Find the end of the index by exponential and binary search."""
+        low, high = 0, 1
+        while self._records.get(_number_key(high)) is not None:
+            low, high = high, 2 * high
+        while high - low > 1:
+            middle = (low + high) // 2
+            low, high = (low, middle) if self._records.get(_number_key(middle)) is None else (middle, high)
+        return low
+
+    # --- blocks ---------------------------------------------------------------------------------------------------
+
+    def __contains__(self, block_hash: bytes) -> bool:
+        return block_hash in self._leaves or self._records.get(BLOCK + block_hash) is not None
+
+    def block(self, block_hash: bytes) -> Block | None:
+        """Return an archived block without decoding its records and schedule."""
+        if block_hash in self._leaves:
+            return self._leaves[block_hash].block
+        if block_hash not in self:
+            return None
+        return self._read(BLOCK + block_hash, lambda value: _decode_block(block_hash, rlp.decode_list(value, 9)[0]))
+
+    def leaf(self, block_hash: bytes) -> Leaf:
+        """Return a block that is known to be archived."""
+        return self._load(self._leaves, BLOCK, block_hash, self._decode_leaf)
+
+    def add(self, leaf: Leaf) -> None:
+        """Archive a block whose parent is archived, and release the earlier days that its schedule holds in memory."""
+        for key, value in _encode(leaf):
+            self._records.put(key, value)
+        past = leaf.schedule.past
+        if past is not None and past.stored is None:
+            past.unlink(StoredLinks(leaf.block.hash, _name_of(past.before), _name_of(past.jump), self._past))
+
+    def compare(self, leaf: Leaf) -> None:
+        """Check that the archive has the records that `add` would write for this block. Raises StoreDamaged."""
+        for key, value in _encode(leaf):
+            if self._records.get(key) != value:
+                raise damaged(key, ValueError(f"does not follow from snail block {leaf.block.number}"))
+
+    # --- decoding -------------------------------------------------------------------------------------------------
+
+    def _read(self, key: bytes, decode: Callable[[bytes], T]) -> T:
+        value = self._records.get(key)
+        if value is None:
+            raise damaged(key, ValueError("missing"))
+        try:
+            return decode(value)
+        except DecodeError as error:
+            raise damaged(key, error) from error
+
+    def _load(self, cache: dict[bytes, T], kind: bytes, name: bytes, decode: Callable[[bytes, bytes], T]) -> T:
+        """Return a decoded record through its cache, which drops the least recently used."""
+        found = cache[name] = cache.pop(name, None) or self._read(kind + name, lambda value: decode(name, value))
+        if len(cache) > CACHED_MAX:
+            del cache[next(iter(cache))]
+        return found
+
+    def _day(self, election: bytes) -> Day:
+        if election == self._first.snail_hash:
+            return self._first
+        return self._load(self._days, DAY, election, _decode_day)
+
+    def _past(self, name: bytes) -> Past | None:
+        return self._load(self._ends, END, name, self._decode_end) if name else None
+
+    def _decode_leaf(self, block_hash: bytes, value: bytes) -> Leaf:
+        encoded, work, day, before, entry, entry_before, complaints, since, past = rlp.decode_list(value, 9)
+        block = _decode_block(block_hash, encoded)
+        schedule = Schedule(
+            number=block.number,
+            day=self._day(as_bytes(day)),
+            before=self._day(as_bytes(before)) if before else None,
+            entry=decode_entry(as_list(entry)) if entry else None,
+            entry_before=decode_entry(as_list(entry_before)) if entry_before else None,
+            complaints=frozenset(map(as_bytes, as_list(complaints))),
+            since=bytes_to_int(since),
+            past=self._past(as_bytes(past)),
+        )
+        body = decode_records(self._chain_id, block.transactions)
+        return Leaf(block, body, schedule, bytes_to_int(work, size_max=WORK_BYTES_MAX))
+
+    def _decode_end(self, name: bytes, value: bytes) -> Past:
+        election, number, block_hash, forced, at, before, jump = rlp.decode_list(value, 7)
+        day = self._day(as_bytes(election))
+        past = Past(day, End(day.number, bytes_to_int(number), as_bytes(block_hash), bool(forced), bytes_to_int(at)))
+        past.unlink(StoredLinks(name, as_bytes(before), as_bytes(jump), self._past))
+        return past
+
+
+def _number_key(number: int) -> bytes:
+    return NUMBER + number.to_bytes(8, "big")
+
+
+def _name_of(past: Past | None) -> bytes:
+    """Return the name of an archived end; empty for None."""
+    if past is None:
+        return b""
+    assert past.stored is not None, "a block is archived after its ancestors"
+    return past.stored.name
+
+
+def _encode(leaf: Leaf) -> Iterator[tuple[bytes, bytes]]:
+    """Yield the keys and values of a block's records; the block's own is the last."""
+    name = leaf.block.hash
+    number, day, before, entry, entry_before, complaints, since, past = leaf.schedule
+    if day.snail_hash == name:
+        yield DAY + name, rlp.encode([int_to_bytes(day.number), int_to_bytes(day.elected), list(day.seats)])
+    if past is not None and past.end.at == number:
+        _, last, block_hash, forced, at = past.end
+        end = [int_to_bytes(last), block_hash, int_to_bytes(int(forced)), int_to_bytes(at)]
+        yield END + name, rlp.encode([past.day.snail_hash, *end, _name_of(past.before), _name_of(past.jump)])
+        last_end = name
+    else:
+        last_end = _name_of(past)
+    schedule: list[rlp.Encodable] = [
+        day.snail_hash,
+        before.snail_hash if before is not None else b"",
+        _entry_items(entry),
+        _entry_items(entry_before),
+        sorted(complaints),
+        int_to_bytes(since),
+        last_end,
+    ]
+    yield BLOCK + name, rlp.encode([leaf.block.encoded, int_to_bytes(leaf.work), *schedule])
+
+
+def _entry_items(entry: Entry | None) -> list[bytes]:
+    return encode_entry(entry) if entry is not None else []
+
+
+def _decode_block(block_hash: bytes, encoded: Item) -> Block:
+    block = Block.decode(as_bytes(encoded))
+    if block.hash != block_hash:
+        raise DecodeError("snail-record", "not the block of that hash")
+    return block
+
+
+def _decode_day(election: bytes, value: bytes) -> Day:
+    number, elected, seats = rlp.decode_list(value, 3)
+    return Day(bytes_to_int(number), bytes_to_int(elected), election, tuple(map(as_bytes, as_list(seats))))
