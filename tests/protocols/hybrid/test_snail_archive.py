@@ -284,6 +284,9 @@ def test_proof_of_an_old_day_is_found_without_reading_later_blocks() -> None:
     store.rows = 0
     assert solo.snail.recorded(day, 2).entry.number == 2
     assert store.rows < 60
+    solo.snail._archive._leaves.clear()
+    assert solo.snail.recorded(day, 3) is None
+    assert solo.snail._archive._leaves == {}, "the day's blocks are read once"
 
 
 @pytest.mark.parametrize("kind", [BLOCK, DAY, END, NUMBER])

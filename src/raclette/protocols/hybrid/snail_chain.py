@@ -77,6 +77,10 @@ class SnailChain:
         self._canonical: dict[int, bytes] = {0: genesis.hash}
         self.head = self._leaf(self._at(self._archive.height)).block.header
         self.added = 0
+        # Election and highest block of the last search for proofs, and those found, lowest first: a node that syncs
+        # asks for each log block of a day, which may have more snail blocks than the archive's cache.
+        self._searched = (b"", b"")
+        self._proofs: list[Proof] = []
         # Blocks that entered the tree since `take_news`.
         self._news: list[Block] = []
 
@@ -239,15 +243,19 @@ class SnailChain:
         """Return the lowest proof that the head's branch records for log block `number` of `day` or a later one."""
         # No block after the one that settled the day's end records any of its entries.
         end = self.schedule().end_of(day.number)
-        leaf, lowest = self._leaf(self.head.hash if end is None else self._at(end.at)), None
+        top = self.head.hash if end is None else self._at(end.at)
+        if self._searched != (day.snail_hash, top):
+            self._searched, self._proofs = (day.snail_hash, top), list(self._proofs_below(day, top))[::-1]
+        return next((proof for proof in self._proofs if proof.entry.number >= number), None)
+
+    def _proofs_below(self, day: Day, top: bytes) -> Iterator[Proof]:
+        """Yield the proofs of `day` in block `top` and its ancestors, highest first."""
+        leaf = self._leaf(top)
         while leaf.body is not None and leaf.block.number > day.elected:
             proof = leaf.body.proof
             if proof is not None and proof.entry.election == day.snail_hash:
-                if proof.entry.number < number:
-                    break
-                lowest = proof
+                yield proof
             leaf = self._leaf(leaf.block.parent_hash)
-        return lowest
 
     def work(self, block_hash: bytes) -> int:
         """Return the cumulative work of a known block, in expected hashes."""
