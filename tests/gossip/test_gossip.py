@@ -233,6 +233,63 @@ def test_flood_of_fake_ids_is_bounded_and_leaves_room_for_other_peers() -> None:
     assert node.stats()["transactions"]["missing"] == 310
 
 
+def grafted(node: Gossip, now: int, topic: Topic) -> dict[bytes, tuple[bytes, ...]]:
+    effects = node.handle(TimerFired(now, f"missing:{topic.value}"))
+    return {effect.peers[0]: effect.ids for effect in effects if isinstance(effect, SendControl)}
+
+
+def with_strangers(count: int, limits: GossipLimits | None = None) -> tuple[Gossip, list[bytes]]:
+    node, strangers = linked(limits), [b"stranger%d" % number for number in range(count)]
+    for peer in strangers:
+        node.handle(PeerUp(0, peer))
+    return node, strangers
+
+
+@pytest.mark.parametrize("topic", list(Topic))
+@pytest.mark.parametrize("is_first", [False, True])
+def test_peer_with_few_announcements_is_asked_although_strangers_fill_the_table(topic: Topic, is_first: bool) -> None:
+    node, strangers = with_strangers(20, GossipLimits(missing_max=200, missing_peer_max=50))
+    real = GotIHave(0, b"peer0", topic, tuple(ids(0, 9)))
+    flood = [GotIHave(0, peer, topic, tuple(ids(100 * place, 50))) for place, peer in enumerate(strangers, 1)]
+    for event in (real, *flood) if is_first else (*flood, real):
+        node.handle(event)
+        assert node.stats()[topic.name.lower()]["missing"] <= 200
+    assert grafted(node, SECOND, topic)[b"peer0"] == real.ids
+
+
+def test_peer_that_never_delivers_loses_its_share_until_it_delivers_or_time_passes() -> None:
+    node = linked(GossipLimits(missing_peer_max=100, missing_peer_min=10))
+
+    def asked_for(second: int) -> int:
+        node.handle(GotIHave(second * SECOND, b"peer0", TX, tuple(ids(100 * second, 100))))
+        asked = grafted(node, (second + 1) * SECOND, TX)[b"peer0"]
+        assert grafted(node, (second + 2) * SECOND, TX) == {}
+        return len(asked)
+
+    assert [asked_for(second) for second in (0, 2)] == [100, 10]
+    node.handle(GotItems(4 * SECOND, b"peer0", TX, tuple(ids(90_000, 110))))
+    assert [asked_for(second) for second in (4, 6, 80)] == [100, 10, 100]
+
+
+def test_announcer_is_asked_after_few_rounds_although_strangers_announce_the_item_first() -> None:
+    (node, strangers), item = with_strangers(100), tuple(ids(0, 1))
+    asked = []
+    for second in range(8):
+        for peer in (*strangers, b"peer0"):
+            node.handle(GotIHave(second * SECOND, peer, TX, item))
+        asked += grafted(node, (second + 1) * SECOND, TX)
+    assert b"peer0" in asked
+
+
+def test_announcer_that_failed_to_deliver_is_asked_last() -> None:
+    node, (invented, real) = linked(), (tuple(ids(0, 1_000)), tuple(ids(1_000, 1)))
+    node.handle(GotIHave(0, b"peer0", TX, invented))
+    assert [len(grafted(node, second * SECOND, TX)) for second in (1, 2)] == [1, 0]
+    for peer in (b"peer0", b"peer1"):
+        node.handle(GotIHave(2 * SECOND, peer, TX, real))
+    assert grafted(node, 3 * SECOND, TX) == {b"peer1": real}
+
+
 def test_events_from_unlinked_peers_are_ignored() -> None:
     node, (item,) = linked(), ids(0, 1)
     for event in (GotIHave(0, b"who", TX, (item,)), GotGraft(0, b"who", TX, (item,)), GotPrune(0, b"who", TX, (item,))):

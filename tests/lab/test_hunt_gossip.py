@@ -23,8 +23,8 @@ def test_gossip_requests_item_again_after_link_breaks() -> None:
 def test_hunt_finds_gossip_that_asks_only_the_first_announcer(monkeypatch: pytest.MonkeyPatch) -> None:
     once = MissingItems.due
 
-    def due(self: MissingItems, now: int, peers: dict[bytes, int]) -> dict[bytes, list[bytes]]:
-        grafts = once(self, now, peers)
+    def due(self: MissingItems, now: int) -> dict[bytes, list[bytes]]:
+        grafts = once(self, now)
         self._asked.clear()
         return grafts
 

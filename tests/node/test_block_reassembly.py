@@ -164,6 +164,16 @@ def test_flood_does_not_evict_a_block_that_another_peer_announced() -> None:
     assert (ready.block, [waiting.peer for waiting in ready.waiting]) == (honest, [BOB])
 
 
+@pytest.mark.parametrize("strangers", [5, 2 * ASSEMBLIES_MAX])
+def test_flood_of_many_strangers_does_not_evict_the_block_of_a_validator(strangers: int) -> None:
+    assemblies, honest = Assemblies(lambda peer: peer == BOB), block_of(1, height=1_000)
+    begin(assemblies, honest, [], BOB)
+    for height in range(2 * ASSEMBLIES_MAX):
+        begin(assemblies, block_of(height, height=height), [], b"stranger %d" % (height % strangers))
+    assert len(assemblies) == ASSEMBLIES_MAX
+    assert isinstance(assemblies.timed_out(honest.hash), Ask)
+
+
 def false_list(assemblies: Assemblies, block: Block, *numbers: int) -> Ask | Wait | Ready | None:
     """Let ALICE send the correct header with the short ids of other transactions."""
     ids = encode_short_ids([transaction(number).hash for number in numbers])

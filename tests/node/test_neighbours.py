@@ -90,3 +90,22 @@ def test_relay_that_strips_the_body_does_not_suppress_the_proposal() -> None:
     cluster.run(500)
     assert lied
     assert [cluster.node(index).chain.finalized.number for index in (0, 2, 3)] == [1, 1, 1]
+
+
+def test_early_copy_from_a_non_validator_does_not_keep_a_vote_from_being_relayed() -> None:
+    cluster = Cluster(observers=1).start()
+    for index, other in ((2, 3), (3, 2)):
+        cluster._do(index, cluster.node(index).handle(Disconnected(cluster.now, cluster.signers[other].public_key)))
+    cluster.run(2 * PATIENCE // MILLISECOND)
+    votes = []
+
+    def race(sender: int, receiver: int, sent: Transmit) -> bool:
+        if sender == 2 and sent.kind == "prepare":
+            votes.append(sent.frame)
+            cluster.inject(receiver, 4, sent.frame)
+        return True
+
+    cluster.keep = race
+    cluster.submit(0, *sample_transfers(1, 1, cluster.genesis.chain_id, accounts=20))
+    cluster.run(100)
+    assert {index for index, sent in cluster.sent if sent.frame == votes[0]} == {0, 1, 2}

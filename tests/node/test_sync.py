@@ -325,6 +325,21 @@ def test_a_wanted_block_on_a_side_branch_is_fetched_from_another_peer_if_need_be
     assert world.chain.head == HISTORY[39].header
 
 
+@pytest.mark.parametrize(("strangers", "validators"), [(4, ()), (40, (b"honest",))])
+def test_sync_fetches_a_block_although_strangers_fill_the_table(strangers: int, validators: tuple[bytes, ...]) -> None:
+    world = World()
+    world.engine.validators = lambda: validators  # type: ignore[method-assign]
+    world.serve(b"honest", HISTORY[:3], height=0, head=b"")
+    for number in range(strangers):
+        world.serve(b"stranger %d" % number, [], silent, height=0, head=b"")
+    for number in range(40):
+        world.carry(world.sync.fetch(world.now, b"stranger %d" % (number % strangers), bytes([number + 1]) * 32))
+    world.carry(world.sync.fetch(world.now, b"honest", HISTORY[2].hash))
+    assert world.sync.stats()["fetches"] + world.sync.stats()["put_off"] == world.sync.limits.fetches_max
+    world.run(seconds=2 if validators else 60)
+    assert world.chain.head == HISTORY[2].header
+
+
 def test_sync_does_not_penalise_a_peer_whose_branch_lost_during_the_fetch() -> None:
     world = World()
     side = HISTORY[:10] + extend(HISTORY[9].header, 5, salt=b"side")

@@ -21,7 +21,7 @@ class TopicLimits:
     # How long an announced item may fail to arrive before we graft: an eager path longer than the lazy one by this much
     # is worth changing.
     missing_delay: int = 300 * MILLISECOND
-    # How long a grafted item may take before the next announcer is asked: a slow round trip with a large payload.
+    # How long a grafted item may take before other announcers are asked: a slow round trip with a large payload.
     graft_delay: int = 1 * SECOND
     # Ids remembered as seen. Two sets of half this size; 32-byte ids cost about 130 bytes each.
     seen_max: int = 200_000
@@ -47,9 +47,11 @@ class GossipLimits:
     )
     # Ids in one announcement or graft; more are ignored. 128 KiB of ids.
     control_ids_max: int = 4_000
-    # Announced but missing ids, per topic.
-    missing_max: int = 50_000
-    # ... and the share of one first announcer, so that its invented ids cannot crowd out others.
+    # Open announcements of missing items, per topic, of all peers together: about 25 MB. A full table takes them from
+    # the peers that have most, so each of n peers can always open an n-th of them, within its share.
+    missing_max: int = 64_000
+    # One peer's share. It shrinks by one for each item that the peer is asked for and does not send, to the minimum.
     missing_peer_max: int = 8_000
-    # Announcers remembered per missing id: that many lies or losses in a row lose the item (sync or outbox repairs).
-    announcers_max: int = 8
+    missing_peer_min: int = 256
+    # Time in which a whole share grows back: an honest peer also fails to send what a block has taken meanwhile.
+    missing_recovery: int = 1 * MINUTE

@@ -50,6 +50,7 @@ class Tree:
         self._repeats.pop(peer, None)
         self._lazy.pop(peer, None)
         self._owed.pop(peer, None)
+        self.missing.down(peer)
         for lazy in self._lazy.values():
             lazy.pop(peer, None)
 
@@ -86,6 +87,7 @@ class Tree:
             for item in fresh:
                 self.missing.arrived(item)
         new = len(fresh)
+        self.missing.delivered(now, peer, new)
         self._counts["fresh"] += new
         self._counts["duplicate"] += len(ids) - new
         effects: list[Effect] = [Deliver(peer, self.topic, tuple(fresh))] if new else []
@@ -173,9 +175,8 @@ class Tree:
         """Record a peer's announcement; unseen items become missing."""
         if peer not in self._links:
             return []
-        for item in self.seen.unknown(ids[: self._limits.control_ids_max]):
-            if not self.missing.announced(now, peer, item):
-                self._counts["refused"] += 1
+        if unseen := self.seen.unknown(ids[: self._limits.control_ids_max]):
+            self._counts["refused"] += self.missing.announced(now, peer, unseen)
         return self._arm(now)
 
     def _arm(self, now: int) -> list[Effect]:
@@ -204,7 +205,7 @@ class Tree:
         self._missing_timer = None
         effects: list[Effect] = []
         step = self._limits.control_ids_max
-        for peer, ids in self.missing.due(now, self._links).items():
+        for peer, ids in self.missing.due(now).items():
             self._counts["grafts"] += len(ids)
             for i in range(0, len(ids), step):
                 effects.append(SendControl((peer,), Verb.GRAFT, self.topic, tuple(ids[i : i + step])))

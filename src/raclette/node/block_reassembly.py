@@ -8,8 +8,8 @@ The list of short ids is not authenticated, unlike the header. So each sender's 
 penalises its sender, and the block is filled from the others.
 """
 
-from collections import OrderedDict
-from collections.abc import Container, Sequence
+from collections import Counter, OrderedDict
+from collections.abc import Callable, Container, Sequence
 from typing import NamedTuple, TypeAlias
 
 from raclette.chain.block import Block
@@ -25,7 +25,7 @@ from raclette.primitives.units import MILLISECOND, SECOND
 OWNER = "assembly"
 # Most blocks waiting at once. A pipelined engine has a handful in flight; more is a flood.
 ASSEMBLIES_MAX = 64
-# ... and per peer, so that its flood evicts only its own blocks.
+# ... and per peer. A full table takes a block from the peer that has most, from a validator only if all are validators.
 ASSEMBLIES_PER_PEER_MAX = 16
 # Most messages waiting for one block (proposal, re-proposal, announcements). Each peer's first is always kept, so
 # Byzantine peers cannot crowd out the proposer.
@@ -118,7 +118,8 @@ class _Pending:
 class Assemblies:
     """All blocks that wait for transactions, oldest first."""
 
-    def __init__(self) -> None:
+    def __init__(self, is_validator: Callable[[bytes], bool] = lambda peer: False) -> None:
+        self._is_validator = is_validator
         self._pending: OrderedDict[bytes, _Pending] = OrderedDict()
 
     def __len__(self) -> int:
@@ -139,6 +140,8 @@ class Assemblies:
         if pending is None:
             pending = self._pending[block_hash] = _Pending(peer)
             self._make_room(peer)
+            if block_hash not in self._pending:
+                return None
         elif pending.messages_of(peer) >= (WAITING_PER_PEER_MAX if len(pending.waiting) < WAITING_PER_BLOCK_MAX else 1):
             return None
         pending.waiting.append(waiting)
@@ -229,14 +232,15 @@ class Assemblies:
         return tuple(pending.waiting) if pending is not None else ()
 
     def _make_room(self, peer: bytes) -> None:
-        own = [block_hash for block_hash, pending in self._pending.items() if pending.owner == peer]
-        if len(own) > ASSEMBLIES_PER_PEER_MAX:
-            pending = self._pending[own[0]]
-            self._withdraw(own[0], pending, peer)
-            if pending.offers:  # other peers offered it too, and it now counts against them
-                self._make_room(pending.owner)
-        elif len(self._pending) > ASSEMBLIES_MAX:
-            self._pending.popitem(last=False)
+        counts = Counter(pending.owner for pending in self._pending.values())
+        if counts[peer] <= ASSEMBLIES_PER_PEER_MAX:
+            if len(self._pending) <= ASSEMBLIES_MAX:
+                return
+            peer = max(counts, key=lambda owner: (not self._is_validator(owner), counts[owner]))
+        block_hash, pending = next(item for item in self._pending.items() if item[1].owner == peer)
+        self._withdraw(block_hash, pending, peer)
+        if pending.offers:  # other peers offered it too, and it now counts against them
+            self._make_room(pending.owner)
 
     def _found(self, offer: _Offer, transactions: Sequence[Transaction]) -> bool:
         """Fill gossiped transactions into the offer; return whether it is complete."""

@@ -67,7 +67,7 @@ class ConsensusRelay:
         """Register with gossip. `fetch(peer, block_hash)` asks sync for a block and its missing ancestors."""
         self._port, self._chain, self._mempool, self._out, self._links = port, chain, mempool, out, links
         self._penalties, self._gossip, self._fetch = penalties, gossip, fetch
-        self._assemblies = Assemblies()
+        self._assemblies = Assemblies(lambda peer: peer in port.engine.validators())
         self._public: OrderedDict[bytes, tuple[bytes, str]] = OrderedDict()
         # Public statements without a block: frames by id, and the senders of those that the engine has not published.
         self._statements: OrderedDict[bytes, tuple[bytes, str]] = OrderedDict()

@@ -156,18 +156,18 @@ class VoteRelay:
         author = author_of(message) if self._neighbours else None
         if author is None or (carries_block(message) and message.block is None):
             return RelayStatus.OURS  # the same message with its block is still to come, and must count as new then
+        if peer not in self._neighbours.members(self._voters):
+            return RelayStatus.OURS  # not relayed, so it must neither take room nor make the author's copy an echo
         heard = self._words.add(self._out.now, peer, keccak256(self._port.engine.encode(message)))
         return RelayStatus.OURS if heard is RelayStatus.ECHO and peer == author else heard
 
     def pass_on(self, peer: bytes, message: Message) -> None:
-        """Relay a new message from `peer`, accepted by our engine, to validators without a link to its author."""
+        """Relay a new message from the validator `peer` to validators without a link to its author."""
         author = author_of(message)
         if author is None or author == self._links.node_id:
             return
-        voters = self._voters
-        if peer in self._neighbours.members(voters):
-            receivers = self._neighbours.receivers(author, voters)
-            self._send(tuple(receiver for receiver in receivers if receiver != peer), message)
+        receivers = self._neighbours.receivers(author, self._voters)
+        self._send(tuple(receiver for receiver in receivers if receiver != peer), message)
 
     def hand_out(self, message: Message) -> None:
         """Send our own message for an unlinked validator to the bridges, once."""

@@ -7,6 +7,7 @@ A main download on a long branch that is still lighter than ours yields to other
 later. Fetches start at our head, so far behind they would repeat the main download; they are deferred then.
 """
 
+from collections import Counter
 from collections.abc import Callable
 
 from raclette.engine.contract import ChainView, Engine
@@ -64,14 +65,28 @@ class DownloadScheduler:
             return
         if len(self.put_off) + len(self.fetches) >= self._limits.fetches_max:
             self._forget_known()
-        share = sum(1 for download in self.fetches.values() if download.owner == peer)
-        share += sum(1 for owner in self.put_off.values() if owner == peer)
-        if share >= self._limits.fetches_per_peer or len(self.put_off) + len(self.fetches) >= self._limits.fetches_max:
+        shares = Counter(download.owner for download in self.fetches.values()) + Counter(self.put_off.values())
+        if shares[peer] >= self._limits.fetches_per_peer:
+            return
+        if shares.total() >= self._limits.fetches_max and not self._make_room(peer, shares):
             return
         if self._has_room() and not self._is_resting(now, peer):
             self._begin(now, peer, block_hash)
         else:
             self._later(peer, block_hash)
+
+    def _make_room(self, peer: bytes, shares: Counter[bytes]) -> bool:
+        """Drop a deferred fetch of a peer that has more than `peer`, non-validators first; return whether one had."""
+        validators = self._engine.validators()
+
+        def rank(owner: bytes) -> tuple[bool, int]:
+            return owner not in validators, shares[owner] + (owner == peer)
+
+        leaving = max(reversed(self.put_off), key=lambda block_hash: rank(self.put_off[block_hash]), default=None)
+        if leaving is None or rank(self.put_off[leaving]) <= rank(peer):
+            return False
+        del self.put_off[leaving]
+        return True
 
     def _is_coming(self, block_hash: bytes) -> bool:
         return self._chain.header(block_hash) is not None or block_hash in self._queue
@@ -107,7 +122,7 @@ class DownloadScheduler:
         """Start deferred fetches if there is room and their peer is not backed off; after a pause, at least one."""
         if paused:
             self._pausing = False
-        for block_hash, peer in list(self.put_off.items()):
+        for block_hash, peer in self._in_turn() if self.put_off else ():
             if not paused and not self._has_room():
                 break
             if self._is_coming(block_hash):
@@ -119,6 +134,11 @@ class DownloadScheduler:
         if self.put_off and not self._pausing:
             self._pausing = True
             self._requests.out.append(SetTimer(PUT_OFF, self._limits.fetch_pause))
+
+    def _in_turn(self) -> list[tuple[bytes, bytes]]:
+        """Return the deferred fetches, those of validators first."""
+        validators = self._engine.validators()
+        return sorted(self.put_off.items(), key=lambda fetch: fetch[1] not in validators)
 
     def goes_on_from(self, block_hash: bytes) -> bool:
         """Return whether a long branch will continue from this block with its next span."""

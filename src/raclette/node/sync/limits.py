@@ -49,7 +49,8 @@ class SyncLimits:
     bytes_ahead_max: int = 64 * MEBIBYTE
     # Body requests under way with one peer: one travels while the next is prepared.
     requests_per_peer: int = 2
-    # Fetches for the engine or an orphan, active or deferred; in total and per peer.
+    # Fetches for the engine or an orphan, active or deferred; in total and per peer. A full table drops deferred
+    # fetches of the peers that have most, non-validators first.
     fetches_max: int = 32
     fetches_per_peer: int = 8
     # Of those, under way at once: two heads and what each of them is built on.
