@@ -6,7 +6,14 @@ from cluster import Cluster
 from raclette.gossip.events import Topic, Verb
 from raclette.ledgers.bank.samples import sample_transfers
 from raclette.node import answer_rate_limit
-from raclette.node.answer_rate_limit import QUESTION_BYTES, WAITING_ITEMS_MAX, WAITING_MAX
+from raclette.node.answer_rate_limit import (
+    ANSWERS_PER_TICK,
+    QUESTION_BYTES,
+    SERVED_BYTES_BURST,
+    WAITING_ITEMS_MAX,
+    WAITING_MAX,
+    AnswerRateLimit,
+)
 from raclette.node.sync import GetHeaders
 from raclette.node.wire import (
     GetBlockTransactions,
@@ -14,6 +21,7 @@ from raclette.node.wire import (
     encode_get_block_transactions,
     encode_get_headers,
 )
+from raclette.primitives.units import SECOND
 
 
 @pytest.fixture
@@ -75,3 +83,13 @@ def test_request_queue_limits_the_total_of_requested_items(cluster: Cluster) -> 
     assert cluster.node(0).penalties.counts() == {}
     cluster.inject(0, 4, request)
     assert cluster.node(0).penalties.counts() == {"flood": 1}
+
+
+def test_postponed_requests_of_many_peers_are_answered_a_few_per_tick_in_turn() -> None:
+    limit, peers = AnswerRateLimit(), [b"peer %d" % number for number in range(2 * ANSWERS_PER_TICK)]
+    for peer in peers:
+        limit.admit(0, peer)
+        limit.charge(peer, SERVED_BYTES_BURST + QUESTION_BYTES)
+        assert all(limit.postpones(0, peer, (number,)) for number in range(2))
+    ticks = [[peer for peer, _ in limit.take_due(SECOND)] for _ in range(4)]
+    assert ticks == [peers[:ANSWERS_PER_TICK], peers[ANSWERS_PER_TICK:]] * 2

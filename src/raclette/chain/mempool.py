@@ -113,6 +113,33 @@ class Mempool:
         """A counter that changes whenever the lanes change."""
         return self._ranking.version
 
+    @property
+    def base_fee(self) -> int:
+        """The least price per gas of the next block; 0 if the ledger has no base fee."""
+        return self._base_fee
+
+    def is_executable(self, transaction_hash: bytes) -> bool:
+        """Return whether a transaction is pending, and it and its lane's first one pay the base fee."""
+        entry = self._entry(transaction_hash)
+        if entry is None or entry.fee < self._base_fee or not is_pending(entry):
+            return False
+        return entry.lane.entries[entry.lane.next].fee >= self._base_fee
+
+    def pays_base_fee(self, transaction_hash: bytes) -> bool:
+        """Return whether a pending or queued transaction pays the base fee."""
+        entry = self._entry(transaction_hash)
+        return entry is not None and entry.fee >= self._base_fee
+
+    def executable_nonces(self, sender: bytes, start: int = 0) -> range:
+        """Return the sender's pending nonces from `start` on, up to the first one that does not pay the base fee."""
+        lane = self._lanes.get(sender)
+        if lane is None:
+            return range(start, start)
+        start = end = max(start, lane.next)
+        while end < lane.end and lane.entries[end].fee >= self._base_fee:
+            end += 1
+        return range(start, end)
+
     def has_room(self) -> bool:
         """Return whether the pool is filled to less than `ROOM`."""
         limits = self.limits

@@ -51,6 +51,7 @@ from raclette.node.host import (
     Drop,
     Fired,
     Flush,
+    Gains,
     HostedNode,
     HostEffect,
     Lane,
@@ -77,10 +78,8 @@ _log = structlog.get_logger(room="host")
 
 # Effects that may wait for the disk before the gate holds back frames: about a second's worth under full load.
 EFFECTS_WAITING_MAX = 20_000
-# Kinds of frames that the node takes only from peers that it has asked.
-ANSWERS = frozenset({"headers", "bodies", "block-transactions"})
-# CPU time credited for a new transaction: several times the cost of checking one.
-ACCEPTED_SECONDS = 0.0005
+# CPU time credited for a new transaction that a block can take: several times the cost of checking one.
+USEFUL_SECONDS = 0.0005
 # Peers whose useful frames are counted, linked or not.
 USEFUL_MAX = 4_096
 # How often the loop's lag is measured, and the lag that is worth a line in the log.
@@ -199,6 +198,7 @@ class LiveHost:
         # Useful frames of each peer, in the order of the last one.
         self._useful: dict[bytes, int] = {}
         self._rates = node if isinstance(node, RatesPeers) else None
+        self._gains = self._rates.gains if self._rates is not None else lambda: Gains(0, 0)
         self._put_aside = node.put_aside if isinstance(node, DefersVotes) else None
         self._clock = clock or NodeClock()
         self._now = 0
@@ -490,13 +490,15 @@ class LiveHost:
         self.received_bytes[kind] += size
 
     def _on_parcel(self, peer: bytes, parcel: Parcel) -> float:
-        """Deliver a parcel; return its worth in CPU seconds, infinite for a requested answer or a new head."""
+        """Deliver a parcel; return its worth in CPU seconds, infinite for a new head or an answer with news."""
         self._count(parcel.kind, parcel.size)
+        before = self._gains()
         effects = self._happen(Delivered(self.now(), peer, parcel))
-        if parcel.kind in ANSWERS:
+        after = self._gains()
+        if after.answers > before.answers:
             return math.inf
-        kinds = [type(effect) for effect in effects]
-        worth = math.inf if NewHead in kinds else kinds.count(Accepted) * ACCEPTED_SECONDS
+        useful = after.transactions - before.transactions
+        worth = math.inf if NewHead in map(type, effects) else useful * USEFUL_SECONDS
         if worth:
             self._useful[peer] = self._useful.pop(peer, 0) + 1
             if len(self._useful) > USEFUL_MAX:

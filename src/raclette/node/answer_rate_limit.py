@@ -19,8 +19,9 @@ SERVED_BYTES_BURST = 128 * MEBIBYTE
 QUESTION_BYTES = 16 * KIBIBYTE
 # Charge for looking up one block, found or not.
 LOOKUP_BYTES = 1 * KIBIBYTE
-# Least interval between checks of postponed requests.
-TICK = 10 * MILLISECOND
+# Least interval between checks of postponed requests, and the most that are answered then, of all peers together: the
+# host cannot charge this work to a peer, since a timer starts it.
+TICK, ANSWERS_PER_TICK = 10 * MILLISECOND, 4
 # Most postponed requests per peer, and most ids and indexes in them. An honest peer has a few; a request for thousands
 # of transactions is split into dozens (`frame_splitting`), and one for the largest block has 20,000 indexes.
 WAITING_MAX, WAITING_ITEMS_MAX = 64, 40_000
@@ -58,9 +59,13 @@ class AnswerRateLimit:
         return min((self._wait_of(now, peer) for peer in self._waiting), default=None)
 
     def take_due(self, now: int) -> list[tuple[bytes, Any]]:
-        """Take the first request of each peer that may have an answer now."""
-        due = [(peer, waiting.popleft()) for peer, waiting in self._waiting.items() if not self._wait_of(now, peer)]
-        self._waiting = {peer: waiting for peer, waiting in self._waiting.items() if waiting}
+        """Take the first request of the next few peers that may have an answer now."""
+        due = []
+        for peer in [peer for peer in self._waiting if not self._wait_of(now, peer)][:ANSWERS_PER_TICK]:
+            waiting = self._waiting.pop(peer)
+            due.append((peer, waiting.popleft()))
+            if waiting:
+                self._waiting[peer] = waiting
         return due
 
     def forget(self, peer: bytes) -> None:

@@ -204,9 +204,19 @@ class DefersVotes(Protocol):
         """Keep a consensus frame unverified and return its kind; return "" if it must pass the gate now."""
 
 
+class Gains(NamedTuple):
+    """What peers' frames have contributed since the start: new `transactions` for blocks, and `answers` with news."""
+
+    transactions: int
+    answers: int
+
+
 @runtime_checkable
 class RatesPeers(Protocol):
-    """A node that tells its host which peers it needs."""
+    """A node that tells its host which peers and frames it needs."""
+
+    def gains(self) -> Gains:
+        """Return the counters of useful input. A frame that raises none is charged to its sender in full."""
 
     def is_needed(self, peer: bytes) -> bool:
         """Return whether the peer is a validator, whose messages have priority."""
@@ -247,6 +257,7 @@ __all__ = [
     "Drop",
     "Fired",
     "Flush",
+    "Gains",
     "Gate",
     "HostEffect",
     "HostedNode",

@@ -322,6 +322,10 @@ class Node:
         """Return whether the peer is a validator."""
         return peer in self.engine.validators()
 
+    def gains(self) -> host.Gains:
+        """Return the counters of useful input from peers."""
+        return host.Gains(self.transactions.useful, self.sync.useful_answers + self.blocks.useful_answers)
+
     def refuses(self, peer: bytes, frame: bytes) -> str:
         """Return "unasked-answer" for an unrequested answer, which costs far more to decode than to send; else ""."""
         start = frame[:1]
@@ -478,9 +482,8 @@ class Node:
 
     def _serve_due(self, _: str) -> None:
         self._awaits_due = False
-        while due := self._service.take_due(self.out.now):
-            for peer, content in due:
-                self._guarded(peer, self._serve, peer, content)
+        for peer, content in self._service.take_due(self.out.now):
+            self._guarded(peer, self._serve, peer, content)
         self._await_due()
 
     def _await_due(self) -> None:

@@ -10,7 +10,7 @@ from dataclasses import dataclass, field
 from raclette.chain.ledger import Transaction
 from raclette.primitives.units import SECOND
 
-# Rejected minus accepted transactions that a peer may send between two sweeps. Recovering a signature costs 60 us, so
+# Rejected minus useful transactions that a peer may send between two sweeps. Recovering a signature costs 60 us, so
 # this is half a percent of a core; honest peers stay far below it.
 WORTHLESS_MAX = 1_000
 # This many count as one if they only conflict with pooled ones: when an account pays through two nodes, their pools
@@ -24,7 +24,7 @@ SAMPLE = 8
 
 @dataclass(slots=True)
 class _Account:
-    """One peer's refused minus accepted transactions since the last sweep, in rivals. `faults` are refundable."""
+    """One peer's refused minus useful transactions since the last sweep, in rivals. `faults` are refundable."""
 
     worthless: int = 0
     blamed_at: int | None = None
@@ -38,10 +38,10 @@ class RelayedTransactions:
     def __init__(self) -> None:
         self._accounts: dict[bytes, _Account] = {}
 
-    def count(self, now: int, peer: bytes, taken: int, rivals: int, impossible: Iterable[Transaction]) -> bool:
-        """Count one frame's accepted and refused transactions. Return whether to penalise the peer."""
+    def count(self, now: int, peer: bytes, useful: int, rivals: int, impossible: Iterable[Transaction]) -> bool:
+        """Count one frame's useful (new and gossiped on) and refused transactions; return whether to penalise."""
         refused = {transaction.hash: transaction for transaction in impossible}
-        worthless = rivals + RIVALS_LIKE_ONE * (len(refused) - taken)
+        worthless = rivals + RIVALS_LIKE_ONE * (len(refused) - useful)
         account = self._accounts.get(peer)
         if account is None:
             if worthless <= 0:

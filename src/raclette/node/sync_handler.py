@@ -66,6 +66,11 @@ class SyncHandler:
         self._importing: dict[bytes, bytes] = {}
         self._status_due = False
 
+    @property
+    def useful_answers(self) -> int:
+        """The number of answers that have brought new headers or bodies."""
+        return self._sync.useful_answers
+
     def progress(self) -> SyncProgress | None:
         """Return the sync progress; None when not behind."""
         return self._sync.progress()

@@ -1,7 +1,7 @@
 """Transaction handling: admission to the mempool from clients and peers, gossip, and return after a reorganisation.
 
 A client's transaction is on disk before its hash is returned, and is republished until it is included or invalid, also
-after a crash.
+after a crash. `transaction_relay` decides when a pooled transaction is gossiped.
 """
 
 from collections.abc import Callable, Iterator, Sequence
@@ -13,6 +13,7 @@ from raclette.chain.ledger import Early, StateReader, Transaction
 from raclette.chain.mempool import Mempool
 from raclette.chain.roots import ordered_root
 from raclette.gossip.events import Topic
+from raclette.node import transaction_relay
 from raclette.node.consensus_relay import ConsensusRelay
 from raclette.node.decode_cache import DecodeMemo
 from raclette.node.gossip_handler import GossipHandler
@@ -27,7 +28,7 @@ from raclette.primitives.errors import PeerFault, Refused
 from raclette.primitives.units import SECOND
 from raclette.store.contract import Store, Table
 
-OWNER = "transactions"
+OWNER = transaction_relay.OWNER
 # The fault of a peer that floods the node with them.
 WORTHLESS = "worthless-transactions"
 # Interval at which the mempool drops expired transactions and unconfirmed local ones are published again.
@@ -76,6 +77,9 @@ class TransactionHandler:
         self._penalties, self._gossip, self._blocks, self._is_behind = penalties, gossip, blocks, is_behind
         self._promises = PromisedTransactions(store)
         self.refused: dict[str, int] = {}
+        # New transactions that were gossiped on upon frames of peers: the work that leads to blocks.
+        self.useful = 0
+        self._relay = transaction_relay.TransactionRelay(mempool, gossip, out)
         self._relayed = RelayedTransactions()
         # Candidates that could not be executed when a block was built; looked at again in the next sweep.
         self._doubtful: dict[bytes, None] = {}
@@ -140,14 +144,12 @@ class TransactionHandler:
         self._gossip.lacks(Topic.TRANSACTIONS, self._mempool.take_evicted())
         if taken:
             self._promises.keep_all(taken, age)
-            self._hand_on(replaced)
-            self._out.emit_all(map(Accepted, taken))
-            self._gossip.publish(Topic.TRANSACTIONS, tuple([transaction.hash for transaction in taken]))
+            self._accepted(taken, replaced, None)
             self._out.barrier()
         return refusals
 
     def received(self, peer: bytes, transactions: Sequence[Transaction]) -> None:
-        """Admit a peer's transactions and gossip the accepted ones."""
+        """Admit a peer's transactions and relay the accepted ones."""
         by_hash = {transaction.hash: transaction for transaction in transactions}
         if self._blocks.waits:
             self._blocks.gossiped(transactions)
@@ -174,12 +176,18 @@ class TransactionHandler:
             if old is not None:
                 replaced.append((old, transaction))
         self._gossip.lacks(Topic.TRANSACTIONS, lacking + self._mempool.take_evicted())
-        if taken:
-            self._hand_on(replaced)
-            self._out.emit_all(map(Accepted, taken))
-            self._gossip.publish(Topic.TRANSACTIONS, tuple([transaction.hash for transaction in taken]), peer)
+        useful = self._accepted(taken, replaced, peer) if taken else 0
+        self.useful += useful
         if not self._is_behind():
-            self._blame(peer, len(taken), refused)
+            self._blame(peer, useful, refused)
+
+    def _accepted(
+        self, taken: Sequence[Transaction], replaced: Sequence[tuple[Transaction, Transaction]], origin: bytes | None
+    ) -> int:
+        """Report and relay newly pooled transactions; return how many new ones were gossiped."""
+        self._hand_on(replaced)
+        self._out.emit_all(map(Accepted, taken))
+        return self._relay.offer(taken, {new.hash: old.hash for old, new in replaced}, origin)
 
     def _hand_on(self, replaced: Sequence[tuple[Transaction, Transaction]]) -> None:
         """Move the promise from each replaced transaction to its replacement, so that the old one does not return."""
@@ -201,13 +209,13 @@ class TransactionHandler:
         """Return whether a transaction is neither pooled nor included; a repeat of it may be valid by now."""
         return item not in self._mempool and self._chain.locate(item) is None
 
-    def _blame(self, peer: bytes, taken: int, refused: Sequence[Transaction]) -> None:
+    def _blame(self, peer: bytes, useful: int, refused: Sequence[Transaction]) -> None:
         """Count refused transactions. Raises PeerFault on a flood: each is free to sign and costs us a recovery."""
         impossible = list(refused)
         for state in self._states_of(peer) if refused else ():
             impossible = [transaction for transaction in impossible if not self._is_possible(transaction, state)]
         rivals = len(refused) - len(impossible)
-        if self._relayed.count(self._out.now, peer, taken, rivals, impossible):
+        if self._relayed.count(self._out.now, peer, useful, rivals, impossible):
             raise PeerFault(WORTHLESS, f"too many refused transactions within {SWEEP_INTERVAL // SECOND} s")
 
     def _states_of(self, peer: bytes) -> Iterator[StateReader]:
@@ -236,6 +244,7 @@ class TransactionHandler:
         """Return transactions of removed blocks to the pool and remove included ones."""
         self._mempool.follow(self._chain.head, self._state(), returned, included, self._age)
         self._clear()
+        self._relay.head_moved(returned, included)
         if returned:
             # Also what the pool cannot take now: the money for it may have been in the same blocks.
             inside = {transaction.hash for transaction in included}
@@ -245,7 +254,9 @@ class TransactionHandler:
             self._promises.settle([transaction.hash for transaction in included])
 
     def fired(self, name: str) -> None:
-        """Run the periodic sweep: expire, re-announce and republish transactions."""
+        """Relay delayed replacements, or run the periodic sweep: expire, re-announce and republish transactions."""
+        if name == transaction_relay.TIMER:
+            self._relay.end_interval()
         if name != "sweep":
             return
         self._out.set_timer(OWNER, "sweep", SWEEP_INTERVAL)
@@ -253,6 +264,7 @@ class TransactionHandler:
         before = self._age if self._swept is None else self._swept[0]
         self._grow_old()
         self._mempool.expire(self._age)
+        self._relay.sweep()
         self._announce_again(before, self._age)
         self._clear_doubts()
         for item in self._promises.lapse(self._age):
@@ -263,6 +275,7 @@ class TransactionHandler:
                 raw = self._promises.raw(item)
                 if raw is not None:
                     self._take_back(raw)
+        # Also withheld ones: this node may be behind without knowing it. Its neighbours apply their own states.
         for frame, kind in self._payloads(due):
             self._out.transmit(self._links.all(), Lane.TRANSACTIONS, frame, kind)
 
@@ -273,7 +286,8 @@ class TransactionHandler:
             waits = range((before - since) // SWEEP_INTERVAL + 1, (age - since) // SWEEP_INTERVAL + 1)
             return any(wait in FIRST_ANNOUNCEMENTS or wait % ANNOUNCED_EVERY == 0 for wait in waits if wait > 0)
 
-        self._gossip.announce(self._links.all(), Topic.TRANSACTIONS, self._mempool.waiting_since(is_due))
+        due = [item for item in self._mempool.waiting_since(is_due) if not self._relay.withholds(item)]
+        self._gossip.announce(self._links.all(), Topic.TRANSACTIONS, due)
 
     def _grow_old(self) -> None:
         """Advance the ageing clock, except while the node has no links and no new head."""

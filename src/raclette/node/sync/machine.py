@@ -67,6 +67,10 @@ class Sync:
         self._room = self.limits.imports_at_once
         self._ready: dict[bytes, None] = {}
         self._starting: int | None = None
+        # The last stored block whose certificate a peer has sent.
+        self._proven = b""
+        # Answers with new headers of a better chain, or with a new body that a certificate or work vouches for.
+        self.useful_answers = 0
 
     # Queries
 
@@ -192,6 +196,7 @@ class Sync:
             if block is not None:
                 self._out.append(Import(block, certificate, peer))
         download.proven = []
+        self.useful_answers += bool(download.queued) and not download.target
         for header in download.queued:
             wanted = self._queue.get(header.hash)
             if wanted is not None and wanted.state is State.HERE:
@@ -219,7 +224,7 @@ class Sync:
             return self._turn(now)
         asked = dict.fromkeys(request.hashes)
         known = self._peers[peer]
-        good = 0
+        good, is_useful = 0, False
         for block_hash, body in answer.items:
             wanted = self._queue.get(block_hash)
             if block_hash not in asked:
@@ -235,7 +240,9 @@ class Sync:
                 break
             self._queue.fill(block_hash, body)
             good += 1
+            is_useful = is_useful or bool(wanted.certificate) or not self._engine.needs_certificate
             self._import_ready(wanted.header.parent_hash)
+        self.useful_answers += is_useful
         if not request.late:
             # The rest did not fit; or, if the answer was empty, the peer lacks it and is not asked for a while.
             self._queue.put_back(tuple(asked), None if good else peer)

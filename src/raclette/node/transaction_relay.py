@@ -1,0 +1,152 @@
+"""Relay policy for pooled transactions: a node gossips what a block can take, and withholds the rest until then.
+
+Only a transaction in a block costs its sender a fee. One behind a missing nonce, below the base fee, or dependent on an
+unconfirmed output can be replaced or evicted for free, so relaying it would let one peer keep all nodes busy.
+
+- A sender earns the relay of `EARNED` queued transactions with each executable one. Otherwise a client that spreads its
+  nonces over several nodes would advance by one nonce per hop; this way its window doubles with each hop.
+- A replacement is relayed at once, but the replacement of a recent replacement waits for a timer.
+"""
+
+from collections.abc import Iterable, Mapping, Sequence
+from heapq import heapify, heappop, heappush
+
+from raclette.chain.ledger import Transaction
+from raclette.chain.mempool import Mempool
+from raclette.chain.mempool_lanes import lane_key
+from raclette.gossip.events import Topic
+from raclette.node.gossip_handler import GossipHandler
+from raclette.node.outbound import Outbound
+from raclette.primitives.units import SECOND
+
+# The timer belongs to the transaction handler.
+OWNER, TIMER = "transactions", "replacements"
+# Queued transactions of a sender that are relayed for each executable one.
+EARNED = 2
+# At most two versions of a transaction are relayed within this time.
+REPLACEMENT_INTERVAL = 1 * SECOND
+
+
+class _Lane:
+    """One sender's withheld transactions, as a heap of (nonce, hash).
+
+    Nonces below `counted` have earned `allowance`; `counted` is None for a transaction without a nonce.
+    """
+
+    __slots__ = ("allowance", "counted", "is_active", "waiting")
+
+    def __init__(self, counted: int | None) -> None:
+        self.waiting: list[tuple[int, bytes]] = []
+        self.counted = counted
+        self.allowance = 0
+        self.is_active = True
+
+
+class TransactionRelay:
+    """The pooled transactions that this node has not gossiped yet."""
+
+    def __init__(self, mempool: Mempool, gossip: GossipHandler, out: Outbound) -> None:
+        self._mempool, self._gossip, self._out = mempool, gossip, out
+        self._lanes: dict[bytes, _Lane] = {}
+        # Hash -> the peer that sent it (None: a client), and whether it replaced no other.
+        self._withheld: dict[bytes, tuple[bytes | None, bool]] = {}
+        # The replacements of this interval, and whether each waits for its end.
+        self._replacements: dict[bytes, bool] = {}
+        self._base_fee = mempool.base_fee
+
+    def withholds(self, transaction_hash: bytes) -> bool:
+        """Return whether a pooled transaction is not to be announced yet."""
+        return transaction_hash in self._withheld
+
+    def offer(self, taken: Sequence[Transaction], replaced: Mapping[bytes, bytes], origin: bytes | None) -> int:
+        """Gossip or withhold newly pooled transactions; `replaced` maps a new hash to the old one.
+
+        Return how many transactions were gossiped that replace no other, including earlier ones that these release.
+        """
+        if replaced and not self._replacements:
+            self._out.set_timer(OWNER, TIMER, REPLACEMENT_INTERVAL)
+        for new, old in replaced.items():
+            self._replacements[new] = old in self._replacements
+            self._withheld.pop(old, None)
+        lanes, is_executable = self._lanes, self._mempool.is_executable
+        ready: list[bytes] = []
+        touched: dict[bytes, None] = {}
+        for transaction in taken:
+            item = transaction.hash
+            if transaction.sender not in lanes and item not in replaced and is_executable(item):
+                ready.append(item)
+                continue
+            if item not in self._mempool:
+                continue  # a later one of these has replaced or evicted it
+            key = lane_key(transaction)
+            if key not in lanes:
+                lanes[key] = _Lane(None if transaction.nonce is None else self._mempool.executable_nonces(key).start)
+            heappush(lanes[key].waiting, (transaction.nonce or 0, item))
+            self._withheld[item] = origin, item not in replaced
+            touched[key] = None
+        if ready:
+            self._gossip.publish(Topic.TRANSACTIONS, tuple(ready), origin)
+        return len(ready) + (self._release(touched) if touched else 0)
+
+    def head_moved(self, returned: Sequence[Transaction], included: Sequence[Transaction]) -> None:
+        """Gossip what has become executable by a new head."""
+        before, self._base_fee = self._base_fee, self._mempool.base_fee
+        if self._withheld:
+            senders = self._lanes if self._base_fee < before else {one.sender for one in (*returned, *included)}
+            self._release([key for key, lane in self._lanes.items() if lane.counted is None or key in senders])
+
+    def end_interval(self) -> None:
+        """Gossip the replacements that waited for the end of the interval."""
+        self._replacements.clear()
+        self._release(self._lanes)
+
+    def sweep(self) -> None:
+        """Forget transactions that have left the pool, and the allowance of idle senders."""
+        self._withheld = {item: entry for item, entry in self._withheld.items() if item in self._mempool}
+        self._release(self._lanes)
+        for lane in self._lanes.values():
+            lane.waiting = [entry for entry in dict.fromkeys(lane.waiting) if entry[1] in self._withheld]
+            heapify(lane.waiting)
+        self._lanes = {key: lane for key, lane in self._lanes.items() if lane.waiting or lane.is_active}
+        for lane in self._lanes.values():
+            lane.is_active = False
+
+    def _release(self, keys: Iterable[bytes]) -> int:
+        """Gossip what these lanes need not withhold any longer; return how many of them replace no other."""
+        by_origin: dict[bytes | None, list[bytes]] = {}
+        count = 0
+        for key in keys:
+            lane = self._lanes[key]
+            self._earn(key, lane)
+            while lane.waiting:
+                item = lane.waiting[0][1]
+                is_pooled = item in self._withheld and item in self._mempool
+                if is_pooled and not self._may_leave(lane, item):
+                    break
+                heappop(lane.waiting)
+                origin, is_new = self._withheld.pop(item, (None, False))
+                if is_pooled:
+                    by_origin.setdefault(origin, []).append(item)
+                    count += is_new
+        for origin, items in by_origin.items():
+            self._gossip.publish(Topic.TRANSACTIONS, tuple(items), origin)
+        return count
+
+    def _earn(self, sender: bytes, lane: _Lane) -> None:
+        if lane.counted is None:
+            return
+        end = self._mempool.executable_nonces(sender, lane.counted).stop
+        if end > lane.counted:
+            lane.allowance = min(lane.allowance + EARNED * (end - lane.counted), self._mempool.limits.gap_max)
+            lane.counted, lane.is_active = end, True
+
+    def _may_leave(self, lane: _Lane, item: bytes) -> bool:
+        """Return whether the lane's first withheld transaction is gossiped now; a queued one uses up allowance."""
+        if self._replacements.get(item):
+            return False
+        if self._mempool.is_executable(item):
+            return True
+        if not lane.allowance or not self._mempool.pays_base_fee(item):
+            return False
+        lane.allowance -= 1
+        return True

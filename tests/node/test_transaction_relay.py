@@ -1,0 +1,131 @@
+"""Tests of transaction relay: what no block can take stays at the first node, and honest clients are still served."""
+
+from dataclasses import replace
+from unittest.mock import Mock
+
+import pytest
+from cluster import Cluster
+
+from raclette.chain.presets import sample_key
+from raclette.chain.transaction import sign_transfer
+from raclette.live.host import USEFUL_SECONDS, LiveHost
+from raclette.node.host import Gains
+from raclette.node.sync import GetHeaders, serve_headers
+from raclette.node.wire import Status, encode_headers, encode_status, encode_transactions
+from raclette.primitives.hashing import keccak256
+from raclette.primitives.signing import Ed25519Verifier
+
+STRANGER = 4
+
+
+def pay(cluster: Cluster, nonce: int, fee: int = 1, sender: int = 1) -> bytes:
+    to = sample_key(0).address
+    return sign_transfer(sample_key(sender), chain_id=cluster.genesis.chain_id, nonce=nonce, to=to, value=1, fee=fee)
+
+
+def is_included(cluster: Cluster, raw: bytes) -> bool:
+    return cluster.node(0).chain.locate(keccak256(raw)) is not None
+
+
+def stalled() -> Cluster:
+    """Return four validators and an observer that exchange only transactions, so that no block is made."""
+    cluster = Cluster(observers=1, accounts=4).start()
+    cluster.keep = lambda sender, receiver, sent: sent.kind in ("transactions", "ihave", "graft", "prune")
+    return cluster
+
+
+def test_queued_transactions_and_their_replacements_are_neither_relayed_nor_credited() -> None:
+    cluster = Cluster(observers=1, accounts=4).start()
+    for fee in (1, 2, 3):
+        cluster.inject(0, STRANGER, encode_transactions([pay(cluster, nonce, fee) for nonce in (1, 2)]))
+    cluster.run(25_000)  # beyond the sweeps that announce waiting transactions
+    assert [len(cluster.node(index).mempool) for index in range(4)] == [2, 0, 0, 0]
+    assert cluster.node(0).gains() == Gains(0, 0)
+    assert cluster.node(0).penalties.counts() == {}
+
+
+@pytest.mark.parametrize("by_block", [False, True])
+def test_replaced_queued_transaction_is_relayed_when_another_node_fills_the_gap(by_block: bool) -> None:
+    cluster = Cluster(accounts=4).start()
+    cluster.keep = lambda sender, receiver, sent: (
+        not (by_block and receiver == 2 and sent.kind in ("transactions", "ihave"))
+    )
+    raws = [pay(cluster, 1), pay(cluster, 1, fee=2), pay(cluster, 0)]
+    for index, raw in zip((2, 2, 3), raws, strict=True):
+        cluster.submit(index, raw)
+    cluster.run(200)
+    assert [is_included(cluster, raw) for raw in raws] == [False, True, True]
+
+
+def test_nonces_spread_over_nodes_need_few_hops() -> None:
+    cluster = stalled()
+    for nonce in reversed(range(120)):
+        cluster.submit(nonce % 4, pay(cluster, nonce))
+    cluster.run(60)  # about a dozen batches
+    assert [cluster.node(index).mempool.stats()["pending"] for index in range(5)] == [120] * 5
+
+
+def test_sender_earns_the_relay_of_two_queued_transactions_with_each_executable_one() -> None:
+    cluster = stalled()
+    cluster.inject(0, STRANGER, encode_transactions([pay(cluster, nonce) for nonce in (0, *range(2, 20))]))
+    cluster.inject(0, STRANGER, encode_transactions([pay(cluster, 1, sender=2)]))
+    cluster.run(25_000)
+    assert [transaction.nonce for transaction, _ in cluster.node(1).mempool.waiting()] == [0, 2, 3]
+    assert cluster.node(0).gains() == Gains(3, 0)
+
+
+def test_repeated_replacements_of_an_executable_transaction_are_relayed_twice_a_second() -> None:
+    cluster = stalled()
+    raws = [pay(cluster, 0, fee=2**power) for power in range(20)]
+    for raw in raws:
+        cluster.inject(0, STRANGER, encode_transactions([raw]))
+        cluster.run(10)
+    assert keccak256(raws[1]) in cluster.node(1).mempool
+    cluster.run(1_000)
+    assert keccak256(raws[-1]) in cluster.node(1).mempool
+    assert cluster.node(1).mempool.stats()["replaced"] == 2
+    assert cluster.node(0).gains() == Gains(1, 0)
+
+
+@pytest.mark.slow
+def test_transactions_behind_one_below_the_base_fee_are_withheld_until_it_is_replaced() -> None:
+    cluster = Cluster(observers=1, accounts=4)
+    cluster.genesis = replace(cluster.genesis, ledger="evm", base_fee=1_000, ledger_parameters={"movingBaseFee": True})
+    cluster.start()
+    base_fee = cluster.node(0).mempool.base_fee
+    raws = [pay(cluster, 0, base_fee // 100), pay(cluster, 1, 2 * base_fee)]
+    for raw in raws:
+        cluster.inject(1, STRANGER, encode_transactions([raw]))
+    cluster.run(100)
+    assert [len(cluster.node(index).mempool) for index in range(4)] == [0, 2, 0, 0]
+    cluster.inject(1, STRANGER, encode_transactions([pay(cluster, 0, 2 * base_fee)]))
+    cluster.run(100)
+    assert is_included(cluster, raws[1])
+
+
+def test_live_host_credits_cpu_time_and_a_slot_only_for_relayed_transactions() -> None:
+    cluster = stalled()
+    node, stranger = cluster.node(1), cluster.signers[STRANGER].public_key
+    host = LiveHost(node, Mock(), node.store, decode=node.decode, clock=lambda: cluster.now)
+    host._alive, host.take = True, Mock()  # type: ignore[method-assign]
+
+    def worth(nonce: int, fee: int) -> tuple[float, int]:
+        parcel = node.gate.open(encode_transactions([pay(cluster, nonce, fee)]), Ed25519Verifier())
+        return host._on_parcel(stranger, parcel), host.usefulness(stranger)
+
+    assert [worth(9, 1), worth(9, 2)] == [(0, 0), (0, 0)]
+    assert [worth(0, 1), worth(0, 2)] == [(USEFUL_SECONDS, 1), (0, 1)]
+
+
+def test_requested_headers_are_credited_only_if_they_are_new() -> None:
+    cluster = Cluster(observers=1, accounts=4).start()
+    cluster.keep = lambda sender, receiver, sent: receiver != STRANGER
+    cluster.submit(0, pay(cluster, 0))
+    cluster.run(100)
+    chain = cluster.node(0).chain
+    answer = serve_headers(chain, GetHeaders(1, (chain.genesis.hash,), 8, b""))
+    for index in (1, STRANGER):
+        cluster.inject(index, 0, encode_status(Status(b"h" * 32, 9, 9, 0)))
+        assert cluster.node(index).sync.is_owed(cluster.signers[0].public_key)
+        cluster.inject(index, 0, encode_headers(answer))
+    assert [cluster.node(index).gains().answers for index in (1, STRANGER)] == [0, 1]
