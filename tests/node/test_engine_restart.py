@@ -1,17 +1,25 @@
 """Tests of engine restarts: a node keeps running when a peer's message raises an error in its engine."""
 
+from collections import Counter
+from contextlib import nullcontext
 from dataclasses import replace
+from types import SimpleNamespace
 from typing import Any
 
 import pytest
 from cluster import Cluster
 from test_deep_forks import Net
 
-from raclette.engine.events import BlockReceived, Event, Gathered, Received
+from raclette.engine.effects import Finalize
+from raclette.engine.events import BlockReceived, Event, Gathered, Pending, Received
+from raclette.engine.message import Message
 from raclette.ledgers.bank.samples import sample_transfers
+from raclette.node.engine_blame import STRANGERS, STRANGERS_MAX, TRIAL_MAX, Trials
 from raclette.node.engine_restart import REASON
-from raclette.node.host import Noted
+from raclette.node.host import ClockSet, Noted
 from raclette.primitives.errors import InvariantBroken, StoreDamaged
+from raclette.primitives.hashing import sha256
+from raclette.primitives.units import SECOND
 from raclette.protocols.nakamoto.engine import Nakamoto
 from raclette.protocols.pbft.engine import PbftEngine
 
@@ -47,7 +55,7 @@ def test_engine_restarts_after_error_in_peers_message() -> None:
     (restart,) = [effect for effect in noted if effect.what == "engine-restarted"]
     assert restart.detail["error"] == "IndexError: tuple index out of range"
     assert failing.node.penalties.counts() == {REASON: 1}
-    assert failing.node.penalties.score(failing.liar) < 0
+    assert failing.node.penalties.score(failing.liar) == 0
 
 
 @pytest.mark.parametrize("error", [StoreDamaged("table consensus"), InvariantBroken("two final blocks"), OSError(28)])
@@ -66,16 +74,16 @@ def test_simulated_node_reports_error_of_its_engine() -> None:
 
 
 @pytest.mark.slow
-def test_author_that_is_not_banned_restarts_engine_a_few_times(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_author_of_reproducible_errors_is_not_banned_and_restarts_engine_a_few_times(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
     cluster = Cluster().start()
     node: Any = cluster.nodes[0]
     node.config = replace(node.config, restarts_engine=True)
-    # With one of four validators banned, the node keeps all others.
-    node.penalties.fault(cluster.signers[2].public_key, "equivocation")
     liar, handle = cluster.signers[1].public_key, PbftEngine.handle
 
     def fail(self: PbftEngine, event: Event) -> Any:
-        if self is node.engine and isinstance(event, Received) and event.peer == liar:
+        if self.core.chain is node.chain and isinstance(event, Received) and event.peer == liar:
             raise IndexError
         return handle(self, event)
 
@@ -127,6 +135,124 @@ def test_node_skips_and_does_not_relay_block_that_raises_error_in_engine(monkeyp
     assert net.nodes[1].chain.head.number == net.nodes[2].chain.head.number == 0
     other = net.mine(2, 1)
     assert net.nodes[1].chain.head == other
+
+
+def fail_at_decisions(monkeypatch: pytest.MonkeyPatch, liar: bytes, *, is_buffered: bool) -> None:
+    """Make each engine that has seen a prepare of the liar raise when it next finalises a block."""
+    handle = PbftEngine.handle
+
+    def replay(message: Message | None) -> None:
+        raise OverflowError
+
+    def fail(self: Any, event: Event) -> Any:
+        effects = handle(self, event)
+        if "poison" in vars(self) and any(isinstance(effect, Finalize) for effect in effects):
+            replay(self.poison if is_buffered else None)
+        if isinstance(event, Received) and event.peer == liar and event.message.kind == "prepare":
+            self.poison = event.message
+        return effects
+
+    monkeypatch.setattr(PbftEngine, "handle", fail)
+
+
+def restarting(cluster: Cluster) -> Cluster:
+    for node in cluster.start().nodes:
+        assert node is not None
+        node.config = replace(node.config, restarts_engine=True)
+    return cluster
+
+
+def restarts_of(cluster: Cluster, index: int) -> list[Noted]:
+    noted = (effect for place, effect in cluster.effects if place == index and isinstance(effect, Noted))
+    return [effect for effect in noted if effect.what == "engine-restarted"]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("is_buffered", [True, False])
+def test_error_that_a_liar_prepared_bans_no_validator_and_the_chain_goes_on(
+    monkeypatch: pytest.MonkeyPatch, is_buffered: bool
+) -> None:
+    cluster = restarting(Cluster())
+    liar = cluster.signers[3].public_key
+    cluster.keep = lambda sender, receiver, sent: sender != 3 or sent.kind == "prepare"
+    fail_at_decisions(monkeypatch, liar, is_buffered=is_buffered)
+    for raw in sample_transfers(8, 1, cluster.genesis.chain_id, accounts=20):
+        cluster.submit(0, raw)
+        cluster.run_until(lambda: not any(len(cluster.node(index).mempool) for index in range(3)))
+        cluster.run(3_000)
+    assert {cluster.node(index).penalties.score(one.public_key) for index in range(3) for one in cluster.signers} == {0}
+    suspects = {restart.detail["peer"] for restart in restarts_of(cluster, 0)}
+    assert suspects
+    assert (suspects == {liar.hex()}) is is_buffered
+
+
+def test_trials_mute_each_validator_in_every_round_and_none_for_long() -> None:
+    others, trials, now = [bytes([number]) for number in range(9)], Trials(), SECOND
+    muted = []
+    for _ in range(8 * 5):
+        trials.failed(now, others[0], others, height=0)
+        assert len(trials.group) <= 3
+        assert trials.until - now <= TRIAL_MAX
+        muted += trials.group
+        now = trials.until
+    assert Counter(muted) == dict.fromkeys((*others, STRANGERS), 8)
+
+
+@pytest.mark.slow
+def test_errors_of_many_node_ids_do_not_prevent_a_view_change(monkeypatch: pytest.MonkeyPatch) -> None:
+    cluster, handle = restarting(Cluster()), PbftEngine.handle
+    poison = SimpleNamespace(kind="poison")
+
+    def fail(self: PbftEngine, event: Event) -> Any:
+        if isinstance(event, Received) and event.message is poison:
+            raise OverflowError
+        return handle(self, event)
+
+    monkeypatch.setattr(PbftEngine, "handle", fail)
+    cluster.crash(0)
+    cluster.submit(1, *sample_transfers(1, 1, cluster.genesis.chain_id, accounts=20))
+    for turn in range(150):
+        for index in (1, 2, 3):
+            cluster.node(index).enqueue(Received(cluster.now, sha256(b"%d" % turn), poison))
+            cluster._do(index, cluster.node(index).handle(ClockSet(cluster.now, 0)))
+        cluster.run(200)
+    assert cluster.node(1).chain.finalized.number == 1
+    assert STRANGERS_MAX <= len(restarts_of(cluster, 1)) <= 10
+
+
+@pytest.mark.parametrize("has_message", [True, False])
+def test_error_in_a_local_event_ends_the_node_unless_a_buffered_message_raised_it(has_message: bool) -> None:
+    cluster = restarting(Cluster())
+    node: Any = cluster.node(0)
+    handle = node.engine.handle
+
+    def replay(peer: bytes | None) -> None:
+        raise OverflowError
+
+    node.engine.handle = lambda event: (
+        replay(cluster.signers[3].public_key if has_message else None) if isinstance(event, Pending) else handle(event)
+    )
+    with nullcontext() if has_message else pytest.raises(OverflowError):
+        _pay(cluster)
+    assert (node.chain.finalized.number > 0) is has_message
+
+
+def test_observer_fetches_the_certificate_of_a_block_that_its_failed_engine_stored() -> None:
+    cluster = restarting(Cluster(observers=1))
+    node: Any = cluster.node(4)
+    handle = node.engine.handle
+
+    def fail(event: Event) -> Any:
+        effects = handle(event)
+        if any(isinstance(effect, Finalize) for effect in effects):
+            raise ValueError
+        return effects
+
+    node.engine.handle = fail
+    cluster.submit(0, *sample_transfers(1, 1, cluster.genesis.chain_id, accounts=20))
+    cluster.run(900)
+    assert len(restarts_of(cluster, 4)) == 1
+    assert node.chain.finalized.number == 1
 
 
 def _pay(cluster: Cluster) -> None:

@@ -97,7 +97,7 @@ class EngineDriver:
         try:
             return self._port.engine.handle(event)
         except CAUSED_BY_INPUT as error:
-            answer = self._recover(event, error) if kept or can_recover(event, error) else None
+            answer = self._recover(event, error) if kept or can_recover(event, error, self._links.node_id) else None
             if answer is None:
                 raise
             return answer

@@ -48,9 +48,10 @@ from raclette.node.answer_rate_limit import LOOKUP_BYTES, AnswerRateLimit
 from raclette.node.block_batching import BlockBatching
 from raclette.node.consensus_relay import ConsensusRelay
 from raclette.node.decode_cache import DecodeMemo
+from raclette.node.engine_blame import Muted, sender_of, suspect_of
 from raclette.node.engine_effects import EngineDriver
 from raclette.node.engine_records import load_records
-from raclette.node.engine_restart import Muted, blame, can_take_over, take_over
+from raclette.node.engine_restart import can_take_over, is_from_peers, is_reproducible, report, take_over
 from raclette.node.gate import NodeGate
 from raclette.node.gossip_handler import GossipHandler
 from raclette.node.host import HostEffect, NodeEvent
@@ -138,7 +139,7 @@ class Node:
         # Events for the engine, and hashes of blocks in our store that it is to look at again; True for a message that
         # came straight from a peer, not by gossip.
         self._inbox: deque[tuple[Event | bytes, bool]] = deque()
-        self.muted = Muted()
+        self.muted = Muted(self.node_id, lambda: self.engine.validators())
         # Blocks of our store that have raised an error in the engine.
         self._unfit: set[bytes] = set()
         self._pending_told = False
@@ -223,11 +224,20 @@ class Node:
         )
 
     def _recover(self, failed: Event, error: Exception) -> tuple[Effect, ...] | None:
-        """Restart the engine and blame the event's author; return None if the engine cannot be restarted."""
+        """Restart the engine and mute the error's cause; return None if the engine cannot be restarted."""
         if not (self.config.restarts_engine and can_take_over(self.engine)):
             return None
+        is_stored = isinstance(failed, BlockReceived) and failed.peer is None
+        if is_stored or is_reproducible(failed, self._make_engine):
+            if not (is_stored or is_from_peers(failed)):
+                return None
+            peer = sender_of(failed)
+            self.muted.reproduced(failed)
+        else:
+            peer = suspect_of(error, self.node_id) or sender_of(failed)
+            self.muted.suspected(self.out.now, peer, self.chain.head.number)
         self.restart_engine(failed)
-        return blame(failed, error, self.blocks, self.muted, self.out)
+        return report(failed, error, peer, self.blocks, self.out)
 
     def restart_engine(self, failed: Event) -> None:
         """Restart the engine after an error in the `failed` event. Queued events are kept, except its timers."""
@@ -428,7 +438,7 @@ class Node:
             event, straight = self._inbox.popleft()
             if isinstance(event, bytes):
                 self._look_at_kept(event)
-            elif self.muted and self.muted.covers(event):
+            elif self.out.now < self.muted.until and self.muted.covers(event):
                 continue
             elif straight and isinstance(event, Received):
                 self._engine_driver.hear(event)
@@ -447,7 +457,7 @@ class Node:
         """Send `Pending` to the engine; the chain skips its own recheck, since nothing has changed."""
         self._pending_told = True
         self.chain.assume_pending(self.chain.head.hash)
-        asked = self.engine.handle(Pending(self.out.now))
+        asked = self._engine_driver.ask(Pending(self.out.now))
         self.chain.assume_pending(b"")
         self._engine_driver.carry(asked)
 
@@ -521,7 +531,8 @@ class Node:
         self.idle.started()
 
     def _start_engine(self) -> bool:
-        """Queue the engine's initial events. Return whether they include stored blocks."""
+        """Start a new engine, in a new process or after an error. Return whether stored blocks are queued for it."""
+        self.sync.start()
         self.enqueue(Started(self.out.now))
         if self.engine.needs_certificate:
             return False

@@ -38,8 +38,6 @@ PENALTIES: Mapping[str, int] = MappingProxyType(
         "known-bad": 50,
         "wrong-transaction": 50,
         "bad-transaction": 25,
-        # Our engine raised on its message; an earlier message of another peer may be the cause.
-        "engine-error": 25,
         # Suspicious: honest peers rarely do this, but a broken link or our own suspension or restart can look the same.
         "flood": 10,
         "unasked-answer": 10,
@@ -60,6 +58,8 @@ PENALTIES: Mapping[str, int] = MappingProxyType(
         "bad-tag": 0,
         # A decoder of ours failed.
         "gate-bug": 0,
+        # Our engine failed. Another peer may have prepared that, so the author is only muted (`engine_blame`).
+        "engine-error": 0,
     }
 )
 DEFAULT_POINTS = 25

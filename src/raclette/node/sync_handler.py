@@ -57,14 +57,18 @@ class SyncHandler:
     ) -> None:
         self._port, self._chain, self._store, self._out, self._links = port, chain, store, out, links
         self._penalties, self._blocks, self._vote_relay = penalties, blocks, vote_relay
-        heights = [chain.head.number, *(header.number for header in chain.headers_beside())]
-        bare = max(heights) if port.engine.needs_certificate else 0
-        self._sync = Sync(chain, port.engine, random, lambda: self.weight, bare=bare)
+        self._sync = Sync(chain, port.engine, random, lambda: self.weight)
         self.is_fetching_child = self._sync.awaits
         self.weight = self._kept_weight()
         # Blocks given to the engine and not yet accepted or refused: hash -> source peer.
         self._importing: dict[bytes, bytes] = {}
         self._status_due = False
+
+    def start(self) -> None:
+        """Fetch the certificates of stored blocks, which a starting engine does not know of."""
+        if self._port.engine.needs_certificate:
+            heights = [self._chain.head.number, *(header.number for header in self._chain.headers_beside())]
+            self._carry(self._sync.start(self._out.now, max(heights)))
 
     @property
     def useful_answers(self) -> int:

@@ -26,7 +26,7 @@ PUT_OFF = "put-off"
 
 
 class DownloadScheduler:
-    """The active downloads. Up to height `bare`, a crash may have left blocks without their certificates."""
+    """The active downloads. Up to height `bare`, an earlier engine may have left blocks without certificates."""
 
     def __init__(
         self,
@@ -35,10 +35,10 @@ class DownloadScheduler:
         random: Random,
         total_weight: Callable[[], int],
         limits: SyncLimits,
-        bare: int,
         queue: BlockQueue,
         requests: Requests,
     ) -> None:
+        self.bare = 0
         self.main: HeaderDownload | None = None
         self.fetches: dict[bytes, HeaderDownload] = {}
         # Deferred blocks, with the peer that named each.
@@ -53,7 +53,6 @@ class DownloadScheduler:
         self._random = random
         self._total_weight = total_weight
         self._limits = limits
-        self._bare = bare
         self._queue = queue
         self._requests = requests
 
@@ -276,7 +275,7 @@ class DownloadScheduler:
 
     @property
     def _lacks_proof(self) -> bool:
-        return self._bare > self._chain.finalized.number
+        return self.bare > self._chain.finalized.number
 
     def is_better(self, known: SyncPeer) -> bool:
         """Return whether the peer claims blocks or certificates that we lack."""

@@ -44,12 +44,8 @@ class Sync:
         total_weight: Callable[[], int],
         limits: SyncLimits | None = None,
         root: Callable[[Sequence[bytes]], bytes] = ordered_root,
-        bare: int = 0,
     ) -> None:
-        """Set up sync; `total_weight()` returns the fork-choice weight of our head.
-
-        Up to height `bare`, a crash may have left blocks without their certificates.
-        """
+        """Set up sync; `total_weight()` returns the fork-choice weight of our head."""
         self.limits = limits or SyncLimits()
         self._chain = chain
         self._engine = engine
@@ -59,7 +55,7 @@ class Sync:
         self._peers, self._out = self._requests.peers, self._requests.out
         self._check = HeaderCheck(chain, engine, self._queue, self.limits)
         self._downloads = DownloadScheduler(
-            chain, engine, random, total_weight, self.limits, bare, queue=self._queue, requests=self._requests
+            chain, engine, random, total_weight, self.limits, queue=self._queue, requests=self._requests
         )
         self._orphans = OrphanPool(self.limits)
         self._retry_at: int | None = None
@@ -71,6 +67,11 @@ class Sync:
         self._proven = b""
         # Answers with new headers of a better chain, or with a new body that a certificate or work vouches for.
         self.useful_answers = 0
+
+    def start(self, now: int, bare: int) -> Effects:
+        """Note that an engine has started. Up to height `bare`, the last one may have left blocks uncertified."""
+        self._downloads.bare = bare
+        return self._turn(now)
 
     # Queries
 
@@ -195,6 +196,10 @@ class Sync:
             block = self._chain.block(header.hash)
             if block is not None:
                 self._out.append(Import(block, certificate, peer))
+        if download.proven:
+            if download.proven[-1][0].hash == self._proven:
+                self._peers[peer].hold(now, self.limits)  # the engine did not take it the last time
+            self._proven = download.proven[-1][0].hash
         download.proven = []
         self.useful_answers += bool(download.queued) and not download.target
         for header in download.queued:

@@ -1,0 +1,153 @@
+"""Attribution of engine errors, and muting of the authors that cause them.
+
+The event during which an engine fails need not be the cause: engines buffer messages, orphans and votes, and an earlier
+message may have damaged their state. So an error bans no peer, and an author is muted in one of two ways:
+
+- An error that the event raises in a fresh engine too is *reproducible*. Its author is muted, twice as long each time.
+  Node ids are free and each restart cancels the view timer, so after a few such non-validators all are muted together.
+- Any other error starts the next *trial*, which mutes one group for seconds: first the peer whose message the engine
+  was working on, then the non-validators, then the other validators, f at a time. A trial under which the chain grows
+  is repeated a few times. An honest validator is thus muted only in turns, and a single culprit in every round.
+"""
+
+from collections.abc import Callable
+from contextlib import suppress
+from traceback import walk_tb
+from typing import Any
+
+from raclette.engine.events import BlockReceived, Event, Received
+from raclette.engine.message import author_of
+from raclette.primitives.randomness import Random
+from raclette.primitives.units import MINUTE, SECOND
+
+# How long an author is muted after a reproducible error; it doubles if the next follows within `CALM` times that.
+MUTE_FIRST, MUTE_MAX = 1 * SECOND, 64 * SECOND
+CALM = 4
+AUTHORS_MAX = 1_024
+# Stands for all non-validators, which are muted together once so many have recently caused reproducible errors.
+STRANGERS, STRANGERS_MAX = b"strangers", 4
+# A trial's length doubles with each repetition, and with each round in which the chain does not grow.
+TRIAL_FIRST, TRIAL_MAX = 1 * SECOND, 16 * SECOND
+REPETITIONS_MAX = 3
+# After so long without an error, trials begin anew.
+TRIALS_FORGOTTEN = 2 * MINUTE
+
+
+def sender_of(event: Event) -> bytes | None:
+    """Return the author of the event's message, or else its peer; None for local events and gathered votes."""
+    if isinstance(event, Received):
+        return author_of(event.message) or event.peer
+    return event.peer if isinstance(event, BlockReceived) else None
+
+
+def suspect_of(error: Exception, own_id: bytes) -> bytes | None:
+    """Return the other node whose message the engine was working on, which may be a buffered one.
+
+    This is a guess from the traceback: the innermost function with a signed message or a `peer` among its variables.
+    """
+    for frame, _ in reversed(list(walk_tb(error.__traceback__))):
+        variables = frame.f_locals
+        for found in (*map(_signer, variables.values()), variables.get("peer")):
+            if isinstance(found, bytes) and found != own_id:
+                return found
+    return None
+
+
+def _signer(value: Any) -> bytes | None:
+    with suppress(Exception):  # the value may be half made, or the one that raised the error
+        return author_of(value) if hasattr(type(value), "claims") else None
+    return None
+
+
+class Trials:
+    """The group of authors that is muted `until` a time, to find the cause of errors that are not reproducible."""
+
+    def __init__(self) -> None:
+        self.group: set[bytes] = set()
+        self.until = 0
+        self._untried: list[set[bytes]] = []
+        self._is_first = False
+        self._length = TRIAL_FIRST
+        self._rounds = self._repetitions = 0
+        # The head's height when this trial began, and when its round did.
+        self._height = self._round_height = 0
+
+    def failed(self, now: int, suspect: bytes | None, others: list[bytes], height: int) -> None:
+        """Choose the next trial after an error. `others` are the validators except this node."""
+        if now >= self.until + TRIALS_FORGOTTEN:
+            self._untried, self._rounds, self._length = [], 0, TRIAL_FIRST
+        tolerated = max(1, len(others) // 3)
+        is_running = now < self.until
+        if self._rounds and not is_running and height > self._height and self._repetitions < REPETITIONS_MAX:
+            self._repetitions += 1
+        elif is_running and self._is_first and suspect and suspect not in self.group and len(self.group) < tolerated:
+            self.group.add(suspect)  # several validators may send such messages
+        else:
+            self._is_first = not self._untried
+            if self._is_first:
+                self._begin_round(suspect, others, tolerated, height)
+            self.group, self._repetitions = self._untried.pop(0), 0
+        self.until, self._height = now + min(self._length << self._repetitions, TRIAL_MAX), height
+
+    def _begin_round(self, suspect: bytes | None, others: list[bytes], size: int, height: int) -> None:
+        is_stuck = self._rounds and height <= self._round_height
+        self._length = min(2 * self._length, TRIAL_MAX) if is_stuck else max(self._length // 2, TRIAL_FIRST)
+        self._rounds, self._round_height = self._rounds + 1, height
+        rest = [validator for validator in others if validator != suspect]
+        rest = Random(self._rounds).sample(rest, len(rest))
+        groups = (set(rest[start : start + size]) for start in range(0, len(rest), size))
+        self._untried = [{suspect} if suspect else set(), {STRANGERS}, *groups]
+
+
+class Muted:
+    """The authors whose messages, and the blocks whose imports, are dropped for a while after errors in the engine."""
+
+    def __init__(self, own_id: bytes, validators: Callable[[], tuple[bytes, ...]]) -> None:
+        self._own_id, self._validators = own_id, validators
+        # Author or block hash -> until when it is muted, and for how long this time.
+        self._until: dict[bytes, tuple[int, int]] = {}
+        self._trials = Trials()
+        # The end of all muting.
+        self.until = 0
+
+    def reproduced(self, event: Event) -> None:
+        """Mute the cause of a reproducible error: the message's author, or the block, whichever peer sends it."""
+        if isinstance(event, BlockReceived):
+            self._add(event.now, event.block.hash)
+        elif (author := sender_of(event)) is not None:
+            self._add(event.now, author)
+            validators = set(self._validators())
+            recent = [name for name in self._until if name not in validators and self._is_recent(event.now, name)]
+            if author not in validators and (STRANGERS in recent or len(recent) >= STRANGERS_MAX):
+                self._add(event.now, STRANGERS)
+
+    def suspected(self, now: int, suspect: bytes | None, height: int) -> None:
+        """Start the next trial after an error that is not reproducible. `height` is that of the head."""
+        self._trials.failed(now, suspect, [one for one in self._validators() if one != self._own_id], height)
+        self.until = max(self.until, self._trials.until)
+
+    def _is_recent(self, now: int, name: bytes) -> bool:
+        until, length = self._until.get(name, (0, 0))
+        return now < until + CALM * length
+
+    def _add(self, now: int, name: bytes) -> None:
+        length = min(2 * self._until[name][1], MUTE_MAX) if self._is_recent(now, name) else MUTE_FIRST
+        self._until.pop(name, None)
+        self._until[name] = now + length, length
+        self.until = max(self.until, now + length)
+        if len(self._until) > AUTHORS_MAX:
+            del self._until[next(iter(self._until))]
+
+    def covers(self, event: Event) -> bool:
+        """Return whether this event is to be dropped."""
+        if isinstance(event, BlockReceived):
+            return event.peer is not None and self._is_muted(event.now, event.block.hash)
+        author = sender_of(event)
+        if author is None:
+            return False
+        if self._is_muted(event.now, author):
+            return True
+        return self._is_muted(event.now, STRANGERS) and author not in self._validators()
+
+    def _is_muted(self, now: int, name: bytes) -> bool:
+        return now < self._until.get(name, (0, 0))[0] or (now < self._trials.until and name in self._trials.group)
