@@ -1,14 +1,17 @@
-"""Bugs of a node's sync: it believes a claimed height, fetches light branches, or bans peers after it has slept."""
+"""Bugs of a node's sync, gossip and engine restart, such as a believed height, or bans of peers after a pause."""
 
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from types import MappingProxyType
 from typing import Any
 from weakref import WeakKeyDictionary
 
 from raclette.chain.chain import Chain
 from raclette.chain.header import Header
+from raclette.engine.events import Event
+from raclette.gossip.missing import MissingItems
 from raclette.lab.mutants.contract import ON_COMMITTEE, ON_WORK, Mutant
 from raclette.lab.mutants.planting import PROGRESS, Swap, mutant
+from raclette.node import node as node_module
 from raclette.node import scores
 from raclette.node.consensus_relay import ConsensusRelay
 from raclette.node.node import Node
@@ -21,6 +24,8 @@ from raclette.primitives.units import SECOND
 WORK = ("work-of-event", "work-of-return", "livelock", "memory")
 # How far behind the highest claim a node may be and still take part in consensus.
 NEAR_BLOCKS = 16
+# Announcers that are remembered for one item.
+ANNOUNCERS_MAX = 8
 # Silence after which a peer is considered dead.
 SILENCE_NS = 2 * SECOND
 
@@ -28,6 +33,8 @@ _guarded = Node._guarded
 _received = ConsensusRelay.received
 _status = SyncHandler.status
 _release = HeaderCheck._release
+_restart_engine = Node.restart_engine
+_announced = MissingItems.announced
 
 
 class _Claims:
@@ -91,6 +98,29 @@ def _release_many(self: HeaderCheck, download: HeaderDownload) -> None:
     _release(self, download)
 
 
+def _always_reproducible(event: Event, make_engine: Callable[[], Any]) -> bool:
+    return True
+
+
+def _restart_without_sync(self: Node, failed: Event) -> None:
+    self.sync.start = lambda: None  # type: ignore[method-assign]
+    _restart_engine(self, failed)
+
+
+def _room_for_the_first(self: MissingItems, peer: bytes, wanted: int) -> int:
+    return min(wanted, self._limits.missing_max - self._count)
+
+
+def _whole_share(self: MissingItems, now: int, peer: bytes) -> int:
+    return self._limits.missing_peer_max
+
+
+def _first_announcers(self: MissingItems, now: int, peer: bytes, items: Sequence[bytes]) -> int:
+    known = self._items
+    unfilled = [item for item in items if item not in known or len(known[item].announcers) < ANNOUNCERS_MAX]
+    return _announced(self, now, peer, unfilled)
+
+
 MUTANTS: tuple[Mutant, ...] = (
     mutant(
         "T6",
@@ -113,6 +143,41 @@ MUTANTS: tuple[Mutant, ...] = (
             Swap(Node, "_guarded", _guarded_by_clock),
             Swap(scores, "PENALTIES", MappingProxyType({**scores.PENALTIES, "silent": scores.PROOF_POINTS})),
         ),
+    ),
+    mutant(
+        "R32",
+        ON_COMMITTEE,
+        "an engine error mutes and bans the author of the current message, although a buffered one caused it",
+        source="Raclette, ARCHITECTURE.md: engine restart",
+        invariants=("no-honest-ban", *PROGRESS),
+        swaps=(
+            Swap(node_module, "is_reproducible", _always_reproducible),
+            Swap(scores, "PENALTIES", MappingProxyType({**scores.PENALTIES, "engine-error": scores.DEFAULT_POINTS})),
+        ),
+    ),
+    mutant(
+        "R33",
+        ON_COMMITTEE,
+        "after an engine restart, sync does not fetch the certificates of blocks that the failed engine has stored",
+        source="Raclette, ARCHITECTURE.md: engine restart",
+        invariants=PROGRESS,
+        swaps=(Swap(Node, "restart_engine", _restart_without_sync),),
+    ),
+    mutant(
+        "R60",
+        ON_COMMITTEE,
+        "gossip refuses all announcements while strangers fill its table with invented ids",
+        source="Raclette, SECURITY.md: peers",
+        invariants=("gossip",),
+        swaps=(Swap(MissingItems, "_make_room", _room_for_the_first), Swap(MissingItems, "_share", _whole_share)),
+    ),
+    mutant(
+        "R61",
+        ON_COMMITTEE,
+        "gossip remembers only the first eight announcers of an item",
+        source="Raclette, SECURITY.md: peers",
+        invariants=("gossip",),
+        swaps=(Swap(MissingItems, "announced", _first_announcers),),
     ),
     mutant(
         "N21",

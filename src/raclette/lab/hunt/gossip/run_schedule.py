@@ -24,7 +24,7 @@ from raclette.gossip.events import (
     TimerFired,
 )
 from raclette.gossip.limits import GossipLimits
-from raclette.lab.hunt.gossip.schedule import LASTING_MS, Break, GossipSchedule
+from raclette.lab.hunt.gossip.schedule import ITEMS_MAX, LASTING_MS, Break, GossipSchedule
 from raclette.lab.hunt.outcome import Breach, Outcome
 from raclette.lab.hunt.tactic import Sink
 from raclette.primitives.hashing import sha256
@@ -37,6 +37,8 @@ _HEARD: Mapping[Verb, Callable[..., Event]] = {Verb.IHAVE: GotIHave, Verb.GRAFT:
 LATENCY_NS = (MILLISECOND, 40 * MILLISECOND)
 # Round trips and batches, beside the delays that the machine's own limits allow.
 SLACK_NS = 300 * MILLISECOND
+# Open announcements of one peer in a run with strangers.
+SHARE = 3 * ITEMS_MAX
 
 
 class Mesh:
@@ -50,7 +52,13 @@ class Mesh:
         self.had: list[dict[bytes, int]] = [{} for _ in self.names]
         limits = GossipLimits()
         self.limits = replace(limits.topics[self.topic], waste_max=schedule.waste)
-        self._machines = [Gossip(name, GossipLimits(topics={self.topic: self.limits})) for name in self.names]
+        limits = GossipLimits(topics={self.topic: self.limits})
+        self._strangers = [sha256(b"stranger %d" % number) for number in range(schedule.strangers)]
+        if self._strangers:
+            # Small tables, which the strangers can fill; an equal part of one still holds all items.
+            links = schedule.nodes + schedule.strangers
+            limits = replace(limits, missing_max=links * ITEMS_MAX, missing_peer_max=SHARE, missing_peer_min=ITEMS_MAX)
+        self._machines = [Gossip(name, limits) for name in self.names]
         self._sink = sink
         self._random = Random(schedule.seed, _STREAM)
         self._index = {name: node for node, name in enumerate(self.names)}
@@ -64,6 +72,9 @@ class Mesh:
         for a in range(schedule.nodes):
             for b in range(a):
                 self._connect(frozenset((a, b)))
+        for node in schedule.honest:
+            for stranger in self._strangers:
+                self._tell(node, PeerUp(0, stranger))
 
     def later(self, delay: int, action: Callable[[], None]) -> None:
         """Schedule an action in `delay` ns."""
@@ -81,6 +92,15 @@ class Mesh:
         """Publish a client's item at this machine."""
         self.had[node][item] = self.now
         self._tell(node, Publish(self.now, self.topic, (item,)))
+
+    def flood(self, real: tuple[bytes, ...]) -> None:
+        """Let the strangers announce the `real` items and invented ones, now and in each later period."""
+        self.later(self.schedule.flood_ms * MILLISECOND, partial(self.flood, real))
+        self.happened["floods"] += 1
+        for stranger in self._strangers:
+            ids = (*real, *(stranger + bytes([number]) for number in range(SHARE)))
+            for node in self.schedule.honest:
+                self._tell(node, GotIHave(self.now, stranger, self.topic, ids))
 
     # Links
 
@@ -134,7 +154,7 @@ class Mesh:
             self._tell(node, TimerFired(self.now, name))
 
     def _send(self, node: int, peers: tuple[bytes, ...], event: Event) -> None:
-        for peer in map(self._index.__getitem__, peers):
+        for peer in [self._index[name] for name in peers if name in self._index]:
             link = frozenset((node, peer))
             arrive = partial(self._arrive, link, self._sessions[link], peer, event)
             self.later(self._random.between(*LATENCY_NS), arrive)
@@ -149,7 +169,7 @@ class Mesh:
 
 
 def play(schedule: GossipSchedule, tactic: str, sink: Sink | None = None) -> Outcome:
-    """Run the schedule. The deadline for an item allows one request to each peer that withholds it."""
+    """Run the schedule. The deadline for an item allows a request to each silent peer, and log2 of the strangers."""
     mesh, random = Mesh(schedule, sink), Random(schedule.seed, _STREAM + 1)
     for one in schedule.breaks:
         mesh.later(one.at * MILLISECOND, partial(mesh.cut, one))
@@ -157,8 +177,11 @@ def play(schedule: GossipSchedule, tactic: str, sink: Sink | None = None) -> Out
     for item in items:
         node, at = random.choice(schedule.honest), random.below(LASTING_MS) * MILLISECOND
         mesh.later(at, partial(mesh.publish, node, item))
+    if schedule.strangers:
+        mesh.flood(tuple(items) if schedule.echo else ())
     limits = mesh.limits
-    patience = limits.ihave_delay + limits.missing_delay + (schedule.silent + 1) * limits.graft_delay + SLACK_NS
+    rounds = schedule.silent + 1 + (schedule.strangers.bit_length() + 1) * schedule.echo
+    patience = limits.ihave_delay + limits.missing_delay + rounds * limits.graft_delay + SLACK_NS
     mesh.run_until(LASTING_MS * MILLISECOND + patience)
     breaches = []
     for node in schedule.honest:

@@ -9,6 +9,7 @@ from collections.abc import Mapping
 from dataclasses import replace
 from typing import Any
 
+from raclette.lab.hunt.nodes.engine_errors import draw_errors
 from raclette.lab.hunt.nodes.faults import MAKERS, SKEW_MAX_S, FaultPeriod
 from raclette.lab.hunt.nodes.machines import with_machines
 from raclette.lab.hunt.nodes.schedule import NodeSchedule
@@ -106,7 +107,8 @@ def draw_config(protocol: str, seed: int) -> NodeSchedule:
     # As live nodes are.
     config = replace(config, patient=Random(seed, _STREAM_PATIENT).chance(1, 2))
     config = _with_idle_blocks(with_machines(_with_haste(_with_ledger(_with_odd_parameters(config)))))
-    return NodeSchedule(_fitted_to_slots(config))
+    config = _fitted_to_slots(config)
+    return NodeSchedule(config, draw_errors(config))
 
 
 def _fitted_to_slots(config: SimConfig) -> SimConfig:

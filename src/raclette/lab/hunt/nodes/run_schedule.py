@@ -2,13 +2,14 @@
 
 from collections import Counter
 
+from raclette.lab.hunt.nodes.engine_errors import FailingEngines
 from raclette.lab.hunt.nodes.schedule import NodeSchedule
 from raclette.lab.hunt.outcome import Breach, Outcome
 from raclette.lab.hunt.tactic import Sink
 from raclette.node.host import NewFinal, NewHead, Notice
 from raclette.primitives.units import MILLISECOND
 from raclette.sim.host import Host
-from raclette.sim.simulate import SimReport, Simulation
+from raclette.sim.simulate import SimReport
 from raclette.sim.world import World
 
 
@@ -36,10 +37,11 @@ class ForkCounter:
 
 def play(schedule: NodeSchedule, tactic: str, sink: Sink | None = None) -> Outcome:
     """Run the schedule in the simulator."""
-    simulation = Simulation(schedule.config, sink)
+    simulation = FailingEngines(schedule.config, schedule.errors, sink)
     seen = ForkCounter()
     simulation.world.observers.append(seen)
     report = simulation.run()
+    seen.counts["engine-errors"] = simulation.raised.total()
     breaches = tuple(
         Breach(found["checker"], found["detail"], found["time_ms"] * MILLISECOND, found["node"])
         for found in report.violations

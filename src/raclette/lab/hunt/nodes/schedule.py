@@ -5,6 +5,7 @@ from dataclasses import MISSING, dataclass, fields, replace
 from typing import Any, Self
 
 from raclette.lab.hunt import codec
+from raclette.lab.hunt.nodes.engine_errors import TRANSIENT, EngineError
 from raclette.lab.hunt.tactic import Schedule, format_pairs, with_one_key_removed, with_one_replaced
 from raclette.ledgers import DEFAULT_LEDGER
 from raclette.ledgers.samples import ONE_OUTPUT
@@ -20,9 +21,10 @@ _APART = ("faults", "liars", "workload", "balances", "network")
 
 @dataclass(frozen=True)
 class NodeSchedule(Schedule):
-    """A `SimConfig` as a schedule."""
+    """A `SimConfig` as a schedule, with the `errors` that are injected into its engines."""
 
     config: SimConfig
+    errors: tuple[EngineError, ...] = ()
 
     @property
     def protocol(self) -> str:
@@ -42,13 +44,16 @@ class NodeSchedule(Schedule):
 
     @property
     def parts(self) -> Sequence[Any]:
-        """Faults, then liars (as their numbers)."""
-        return (*self.config.faults, *sorted(self.config.liars))
+        """Faults, engine errors, then liars (as their numbers)."""
+        return (*self.config.faults, *self.errors, *sorted(self.config.liars))
 
     def with_parts(self, kept: Sequence[Any]) -> "NodeSchedule":
-        faults = tuple(part for part in kept if not isinstance(part, int))
+        faults = tuple(part for part in kept if not isinstance(part, int | EngineError))
         liars = {part: self.config.liars[part] for part in kept if isinstance(part, int)}
-        return NodeSchedule(replace(self.config, faults=faults, liars=liars))
+        errors = (part for part in kept if isinstance(part, EngineError))
+        # A culprit that is no liar would be an honest node that gets muted.
+        kept_errors = tuple(error for error in errors if error.how in TRANSIENT or error.node in liars)
+        return NodeSchedule(replace(self.config, faults=faults, liars=liars), kept_errors)
 
     def simpler(self) -> Iterator["NodeSchedule"]:
         config, load = self.config, self.config.workload
@@ -82,13 +87,13 @@ class NodeSchedule(Schedule):
         yield from (self._with(faults=faults) for faults in with_one_replaced(config.faults, _shorter))
 
     def _with(self, **changes: Any) -> "NodeSchedule":
-        return NodeSchedule(replace(self.config, **changes))
+        return NodeSchedule(replace(self.config, **changes), self.errors)
 
     def _fewer_nodes(self) -> Iterator["NodeSchedule"]:
         """Yield copies without an observer or the last node, if no fault names it and tolerance permits."""
         config = self.config
         last = config.nodes - 1
-        named = {node for fault in config.faults for node in fault.involved}
+        named = {node for fault in config.faults for node in fault.involved} | {error.node for error in self.errors}
         if config.observers:
             yield self._with(observers=config.observers - 1)
         if last >= 4 and last not in named and last not in config.liars and len(config.liars) <= (last - 1) // 3:
@@ -115,7 +120,7 @@ class NodeSchedule(Schedule):
             kind, at = words.pop("kind"), words.pop("at")
             said = " ".join(f"{key}={_brief(key, value)}" for key, value in words.items())
             lines.append(f"{at / SECOND:>9.3f} s  {kind:<11} {said}")
-        return lines
+        return lines + [error.describe() for error in self.errors]
 
     def to_json(self) -> dict[str, Any]:
         """Return the JSON that `from_json` accepts, omitting default values."""
@@ -131,13 +136,15 @@ class NodeSchedule(Schedule):
         out["workload"] = codec.write(config.workload)
         out["faults"] = [fault_to_json(fault) for fault in config.faults]
         out["liars"] = {str(n): {"kind": s.name, **dict(s.parameters)} for n, s in sorted(config.liars.items())}
+        if self.errors:
+            out["engine_errors"] = [codec.write(error) for error in self.errors]
         return out
 
     @classmethod
     def from_json(cls, protocol: str, values: Mapping[str, Any], path: str) -> Self:
         if not isinstance(values, Mapping):
             raise ConfigError(f"{path}: accepted is a JSON object")
-        plain = {key: value for key, value in values.items() if key not in ("faults", "liars")}
+        plain = {key: value for key, value in values.items() if key not in ("faults", "liars", "engine_errors")}
         config = codec.read(SimConfig, plain, path)
         if config.protocol != protocol:
             raise ConfigError(f"{path}.protocol: {config.protocol!r}; accepted is {protocol!r}")
@@ -150,7 +157,16 @@ class NodeSchedule(Schedule):
         liars = {_node(key, path): _read_liar(spec, f"{path}.liars.{key}") for key, spec in raw_liars.items()}
         config = replace(config, faults=faults, liars=liars)
         config.validate()
-        return cls(config)
+        return cls(config, _read_errors(values.get("engine_errors", []), config.nodes, f"{path}.engine_errors"))
+
+
+def _read_errors(values: Any, nodes: int, path: str) -> tuple[EngineError, ...]:
+    if not isinstance(values, list):
+        raise ConfigError(f"{path}: accepted is a list")
+    errors = tuple(codec.read(EngineError, one, f"{path}.{place}") for place, one in enumerate(values))
+    for place, error in enumerate(errors):
+        error.check(nodes, f"{path}.{place}")
+    return errors
 
 
 def _shorter(fault: Any) -> list[Any]:

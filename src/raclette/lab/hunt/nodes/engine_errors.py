@@ -1,0 +1,166 @@
+"""Errors injected into the engines of whole nodes, which restart them as live nodes do.
+
+Only injected errors restart an engine; any other exception still fails the seed. The draws use a separate random
+stream, so a run that gets no errors is unaffected.
+"""
+
+from collections import Counter
+from collections.abc import Callable
+from dataclasses import dataclass, replace
+from typing import Any
+
+from raclette.engine.contract import Engine
+from raclette.engine.effects import Adopt, Effect, Finalize
+from raclette.engine.events import BlockReceived, Event, Gathered, Received
+from raclette.engine.message import Message, author_of, counts_as_vote
+from raclette.node.node import Node
+from raclette.primitives.errors import ConfigError
+from raclette.primitives.randomness import Random
+from raclette.primitives.units import SECOND
+from raclette.sim.checkers.evidence_kept import EvidenceKept
+from raclette.sim.config import SimConfig
+from raclette.sim.log import Entry
+from raclette.sim.simulate import Simulation
+from raclette.store.memory import MemoryStore
+
+_STREAM = 141
+# One run in so many has transient errors at any nodes; runs with one liar or an observer have errors more often.
+ERRORS_ONE_IN = 4
+ERRORS_MAX = 3
+# An engine raises "before" or "after" it handles a peer's event, or after one that "decides" a block for the first
+# time: adopts or finalises it.
+TRANSIENT = ("before", "after", "decides")
+# A message of the culprit raises when the engine next decides: "buffered" with that message on the stack, "prepared"
+# without. Its votes do so for ever, also while liveness is checked. Its other messages do so for a while only: a block
+# that others have built on cannot be avoided by muting its author.
+LASTING = ("buffered", "prepared")
+BLOCKS_RAISE_NS = 10 * SECOND
+
+
+class InjectedError(ArithmeticError):
+    """The error that the hunt raises in an engine."""
+
+
+@dataclass(frozen=True, slots=True)
+class EngineError:
+    """Errors from `at` (ns) on, of a kind in `TRANSIENT` or `LASTING`.
+
+    A transient one strikes the engine of `node`, `times` times, after `skip` fitting events each. With a lasting one,
+    `node` is the culprit and all other honest nodes fail.
+    """
+
+    how: str
+    node: int
+    at: int = 0
+    skip: int = 0
+    times: int = 1
+
+    def check(self, nodes: int, path: str) -> None:
+        """Raise ConfigError for a value out of range."""
+        if self.how not in (*TRANSIENT, *LASTING):
+            raise ConfigError(f"{path}.how: {self.how!r}; accepted are {', '.join((*TRANSIENT, *LASTING))}")
+        if self.skip < 0:
+            raise ConfigError(f"{path}.skip: {self.skip}; accepted are 0 and more")
+        if not 0 <= self.node < nodes:
+            raise ConfigError(f"{path}.node: {self.node}; accepted are 0 to {nodes - 1}")
+
+    def describe(self) -> str:
+        """Describe the error in a line."""
+        what = "culprit" if self.how in LASTING else f"skip={self.skip} times={self.times} node"
+        return f"{self.at / SECOND:>9.3f} s  engine-error {self.how} {what}={self.node}"
+
+
+def draw_errors(config: SimConfig) -> tuple[EngineError, ...]:
+    """Draw the errors of this run; most runs have none."""
+    random = Random(config.seed, _STREAM)
+    # A culprit is muted, so it counts as Byzantine.
+    if len(config.liars) == 1 and random.chance(1, 3):
+        return (EngineError(random.choice(LASTING), min(config.liars), random.below(config.duration // 4)),)
+    # An observer has no votes to recover from, and no later block helps it after the last one.
+    if config.observers and random.chance(1, 2):
+        return (EngineError("decides", config.nodes - 1, times=config.workload.count + config.workload.mischief),)
+    if not random.chance(1, ERRORS_ONE_IN):
+        return ()
+    honest = [node for node in range(config.nodes) if node not in config.liars]
+    return tuple(
+        EngineError(
+            random.choice(TRANSIENT),
+            random.choice(honest),
+            random.below(config.workload.end(config.seed) + 1),
+            skip=random.choice((0, 0, 1, 5)),
+            times=random.choice((1, 2, 5)),
+        )
+        for _ in range(random.between(1, ERRORS_MAX))
+    )
+
+
+class FailingEngines(Simulation):
+    """A simulation whose honest nodes raise the `errors`. `raised` counts them by kind."""
+
+    def __init__(self, config: SimConfig, errors: tuple[EngineError, ...], log: Callable[[Entry], None] | None) -> None:
+        self.raised: Counter[str] = Counter()
+        self._errors = errors
+        # The fitting events of each transient error so far.
+        self._fitting = [0] * len(errors)
+        self._decided: set[tuple[int, bytes]] = set()
+        super().__init__(config, log)
+        if errors:
+            # A restarted engine has forgotten the first of two conflicting votes, and gets none of a muted author.
+            self.checkers = [checker for checker in self.checkers if not isinstance(checker, EvidenceKept)]
+
+    def _make_honest(self, index: int, store: MemoryStore) -> Node:
+        node: Any = super()._make_honest(index, store)
+        if self._errors and index not in self.config.liars:
+            make, recover, driver = node._make_engine, node._recover, node._engine_driver
+            node.config = replace(node.config, restarts_engine=True)
+            node._make_engine = lambda: self._inject(index, make())
+            driver._recover = lambda event, error: recover(event, error) if isinstance(error, InjectedError) else None
+            self._inject(index, node.engine)
+        return node  # type: ignore[no-any-return]
+
+    def _inject(self, index: int, engine: Any) -> Engine:
+        """Wrap `handle` inside the wrappers of checkers, which must not see the effects of a failed event."""
+        handle = engine.handle
+        held: dict[EngineError, Received] = {}
+
+        def failing(event: Event) -> tuple[Effect, ...]:
+            if not isinstance(event, Received | Gathered) and not (isinstance(event, BlockReceived) and event.peer):
+                return handle(event)  # type: ignore[no-any-return]
+            self._strike(index, ("before",))
+            effects: tuple[Effect, ...] = handle(event)
+            decided = {(index, effect.block_hash) for effect in effects if isinstance(effect, Adopt | Finalize)}
+            kinds = ("after",) if decided <= self._decided else ("after", "decides")
+            self._decided |= decided
+            self._strike(index, kinds)
+            if decided and held:
+                error, poison = held.popitem()
+                self.raised[error.how] += 1
+                if error.how == "buffered":
+                    _replay(poison.peer, poison.message)
+                raise InjectedError(error.how)
+            if isinstance(event, Received):
+                held.update({error: event for error in self._errors if self._is_poison(error, event)})
+            return effects
+
+        engine.handle = failing
+        return engine  # type: ignore[no-any-return]
+
+    def _strike(self, index: int, kinds: tuple[str, ...]) -> None:
+        for place, error in enumerate(self._errors):
+            if error.node == index and error.how in kinds and self.world.kernel.now >= error.at:
+                self._fitting[place] += 1
+                turn, rest = divmod(self._fitting[place], error.skip + 1)
+                if not rest and turn <= error.times:
+                    self.raised[error.how] += 1
+                    raise InjectedError(error.how)
+
+    def _is_poison(self, error: EngineError, event: Received) -> bool:
+        age = self.world.kernel.now - error.at
+        if error.how not in LASTING or age < 0 or (age > BLOCKS_RAISE_NS and not counts_as_vote(event.message)):
+            return False
+        return (author_of(event.message) or event.peer) == self.world.hosts[error.node].node_id
+
+
+def _replay(peer: bytes, message: Message) -> None:
+    """Raise as an engine's handler does for a buffered message."""
+    raise InjectedError(f"buffered {message.kind} of {peer.hex()[:16]}")
