@@ -68,10 +68,10 @@ class Paced(Protocol):
 
 
 def draw_steady(adapter: Adapter, seed: int) -> EngineSchedule:
-    """Draw this seed's schedule. Half of the seeds get one of `_VARIANTS`, a sixth withheld certificates."""
+    """Draw this seed's schedule. Without outage or liars, it may get one of `_VARIANTS` or withheld certificates."""
     schedule = _draw_plain(adapter, seed)
     random = Random(seed, _STREAM_VARIANTS)
-    if outage_of(schedule):
+    if outage_of(schedule) or schedule.liars:
         return schedule
     if random.chance(1, 2):
         return _with_withheld_certificates(adapter, random, schedule) if random.chance(1, 3) else schedule
@@ -159,7 +159,7 @@ def _with_return(adapter: Adapter, random: Random, schedule: EngineSchedule) -> 
 
 
 def _with_lies(adapter: Adapter, random: Random, schedule: EngineSchedule) -> EngineSchedule:
-    """Let the faulty members tell a few lies, each to some places, for the whole run."""
+    """Let the faulty members tell a few lies, each to some places, to the end or until absent members return."""
     liars, names = conditions_of(schedule).offline, [*adapter.lies, *adapter.retorts]
     steps: list[Step] = [step for step in schedule.steps if not isinstance(step, Crash | Plan)]
     for liar in liars:
@@ -167,7 +167,9 @@ def _with_lies(adapter: Adapter, random: Random, schedule: EngineSchedule) -> En
             fooled = random.sample(range(schedule.nodes), random.between(1, schedule.nodes))
             steps.append(Lie(0, 0, liar, name, tuple(sorted(fooled))))
     harder = replace(schedule, liars=liars, steps=tuple(steps))
-    return harder if is_tolerated(adapter, harder) else schedule
+    if not is_tolerated(adapter, harder):
+        return schedule
+    return _with_return(adapter, random, harder) if random.chance(1, 3) else harder
 
 
 def _with_withheld_certificates(adapter: Adapter, random: Random, schedule: EngineSchedule) -> EngineSchedule:
