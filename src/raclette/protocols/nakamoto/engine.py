@@ -88,7 +88,7 @@ class Nakamoto:
         self._orphans = WaitingRoom(ORPHANS_MAX)
         self._early = WaitingRoom(EARLY_MAX)
         self._settling = Settling(parameters)
-        self._pace = Pace(parameters, setup.chain)
+        self._pace = Pace(parameters, setup.chain) if parameters.finality_depth else None
         self._invalid: dict[bytes, None] = {}
         self._reorganisations = self._deepest = 0
         # True if the chain has evicted the best block; an ancestor is the head until it arrives again.
@@ -251,13 +251,13 @@ class Nakamoto:
         if depth:
             self._reorganisations += 1
             self._deepest = max(self._deepest, depth)
-        if self._parameters.finality_depth:
-            effects += self._finality(now, depth)
+        if self._pace:
+            effects += self._finality(now, depth, self._pace)
         if self._mining:
             effects += self._mining.stop()  # NAK-25
             effects.append(_SETTLE)
 
-    def _finality(self, now: int, left: int) -> list[Effect]:
+    def _finality(self, now: int, left: int, pace: Pace) -> list[Effect]:
         """Finalise blocks that have been deep enough for long enough (NAK-6). `left` is the reorganisation depth."""
         depth = self._parameters.finality_depth
         head = self._chain.header(self._tree.head)
@@ -267,7 +267,10 @@ class Nakamoto:
         self._height = head.number
         self._settling.adopted(now, head.number, kept)
         number = min(head.number - depth, self._settling.settled(now))
-        if number <= self._finalized or not self._pace.is_kept(self._finalized, head):
+        if number > self._finalized:
+            clock = time_of_day(self._chain, now) // SECOND
+            number = pace.allowed(self._finalized, number, head, self._tree.work, clock)
+        if number <= self._finalized:
             return []
         block_hash = self._tree.ancestor(head.number - number) or self._below_the_tree(number)
         if block_hash is None:

@@ -5,15 +5,17 @@ NAK-6 therefore also requires half the expected time of that many blocks, by the
 peer learns of the better branch long before that.
 
 A partitioned miner meets both conditions once the difficulty has adjusted. NAK-35 therefore compares the work that the
-branch gains per second with that of its final part.
+branch gains per second with that of its final part. The miners of that branch choose its timestamps and may have mined
+it in advance, so NAK-36 measures from a final block to the local clock, and reads no timestamp in between.
 """
 
 from collections import deque
-from collections.abc import Iterable
+from fractions import Fraction
 
 from raclette.chain.header import Header
 from raclette.engine.contract import ChainView
 from raclette.primitives.units import HOUR, SECOND
+from raclette.protocols.nakamoto.medians import MEDIAN_SPAN, median_time_past
 from raclette.protocols.nakamoto.parameters import Parameters
 
 # Marks kept in the time that a block must wait (twice so many): finality is late by at most this part of that time.
@@ -22,7 +24,12 @@ MARKS = 16
 PACE_BLOCKS = 128
 # Least part of the usual pace at which blocks become final. By chance a branch with half of the power reaches it in one
 # of ten partitions. With a limit of a half, each half would soon make its own blocks final: a split for ever.
-PACE_PARTS = 3, 4
+RECENT_PART = Fraction(3, 4)
+# The same since a block's parent. Unlike the recent pace, this one does not recover by chance after it fell short, so
+# the limit must be far below the usual pace. With more than half of the power no other branch is heavier.
+TOTAL_PART = Fraction(1, 2)
+# A step of the chain's time counts at most so many times the ninth decile of the steps: about nine mean intervals.
+PAUSE_DECILES = 4
 # Final blocks before there is a pace to keep: fewer may by chance have come twice as fast as usual.
 YOUNG = 64
 
@@ -59,42 +66,64 @@ class Settling:
 class Pace:
     """Check that a branch gains work about as fast as its final part did; if not, miners may be on another one."""
 
-    __slots__ = ("_chain", "_past", "_patience", "_upto")
+    __slots__ = ("_chain", "_last", "_patience", "_steps", "_time", "_work")
 
     def __init__(self, parameters: Parameters, chain: ChainView) -> None:
         self._chain = chain
-        # Blocks on top of the last final one after which the present pace is the usual one: those of a day.
-        self._patience = max(24 * HOUR // (parameters.block_interval_s * SECOND), PACE_BLOCKS)
-        # Time and difficulty of the blocks that show the usual pace, up to that number: the latest final ones.
-        self._past: deque[tuple[int, int]] = deque(maxlen=PACE_BLOCKS + 1)
-        self._upto = -1
+        # Depth at which a block is final at any pace (NAK-37). Without empty blocks the pace is that of transactions.
+        day = 24 * HOUR // (parameters.block_interval_s * SECOND)
+        self._patience = max(day if parameters.mine_empty else 0, PACE_BLOCKS)
+        # For each of the latest final blocks: the seconds by which it advanced the median time, and its work.
+        self._steps: deque[tuple[int, int]] = deque(maxlen=PACE_BLOCKS)
+        # The last block counted as final: its number, its median time, and its branch's work (see `allowed`).
+        self._last = max(chain.finalized.number - PACE_BLOCKS - 1, 0)
+        self._time = 0
+        above = map(chain.canonical, range(self._last + 1, chain.head.number + 1))
+        self._work = -sum(header.difficulty for header in above if header is not None)
 
-    def is_kept(self, final: int, head: Header) -> bool:
-        """Return whether the branch of `head` is fast enough to finalise blocks above `final` (NAK-35)."""
-        if final < YOUNG:
-            return True
-        recent = [head]
-        while recent[-1].number > max(final, head.number - PACE_BLOCKS):
-            parent = self._chain.header(recent[-1].parent_hash)
+    def allowed(self, final: int, wanted: int, head: Header, work: int, now: int) -> int:
+        """Return the highest block number up to `wanted` that may be final, given that `final` is.
+
+        `wanted` is on the branches of both `head` and the chain's head. `work` is that of the branch of `head`, less
+        that of the chain's head at the start. `now` is the wall clock in seconds.
+        """
+        exempt = min(max(final, YOUNG, head.number - self._patience), wanted)  # NAK-37
+        while self._last < exempt:
+            if not self._advance():
+                return final
+        if self._last < wanted and self._keeps_recent_pace(head, now):
+            while self._last < wanted and self._keeps_total_pace(work, now) and self._advance():
+                pass
+        return min(self._last, wanted)
+
+    def _keeps_recent_pace(self, head: Header, now: int) -> bool:
+        """Return whether the last blocks above the final ones came fast enough (NAK-35)."""
+        oldest, gained = head, 0
+        while oldest.number > max(self._last, head.number - PACE_BLOCKS):
+            parent = self._chain.header(oldest.parent_hash)
             if parent is None:
                 break
-            recent.append(parent)
-        if head.number - final >= self._patience:
-            self._upto = final
-            self._past.clear()
-            self._remember(reversed(recent))
-        elif final > self._upto:
-            numbers = range(max(self._upto + 1, final - PACE_BLOCKS), final + 1)
-            self._remember(header for number in numbers if (header := self._chain.canonical(number)) is not None)
-        if len(self._past) < YOUNG:
-            return True
-        (began, before), (ended, _) = self._past[0], self._past[-1]
-        usual = sum(difficulty for _, difficulty in self._past) - before
-        gained = sum(header.difficulty for header in recent[:-1])
-        part, whole = PACE_PARTS
-        return whole * gained * (ended - began) >= part * usual * (head.timestamp - recent[-1].timestamp)
+            oldest, gained = parent, gained + oldest.difficulty
+        return gained >= RECENT_PART * self._usual() * (max(now, head.timestamp) - oldest.timestamp)
 
-    def _remember(self, headers: Iterable[Header]) -> None:
-        for header in headers:
-            self._past.append((header.timestamp, header.difficulty))
-            self._upto = header.number
+    def _keeps_total_pace(self, work: int, now: int) -> bool:
+        """Return whether all blocks above the final ones came fast enough (NAK-36)."""
+        return work - self._work >= TOTAL_PART * self._usual() * (now - self._time)
+
+    def _usual(self) -> Fraction:
+        """Return the work per second of the latest final blocks, without their pauses (NAK-38)."""
+        seconds = sorted(step for step, _ in self._steps)
+        longest = PAUSE_DECILES * seconds[9 * len(seconds) // 10]
+        return Fraction(sum(work for _, work in self._steps), max(sum(min(step, longest) for step in seconds), 1))
+
+    def _advance(self) -> bool:
+        """Count the next block as final; return False if the chain lacks it."""
+        header = self._chain.canonical(self._last + 1)
+        if header is None:
+            return False
+        time = median_time_past(header, self._chain.header)
+        # The first medians are of fewer blocks, and advance more slowly.
+        if header.number > MEDIAN_SPAN and self._time:
+            self._steps.append((time - self._time, header.difficulty))
+        self._last, self._time, self._work = header.number, time, self._work + header.difficulty
+        return True

@@ -83,6 +83,11 @@ class BlockTree:
         """Hash of the lowest block in memory: it is on the head's branch."""
         return self._root.hash
 
+    @property
+    def work(self) -> int:
+        """Work of the head's branch, less that of the head with which the tree started."""
+        return self._head.total
+
     def is_far_below(self, number: int) -> bool:
         """Return whether a block of this number may have left the window."""
         return number + self._window < self._head.number

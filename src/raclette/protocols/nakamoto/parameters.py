@@ -11,10 +11,12 @@ from raclette.primitives.units import ETHER
 from raclette.protocols.parameters import ProtocolParameters
 from raclette.protocols.probabilities import by_reorganisation
 
-# A tenth of the hash power replaces a block so deep once in a thousand years, at five seconds a block; one that is 6
-# deep, as some call final, every few hours.
+# A tenth of the hash power replaces a block so deep once in 450 years, at five seconds a block; one that is 6 deep, as
+# some call final, every four hours. spec/nakamoto.md, "When finality fails", has the assumptions.
 FINALITY_DEPTH = 20
 ATTACKER = Fraction(1, 10)
+# Time that a block takes to reach all miners, in block intervals; until then they mine on its parent.
+DELAY = Fraction(1, 10)
 # The default minimum is the initial difficulty divided by this. With a schedule a pause leads there, with `ema` only
 # departing miners: blocks stay on time if one miner in a thousand remains.
 SCHEDULED_PARTS = 64
@@ -83,12 +85,19 @@ class Parameters(ProtocolParameters):
         return Fraction(offline >= len(stakes))
 
     def cautions(self) -> Iterator[str]:
-        """Warn of a shallow `finality_depth`, which can split the chain permanently, and of scheduled difficulty."""
+        """Warn of a `finality_depth` that can split the chain permanently, and of scheduled difficulty."""
         if 0 < self.finality_depth < FINALITY_DEPTH:
-            chance = by_reorganisation(ATTACKER, self.finality_depth + 1)
+            honest = (1 - ATTACKER) / (1 + (1 - ATTACKER) * DELAY)
+            chance = by_reorganisation(ATTACKER / (ATTACKER + honest), self.finality_depth + 1)
             yield (
                 f"finality_depth {self.finality_depth}: a tenth of the hash power can replace one final block in "
-                f"{round(1 / chance):,}, and so split the chain; {FINALITY_DEPTH} is safe, and 0 makes none final"
+                f"{round(1 / chance):,}, and so split the chain; {FINALITY_DEPTH} is safe if blocks reach all miners "
+                "within a tenth of an interval, and 0 makes none final"
+            )
+        if self.finality_depth and not self.mine_empty:
+            yield (
+                "mine_empty false: while other miners wait for transactions, any miner can replace final blocks and so "
+                "split the chain, as can a long partition; true is safe, and finality_depth 0 makes none final"
             )
         yield from cautions_of_difficulty(self.difficulty_rule)
 

@@ -2,16 +2,19 @@
 
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
+from types import MappingProxyType
 from typing import Any
 
 from raclette.engine.message import Message
 from raclette.lab.hunt.engines.latency import Conditions
+from raclette.lab.hunt.engines.plans import MakePlan
 from raclette.lab.hunt.engines.schedule import EngineSchedule
 from raclette.primitives.randomness import Random
 from raclette.primitives.spelling import quoted
 from raclette.protocols.nakamoto.lab.adversary import NakamotoAdversary
-from raclette.protocols.nakamoto.lab.invariants import Difficulty, ForkChoice, Timestamps
+from raclette.protocols.nakamoto.lab.invariants import Difficulty, Finality, ForkChoice, Timestamps
 from raclette.protocols.nakamoto.lab.plans import planned
+from raclette.protocols.nakamoto.lab.stockpile import Stockpile
 from raclette.protocols.nakamoto.message import BlockAnnouncement
 from raclette.sim.harness.adapter import Adapter, MinedChain
 from raclette.sim.harness.invariants import FinalityKept
@@ -60,6 +63,7 @@ class Nakamoto(Adapter):
     kinds = ("block", "sync")
     phases = ("block",)
     adversary = NakamotoAdversary
+    plans: Mapping[str, MakePlan] = MappingProxyType({"stockpile": Stockpile})
     seals = True
     odd_values = ODD_VALUES
     expected = ("forks", "reorganisations")
@@ -106,7 +110,7 @@ class Nakamoto(Adapter):
         return [max(1, parameters["initial_difficulty"] // parameters["block_interval_s"] // nodes)] * nodes
 
     def checkers(self) -> list[Checker]:
-        return [FinalityKept(), Timestamps(), Difficulty(), ForkChoice()]
+        return [FinalityKept(), Timestamps(), Difficulty(), ForkChoice(), Finality()]
 
     def round_of(self, message: Message) -> int | None:
         """Use the height as the round."""

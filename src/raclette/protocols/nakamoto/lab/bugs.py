@@ -1,6 +1,7 @@
 """Planted bugs of proof of work: in fork choice, timestamps, difficulty, reorganisations and finality."""
 
 from collections.abc import Sequence
+from fractions import Fraction
 
 from raclette.chain.header import Header
 from raclette.chain.ledger import Transaction
@@ -17,10 +18,12 @@ from raclette.protocols.nakamoto.seal import difficulty_of
 
 # Blocks of a retarget window; Bitcoin's 2016 would exceed a run.
 WINDOW = 8
+FINALITY = ("rules", "agreement", "liveness")
 
 _heaviest_subtree = BlockTree._heaviest_subtree
 _head_moved = TransactionHandler.head_moved
 _advance = Ema._advance
+_allowed = Pace.allowed
 
 
 def _highest(self: BlockTree, entry: Entry) -> Entry:
@@ -88,8 +91,16 @@ def _forget_returned(
     _head_moved(self, (), included)
 
 
-def _any_pace(self: Pace, final: int, head: Header) -> bool:
-    return True
+def _any_pace(self: Pace, final: int, wanted: int, head: Header, work: int, now: int) -> int:
+    return wanted
+
+
+def _until_the_head(self: Pace, final: int, wanted: int, head: Header, work: int, now: int) -> int:
+    return _allowed(self, final, wanted, head, work, head.timestamp)
+
+
+def _with_pauses(self: Pace) -> Fraction:
+    return Fraction(sum(work for _, work in self._steps), max(sum(step for step, _ in self._steps), 1))
 
 
 HOSTS = (ON_ANY_CHAIN, ON_WORK)
@@ -148,8 +159,32 @@ MUTANTS: tuple[Mutant, ...] = (
         "nakamoto",
         "blocks become final by depth and time although most hash power has left, so an isolated miner never rejoins",
         source="Bitcoin Cash ABC's rolling 10 block checkpoints, November 2018",
-        invariants=("agreement", "liveness"),
-        swaps=(Swap(Pace, "is_kept", _any_pace),),
+        invariants=FINALITY,
+        swaps=(Swap(Pace, "allowed", _any_pace),),
+    ),
+    mutant(
+        "R28",
+        "nakamoto",
+        "the pace of a branch is measured until its head's timestamp, so back-dated blocks of a minority become final",
+        source="Raclette, spec/nakamoto.md (NAK-35, NAK-36)",
+        invariants=FINALITY,
+        swaps=(Swap(Pace, "allowed", _until_the_head),),
+    ),
+    mutant(
+        "R50",
+        "nakamoto",
+        "only the last 128 blocks must keep the pace, so a minority finalises blocks that it mined in advance",
+        source="Raclette, spec/nakamoto.md (NAK-36)",
+        invariants=FINALITY,
+        swaps=(Swap(Pace, "_keeps_total_pace", lambda self, work, now: True),),
+    ),
+    mutant(
+        "R51",
+        "nakamoto",
+        "the usual pace includes pauses, so after an old genesis a minority keeps it",
+        source="Raclette, spec/nakamoto.md (NAK-38)",
+        invariants=FINALITY,
+        swaps=(Swap(Pace, "_usual", _with_pauses),),
     ),
     mutant(
         "N30",

@@ -12,17 +12,17 @@ from dataclasses import dataclass, field
 from decimal import Context, Decimal
 from fractions import Fraction
 from functools import reduce
+from itertools import pairwise
 from operator import attrgetter
+from types import SimpleNamespace
 from typing import Any
 
 from raclette.chain.header import Header
 from raclette.engine.contract import time_of_day
-from raclette.engine.effects import Effect
+from raclette.engine.effects import Adopt, Effect, Finalize
 from raclette.engine.events import Event, Sealed, Started, TimerFired
 from raclette.primitives.units import SECOND
 from raclette.protocols.nakamoto.engine import RECHECK
-from raclette.protocols.nakamoto.parameters import Parameters
-from raclette.protocols.parameters import parse_parameters
 from raclette.sim.harness.invariants import OnNodes, adopted
 from raclette.sim.harness.world import Checker, Replica, Violation
 
@@ -31,6 +31,25 @@ HARDEST = 1 << 255
 # Digits that decide how 2**x with 64 binary places is rounded.
 _EXACT = Context(prec=60)
 _NUMBER = attrgetter("number")
+# NAK-35 to NAK-38: blocks over which a pace is measured, first blocks that need none, and a day in seconds.
+PACE_OF, EXEMPT, DAY_S = 128, 64, 86_400
+# The defaults of spec/nakamoto.md, "Parameters".
+_DEFAULTS = {
+    "difficulty_rule": "asert",
+    "initial_difficulty": 1 << 20,
+    "minimum_difficulty": 0,
+    "block_interval_s": 5,
+    "half_life_s": 300,
+    "rise_start_digits": 3,
+    "rise_bits_per_step": 1,
+    "finality_depth": 0,
+    "mine_empty": True,
+}
+
+
+def _given(replica: Replica) -> Any:
+    """Return the chain's parameters as attributes."""
+    return SimpleNamespace(**{**_DEFAULTS, **replica.world.parameters})
 
 
 def _stored_sides(replica: Replica) -> list[Header]:
@@ -279,12 +298,70 @@ class Difficulty(Checker):
         for header in _newly_adopted(replica, effects, self._known) if effects else ():
             if not replica.world.seal.holds(header, 0):
                 raise Violation("proof-of-work", f"block {header.number} is not sealed", replica.number)
-            given = parse_parameters(Parameters, replica.world.parameters)
+            given = _given(replica)
             line = _ancestors(replica, header, MEDIAN_OF + 1 if given.difficulty_rule == "ema" else 1)
             wanted = true_difficulty(given, replica.chain.genesis, line)
             if header.difficulty != wanted:
                 detail = f"block {header.number}: difficulty {header.difficulty}, expected {wanted}"
                 raise Violation("difficulty", detail, replica.number)
+
+
+class Finality(Checker):
+    """Invariant: a block becomes final only at its depth, on a branch that kept the pace (NAK-6, NAK-35 to NAK-38)."""
+
+    shared = True
+
+    def __init__(self) -> None:
+        # By place: the number of its last final block.
+        self._final: dict[int, int] = {}
+        # By block: its median time, and the usual pace up to it.
+        self._references: dict[bytes, tuple[int, Fraction]] = {}
+
+    def after(self, replica: Replica, event: Event, effects: tuple[Effect, ...]) -> None:
+        if isinstance(event, Started) or replica.place not in self._final:
+            self._final[replica.place] = replica.chain.finalized.number
+        head: Header | None = replica.chain.head
+        for effect in effects if replica.honest else ():
+            if isinstance(effect, Adopt):
+                head = replica.chain.header(effect.block_hash)
+            elif isinstance(effect, Finalize) and head and (final := replica.chain.header(effect.block_hash)):
+                before, self._final[replica.place] = self._final[replica.place], final.number
+                self._check(replica, before, final.number, head, time_of_day(replica.chain, event.now) // SECOND)
+
+    def _check(self, replica: Replica, before: int, final: int, head: Header, now: int) -> None:
+        given, what = _given(replica), f"{replica.name} finalised block {final} below {head.number}"
+        if not 0 < given.finality_depth <= head.number - final:
+            raise Violation("rules", f"{what}; finality_depth is {given.finality_depth}", replica.number)
+        patience = max(PACE_OF, DAY_S // given.block_interval_s if given.mine_empty else 0)
+        free = max(before, EXEMPT, head.number - patience)
+        if final <= free:
+            return
+        line = [*_ancestors(replica, head, head.number - free), head]
+        recent = line[-PACE_OF - 1 :]
+        work, seconds = sum(one.difficulty for one in recent[1:]), max(now, head.timestamp) - recent[0].timestamp
+        if 4 * work < 3 * seconds * self._reference(replica, line[0])[1]:
+            detail = f"{what}: {len(recent) - 1} blocks in {seconds} s are less than three quarters of the usual pace"
+            raise Violation("rules", detail, replica.number)
+        work = sum(one.difficulty for one in line[1:])
+        for parent, header in pairwise(line[: final - free + 1]):
+            began, usual = self._reference(replica, parent)
+            if 2 * work < (now - began) * usual:
+                blocks = head.number - parent.number
+                detail = f"{what}: {blocks} blocks in {now - began} s are less than half of the usual pace"
+                raise Violation("rules", detail, replica.number)
+            work -= header.difficulty
+
+    def _reference(self, replica: Replica, header: Header) -> tuple[int, Fraction]:
+        """Return the median time of a block, and the usual work per second if it is the last final one (NAK-38)."""
+        if header.hash not in self._references:
+            count = min(PACE_OF, header.number - MEDIAN_OF)
+            line = [*_ancestors(replica, header, count + MEDIAN_OF - 1), header]
+            times = [median_time(line[first : first + MEDIAN_OF]) for first in range(count + 1)]
+            steps = [later - earlier for earlier, later in pairwise(times)]
+            limit = 4 * sorted(steps)[9 * count // 10]
+            seconds = max(1, sum(min(step, limit) for step in steps))
+            self._references[header.hash] = times[-1], Fraction(sum(one.difficulty for one in line[-count:]), seconds)
+        return self._references[header.hash]
 
 
 ON_NODES = OnNodes({"fork-choice": ForkChoice, "timestamps": Timestamps, "difficulty": Difficulty})
