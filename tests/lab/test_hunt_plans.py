@@ -7,7 +7,8 @@ from raclette.lab.hunt.trial import run_schedule
 from raclette.lab.mutants import find_mutant
 from raclette.protocols.nakamoto.lab.plans import APART, OLD
 
-SHOWN = [("ballot", "N1", 186), ("ballot", "H5", 51), ("nakamoto", "N23", 41), ("hybrid", "S3b", 21)]
+SHOWN = [("nakamoto", "R28", 35), ("nakamoto", "R50", 139), ("nakamoto", "R51", 14), ("senate", "R29", 5)]
+SHOWN += [("ballot", "N1", 186), ("ballot", "H5", 51), ("nakamoto", "N23", 41), ("hybrid", "S3b", 21)]
 
 
 @pytest.mark.slow
@@ -26,3 +27,15 @@ def test_planned_schedule_keeps_its_parameters() -> None:
     assert {(one.parameters["block_interval_s"], one.parameters["difficulty_rule"]) for one in planned} == {
         (1, "fixed")
     }
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("protocol", "mutant", "seed", "rule"), [("nakamoto", "R28", 35, "rules"), ("senate", "R29", 14, "leaders")]
+)
+def test_planned_adversary_stops_progress_only_with_the_bug(protocol: str, mutant: str, seed: int, rule: str) -> None:
+    """The attack itself succeeds, without the check that compares the engine with the specification."""
+    tactic = tactic_of(protocol, seed)
+    schedule = tactic.draw(protocol, seed)
+    assert run_schedule(tactic, schedule, mutant, without=[rule]).checkers == ("liveness",)
+    assert run_schedule(tactic, schedule).breaches == ()

@@ -92,4 +92,4 @@ def test_steady_finds_senate_rounds_lost_needlessly(
     schedule = conditions.schedule(find_adapter("senate"), 1)
     assert run_schedule(TACTICS["steady"], schedule).breaches == ()
     with find_mutant("senate", mutant).plant():
-        assert run_schedule(TACTICS["steady"], schedule).checkers == ("pace",)
+        assert run_schedule(TACTICS["steady"], schedule, without=["leaders"]).checkers == ("pace",)

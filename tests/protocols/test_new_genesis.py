@@ -32,7 +32,7 @@ BEFORE: dict[str, dict[str, Any]] = {
         "difficulty_rule": "asert",
     },
     "nakamoto": {"difficulty_rule": "asert"},
-    "senate": {"seats": 100, "seat_draw": "multinomial", "stake_age": 8},
+    "senate": {"seats": 100, "seat_draw": "multinomial", "stake_age": 8, "leader_order": "draw"},
     "ballot": {"voting_version": 1},
 }
 each_fresh = pytest.mark.parametrize("name", BEFORE)

@@ -14,7 +14,7 @@ from raclette.primitives.units import MILLISECOND, SECOND
 from raclette.protocols.pbft.lab import invariants as pbft_invariants
 from raclette.protocols.pbft.lab.adapter import Pbft
 from raclette.protocols.pbft.quorum import Committee
-from raclette.protocols.senate.lab.invariants import _weights_in
+from raclette.protocols.senate.lab.invariants import _seats_above
 from raclette.sim.checkers import EngineInvariants
 from raclette.sim.config import SimConfig, Workload
 from raclette.sim.faults import Crash
@@ -95,7 +95,7 @@ def test_senate_invariants_weigh_by_the_aged_stakes() -> None:
     aged = chain.canonical(max(0, chain.head.number - 3))
     assert aged is not None
     assert aged != chain.head
-    assert _weights_in(replica, chain.head, bytes(32)) == {aged.hash: 4}
+    assert _seats_above(replica, chain.head) == (aged.hash,) * 4
 
 
 def test_default_invariant_with_a_hook_that_is_never_called_is_refused(monkeypatch: pytest.MonkeyPatch) -> None:

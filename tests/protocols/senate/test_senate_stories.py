@@ -95,9 +95,10 @@ def rounds_of(world: World, place: int = 0) -> list[int]:
 
 
 @pytest.mark.slow
-def test_senate_with_offline_holder_loses_at_most_one_round_per_height() -> None:
-    """SENATE-63: an owner of several seats leads once, however many of them were drawn first."""
-    world = World(5, checkers=[])
+@pytest.mark.parametrize("order", ["draw", "stake"])
+def test_senate_with_offline_holder_loses_at_most_one_round_per_height(order: str) -> None:
+    """SENATE-63, SENATE-64: an owner of several seats leads once before the larger owners have led."""
+    world = World(5, checkers=[], leader_order=order)
     world.crash(4)
     for number in range(60):
         world.submit(b"pay %d" % number)
@@ -507,8 +508,8 @@ def test_senate_asks_every_owner_for_a_missing_block_in_turn() -> None:
     core.want(b"\x07" * 32, world.ids[1])
     core.take_effects()
     asked = []
-    for _ in range(4):
+    for _ in range(6):
         core.now += 2_500 * MILLISECOND
         engine._ask_again()
         asked += [effect.peer for effect in core.take_effects() if isinstance(effect, Fetch)]
-    assert set(asked[:2]) == set(asked[2:]) == set(world.ids[1:3])
+    assert set(asked[:3]) == set(asked[3:]) == set(world.ids[1:3]), "their stakes are 5 and 3"

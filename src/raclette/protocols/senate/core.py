@@ -98,8 +98,8 @@ class Core(FinalisingCore):
         """Return the initial state of the height above the final block `parent`."""
         seed = self.statements.seed_after(parent)
         members = self.chain.members(self._weighed(parent).hash)
-        senate = Senate(members, seed, self.parameters.seats, self.parameters.seat_draw)
-        return Work(parent, seed, senate)
+        given = self.parameters
+        return Work(parent, seed, Senate(members, seed, given.seats, given.seat_draw, given.leader_order))
 
     def _weighed(self, parent: Header) -> Header:
         """Return the block whose state gives the stakes: `stake_age` below `parent`, or genesis (SENATE-8)."""
@@ -120,8 +120,9 @@ class Core(FinalisingCore):
                 self.emit(Send(node, message))
 
     def want_from(self, votes: Votes, block_hash: bytes) -> None:
-        """Request a block from another voter. If there is none, the round times out."""
-        other = next((node for node, _ in votes if node != self.me), None)
+        """Request a block from another voter (SENATE-56). If there is none, the round times out."""
+        voters = dict(votes)
+        other = next((node for node in self.work.senate.turns_without(self.me) if node in voters), None)
         if other is not None:
             self.want(block_hash, other)
 

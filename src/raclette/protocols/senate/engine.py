@@ -45,7 +45,7 @@ from raclette.protocols.senate.statements import read_extra
 from raclette.protocols.senate.timers import Timers
 from raclette.protocols.senate.voting import Voting
 
-# Messages of the next height buffered while this one is undecided: each sender's latest of each kind.
+# Messages of the next height buffered while this one is undecided: each sender's latest of each kind, by stake.
 EARLY_MAX = 1_024
 # Of these, messages with a block, which may be large. Dropped ones are retransmitted.
 EARLY_BLOCKS_MAX = 16
@@ -68,10 +68,8 @@ class SenateEngine(DecidingEngine):
         self.finality = Finality(core, self.directing)
         # (kind, sender) -> (peer, message), of the next height.
         self._early: dict[tuple[str, bytes], tuple[bytes, Message]] = {}
-        # Holders asked by way of `_inquire`.
-        self._inquiries = 0
-        # Blocks asked for again.
-        self._asked = 0
+        # Inquiries sent, and blocks asked for again. Nodes start at different turns, which spreads their requests.
+        self._inquiries = self._asked = int.from_bytes(core.me[:2], "big")
         self._restored = records.restore(core.codec, setup.records)
         self._restore_word()
         self._handlers: dict[type, Handler] = {
@@ -146,11 +144,22 @@ class SenateEngine(DecidingEngine):
         # SENATE-53: only holders send messages; the set may change with this block, but rarely.
         if author not in self.core.work.senate.stakes:
             return
-        if key not in self._early:
-            kept = [kind for kind, _ in self._early if kind in WITH_BLOCK]
-            if len(self._early) >= EARLY_MAX or (message.kind in WITH_BLOCK and len(kept) >= EARLY_BLOCKS_MAX):
-                return
-        self._early[key] = (peer, message)
+        if key in self._early or self._make_room(message.kind, author):
+            self._early[key] = (peer, message)
+
+    def _make_room(self, kind: str, author: bytes) -> bool:
+        """Return whether another early message fits, if need be after evicting one of a smaller holder (SENATE-53)."""
+        rivals = [key for key in self._early if key[0] in WITH_BLOCK] if kind in WITH_BLOCK else []
+        if len(rivals) < EARLY_BLOCKS_MAX:
+            if len(self._early) < EARLY_MAX:
+                return True
+            rivals = list(self._early)
+        stakes = self.core.work.senate.stakes
+        least = min(rivals, key=lambda key: stakes[key[1]])
+        if stakes[least[1]] >= stakes[author]:
+            return False
+        del self._early[least]
+        return True
 
     def _help(self, peer: bytes, *heights: int) -> None:
         """Send certificates to a peer that still works on heights that are final here (SENATE-45, SENATE-54)."""
@@ -266,9 +275,9 @@ class SenateEngine(DecidingEngine):
             self.voting.send_prepare()
 
     def _ask_again(self) -> None:
-        """Ask the next owner of a seat for each block that we wait for, one after the other."""
+        """Ask the next owner of a seat for each block that we wait for (SENATE-56)."""
         core = self.core
-        holders = [node for node, _ in core.work.senate.owners if node != core.me]
+        holders = core.work.senate.turns_without(core.me) if core.wanted else []
         for block_hash in list(core.wanted) if holders else ():
             self._asked += 1
             core.emit(Fetch(holders[self._asked % len(holders)], block_hash))
@@ -276,13 +285,11 @@ class SenateEngine(DecidingEngine):
     def _inquire(self) -> None:
         """Ask a holder whether this long-running height is already final (SENATE-54)."""
         core = self.core
-        holders = sorted(core.work.senate.stakes)
-        if core.stake and len(holders) > 1:
+        holders = core.work.senate.turns_without(core.me)
+        if core.stake and holders:
             self._ask_again()
-            # Round robin; each node starts after its own position.
-            self._inquiries = self._inquiries % (len(holders) - 1) + 1
-            asked = holders[(holders.index(core.me) + self._inquiries) % len(holders)]
-            core.emit(Send(asked, Inquiry(core.work.height)))
+            self._inquiries += 1
+            core.emit(Send(holders[self._inquiries % len(holders)], Inquiry(core.work.height)))
 
     # --- queries --------------------------------------------------------------------------------------------------
 

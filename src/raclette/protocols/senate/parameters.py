@@ -9,7 +9,7 @@ from pydantic import Field, model_validator
 
 from raclette.protocols.parameters import ProtocolParameters
 from raclette.protocols.probabilities import by_lot
-from raclette.protocols.senate.seats import MULTINOMIAL, RESIDUAL
+from raclette.protocols.senate.seats import BY_DRAW, BY_STAKE, MULTINOMIAL, RESIDUAL
 
 # A justification names a quorum of seats and a frame must hold it; votes grow with the square of the owners.
 SEATS_MAX = 1_024
@@ -19,20 +19,35 @@ STAKE_AGE_MAX = 32
 # years at two heights a second.
 ATTACKER = Fraction(1, 6)
 CHANCE_MAX = Fraction(1, 10**11)
-# SENATE-61. Of many small holders a quarter of the stake draws more than a third of 1,024 seats at one height in 10**9,
-# and even a third directs 25 blocks in a row at one in 10**12. Owners send votes, seats do not: up to 300 equal holders
-# send as many as with 301 seats.
+# SENATE-61. Of many small holders a quarter of the stake draws more than a third of 1,024 seats with one seed in 10**9,
+# and a sixth directs 25 blocks in a row at one in 10**13 at most. Owners send votes, seats do not: up to 300 equal
+# holders send as many as with 301 seats.
 SEATS = 1_024
 STAKE_AGE = 24
 # Offline stake that a chain should tolerate when its holders are unknown.
 OFFLINE = Fraction(1, 4)
 
 
+def own_blocks(share: Fraction) -> Fraction:
+    """Return the mean number of its own blocks among which a `share` of the stake can choose at a height.
+
+    It holds for any split of that stake, on a timely network; see "Remaining influence on the seed" in spec/senate.md.
+    """
+    ahead = share / (1 - share)
+    return ahead + 2 * ahead**2
+
+
+def seeds_tried(share: Fraction) -> Fraction:
+    """Return the mean number of seeds among which a `share` of the stake, below a third, can choose for a height."""
+    own = own_blocks(share)
+    return (1 + 2 * share / (1 - share) + own) / (1 - own)
+
+
 class Parameters(ProtocolParameters):
     """SENATE-60: `config.protocol` of a senate chain. Times in milliseconds."""
 
     fresh: ClassVar[Mapping[str, Any]] = MappingProxyType(
-        {"seats": SEATS, "seat_draw": RESIDUAL, "stake_age": STAKE_AGE}
+        {"seats": SEATS, "seat_draw": RESIDUAL, "stake_age": STAKE_AGE, "leader_order": BY_STAKE}
     )
 
     # spec/senate.md has the odds.
@@ -42,6 +57,12 @@ class Parameters(ProtocolParameters):
         "multinomial",
         description="How seats are distributed: `residual` gives each holder the whole part of its share of the seats "
         "and draws the rest; `multinomial` draws every seat, as older chains do.",
+    )
+    # Nodes must agree on who leads a round: they accuse the author of any other proposal.
+    leader_order: Literal["draw", "stake"] = Field(
+        "draw",
+        description="Who leads the rounds of a height: with `stake` each owner leads as often as it has seats, evenly "
+        "spaced; with `draw` owners lead in the order of their seats, as on older chains.",
     )
     malicious: int = Field(
         -1,
@@ -86,21 +107,29 @@ class Parameters(ProtocolParameters):
 
     def cautions(self) -> Iterator[str]:
         """Warn of values that do not tolerate a malicious sixth of the stake or an offline quarter (SENATE-61)."""
-        if self.seats < SEATS and (chance := by_lot(ATTACKER, self.seats, (self.seats - 1) // 3 + 1)) > CHANCE_MAX:
-            yield (
-                f"seats {self.seats}: a sixth of the stake draws more than a third of them at one height in "
-                f"{round(1 / chance):,}, and can stop or split it; {SEATS} are safe"
-            )
         faults = (self.seats - 1) // 3
+        if (
+            self.seats < SEATS
+            and (chance := seeds_tried(ATTACKER) * by_lot(ATTACKER, self.seats, faults + 1)) > CHANCE_MAX
+        ):
+            yield (
+                f"seats {self.seats}: a sixth of the stake draws more than a third of them at up to one height in "
+                f"{max(round(1 / chance), 1):,}, and can stop or split it; {SEATS} are safe"
+            )
         if self.seat_draw == MULTINOMIAL and (chance := by_lot(OFFLINE, self.seats, faults + 1)) > CHANCE_MAX:
             yield (
                 f"seat_draw {self.seat_draw}: if a quarter of the stake is offline, one height in "
                 f"{round(1 / chance):,} halts the chain until it is back; {RESIDUAL} is safe"
             )
-        if (chance := ATTACKER ** (self.stake_age + 1)) > CHANCE_MAX:
+        if (chance := own_blocks(ATTACKER) ** (self.stake_age + 1)) > CHANCE_MAX:
             yield (
-                f"stake_age {self.stake_age}: a sixth of the stake directs so many blocks in a row at one height in "
-                f"{round(1 / chance):,}, and can then own the next senate; {STAKE_AGE} is safe"
+                f"stake_age {self.stake_age}: a sixth of the stake directs so many blocks in a row at up to one height "
+                f"in {round(1 / chance):,}, and can then own the next senate; {STAKE_AGE} is safe"
+            )
+        if self.seat_draw == RESIDUAL and self.leader_order == BY_DRAW:
+            yield (
+                f"leader_order {self.leader_order}: a holder that splits its stake over many node ids leads a round "
+                f"with each of them in a row, and can stall a height for hours; {BY_STAKE} is safe"
             )
 
     def outage(self, stakes: Sequence[int], offline: int) -> Fraction | None:

@@ -9,6 +9,8 @@ seats at one height in 1,825, which halts the chain if it is offline.
     q_0 = H(seed), q_i = H(q_{i-1}); each q below the greatest multiple of the total is a point q mod total.
 
 Holders, ordered by node id, cover as many consecutive points as they have stake; a seat goes to its point's holder.
+
+With `BY_STAKE` (new genesis files) each owner leads at even distances, as often as it has seats: see `order_turns`.
 """
 
 from bisect import bisect_right
@@ -23,12 +25,14 @@ from raclette.primitives.hashing import sha256
 from raclette.primitives.immutable import Immutable
 
 MULTINOMIAL, RESIDUAL = "multinomial", "residual"
+BY_DRAW, BY_STAKE = "draw", "stake"
 _SPACE = 1 << 256
 # Senates remembered: every node of a simulated world draws the same one, at nearly the same time.
 SENATES_REMEMBERED = 64
 # Bytes of a number that is reduced modulo the total: of 512 bits, so that no point is likelier than another by 2**-200.
 _POINT_BYTES = 64
 _KEY_BYTES = 32
+_PHASE_BYTES = 8
 
 
 @lru_cache(maxsize=SENATES_REMEMBERED)
@@ -84,13 +88,30 @@ def _shuffled(seed: bytes, count: int) -> tuple[int, ...]:
     return tuple(sorted(range(count), key=keys.__getitem__))
 
 
+@lru_cache(maxsize=SENATES_REMEMBERED)
+def order_turns(owners: tuple[tuple[bytes, int], ...], seed: bytes) -> tuple[bytes, ...]:
+    """Return one turn for each seat of these (node, seats), an owner's turns evenly spaced (SENATE-64).
+
+    Turn k of an owner of w seats has the place (k + u) / w, with u drawn from [0, 1). So w seats have w * t turns below
+    the place t on average, among however many owners they are split.
+    """
+    turns: list[tuple[int, bytes]] = []
+    for node, seats in owners:
+        phase = int.from_bytes(sha256(b"turn" + seed + node)[:_PHASE_BYTES], "big")
+        turns += [(((turn << 8 * _PHASE_BYTES) + phase) // seats, node) for turn in range(seats)]
+    return tuple([node for _, node in sorted(turns)])
+
+
 class Senate(Immutable):
     """Senate of one height: `seats` lists owners by seat, `weights` seats by owner, `leaders` the leader order."""
 
-    __slots__ = ("leaders", "owners", "quorum", "seats", "stakes", "total", "weights")
+    __slots__ = ("_seed", "leaders", "owners", "quorum", "seats", "stakes", "total", "weights")
 
-    def __init__(self, members: Sequence[Member], seed: bytes, count: int, draw: str = MULTINOMIAL) -> None:
+    def __init__(
+        self, members: Sequence[Member], seed: bytes, count: int, draw: str = MULTINOMIAL, order: str = BY_DRAW
+    ) -> None:
         """Draw `count` seats among `members`. Without any stake, `seats` is empty."""
+        self._seed = seed
         self.stakes = {member.node_id: member.stake for member in members if member.stake > 0}
         self.total = sum(self.stakes.values())
         if not self.total:
@@ -99,13 +120,19 @@ class Senate(Immutable):
             self.seats = share_seats(members, seed, count)
         else:
             self.seats = walk_seats(members, draw_points(seed, self.total, count))
-        # SENATE-20, SENATE-63
-        self.leaders = tuple(dict.fromkeys(self.seats)) if draw == RESIDUAL else self.seats
         self.weights: dict[bytes, int] = dict(Counter(self.seats))
         # (node, seats) by node id: what headers commit to and certificates show.
         self.owners = tuple(sorted(self.weights.items()))
         # SENATE-1
         self.quorum = count - (count - 1) // 3
+        if order == BY_STAKE:
+            self.leaders = order_turns(self.owners, seed)
+        else:  # SENATE-20, SENATE-63
+            self.leaders = tuple(dict.fromkeys(self.seats)) if draw == RESIDUAL else self.seats
+
+    def turns_without(self, node: bytes) -> list[bytes]:
+        """Return the other owners in the order in which `node` asks them for blocks (SENATE-56)."""
+        return [owner for owner in order_turns(self.owners, self._seed) if owner != node]
 
     def leader(self, round_number: int) -> bytes:
         """Return the leader of a round; each timeout moves to the next of `leaders`."""

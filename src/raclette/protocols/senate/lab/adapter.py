@@ -2,19 +2,24 @@
 
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
+from types import MappingProxyType
 from typing import Any
 
 from raclette.chain.validator_registry import Member
 from raclette.engine.message import Message
 from raclette.lab.hunt.engines.latency import Conditions
+from raclette.lab.hunt.engines.plans import MakePlan
+from raclette.lab.hunt.engines.schedule import EngineSchedule
 from raclette.primitives.randomness import Random
 from raclette.protocols.senate.lab.adversary import SenateAdversary
 from raclette.protocols.senate.lab.invariants import Certificates, Honesty, Memory, Rounds
+from raclette.protocols.senate.lab.plans import SPLIT_IDS, SPLIT_PLACE, SilentWinner, planned
 from raclette.protocols.senate.messages import Proposal, Timeout, Vote
 from raclette.sim.harness.adapter import Adapter
 from raclette.sim.harness.invariants import Agreement, Evidence, FinalityKept, SignedBlock, Validity
 from raclette.sim.harness.world import Checker, EngineWorld, Replica, Violation
 
+_STREAM_PLAN = 156
 # Stakes in twentieths, by place: unequal, and at most a quarter. A Byzantine quarter draws more than a third of 1,024
 # seats once in 3 * 10**9 heights, so a finding is a bug and not chance.
 SEATS = 1_024
@@ -35,6 +40,7 @@ CALM_WINDOW_MS = 20
 ODD_VALUES: Mapping[str, Sequence[Any]] = {
     "seats": (1, 2, 3, 4, 5, 6, 7, 100),
     "seat_draw": ("residual", "multinomial"),
+    "leader_order": ("draw",),
     "malicious": (-1, 0, 1),
     "round_timeout_ms": (333, 500),
     "round_timeout_cap_ms": (1_000, 1_777),
@@ -69,6 +75,7 @@ class Senate(Adapter):
     )
     phases = ("proposal", "prepare", "commit", "timeout")
     adversary = SenateAdversary
+    plans: Mapping[str, MakePlan] = MappingProxyType({"silent-winner": SilentWinner})
     duties = ("entry",)
     convicts = ("prepare", "commit")
     odd_values = ODD_VALUES
@@ -84,6 +91,7 @@ class Senate(Adapter):
             "entry_window_ms": random.choice((1, 20, timeout // 8, timeout // 2)),
             "idle_interval_ms": random.choice((0, 0, 0, 500)),
             "seat_draw": random.choice(("residual", "residual", "multinomial")),
+            "leader_order": "stake",
         }
 
     def draw_node_parameters(self, random: Random, plain: bool) -> dict[str, Any]:
@@ -103,10 +111,18 @@ class Senate(Adapter):
         """Return whether entries have time to arrive; otherwise leaders skip tickets that others know."""
         return int(drawn["entry_window_ms"]) >= CALM_WINDOW_MS
 
+    def plan(self, schedule: EngineSchedule) -> EngineSchedule:
+        return planned(schedule, Random(schedule.seed, _STREAM_PLAN))
+
     def parameters(self, drawn: Mapping[str, Any], ids: Sequence[bytes]) -> dict[str, Any]:
-        pairs = zip(ids, shares(len(ids)), strict=True)
-        self._roll = tuple(sorted(Member(node, node[:20], share * 10**18) for node, share in pairs))
-        return dict(drawn)
+        given = dict(drawn)
+        split, count = given.pop(SPLIT_PLACE, -1), given.pop(SPLIT_IDS, 0)
+        roll: list[Member] = []
+        for place, (first, share) in enumerate(zip(ids, shares(len(ids)), strict=True)):
+            nodes = [first, *((0xC000 + number).to_bytes(2) * 16 for number in range(count) if place == split)]
+            roll += [Member(node, node[:20], share * 10**18 // len(nodes)) for node in nodes]
+        self._roll = tuple(sorted(roll))
+        return given
 
     def unit_ms(self, drawn: Mapping[str, Any]) -> int:
         return int(drawn["round_timeout_ms"])
@@ -140,18 +156,21 @@ class Senate(Adapter):
         return f"{replica.name} round {replica.engine.status()['round']} final {replica.height}"
 
     def promised(self, conditions: Conditions, random: Random) -> Conditions:
-        """Use `residual` seats: with `multinomial` an offline owner may lead several rounds in a row."""
+        """Use `residual` seats: with `multinomial` the offline owners' numbers of turns are not bounded."""
         return replace(conditions, parameters={**conditions.parameters, "seat_draw": "residual"})
 
     def latency_max_ms(self, conditions: Conditions) -> int:
         """Return the latency limit (`steady.Paced`): two heights, as a block may already be under way.
 
-        Each takes the window, a round, and one turn of each offline leader (SENATE-63), which on a slow network lasts
-        six votes (SENATE-35). No other round may be lost once delays are learnt (SENATE-37).
+        Each takes the window, a round, and the offline leaders' turns before that of the largest online holder
+        (SENATE-64), which on a slow network last six votes (SENATE-35). No other round may be lost once delays are
+        learnt (SENATE-37).
         """
-        offline, drawn = len(conditions.offline), conditions.parameters
-        hops = (DECISION_HOPS + offline * ROUND_HOPS) * conditions.hop_ms
-        return 2 * (hops + int(drawn["entry_window_ms"]) + self.unit_ms(drawn) * ((1 << offline) - 1))
+        stakes, drawn = shares(conditions.nodes), conditions.parameters
+        largest = max(stake for place, stake in enumerate(stakes) if place not in conditions.offline)
+        lost = sum(-(-stakes[place] // largest) for place in conditions.offline)
+        hops = (DECISION_HOPS + lost * ROUND_HOPS) * conditions.hop_ms
+        return 2 * (hops + int(drawn["entry_window_ms"]) + self.unit_ms(drawn) * ((1 << lost) - 1))
 
     def patience_ms(self, world: EngineWorld) -> int:
         cap: int = world.parameters["round_timeout_cap_ms"]

@@ -28,7 +28,7 @@ from raclette.primitives.errors import InvalidCertificate
 from raclette.primitives.randomness import Random
 from raclette.primitives.signing import LOT_BYTES, SIGNATURE_BYTES, Lot, digest_of
 from raclette.primitives.units import MILLISECOND, SECOND
-from raclette.protocols.senate.lab.invariants import true_seats, true_seed, true_weights
+from raclette.protocols.senate.lab.invariants import true_leader, true_seats, true_seed, true_weights
 from raclette.protocols.senate.lottery import make_ticket
 from raclette.protocols.senate.messages import Timeout
 from raclette.protocols.senate.statements import Extra, read_extra
@@ -48,17 +48,23 @@ def ask(case: Case) -> None:
     random, given = Random(case.seed, _STREAM), case.read
     engine, chain = case.engine(random.below(case.nodes + 1))
     seats = true_seats(case.roll(), true_seed(chain, GENESIS), given.seats, given.seat_draw)
-    _ask_numbers(case, engine, seats)
+    _ask_numbers(case, engine, chain, seats)
     _ask_tickets(random)
     _ask_headers(case, engine, chain, random)
     if seats:
         _ask_certificates(case, engine, chain, seats, random)
-        _ask_rounds(case, engine, seats, random)
+        _ask_rounds(case, engine, chain, seats, random)
         if random.chance(1, 3) and sum(stake > 0 for stake in case.stakes) <= OWNERS_MAX:
             _ask_heights(case)
 
 
-def _ask_numbers(case: Case, engine: Any, seats: Sequence[bytes]) -> None:
+def _leader(case: Case, chain: Any, seats: Sequence[bytes], round_number: int) -> str:
+    """Return the leader of a round of the first height, as a status shows it."""
+    given = case.read
+    return "0x" + true_leader(seats, true_seed(chain, GENESIS), round_number, given.seat_draw, given.leader_order).hex()
+
+
+def _ask_numbers(case: Case, engine: Any, chain: Any, seats: Sequence[bytes]) -> None:
     given, status = case.read, engine.status()
     faults = (given.seats - 1) // 3
     expect("validators", list(engine.validators()), sorted(member.node_id for member in case.roll() if member.stake))
@@ -66,7 +72,7 @@ def _ask_numbers(case: Case, engine: Any, seats: Sequence[bytes]) -> None:
     expect("seats", status["seats"], owners)
     expect("seats of a quorum", status["quorum"], given.seats - faults)
     expect("seats that may be malicious", status["faults"], faults if given.malicious < 0 else given.malicious)
-    expect("who leads round 0", status["leader"], "0x" + seats[0].hex() if seats else None)
+    expect("who leads round 0", status["leader"], _leader(case, chain, seats, 0) if seats else None)
     expect("rewards and weight", (engine.reward(0), engine.reward(1), engine.weight(GENESIS)), (0, 0, 1))
 
 
@@ -119,7 +125,7 @@ def _ask_certificates(case: Case, engine: Any, chain: Any, seats: Sequence[bytes
         expect(f"a certificate by {weight} of {len(seats)} seats", proved, wanted)
 
 
-def _ask_rounds(case: Case, engine: Any, seats: Sequence[bytes], random: Random) -> None:
+def _ask_rounds(case: Case, engine: Any, chain: Any, seats: Sequence[bytes], random: Random) -> None:
     """Check that a node joins more than T seats of TIMEOUTs and a quorum ends a round (SENATE-33 to SENATE-35)."""
     given, core = case.read, engine.core
     faults = (given.seats - 1) // 3 if given.malicious < 0 else given.malicious
@@ -147,8 +153,7 @@ def _ask_rounds(case: Case, engine: Any, seats: Sequence[bytes], random: Random)
         else:
             return  # the others are no quorum, and too few to make this node join
         round_number += 1
-        leaders = list(dict.fromkeys(seats)) if given.seat_draw == "residual" else seats
-        leader = "0x" + leaders[round_number % len(leaders)].hex()
+        leader = _leader(case, chain, seats, round_number)
         expect(f"who leads round {round_number}", engine.status()["leader"], leader)
 
 

@@ -12,7 +12,7 @@ from raclette.primitives.signing import Claim, Lot
 from raclette.protocols.certified import Decided
 from raclette.protocols.senate import seats
 from raclette.protocols.senate.codec import Codec, reason_of
-from raclette.protocols.senate.engine import SenateEngine
+from raclette.protocols.senate.engine import EARLY_BLOCKS_MAX, EARLY_MAX, WITH_BLOCK, SenateEngine
 from raclette.protocols.senate.messages import Candidate, Entry, Proposal, Vote, Votes
 from raclette.protocols.senate.rounds import Rounds
 from raclette.protocols.senate.seats import Senate, draw_points, walk_seats
@@ -123,6 +123,20 @@ def _leader_by_seat(self: Senate, round_number: int) -> bytes:
     return self.seats[round_number % len(self.seats)] if self.seats else b""
 
 
+def _each_owner_once(self: Senate, round_number: int) -> bytes:
+    owners = tuple(dict.fromkeys(self.seats))
+    return owners[round_number % len(owners)] if owners else b""
+
+
+def _room_if_free(self: SenateEngine, kind: str, author: bytes) -> bool:
+    blocks = sum(other in WITH_BLOCK for other, _ in self._early) if kind in WITH_BLOCK else 0
+    return len(self._early) < EARLY_MAX and blocks < EARLY_BLOCKS_MAX
+
+
+def _by_node_id(self: Senate, node: bytes) -> list[bytes]:
+    return [owner for owner, _ in self.owners if owner != node]
+
+
 def _seat_by_seat(members: Sequence[Member], seed: bytes, count: int) -> tuple[bytes, ...]:
     return walk_seats(members, draw_points(seed, sum(member.stake for member in members), count))
 
@@ -217,7 +231,7 @@ MUTANTS: tuple[Mutant, ...] = (
         "senate",
         "an owner of several seats leads several rounds in a row",
         source="Castro & Liskov 1999, 4.4: f faulty replicas lead at most f views in a row",
-        invariants=(*PROGRESS, "rules"),
+        invariants=(*PROGRESS, "rules", "leaders"),
         swaps=(Swap(Senate, "leader", _leader_by_seat),),
     ),
     mutant(
@@ -227,5 +241,31 @@ MUTANTS: tuple[Mutant, ...] = (
         source="Liu & Chen, JASA 1998: residual resampling has the smaller variance",
         invariants=(*SAFETY, *PROGRESS),
         swaps=(Swap(seats, "share_seats", _seat_by_seat),),
+    ),
+    mutant(
+        "R29",
+        "senate",
+        "each owner leads once, so a holder that splits its stake over many node ids leads many rounds in a row",
+        source="Raclette, spec/senate.md (SENATE-64)",
+        invariants=(*PROGRESS, "rules", "leaders"),
+        swaps=(Swap(Senate, "leader", _each_owner_once),),
+    ),
+    mutant(
+        "R52",
+        "senate",
+        "the first messages of the next height are kept, so node ids with little stake displace all others",
+        source="Raclette, spec/senate.md (SENATE-53)",
+        invariants=PROGRESS,
+        swaps=(Swap(SenateEngine, "_make_room", _room_if_free),),
+        test="test_senate_buffers_next_height_by_stake",
+    ),
+    mutant(
+        "R53",
+        "senate",
+        "holders are asked for blocks in the order of their node ids, so a split holding delays the answer",
+        source="Raclette, spec/senate.md (SENATE-56)",
+        invariants=PROGRESS,
+        swaps=(Swap(Senate, "turns_without", _by_node_id),),
+        test="test_senate_asks_holders_by_stake",
     ),
 )

@@ -1,38 +1,49 @@
 """Invariants of `senate` engines, recomputed from headers and stakes.
 
-Seats and quorums follow spec/senate.md (SENATE-11 to SENATE-13) and do not use the engine under test.
+Seeds, seats, quorums and leaders follow spec/senate.md and do not use the engine under test.
 """
 
 from collections import Counter
-from collections.abc import Set
+from collections.abc import Iterator, Mapping, Sequence, Set
 from functools import lru_cache
 from hashlib import shake_256
+from heapq import merge
+from itertools import islice
+from typing import Any
 
 from raclette.chain.block import Block
 from raclette.chain.header import Header
 from raclette.chain.validator_registry import Member
-from raclette.engine.effects import Effect
-from raclette.engine.events import Event
+from raclette.engine.effects import Effect, Send
+from raclette.engine.events import Event, Received, Started
 from raclette.engine.lightchain import LightChain
 from raclette.engine.message import Message
+from raclette.primitives import rlp
 from raclette.primitives.errors import Misuse
 from raclette.primitives.hashing import sha256
 from raclette.primitives.signing import LOT_BYTES, Lot, digest_of
-from raclette.protocols.senate.messages import Candidate, Prepare, Proposal, Timeout, Vote
-from raclette.protocols.senate.parameters import Parameters
-from raclette.protocols.senate.statements import Extra, read_extra
+from raclette.protocols.senate.messages import Candidate, Justification, Prepare, Proposal, Timeout, Vote
+from raclette.protocols.senate.statements import Extra
 from raclette.sim.harness import invariants
 from raclette.sim.harness.adversary import below
 from raclette.sim.harness.quorum_rules import require_weight
 from raclette.sim.harness.seats import faults_of, weigh
 from raclette.sim.harness.world import Checker, Replica, Violation
 
+# SENATE-60
+_DEFAULTS: Mapping[str, Any] = {"seats": 100, "seat_draw": "multinomial", "leader_order": "draw", "stake_age": 8}
+
+
+def _extra_of(header: Header) -> Extra:
+    """Decode a header's extra data (SENATE-18)."""
+    return Extra(*map(rlp.as_bytes, rlp.decode_list(header.extra_data, 5)))
+
 
 def true_seed(chain: LightChain, parent: Header) -> bytes:
     """Return the seed of the height above `parent`."""
     if parent.number == 0:
         return digest_of("raclette/senate/first-seed", chain.chain_id, chain.genesis.hash)
-    return sha256(Lot(b"", b"", read_extra(parent).next_lot).output)
+    return sha256(Lot(b"", b"", _extra_of(parent).next_lot).output)
 
 
 # The replicas of a world are judged by the same few senates.
@@ -85,16 +96,34 @@ def true_weights(members: tuple[Member, ...], seed: bytes, seats: int, draw: str
     return Counter(true_seats(members, seed, seats, draw))
 
 
-def _weights_in(replica: Replica, parent: Header, seed: bytes) -> Counter[bytes] | None:
-    """Return each owner's seats above `parent`, by the stakes of `stake_age` blocks before it (SENATE-8).
+def true_leader(seats: Sequence[bytes], seed: bytes, round_number: int, draw: str, order: str) -> bytes:
+    """Return the leader of a round (SENATE-20, SENATE-63, SENATE-64)."""
+    if order == "draw":
+        leaders = list(dict.fromkeys(seats)) if draw == "residual" else seats
+        return leaders[round_number % len(leaders)]
+
+    def turns(node: bytes, count: int) -> Iterator[tuple[int, bytes]]:
+        phase = int.from_bytes(sha256(b"turn" + seed + node)[:8], "big")
+        return (((turn * 2**64 + phase) // count, node) for turn in range(count))
+
+    merged = merge(*(turns(node, count) for node, count in Counter(seats).items()))
+    return next(islice(merged, round_number % len(seats), None))[1]
+
+
+def _given(replica: Replica) -> Mapping[str, Any]:
+    return {**_DEFAULTS, **replica.world.parameters}
+
+
+def _seats_above(replica: Replica, parent: Header) -> tuple[bytes, ...] | None:
+    """Return the owner of each seat above `parent`, by the stakes of `stake_age` blocks before it (SENATE-8).
 
     Return None if that state is pruned.
     """
-    parameters = replica.world.parameters
-    age = parameters.get("stake_age", Parameters.model_fields["stake_age"].default)
-    members = invariants.members_after(replica.chain, below(replica.chain, parent, age).hash)
-    draw = parameters.get("seat_draw", "multinomial")
-    return None if members is None else true_weights(members, seed, parameters["seats"], draw)
+    given, chain = _given(replica), replica.chain
+    members = invariants.members_after(chain, below(chain, parent, given["stake_age"]).hash)
+    return (
+        None if members is None else true_seats(members, true_seed(chain, parent), given["seats"], given["seat_draw"])
+    )
 
 
 class Certificates(invariants.Certificates):
@@ -114,14 +143,15 @@ class Certificates(invariants.Certificates):
             parent = replica.chain.header(header.parent_hash)
             if parent is None:
                 raise Violation("certificates", f"block {header.number} is final without its parent", replica.number)
-            seed, extra = true_seed(replica.chain, parent), read_extra(header)
+            seed, extra = true_seed(replica.chain, parent), _extra_of(header)
             if extra.seed != seed:
                 raise Violation("seed", f"block {header.number} is on a seed that its parent's director did not draw")
             self._check_lots(replica, header, extra)
-            self._block, self._weights = header.hash, _weights_in(replica, parent, seed)
+            drawn = _seats_above(replica, parent)
+            self._block, self._weights = header.hash, None if drawn is None else Counter(drawn)
         if self._weights is None:
             return False
-        seats, held = replica.world.parameters["seats"], weigh(self._weights, signers)
+        seats, held = _given(replica)["seats"], weigh(self._weights, signers)
         require_weight(replica, f"final block {header.number}", held, seats, seats - faults_of(seats))
         return True
 
@@ -181,36 +211,82 @@ class Honesty(Checker):
 
 
 class Rounds(Checker):
-    """Invariant: a round begins by TIMEOUTs of a quorum of seats, and its votes go to their highest lock."""
+    """Invariant: a round begins by TIMEOUTs of a quorum of seats, and only its leader proposes.
+
+    Its PREPAREs go to that leader's proposal, and to the highest lock of those TIMEOUTs.
+    """
 
     def __init__(self) -> None:
-        self.seen: dict[int, object] = {}
+        # The last justification checked for each place, and the last proposal sent.
+        self.seen: dict[int, Justification] = {}
+        self._said: Proposal | None = None
+        # By (place, height, round, block): the proposals that a replica has made or received, and its PREPAREs.
+        self._known: dict[tuple[int, int, int, bytes], list[Proposal]] = {}
+        self._prepared: set[tuple[int, int, int, bytes]] = set()
 
     def after(self, replica: Replica, event: Event, effects: tuple[Effect, ...]) -> None:
-        if not replica.honest or not effects:
+        if not replica.honest:
+            return
+        if isinstance(event, Received) and isinstance(event.message, Proposal):
+            self._note(replica, event.message)
+        if not effects:
             return
         work = replica.engine.core.work
-        proof = work.justification
-        if proof is not None and self.seen.get(replica.place) is not proof:
-            self.seen[replica.place] = proof
-            seats = replica.world.parameters["seats"]
-            weights = _weights_in(replica, work.parent, true_seed(replica.chain, work.parent))
-            weight = seats if weights is None else weigh(weights, (excuse.sender for excuse in proof.excuses))
-            if weight < seats - faults_of(seats):
-                detail = f"{replica.name} entered round {proof.round} by {weight} of {seats} seats"
-                raise Violation("view-quorum", detail, replica.number)
+        if work.justification is not None and self.seen.get(replica.place) is not work.justification:
+            self.seen[replica.place] = work.justification
+            if fault := self._lacks_quorum(replica, work.parent, work.justification):
+                raise fault
+        for vote in (effect.message for effect in effects if isinstance(effect, Send)):
+            if isinstance(vote, Prepare):
+                key = replica.place, vote.height, vote.round, vote.block_hash
+                # A crash may have hidden the event that brought the proposal of a restored vote.
+                if key not in self._prepared and not isinstance(event, Started):
+                    self._check(replica, self._known.pop(key, ()))
+                self._prepared.add(key)
 
     def said(self, replica: Replica, message: Message) -> None:
-        if not isinstance(message, Prepare):
-            return
-        proposal = replica.engine.core.work.proposal
-        proof = proposal.justification if proposal is not None else None
-        if proof is None or proof.round != message.round:
-            return
+        if isinstance(message, Proposal) and message is not self._said:
+            self._said = message
+            self._note(replica, message)
+            self._check(replica, [message])
+
+    def _note(self, replica: Replica, proposal: Proposal) -> None:
+        key = replica.place, proposal.header.number, proposal.round, proposal.header.hash
+        if key not in self._prepared:
+            self._known.setdefault(key, []).append(proposal)
+
+    def _check(self, replica: Replica, proposals: Sequence[Proposal]) -> None:
+        """Raise Violation if the replica made or prepared one of these proposals, and none of them is right."""
+        faults = [self._fault_of(replica, proposal) for proposal in proposals]
+        if all(faults) and (fault := next(iter(faults), None)):
+            raise fault
+
+    def _fault_of(self, replica: Replica, proposal: Proposal) -> Violation | None:
+        header, proof, given = proposal.header, proposal.justification, _given(replica)
+        parent = replica.chain.header(header.parent_hash)
+        seats = _seats_above(replica, parent) if parent is not None else None
+        if parent is None or not seats:
+            return None
+        what = f"{replica.name} supports a proposal of height {header.number}, round {proposal.round}"
+        seed = true_seed(replica.chain, parent)
+        if proposal.sender != true_leader(seats, seed, proposal.round, given["seat_draw"], given["leader_order"]):
+            return Violation("leaders", f"{what} that is not the leader's", replica.number)
+        if not proposal.round:
+            return None
+        if proof is None or proof.round != proposal.round:
+            return Violation("view-quorum", f"{what} without a justification", replica.number)
         highest = max(proof.excuses, key=lambda excuse: excuse.lock_rank)
-        if highest.lock_rank and highest.lock_hash != message.block_hash:
-            detail = f"{replica.name} voted in round {message.round} against a lock of round {highest.lock_rank - 1}"
-            raise Violation("view-base", detail, replica.number)
+        if highest.lock_rank and highest.lock_hash != header.hash:
+            return Violation("view-base", f"{what} against a lock of round {highest.lock_rank - 1}", replica.number)
+        return self._lacks_quorum(replica, parent, proof)
+
+    def _lacks_quorum(self, replica: Replica, parent: Header, proof: Justification) -> Violation | None:
+        drawn, seats = _seats_above(replica, parent), _given(replica)["seats"]
+        weight = seats if drawn is None else weigh(Counter(drawn), (excuse.sender for excuse in proof.excuses))
+        if weight >= seats - faults_of(seats):
+            return None
+        detail = f"{replica.name} entered round {proof.round} by {weight} of {seats} seats"
+        return Violation("view-quorum", detail, replica.number)
 
 
 class Memory(Checker):
@@ -219,7 +295,7 @@ class Memory(Checker):
     def after(self, replica: Replica, event: Event, effects: tuple[Effect, ...]) -> None:
         if not replica.honest:
             return
-        work, size = replica.engine.core.work, len(replica.world.ids)
+        work, size = replica.engine.core.work, max(len(replica.world.ids), len(getattr(replica.chain, "roll", ())))
         kept = (work.prepares, work.commits, work.timeouts, work.entries, work.candidates)
         if any(len(book) > size for book in kept) or len(replica.engine.core.bodies) > 4 * size:
             raise Violation("memory", f"{replica.name} keeps too many messages or blocks per stakeholder")
