@@ -1,4 +1,4 @@
-"""Old snail blocks in the engine's archive, each with its work and committee schedule (HYB-5).
+"""Old snail blocks in the engine's archive, each with its work and committee schedule (HYB-5, HYB-52).
 
 Records of blocks, days and ends never change, and refer only to records that were written before them. The index
 always holds one branch from block 1 on, without gaps. So the archive is consistent after any number of its writes.
