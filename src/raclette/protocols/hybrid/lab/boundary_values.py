@@ -1,12 +1,11 @@
 """Boundary-value tests of `hybrid`: the start and end of days, their seats, and the threshold of entries.
 
-A model of HYB-10 to HYB-20 (spec/hybrid.md) is compared with a snail chain of some dozen blocks with drawn records:
+The `reference` model of HYB-10 to HYB-20 is compared with a snail chain of some dozen blocks with drawn records:
 entries with exactly enough seats or one less, ends and complaints.
 """
 
 from collections.abc import Sequence
-from dataclasses import dataclass, field
-from typing import Any, NamedTuple
+from typing import Any
 
 from raclette.chain.header import Header
 from raclette.engine.contract import Draft
@@ -31,6 +30,7 @@ from raclette.primitives.units import SECOND
 from raclette.protocols.hybrid.committee_schedule import Entry, Rules, Schedule
 from raclette.protocols.hybrid.fruit_pool import FruitRules
 from raclette.protocols.hybrid.fruits import Claim
+from raclette.protocols.hybrid.lab.reference import Branch, Committee, End, Reference
 from raclette.protocols.hybrid.messages import Complaint
 from raclette.protocols.hybrid.records import Proof, encode_records
 from raclette.protocols.hybrid.snail_chain import SnailChain, snail_genesis
@@ -39,61 +39,6 @@ _STREAM = 125
 BLOCKS = 60
 # Longer days than this would never end within so many blocks.
 STEPS_MAX = 20
-
-
-class Day(NamedTuple):
-    """Day `number`, elected at snail block `elected`, with the owners of its seats."""
-
-    number: int
-    elected: int
-    seats: tuple[bytes, ...]
-
-
-@dataclass
-class Telling:
-    """Reference model of the schedule of days, following the specification."""
-
-    given: Any
-    days: list[Day]
-    miners: list[bytes] = field(default_factory=list)
-    # day -> number of its highest recorded entry, and whether that ends it.
-    recorded: dict[int, tuple[int, bool]] = field(default_factory=dict)
-    # day -> (its last block of the log, was it closed by force).
-    ended: dict[int, tuple[int, bool]] = field(default_factory=dict)
-    complaints: set[bytes] = field(default_factory=set)
-    since: int = 0
-
-    @property
-    def open_day(self) -> Day | None:
-        """The day before the newest, until it has ended."""
-        return self.days[-2] if len(self.days) > 1 and self.days[-2].number not in self.ended else None
-
-    def add(self, miner: bytes) -> None:
-        """Apply one more block, whose records are already in `recorded` and `complaints`."""
-        self.miners.append(miner)
-        number, newest, before = len(self.miners), self.days[-1], self.open_day
-        given = self.given
-        if before is not None:
-            last, ends = self.recorded.get(before.number, (None, False))
-            if ends and last is not None:
-                self.ended[before.number] = (last, False)
-            elif number >= newest.elected + given.stable_depth + 2 * given.patience:  # HYB-14
-                base = self.ended.get(before.number - 1, (0, False))[0] if last is None else last
-                self.ended[before.number] = (base, True)
-                self.since = number + given.stable_depth
-            else:
-                return
-        seats = tuple(self.miners[-given.committee_size :])
-        if given.election_interval:
-            due = number % given.election_interval == 0 and number >= self.since  # HYB-19
-            due = due and len(seats) == given.committee_size
-        else:
-            angry = sum(seat in self.complaints for seat in newest.seats)
-            due = number - self.since >= given.committee_size or 3 * angry >= len(newest.seats)  # HYB-16, HYB-12
-            due = due and len(seats) >= min(given.committee_size, len(newest.seats))  # HYB-10
-        if due:
-            self.days.append(Day(newest.number + 1, number, seats))
-            self.complaints, self.since = set(), number
 
 
 def draw_parameters(random: Random, nodes: int) -> dict[str, Any]:
@@ -173,38 +118,31 @@ class Scribe:
 
 def _ask_days(case: Case, given: Any, random: Random) -> None:
     """Compare the chain's schedule with the model after each block."""
-    scribe, telling = Scribe(case, given), Telling(given, [Day(1, 0, tuple(case.ids))])
-    log = 0
+    scribe, reference, parameters = Scribe(case, given), Reference(), {**given.model_dump(), "fruits": 0}
+    chain, log = scribe.chain, 0
+    head = reference.branch(chain.head.hash, chain.block, CHAIN_ID, parameters)
     for _ in range(BLOCKS):
-        elections = {day.number: day.snail_hash for day in scribe.chain.schedule().days()}
-        proof, complaints = None, list[Complaint]()
+        proof, complaints, newest = None, list[Complaint](), head.days[-1]
         if random.chance(1, 3):
-            day = random.choice([one for one in (telling.open_day, telling.days[-1]) if one is not None])
+            day = random.choice(head.days[len(head.ends) :])
             log += 1
-            ends = day is telling.open_day and random.chance(1, 2)
-            entry = Entry(day.number, log, bytes(32), ends, elections[day.number])
+            entry = Entry(day.number, log, bytes(32), day != newest and random.chance(1, 2), day.snail_hash)
             enough, short = _signers(day, random)
             if short:
                 refused = not scribe.write(case.ids[0], Proof(entry, short), ())
                 expect(f"an entry of one seat less than a third of {len(day.seats)} is refused", refused, True)
             proof = Proof(entry, enough)
-            telling.recorded[day.number] = (log, ends)
-        elif random.chance(1, 4):
-            newest = telling.days[-1]
-            author = random.choice(newest.seats)
-            if author not in telling.complaints:
-                claim = Signed(author, bytes(32), bytes(SIGNATURE_BYTES))
-                complaints.append(Complaint(elections[newest.number], claim))
-                telling.complaints.add(author)
+        elif random.chance(1, 4) and (author := random.choice(newest.seats)) not in head.complaints:
+            complaints.append(Complaint(newest.snail_hash, Signed(author, bytes(32), bytes(SIGNATURE_BYTES))))
         miner = random.choice(case.ids)
         expect("a snail block with what it may record is taken", scribe.write(miner, proof, complaints), True)
         if proof is not None and not proof.entry.ends:
             expect("an entry is recorded once", scribe.write(miner, proof, ()), False)
-        telling.add(miner)
-        _compare(scribe.chain.schedule(), telling)
+        head = reference.branch(chain.head.hash, chain.block, CHAIN_ID, parameters)
+        _compare(chain.schedule(), head)
 
 
-def _signers(day: Day, random: Random) -> tuple[tuple[tuple[bytes, bytes], ...], tuple[tuple[bytes, bytes], ...]]:
+def _signers(day: Committee, random: Random) -> tuple[tuple[tuple[bytes, bytes], ...], tuple[tuple[bytes, bytes], ...]]:
     """Return signers with just a third of the seats (HYB-20), and the same without the last one."""
     chosen: list[bytes] = []
     members = sorted(set(day.seats))
@@ -216,12 +154,14 @@ def _signers(day: Day, random: Random) -> tuple[tuple[tuple[bytes, bytes], ...],
     return signed[0], signed[1]
 
 
-def _compare(schedule: Schedule, telling: Telling) -> None:
-    number, newest = len(telling.miners), telling.days[-1]
-    found = (schedule.day.number, schedule.day.elected, schedule.day.seats)
-    expect(f"the newest day after snail block {number}", found, tuple(newest))
-    expect(f"the threshold of day {newest.number}", schedule.day.threshold, -(-len(newest.seats) // 3))
-    if newest.number > 1:
-        end = schedule.end_of(newest.number - 1)
-        told = (end.number, end.forced) if end is not None else None
-        expect(f"the end of day {newest.number - 1}", told, telling.ended.get(newest.number - 1))
+def _compare(schedule: Schedule, head: Branch) -> None:
+    day, newest = schedule.day, head.days[-1]
+    expect(
+        f"the newest day after snail block {head.number}",
+        (day.number, day.elected, day.snail_hash, day.seats),
+        tuple(newest),
+    )
+    expect(f"the threshold of day {newest.number}", day.threshold, -(-len(newest.seats) // 3))
+    end = schedule.end_of(newest.number - 1)
+    told = End(end.number, end.block_hash, end.forced) if end is not None else None
+    expect(f"the end of day {newest.number - 1}", told, head.end_of(newest.number - 1))

@@ -59,7 +59,8 @@ def day_number(header: Header) -> int:
 class Branch:
     """A snail block, and the days that follow from it and its ancestors.
 
-    `days` and `ends` begin with day 1. `records` has the highest recorded entry of each day that is not settled.
+    `days` and `ends` begin with day 1. `records` has the highest recorded entry of each day that is not settled, and
+    `complaints` the members that have complained about the newest.
     """
 
     def __init__(self, given: Mapping[str, Any], header: Header, body: Body | None, parent: "Branch | None") -> None:
@@ -70,7 +71,7 @@ class Branch:
         self.days: tuple[Committee, ...]
         self.ends: tuple[End, ...] = ()
         self.records: dict[int, Entry] = {}
-        self._complaints: Set[bytes] = frozenset()
+        self.complaints: Set[bytes] = frozenset()
         # The height from which the newest day's length counts (HYB-16).
         self._since = 0
         if parent is None or body is None:
@@ -80,7 +81,7 @@ class Branch:
             return
         self.days, self.ends, self.records = parent.days, parent.ends, parent.records
         self._since, self._log_genesis = parent._since, parent._log_genesis
-        self._complaints = parent._complaints | {complaint.author for complaint in body.complaints}
+        self.complaints = parent.complaints | {complaint.author for complaint in body.complaints}
         if body.proof is not None:
             self.records = {**self.records, body.proof.entry.day: body.proof.entry}
         self._settle()
@@ -109,11 +110,11 @@ class Branch:
         if interval:
             is_due, least = self.number % interval == 0 and self.number >= self._since, size
         else:
-            is_due = self.number >= self._since + size or newest.has_third(self._complaints)
+            is_due = self.number >= self._since + size or newest.has_third(self.complaints)
             least = min(size, len(newest.seats))
         if is_due and len(self.ends) == newest.number - 1 and len(seats := self._seats(size)) >= least:
             self.days = (*self.days, Committee(newest.number + 1, self.number, self.hash, seats))
-            self._complaints, self._since = frozenset(), self.number
+            self.complaints, self._since = frozenset(), self.number
 
     def _seats(self, size: int) -> tuple[bytes, ...]:
         """Return the miners of the last blocks, or the finders of the fruits with the lowest lots (HYB-10, HYB-44)."""
