@@ -3,17 +3,24 @@
 import pytest
 
 from raclette.lab.hunt.engines.draw import draw_swarm
-from raclette.lab.hunt.engines.schedule import EngineSchedule, fitted
-from raclette.lab.hunt.engines.steps import Cut
-from raclette.lab.hunt.tactics import TACTICS
-from raclette.lab.hunt.trial import run_seed
+from raclette.lab.hunt.engines.lies import Plan
+from raclette.lab.hunt.engines.run_schedule import make_world
+from raclette.lab.hunt.engines.schedule import EngineSchedule
+from raclette.lab.hunt.engines.steps import Cut, StepRunner
+from raclette.lab.hunt.tactics import TACTICS, tactic_of
+from raclette.lab.hunt.trial import run_schedule, run_seed
 from raclette.lab.mutants import find_mutant
 from raclette.protocols.hybrid.lab.adapter import PARTED_MS_MAX
+from raclette.protocols.hybrid.lab.claim import Claim
+from raclette.protocols.hybrid.lab.strategies import longest_run
 from raclette.sim.harness.adapter import find_adapter
+from raclette.sim.harness.world import EngineWorld
 
 SEEDS = range(1, 40, 10)
 # Mutants that show within a few seeds of engines.
-QUICK = {"S1": 1, "P1": 1, "N10b": 1}
+QUICK = {"S1": 1, "P1": 1, "N10b": 1, "R45": 21}
+# Mutants that need a planned schedule; without the mutant, that schedule must be clean and within the claim.
+PLANNED = {"R23": 88, "R24": 15, "R25": 134, "R27": 56, "S3": 16}
 
 
 @pytest.mark.slow
@@ -38,10 +45,11 @@ def test_hybrid_full_node_schedule_is_clean() -> None:
 def test_hybrid_partitions_are_shorter_than_stable_depth_and_patience() -> None:
     adapter = find_adapter("hybrid")
     for seed in range(40):
-        schedule = fitted(adapter, draw_swarm(adapter, seed))
+        schedule = TACTICS["engines"].draw("hybrid", seed)
         assert isinstance(schedule, EngineSchedule)
         longest = max((step.lasting for step in schedule.steps if isinstance(step, Cut)), default=0)
-        assert longest <= max(PARTED_MS_MAX)
+        unplanned = adapter.fit(draw_swarm(adapter, seed))
+        assert all(step.lasting <= max(PARTED_MS_MAX) for step in unplanned.steps if isinstance(step, Cut))
         assert all(step.lasting for step in schedule.steps if isinstance(step, Cut))
         assert min(schedule.parameters["stable_depth"], schedule.parameters["patience"]) * 1_000 > longest
 
@@ -65,3 +73,48 @@ def test_the_hunt_catches_the_mutant(id: str) -> None:
     outcome = run_seed("hybrid", QUICK[id], id)
     assert outcome.failed
     assert outcome.checkers[0] in find_mutant("hybrid", id).invariants
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("id", "seed"), PLANNED.items())
+def test_planned_schedule_fails_only_with_the_mutant(id: str, seed: int) -> None:
+    tactic = tactic_of("hybrid", seed)
+    clean = run_schedule(tactic, tactic.draw("hybrid", seed))
+    assert clean.breaches == ()
+    assert "out-of-claim" not in clean.happened
+    assert run_seed("hybrid", seed, id).checkers[0] in find_mutant("hybrid", id).invariants
+
+
+def follow(strategy: str, shares: list[int], seconds: int, **changed: int) -> tuple[EngineWorld, Claim]:
+    """Run four engines of which the first follows the strategy, and return their world and its claim."""
+    given = {"committee_size": 4, "election_interval": 4, "stable_depth": 3, "patience": 2, "timeout_ms": 60_000}
+    given |= {"freshness": 68, "future_limit_s": 15, **changed}
+    parameters = {**given, "difficulty_rule": "fixed", "shares": shares}
+    adapter = find_adapter("hybrid")
+    world = make_world(EngineSchedule("hybrid", 1, 4, 0, parameters, liars=(0,)), adapter)
+    StepRunner(world, adapter, [Plan(0, 0, 0, strategy)])
+    world.start()
+    world.run_for(1_000 * seconds)
+    claim = world.checkers[0]
+    assert isinstance(claim, Claim)
+    return world, claim
+
+
+@pytest.mark.slow
+def test_claim_counts_the_seats_of_all_names_of_a_liar() -> None:
+    world, claim = follow("many-names", [6, 1, 1, 1], 15)
+    assert set(claim.head_of(world[1]).days[1].seats) - set(world.ids)
+    assert claim.reason == "seats"
+
+
+@pytest.mark.slow
+def test_claim_excuses_a_run_of_snail_blocks_if_patience_is_below_that_of_a_new_genesis() -> None:
+    world, claim = follow("overdue-run", [1, 100, 100, 100], 40, committee_size=12, stable_depth=8)
+    assert claim.head_of(world[1]).ends[0].forced
+    assert claim.reason == "run"
+
+
+def test_longest_run_exceeds_the_default_patience_but_not_that_of_a_new_genesis() -> None:
+    """A tenth of the hash power finds 15 blocks first with a chance of 2e-8, and 16 with 7e-9."""
+    assert longest_run(20) == 15
+    assert longest_run(4) == 3

@@ -6,7 +6,7 @@ partition miners, and draws `stable_depth` and `patience` above their length. By
 they seldom win a third of a committee.
 
 In some runs all committee messages are lost while mining continues, until the day is closed by force; members with a
-short timeout then complain. One run in four follows a plan instead (`plans`).
+short timeout then complain. Half of the runs follow a plan instead (`plans`).
 """
 
 from collections.abc import Mapping, Sequence
@@ -30,8 +30,10 @@ from raclette.protocols.hybrid.lab.invariants import (
     Honesty,
     Memory,
     Records,
+    Signing,
 )
 from raclette.protocols.hybrid.lab.plans import INTERVAL_S, LONG_HOPS, planned
+from raclette.protocols.hybrid.lab.strategies import STRATEGIES
 from raclette.protocols.hybrid.messages import Daily, DailyBlock, Signed
 from raclette.protocols.hybrid.parameters import inner_protocols
 from raclette.sim.config import SimConfig
@@ -77,6 +79,7 @@ class Hybrid(Adapter):
     seals = False
     odd_values = ODD_VALUES
     rotates = True
+    plans = STRATEGIES
 
     def __init__(self, protocol: str = "") -> None:
         super().__init__(protocol)
@@ -172,7 +175,15 @@ class Hybrid(Adapter):
     def checkers(self) -> list[Checker]:
         claim = self._claim = Claim()
         checks = [ClaimedAgreement(claim), ClaimedFinality(claim), Days(claim), Honesty(claim), Evidence(claim)]
-        return [claim, *checks, ClaimedInnocence(claim), Records(claim), ClaimedValidity(claim), Memory()]
+        return [
+            claim,
+            *checks,
+            ClaimedInnocence(claim),
+            Records(claim),
+            Signing(claim),
+            ClaimedValidity(claim),
+            Memory(),
+        ]
 
     def round_of(self, message: Message) -> int | None:
         """Return the inner engine's round, or an entry's day; snail blocks have none."""

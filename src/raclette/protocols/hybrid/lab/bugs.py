@@ -4,7 +4,8 @@ The rules: seats come from a stable prefix, all nodes rotate at the same block, 
 a fruit is fresh and counts once.
 """
 
-from collections.abc import Callable, Iterable
+from collections import deque
+from collections.abc import Callable, Iterable, Mapping
 from itertools import pairwise
 from typing import Any
 
@@ -13,27 +14,33 @@ from raclette.chain.header import Header
 from raclette.engine.contract import Lookup
 from raclette.lab.mutants.contract import Mutant
 from raclette.lab.mutants.planting import PROGRESS, SAFETY, Swap, mutant
+from raclette.primitives.units import SECOND
 from raclette.protocols.hybrid import day as days
 from raclette.protocols.hybrid import fruit_pool as fruit_rules
-from raclette.protocols.hybrid import fruits, log, records
+from raclette.protocols.hybrid import fruits, log, records, snail
 from raclette.protocols.hybrid.committee_schedule import Day, Rules, Schedule
 from raclette.protocols.hybrid.day import DayFrame
 from raclette.protocols.hybrid.deep_branches import Branch, Branches
 from raclette.protocols.hybrid.fruit_pool import FruitRules
 from raclette.protocols.hybrid.fruits import Fruit
 from raclette.protocols.hybrid.log import Log
+from raclette.protocols.hybrid.parameters import Parameters
 from raclette.protocols.hybrid.records import Proof
 from raclette.protocols.hybrid.snail import Snail
 from raclette.protocols.hybrid.snail_chain import SnailChain
+from raclette.protocols.hybrid.snail_freshness import Growth
 
 # Deeper than anything stable.
 DEEP = 1 << 40
+EARLY_KEPT = 256
 ROTATION = ("days", "stable-seats", "seats", "almanac", "cut", *SAFETY)
 _add = Branches.add
 _depth_of = SnailChain.depth_of
 _init = Day.__init__
 _ancestors = fruits.ancestors
+_note = Growth.note
 _proof_for = Log.proof_for
+_written_out = Parameters.written_out
 
 
 def _every_depth_is_stable(self: SnailChain, block_hash: bytes) -> int | None:
@@ -45,7 +52,7 @@ def _due_at_once(self: DayFrame) -> Day | None:
     return self._snail.schedule().find(self._day.number + 1)
 
 
-def _any_handover(snail: SnailChain, day: Day, snail_hash: bytes, depth: int) -> None:
+def _any_handover(chain: SnailChain, day: Day, snail_hash: bytes, depth: int) -> None:
     """Accept a handover to an election of any depth."""
 
 
@@ -69,6 +76,15 @@ def _cut_for_a_day(self: Log, day: Day) -> bool:
     return day.number + 1 == schedule.day.number and schedule.number >= self._rules.cut(schedule.day)
 
 
+def _never_overdue(self: DayFrame) -> bool:
+    return False
+
+
+def _default_patience(cls: type[Parameters], chosen: Mapping[str, Any]) -> dict[str, Any]:
+    """Write a new genesis without `patience`, unless its creator chose one."""
+    return {name: value for name, value in _written_out(chosen).items() if name != "patience" or name in chosen}
+
+
 def _closed_early(self: Rules, day: Day) -> int:
     return self.cut(day) + self.patience // 2
 
@@ -87,8 +103,41 @@ def _always_grown(self: Snail) -> bool:
     return True
 
 
+class _Balance(Growth):
+    """Count of new blocks, less the early ones that are not among the last `EARLY_KEPT`."""
+
+    def __init__(self, on_branch: Lookup, parameters: Parameters, *, is_new: bool) -> None:
+        super().__init__(on_branch, parameters, is_new=False)
+        self._parameters = parameters
+        self._score = parameters.patience if is_new else 0
+        self._early: deque[bytes] = deque(maxlen=EARLY_KEPT)
+
+    def note(self, header: Header, clock: int) -> None:
+        self.is_proved()
+        if header.timestamp <= clock // SECOND + self._parameters.future_limit_s:
+            self._found = header.hash
+        elif header.hash not in self._early and self._on_branch(header.parent_hash) is None:
+            self._early.append(header.hash)
+            self._score = max(0, self._score - 1)
+
+    def is_proved(self) -> bool:
+        if self._on_branch(self._found) is not None:
+            self._found, self._score = b"", min(self._parameters.patience, self._score + 1)
+        return self._score > 0
+
+
+def _never_early(self: Growth, header: Header, clock: int) -> None:
+    """Ignore a block that is ahead of the clock, although it may continue a chain that is."""
+    if header.timestamp <= clock // SECOND + self._age_max:
+        _note(self, header, clock)
+
+
 def _reads_no_record(self: Log) -> None:
     """Ignore the proofs recorded in the snail chain."""
+
+
+def _own_proofs_only(self: Log, header: Header) -> bool:
+    return False
 
 
 def _one_seat_short(self: Day, number: int, elected: int, snail_hash: bytes, seats: tuple[bytes, ...]) -> None:
@@ -192,6 +241,17 @@ MUTANTS: tuple[Mutant, ...] = (
         swaps=(Swap(Rules, "close", _closed_early),),
     ),
     mutant(
+        "R24",
+        "hybrid",
+        "members vote in an overdue day and `patience` is 8, so nine snail blocks close it below final blocks",
+        source="Raclette, spec/hybrid.md: HYB-32, HYB-61",
+        invariants=ROTATION,
+        swaps=(
+            Swap(DayFrame, "_is_overdue", _never_overdue),
+            Swap(Parameters, "written_out", classmethod(_default_patience)),
+        ),
+    ),
+    mutant(
         "S3",
         "hybrid",
         "miners record only locally final entries, so a proof that arrives at the cut is never recorded",
@@ -217,12 +277,36 @@ MUTANTS: tuple[Mutant, ...] = (
         test="test_member_takes_the_proof_of_its_block_from_the_snail_chain",
     ),
     mutant(
+        "R25",
+        "hybrid",
+        "a recorded block does not finalise the unproved blocks below it, so a vanished committee stops the log",
+        source="Raclette, spec/hybrid.md: HYB-25",
+        invariants=PROGRESS,
+        swaps=(Swap(Log, "_proves_ancestors", _own_proofs_only),),
+    ),
+    mutant(
         "S4",
         "hybrid",
         "a restarted member trusts its clock, which may have stopped meanwhile, and signs for a day that is over",
         source="bitcoin/bitcoin #8797: the age of its newest block alone tells a restarted node that it is up to date",
         invariants=(*ROTATION, *PROGRESS),
         swaps=(Swap(Snail, "has_grown", _always_grown),),
+    ),
+    mutant(
+        "R23",
+        "hybrid",
+        "future-dated snail headers count against signing, so a peer that has stockpiled some stops all members",
+        source="Raclette, spec/hybrid.md: HYB-18",
+        invariants=PROGRESS,
+        swaps=(Swap(snail, "Growth", _Balance),),
+    ),
+    mutant(
+        "R27",
+        "hybrid",
+        "a restarted member does not sign while the snail chain is ahead of its corrected clock",
+        source="Raclette, spec/hybrid.md: HYB-18",
+        invariants=PROGRESS,
+        swaps=(Swap(Growth, "note", _never_early),),
     ),
     mutant(
         "P1",

@@ -5,11 +5,15 @@ spec/hybrid.md makes three assumptions, and a drawn run may break each by chance
 - honest nodes agree on every snail block that is `stable_depth` - 1 deep (a long partition breaks that);
 - less than a third of every committee's seats are Byzantine (seats are random);
 - what an honest node publishes reaches every honest miner within `patience` snail blocks. This is checked only if a day
-  is closed by force. Whether the receivers accept and record it is left to the invariants.
+  is closed by force. Whether the receivers accept and record it is left to the invariants. Liars that mine all
+  blocks from the cut to the closing break this assumption only if `patience` is below that of a new genesis.
 
 After an assumption fails the run is out of claim, and nothing later counts as a finding. The hunt counts such runs by
 reason, and draws parameters that keep them rare.
 """
+
+from collections.abc import Set
+from itertools import islice
 
 from raclette.chain.block import Block
 from raclette.engine.effects import Effect, Publish
@@ -18,6 +22,7 @@ from raclette.engine.message import Message
 from raclette.primitives.units import SECOND
 from raclette.protocols.hybrid.lab.reference import Branch, Reference
 from raclette.protocols.hybrid.messages import Logged
+from raclette.protocols.hybrid.parameters import Parameters
 from raclette.sim.harness.world import Checker, Replica
 
 
@@ -77,6 +82,7 @@ class Claim(Checker):
         for effect in effects:
             if replica.honest and isinstance(effect, Publish) and isinstance(effect.message, Logged):
                 header = effect.message.header
+                self._hear(replica, header.number)
                 self._news.setdefault(header.hash, (header.number, self.head_of(replica).number))
         self._look(replica)
 
@@ -144,12 +150,24 @@ class Claim(Checker):
                 self._late = f"{other.name} has not heard of the last {patience} snail blocks"
 
     def _check_days(self, replica: Replica, stable: Branch) -> None:
-        liars = {replica.world.ids[number] for number in replica.world.liars}
+        world = replica.world
+        # A liar may claim its work for any node id.
+        honest = {one.node_id for one in world.instances} - {world.ids[number] for number in world.liars}
         for day in stable.days[len(stable.ends) :]:
-            if day.has_third(liars):
+            if day.has_third(set(day.seats) - honest):
                 self._break("seats", f"too many seats of day {day.number} lie")
         self.rotations = max(self.rotations, len(stable.ends))
         if stable.ends and stable.ends[-1].forced:
             self.forced = max(self.forced, len(stable.ends))
+            self._check_miners(replica, stable, honest)
         if self.forced and self._late:
             self._break("late", f"a day was closed by force while {self._late}")
+
+    def _check_miners(self, replica: Replica, stable: Branch, honest: Set[bytes]) -> None:
+        """Check that an honest node mined a block after the last cut, unless `patience` is that of a new genesis."""
+        patience, day = replica.world.parameters["patience"], len(stable.ends)
+        if patience >= Parameters.written_out({}).get("patience", Parameters.model_fields["patience"].default):
+            return
+        last = islice(stable.at(stable.cut_height(day) + patience).downwards(), patience)
+        if honest.isdisjoint(branch.body.claim.node_id for branch in last if branch.body is not None):
+            self._break("run", f"a day was closed by force after liars had mined {patience} snail blocks in a row")

@@ -8,18 +8,19 @@ from itertools import islice, pairwise
 
 from raclette.chain.block import Block
 from raclette.chain.header import Header
-from raclette.engine.effects import Accuse, Effect
-from raclette.engine.events import Event
+from raclette.engine.effects import Accuse, Broadcast, Effect, Persist
+from raclette.engine.events import Event, Received, Sealed
 from raclette.engine.message import Message
 from raclette.primitives import signing
+from raclette.primitives.units import SECOND
 from raclette.protocols.hybrid.committee_schedule import Entry
 from raclette.protocols.hybrid.evidence import decode_inner
 from raclette.protocols.hybrid.fruit_pool import WAITING_MAX
 from raclette.protocols.hybrid.fruits import Fruit
 from raclette.protocols.hybrid.lab.claim import Claim
 from raclette.protocols.hybrid.lab.reference import Branch, Committee, Reference, day_number
-from raclette.protocols.hybrid.log import AHEAD_MAX, HELD_MAX
-from raclette.protocols.hybrid.messages import Complaint, Signed, entry_digest
+from raclette.protocols.hybrid.log import AHEAD_MAX, HELD_MAX, RECORD
+from raclette.protocols.hybrid.messages import Complaint, Signed, SnailBlock, entry_digest
 from raclette.protocols.hybrid.records import Proof, decode_proof
 from raclette.protocols.hybrid.snail import CANDIDATES_MAX
 from raclette.sim.harness import invariants
@@ -115,8 +116,22 @@ class Days(Checker):
         self._compared: dict[int, bytes] = {}
 
     def after(self, replica: Replica, event: Event, effects: tuple[Effect, ...]) -> None:
+        if effects and replica.honest and self.claim.holds:
+            self._check_committee(replica)
+            self._check_end(replica)
+
+    def _check_end(self, replica: Replica) -> None:
+        """Check that no day ends below a final block, which would stop this node's log."""
+        head, final = self.claim.head_of(replica), replica.chain.finalized
+        day = day_number(final)
+        end = head.end_of(day)
+        if end is not None and end.number < final.number and head.stable.end_of(day) is not None:
+            detail = f"day {day} ends with block {end.number}, but block {final.number} is final at {replica.name}"
+            raise Violation("agreement", detail, replica.number)
+
+    def _check_committee(self, replica: Replica) -> None:
         told = replica.engine.day
-        if self._compared.get(replica.place) == told.snail_hash or not (replica.honest and self.claim.holds):
+        if self._compared.get(replica.place) == told.snail_hash:
             return
         self._compared[replica.place] = told.snail_hash
         day = self.claim.reference.elected_by(told.snail_hash)
@@ -195,6 +210,49 @@ class Honesty(Checker):
         if parent.mix_hash != day.snail_hash:
             detail = f"{replica.name} signs block {entry.number} of day {entry.day} above that day's end"
             raise Violation("days", detail, replica.number)
+
+
+class Signing(Checker):
+    """Invariant: a member signs each block when it orders it (HYB-21), whatever peers send and clocks show.
+
+    A restarted member is exempt until a recent, newly found snail block has become its head (HYB-18).
+    """
+
+    shared = True
+
+    def __init__(self, claim: Claim) -> None:
+        self.claim = claim
+        # place -> the core of the engine that must sign; each start makes a new one.
+        self._ready: dict[int, object] = {}
+        self._heads: dict[int, Branch] = {}
+
+    def after(self, replica: Replica, event: Event, effects: tuple[Effect, ...]) -> None:
+        if not effects or not replica.honest or not self.claim.holds:
+            return
+        place, core = replica.place, replica.engine.core
+        if self._ready.setdefault(place, core if replica.boots == 1 else None) is core:
+            self._check(replica, effects)
+        before, head = self._heads.get(place), self.claim.head_of(replica)
+        self._heads[place] = head
+        oldest = event.now // SECOND - replica.world.parameters["future_limit_s"]
+        if head is not before and head.header == _found_in(event) and head.header.timestamp >= oldest:
+            self._ready[place] = core
+
+    def _check(self, replica: Replica, effects: tuple[Effect, ...]) -> None:
+        for effect in effects:
+            if type(effect) is Persist and effect.value is not None and effect.key.startswith(RECORD):
+                sent = (one.message for one in effects if isinstance(one, Broadcast))
+                block_hash = effect.key.removeprefix(RECORD)
+                if not any(isinstance(one, Signed) and one.entry.block_hash == block_hash for one in sent):
+                    detail = f"{replica.name} orders block {block_hash.hex()[:12]} and does not sign it"
+                    raise Violation("liveness", detail, replica.number)
+
+
+def _found_in(event: Event) -> Header | None:
+    """Return the header of the snail block that the node has mined, or received by gossip, in this event."""
+    if isinstance(event, Received) and isinstance(event.message, SnailBlock):
+        return event.message.block.header
+    return event.header if isinstance(event, Sealed) else None
 
 
 class Evidence(_Claimed, invariants.Evidence):

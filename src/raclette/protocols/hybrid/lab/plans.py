@@ -1,8 +1,9 @@
 """Planned schedules of `hybrid`: combinations of faults that could fork the log and that random draws miss.
 
-In each, a day is closed by force (HYB-14) while one of its blocks is final at some member. The cause is a first leader
-that never ends its day, a member killed with a block that is final nowhere else, or a majority of the committee that
-returns with stopped clocks.
+In most, a day is closed by force (HYB-14) while one of its blocks is final or proved at some member. The cause is a
+first leader that never ends its day, members that are killed or vanish, or a majority of the committee that returns
+with stopped clocks. Others give one liar a strategy (`strategies`) in a network without faults, correct clocks that
+were ahead, or part the committee from most miners.
 """
 
 from collections.abc import Callable
@@ -10,11 +11,11 @@ from dataclasses import replace
 from typing import Any
 
 from raclette.lab.hunt.engines.draw import ALL_WRITES
-from raclette.lab.hunt.engines.lies import Lie
+from raclette.lab.hunt.engines.lies import Lie, Plan
 from raclette.lab.hunt.engines.schedule import EngineSchedule
 from raclette.lab.hunt.engines.steps import Crash, Cut, KindLoss, LinkFaults, Skew, Step, Submit
 from raclette.primitives.randomness import Random
-from raclette.protocols.hybrid.parameters import DEFAULT_INNER
+from raclette.protocols.hybrid.parameters import DEFAULT_INNER, Parameters
 from raclette.sim.harness.adapter import find_adapter
 from raclette.sim.harness.replica import FINAL
 
@@ -37,14 +38,22 @@ STOPPED_NODES, STOPPED, STAYING_SHARE = 7, 5, 1_000
 PATIENCE = 3
 # Extra snail blocks, since block times are random.
 LUCK = 20
-_PLANS_PART = 4
+# Seats where a liar mines a run: the longest run and its usual share together stay below a third.
+RUN_SEATS = 64
+_PROOFS = ("entry", "logged")
+_PLANS_PART, _DRAWN_PART = 4, 3
+_STREAM_DRAWN = 180
 
 
 def planned(schedule: EngineSchedule, random: Random) -> EngineSchedule:
-    """Return a planned schedule in one of four draws, otherwise `schedule`; some with fruits get a calm end."""
+    """Return a planned schedule in half of the draws, otherwise `schedule`; some with fruits get a calm end."""
     plans = (_kept_day, _late_proof, _lone_block, _stopped_clocks)
     if random.chance(1, _PLANS_PART):
         return random.choice(plans)(schedule)
+    own = Random(schedule.seed, _STREAM_DRAWN)
+    if own.chance(1, _DRAWN_PART):
+        drawn = (_vanishing_members, _lasting_strategy, _corrected_clocks, _overdue_run, _parted_committee)
+        return own.choice(drawn)(schedule, own)
     has_work = schedule.parameters["fruits"] and schedule.parameters["difficulty_rule"] != "fixed"
     is_quick = schedule.nodes < KEPT_NODES
     return _changing_work(schedule) if has_work and is_quick and random.chance(1, 2) else schedule
@@ -56,10 +65,11 @@ def _plan(
     steps: Callable[[dict[str, Any]], tuple[int, list[Step]]],
     *liars: int,
     every_ms: int = 100,
+    paying_from: int = 0,
 ) -> EngineSchedule:
     """Build a schedule in which `nodes` nodes elect as many seats by timetable, with a payment `every_ms`.
 
-    `steps` returns its length in snail blocks and its faults.
+    `steps` returns its length in snail blocks and its faults. Payments begin after `paying_from` snail intervals.
     """
     given = {name: value for name, value in schedule.parameters.items() if name != "complain_ms"}
     given |= {"inner": DEFAULT_INNER, "shares": [100] * nodes, "fruits": 0, "difficulty_rule": "fixed"}
@@ -68,7 +78,11 @@ def _plan(
     duration = _BLOCK_MS * blocks
     # Blocks final only at members that are killed together would be lost, so nothing is ordered just before.
     quiet = min((step.at for step in found if isinstance(step, Skew)), default=duration)
-    times = [at for at in range(0, duration, every_ms) if not quiet - 2 * _BLOCK_MS < at < quiet + _BLOCK_MS]
+    times = [
+        at
+        for at in range(_BLOCK_MS * paying_from, duration, every_ms)
+        if not quiet - 2 * _BLOCK_MS < at < quiet + _BLOCK_MS
+    ]
     found += [Submit(at, number, tuple(range(nodes))) for number, at in enumerate(times)]
     alone = replace(schedule, nodes=nodes, liars=liars, twins=(), observers=0)
     return replace(alone, parameters=given, duration=duration, steps=tuple(found))
@@ -107,12 +121,12 @@ def _late_proof(schedule: EngineSchedule) -> EngineSchedule:
     """
 
     def steps(given: dict[str, Any]) -> tuple[int, list[Step]]:
-        given["timeout_ms"] = 1_000
+        given["timeout_ms"] = _BLOCK_MS * LATE // 2  # the leader is replaced, and the day ends, shortly before the cut
         given["patience"] = LATE_PATIENCE
         given["shares"] = [100, 1, *[100] * (KEPT_NODES - 2)]
         cut = KEPT_NODES + given["stable_depth"] + LATE_PATIENCE
         others = tuple(place for place in range(KEPT_NODES) if place != 1)
-        hush = KindLoss(_BLOCK_MS * (cut - LATE // 2), _BLOCK_MS * LATE, ("entry", "logged"), others)
+        hush = KindLoss(_BLOCK_MS * (cut - LATE), _BLOCK_MS * (LATE + 2), _PROOFS, others)
         lie = Lie(0, 0, 0, "keeps-its-day", tuple(range(KEPT_NODES)))
         return KEPT_NODES + _closing(given), [hush, lie]
 
@@ -125,7 +139,7 @@ def _lone_block(schedule: EngineSchedule) -> EngineSchedule:
     def steps(given: dict[str, Any]) -> tuple[int, list[Step]]:
         away, others = _closing(given) + LUCK, tuple(range(1, LONE_NODES))
         unsure = KindLoss(_BLOCK_MS, _BLOCK_MS * _closing(given), find_adapter(given["inner"]).deciding, others)
-        untold = KindLoss(_BLOCK_MS, _BLOCK_MS, ("entry", "logged"), others)
+        untold = KindLoss(_BLOCK_MS, _BLOCK_MS, _PROOFS, others)
         return away + LUCK, [unsure, untold, Crash(_BLOCK_MS, _BLOCK_MS * away, 0, kept=ALL_WRITES, when=FINAL)]
 
     return _plan(schedule, LONE_NODES, steps)
@@ -148,6 +162,89 @@ def _stopped_clocks(schedule: EngineSchedule) -> EngineSchedule:
         return back + LUCK // 2, found
 
     return _plan(schedule, STOPPED_NODES, steps)
+
+
+def _vanishing_members(schedule: EngineSchedule, random: Random) -> EngineSchedule:
+    """Lose the signatures of a few blocks except at a liar, which keeps its proofs back; then stop most members.
+
+    They stay away until their day is closed, and in most runs permanently.
+    """
+    nodes = random.choice((4, 4, 5, 7))
+    liar, *honest = random.sample(range(nodes), nodes)
+    # Those that stay have too few seats for a proof.
+    gone = honest[random.between(1, (nodes - 1) // 3) :]
+    absent = tuple(sorted(gone[random.choice((0, 0, 0, 1, len(gone))) :]))
+
+    def steps(given: dict[str, Any]) -> tuple[int, list[Step]]:
+        staying = nodes - 1 - len(gone)
+        given["shares"] = [1 if place in gone else 10 * staying if place == liar else 100 for place in range(nodes)]
+        given |= {"inner": schedule.parameters["inner"], "patience": random.between(6, 10), "committee_size": 10}
+        at, lasting = random.between(500, 3_000), random.between(300, 1_500)
+        found: list[Step] = [Plan(at, 0, liar, "late-proofs"), KindLoss(at, lasting + 100, _PROOFS, tuple(honest))]
+        return _closing(given), [*found, *(Crash(at + lasting, 0, place, kept=ALL_WRITES) for place in gone)]
+
+    made = _plan(schedule, nodes, steps, liar, every_ms=250)
+    return replace(made, absent_end=absent, observers=random.below(2))
+
+
+def _lasting_strategy(schedule: EngineSchedule, random: Random) -> EngineSchedule:
+    """Let one liar follow a strategy until the end of the run, without any other fault."""
+    nodes = random.between(4, 5)
+    liar, strategy = random.below(nodes), random.choice(("stockpile", "stockpile", "false-dates", "many-names"))
+
+    def steps(given: dict[str, Any]) -> tuple[int, list[Step]]:
+        given |= {name: schedule.parameters[name] for name in ("inner", "patience", "fruits", "difficulty_rule")}
+        given |= {"committee_size": 10, "shares": [10 * (nodes - 1) if one == liar else 100 for one in range(nodes)]}
+        return random.between(10, 30), [Plan(random.below(5 * _BLOCK_MS), 0, liar, strategy)]
+
+    return replace(_plan(schedule, nodes, steps, liar, every_ms=1_000), silent_end=False)
+
+
+def _corrected_clocks(schedule: EngineSchedule, random: Random) -> EngineSchedule:
+    """Put all clocks ahead for some blocks, then restart all nodes with correct clocks."""
+    nodes = random.between(3, 5)
+
+    def steps(given: dict[str, Any]) -> tuple[int, list[Step]]:
+        given |= {name: schedule.parameters[name] for name in ("inner", "patience", "difficulty_rule")}
+        at, lasting = random.between(1_000, 5_000), random.between(3_000, 20_000)
+        ahead = 1_000 * random.choice((30, 480, 480, 3_600))
+        found: list[Step] = [Skew(at, lasting, place, ahead) for place in range(nodes)]
+        found += [Crash(at + lasting - 1, random.between(2, 2_000), place, kept=ALL_WRITES) for place in range(nodes)]
+        return (at + lasting) // _BLOCK_MS + 5, found
+
+    return _plan(schedule, nodes, steps, every_ms=500)
+
+
+def _overdue_run(schedule: EngineSchedule, random: Random) -> EngineSchedule:
+    """Let the first leader keep its day and mine a run of snail blocks, at the depths of a new genesis."""
+    nodes, new = random.between(4, 5), Parameters.written_out({})
+    stable, patience = (new.get(name, Parameters.model_fields[name].default) for name in ("stable_depth", "patience"))
+
+    def steps(given: dict[str, Any]) -> tuple[int, list[Step]]:
+        given |= {"stable_depth": stable, "patience": patience, "committee_size": RUN_SEATS, "timeout_ms": 1_000}
+        given |= {"election_interval": 8, "shares": [1, *[100] * (nodes - 1)]}
+        return RUN_SEATS + stable + patience + LUCK, [Plan(0, 0, 0, "overdue-run")]
+
+    return _plan(schedule, nodes, steps, 0, every_ms=700, paying_from=RUN_SEATS)
+
+
+def _parted_committee(schedule: EngineSchedule, random: Random) -> EngineSchedule:
+    """Part a quorum of the first committee from most of the hash power, while its day is due to end.
+
+    The partition lasts fewer intervals than `patience` and `stable_depth`.
+    """
+    nodes = random.between(4, 5)
+
+    def steps(given: dict[str, Any]) -> tuple[int, list[Step]]:
+        patience = random.between(6, 10)
+        given |= {"inner": schedule.parameters["inner"], "patience": patience}
+        given["stable_depth"] = patience + random.between(0, 2)
+        given["shares"] = [*[random.choice((1, 3, 10))] * (nodes - 1), 100]
+        at = _BLOCK_MS * (nodes + given["stable_depth"] + random.between(-4, patience))
+        groups = tuple(int(place == nodes - 1) for place in range(nodes))
+        return _closing(given), [Cut(at, _BLOCK_MS * random.between(patience // 2, patience - 1), groups)]
+
+    return _plan(schedule, nodes, steps, every_ms=500)
 
 
 __all__ = ["INTERVAL_S", "LONG_HOPS", "planned"]
