@@ -237,7 +237,7 @@ MUTANTS: tuple[Mutant, ...] = (
         "hybrid",
         "a day is closed by force half of `patience` blocks after its cut",
         source="Raclette, spec/hybrid.md: HYB-14",
-        invariants=ROTATION,
+        invariants=(*ROTATION, "rules"),
         swaps=(Swap(Rules, "close", _closed_early),),
     ),
     mutant(

@@ -61,13 +61,6 @@ class Claim(Checker):
         """Whether all assumptions still hold."""
         return not self.broken
 
-    @property
-    def failed(self) -> str:
-        """Which assumption failed, without names and numbers."""
-        if self.broken.startswith("too many seats"):
-            return "liars won too many seats"
-        return "news came late" if self.broken.startswith("a day was closed") else "a stable snail block was replaced"
-
     def head_of(self, replica: Replica) -> Branch:
         """Return the replica's snail branch, as the reference model evaluates it."""
         return self.reference.head_of(replica.engine, replica.world.parameters)
