@@ -63,6 +63,8 @@ class Adapter(ABC):
     rotates = False
     # True if the hunt must measure whether rounds follow the clock, and may not expect a bare quorum to make progress.
     may_be_clocked = False
+    # Time that `steady` adds for recovery after an outage of one kind of message, in multiples of that outage.
+    recovery_outages = 0
     # Counters, of `tally` or of the tactics, that a hunt of full length must raise at least once.
     expected: Sequence[str] = ()
     # Unusual values of parameters with which a small world still makes progress quickly (`hunt.parameters`).

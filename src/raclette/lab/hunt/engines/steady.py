@@ -218,6 +218,7 @@ def play_steady(schedule: EngineSchedule, tactic: str, sink: Sink | None = None)
         world.excuse(f"liveness: slots of {slots.slot_ms:,} ms, so steady delays are at most {slots.hop_ms_max:,} ms")
     try:
         limit = HOPS_MAX * conditions.hop_ms + UNITS_MAX * adapter.unit_ms(schedule.parameters)
+        limit += adapter.recovery_outages * sum(step.lasting for step in schedule.steps if isinstance(step, KindLoss))
         outage = outage_of(schedule)
         run.run(limit + outage)
         _judge_liveness(run, conditions, outage, limit)

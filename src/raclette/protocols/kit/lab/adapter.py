@@ -17,6 +17,9 @@ class Kit(Plain):
 
     adversary = KitAdversary
     quorums: type[Quorums] = Quorums
+    # The cap of `Replica.adapt` doubles for each f+1 rounds that live leaders lose, whatever the cause. A round may
+    # then last for 1/(f+1) of the outage, and recovery takes the round under way and those of f absent leaders.
+    recovery_outages = 2
 
     def checkers(self) -> list[Checker]:
         return [Agreement(), FinalityKept(), Validity(), OneWord(), self.quorums(), Evidence()]

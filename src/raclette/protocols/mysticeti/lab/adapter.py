@@ -32,6 +32,7 @@ class Mysticeti(Kit):
     phases = ("vertex", "seal")
     odd_values = ODD_VALUES
     may_be_clocked = False
+    recovery_outages = 0
 
     def checkers(self) -> list[Checker]:
         return [*super().checkers(), Slots()]
