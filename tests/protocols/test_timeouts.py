@@ -124,6 +124,24 @@ def test_withheld_certificates_do_not_lengthen_delta_of_hotstuff(nodes: int, lia
         assert (replica.engine.delta.since, replica.engine.delta.ceiling_ms) == (0, parameters["delta_cap_ms"])
 
 
+@pytest.mark.slow
+def test_hotstuff_replica_with_short_delta_votes_after_its_timeout() -> None:
+    """Replica 0 restarts with the base Delta after the others have adapted, and a quorum needs it."""
+    world = StoryWorld("hotstuff", delta_ms=50, delta_cap_ms=50_000)
+    world.delay = (400, 400)
+    for number in range(2):
+        world.submit(b"before %d" % number)
+        assert world.run_until(lambda: world.included_everywhere(world.submitted), 60_000)
+    for place in (0, 1):
+        world.crash(place)
+    world.restart(0)
+    view_ms = 4 * world[2].engine.delta_ms
+    assert view_ms >= 4 * 4 * world[0].engine.delta_ms
+    for number in range(3):
+        world.submit(b"after %d" % number)
+        assert world.run_until(lambda: world.included_everywhere(world.submitted), 4 * view_ms)
+
+
 def test_cap_rises_without_evidence_after_many_turns() -> None:
     patience = Patience(Committee([bytes((number,)) * 32 for number in range(4)], 1), 100, 100)
     for _ in range(2):

@@ -21,6 +21,7 @@ from raclette.lab.mutants import find_mutant
         ("H9", 4),
         ("R31", 46),
         ("R55", 46),
+        ("R56", 886),
     ],
 )
 def test_the_hunt_catches_the_mutant(mutant: str, seed: int) -> None:

@@ -190,10 +190,8 @@ class HotStuffEngine(Replica):
         return leader in self.heard(Proposal, view) or leader in self.heard(Again, view)
 
     def _vote(self, view: int, block_hash: Hash, below: int) -> None:
-        """Send a vote to this leader and the next, unless the view has timed out here (HS-21)."""
-        gave_up = self.said(Timeout)
-        if gave_up is None or gave_up.round < view:
-            self.say(Vote(view, block_hash, below), self.leader(view), self.leader(view + 1))
+        """Send a vote to this leader and the next, also after our TIMEOUT for the view (HS-21)."""
+        self.say(Vote(view, block_hash, below), self.leader(view), self.leader(view + 1))
 
     def _vote_again(self, view: int, again: Again, tip: Header) -> None:
         """Persist a re-proposed block, which may only have been fetched, then vote for it (HS-43)."""

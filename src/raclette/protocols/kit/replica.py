@@ -52,8 +52,6 @@ IDLE_TICKS = 16
 PAUSE_MS_MAX = 2_000
 # Where timeouts that adapt stop growing, unless messages prove to be slower.
 TIMEOUT_CAP_MS = 30_000
-# Faulty replicas cannot waste so many rotations of leaders; after that, every lost round lengthens timeouts.
-STALLED_ROTATIONS = 2
 
 
 class Parameters(CommitteeParameters):
@@ -241,7 +239,8 @@ class Replica(Learner, DecidingEngine):
 
     @property
     def _is_stalled(self) -> bool:
-        return self._lost_since_final > STALLED_ROTATIONS * self.committee.seats
+        """Whether as many rounds as a rotation has are lost since the last final block, which liars cannot cause."""
+        return self._lost_since_final >= self.committee.seats
 
     def _learn(self, round: int, following: int) -> None:
         """Lengthen timeouts from round `following` on, if `round` and others failed under f+1 live leaders."""

@@ -83,6 +83,13 @@ def _delta_since_certificate(self: HotStuffEngine) -> int:
     return min(parameters.delta_cap_ms, parameters.delta_ms << min(self.failures, 32))
 
 
+def _vote_unless_timed_out(self: HotStuffEngine, view: int, block_hash: bytes, below: int) -> None:
+    """Stop voting in a view after sending its TIMEOUT."""
+    gave_up = self.said(Timeout)
+    if gave_up is None or gave_up.round < view:
+        _vote(self, view, block_hash, below)
+
+
 def _vote_unrecorded(self: HotStuffEngine, view: int, again: Again, tip: Header) -> None:
     """Vote for a fetched block without storing it."""
     self._vote(view, again.below.word.block_hash, again.below.word.round)
@@ -149,7 +156,11 @@ MUTANTS: tuple[Mutant, ...] = (
         "Delta is reset by the first certificate, so two consecutive views never succeed on a slow network",
         source="Yin et al., PODC 2019, 4.4 (liveness); timeouts that shrink step by step: onflow/flow-go #2564",
         invariants=(*PROGRESS, "pace"),
-        swaps=(Swap(HotStuffEngine, "delta_ms", property(_delta_since_certificate)),),
+        swaps=(
+            Swap(HotStuffEngine, "delta_ms", property(_delta_since_certificate)),
+            # As in the source, a timeout ends a replica's voting; late votes would hide the bug.
+            Swap(HotStuffEngine, "_vote", _vote_unless_timed_out),
+        ),
     ),
     mutant(
         "H8",
@@ -185,5 +196,13 @@ MUTANTS: tuple[Mutant, ...] = (
         source="Raclette, spec/hotstuff.md, HS-24",
         invariants=("pace", "liveness"),
         swaps=(Swap(HotStuffEngine, "_is_outranked", lambda self, view: False),),
+    ),
+    mutant(
+        "R56",
+        "hotstuff",
+        "a replica does not vote after its TIMEOUT, so one that restarts with a short Delta never votes in time",
+        source="Raclette, spec/hotstuff.md, HS-21",
+        invariants=PROGRESS,
+        swaps=(Swap(HotStuffEngine, "_vote", _vote_unless_timed_out),),
     ),
 )
