@@ -8,7 +8,7 @@ from raclette.lab.mutants import find_mutant
 from raclette.protocols.nakamoto.lab.plans import APART, OLD
 
 SHOWN = [("nakamoto", "R28", 35), ("nakamoto", "R50", 139), ("nakamoto", "R51", 14), ("senate", "R29", 5)]
-SHOWN += [("ballot", "N1", 186), ("ballot", "H5", 51), ("nakamoto", "N23", 41), ("hybrid", "S3b", 21)]
+SHOWN += [("ballot", "N1", 146), ("ballot", "H5", 51), ("nakamoto", "N23", 41), ("hybrid", "S3b", 21)]
 
 
 @pytest.mark.slow

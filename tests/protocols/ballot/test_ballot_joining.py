@@ -6,12 +6,11 @@ import pytest
 from ballot_world import OneVoter, voter_id
 
 from raclette.chain.block import Block
-from raclette.chain.validator_registry import Member
-from raclette.engine.contract import Draft, Engine, EngineSetup
-from raclette.protocols.ballot import make_engine, records
+from raclette.engine.contract import Draft
+from raclette.protocols.ballot import records
 from raclette.protocols.ballot.rules import extra_data
 from raclette.protocols.ballot.voter import ROUND, WINDOW
-from raclette.protocols.nakamoto.seal import IdealSeal
+from raclette.sim.harness.adapter import find_adapter
 from raclette.sim.harness.invariants import Agreement, Innocence
 from raclette.sim.harness.world import EPOCH_S, EngineWorld
 
@@ -67,8 +66,8 @@ def test_voter_fills_in_a_skipped_round_once_also_across_a_restart() -> None:
     assert votes_at_timer(world) == []
 
 
-# Votes on disk by round, for each voter that is online: X and Y are candidates, "-" is blank. All ten voters weigh the
-# same, and the votes of the three others are lost.
+# Votes on disk by round, for each voter that is online: X and Y are candidates, "-" is blank. All ten voters weigh
+# about the same, and the votes of the three others are lost.
 STALLED: Mapping[str, list[dict[int, str]]] = {
     "one skipped the even round": [*[{0: "X", 3: "X", 4: "X", 5: "X"}] * 5, {0: "X", 3: "X", 5: "X"}, {}],
     "one is a round ahead": [{0: "X", 1: "-", 2: "Y"}, *[{0: "Y", 1: "-"}] * 3, {0: "X"}, {}, {}],
@@ -81,12 +80,9 @@ STALLED: Mapping[str, list[dict[int, str]]] = {
 @pytest.mark.parametrize("on_disk", STALLED.values(), ids=STALLED)
 def test_stalled_height_elects_after_a_restart_with_a_bare_quorum(on_disk: list[dict[int, str]]) -> None:
     ids = [voter_id(number) for number in range(10)]
-
-    def make(setup: EngineSetup) -> Engine:
-        setup.chain.roll = tuple(Member(node, node[:20], 100) for node in ids)  # type: ignore[attr-defined]
-        return make_engine(setup, seal_check=IdealSeal(b"world"))
-
-    world = EngineWorld(make, PARAMETERS, ids, checkers=[Agreement(), Innocence()])
+    adapter = find_adapter("ballot")
+    parameters = adapter.parameters(PARAMETERS, ids)
+    world = EngineWorld(adapter.factory(), parameters, ids, checkers=[Agreement(), Innocence()])
     blocks = {}
     for name, miner in zip("XY", ids, strict=False):
         built = world.new_chain().build(

@@ -8,30 +8,39 @@ each; elsewhere the second node has an old copy of the same chain. Then they are
   that it may have to give up;
 - `work-of-return`: all events until the nodes agree cost at most `BLOCK_CALLS` calls for each block that they exchange;
 - `catching-up`: they have the same head within `LEVEL_S` virtual seconds.
+
+If the adapter has a `shared_chain`, the second node then sends cheap messages about old blocks, each of which may cost
+`OLD_CALLS` calls (`work-of-event`).
 """
 
 import sys
-from collections.abc import Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import dataclass, replace
 from functools import lru_cache
 from itertools import pairwise
 from types import FrameType
-from typing import Any
+from typing import Any, NamedTuple
 
+from raclette.chain.header import Header
+from raclette.engine.contract import ChainView
+from raclette.engine.message import Message
 from raclette.lab.hunt.outcome import Breach, Outcome
 from raclette.lab.hunt.parameters import of_new_genesis
 from raclette.lab.hunt.tactic import Schedule, Sink
+from raclette.node.host import Delivered
 from raclette.primitives.randomness import Random
+from raclette.primitives.signing import Signer
 from raclette.primitives.units import MILLISECOND, SECOND
 from raclette.protocols import find_protocol
+from raclette.protocols.nakamoto.seal import IdealSeal
 from raclette.sim.config import SimConfig, Workload
 from raclette.sim.harness.adapter import MinedChain, find_adapter
 from raclette.sim.harness.checker import Violation
 from raclette.sim.simulate import Simulation, view_of
-from raclette.sim.world import CONNECT_NS, World
+from raclette.sim.world import CONNECT_NS, World, make_seal, make_signatures
 from raclette.store.memory import MemoryStore
 
-_STREAM = 153
+_STREAM, _STREAM_OLD = 153, 155
 # A page of headers costs 30,000 calls, and a block that is executed 500.
 EVENT_CALLS, UNDO_CALLS, BLOCK_CALLS = 60_000, 1_000, 3_000
 LEVEL_S, LOOK_MS = 60, 200
@@ -43,6 +52,18 @@ HEIGHTS = (1, 300, 600, 650)
 # Above what fork choice keeps in memory.
 HEIGHT = 660
 IDLE: Mapping[str, Any] = {"idle_interval_ms": 200}
+# Old blocks are drawn below this height, whose states a node no longer keeps; reading one costs over 10,000 calls.
+OLD_BELOW, OLD_BLOCKS, OLD_CALLS = 200, 4, 3_000
+
+
+class SharedChain(NamedTuple):
+    """An adapter's `shared_chain`: settings for a protocol with cheap blocks whose two nodes grow one chain together.
+
+    `about_old` makes messages about an old block from the sender's chain, the genesis parameters, its key and the seal.
+    """
+
+    parameters: Mapping[str, Any]
+    about_old: Callable[[ChainView, Mapping[str, Any], Signer, IdealSeal, Header], Iterable[Message]]
 
 
 @dataclass(frozen=True)
@@ -67,7 +88,7 @@ class LongSchedule(Schedule):
 def has_long_chain(protocol: str) -> bool:
     """Return whether two nodes of this protocol make hundreds of blocks in a few CPU seconds."""
     entry = find_protocol(protocol)
-    return _mined(protocol) is not None or not (entry.seals or entry.enrolls or entry.own)
+    return (_mined(protocol) or _shared(protocol)) is not None or not (entry.seals or entry.enrolls or entry.own)
 
 
 def draw_long_chain(protocol: str, seed: int) -> LongSchedule:
@@ -80,9 +101,13 @@ def _mined(protocol: str) -> MinedChain | None:
     return find_adapter(protocol).mined_chain
 
 
+def _shared(protocol: str) -> SharedChain | None:
+    return getattr(find_adapter(protocol), "shared_chain", None)
+
+
 def _config(protocol: str) -> SimConfig:
-    mined = _mined(protocol)
-    parameters = of_new_genesis(protocol, mined.parameters if mined else IDLE)
+    own = _mined(protocol) or _shared(protocol)
+    parameters = of_new_genesis(protocol, own.parameters if own else IDLE)
     config = SimConfig(protocol=protocol, nodes=2, accounts=2, parameters=parameters, workload=Workload(count=0))
     # The calls of invariants around an engine would count as the node's work.
     return replace(config, checkers=("agreement",))
@@ -126,14 +151,17 @@ class Work:
 
     def __init__(self, calls_max: int) -> None:
         self.calls, self.longest, self._calls_max = 0, 0, calls_max
+        # Calls that one event may cost, by place.
+        self.limits: dict[int, int] = {}
 
     def watch(self, world: World, place: int, limit: int) -> None:
         """Count calls until the node restarts; one event may cost `limit` calls."""
+        self.limits[place] = limit
         node: Any = world.hosts[place].node
         handle = node.handle
 
         def counted(event: Any) -> Any:
-            calls = 0
+            calls, limit = 0, self.limits[place]
 
             def see(frame: FrameType, what: str, argument: Any) -> None:
                 nonlocal calls
@@ -166,6 +194,21 @@ def _announce_head(world: World, mined: MinedChain) -> None:
     second.out.begin(world.kernel.now)
     second.blocks.publish(mined.announce(block))
     world.hosts[1].carry_out(second.out.take())
+
+
+def _send_about_old_blocks(simulation: Simulation, shared: SharedChain, random: Random) -> None:
+    """Deliver the second node's messages about some old blocks to the first."""
+    world, seed = simulation.world, simulation.config.seed
+    receiver, sender = world.hosts
+    first: Any = receiver.node
+    second: Any = sender.node
+    signer, parameters = make_signatures(seed).signer(sender.node_id), simulation.genesis.protocol_parameters
+    for number in random.sample(range(1, OLD_BELOW), OLD_BLOCKS):
+        for message in shared.about_old(
+            second.chain, parameters, signer, make_seal(seed), second.chain.canonical(number)
+        ):
+            parcel = first.gate.open(second.blocks.frame(message, public=random.chance(1, 2)), world.verifier)
+            receiver.handle((Delivered, (sender.node_id, parcel)))
 
 
 def _agree(world: World, height: int) -> bool:
@@ -205,6 +248,9 @@ def play_long_chain(schedule: LongSchedule, tactic: str, sink: Sink | None = Non
                 heights = " and ".join(str(view_of(host).head.number) for host in world.hosts)
                 raise Violation("catching-up", f"{LEVEL_S} s after they were linked, the nodes are at {heights}")
             world.run_until(world.kernel.now + LOOK_MS * MILLISECOND)
+        if shared := _shared(schedule.protocol):
+            work.limits[0] = OLD_CALLS
+            _send_about_old_blocks(simulation, shared, Random(schedule.seed, _STREAM_OLD))
     except Violation as violation:
         breaches = (Breach(violation.checker, violation.detail, world.kernel.now, violation.node),)
     # Not the number of calls: it depends on what this process has cached.
@@ -212,4 +258,4 @@ def play_long_chain(schedule: LongSchedule, tactic: str, sink: Sink | None = Non
     return Outcome(schedule.seed, tactic, breaches, happened, view_of(world.hosts[0]).head.hash.hex()[:16])
 
 
-__all__ = ["LongSchedule", "draw_long_chain", "has_long_chain", "play_long_chain"]
+__all__ = ["LongSchedule", "SharedChain", "draw_long_chain", "has_long_chain", "play_long_chain"]

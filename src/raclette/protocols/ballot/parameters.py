@@ -124,7 +124,8 @@ class Parameters(ProtocolParameters):
         if not self.needed.is_at_least(1, 2):
             yield (
                 f"quorum {self.quorum}: two parts of the voters can elect two blocks, of which one is reverted, and "
-                "none is ever final; 2/3 is safe, and needs more than that present"
+                "none is ever final; a fork of some hundred blocks is permanent; 2/3 is safe, and needs more than "
+                "that present"
             )
         if self.voting_version == 1:
             yield (

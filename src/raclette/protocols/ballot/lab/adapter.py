@@ -10,20 +10,16 @@ from raclette.chain.validator_registry import Member
 from raclette.engine.message import Message
 from raclette.lab.hunt.engines.latency import Conditions
 from raclette.lab.hunt.engines.schedule import EngineSchedule
+from raclette.lab.hunt.engines.steps import LinkFaults
+from raclette.lab.hunt.long_chain import SharedChain
 from raclette.primitives.randomness import Random
 from raclette.protocols.ballot.lab.adversary import BallotAdversary
-from raclette.protocols.ballot.lab.invariants import (
-    Agreement,
-    Certificates,
-    ForkChoice,
-    Honesty,
-    Rounds,
-    liar_weight,
-    quorum_of,
-    shares_of_roll,
-    weighs_by_stake,
-)
+from raclette.protocols.ballot.lab.attacks import PLANS, old_block_messages
+from raclette.protocols.ballot.lab.fork_choice import ForkChoice
+from raclette.protocols.ballot.lab.invariants import Agreement, Certificates, Honesty, Rounds, StoredCandidates
 from raclette.protocols.ballot.lab.plans import planned, stakes_of
+from raclette.protocols.ballot.lab.received import ReceivedVotes
+from raclette.protocols.ballot.lab.reference import liar_weight, pseudonym, quorum_of, shares_of_roll, weighs_by_stake
 from raclette.protocols.ballot.messages import Candidate, Vote
 from raclette.sim.config import SimConfig
 from raclette.sim.harness.adapter import Adapter
@@ -75,7 +71,12 @@ class Ballot(Adapter):
     kinds = ("candidate", "vote", "ballots", "elected", "question", "sync")
     phases = ("candidate", "vote")
     adversary = BallotAdversary
+    plans = PLANS
     seals = True
+    # The reward gives each block another state; the roll of an equal state would be cached.
+    shared_chain = SharedChain(
+        {"block_interval_s": 1, "reward": 1, "window_ms": 100, "claim_bound_ms": 20}, old_block_messages
+    )
     odd_values = ODD_VALUES
     expected = ("final", "reorganisations", "repeated-votes", "questions", "evidence")
 
@@ -120,8 +121,12 @@ class Ballot(Adapter):
         # Accounts on the roll with one unit of money and no node.
         count = int(drawn.get("names", NAMES_ALWAYS if by_stake else 0))
         names = [(bytes((0xC0, number)) * 16, 1) for number in range(count)]
+        # The last member's stake, split evenly between its node and so many pseudonyms.
+        if split := int(drawn.get("pseudonyms", 0)):
+            node, stake = pairs.pop()
+            names += [(name, stake // (split + 1)) for name in (node, *map(pseudonym, range(split)))]
         self._roll = tuple(sorted(Member(node, node[:20], stake) for node, stake in (*pairs, *names)))
-        return {name: value for name, value in drawn.items() if name != "names"}
+        return {name: value for name, value in drawn.items() if name not in ("names", "pseudonyms")}
 
     def unit_ms(self, drawn: Mapping[str, Any]) -> int:
         return int(drawn["window_ms"]) + int(drawn["round_ms"])
@@ -143,7 +148,9 @@ class Ballot(Adapter):
         return {**parameters, "faults": f"{most.numerator}/{most.denominator}"}
 
     def checkers(self) -> list[Checker]:
-        return [Agreement(), FinalityKept(), Validity(), Certificates(), ForkChoice(), Honesty(), Rounds(), Evidence()]
+        received = ReceivedVotes()
+        general = [Agreement(), FinalityKept(), Validity(), Certificates(), Honesty(), Evidence()]
+        return [received, *general, ForkChoice(received), Rounds(received), StoredCandidates(received)]
 
     def round_of(self, message: Message) -> int | None:
         """Use the height as the round."""
@@ -165,7 +172,7 @@ class Ballot(Adapter):
         quorum, faults, lying = quorum_of(world), Fraction(world.parameters["faults"]), liar_weight(world)
         if 2 * quorum < 1:
             return lying < 1 - quorum
-        if weighs_by_stake(world):  # "Progress in voting version 2"
+        if weighs_by_stake(world):  # "No round stalls"
             weights = shares_of_roll(self._roll)
             honest = sum(weights[node] for number, node in enumerate(world.ids) if number not in world.liars)
             return lying <= faults and honest > quorum * sum(weights.values())
@@ -198,6 +205,22 @@ class Ballot(Adapter):
                 offline.append(place)
         drawn |= {"faults": QUORUMS[drawn["quorum"]][0], "names": random.choice(NAMES)}
         return replace(conditions, offline=tuple(offline), parameters=drawn)
+
+    def tolerates(self, schedule: EngineSchedule) -> bool:
+        """Return whether voting version 2 promises progress with these faulty members, and hops below the cap."""
+        drawn = schedule.parameters
+        hop = max(
+            (step.high for step in schedule.steps if isinstance(step, LinkFaults) and not step.lasting), default=0
+        )
+        if drawn.get("voting_version") != 2 or hop >= drawn["round_cap_ms"]:
+            return False
+        ids = [bytes((0xA0, number)) * 16 for number in range(schedule.nodes)]
+        self.parameters(drawn, ids)
+        weights, quorum = shares_of_roll(self._roll), Fraction(drawn["quorum"])
+        shares = [weights[node] / sum(weights.values()) for node in ids]
+        honest = sum(share for number, share in enumerate(shares) if number not in schedule.faulty)
+        lying = sum(shares[number] for number in {*schedule.liars, *schedule.twins})
+        return honest > quorum and (2 * quorum < 1 or lying <= Fraction(drawn["faults"]))
 
     def patience_ms(self, world: EngineWorld) -> int:
         parameters = world.parameters

@@ -31,7 +31,7 @@ from raclette.primitives.errors import PeerFault
 from raclette.primitives.randomness import Random
 from raclette.primitives.units import MILLISECOND
 from raclette.protocols.ballot.certificate import encode_certificate, make_certificate
-from raclette.protocols.ballot.lab.invariants import shares_of_roll, weights_of_roll
+from raclette.protocols.ballot.lab.reference import shares_of_roll, weights_of_roll
 from raclette.protocols.ballot.messages import Vote
 from raclette.protocols.ballot.rules import extra_data
 from raclette.sim.harness.replica import feed

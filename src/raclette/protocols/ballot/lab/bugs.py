@@ -1,16 +1,17 @@
-"""Planted bugs of `ballot`: miscounted or repeated votes, unverified certificates, fork choice by length."""
+"""Planted bugs of `ballot`: miscounted or repeated votes, unverified certificates, fork choice, rounds, floods."""
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Mapping, Sequence
 from typing import Any
 
 from raclette.chain.header import Header
 from raclette.lab.mutants.contract import Mutant
 from raclette.lab.mutants.planting import SAFETY, Swap, mutant
 from raclette.protocols.ballot import certificate, polls, records, tree, voter
+from raclette.protocols.ballot.admission import Admission
 from raclette.protocols.ballot.certificate import Certificate
-from raclette.protocols.ballot.election import Outcome, Votes
+from raclette.protocols.ballot.election import Outcome, Votes, support
 from raclette.protocols.ballot.fractions import Fraction
-from raclette.protocols.ballot.tree import Entry
+from raclette.protocols.ballot.tree import BallotTree, Entry
 from raclette.protocols.ballot.weights import Register
 
 _CAUGHT = (*SAFETY, "fork-choice", "liveness")
@@ -59,6 +60,42 @@ def _none_locked(votes: Votes, register: Register, liars: Fraction, blank: bytes
 
 def _longest(entry: Entry) -> tuple[int, bytes]:
     return entry.number, bytes(255 - byte for byte in entry.hash)
+
+
+def _none_joined(votes: Votes, register: Register, needed: Fraction, liars: Fraction) -> bytes | None:
+    return None
+
+
+def _no_fill_in(self: voter.Voter, register: Register) -> None:
+    """Leave skipped rounds without a vote."""
+
+
+def _any_joined(votes: Votes, register: Register, needed: Fraction, liars: Fraction) -> bytes | None:
+    return min(support(votes, register), default=None)
+
+
+def _any_depth(self: Admission, parent: Header) -> bool:
+    return True
+
+
+def _decided_in_tree(self: Admission, parent: Header) -> bool:
+    return self._tree.is_decided(parent.hash)
+
+
+def _voters_at_any_height(self: polls.Polls, header: Header) -> list[bytes]:
+    return [one.vote.voter for one in self._waiting.values() if one.vote.block_hash == header.hash]
+
+
+def _for_free(self: Admission, height: int, voters: Sequence[bytes]) -> dict[bytes, int]:
+    return dict.fromkeys(voters, 0)
+
+
+_certify = BallotTree.certify
+
+
+def _first_certificate_only(self: BallotTree, header: Header, weight: int) -> None:
+    if not self.weight(header.hash):
+        _certify(self, header, weight)
 
 
 MUTANTS: tuple[Mutant, ...] = (
@@ -126,5 +163,45 @@ MUTANTS: tuple[Mutant, ...] = (
         source="catalogue N1: fork choice by height",
         invariants=("fork-choice", *_CAUGHT, "rules"),
         swaps=(Swap(tree, "_rank", _longest),),
+    ),
+    mutant(
+        "R20",
+        "ballot",
+        "a voter joins a round only on the votes of the round before, which a liar or a restart can remove",
+        source="Raclette, spec/ballot.md, BAL-51 and BAL-56",
+        invariants=("liveness",),
+        swaps=(Swap(voter, "joined", _none_joined), Swap(voter.Voter, "_fill_in", _no_fill_in)),
+    ),
+    mutant(
+        "R21",
+        "ballot",
+        "a candidate on an old block is executed, which reads the chain down to that block",
+        source="Raclette, spec/ballot.md, BAL-57",
+        invariants=("work-of-event", "memory"),
+        swaps=(Swap(Admission, "is_near", _any_depth), Swap(Admission, "_is_decided", _decided_in_tree)),
+    ),
+    mutant(
+        "R22",
+        "ballot",
+        "any vote admits its candidate, whatever its height and weight, and however often",
+        source="Raclette, spec/ballot.md, BAL-58",
+        invariants=("memory",),
+        swaps=(Swap(polls.Polls, "_voters_of", _voters_at_any_height), Swap(Admission, "shares", _for_free)),
+    ),
+    mutant(
+        "R40",
+        "ballot",
+        "fork choice keeps a block's first certificate and ignores a heavier one",
+        source="Raclette, spec/ballot.md, BAL-27",
+        invariants=("fork-choice",),
+        swaps=(Swap(BallotTree, "certify", _first_certificate_only),),
+    ),
+    mutant(
+        "R41",
+        "ballot",
+        "a voter copies a confirmation that only a liar has cast",
+        source="Raclette, spec/ballot.md, BAL-56",
+        invariants=("rounds", *_CAUGHT),
+        swaps=(Swap(voter, "joined", _any_joined),),
     ),
 )

@@ -1,87 +1,38 @@
-"""Simulation checks of `ballot` engines: agreement, certificates, fork choice, honest voting and rounds.
+"""Simulation checks of `ballot` engines: agreement, certificates, honest voting, rounds and stored candidates.
 
-Weights and quorums follow spec/ballot.md (BAL-1 to BAL-3, BAL-22 to BAL-25, BAL-45 to BAL-50) and do not use the engine
-under test.
+Weights come from `reference`, and what a replica knows from the messages that it got (`received`); no check reads the
+state of the engine under test. `fork_choice` has one more check.
 """
 
 from collections import Counter
-from collections.abc import Iterable, Mapping, Set
+from collections.abc import Mapping, Set
 from fractions import Fraction
-from functools import lru_cache
 
 from raclette.chain.block import Block
 from raclette.chain.header import Header
-from raclette.chain.validator_registry import Member
 from raclette.engine.effects import Certify, Effect
-from raclette.engine.events import Event
+from raclette.engine.events import BlockReceived, Event, Received, Sealed, Started
 from raclette.engine.message import Message
 from raclette.primitives.errors import InvalidCertificate
 from raclette.protocols.ballot.certificate import decode_certificate
-from raclette.protocols.ballot.messages import Vote
+from raclette.protocols.ballot.lab.received import ReceivedVotes, RoundVotes, own_votes, votes_in
+from raclette.protocols.ballot.lab.reference import (
+    RECENT,
+    confirms,
+    faults_of,
+    liar_weight,
+    quorum_of,
+    weighs_by_stake,
+    weights_above,
+)
+from raclette.protocols.ballot.messages import Candidate, Vote
 from raclette.sim.harness import invariants
 from raclette.sim.harness.quorum_rules import require_weight, signers_of
 from raclette.sim.harness.seats import weigh
-from raclette.sim.harness.world import Checker, EngineWorld, Replica, Violation
+from raclette.sim.harness.world import Checker, Replica, Violation
 
-
-def weights_of_roll(roll: Iterable[Member]) -> dict[bytes, Fraction]:
-    """Return each voter's weight by wealth band."""
-    rich_first = sorted(((m.stake, m.account, m.node_id) for m in roll if m.stake > 0), reverse=True)
-    top, upper = (len(rich_first) * permille // 1000 for permille in (46, 318))
-    return {
-        node_id: Fraction("14.8") if place < top else Fraction("2.5") if place < upper else Fraction(1)
-        for place, (_, _, node_id) in enumerate(rich_first)
-    }
-
-
-def shares_of_roll(roll: Iterable[Member]) -> dict[bytes, Fraction]:
-    """Return each voter's trillionths of the registered stake, rounded down (BAL-45)."""
-    stakes = {member.node_id: member.stake for member in roll if member.stake > 0}
-    whole = sum(stakes.values())
-    return {node_id: Fraction(10**12 * stake // whole) for node_id, stake in stakes.items()}
-
-
-def weighs_by_stake(world: EngineWorld) -> bool:
-    """Return whether the chain has voting version 2."""
-    return bool(world.parameters.get("voting_version", 1) == 2)
-
-
-def confirms(world: EngineWorld) -> bool:
-    """Return whether only the votes of odd rounds elect (BAL-47)."""
-    return weighs_by_stake(world) and 2 * quorum_of(world) >= 1
-
-
-@lru_cache(maxsize=16)
-def _whole_weights(roll: tuple[Member, ...], by_stake: bool) -> Mapping[bytes, int]:
-    weights, scale = (shares_of_roll(roll), 1) if by_stake else (weights_of_roll(roll), 10)
-    return {node_id: int(weight * scale) for node_id, weight in weights.items()}
-
-
-def weights_above(replica: Replica, parent: bytes) -> Mapping[bytes, int] | None:
-    """Return the voters of a block's children with their shares, or tenths of weight; None if its state is pruned."""
-    roll = invariants.members_after(replica.chain, parent)
-    return None if roll is None else _whole_weights(roll, weighs_by_stake(replica.world))
-
-
-def liar_weight(world: EngineWorld) -> Fraction:
-    """Return the Byzantine share of the weight in an engine world, whose roll never changes."""
-    weights = _whole_weights(world[0].chain.roll, weighs_by_stake(world))
-    return Fraction(weigh(weights, (world.ids[number] for number in world.liars)), sum(weights.values()))
-
-
-# Parsing a fraction takes as long as checking a vote.
-_fraction = lru_cache(maxsize=16)(Fraction)
-
-
-def quorum_of(world: EngineWorld) -> Fraction:
-    """Return the chain's quorum."""
-    return _fraction(world.parameters["quorum"])
-
-
-def faults_of(world: EngineWorld) -> Fraction:
-    """Return the share of the weight that may be Byzantine; by default (2 quorum - 1) / 3."""
-    given = world.parameters.get("faults")
-    return _fraction(given) if given else max(Fraction(0), (2 * quorum_of(world) - 1) / 3)
+# BAL-58: candidates of one height for which all voters together can pay.
+PAID_FOR = 64
 
 
 class Agreement(invariants.Agreement):
@@ -155,25 +106,6 @@ class Certificates(invariants.Certificates):
         return True
 
 
-class ForkChoice(Checker):
-    """Invariant: the head is on the known branch whose certificates weigh most."""
-
-    def after(self, replica: Replica, event: Event, effects: tuple[Effect, ...]) -> None:
-        head = invariants.adopted(effects)
-        if not head or not replica.honest:
-            return
-        pending = [entry for entry in replica.engine.tree._entries.values() if entry.parent is None]
-        totals = {entry.hash: 0 for entry in pending}
-        for entry in pending:
-            for child in entry.children:
-                if child.weight:
-                    totals[child.hash] = totals[entry.hash] + child.weight
-                    pending.append(child)
-        here, best = totals[head], max(totals.values())
-        if here < best:
-            raise Violation("fork-choice", f"{replica.name} follows weight {here}, knows {best}", replica.number)
-
-
 class Honesty(Checker):
     """An honest voter never signs two votes for one place, crash or not."""
 
@@ -189,78 +121,124 @@ class Honesty(Checker):
             raise Violation("equivocation", detail, replica.number)
 
 
-class Rounds(Checker):
-    """Invariant: a vote in a later round is justified by the votes held (BAL-33 to BAL-35, BAL-48 to BAL-50).
+class _Shares:
+    """Shares of the total weight among the votes of one round. A voter counts for each vote that it has shown."""
 
+    def __init__(self, votes: RoundVotes, weights: Mapping[bytes, int]) -> None:
+        self._votes, self._weights = votes, weights
+        self.turnout = self._of(set[bytes]().union(*votes.values()))
+
+    def _of(self, voters: Set[bytes]) -> Fraction:
+        return Fraction(weigh(self._weights, voters), sum(self._weights.values()))
+
+    def support(self, block_hash: bytes) -> Fraction:
+        """Return the share that voted for this hash."""
+        return self._of(self._votes.get(block_hash, set()))
+
+    def least_opposition(self, *skipped: bytes) -> Fraction:
+        """Return the least share that voted against any one hash but the `skipped`; 1 if there is no other."""
+        against = (
+            set[bytes]().union(*(voters for other, voters in self._votes.items() if other != block_hash))
+            for block_hash in self._votes
+            if block_hash not in skipped
+        )
+        return min(map(self._of, against), default=Fraction(1))
+
+
+class Rounds(Checker):
+    """Invariant: the votes that a replica has received justify its vote (BAL-33 to BAL-35, BAL-48 to BAL-50, BAL-56).
+
+    A replica may have dropped votes, so these are the conditions that hold for any superset of those that it kept.
     Votes that are repeated after a restart are not checked again.
     """
 
-    def __init__(self) -> None:
-        self.judged: set[tuple[int, int, int]] = set()
+    def __init__(self, received: ReceivedVotes) -> None:
+        self._received = received
+        self._judged: set[tuple[int, int, int]] = set()
 
-    def said(self, replica: Replica, message: Message) -> None:
-        if not isinstance(message, Vote) or message.voter != replica.node_id or not message.round:
-            return
-        place = (replica.number, message.height, message.round)
-        if place in self.judged:
-            return
-        self.judged.add(place)
-        held = replica.engine.polls.held(message.height, message.round - 1)
+    def after(self, replica: Replica, event: Event, effects: tuple[Effect, ...]) -> None:
+        for vote in own_votes(replica, effects) if replica.honest else ():
+            place = (replica.number, vote.height, vote.round)
+            if vote.round and place not in self._judged:
+                self._judged.add(place)
+                if (
+                    not isinstance(event, Started)
+                    and vote not in votes_in(event)
+                    and (fault := self._fault(replica, vote))
+                ):
+                    where = f"{vote.block_hash.hex()[:8]} in round {vote.round} at height {vote.height}"
+                    raise Violation("rounds", f"{replica.name} votes for {where}, but {fault}", replica.number)
+
+    def _fault(self, replica: Replica, vote: Vote) -> str:
+        """Return what the vote lacks; empty if it is justified."""
+        named = replica.chain.header(vote.block_hash) or replica.chain.head
         # A blank vote names the candidates' parent.
-        named = replica.chain.header(message.block_hash) or replica.chain.head
-        weights = weights_above(replica, named.parent_hash if named.number == message.height else named.hash)
+        parent = named.parent_hash if named.number == vote.height else named.hash
+        weights, choice = weights_above(replica, parent), vote.block_hash
         if weights is None:
-            return
-        total, quorum, faults = Fraction(sum(weights.values())), quorum_of(replica.world), faults_of(replica.world)
-        missing = total - weigh(weights, held)
-        support: Counter[bytes] = Counter()
-        for voter, vote in held.items():
-            support[vote.block_hash] += weights.get(voter, 0)
-        if confirms(replica.world):
-            self._check_phase(replica, message, support, (total, quorum * total, faults * total))
-            return
-        possible = [one for one, weight in support.items() if weight + missing + faults * total > quorum * total]
-        if len(possible) > 1 or (possible and possible != [message.block_hash]):
-            detail = f"{replica.name} votes in round {message.round} at height {message.height} for "
-            detail += f"{message.block_hash.hex()[:8]}; elected before may be {[one.hex()[:8] for one in possible]}"
-            raise Violation("rounds", detail, replica.number)
-
-    def _check_phase(
-        self,
-        replica: Replica,
-        vote: Vote,
-        support: Counter[bytes],
-        bounds: tuple[Fraction, Fraction, Fraction],
-    ) -> None:
-        """Check a two-phase vote against the last round's `support`; `bounds` is (total, quorum, faults)."""
-        total, quorum, faults = bounds
-        named = replica.chain.header(vote.block_hash)
-        own = support[vote.block_hash]
-        fault = ""
-        if vote.round % 2:
-            agreed = [one for one, weight in support.items() if 2 * weight > total + faults]
-            is_blank = named is not None and named.number + 1 == vote.height
-            if agreed != ([] if is_blank else [vote.block_hash]):
-                fault = f"{float(own / total):.2f} chose it before, and {len(agreed)} candidates are agreed on"
-            elif is_blank and support.total() <= quorum:
-                fault = "too few have chosen"
+            return ""
+        quorum, faults = quorum_of(replica.world), faults_of(replica.world)
+        last = _Shares(self._received.of(replica, vote.height, vote.round - 1), weights)
+        if confirms(replica.world) and vote.round % 2:
+            own = _Shares(self._received.of(replica, vote.height, vote.round), weights)
+            mine = Fraction(weights.get(vote.voter, 0), sum(weights.values()))
+            if own.turnout - mine > 2 * quorum - 1 and own.support(choice) - mine > faults:
+                return ""
+            if choice != parent:
+                return "" if 2 * last.support(choice) > 1 + faults else "too few chose it, and too few confirmed it"
+            is_excluded = 2 * last.least_opposition() > 2 * quorum - 1 - faults
+        elif confirms(replica.world):
+            is_excluded = last.support(choice) > faults or last.least_opposition(choice, parent) > quorum - faults
         else:
-            candidates = {
-                one: weight
-                for one, weight in support.items()
-                if weight > faults
-                and (header := replica.chain.header(one)) is not None
-                and header.number == vote.height
-            }
-            if candidates and own < max(candidates.values()):
-                fault = f"{float(max(candidates.values()) / total):.2f} confirmed another one"
-            elif support.total() <= quorum:
-                fault = "too few have voted in the round before"
-        if fault:
-            where = f"round {vote.round} at height {vote.height}"
-            raise Violation(
-                "rounds", f"{replica.name} votes in {where} against the votes held: {fault}", replica.number
-            )
+            is_excluded = last.least_opposition(choice) >= 1 - quorum + faults
+        if last.turnout <= quorum:
+            return "too few have voted in the round before"
+        return "" if is_excluded else "the round before binds it to another candidate"
+
+
+class StoredCandidates(Checker):
+    """Invariant: blocks without a certificate are not stored on old parents, nor beyond what votes pay for.
+
+    The second bound is checked on ancestors of the head, where only votes admit a candidate (BAL-40, BAL-57, BAL-58).
+    """
+
+    def __init__(self, received: ReceivedVotes) -> None:
+        self._received = received
+        self._stored: set[tuple[int, bytes]] = set()
+        # place -> height -> blocks that only votes can have admitted since the replica's start.
+        self._voted: dict[int, dict[int, list[bytes]]] = {}
+
+    def after(self, replica: Replica, event: Event, effects: tuple[Effect, ...]) -> None:
+        match event:
+            case Received(message=Candidate(block=Block(header=header))) | BlockReceived(block=Block(header=header)):
+                is_new = (replica.place, header.hash) not in self._stored
+                if is_new and replica.honest and replica.chain.header(header.hash) is not None:
+                    self._stored.add((replica.place, header.hash))
+                    is_elected = any(type(one) is Certify and one.block_hash == header.hash for one in effects)
+                    if not (is_elected or invariants.adopted(effects) or replica.chain.certificate(header.hash)):
+                        self._check(replica, header)
+            case Sealed(header=header):
+                self._stored.add((replica.place, header.hash))
+            case Started():
+                self._voted.pop(replica.place, None)
+
+    def _check(self, replica: Replica, header: Header) -> None:
+        depth, ours = replica.chain.head.number - header.number, replica.chain.canonical(header.number)
+        if depth >= RECENT:
+            detail = f"{replica.name} stores a candidate without a certificate {depth} blocks below its head"
+            raise Violation("memory", detail, replica.number)
+        weights = weights_above(replica, replica.chain.head.hash)
+        if ours is None or ours.parent_hash != header.parent_hash or weights is None:
+            return
+        blocks = self._voted.setdefault(replica.place, {}).setdefault(header.number, [])
+        blocks.append(header.hash)
+        rounds = self._received.at(replica, header.number).values()
+        voters = {voter for votes in rounds for block_hash in blocks for voter in votes.get(block_hash, ())}
+        # One more, since stakes may have changed since the first of them.
+        most = PAID_FOR * weigh(weights, voters) // sum(weights.values()) + 1
+        if len(blocks) > most:
+            detail = f"{replica.name} stores {len(blocks)} candidates beside block {header.number}"
+            raise Violation("memory", f"{detail}; their votes pay for at most {most}", replica.number)
 
 
 ON_NODES = invariants.OnNodes(certificates=Certificates)

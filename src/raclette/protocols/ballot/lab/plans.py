@@ -1,14 +1,21 @@
-"""Planned schedules of ballot: two branches that both win elections.
+"""Planned schedules of ballot, for conditions that swarms rarely draw together.
 
-A quorum of a third lets both sides of a partition elect blocks. Swarms draw partitions that are too short for it. Here
-one side has most of the weight and the other most of the miners, so that the longer branch is often the lighter one.
+- Two branches that both win elections. A quorum of a third lets both sides of a partition elect blocks. One side has
+  most of the weight and the other most of the miners, so that the longer branch is often the lighter one.
+- Absent voters that return, and whose votes are required. Meanwhile the others have a turnout only with a liar's votes.
+- A liar that stockpiles candidates on a chain of some length.
+
+In the last two, the liar's holding may be split over many identities.
 """
 
 from dataclasses import replace
+from fractions import Fraction
 
+from raclette.lab.hunt.engines.lies import Plan
 from raclette.lab.hunt.engines.schedule import EngineSchedule
-from raclette.lab.hunt.engines.steps import Cut, Step, Submit
+from raclette.lab.hunt.engines.steps import Crash, Cut, Step, Submit
 from raclette.primitives.randomness import Random
+from raclette.protocols.ballot.lab.attacks import STOCKPILE, TIMED_VOTES
 
 _PLANS_PART = 16
 # Three of ten voters weigh 2.5 times as much as the others (BAL-3): with one more they are four, just above the quorum.
@@ -16,11 +23,23 @@ NODES, HEAVY, STAKE_STEP = 10, 3, 7
 # How long the sides are apart: several blocks of each.
 APART_MS = (6_000, 9_000, 12_000)
 _VERSION_OF_BANDS = 1
+# Of the other schedules, one in so many has returning voters, and one in so many a stockpile.
+_RETURNS_PART, _STOCKPILES_PART = 8, 16
+# Quorums with their `faults`; a liar among `NODES` equal voters stays within each.
+FAULTS = {"1/3": "0/1", "2/3": "1/9", "3/4": "1/6"}
+PSEUDONYMS = (0, 0, 3, 12)
+WINDOW_MS, ROUND_MS = 100, 200
 
 
 def planned(schedule: EngineSchedule, random: Random) -> EngineSchedule:
-    """Return the planned schedule once in `_PLANS_PART` draws, otherwise `schedule`."""
-    return _two_branches(schedule, random.choice(APART_MS)) if random.chance(1, _PLANS_PART) else schedule
+    """Return a planned schedule for some draws, otherwise `schedule`."""
+    if random.chance(1, _PLANS_PART):
+        return _two_branches(schedule, random.choice(APART_MS))
+    if random.chance(1, _RETURNS_PART):
+        return _returning_voters(schedule, random)
+    if random.chance(1, _STOCKPILES_PART):
+        return _with_liar(schedule, random, STOCKPILE, random.choice(("1/3", "1/3", "2/3")), 20 * WINDOW_MS)
+    return schedule
 
 
 def stakes_of(nodes: int) -> list[int]:
@@ -39,6 +58,31 @@ def _two_branches(schedule: EngineSchedule, apart_ms: int) -> EngineSchedule:
     steps += [Submit(1_000 * number, number, tuple(range(NODES))) for number in range(apart_ms // 1_000)]
     alone = replace(schedule, nodes=NODES, liars=(), twins=(), observers=0)
     return replace(alone, parameters=given, duration=apart_ms + 1_000, steps=tuple(steps))
+
+
+def _with_liar(schedule: EngineSchedule, random: Random, plan: str, quorum: str, duration: int) -> EngineSchedule:
+    """Return a schedule of voting version 2 whose only fault is the last member, which follows `plan`."""
+    given = {**schedule.parameters, "quorum": quorum, "faults": FAULTS[quorum], "voting_version": 2, "candidates": 40}
+    given |= {"window_ms": WINDOW_MS, "claim_bound_ms": 20, "round_ms": ROUND_MS, "round_cap_ms": ROUND_MS}
+    given |= {"time_refresh_ms": 200, "names": 0, "pseudonyms": random.choice(PSEUDONYMS)}
+    steps = (Plan(0, 0, NODES - 1, plan), Submit(0, 0, tuple(range(NODES))))
+    plain = EngineSchedule(schedule.protocol, schedule.seed, NODES, duration, given, (NODES - 1,), steps=steps)
+    return replace(plain, silent_end=True) if random.chance(1, 2) else replace(plain, keeps_lying=True)
+
+
+def _returning_voters(schedule: EngineSchedule, random: Random) -> EngineSchedule:
+    """Stop voters until the others need the liar's votes. When they return, others may restart, or leave for good."""
+    quorum, begin = random.choice(("2/3", "3/4")), random.below(3 * WINDOW_MS)
+    end = begin + random.between(4, 16) * ROUND_MS
+    needed = int(Fraction(quorum) * NODES) + 1
+    honest = random.sample(range(NODES - 1), NODES - 1)
+    present, absent = honest[: needed - 1], honest[needed - 1 :]
+    crashes = [Crash(begin, 0, place) for place in absent]
+    if random.chance(1, 2):
+        crashes += [Crash(end - 1, 0, place) for place in present]
+    leaving = present[: random.between(0, len(honest) - needed)]
+    plain = _with_liar(schedule, random, TIMED_VOTES, quorum, end)
+    return replace(plain, steps=(*plain.steps, *crashes), absent_end=tuple(sorted(leaving)))
 
 
 __all__ = ["planned", "stakes_of"]

@@ -1,0 +1,174 @@
+"""Plans of a Byzantine `ballot` voter that act on their own schedule, and its cheap messages about old blocks.
+
+The liar sees all messages and timers, has its own links without delay, and signs for its node and its pseudonyms.
+"""
+
+from abc import ABC, abstractmethod
+from collections import Counter
+from collections.abc import Iterator, Mapping, Sequence
+
+from raclette.chain.block import Block
+from raclette.chain.header import Header
+from raclette.engine.contract import ChainView, Draft
+from raclette.engine.message import Message
+from raclette.lab.hunt.engines.plans import MakePlan, PlannedMessage
+from raclette.primitives.randomness import Random
+from raclette.primitives.signing import Signer
+from raclette.primitives.units import MILLISECOND
+from raclette.protocols.ballot.certificate import encode_certificate, make_certificate
+from raclette.protocols.ballot.codec import Codec
+from raclette.protocols.ballot.lab.reference import confirms, pseudonyms_of
+from raclette.protocols.ballot.messages import Candidate, Vote
+from raclette.protocols.ballot.parameters import Parameters
+from raclette.protocols.ballot.rules import MS_PER_S, claimed_ms, extra_data
+from raclette.protocols.ballot.voter import ROUND
+from raclette.protocols.nakamoto.seal import IdealSeal
+from raclette.sim.harness.adversary import FAR, below
+from raclette.sim.harness.replica import Replica
+
+TIMED_VOTES, STOCKPILE = "timed-votes", "stockpile"
+# A timed vote arrives so long before (negative) or after a round timer fires, in ns.
+OFFSETS = (-5 * MILLISECOND, -1, 1, 1)
+# Sizes of a stock, the depths of its parent below the head, and the number of stocks that a liar makes.
+STOCK_SIZES, STOCK_DEPTHS, STOCKS = (4, 12, 24), (0, 1, 2, 5, 9, 12), 5
+
+
+def signed_vote(codec: Codec, signer: Signer, height: int, round_number: int, block_hash: bytes) -> Vote:
+    """Sign a vote."""
+    place = (height, round_number, block_hash, signer.public_key)
+    return codec.make_vote(*place, signer.sign(codec.make_vote(*place, b"").claim.digest))
+
+
+def cheap_candidate(chain: ChainView, parent: Header, difficulty: int, seal: IdealSeal, serial: int) -> Candidate:
+    """Return a valid, empty candidate on `parent`; each `serial` gives another one."""
+    claimed = claimed_ms(parent) + 1
+    draft = Draft(
+        claimed // MS_PER_S, serial.to_bytes(20, "big"), difficulty, extra_data(bytes(8), claimed), transactions=()
+    )
+    block = Block(seal.seal(chain.build(parent, draft).header))
+    return Candidate(block.header, b"", (), block)
+
+
+def old_block_messages(
+    chain: ChainView, parameters: Mapping[str, object], signer: Signer, seal: IdealSeal, old: Header
+) -> Iterator[Message]:
+    """Yield a voter's cheap messages about the old block `old`: a candidate, votes and certificates."""
+    codec, head = Codec(chain.chain_id), chain.head
+    candidate = cheap_candidate(chain, old, Parameters.model_validate(parameters).difficulty, seal, head.number)
+    rival, height = candidate.header.hash, old.number + 1
+    yield candidate
+    for vote_height in (height, head.number + 1):
+        yield signed_vote(codec, signer, vote_height, 0, rival)
+        yield candidate
+    yield signed_vote(codec, signer, head.number + 1, 0, old.hash)
+    yield codec.make_elected(old.number, old.hash, chain.certificate(old.hash))
+    alone = make_certificate(1, 0, [signed_vote(codec, signer, height, 0, rival)])
+    yield codec.make_elected(height, rival, encode_certificate(alone))
+    yield candidate
+
+
+class _Attack(ABC):
+    """Plan that acts every `period_ms` while its replica is up, from the replica's first message on."""
+
+    def __init__(self, replica: Replica, random: Random, period_ms: int) -> None:
+        self._replica, self._random, self._world = replica, random, replica.world
+        self._codec = Codec(replica.chain.chain_id)
+        names = (replica.node_id, *pseudonyms_of(replica.chain.roll))
+        self._signers = [self._world.signatures.signer(name) for name in names]
+        self._period = period_ms * MILLISECOND
+        self._world.at(0, self._tick)
+
+    def _tick(self) -> None:
+        if self._replica.up and self._world.voters:
+            self.act()
+        self._world.at(self._period, self._tick)
+
+    @abstractmethod
+    def act(self) -> None:
+        """Send what is due."""
+
+    def _send(self, delay: int, receivers: Sequence[Replica], messages: Sequence[Message]) -> None:
+        """Deliver the messages in order, `delay` ns from now."""
+        for receiver in receivers:
+            for message in messages:
+                self._world.at(delay, self._world.arrival(self._replica, receiver, message))
+
+
+class TimedVotes(_Attack):
+    """Plan that opens rounds without electing, with votes timed against round timers; then it votes in far rounds.
+
+    It never votes twice in a round, and withholds all messages of its own engine.
+    """
+
+    def __init__(self, replica: Replica, random: Random) -> None:
+        super().__init__(replica, random, replica.world.parameters["round_ms"] // 4 + 1)
+        self._last_round, self._far = random.between(1, 9), random.between(0, 6)
+        self._voted: set[tuple[int, int]] = set()
+
+    def say(self, message: Message, receivers: Sequence[int]) -> Mapping[int, Sequence[PlannedMessage]]:
+        return dict.fromkeys(receivers, ())
+
+    def act(self) -> None:
+        voters = self._world.voters
+        head = max((voter.chain.head for voter in voters), key=lambda header: header.number)
+        height = head.number + 1
+        said = [(voter, one) for voter in voters for one in voter.sent[-64:] if isinstance(one, Vote)]
+        votes = [vote for voter, vote in said if vote.voter == voter.node_id and vote.height == height]
+        chosen = Counter(vote.block_hash for vote in votes if vote.block_hash != head.hash)
+        if not chosen:
+            return
+        top, favourite = max(vote.round for vote in votes), chosen.most_common(1)[0][0]
+        if top > self._last_round:
+            for far in range(self._far):
+                self._vote(0, height, self._last_round + 20 + far, favourite)
+            return
+        due = [voter.timers[ROUND] for voter in voters if ROUND in voter.timers]
+        delay = self._random.choice(due) + self._random.choice(OFFSETS) - self._world.now if due else 0
+        if top % 2 and confirms(self._world):
+            self._vote(0, height, top + 1, favourite)
+            self._vote(max(0, delay), height, top, head.hash)
+        else:
+            self._vote(max(0, delay), height, top, favourite)
+
+    def _vote(self, delay: int, height: int, round_number: int, block_hash: bytes) -> None:
+        if (height, round_number) not in self._voted:
+            self._voted.add((height, round_number))
+            votes = [signed_vote(self._codec, signer, height, round_number, block_hash) for signer in self._signers]
+            self._send(delay, self._world.voters, votes)
+
+
+class Stockpile(_Attack):
+    """Plan that mines stocks of cheap candidates on the head or below it, and replays them with or without votes.
+
+    The votes are of the candidates' height or a far one, each in a new place, by each identity in turn.
+    """
+
+    def __init__(self, replica: Replica, random: Random) -> None:
+        super().__init__(replica, random, 3 * replica.world.parameters["window_ms"])
+        self._stocks: list[list[Candidate]] = []
+        self._serial = 0
+
+    def say(self, message: Message, receivers: Sequence[int]) -> Mapping[int, Sequence[PlannedMessage]]:
+        return {}
+
+    def act(self) -> None:
+        chain, random, world = self._replica.chain, self._random, self._world
+        if len(self._stocks) < STOCKS:
+            parent = below(chain, chain.head, random.choice(STOCK_DEPTHS))
+            difficulty, first = Parameters.model_validate(world.parameters).difficulty, 256 * len(self._stocks)
+            serials = range(first, first + random.choice(STOCK_SIZES))
+            self._stocks.append([cheap_candidate(chain, parent, difficulty, world.seal, one) for one in serials])
+        votes, messages = random.choice(("none", "own height", "far height")), list[Message]()
+        for candidate in random.choice(self._stocks[-2:]):
+            self._serial += 1
+            signer, header = self._signers[self._serial % len(self._signers)], candidate.header
+            if votes == "own height":
+                round_number = 2 * self._serial if confirms(world) else 0
+                messages.append(signed_vote(self._codec, signer, header.number, round_number, header.hash))
+            elif votes == "far height":
+                messages.append(signed_vote(self._codec, signer, FAR + self._serial, 0, header.hash))
+            messages.append(candidate)
+        self._send(0, random.sample(world.voters, min(2, len(world.voters))), messages)
+
+
+PLANS: Mapping[str, MakePlan] = {TIMED_VOTES: TimedVotes, STOCKPILE: Stockpile}

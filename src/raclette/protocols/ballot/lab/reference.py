@@ -1,0 +1,84 @@
+"""Weights and thresholds of `ballot` by spec/ballot.md (BAL-1 to BAL-3, BAL-45), computed without the engine."""
+
+from collections.abc import Iterable, Mapping
+from fractions import Fraction
+from functools import lru_cache
+
+from raclette.chain.validator_registry import Member
+from raclette.sim.harness import invariants
+from raclette.sim.harness.seats import weigh
+from raclette.sim.harness.world import EngineWorld, Replica
+
+# BAL-27, BAL-57: heights below the head at which votes and candidates count.
+RECENT = 8
+
+
+def weights_of_roll(roll: Iterable[Member]) -> dict[bytes, Fraction]:
+    """Return each voter's weight by wealth band."""
+    rich_first = sorted(((m.stake, m.account, m.node_id) for m in roll if m.stake > 0), reverse=True)
+    top, upper = (len(rich_first) * permille // 1000 for permille in (46, 318))
+    return {
+        node_id: Fraction("14.8") if place < top else Fraction("2.5") if place < upper else Fraction(1)
+        for place, (_, _, node_id) in enumerate(rich_first)
+    }
+
+
+def shares_of_roll(roll: Iterable[Member]) -> dict[bytes, Fraction]:
+    """Return each voter's trillionths of the registered stake, rounded down (BAL-45)."""
+    stakes = {member.node_id: member.stake for member in roll if member.stake > 0}
+    whole = sum(stakes.values())
+    return {node_id: Fraction(10**12 * stake // whole) for node_id, stake in stakes.items()}
+
+
+def weighs_by_stake(world: EngineWorld) -> bool:
+    """Return whether the chain has voting version 2."""
+    return bool(world.parameters.get("voting_version", 1) == 2)
+
+
+def confirms(world: EngineWorld) -> bool:
+    """Return whether only the votes of odd rounds elect (BAL-47)."""
+    return weighs_by_stake(world) and 2 * quorum_of(world) >= 1
+
+
+@lru_cache(maxsize=16)
+def _whole_weights(roll: tuple[Member, ...], by_stake: bool) -> Mapping[bytes, int]:
+    weights, scale = (shares_of_roll(roll), 1) if by_stake else (weights_of_roll(roll), 10)
+    return {node_id: int(weight * scale) for node_id, weight in weights.items()}
+
+
+def weights_above(replica: Replica, parent: bytes) -> Mapping[bytes, int] | None:
+    """Return the voters of a block's children with their shares, or tenths of weight; None if its state is pruned."""
+    roll = invariants.members_after(replica.chain, parent)
+    return None if roll is None else _whole_weights(roll, weighs_by_stake(replica.world))
+
+
+def liar_weight(world: EngineWorld) -> Fraction:
+    """Return the Byzantine share of the weight in an engine world, whose roll never changes."""
+    weights = _whole_weights(world[0].chain.roll, weighs_by_stake(world))
+    liars = (*(world.ids[number] for number in world.liars), *pseudonyms_of(world[0].chain.roll))
+    return Fraction(weigh(weights, liars), sum(weights.values()))
+
+
+def pseudonym(number: int) -> bytes:
+    """Return the node id of an identity without a node, whose key and stake belong to a liar."""
+    return bytes((0xD0, number)) * 16
+
+
+def pseudonyms_of(roll: Iterable[Member]) -> list[bytes]:
+    """Return the liars' pseudonyms on a roll."""
+    return [member.node_id for member in roll if member.node_id == pseudonym(member.node_id[1])]
+
+
+# Parsing a fraction takes as long as checking a vote.
+_fraction = lru_cache(maxsize=16)(Fraction)
+
+
+def quorum_of(world: EngineWorld) -> Fraction:
+    """Return the chain's quorum."""
+    return _fraction(world.parameters["quorum"])
+
+
+def faults_of(world: EngineWorld) -> Fraction:
+    """Return the share of the weight that may be Byzantine; by default (2 quorum - 1) / 3."""
+    given = world.parameters.get("faults")
+    return _fraction(given) if given else max(Fraction(0), (2 * quorum_of(world) - 1) / 3)
