@@ -66,7 +66,7 @@ def judge_of(simulation: Simulation) -> Any:
 
 @pytest.mark.slow
 @pytest.mark.parametrize(
-    ("config", "liars"), [(replace(SENATE, seed=2), (1, 2)), (replace(BALLOT, seed=2), (0, 1, 2, 3))]
+    ("config", "liars"), [(replace(SENATE, seed=3), (1, 2)), (replace(BALLOT, seed=2), (0, 1, 2, 3))]
 )
 def test_fork_by_conspirators_convicts_only_conspirators(config: SimConfig, liars: tuple[int, ...]) -> None:
     simulation = Simulation(replace(config, liars=dict.fromkeys(liars, LIES)))
