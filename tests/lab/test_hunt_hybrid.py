@@ -51,7 +51,8 @@ def test_hybrid_partitions_are_shorter_than_stable_depth_and_patience() -> None:
         unplanned = adapter.fit(draw_swarm(adapter, seed))
         assert all(step.lasting <= max(PARTED_MS_MAX) for step in unplanned.steps if isinstance(step, Cut))
         assert all(step.lasting for step in schedule.steps if isinstance(step, Cut))
-        assert min(schedule.parameters["stable_depth"], schedule.parameters["patience"]) * 1_000 > longest
+        given = adapter.parameters(schedule.parameters, ())
+        assert min(given["stable_depth"], given["patience"]) * 1_000 > longest
 
 
 @pytest.mark.parametrize("tactic", ["calm", "steady"])
@@ -79,10 +80,11 @@ def test_the_hunt_catches_the_mutant(id: str) -> None:
 @pytest.mark.parametrize(("id", "seed"), PLANNED.items())
 def test_planned_schedule_fails_only_with_the_mutant(id: str, seed: int) -> None:
     tactic = tactic_of("hybrid", seed)
-    clean = run_schedule(tactic, tactic.draw("hybrid", seed))
+    schedule = tactic.draw("hybrid", seed)
+    clean = run_schedule(tactic, schedule)
     assert clean.breaches == ()
     assert "out-of-claim" not in clean.happened
-    assert run_seed("hybrid", seed, id).checkers[0] in find_mutant("hybrid", id).invariants
+    assert run_schedule(tactic, schedule, id).checkers[0] in find_mutant("hybrid", id).invariants
 
 
 def follow(strategy: str, shares: list[int], seconds: int, **changed: int) -> tuple[EngineWorld, Claim]:

@@ -19,7 +19,7 @@ from raclette.lab.hunt.engines.schedule import EngineSchedule
 from raclette.lab.hunt.engines.steps import Crash, Cut, KindLoss, LinkFaults, Step
 from raclette.primitives.randomness import Random
 from raclette.protocols.hybrid.lab.adversary import HybridAdversary
-from raclette.protocols.hybrid.lab.claim import Claim
+from raclette.protocols.hybrid.lab.claim import Claim, new_depths
 from raclette.protocols.hybrid.lab.invariants import (
     ClaimedAgreement,
     ClaimedFinality,
@@ -161,6 +161,8 @@ class Hybrid(Adapter):
 
     def parameters(self, drawn: Mapping[str, Any], ids: Sequence[bytes]) -> dict[str, Any]:
         given = {key: value for key, value in drawn.items() if key not in ("shares", "parted_ms", "liars_percent")}
+        if given.pop("new_depths", False):
+            given |= new_depths()
         self._shares = drawn.get("shares", [1] * len(ids))
         given = {"half_life_s": 300, **given, "initial_difficulty": INITIAL_DIFFICULTY, "block_interval_s": INTERVAL_S}
         return {**given, "validators": ["0x" + node_id.hex() for node_id in ids]}

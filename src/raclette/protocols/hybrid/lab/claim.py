@@ -26,6 +26,12 @@ from raclette.protocols.hybrid.parameters import Parameters
 from raclette.sim.harness.world import Checker, Replica
 
 
+def new_depths() -> dict[str, int]:
+    """Return `stable_depth` and `patience` of a new genesis."""
+    written = Parameters.written_out({})
+    return {name: written.get(name, Parameters.model_fields[name].default) for name in ("stable_depth", "patience")}
+
+
 class Claim(Checker):
     """Monitor of the assumptions; it must be the first checker.
 
@@ -159,7 +165,7 @@ class Claim(Checker):
     def _check_miners(self, replica: Replica, stable: Branch, honest: Set[bytes]) -> None:
         """Check that an honest node mined a block after the last cut, unless `patience` is that of a new genesis."""
         patience, day = replica.world.parameters["patience"], len(stable.ends)
-        if patience >= Parameters.written_out({}).get("patience", Parameters.model_fields["patience"].default):
+        if patience >= new_depths()["patience"]:
             return
         last = islice(stable.at(stable.cut_height(day) + patience).downwards(), patience)
         if honest.isdisjoint(branch.body.claim.node_id for branch in last if branch.body is not None):

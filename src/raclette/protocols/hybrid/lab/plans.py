@@ -15,7 +15,7 @@ from raclette.lab.hunt.engines.lies import Lie, Plan
 from raclette.lab.hunt.engines.schedule import EngineSchedule
 from raclette.lab.hunt.engines.steps import Crash, Cut, KindLoss, LinkFaults, Skew, Step, Submit
 from raclette.primitives.randomness import Random
-from raclette.protocols.hybrid.parameters import DEFAULT_INNER, Parameters
+from raclette.protocols.hybrid.parameters import DEFAULT_INNER, STABLE_DEPTH
 from raclette.sim.harness.adapter import find_adapter
 from raclette.sim.harness.replica import FINAL
 
@@ -217,13 +217,14 @@ def _corrected_clocks(schedule: EngineSchedule, random: Random) -> EngineSchedul
 
 def _overdue_run(schedule: EngineSchedule, random: Random) -> EngineSchedule:
     """Let the first leader keep its day and mine a run of snail blocks, at the depths of a new genesis."""
-    nodes, new = random.between(4, 5), Parameters.written_out({})
-    stable, patience = (new.get(name, Parameters.model_fields[name].default) for name in ("stable_depth", "patience"))
+    nodes = random.between(4, 5)
 
     def steps(given: dict[str, Any]) -> tuple[int, list[Step]]:
-        given |= {"stable_depth": stable, "patience": patience, "committee_size": RUN_SEATS, "timeout_ms": 1_000}
+        # The depths are filled in when the schedule runs, so that it tests those of the code that replays it.
+        del given["stable_depth"], given["patience"]
+        given |= {"new_depths": True, "committee_size": RUN_SEATS, "timeout_ms": 1_000}
         given |= {"election_interval": 8, "shares": [1, *[100] * (nodes - 1)]}
-        return RUN_SEATS + stable + patience + LUCK, [Plan(0, 0, 0, "overdue-run")]
+        return RUN_SEATS + 2 * STABLE_DEPTH + LUCK, [Plan(0, 0, 0, "overdue-run")]
 
     return _plan(schedule, nodes, steps, 0, every_ms=700, paying_from=RUN_SEATS)
 
