@@ -23,7 +23,7 @@ from raclette.sim.log import Entry
 from raclette.sim.simulate import Simulation
 from raclette.store.memory import MemoryStore
 
-_STREAM = 141
+_STREAM = 652
 # One run in so many has transient errors at any nodes; runs with one liar or an observer have errors more often.
 ERRORS_ONE_IN = 4
 ERRORS_MAX = 3
