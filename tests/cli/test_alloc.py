@@ -1,7 +1,6 @@
 """Tests of carrying the accounts of one chain into the genesis alloc of a new one."""
 
 import json
-import re
 from pathlib import Path
 
 import pytest
@@ -44,4 +43,4 @@ def test_new_network_begins_with_the_accounts_of_another_chain(tmp_path: Path, s
     assert len(found) == len(alloc) + (2 if protocol == "senate" else 0)
     assert ("vote for ever" in made.err) == (protocol == "pbft")
     assert ("implements a research design" in made.err) == (protocol == "senate")
-    assert re.search(r"pbft (follows a published, proven design and )?is recommended for deployment", made.err)
+    assert "pbft is recommended for deployment" in made.err

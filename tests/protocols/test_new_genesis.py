@@ -69,6 +69,17 @@ def test_program_reopens_chain_with_its_original_genesis(name: str, tmp_path: Pa
         assert recall_genesis(folder, new, former, ledger) == genesis
 
 
+@pytest.mark.parametrize(("name", "added"), [("hybrid", "patience"), ("senate", "leader_order")])
+def test_program_reopens_chain_without_the_latest_parameter(name: str, added: str, tmp_path: Path) -> None:
+    new = make_genesis(None, name, None, MEMBERS)
+    settings = dict(new.protocol_parameters)
+    del settings[added]
+    genesis, ledger = replace(new, protocol_parameters=settings), make_ledger(new, None)
+    identity = identity_of(genesis, ledger)
+    open_store(tmp_path, identity.chain_id, identity.genesis_hash).close()
+    assert recall_genesis(tmp_path, new, make_genesis(None, name, None, MEMBERS, written_out=False), ledger) == genesis
+
+
 def test_program_reopens_chain_with_partly_written_out_genesis(tmp_path: Path) -> None:
     """Before `ema` a new genesis of `hybrid` named its committees, and a fixed difficulty."""
     new = make_genesis(None, "hybrid", None, MEMBERS)

@@ -152,8 +152,7 @@ def _notes_on(protocol: str) -> Iterator[str]:
     elif known.declared.research:
         yield f"{protocol} implements a research design without a published proof of this form; {recommended}"
     else:
-        ending = " and is recommended for deployment" if protocol == DEFAULT_PROTOCOL else f"; {recommended}"
-        yield f"{protocol} follows a published, proven design{ending}"
+        yield f"{protocol} follows a published, proven design; {recommended}"
     if "validators" in known.parameters.model_fields and not known.declared.seals:
         yield FIXED_MEMBERS.format(protocol)
 

@@ -45,6 +45,7 @@ DECLARATION = Declaration(
     description=(
         "proof-of-work candidates, elected by the votes of those with stake; final from a quorum of two thirds on"
     ),
+    research=True,
     seals=True,
     enrolls=True,
     claim=at_most_one_in(9, "voters", "a ninth of the weight", "with a quorum of two thirds (spec/ballot.md)"),

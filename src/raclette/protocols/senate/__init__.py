@@ -25,6 +25,7 @@ def _director(header: Header, known: Sequence[bytes]) -> bytes:
 
 DECLARATION = Declaration(
     description="proof of stake; a senate drawn by stake for each block signs what a director drawn by lot writes",
+    research=True,
     enrolls=True,
     enroll_delay_max=STAKE_AGE_MAX,
     claim=at_most_one_in(6, "holders", "a sixth of the stake", "which seldom draws a third of the seats"),
