@@ -200,3 +200,19 @@ def test_kit_is_woken_by_the_first_honest_replica_that_gives_up() -> None:
     signer = IdealSignatures(b"x").signer(hotstuff.committee.ids[0])
     assert hotstuff.ballot(hotstuff.codec.sign(Timeout(1), signer)).acts_at == (3, 5)
     assert hotstuff.ballot(hotstuff.codec.sign(hotstuff_messages.Vote(1, BLOCK, 0), signer)).acts_at == (5,)
+
+
+@pytest.mark.slow
+def test_kit_lengthens_timeout_of_replica_that_gives_up_alone() -> None:
+    """Replica 0 restarts with the base timeout on a slow network, and no block is final without its CONFIRM."""
+    world = EngineWorld(Example, parameters(IDS), IDS)
+    world.delay = (400, 400)
+    world.start()
+    world.submit(b"before")
+    assert world.run_until(lambda: world.included_everywhere(world.submitted), 30_000)
+    for place in (0, 1):
+        world.crash(place)
+    world.restart(0)
+    world.submit(b"after")
+    assert world.run_until(lambda: world.included_everywhere(world.submitted), 30_000)
+    assert world[0].engine.patience.ms > 200

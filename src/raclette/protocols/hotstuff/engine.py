@@ -81,7 +81,7 @@ class HotStuffEngine(Replica):
         # A leader that holds a quorum of seats forms a quorum with any message, hence the type check.
         elif isinstance(quorum.word, Timeout) and (self.timeouts is None or view > self.timeouts.word.round):
             self.timeouts = quorum
-            self.lose_turn(quorum, excused=self._is_outranked(view))
+            self.lose_turn(quorum)
 
     def on_proposal(self, proposal: Proposal) -> None:
         """Record the certificate that a proposal carries."""
@@ -140,15 +140,15 @@ class HotStuffEngine(Replica):
         """Return whether no known certificate ranks above `below` (HS-21)."""
         return rank(below) >= rank(self.high)
 
-    def _is_outranked(self, view: int) -> bool:
-        """Return whether the view's leader proposed on a lower certificate than a known one of an earlier view."""
-        leader = self.leader(view)
-        proposal = self.heard(Proposal, view).get(leader) or self.heard(Again, view).get(leader)
-        return proposal is not None and any(rank(proposal.below) < known < view for known in self.certificates)
+    def excuses(self, round: int) -> bool:
+        """Return whether a known certificate of an earlier view outranks this view's proposal (HS-24, HS-33)."""
+        leader = self.leader(round)
+        proposal = self.heard(Proposal, round).get(leader) or self.heard(Again, round).get(leader)
+        return proposal is not None and any(rank(proposal.below) < known < round for known in self.certificates)
 
     def _object(self, view: int) -> None:
         """Broadcast the certificate that prevents our vote, so that no replica blames the network (HS-24)."""
-        if view > self._objected and self._is_outranked(view):
+        if view > self._objected and self.excuses(view):
             self._objected = view
             voted = self.said(Vote)
             if voted is None or voted.round < view:

@@ -21,7 +21,7 @@ quorums, reports equivocation with evidence, announces final blocks and retransm
 """
 
 from abc import abstractmethod
-from collections.abc import Callable, Hashable, Sequence
+from collections.abc import Callable, Collection, Hashable, Sequence
 from typing import Any
 
 from pydantic import Field
@@ -106,7 +106,9 @@ class Replica(Learner, DecidingEngine):
         # Timeouts that `adapt` has made, and lost rounds whose leaders have sent nothing.
         self._adapting: list[Patience] = []
         self._silent: dict[int, None] = {}
-        self._lost_since_final = 0
+        self._lost_since_final: set[int] = set()
+        # The round of another leader in which the longest timer has run out, until that round ends.
+        self._expired: int | None = None
         # The longest timer that runs: its name, when it was set, its milliseconds, and the round.
         self._turn: tuple[str, int, int, int] | None = None
         # Ticks without progress, and the most ticks between retransmissions: a power of two.
@@ -136,6 +138,13 @@ class Replica(Learner, DecidingEngine):
     def leader(self, round: int) -> int:
         """Return the number of the round's leader: round robin by seats."""
         return self.committee.turns[round % self.committee.seats]
+
+    def excuses(self, round: int) -> bool:
+        """Return whether a Byzantine replica may have wasted this round, even with an honest leader and timely network.
+
+        The loss of such a round does not lengthen timeouts.
+        """
+        return False
 
     # --- methods that a protocol calls ----------------------------------------------------------------------------
 
@@ -214,24 +223,30 @@ class Replica(Learner, DecidingEngine):
         self._adapting.append(Patience(self.committee, ms, max(ms, cap_ms)))
         return self._adapting[-1]
 
-    def lose_turn(self, quorum: Quorum[Any], *, excused: bool = False) -> None:
+    def lose_turn(self, quorum: Quorum[Any]) -> None:
         """Record that `quorum` ended a round without a block. Call once per such round.
 
-        Timeouts grow once f+1 live leaders have lost rounds. If a Byzantine replica can waste an honest leader's round
-        on a timely network, report such a round as `excused`.
+        Timeouts grow once f+1 live leaders have lost rounds. A round that ends after the local timer is lost too.
         """
         self.turns_lost += 1
         round = quorum.word.round
-        leader = self.leader(round)
         if self._turn is not None and self._turn[3] <= round:
             self._turn = None
+        self._on_lost(round, {claim.author for claim in quorum.votes})
+
+    def _on_lost(self, round: int, signers: Collection[bytes] = ()) -> None:
+        """Lengthen timeouts if the round's leader is among `signers` or has spoken; else wait for its messages."""
+        leader = self.leader(round)
+        if round == self._expired:
+            self._expired = None
         if round <= self.round_of(self.final):
             return
-        self._lost_since_final += 1
-        if excused and not self._is_stalled:
+        if not self._is_stalled:
+            self._lost_since_final.add(round)
+        if not self._is_stalled and self.excuses(round):
             return
-        if self.committee.ids[leader] in {claim.author for claim in quorum.votes} or self.has_spoken(leader, round):
-            self._learn(round, round + 1)
+        if self.committee.ids[leader] in signers or self.has_spoken(leader, round):
+            self._learn(round, max(round + 1, self.round))
             return
         self._silent[round] = None
         if len(self._silent) > WINDOW:
@@ -240,7 +255,7 @@ class Replica(Learner, DecidingEngine):
     @property
     def _is_stalled(self) -> bool:
         """Whether as many rounds as a rotation has are lost since the last final block, which liars cannot cause."""
-        return self._lost_since_final >= self.committee.seats
+        return len(self._lost_since_final) >= self.committee.seats
 
     def _learn(self, round: int, following: int) -> None:
         """Lengthen timeouts from round `following` on, if `round` and others failed under f+1 live leaders."""
@@ -253,7 +268,7 @@ class Replica(Learner, DecidingEngine):
 
     def _moved(self, final: Header) -> None:
         super()._moved(final)
-        self._lost_since_final = 0
+        self._lost_since_final.clear()
         self._silent = {round: None for round in self._silent if self.is_current(round)}
         self._measure_turn()
         for patience in self._adapting:
@@ -343,6 +358,9 @@ class Replica(Learner, DecidingEngine):
             own, self._own = self._own, []
             for word in own:
                 self._take(word)
+            if self._expired is not None and self._expired < self.round:
+                # Others may wait longer, as after our restart; then no quorum gives up, yet our votes are missing.
+                self._on_lost(self._expired)
             self._awaited.clear()
             self.advance()
             if not self._own:
@@ -367,6 +385,8 @@ class Replica(Learner, DecidingEngine):
         since = self._running.pop(name)
         if self._turn is not None and self._turn[0] == name:
             self._turn = None
+            if self._adapting and not self.leads(self.round):
+                self._expired = self.round
         if name != REPEAT:
             self._over[name] = since
             return

@@ -185,7 +185,7 @@ MUTANTS: tuple[Mutant, ...] = (
         source="Raclette, spec/hotstuff.md, HS-33",
         invariants=("pace", "liveness"),
         swaps=(
-            Swap(HotStuffEngine, "_is_outranked", lambda self, view: False),
+            Swap(HotStuffEngine, "excuses", lambda self, view: False),
             Swap(Patience, "confirms_delay", lambda self, leader: True),
         ),
     ),
@@ -195,7 +195,7 @@ MUTANTS: tuple[Mutant, ...] = (
         "a view that is lost to a withheld certificate counts as a sign of a slow network",
         source="Raclette, spec/hotstuff.md, HS-24",
         invariants=("pace", "liveness"),
-        swaps=(Swap(HotStuffEngine, "_is_outranked", lambda self, view: False),),
+        swaps=(Swap(HotStuffEngine, "excuses", lambda self, view: False),),
     ),
     mutant(
         "R56",
