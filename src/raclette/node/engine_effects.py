@@ -11,6 +11,7 @@ from raclette.engine.message import Message, counts_as_vote
 from raclette.node import peer_penalties
 from raclette.node.consensus_relay import ConsensusRelay
 from raclette.node.engine_port import EnginePort
+from raclette.node.engine_records import write_record
 from raclette.node.engine_restart import CAUSED_BY_INPUT, can_recover
 from raclette.node.host import Lane, NewFinal
 from raclette.node.links import Links
@@ -19,7 +20,7 @@ from raclette.node.peer_penalties import PeerPenalties
 from raclette.node.relayed_votes import RelayStatus
 from raclette.node.vote_relay import VoteRelay
 from raclette.node.votes import Votes
-from raclette.store.contract import Batch, Store, Table
+from raclette.store.contract import Store
 
 OWNER = "engine"
 # Timer after which a miner starts even without a peer's status.
@@ -134,12 +135,7 @@ class EngineDriver:
             self._carriers[type(effect)](effect)
 
     def _persist(self, effect: effects.Persist) -> None:
-        batch = Batch()
-        if effect.value is None:
-            batch.delete(Table.CONSENSUS, effect.key)
-        else:
-            batch.put(Table.CONSENSUS, effect.key, effect.value)
-        self._store.write(batch)
+        write_record(self._store, effect)
         self._out.promise()
 
     def _broadcast(self, effect: effects.Broadcast) -> None:

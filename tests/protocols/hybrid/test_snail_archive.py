@@ -23,7 +23,8 @@ from raclette.protocols.hybrid.snail_archive import BLOCK, DAY, END, NUMBER
 from raclette.protocols.hybrid.snail_chain import SnailChain
 from raclette.protocols.nakamoto.seal import HashSeal
 from raclette.sim.faults import Crash
-from raclette.store.contract import Batch, Store, Table
+from raclette.store.contract import FORMAT_FIRST, FORMAT_WITH_ARCHIVE, Batch, Store, Table
+from raclette.store.database import read_identity
 from raclette.store.memory import MemoryStore
 
 pytestmark = pytest.mark.slow
@@ -244,6 +245,17 @@ def test_database_of_version_0_2_0_is_archived_at_the_first_start(tmp_path: Path
     assert solo.node.chain.finalized.number == 34
     assert problems(store) == []
     store.close()
+
+
+def test_format_rises_with_the_first_archived_block(tmp_path: Path) -> None:
+    store = open_folder(tmp_path)
+    solo, formats = Solo(store), []
+    for height in (RECENT, RECENT + 1):
+        solo.mine(height)
+        identity = read_identity(store, tmp_path)
+        formats.append(identity and identity.format)
+    store.close()
+    assert formats == [FORMAT_FIRST, FORMAT_WITH_ARCHIVE]
 
 
 class CountedStore(MemoryStore):
