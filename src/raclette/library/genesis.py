@@ -105,7 +105,7 @@ def find_genesis(genesis_hash: bytes | None, new: Genesis, former: Genesis, ledg
     if genesis_hash is None or new == former:
         return new
     before, now = former.protocol_parameters, new.protocol_parameters
-    added = [name for name in now if name not in before]
+    added = [name for name in now if before.get(name) != now[name]]
     for count in range(len(added) + 1):
         for names in combinations(added, count):
             settings = {**before, **{name: now[name] for name in names}}
