@@ -19,6 +19,7 @@ EXCEPTIONS = {
     "chain/foreign_genesis.py": "reads geth's forks for `evm`, in a layer below the ledgers and their traits",
     "lab/scenario/engine.py": "its miners (`sim.miners`) are engines of `nakamoto`",
     "lab/scenario/instant.py": "its races (`sim.attacks.instant`) are between engines of `nakamoto`",
+    "lab/sweep/plan.py": "records whose defaults have changed, for the names of stored sweeps",
     "protocols/hybrid/lab/adversary.py": "extends the adversaries of its inner protocols",
 }
 _NAME = rf"\"(?:{'|'.join(NAMES)})\""

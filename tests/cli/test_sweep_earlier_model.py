@@ -61,6 +61,32 @@ def test_sweep_starts_anew_in_an_earlier_folder_without_rows(
     assert [(each.code, each.json["runs"], each.json["run_before"]) for each in outcomes] == [(0, 4, 0), (0, 4, 4)]
 
 
+@pytest.mark.slow
+@pytest.mark.parametrize(("protocol", "code", "runs"), [("pbft", 0, 2), ("senate", 2, 1)])
+def test_sweep_resumes_unless_the_defaults_of_its_protocol_have_changed(
+    shell: Shell, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, protocol: str, code: int, runs: int
+) -> None:
+    monkeypatch.setattr("raclette.lab.report.sweep.write_sweep_report", lambda *_, **__: None)
+    folder, settings = tmp_path / "sweep", ("--set", f"protocol.name={protocol}", "--set", "workload.count=2")
+    with monkeypatch.context() as earlier:
+        earlier.setattr("raclette.lab.sweep.plan.REVISIONS", {})
+        shell(
+            "sweep",
+            "quiet-pbft",
+            *settings,
+            "--over",
+            "nodes=4",
+            "--seeds",
+            "2",
+            "--workers",
+            "0",
+            "--out",
+            str(folder),
+        )
+    outcome = shell(*interrupt(folder, 1))
+    assert (outcome.code, outcome.json["runs"], outcome.json["run_before"]) == (code, runs, 1)
+
+
 def test_sweep_rejects_an_earlier_folder_of_other_arguments(shell: Shell, tmp_path: Path) -> None:
     words = interrupt(tmp_path / "race", 3)
     assert "holds another sweep" in shell.refusal(2, *words, "--set", "attacker.share=0.2")

@@ -2,7 +2,7 @@
 
 import shlex
 from collections.abc import Callable, Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
@@ -26,7 +26,8 @@ class Grid:
     """The scenario `source` over the axes `over`, both as typed.
 
     `plan` has a cell for every combination of values and seed. `metrics` are the columns to draw; empty for the
-    defaults. `labels` name keys and metrics in the report. `former` are earlier forms of `raw`.
+    defaults. `labels` name keys and metrics in the report. `former` are earlier forms of `raw`. `is_revised`: the
+    defaults of one of its protocols have changed since the last model.
     """
 
     source: str
@@ -39,6 +40,7 @@ class Grid:
     metrics: Sequence[str]
     labels: Mapping[str, str] = field(default_factory=dict)
     former: Sequence[Mapping[str, Any]] = ()
+    is_revised: bool = False
 
     def scenario(self, values: Mapping[str, Any]) -> "Scenario":
         """Return the scenario of the cells with these values. Raises ConfigError."""
@@ -79,7 +81,7 @@ def read_grid(
     from raclette.lab.scenario.metrics import METRICS
     from raclette.lab.sweep import make_plan, parse_axis
     from raclette.lab.sweep.axes import parse_labels
-    from raclette.lab.sweep.plan import FORMER_TABLES, MODELS
+    from raclette.lab.sweep.plan import FORMER_TABLES, MODELS, revisions_of
     from raclette.lab.sweep.scenario import check_axes, check_columns
 
     opened = open_scenario(file)
@@ -94,9 +96,14 @@ def read_grid(
     plan = make_plan(given, axes, seeds, MODELS[-1])
     former = [with_values({**opened.raw, **tables}, put_in) for tables in FORMER_TABLES.get(file, ())]
     grid = Grid(file, over, opened, raw, axes, plan, beyond, metrics, named, former)
+    protocols = set()
     for values in {cell.values: None for cell in grid.plan.cells}:
-        check_columns(metrics, grid.scenario(dict(values)))
+        scenario = grid.scenario(dict(values))
+        check_columns(metrics, scenario)
+        protocols.add(scenario.protocol.name)
     check_axes(axes, grid.scenario)
+    if revisions := revisions_of(protocols):
+        return replace(grid, plan=make_plan(given, axes, seeds, MODELS[-1] + revisions), is_revised=True)
     return grid
 
 
@@ -191,7 +198,8 @@ def _plan_for(directory: Path, grid: Grid) -> "tuple[Plan, bool]":
     if name and name != grid.plan.name and (earlier := earlier_plan(grid.plan, grid.former, name)):
         with Journal(directory, {"plan": name}) as journal:
             if journal.rows:
-                return earlier, earlier.scenario != grid.plan.scenario or not has_current_model(journal.rows.values())
+                is_same = earlier.scenario == grid.plan.scenario and not grid.is_revised
+                return earlier, not (is_same and has_current_model(journal.rows.values()))
         (directory / PLAN).unlink()
     return grid.plan, False
 
