@@ -20,9 +20,13 @@ OTHER_CHAINS = {
         "tests/protocols/ballot/ballot_world.py",
         "tests/protocols/ballot/test_ballot_adversary.py",
         "tests/protocols/ballot/test_ballot_phases.py",
+        "tests/protocols/nakamoto/test_nakamoto_finality.py",
         "tests/protocols/test_nesting.py",
     ),
-    "hybrid's proof-of-work chain": ("src/raclette/protocols/hybrid/engine.py",),
+    "hybrid's proof-of-work chain": (
+        "src/raclette/protocols/hybrid/engine.py",
+        "src/raclette/protocols/hybrid/lab/strategies.py",
+    ),
     "raclette.testing.Chain": (
         "src/raclette/testing/chain.py",
         "src/raclette/testing/tester.py",

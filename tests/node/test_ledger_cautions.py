@@ -18,7 +18,8 @@ from raclette.store.memory import MemoryStore
     [
         ("coins", {}, "indexBySize false: "),
         ("poll", {"keepFailed": True}, "rules 1: "),
-        ("data", {"rule": "one_each"}, "maxDepth is missing: "),
+        ("data", {"rule": "one_each", "stepLimit": True}, "maxDepth is missing: "),
+        ("data", {"rule": "one_each", "maxDepth": 32}, "stepLimit false: "),
     ],
 )
 def test_older_ledger_parameters_have_cautions(name: str, parameters: dict[str, Any], said: str) -> None:
