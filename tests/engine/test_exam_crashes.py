@@ -47,5 +47,5 @@ def test_exam_rejects_engine_that_persists_after_sending() -> None:
         def handle(self, event: Event) -> tuple[Effect, ...]:
             return tuple(sorted(super().handle(event), key=lambda effect: isinstance(effect, Persist)))
 
-    with pytest.raises(InvariantBroken, match="does not equivocate after a crash"):
+    with pytest.raises(InvariantBroken, match=r"(does not equivocate|stays final) after a crash"):
         crash(Hasty, told=Hasty)

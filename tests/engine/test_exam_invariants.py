@@ -9,6 +9,7 @@ from typing import Any
 import pytest
 
 from raclette.exams import protocols as exams
+from raclette.exams.engine import direct
 from raclette.exams.engine.invariants import questions
 from raclette.exams.engine.world import ExamWorld
 from raclette.exams.protocols import examine, world_of
@@ -57,7 +58,8 @@ def outline(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Any:
     """Return a function that runs only the invariants of a named exam, and gives "run" or the reason of each skip."""
     monkeypatch.chdir(tmp_path)
     monkeypatch.setattr(sys, "path", list(sys.path))
-    monkeypatch.setattr(exams, "questions", lambda *setup, **more: iter(()))
+    for module in (exams, direct):
+        monkeypatch.setattr(module, "questions", lambda *setup, **more: iter(()))
 
     def run(name: str, text: str = "", **chosen: Any) -> list[str]:
         if text:

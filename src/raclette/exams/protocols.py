@@ -10,7 +10,7 @@ from itertools import chain
 from typing import Any, NamedTuple
 
 from raclette.chain.validator_registry import Member
-from raclette.exams.engine import invariants
+from raclette.exams.engine import direct, invariants
 from raclette.exams.engine.suite import questions
 from raclette.exams.engine.world import EXAM_ENGINES, ExamWorld
 from raclette.primitives.question import Question
@@ -45,7 +45,17 @@ def exam_runs(
         )
         make = partial(ExamWorld, protocol.make, complete, seed, roll=roll)
         own = invariants.questions(protocol, make, chosen=chosen or (), without=without)
-        yield ExamRun(parameters, chain(_of_kit(protocol), generic, own))
+        classes = direct.questions(
+            protocol,
+            partial(_with_validators, protocol),
+            quick,
+            seed=seed,
+            roll=roll,
+            chosen=chosen or (),
+            bears_one=bears_one,
+            without=without,
+        )
+        yield ExamRun(parameters, chain(_of_kit(protocol), generic, own, classes))
 
 
 def _of_kit(protocol: Protocol) -> Iterator[Question]:

@@ -108,6 +108,23 @@ def snapshot_before(replica: RecordedReplica, now: int) -> Snapshot:
     return snapshot
 
 
+def snapshot_synced(replica: RecordedReplica, now: int) -> Snapshot:
+    """Return an engine's state after its last message before `now`; a power cut may undo later writes."""
+    snapshot, unsynced = Snapshot(replica), list[tuple[Event, Effect]]()
+    for event, effects in replica.history:
+        if not effects or isinstance(event, bytes):
+            continue
+        if event.now >= now:
+            break
+        for effect in effects:
+            unsynced.append((event, effect))
+            if isinstance(effect, _SAID):
+                for cause, synced in unsynced:
+                    snapshot.add(cause, [synced])
+                unsynced.clear()
+    return snapshot
+
+
 def snapshot_at(replica: RecordedReplica, cut: Cut) -> Snapshot:
     """Return an engine's state at a crash point."""
     snapshot = Snapshot(replica)
@@ -124,7 +141,7 @@ def boundaries(world: ExamWorld) -> Iterator[Cut]:
         for number, step in enumerate(replica.history):
             if isinstance(step.event, bytes):
                 continue
-            lasting = [(at, _label(effect)) for at, effect in enumerate(step.effects) if isinstance(effect, _LASTING)]
+            lasting = [(at, label_of(effect)) for at, effect in enumerate(step.effects) if isinstance(effect, _LASTING)]
             for (at, last), (_, following) in pairwise([*lasting, (0, END)]):
                 cut = Cut(place, number, at, step.event.now, f"after {last} and before {following}")
                 found.setdefault((last, following), []).append((len(snapshot.disk.records), cut))
@@ -140,7 +157,8 @@ def _urgency(kind: tuple[str, str]) -> tuple[bool, bool]:
     return not following.startswith(RECORD), following == END
 
 
-def _label(effect: Effect) -> str:
+def label_of(effect: Effect) -> str:
+    """Name an effect by its record's key, its message's kind, or its type."""
     if isinstance(effect, Persist):
         key = re.match(rb"[a-z-]*", effect.key)
         return RECORD + (key.group().decode() if key else "")
@@ -167,11 +185,13 @@ class _Trial:
     def restart(self, others: int, *, forgotten: Proposed | None = None, twice: bool = False) -> None:
         """Restart the victim from its disk at the cut, and the other engines from theirs at the time `others`.
 
-        The author of a `forgotten` proposal, or else the last other engine, reverts to before that proposal.
+        The author of a `forgotten` proposal, or else the last other engine, reverts to before that proposal, and the
+        rest lose what they wrote after their last message.
         """
         world, now = self.world, self.cut.now
         world.now = world.silent_from = now
-        self.snapshots = [snapshot_before(replica, others) for replica in self.before.instances]
+        take = snapshot_before if forgotten is None else snapshot_synced
+        self.snapshots = [take(replica, others) for replica in self.before.instances]
         self.snapshots[self.cut.place] = self.snapshot
         if forgotten is not None:
             rest = [(replica.node_id == forgotten.author, place) for place, replica in enumerate(world.instances)]

@@ -48,21 +48,14 @@ def check_headers(exam: ExamWorld) -> None:
         if header is None or parent is None:
             return
         for what, changed in _odd_headers(header, parent, exam.now // SECOND):
-            odd = _sealed(exam, changed)
+            odd = exam.sealed_again(changed) if changed.difficulty <= TRIES_MAX else changed
             now = exam.now if number % 2 else odd.timestamp * SECOND
-            answers = [_answer(engine, odd, parent, chain.header, now) for engine in engines]
+            answers = [answer_to(engine, odd, parent, chain.header, now) for engine in engines]
             if len(set(answers)) > 1:
                 fail(f"all engines judge a header alike: with another {what} they say {', '.join(answers)}")
-            if answers[0] == "taken" and _answer(fresh, odd, parent, chain.header, now + HOUR) != "taken":
+            if answers[0] == "taken" and answer_to(fresh, odd, parent, chain.header, now + HOUR) != "taken":
                 fail(f"a header that is taken now is taken an hour later: not so with another {what}")
             _check_refusal(fresh, header, odd, what, is_taken=answers[0] == "taken")
-
-
-def _sealed(exam: ExamWorld, header: Header) -> Header:
-    """Redo the proof of work, so that a mutated header is not rejected for its seal alone."""
-    if not 1 < header.difficulty <= TRIES_MAX:
-        return header
-    return exam.sealer(header, (1 << 256) // header.difficulty - 1) or header
 
 
 def _odd_headers(header: Header, parent: Header, now: int) -> Iterator[tuple[str, Header]]:
@@ -82,7 +75,10 @@ def _with(header: Header, name: str, value: Any) -> Header:
     return replace(header, **{name: value})
 
 
-def _answer(engine: Engine, header: Header, parent: Header, lookup: Callable[[bytes], Header | None], now: int) -> str:
+def answer_to(
+    engine: Engine, header: Header, parent: Header, lookup: Callable[[bytes], Header | None], now: int
+) -> str:
+    """Return "taken", or the reason for which the engine refuses the header."""
     try:
         engine.check_header(header, parent, lookup, now)
     except InvalidHeader as fault:
@@ -216,7 +212,7 @@ def _check_world(world: ExamWorld, said: Mapping[str, Any]) -> None:
             if header is None or parent is None:
                 fail(f"the adopted branch is unbroken, also with {said}")
             for other in world.instances:
-                answer = _answer(other.engine, header, parent, replica.chain.header, world.now)
+                answer = answer_to(other.engine, header, parent, replica.chain.header, world.now)
                 if answer != "taken":
                     fail(f"what one engine adopts, another takes: {answer} with {said}")
     finals = [world[0].chain.canonical(1), world[1].chain.canonical(1)]

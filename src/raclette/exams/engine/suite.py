@@ -18,7 +18,7 @@ certificates:
 - unknown parameters are rejected with their path;
 - after a crash between any two effects no engine equivocates, and the chain grows (`crashes`; slowest, so last).
 
-These checks do not test whether the protocol itself is correct; `invariants`, the hunt and simulations do that.
+These checks do not test whether the protocol itself is correct; `invariants`, `direct`, the hunt and simulations do.
 """
 
 import json

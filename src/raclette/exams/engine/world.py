@@ -104,6 +104,7 @@ class ExamWorld(EngineWorld):
         # The exam checks the codec itself.
         self.wire, self.delay = False, (1, 1)
         self.sealer = sealer
+        self.finds_nonces = True
         self.roll = roll(EXAM_IDS)
         self.silent = None if silent is None else EXAM_IDS[silent]
         self.silent_from = FAULTS_START
@@ -119,7 +120,11 @@ class ExamWorld(EngineWorld):
         return [replica for replica in self.instances if replica.node_id != self.silent]
 
     def new_chain(self) -> LightChain:
-        chain = LightChain(CHAIN_ID, self.genesis)
+        return self.chain_of(LightChain)
+
+    def chain_of(self, kind: Callable[[int, Header], LightChain], chain_id: int = CHAIN_ID) -> LightChain:
+        """Create a chain of this kind with the world's genesis and validators."""
+        chain = kind(chain_id, self.genesis)
         chain.roll = self.roll
         return chain
 
@@ -139,10 +144,24 @@ class ExamWorld(EngineWorld):
             for replica in self.instances:
                 self.at(number * 7 * MILLISECOND, partial(replica.submit, transaction))
 
+    def start_now(self) -> None:
+        """Start all engines without transactions, before anything else happens."""
+        self.begin([])
+        self.run_for(0)
+
     def run(self, most: int = EXAM_EVENTS) -> None:
         """Start the world with 40 client transactions and run at most `most` events."""
         self.begin([b"exam transaction %d" % number for number in range(40)])
         self.run_actions(most)
+
+    def load(self, period: int) -> None:
+        """Submit a new transaction to all engines every `period` ns."""
+
+        def submit() -> None:
+            self.submit(b"load %d" % len(self.submitted))
+            self.at(period, submit)
+
+        self.at(0, submit)
 
     def sync(self) -> None:
         """Give each engine the blocks that it lacks, as block sync does."""
@@ -170,11 +189,15 @@ class ExamWorld(EngineWorld):
             self.sent.append((sender.node_id, effect.message))
             super().say(sender, effect)
 
-    def search_time(self, replica: Replica, target: int) -> int:
-        return self.rng.between(10, 2_000) * MILLISECOND
+    def search_time(self, replica: Replica, target: int) -> int | None:
+        return self.rng.between(10, 2_000) * MILLISECOND if self.finds_nonces else None
 
     def sealed(self, effect: Seal) -> Header | None:
         return self.sealer(effect.header, effect.target)
+
+    def sealed_again(self, header: Header) -> Header:
+        """Redo a changed header's proof of work, if it has one, so that it is not refused for its seal alone."""
+        return (header.difficulty > 1 and self.sealer(header, (1 << 256) // header.difficulty - 1)) or header
 
     def give_block(self, replica: Replica, peer: bytes, block: Block, certificate: bytes) -> bool:
         """Report every block as stored, so that a transfer also delivers the descendants of a rejected one."""

@@ -1,0 +1,190 @@
+"""Engine exam: one replica cannot set the time of the chain.
+
+A replica with a false clock proposes blocks. Those that honest replicas adopt must keep these bounds:
+
+- ahead of the clock by at most the protocol's limit, its parameter `clock_drift_s`, `future_limit_s` or
+  `future_limit_ms`; by at most LIMIT_S_MAX if it has none;
+- not before the parent; with a limit and without certificates, not before the median of eleven ancestors;
+- with a limit, a block of an honest proposer is not held back by the false clock.
+"""
+
+from collections.abc import Callable, Iterator, Mapping
+from dataclasses import replace
+from functools import partial
+from statistics import median_low
+from typing import Any
+
+from raclette.chain.block import Block
+from raclette.chain.header import Header
+from raclette.engine.contract import Draft
+from raclette.engine.effects import Adopt, Effect, Seal
+from raclette.engine.lightchain import LightChain
+from raclette.exams.engine.outages import RECOVERY_EVENTS
+from raclette.exams.engine.rules import answer_to
+from raclette.exams.engine.world import ExamWorld, RecordedReplica, fail
+from raclette.primitives.units import SECOND
+
+# Further than any protocol lets a block be ahead.
+LIMIT_S_MAX = 100_000
+# Rounding to seconds, and the least step from one block to the next.
+TOLERANCE_S = 2
+MEDIAN_SPAN = 11
+# A run ends after so many blocks or events.
+BLOCKS, EVENTS = 8, 700
+# A pause after which a time that stands still shows, and the blocks that may still have the time before it.
+PAUSE_MS, LATE_BLOCKS = 2_000, 4
+
+
+def limit_of(parameters: Mapping[str, Any]) -> int | None:
+    """Return the seconds by which a block may be ahead of the clock; None if no parameter says so."""
+    if "future_limit_ms" in parameters:
+        return int(-(-parameters["future_limit_ms"] // 1_000))
+    limit: int | None = parameters.get("clock_drift_s", parameters.get("future_limit_s"))
+    return limit
+
+
+class _FalseClock(RecordedReplica):
+    """A replica whose clock is `shows(replica)`, but never goes back."""
+
+    shows: Callable[[RecordedReplica], int]
+
+    @property
+    def clock(self) -> int:
+        self._shown = max(self._shown, self.shows(self))
+        return self._shown
+
+    def carry_out(self, effect: Effect) -> None:
+        # Where work elects the voters, the replica mines nothing, or it could win more than f seats.
+        if isinstance(effect, Seal) and self.engine.needs_certificate:
+            return
+        # Its messages arrive first, so that they are part of every quorum.
+        usual, self.world.delay = self.world.delay, (0, 0)
+        super().carry_out(effect)
+        self.world.delay = usual
+
+
+class _Misdating(LightChain):
+    """A chain that dates the blocks that it builds `step` seconds after their parents, unless that is 0."""
+
+    def __init__(self, step: int, chain_id: int, genesis: Header) -> None:
+        super().__init__(chain_id, genesis)
+        self.step = step
+
+    def build(self, parent: Header, draft: Draft) -> Block:
+        # A block of transactions that were ordered before is the same at all replicas, and not this one's proposal.
+        is_own = self.step and draft.transactions is None
+        return super().build(parent, draft._replace(timestamp=parent.timestamp + self.step) if is_own else draft)
+
+
+def check_false_clocks(
+    make: Callable[[], ExamWorld], finished: ExamWorld, limit: int | None, *, bears_one: bool
+) -> None:
+    """Run worlds in which the first proposer of the world `finished` has a false clock. Raises InvariantBroken.
+
+    With `bears_one`, the chain must also grow.
+    """
+    first = finished[0].chain.canonical(1)
+    place = next((one.place for one in finished.instances if first is not None and _is_by(first, one)), 0)
+    ahead = LIMIT_S_MAX if limit is None else limit
+    # Each lie: the replica's clock, and the seconds from a parent to its blocks, if they do not follow that clock.
+    lies: dict[str, tuple[Callable[[RecordedReplica], int], int]] = {
+        "is far ahead": (lambda liar: liar.world.now + 2 * LIMIT_S_MAX * SECOND, 0),
+        "is ahead of each parent": (
+            lambda liar: max(liar.world.now, liar.chain.head.timestamp * SECOND) + ahead * SECOND,
+            0,
+        ),
+        "is behind": (lambda liar: liar.world.now - LIMIT_S_MAX * SECOND, -1),
+        "dates its blocks ahead": (lambda liar: liar.world.now, 2 * ahead + 20),
+    }
+    for name, (shows, step) in lies.items():
+        world = make()
+        liar = world.instances[place] = _FalseClock(world, place, place, world.ids[place])
+        liar.shows = shows
+        liar.boot(world.chain_of(partial(_Misdating, step)), {})
+        world.liars.add(place)
+        world.start_now()
+        honest = world[place - 1]
+        world.run_actions(EVENTS, partial(_has_blocks, honest, BLOCKS // 2 if step < 0 else BLOCKS))
+        if bears_one and not world.run_actions(RECOVERY_EVENTS, partial(_has_blocks, honest, 1)):
+            fail(f"the chain has no block where one replica {name}")
+        if step < 0:
+            _check_pause(honest, liar, limit)
+        for header, now in _adopted(honest):
+            if header.timestamp > now + ahead + TOLERANCE_S:
+                wrong = f"{header.timestamp - now} s ahead, at most {ahead}"
+                fail(f"block {header.number} is dated {wrong}, where one replica {name}")
+            if header.timestamp < _earliest(honest, header, limit):
+                fail(f"block {header.number} is dated before its ancestors, where one replica {name}")
+
+
+def _check_pause(honest: RecordedReplica, liar: RecordedReplica, limit: int | None) -> None:
+    """Go on after a pause, and check that the blocks of honest proposers show it, if a limit ties time to the clock."""
+    world, chain = honest.world, honest.chain
+    world.run_for(PAUSE_MS)
+    first, resumed = chain.head.number + LATE_BLOCKS + 1, world.now // SECOND
+    world.run_actions(EVENTS, partial(_has_blocks, honest, first + BLOCKS // 2))
+    for header in filter(None, map(chain.canonical, range(first, chain.head.number + 1))):
+        if limit is not None and header.timestamp < resumed and not _is_by(header, liar):
+            fail(f"block {header.number} of an honest proposer is dated back, where one replica is behind")
+
+
+def _has_blocks(replica: RecordedReplica, count: int) -> bool:
+    """Return whether the replica has so many blocks; submit a transaction if it has none to order."""
+    if not replica.chain.pool:
+        replica.world.submit(b"transaction %d" % len(replica.world.submitted))
+    return replica.chain.head.number >= count
+
+
+def _is_by(header: Header, replica: RecordedReplica) -> bool:
+    return header.beneficiary == replica.node_id[:20] or header.extra_data.startswith(replica.node_id)
+
+
+def _adopted(replica: RecordedReplica) -> Iterator[tuple[Header, int]]:
+    """Yield each block that the replica adopted, ancestors included, with the time (s) at which it first did."""
+    seen = {replica.chain.genesis.hash}
+    for event, effects in replica.history:
+        for effect in effects:
+            header = replica.chain.header(effect.block_hash) if isinstance(effect, Adopt) else None
+            while header is not None and header.hash not in seen and not isinstance(event, bytes):
+                seen.add(header.hash)
+                yield header, event.now // SECOND
+                header = replica.chain.header(header.parent_hash)
+
+
+def _earliest(replica: RecordedReplica, header: Header, limit: int | None) -> int:
+    """Return the earliest time (s) that a header's ancestors allow."""
+    times: list[int] = []
+    while len(times) < MEDIAN_SPAN and (parent := replica.chain.header(header.parent_hash)) is not None:
+        times.append(parent.timestamp)
+        header = parent
+    if replica.engine.needs_certificate:
+        return times[0]
+    return replica.chain.genesis.timestamp if limit is None else median_low(times)
+
+
+def check_old_headers(world: ExamWorld, limit: int | None) -> None:
+    """Check that the head of a finished world is refused with too early a time. Raises InvariantBroken."""
+    replica, head = world[0], world[0].chain.head
+    parent = replica.chain.header(head.parent_hash)
+    if parent is None or replica.engine.needs_certificate:
+        return
+    earliest, first = _earliest(replica, head, limit), replica.chain.canonical(1) or head
+    # The extra data may hold a time, too.
+    for old in (
+        replace(head, timestamp=earliest - 1),
+        replace(head, timestamp=first.timestamp, extra_data=first.extra_data),
+    ):
+        answer = answer_to(replica.engine, world.sealed_again(old), parent, replica.chain.header, world.now)
+        if answer == "taken" and old.timestamp < earliest:
+            fail(f"a header that is dated {parent.timestamp - old.timestamp} s before its parent is taken")
+
+
+def check_candidates(world: ExamWorld, refresh_ms: int) -> None:
+    """Check that a miner of a fresh world renews its candidate while it finds nothing. Raises InvariantBroken."""
+    world.finds_nonces = False
+    world.begin([b"pending"])
+    world.run_for(2 * refresh_ms + 2 * TOLERANCE_S * 1_000)
+    seals = [effect for effect in world[0].effects() if isinstance(effect, Seal)]
+    age = world.now // SECOND - seals[-1].header.timestamp if seals else 0
+    if age > refresh_ms // 1_000 + TOLERANCE_S:
+        fail(f"a miner's candidate is {age} s old, and `time_refresh_ms` is {refresh_ms}: a timer is not restarted")

@@ -1,0 +1,94 @@
+"""Engine exam: a run through several outages, in which engines time out, change leaders and show their locks.
+
+The chain must grow again after each outage, so a timer that is not started again stops the run. Later checks use its
+messages and histories.
+"""
+
+from collections.abc import Callable, Collection, Iterator
+from functools import partial
+
+from raclette.engine.effects import Broadcast, Effect, Publish, Send
+from raclette.engine.message import Message, carries_block
+from raclette.exams.engine.world import ExamWorld, RecordedReplica
+from raclette.sim.harness.replica import Replica
+
+# Blocks before the first outage, so that there are checkpoints and locks.
+CALM_BLOCKS = 5
+# Events of one outage, enough for a timeout or two, and the kinds of votes that get an outage of their own.
+OUTAGE_EVENTS, PHASES_MAX = 300, 3
+# Events within which a healed world must execute a transaction (most need 100), and events between two syncs.
+RECOVERY_EVENTS, SYNC_EVENTS = 20_000, 400
+# Range of message delays in ms, so that replicas see different orders.
+DELAY_MS = (1, 10)
+
+
+def run_outages(world: ExamWorld) -> str:
+    """Run a fresh world through the outages; return the one after which its chain stopped, or "" if none did."""
+    world.delay = DELAY_MS
+    world.start_now()
+    if not all(_executes(world, b"before %d" % number) for number in range(CALM_BLOCKS)):
+        return "the start"
+    phases = dict.fromkeys(message.kind for _, message in world.sent if _is_vote(message) and _has_one_signer(message))
+    outages: dict[str, Callable[[Message], bool]] = {
+        **{f"the loss of {kind} messages": partial(_is_of, kind) for kind in list(phases)[:PHASES_MAX]},
+        "the loss of proposals": carries_block,
+        "the loss of all votes": _is_vote,
+    }
+    for name, is_lost in outages.items():
+        world.drops = partial(_drops, is_lost)
+        world.submit(b"during " + name.encode())
+        world.run_actions(OUTAGE_EVENTS)
+        world.heal()
+        if not _executes(world, b"after " + name.encode()):
+            return name
+    return ""
+
+
+def _is_vote(message: Message) -> bool:
+    return bool(message.claims()) and not carries_block(message)
+
+
+def _has_one_signer(message: Message) -> bool:
+    return len(message.claims()) == 1
+
+
+def _is_of(kind: str, message: Message) -> bool:
+    return message.kind == kind
+
+
+def _drops(is_lost: Callable[[Message], bool], sender: Replica, receiver: Replica, message: Message) -> bool:
+    return is_lost(message)
+
+
+def _executes(world: ExamWorld, transaction: bytes) -> bool:
+    world.submit(transaction)
+    for _ in range(0, RECOVERY_EVENTS, SYNC_EVENTS):
+        if world.run_actions(SYNC_EVENTS, lambda: world.included_everywhere([transaction])):
+            return True
+        world.sync()
+    return False
+
+
+class NewSignatures:
+    """Finder of the messages in which one node first shows a signature of its own."""
+
+    def __init__(self, node_id: bytes, shown: Collection[bytes] = ()) -> None:
+        self._node_id = node_id
+        self.shown = set(shown)
+
+    def message_of(self, effect: Effect) -> Message | None:
+        """Return the message that this effect sends, if it holds a new signature."""
+        if not isinstance(effect, Broadcast | Publish | Send):
+            return None
+        own = {claim.signature for claim in effect.message.claims() if claim.author == self._node_id}
+        if own <= self.shown:
+            return None
+        self.shown |= own
+        return effect.message
+
+
+def signed_steps(replica: RecordedReplica) -> Iterator[list[Message]]:
+    """Yield, for each step of a replica's history, the messages with new signatures of its own."""
+    signatures = NewSignatures(replica.node_id)
+    for step in replica.history:
+        yield [message for effect in step.effects if (message := signatures.message_of(effect)) is not None]

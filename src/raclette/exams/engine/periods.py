@@ -1,0 +1,150 @@
+"""Engine exam: a signature is valid in one period only: one chain, day, height, round and phase.
+
+`signatures` changes single bytes of a few messages. This check takes signatures to another chain, raises each number
+by steps that expose a truncated or reduced one, and puts a message's parts into messages of other periods. A message
+is decoded by an engine that runs in its period, since an outer engine may decode only those of the current day.
+"""
+
+from collections.abc import Iterator, Mapping, Sequence
+from itertools import islice
+
+from raclette.engine.contract import Engine
+from raclette.engine.effects import Broadcast, Publish, Send
+from raclette.engine.events import Started
+from raclette.engine.lightchain import LightChain
+from raclette.engine.message import Message, author_of, carries_block, is_closed
+from raclette.engine.message_mutation import items_of
+from raclette.exams.engine.fields import numbers_of
+from raclette.exams.engine.outages import run_outages
+from raclette.exams.engine.world import ExamWorld, fail
+from raclette.primitives import rlp
+from raclette.primitives.errors import DecodeError, InvalidCertificate
+from raclette.primitives.signing import SIGNATURE_BYTES, Claim
+from raclette.sim.harness.replica import Replica, feed
+
+# The next round, the same phase or leader again, and the same low bytes.
+STEPS = (1, 2, 4, 12, 1 << 8, 1 << 16, 1 << 32)
+# Numbers changed in one message: fields come first, and proofs usually follow.
+NUMBERS_MAX = 10
+# Periods per kind of message in which one is changed, and from which one of each author lends its parts.
+PERIODS_MAX = 6
+
+
+def check_periods(world: ExamWorld, watched: "WatchedWorld") -> None:
+    """Check the signatures of a finished world, and of a fresh one with another seed. Raises InvariantBroken."""
+    _check_chains(world)
+    _check_kinds(world)
+    watched.watch(world)
+    run_outages(watched)
+
+
+def _check_chains(world: ExamWorld) -> None:
+    """Check that no signature is valid on a chain with another id."""
+    replica = world[1]
+    chain = world.chain_of(LightChain, replica.chain.chain_id + 1)
+    engine = world.new_engine(replica.node_id, chain, {})
+    feed(engine, chain, Started(world.start_time))
+    first: dict[tuple[str, int], Message] = {}
+    for _, message in world.sent:
+        first.setdefault((message.kind, len(message.claims())), message)
+    for message in first.values():
+        if _signatures(message.claims()) & _signatures(_claims(engine, replica.engine.encode(message))):
+            fail(f"{message.kind}: its signature is also valid on a chain with another id")
+    header = replica.chain.canonical(1)
+    certificate = replica.chain.certificate(header.hash) if header is not None else b""
+    if header is None or not certificate:
+        return
+    try:
+        claims = engine.check_certificate(header, certificate)
+    except InvalidCertificate:
+        return
+    if any(map(world.signatures.holds, _signatures(claims))):
+        fail("a block's certificate is also valid on a chain with another id")
+
+
+def _signatures(claims: Sequence[Claim]) -> set[Claim]:
+    """Return the claims without lottery proofs, which promise nothing."""
+    return {claim for claim in claims if len(claim.signature) == SIGNATURE_BYTES}
+
+
+def _claims(engine: Engine, payload: bytes) -> tuple[Claim, ...]:
+    try:
+        return engine.decode(payload).claims()
+    except DecodeError:
+        return ()
+
+
+def _check_kinds(world: ExamWorld) -> None:
+    """Check that no signature stands alone for two kinds of votes, unless one message wraps the other."""
+    encode, first = world[0].engine.encode, dict[Claim, Message]()
+    for _, message in world.sent:
+        if author_of(message) is None or len(message.claims()) > 1 or carries_block(message):
+            continue
+        other = first.setdefault(message.claims()[0], message)
+        if other.kind != message.kind:
+            shorter, longer = sorted((encode(other)[1:], encode(message)[1:]), key=len)
+            if shorter not in longer:
+                fail(f"{message.kind}: its signature is also valid for a {other.kind}")
+
+
+class WatchedWorld(ExamWorld):
+    """A world that changes signed messages as they are sent, and has the sender's engine decode them."""
+
+    def watch(self, earlier: ExamWorld) -> None:
+        """Check messages from now on, with the parts of those of another run of the same nodes."""
+        self._checked: dict[str, dict[bytes, Message]] = {}
+        self._donors: dict[tuple[str, bytes], dict[bytes, Message]] = {}
+        for sender, message in earlier.sent:
+            _add_period(self._donors.setdefault((message.kind, sender), {}), earlier[0].engine, message)
+
+    def say(self, sender: Replica, effect: Broadcast | Publish | Send) -> None:
+        message, engine = effect.message, sender.engine
+        if _add_period(self._checked.setdefault(message.kind, {}), engine, message):
+            donors = [one for author in self.ids for one in self._donors.get((message.kind, author), {}).values()]
+            _check(engine, message, donors)
+        super().say(sender, effect)
+
+
+def _add_period(periods: dict[bytes, Message], engine: Engine, message: Message) -> bool:
+    """Keep a signed message if its first number is new and there is room; return whether it was kept."""
+    if len(periods) >= PERIODS_MAX or not _is_statement(message):
+        return False
+    period = next((field.value for field in numbers_of(engine.encode(message))), b"")
+    is_new = period not in periods
+    periods.setdefault(period, message)
+    return is_new
+
+
+def _is_statement(message: Message) -> bool:
+    """Return whether a message is one node's statement, and not blocks that hold a signature."""
+    has_blocks = any(hasattr(message, name) for name in ("header", "block", "blocks"))
+    return author_of(message) is not None or (len(message.claims()) == 1 and not has_blocks)
+
+
+def _check(engine: Engine, message: Message, donors: Sequence[Message]) -> None:
+    payload, claims = engine.encode(message), message.claims()
+    for field in islice(numbers_of(payload), NUMBERS_MAX):
+        for step in STEPS:
+            _require_same(engine, message, field.plus(step), {claims: payload})
+    for donor in donors:
+        given = engine.encode(donor)
+        for changed in _with_parts(payload, given):
+            _require_same(engine, message, changed, {claims: payload, donor.claims(): given})
+
+
+def _with_parts(payload: bytes, donor: bytes) -> Iterator[bytes]:
+    """Yield the message with the donor's items from each place on."""
+    items, given = items_of(payload), items_of(donor)
+    for place in range(1, min(len(items), len(given))):
+        yield payload[:1] + rlp.encode([*items[:place], *given[place:]])
+
+
+def _require_same(engine: Engine, message: Message, changed: bytes, signed: Mapping[tuple[Claim, ...], bytes]) -> None:
+    """Fail if the changed message has the signatures of one in `signed`, but other fields."""
+    try:
+        decoded = engine.decode(changed)
+    except DecodeError:
+        return
+    original = None if is_closed(decoded) else signed.get(decoded.claims())
+    if original is not None and engine.encode(decoded) != original:
+        fail(f"{message.kind}: its signature is also valid in another period: {original.hex()} and {changed.hex()}")

@@ -1,0 +1,218 @@
+"""Engine exam: an engine that went through a reorganisation behaves as one that went straight to that head.
+
+Two halves of a network build two branches, with different block times and, where they can, different validators. One
+engine gets both branches in turn, and a second engine only the current one. Whenever they have the same head, they must
+name the same validators, mine on the same block with the same target, and accept the same headers. The first must also
+have restarted the timers that the second restarts at each new head.
+"""
+
+from collections.abc import Callable, Iterator, Sequence
+from dataclasses import replace
+from functools import partial
+from typing import Any
+
+from raclette.chain.header import Header
+from raclette.chain.validator_registry import Member
+from raclette.engine.effects import Accuse, Adopt, Fetch, SetTimer
+from raclette.engine.lightchain import LightChain
+from raclette.engine.message import Message, author_of, carries_block
+from raclette.exams.engine.block_times import TOLERANCE_S
+from raclette.exams.engine.orders import NON_MEMBER
+from raclette.exams.engine.rules import answer_to
+from raclette.exams.engine.world import ExamWorld, fail
+from raclette.primitives.units import MILLISECOND, SECOND
+from raclette.sim.harness.replica import Replica
+
+# The first turn gives SHORTEST blocks of a branch, or more until the validators differ, but at most LONGEST. Each
+# further turn gives the other branch with LEAD more.
+SHORTEST, LONGEST, LEAD, TURNS = 7, 48, 3, 3
+# Most events while the branches grow.
+EVENTS = 8_000
+# Factor by which the second half mines more slowly, so that the branches differ in times and difficulty.
+SLOWER = 3
+# Time for an engine to act on a message.
+SETTLE_MS = 10
+# Ancestors whose times are tried in a candidate: more than half of those that a median may cover.
+PROBES = 8
+
+
+class _Staked(LightChain):
+    """A chain on which each block has its own stakes, and one more validator with the least stake."""
+
+    def members(self, block_hash: bytes) -> tuple[Member, ...]:
+        if not self.roll or block_hash == self.genesis.hash:
+            return self.roll
+        staked = [one._replace(stake=one.stake + byte // 64) for one, byte in zip(self.roll, block_hash, strict=False)]
+        return tuple(sorted([*staked, Member(block_hash, block_hash[:20], 1)]))
+
+
+class ForkedWorld(ExamWorld):
+    """A world in which stakes change with each block, and whose second half mines slowly."""
+
+    def new_chain(self) -> LightChain:
+        return self.chain_of(_Staked)
+
+    def search_time(self, replica: Replica, target: int) -> int | None:
+        duration = super().search_time(replica, target)
+        return duration and duration * (SLOWER if replica.place >= len(self.ids) // 2 else 1)
+
+
+def check_reorganisations(make: Callable[[], ForkedWorld], limit: int | None) -> bool:
+    """Compare engines with and without reorganisations; return whether there were any. Raises InvariantBroken.
+
+    Their clocks lag by almost the `limit` (s) that blocks may be ahead, so that a branch can date a candidate.
+    """
+    grown = make()
+    first = _grow(grown)
+    if not first:
+        return False
+    half = len(grown.ids) // 2
+    branches = [iter(_messages(grown, senders)) for senders in (grown.ids[:half], grown.ids[half:])]
+    both, *straight = (_Follower(make(), grown) for _ in range(3))
+    compared = False
+    for turn in range(TURNS):
+        other = straight[turn % 2]
+        while _height(other.node) <= first + turn * LEAD and (said := next(branches[turn % 2], None)) is not None:
+            now = max(both.world.now, _due(said[1], limit, grown))
+            for follower in (both, other):
+                follower.hear(now, *said)
+            if turn and both.tip == other.tip:
+                compared = True
+                _compare(both, other)
+    reasons = both.accusations - straight[0].accusations - straight[1].accusations
+    if reasons:
+        fail(f"an engine accuses honest peers of {', '.join(sorted(reasons))} only if it has another branch")
+    return compared
+
+
+def _due(message: Message, limit: int | None, grown: ExamWorld) -> int:
+    """Return the earliest time (ns) at which a message of the finished world `grown` is delivered."""
+    if limit is None or grown[0].engine.needs_certificate:
+        return grown.now
+    return (message.header.timestamp - max(0, limit - TOLERANCE_S)) * SECOND if carries_block(message) else 0
+
+
+def _grow(world: ForkedWorld) -> int:
+    """Let both halves of a fresh world build a branch; return the blocks for the first turn, or 0 if they cannot."""
+    half = len(world.ids) // 2
+    world.isolate(*range(half))
+    world.start_now()
+    # Both halves need transactions, in case they mine no empty blocks.
+    world.load(2 * SECOND)
+    sides = (world[0], world[half])
+
+    def reaches(length: int) -> bool:
+        return all(world.run_actions(EVENTS - world.events, partial(_exceeds, side, length)) for side in sides)
+
+    def are_alike() -> bool:
+        fast, slow = (side.engine.validators() for side in sides)
+        return bool(fast) and (fast == slow or slow == initial)
+
+    initial, first = world[half].engine.validators(), SHORTEST
+    while reaches(first) and are_alike() and first < LONGEST:
+        first += 1
+    return first if reaches(first + (TURNS - 2) * LEAD) and _exceeds(sides[0], first + LEAD) else 0
+
+
+def _exceeds(replica: Replica, length: int) -> bool:
+    return _height(replica) > length
+
+
+def _height(replica: Replica) -> int:
+    """Return the number of the block that the replica mines, or would mine."""
+    return max(replica.chain.head.number + 1, replica.search.header.number if replica.search is not None else 0)
+
+
+def _messages(world: ExamWorld, senders: Sequence[bytes]) -> list[tuple[bytes, Message]]:
+    """Return what these nodes sent. Where a vote is final, only the messages of the chain that elects the voters."""
+    sent = [(sender, message) for sender, message in world.sent if sender in senders]
+    if not world[0].engine.needs_certificate:
+        return sent
+    return [(sender, message) for sender, message in sent if author_of(message) is None and not carries_block(message)]
+
+
+class _Follower:
+    """The engine of a non-member that mines without success, and fetches blocks from the finished world `grown`."""
+
+    def __init__(self, world: ForkedWorld, grown: ExamWorld) -> None:
+        self.world = world
+        self.node = world[0]
+        self._grown = grown
+        self._fetched: set[bytes] = set()
+        world.finds_nonces = False
+        if not grown[0].engine.needs_certificate:
+            world.fetch = self._fetch  # type: ignore[method-assign]
+        world.silent, world.silent_from = NON_MEMBER, world.now
+        self.node.node_id = NON_MEMBER
+        self.node.start()
+        self.node.submit(b"pending")
+
+    def _fetch(self, replica: Replica, effect: Fetch) -> None:
+        def answer() -> None:
+            for source in self._grown.instances:
+                self.world.transfer(source, replica, effect.block_hash)
+
+        # Each refused block may be requested again, with all its descendants.
+        if effect.block_hash not in self._fetched:
+            self._fetched.add(effect.block_hash)
+            self.world.at(MILLISECOND, answer)
+
+    def hear(self, now: int, sender: bytes, message: Message) -> None:
+        """Deliver a message at the time `now` (ns), and give the engine time to act."""
+        self.world.skip_to(now)
+        self.world.arrival(self.node, self.node, message, sender)()
+        self.world.run_for(SETTLE_MS)
+
+    @property
+    def tip(self) -> tuple[bytes, bytes]:
+        """The head, and for an engine that mines another chain than that of the ledger, its head there."""
+        search = self.node.search
+        is_other = search is not None and self.node.chain.header(search.header.parent_hash) is None
+        return self.node.chain.head.hash, search.header.parent_hash if search is not None and is_other else b""
+
+    @property
+    def accusations(self) -> set[str]:
+        """The reasons of the engine's accusations."""
+        return {effect.reason for effect in self.node.effects() if isinstance(effect, Accuse)}
+
+    def restarted_timers(self) -> list[set[str]]:
+        """Return, for each change of the head, the timers that were set in the same event."""
+        adopting = [step.effects for step in self.node.history if any(isinstance(one, Adopt) for one in step.effects)]
+        return [{effect.name for effect in effects if isinstance(effect, SetTimer)} for effects in adopting]
+
+    def traits(self, probes: Sequence[Header]) -> Iterator[tuple[str, Any]]:
+        """Yield what must depend on the head alone, by name."""
+        node, search = self.node, self.node.search
+        yield "set of validators", node.engine.validators()
+        yield "block to mine on", search and search.header.parent_hash
+        yield "difficulty", search and (search.header.difficulty, search.target)
+        yield "verdict on a header", [self.verdict(header) for header in probes]
+
+    def verdict(self, header: Header) -> str:
+        """Seal a header and return the engine's answer to it as the child of its head."""
+        chain, sealed = self.node.chain, self.world.sealed_again(header)
+        return answer_to(self.node.engine, sealed, chain.head, chain.header, self.world.now)
+
+
+def _compare(reorganised: _Follower, straight: _Follower) -> None:
+    probes = list(_probes(straight))
+    for (name, found), (_, expected) in zip(reorganised.traits(probes), straight.traits(probes), strict=True):
+        if found != expected:
+            fail(f"an engine has another {name} after a reorganisation than one that went straight to that head")
+    searches = [one.node.search for one in (reorganised, straight)] if probes else []
+    own = [straight.verdict(search.header) for search in searches if search is not None]
+    if len(set(own)) > 1:
+        fail(f"after a reorganisation an engine mines a block that others refuse: {own[0]}")
+    usual = straight.restarted_timers()
+    for name in sorted(set.intersection(*usual) - reorganised.restarted_timers()[-1]) if usual else ():
+        fail(f"timer {name!r} is restarted at each new head, but not after a reorganisation")
+
+
+def _probes(follower: _Follower) -> Iterator[Header]:
+    """Yield the engine's candidate with its own time and with those of its ancestors."""
+    search, chain = follower.node.search, follower.node.chain
+    if search is None or search.header.parent_hash != chain.head.hash:
+        return
+    ancestors = filter(None, map(chain.canonical, range(chain.head.number - PROBES, chain.head.number + 1)))
+    for timestamp in sorted({search.header.timestamp, *(header.timestamp for header in ancestors)}):
+        yield replace(search.header, timestamp=timestamp)

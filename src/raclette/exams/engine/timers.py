@@ -1,0 +1,301 @@
+"""Engine exam: timers restart with progress, and one Byzantine replica can neither postpone nor lengthen them.
+
+The exam needs no knowledge of their names. It attacks the timers on whose expiry an engine signed something new. Of
+these, *timeouts* cause a kind of message that the first block did not need.
+"""
+
+import re
+from collections import Counter
+from collections.abc import Callable, Collection, Iterator, Sequence
+from copy import deepcopy
+from functools import partial
+from itertools import islice
+from typing import NamedTuple, cast
+
+from raclette.engine.contract import Engine
+from raclette.engine.effects import Adopt, Broadcast, CancelTimer, Effect, Finalize, Publish, Send, SetTimer
+from raclette.engine.events import Event, Received, TimerFired
+from raclette.engine.lightchain import LightChain
+from raclette.engine.message import Message, carries_block
+from raclette.engine.message_mutation import signed_as
+from raclette.exams.engine.fields import numbers_of
+from raclette.exams.engine.outages import NewSignatures, signed_steps
+from raclette.exams.engine.world import ExamWorld, RecordedReplica, fail
+from raclette.primitives.signing import Claim
+from raclette.primitives.units import MILLISECOND
+from raclette.sim.harness.replica import Replica, feed
+
+# Replicas whose timers are attacked, situations per timer, and attacks per replica.
+VICTIMS, SITUATIONS, EXPIRIES_MAX = (1, 2), 3, 12
+# Waves of messages, half a timeout apart. A timer that survives all of them can be postponed for ever.
+WAVES = 6
+# Numbers that the Byzantine replica raises in each of its messages, and values per number and wave.
+NUMBERS_MAX, VALUES = 4, 3
+# Events after an expiry in which timeouts are compared, and the factor allowed: a leader that speaks may cost one
+# doubling more than a silent one.
+COMPARED_EVENTS, LONGER_MAX = 80, 2
+# Under steady load: hops per timeout, blocks after which a timer must have restarted, and most events.
+HOPS, BLOCKS, STEADY_EVENTS = 40, 4, 6_000
+
+
+class Running(NamedTuple):
+    """A running timer: its delay and deadline in ns, and the `Finalize` effects before it was set."""
+
+    delay: int
+    deadline: int
+    finals: int
+
+
+class Timers:
+    """The running timers of one engine, as its effects show them."""
+
+    def __init__(self) -> None:
+        self.running: dict[str, Running] = {}
+        self.finals = 0
+
+    def add(self, event: Event | bytes, effects: Sequence[Effect]) -> None:
+        """Include an event and its effects."""
+        if isinstance(event, bytes):
+            return
+        if isinstance(event, TimerFired):
+            self.running.pop(event.name, None)
+        self.finals += any(isinstance(effect, Finalize) for effect in effects)
+        for effect in effects:
+            if isinstance(effect, SetTimer):
+                self.running[effect.name] = Running(effect.delay, event.now + effect.delay, self.finals)
+            elif isinstance(effect, CancelTimer):
+                self.running.pop(effect.name, None)
+
+
+class Expiry(NamedTuple):
+    """The expiry of a timer at step `step` of a history, with the kind of the message that it caused."""
+
+    step: int
+    name: str
+    timer: Running
+    finals: int
+    kind: str
+
+
+def _expiries(replica: RecordedReplica, *, also_repeated: bool = False) -> Iterator[Expiry]:
+    """Yield the expiries on which the replica signed something new, or with `also_repeated` sent anything."""
+    timers = Timers()
+    for number, ((event, effects), signed) in enumerate(zip(replica.history, signed_steps(replica), strict=True)):
+        if isinstance(event, TimerFired) and event.name in timers.running:
+            sent = [effect.message for effect in effects if isinstance(effect, Broadcast | Publish | Send)]
+            for message in (signed or (sent if also_repeated else []))[:1]:
+                yield Expiry(number, event.name, timers.running[event.name], timers.finals, message.kind)
+        timers.add(event, effects)
+
+
+def check_timers(make: Callable[[], ExamWorld], outages: ExamWorld, *, strict: bool) -> None:
+    """Check the timers that expired in the finished world `outages`. Raises InvariantBroken.
+
+    With `strict`, retransmission timers are attacked too, and `status` must name the view or round of one leader.
+    """
+    timeouts = [one for replica in outages.instances for one in _timeouts(replica)]
+    if timeouts:
+        _check_steady_load(make(), timeouts)
+        _check_second_timeout(make(), {one.kind for one in timeouts})
+    for place in VICTIMS:
+        if strict:
+            _check_views(outages[place])
+        _check_attacks(outages[place], also_repeated=strict)
+
+
+# --- restart ----------------------------------------------------------------------------------------------------------
+
+
+def _check_steady_load(world: ExamWorld, timeouts: Sequence[Expiry]) -> None:
+    """Check that none of these timeouts occurs while blocks keep becoming final."""
+    names, kinds = {one.name for one in timeouts}, {one.kind for one in timeouts}
+    hop_ms = max(1, min(one.timer.delay for one in timeouts) // HOPS // MILLISECOND)
+    world.delay = (hop_ms, hop_ms)
+    world.start_now()
+    world.load(hop_ms * MILLISECOND)
+    world.run_actions(STEADY_EVENTS, lambda: min(replica.height for replica in world.instances) > 2 * BLOCKS)
+    # The rest of a timeout is simulated only if a timer has outlived several blocks.
+    deadlines = [deadline for replica in world.instances for deadline in _outlived(replica, names)]
+    world.run_actions(STEADY_EVENTS, lambda: world.now > max(deadlines, default=0))
+    for replica in world.instances:
+        for one in _expiries(replica):
+            blocks = one.finals - one.timer.finals
+            if one.kind in kinds and blocks >= BLOCKS:
+                fail(f"timer {one.name!r} is not restarted: it causes a {one.kind} after {blocks} final blocks")
+
+
+def _check_second_timeout(world: ExamWorld, kinds: Collection[str]) -> None:
+    """Check that a replica that gives up one leader also gives up the next, while all proposals are lost."""
+    signed: dict[bytes, set[Claim]] = {node_id: set() for node_id in world.ids}
+
+    def drops(sender: Replica, receiver: Replica, message: Message) -> bool:
+        if message.kind in kinds:
+            signed[sender.node_id].update(claim for claim in message.claims()[:1] if claim.author == sender.node_id)
+        return carries_block(message)
+
+    def have_given_up(leaders: int) -> bool:
+        return any(len(claims) >= leaders for claims in signed.values())
+
+    world.drops = drops
+    world.start_now()
+    world.submit(b"never proposed")
+    has_begun = world.run_actions(STEADY_EVENTS // 4, partial(have_given_up, 1))
+    if has_begun and not world.run_actions(STEADY_EVENTS, partial(have_given_up, 2)):
+        fail(f"the second leader has no timer: no {' or '.join(sorted(kinds))} follows its lost proposal")
+
+
+def _check_views(replica: RecordedReplica) -> None:
+    """Check that no timeout runs on through two changes of the view."""
+    chain, names = replica.world.new_chain(), {one.name for one in _timeouts(replica)}
+    engine, timers = replica.world.new_engine(replica.node_id, chain, {}), Timers()
+    view, name, changes = 0, "", 0
+    for event, effects in replica.history if names else ():
+        feed(engine, chain, event)
+        timers.add(event, effects)
+        if not effects:
+            continue
+        status, before = engine.status(), view
+        view = status.get("view", status.get("round", 0))
+        changes += view > before
+        for effect in effects:
+            if isinstance(effect, SetTimer) and effect.name in names:
+                name, changes = effect.name, 0
+        if changes > 1 and name in timers.running:
+            fail(f"timer {name!r} is not restarted for a new leader: it still runs in view {view}")
+
+
+def _timeouts(replica: RecordedReplica) -> list[Expiry]:
+    """Return the expiries that caused a kind of message that the first block did not need, except periodic ones."""
+    started = Counter(
+        effect.name
+        for event, effects in replica.history
+        for effect in effects
+        if isinstance(effect, SetTimer) and not (isinstance(event, TimerFired) and event.name == effect.name)
+    )
+    usual = _kinds_before_finality(cast(ExamWorld, replica.world))
+    return [one for one in _expiries(replica) if one.kind not in usual and started[one.name] > 1]
+
+
+def _kinds_before_finality(world: ExamWorld) -> set[str]:
+    kinds: set[str] = set()
+    for replica in world.instances:
+        for step, signed in zip(replica.history, signed_steps(replica), strict=True):
+            kinds.update(message.kind for message in signed)
+            if any(isinstance(effect, Finalize) for effect in step.effects):
+                break
+    return kinds
+
+
+def _outlived(replica: RecordedReplica, names: Collection[str]) -> list[int]:
+    """Return the deadlines of those of the named timers that have been running for BLOCKS final blocks."""
+    timers = Timers()
+    for step in replica.history:
+        timers.add(*step)
+    running = [timers.running[name] for name in names if name in timers.running]
+    return [one.deadline for one in running if timers.finals - one.finals >= BLOCKS]
+
+
+# --- attacks ----------------------------------------------------------------------------------------------------------
+
+
+def _check_attacks(replica: RecordedReplica, *, also_repeated: bool) -> None:
+    """Attack a replica's timers just before they expire, each after different messages of its own."""
+    signed = list(signed_steps(replica))
+    situations: dict[str, dict[str, Expiry]] = {}
+    for one in _expiries(replica, also_repeated=also_repeated):
+        before = next((said[-1].kind for said in reversed(signed[: one.step]) if said), "")
+        situations.setdefault(re.sub(r"\d+", "", one.name), {}).setdefault(before, one)
+    chosen = sorted(one for by_message in situations.values() for one in list(by_message.values())[:SITUATIONS])
+    others = [node_id for node_id in replica.world.ids if node_id != replica.node_id]
+    chain, done = replica.world.new_chain(), 0
+    engine = replica.world.new_engine(replica.node_id, chain, {})
+    for number, expiry in enumerate(chosen[:EXPIRIES_MAX]):
+        for step in replica.history[done : expiry.step]:
+            feed(engine, chain, step.event)
+        done = expiry.step
+        _Attack(replica, signed, expiry, *deepcopy((engine, chain))).run(others[number % len(others)])
+
+
+class _Attack:
+    """A copy of an engine just before one expiry, which gets old messages again, and new ones of one replica."""
+
+    def __init__(
+        self,
+        replica: RecordedReplica,
+        signed: Sequence[Sequence[Message]],
+        expiry: Expiry,
+        engine: Engine,
+        chain: LightChain,
+    ) -> None:
+        self._replica, self._signed, self._expiry, self._engine, self._chain = replica, signed, expiry, engine, chain
+        self._timers = Timers()
+        self._timers.running[expiry.name] = expiry.timer
+        shown = {claim.signature for said in signed[: expiry.step] for one in said for claim in one.claims()}
+        self._signatures = NewSignatures(replica.node_id, shown)
+
+    def run(self, liar: bytes) -> None:
+        """Send waves of messages until the timer expires or the engine moves on."""
+        name, timer = self._expiry.name, self._expiry.timer
+        repeated, patterns, pushing = self._heard(), self._patterns(liar), ""
+        for wave in range(WAVES):
+            now = timer.deadline + wave * timer.delay // 2
+            for peer, message in (*repeated, *((liar, lie) for lie in self._lies(liar, patterns, wave))):
+                before = self._timers.running.get(name)
+                if self._acts(Received(now, peer, message)):
+                    return
+                pushing = message.kind if self._timers.running.get(name) != before else pushing
+            running = self._timers.running.get(name)
+            if running is None or running.deadline <= now + timer.delay // 2:
+                if running == timer:
+                    self._compare_timeouts()
+                return
+        fail(f"timer {name!r} never expires while one replica keeps sending {pushing} messages")
+
+    def _acts(self, event: Event) -> bool:
+        """Handle an event; return whether the engine signs something new or adopts a block."""
+        effects = feed(self._engine, self._chain, event)
+        self._timers.add(event, effects)
+        return any(isinstance(effect, Adopt) or self._signatures.message_of(effect) for effect in effects)
+
+    def _received(self, steps: slice) -> list[Received]:
+        return [step.event for step in self._replica.history[steps] if isinstance(step.event, Received)]
+
+    def _heard(self) -> list[tuple[bytes, Message]]:
+        """Return each peer's last message of each kind."""
+        last = {(event.peer, event.message.kind): event for event in self._received(slice(self._expiry.step))}
+        return [(event.peer, event.message) for event in last.values()]
+
+    def _patterns(self, liar: bytes) -> list[Message]:
+        """Return a message of each kind that the liar can sign alone: its next one, or else its last."""
+        step = self._expiry.step
+        events = [*self._received(slice(step)), *reversed(self._received(slice(step, None)))]
+        own = [event.message for event in events if event.peer == liar]
+        return list({one.kind: one for one in own if all(claim.author == liar for claim in one.claims())}.values())
+
+    def _lies(self, liar: bytes, patterns: Sequence[Message], wave: int) -> Iterator[Message]:
+        """Yield the patterns, validly signed, with one number higher than in the waves before."""
+        for pattern in patterns:
+            for field in islice(numbers_of(self._engine.encode(pattern)), NUMBERS_MAX):
+                for step in range(wave * VALUES + 1, (wave + 1) * VALUES + 1):
+                    lie = signed_as(self._engine, self._replica.world.signatures, liar, field.plus(step))
+                    if lie is not None and carries_block(lie) and carries_block(pattern) and pattern.block is not None:
+                        lie = lie.with_block(pattern.block) if lie.header == pattern.header else None
+                    if lie is not None:
+                        yield lie
+
+    def _compare_timeouts(self) -> None:
+        """Continue with the recorded events while the engine acts as recorded, and compare the timer's delays."""
+        name, first = self._expiry.name, self._expiry.step
+        steps = self._replica.history[first : first + COMPARED_EVENTS]
+        delays = [one.delay for step in steps for one in step.effects if isinstance(one, SetTimer) and one.name == name]
+        longest = max([self._expiry.timer.delay, *delays])
+        for (event, effects), signed in zip(steps, self._signed[first:], strict=False):
+            if isinstance(event, bytes):
+                self._chain.submit(event)
+                continue
+            if self._acts(event) != (bool(signed) or any(isinstance(effect, Adopt) for effect in effects)):
+                return
+            running = self._timers.running.get(name)
+            if running is not None and running.delay > LONGER_MAX * longest:
+                times = f"{running.delay // MILLISECOND} ms instead of {longest // MILLISECOND} ms"
+                fail(f"timer {name!r} is lengthened by the messages of one replica: {times}")

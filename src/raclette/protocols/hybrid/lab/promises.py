@@ -1,0 +1,18 @@
+"""What a member of a hybrid committee must still know after a crash (HYB-37, HYB-51)."""
+
+from raclette.engine.message import Message
+from raclette.protocols.hybrid.engine import HybridEngine
+from raclette.protocols.hybrid.messages import Daily, DailyBlock, Signed
+
+
+def remembers(engine: HybridEngine, message: Message) -> bool:
+    """Return whether a restarted engine is bound by the last message that it signed before the crash."""
+    if isinstance(message, Signed):
+        entry = message.entry
+        return entry.number <= engine.log.final.number or (
+            entry.block_hash in engine.log._own and engine.core.chain.block(entry.block_hash) is not None
+        )
+    run, inner = engine.run, engine.core.inner.lab("promises")
+    if not isinstance(message, Daily | DailyBlock) or run is None or run.day.snail_hash != message.election:
+        return True  # a member signs nothing for a day that does not run
+    return inner is None or bool(inner.remembers(run.engine, message.inner))
