@@ -76,8 +76,6 @@ class ConsensusRelay:
         self._judging: dict[bytes, tuple[bytes, bytes, str]] = {}
         # Answers that each peer may still send: one for each question, however late, over whatever link.
         self._owed: OrderedDict[bytes, int] = OrderedDict()
-        # Answers that have completed a block.
-        self.useful_answers = 0
         gossip.serve(Topic.BLOCKS, self._payloads, lambda item: item in self._public or item in self._statements)
 
     @property
@@ -212,9 +210,7 @@ class ConsensusRelay:
             raise PeerFault("unasked-answer", f"transactions of block {answer.block_hash.hex()[:16]}")
         self._owe(peer, owed - 1)
         try:
-            step = self._assemblies.answered(peer, answer.block_hash, answer.transactions)
-            self.useful_answers += isinstance(step, Ready)
-            self._act(step)
+            self._act(self._assemblies.answered(peer, answer.block_hash, answer.transactions))
         except PeerFault as fault:
             self._penalties.fault(peer, fault.reason, fault.detail)
             self._act(self._assemblies.ask(answer.block_hash))

@@ -334,7 +334,7 @@ class Node:
 
     def gains(self) -> host.Gains:
         """Return the counters of useful input from peers."""
-        return host.Gains(self.transactions.useful, self.sync.useful_answers + self.blocks.useful_answers)
+        return host.Gains(self.transactions.useful, self.sync.useful_answers)
 
     def refuses(self, peer: bytes, frame: bytes) -> str:
         """Return "unasked-answer" for an unrequested answer, which costs far more to decode than to send; else ""."""
