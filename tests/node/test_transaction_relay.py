@@ -5,13 +5,16 @@ from unittest.mock import Mock
 
 import pytest
 from cluster import Cluster
+from eth_account import Account
 
 from raclette.chain.presets import sample_key
 from raclette.chain.transaction import sign_transfer
+from raclette.ledgers.coins import Coin
+from raclette.ledgers.coins.samples import genesis_coin, sign_payment
 from raclette.live.host import USEFUL_SECONDS, LiveHost
 from raclette.node.host import Gains
 from raclette.node.sync import GetHeaders, serve_headers
-from raclette.node.wire import Status, encode_headers, encode_status, encode_transactions
+from raclette.node.wire import Status, encode_block_transactions, encode_headers, encode_status, encode_transactions
 from raclette.primitives.hashing import keccak256
 from raclette.primitives.signing import Ed25519Verifier
 
@@ -27,9 +30,11 @@ def is_included(cluster: Cluster, raw: bytes) -> bool:
     return cluster.node(0).chain.locate(keccak256(raw)) is not None
 
 
-def stalled() -> Cluster:
+def stalled(ledger: str = "bank") -> Cluster:
     """Return four validators and an observer that exchange only transactions, so that no block is made."""
-    cluster = Cluster(observers=1, accounts=4).start()
+    cluster = Cluster(observers=1, accounts=4)
+    cluster.genesis = replace(cluster.genesis, ledger=ledger)
+    cluster.start()
     cluster.keep = lambda sender, receiver, sent: sent.kind in ("transactions", "ihave", "graft", "prune")
     return cluster
 
@@ -101,6 +106,49 @@ def test_transactions_behind_one_below_the_base_fee_are_withheld_until_it_is_rep
     cluster.inject(1, STRANGER, encode_transactions([pay(cluster, 0, 2 * base_fee)]))
     cluster.run(100)
     assert is_included(cluster, raws[1])
+
+
+@pytest.mark.slow
+def test_queued_transaction_is_relayed_when_an_authorization_of_another_sender_fills_the_gap() -> None:
+    cluster = Cluster(observers=1, accounts=4)
+    cluster.genesis = replace(cluster.genesis, ledger="evm")
+    cluster.start()
+    chain_id, to, queued = cluster.genesis.chain_id, "0x" + "11" * 20, pay(cluster, 1)
+    grant = Account.sign_authorization({"chainId": chain_id, "address": to, "nonce": 0}, sample_key(1).secret)
+    fields = {"chainId": chain_id, "nonce": 0, "to": to, "gas": 100_000, "maxFeePerGas": 1, "maxPriorityFeePerGas": 1}
+    sponsored = Account.sign_transaction({**fields, "authorizationList": [grant]}, sample_key(2).secret)
+    cluster.submit(STRANGER, queued)
+    cluster.submit(0, bytes(sponsored.raw_transaction))
+    cluster.run(200)
+    assert is_included(cluster, queued)
+
+
+def test_executable_payment_earns_the_relay_of_two_that_spend_its_outputs() -> None:
+    cluster, key = stalled("coins"), sample_key(1)
+
+    def spend(coin: Coin | None, amount: int = 1) -> tuple[bytes, Coin | None]:
+        assert coin is not None
+        return sign_payment(key, cluster.genesis.chain_id, [coin], sample_key(0).address, amount, fee=10**9)
+
+    parent, change = spend(genesis_coin(key.address, cluster.genesis.alloc))
+    children = [spend(change, amount) for amount in (1, 2, 3)]
+    raws = [parent, *(raw for raw, _ in children), spend(children[0][1])[0]]
+    cluster.inject(0, STRANGER, encode_transactions(raws))
+    cluster.run(25_000)
+    assert len(cluster.node(0).mempool) == len(raws)
+    assert list(cluster.node(1).mempool.hashes()) == [keccak256(raw) for raw in raws[:3]]
+
+
+def test_transactions_of_a_replayed_proposal_are_not_credited() -> None:
+    cluster = Cluster(observers=2, accounts=4).start()
+    cluster.keep = lambda sender, receiver, sent: False
+    cluster.submit(0, raw := pay(cluster, 0))
+    proposal = next(sent.frame for _, sent in cluster.run(50).sent if sent.kind == "pre-prepare")
+    block_hash = cluster.node(5).gate.open(proposal, Ed25519Verifier()).content.message.header.hash
+    cluster.inject(5, STRANGER, proposal)
+    cluster.run(50).inject(5, STRANGER, encode_block_transactions(block_hash, [(0, raw)]))
+    assert not cluster.node(5).blocks.waits
+    assert cluster.node(5).gains() == Gains(0, 0)
 
 
 def test_live_host_credits_cpu_time_and_a_slot_only_for_relayed_transactions() -> None:

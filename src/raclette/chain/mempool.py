@@ -140,6 +140,18 @@ class Mempool:
             end += 1
         return range(start, end)
 
+    def dependencies(self, transaction_hash: bytes) -> tuple[bytes, ...]:
+        """Return the pooled transactions for which a held one waits; () for any other."""
+        waiter = self._held.waiters.get(transaction_hash)
+        return () if waiter is None else waiter.needs
+
+    def nonce_owners(self, transactions: Iterable[Transaction]) -> Iterator[bytes]:
+        """Yield the accounts whose nonces these transactions use."""
+        for transaction in transactions:
+            yield transaction.sender
+            if self._counts_up is not None:
+                yield from self._counts_up(transaction)
+
     def has_room(self) -> bool:
         """Return whether the pool is filled to less than `ROOM`."""
         limits = self.limits

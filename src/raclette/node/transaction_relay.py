@@ -5,6 +5,8 @@ unconfirmed output can be replaced or evicted for free, so relaying it would let
 
 - A sender earns the relay of `EARNED` queued transactions with each executable one. Otherwise a client that spreads its
   nonces over several nodes would advance by one nonce per hop; this way its window doubles with each hop.
+- An executable transaction also earns the relay of `EARNED` that depend on it, so that the next payment of a chain is
+  with the proposer when its parent is included.
 - A replacement is relayed at once, but the replacement of a recent replacement waits for a timer.
 """
 
@@ -21,7 +23,7 @@ from raclette.primitives.units import SECOND
 
 # The timer belongs to the transaction handler.
 OWNER, TIMER = "transactions", "replacements"
-# Queued transactions of a sender that are relayed for each executable one.
+# Queued transactions of a sender, or dependent ones, that are relayed for each executable one.
 EARNED = 2
 # At most two versions of a transaction are relayed within this time.
 REPLACEMENT_INTERVAL = 1 * SECOND
@@ -52,6 +54,8 @@ class TransactionRelay:
         self._withheld: dict[bytes, tuple[bytes | None, bool]] = {}
         # The replacements of this interval, and whether each waits for its end.
         self._replacements: dict[bytes, bool] = {}
+        # Executable transaction -> how many that depend on it were gossiped.
+        self._dependents: dict[bytes, int] = {}
         self._base_fee = mempool.base_fee
 
     def withholds(self, transaction_hash: bytes) -> bool:
@@ -92,7 +96,8 @@ class TransactionRelay:
         """Gossip what has become executable by a new head."""
         before, self._base_fee = self._base_fee, self._mempool.base_fee
         if self._withheld:
-            senders = self._lanes if self._base_fee < before else {one.sender for one in (*returned, *included)}
+            has_fallen = self._base_fee < before
+            senders = self._lanes if has_fallen else set(self._mempool.nonce_owners((*returned, *included)))
             self._release([key for key, lane in self._lanes.items() if lane.counted is None or key in senders])
 
     def end_interval(self) -> None:
@@ -103,6 +108,7 @@ class TransactionRelay:
     def sweep(self) -> None:
         """Forget transactions that have left the pool, and the allowance of idle senders."""
         self._withheld = {item: entry for item, entry in self._withheld.items() if item in self._mempool}
+        self._dependents = {item: count for item, count in self._dependents.items() if item in self._mempool}
         self._release(self._lanes)
         for lane in self._lanes.values():
             lane.waiting = [entry for entry in dict.fromkeys(lane.waiting) if entry[1] in self._withheld]
@@ -146,7 +152,19 @@ class TransactionRelay:
             return False
         if self._mempool.is_executable(item):
             return True
+        if parents := self._mempool.dependencies(item):
+            return self._follows(parents)
         if not lane.allowance or not self._mempool.pays_base_fee(item):
             return False
         lane.allowance -= 1
+        return True
+
+    def _follows(self, parents: tuple[bytes, ...]) -> bool:
+        """Return whether a transaction that depends on `parents` is gossiped now; if so, count it against them."""
+        for parent in parents:
+            is_spent = self._dependents.get(parent, 0) >= EARNED
+            if is_spent or parent in self._withheld or not self._mempool.is_executable(parent):
+                return False
+        for parent in parents:
+            self._dependents[parent] = self._dependents.get(parent, 0) + 1
         return True
