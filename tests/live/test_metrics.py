@@ -2,6 +2,8 @@
 
 import asyncio
 import io
+import json
+import logging
 import re
 import subprocess
 import sys
@@ -194,6 +196,14 @@ def test_logs_are_json_lines_for_programs() -> None:
     entry = orjson.loads(line)
     assert entry.pop("timestamp").endswith("Z")
     assert entry == {"event": "new-head", "level": "info", "room": "test", "node": "alice", "number": 7, "key": "0x01"}
+
+
+def test_json_log_takes_records_that_cannot_be_formatted_or_encoded() -> None:
+    stream, logger = io.StringIO(), logging.Logger("library")
+    set_up_logs("info", "json", stream)
+    logger.error("name \udc80")
+    logger.error("number %d", "x")
+    assert [json.loads(line)["event"] for line in stream.getvalue().splitlines()] == ["name \udc80", "number %d"]
 
 
 @pytest.mark.slow

@@ -8,6 +8,7 @@ reported once writing works again.
 """
 
 import atexit
+import json
 import logging
 import os
 import sys
@@ -27,7 +28,10 @@ FORMATS = ("console", "json")
 
 
 def _to_json(value: Any, default: Any = None, **_: Any) -> str:
-    return orjson.dumps(value, default=_show).decode()
+    try:
+        return orjson.dumps(value, default=_show).decode()
+    except TypeError:  # a lone surrogate, or an integer beyond 64 bits
+        return json.dumps(value, default=_show, skipkeys=True)
 
 
 def _show(value: Any) -> str:
@@ -129,7 +133,11 @@ class _Forwarder(logging.Handler):
     def emit(self, record: logging.LogRecord) -> None:
         level = logging.WARNING if record.levelno < logging.ERROR else logging.ERROR
         error = {"exc_info": record.exc_info} if record.exc_info else {}
-        structlog.get_logger().log(level, record.getMessage(), source=record.name, **error)
+        try:
+            message = record.getMessage()
+        except Exception:  # `logging` never raises for arguments that do not fit the format
+            message = str(record.msg)
+        structlog.get_logger().log(level, message, source=record.name, **error)
 
 
 def _log_warning(
