@@ -140,6 +140,7 @@ def test_chain_reports_transactions_left_out_of_a_built_block() -> None:
     good, poor = (LEDGER.decode(pay(ALICE, BOB, amount, 0)) for amount in (1, EACH + 1))
     pool.waiting = [poor]
     assert not chain.has_pending(chain.genesis), "nothing that could be executed waits"
+    assert told.pop() == (poor, "not-executable")
     pool.waiting = [poor, good]
     assert chain.build(chain.genesis, Draft(1)).transactions == (good.raw,)
     assert told == [(poor, "invalid-transaction")]

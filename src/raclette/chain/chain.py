@@ -73,7 +73,7 @@ class ChainCallbacks:
     sample_candidates: Callable[[Container[bytes], int, int, int], Iterable[Transaction]] | None = None
     # Whether an account has an executable transaction in the mempool.
     has_pending_from: Callable[[bytes], bool] = lambda account: False
-    # Receives the candidates that a locally built block left out, each with the reason.
+    # Receives the candidates that a locally built block left out or would leave out, each with the reason.
     on_refused: Callable[[Sequence[tuple[Transaction, str]]], None] = lambda refused: None
     # Whether a block on this parent should wait for more transactions (`node.block_batching`).
     delays_proposal: Callable[[ChainReads, Header], bool] = lambda chain, parent: False
@@ -180,6 +180,8 @@ class Chain(ChainReads):
         for looks, transaction in enumerate(self._callbacks.candidates(self._unadopted(parent))):
             if looks == PENDING_LOOKS_MAX or self._executor.is_executable(transaction, layer):
                 return True
+            # A node that never proposes would otherwise run it again for each block.
+            self._callbacks.on_refused([(transaction, "not-executable")])
         return False
 
     def pending_from(self, account: bytes) -> bool:
