@@ -1,12 +1,15 @@
 """Tests that user code ends, whatever a transaction or query passes to it."""
 
+import gc
+import logging
+import re
 import sys
 from dataclasses import replace
 from types import SimpleNamespace
 
 import pytest
 
-from raclette import ledgers
+from raclette import Blockchain, ledgers
 from raclette.chain.dict_state import DictState
 from raclette.chain.ledger import BlockContext
 from raclette.chain.presets import sample_key
@@ -52,6 +55,11 @@ def fibonacci(times):
     return of(min(times, 90))
 
 
+def check_integers(*numbers):
+    if not all(type(number) is int and isinstance(number, int) for number in numbers):
+        raise Refused("bad-number", "")
+
+
 # Functions that end at once for 3, and practically never for HUGE.
 ENDLESS = {
     **{function.__name__: function for function in (loop, one_line, swallow, convert, fibonacci)},
@@ -60,6 +68,7 @@ ENDLESS = {
     "generator": lambda times: any(False for _ in range(int(str(times)))),
     "power": lambda times: 3**times,
     "computed power": lambda times: pow(3, times // 2 + 1),
+    "absolute power": lambda times: 3 ** divmod(abs(-times), 2)[0],
     "shift": lambda times: 1 << min(times, times // 10**5),
     "repeat": lambda times: [0] * min(times, times // 10**6),
 }
@@ -79,6 +88,25 @@ class Lottery(OwnLedger):
     def do_read(self, book, who, times):
         book["found"] = len(list(map(book.get, ["a"] * times)))
 
+    def do_power(self, book, who, times):
+        check_integers(times, book.get("runs", 0))
+        self.ask_power(book, times)
+
+    def do_grid(self, book, who, side, cell):
+        book["grid"] = self.ask_grid(book, side, cell)
+
+    def do_reread(self, book, who, times):
+        book["text"] = "x" * 10_000
+        for _ in range(times):
+            book.get("text")
+
+    def do_descend(self, book, who, depth, times):
+        def descend(left):
+            return left and descend(left - 1)
+
+        descend(depth)
+        loop(times)
+
     def do_pay(self, book, who, amount):
         if type(amount) is not int or amount not in range(1, 10**30):
             raise Refused("bad-amount", "")
@@ -90,6 +118,13 @@ class Lottery(OwnLedger):
 
     def ask_run(self, book, name, times):
         ENDLESS[name](times)
+
+    def ask_power(self, book, times):
+        super().begin(book)
+        return 3 ** int(times) % 7
+
+    def ask_grid(self, book, side, cell):
+        return {"rows": [[cell] * side] * side}
 
     def ask_record(self, book, key):
         return book.get(key)
@@ -124,6 +159,33 @@ def test_own_ledger_counts_items_that_compiled_code_iterates(words):
         Lottery(CHAIN).admit(action(*words), DictState({}))
 
 
+def test_trial_follows_argument_through_type_checks_conversions_and_helpers():
+    with pytest.raises(Refused, match="5,000 steps"):
+        Lottery(CHAIN).admit(action("power", 100_000), DictState({}))
+    with pytest.raises(Misuse, match="5,000 steps"):
+        Lottery(CHAIN).query("power", [100_000], DictState({}))
+    assert outcomes(Lottery(CHAIN), [action("power", 1_001)], strict=False) == [True]
+
+
+@pytest.mark.parametrize("words", [("grid", 100, 0), ("grid", 10, "x" * 1_000), ("reread", 10)])
+def test_own_ledger_charges_for_the_size_of_records(words):
+    with pytest.raises(Refused, match="5,000 steps"):
+        Lottery(CHAIN).admit(action(*words), DictState({}))
+
+
+def test_own_ledger_charges_for_the_size_of_an_answer():
+    with pytest.raises(Misuse, match="5,000 steps"):
+        Lottery(CHAIN).query("grid", [100, 0], DictState({}))
+
+
+@pytest.mark.slow
+def test_own_ledger_counts_steps_after_a_trial_that_exhausts_the_stack():
+    """The trial needs a few more calls than the action."""
+    for depth in range(785, 800):
+        with pytest.raises(Refused, match=r"5,000 steps|nested calls"):
+            Lottery(CHAIN).admit(action("descend", depth, LIMIT), DictState({}))
+
+
 def test_own_ledger_accepts_large_amounts_and_applies_them_once():
     ledger, state, amount = Lottery(CHAIN), DictState({}), 10**24
     sent = [action("pay", amount), action("collect", [amount], nonce=1)]
@@ -147,6 +209,42 @@ def test_proposer_limits_steps_of_a_block_unless_consensus_has_ordered_it():
     assert outcomes(ledger, sent, strict=False) == [True] * 3
     assert outcomes(ledger, sent, strict=False, context=replace(CONTEXT, is_ordered=True)) == [True] * 6
     assert outcomes(ledger, sent, strict=True) == [True] * 6
+
+
+def test_proposer_includes_action_behind_endless_ones():
+    sent = [action("run", "loop", times, account=account) for account, times in enumerate((HUGE, HUGE, 3))]
+    proposed = Lottery(CHAIN).execute(CONTEXT, sent, DictState({}), strict=False)
+    assert (proposed.included, len(proposed.refused)) == (sent[2:], 2)
+
+
+def test_steps_do_not_depend_on_caches_log_level_or_garbage():
+    class Cycle:
+        def __init__(self):
+            self.itself = self
+
+        def __del__(self):
+            loop(10)
+
+    log = logging.Logger("steps", logging.ERROR)
+    log.addHandler(logging.NullHandler())
+
+    def use():
+        re.fullmatch(r"[a-z]+\d*", "name")
+        log.info("checked")
+        return [[] for _ in range(1_000)]
+
+    first, second, thresholds = Steps(LIMIT), Steps(LIMIT), gc.get_threshold()
+    re.purge()
+    first.call(use)
+    log.setLevel(logging.INFO)
+    gc.set_threshold(500)
+    try:
+        gc.collect(0)
+        Cycle()
+        second.call(use)
+    finally:
+        gc.set_threshold(*thresholds)
+    assert first.used == second.used
 
 
 def test_steps_do_not_depend_on_earlier_imports(tmp_path, monkeypatch):
@@ -200,3 +298,25 @@ def test_rule_of_a_program_ends_for_every_value(name):
     assert (proposed.included, proposed.refused) == ([short], [(endless, "rule")])
     with pytest.raises(InvalidBlock, match="10,000 steps"):
         ledger.execute(CONTEXT, [endless], DictState({}), strict=True)
+
+
+def test_program_checks_value_after_more_pending_ones_than_a_block_takes():
+    def unique(record, history):
+        loop(LIMIT // 4)
+        return all(earlier.value["name"] != record.value["name"] for earlier in history)
+
+    unique.steps_max = LIMIT
+    chain = Blockchain(valid=unique)
+    assert all(chain.add_data({"name": name}) for name in "abcd")
+    assert not chain.add_data({"name": "d", "again": True})
+
+
+def test_proposer_includes_entry_behind_refused_ones():
+    def valid(record, history):
+        loop(LIMIT // 3)
+        return record.value > 2
+
+    valid.steps_max = LIMIT
+    ledger = make_ledger(make_genesis(valid, "nakamoto", None, []), valid)
+    sent = [ledger.decode(sign_entry(sample_key(0), chain_id=ledger.chain_id, data=b"%d" % one)) for one in range(4)]
+    assert ledger.execute(CONTEXT, sent, DictState({}), strict=False).included == sent[3:]

@@ -40,8 +40,8 @@ from raclette.ledgers import accounts
 from raclette.ledgers.accounts import Accounts, check_keys, read_flag
 from raclette.ledgers.bank.account import decode_account, encode_account
 from raclette.ledgers.samples import Demand
-from raclette.ledgers.size_probe import largest_integer, probe_sizes
-from raclette.ledgers.steps import STEP_LIMIT, STEPS_MAX, Steps, check_steps_max, steps_for
+from raclette.ledgers.size_probe import charge_size, largest_integer, probe_sizes
+from raclette.ledgers.steps import ITEMS_OF_STEP, STEP_LIMIT, STEPS_MAX, Steps, check_steps_max, spend, steps_for
 from raclette.ledgers.user_code import (
     CALLS_CHECKED,
     CALLS_PROPOSED,
@@ -82,12 +82,12 @@ class Book:
         record = self._state.get(_record(key))
         if record is None:
             raise KeyError(key)
-        return json.loads(record)
+        return _decode(record)
 
     def get(self, key: str, default: Any = None) -> Any:
         """Return the value, or `default`."""
         record = self._state.get(_record(key))
-        return default if record is None else json.loads(record)
+        return default if record is None else _decode(record)
 
     def keys(self, prefix: str = "") -> list[str]:
         """Return the keys with this prefix, sorted. Slow; use it rarely."""
@@ -103,6 +103,7 @@ class OpenBook(Book):
         self._writer = state
 
     def __setitem__(self, key: str, value: Any) -> None:
+        charge_size(value)
         check_plain(value, key)
         if largest_integer(value) >= _WRITABLE:
             raise ValueError(f"an integer in {key!r} has more than {WRITTEN_DIGITS_MAX} digits")
@@ -118,6 +119,11 @@ class OpenBook(Book):
         older nodes record that failure, so replicas must keep it.
         """
         return _texts(self._state.keys(_RECORD + prefix.encode()))
+
+
+def _decode(record: bytes) -> Any:
+    spend(len(record) // ITEMS_OF_STEP)
+    return json.loads(record)
 
 
 def _texts(records: Iterable[bytes]) -> list[str]:
@@ -216,7 +222,8 @@ class OwnLedger(Accounts):
     ) -> Execution:
         """Execute in order and pay the reward. A rejected action is included as failed and uses its nonce.
 
-        A proposer adds no further action once those before have used `steps_max` together.
+        A proposer adds no further action once the included ones have used `steps_max` together. Those that it leaves
+        out do not count: they stay in the mempool for a while, and would close every block.
         """
         used = 0
 
@@ -236,8 +243,7 @@ class OwnLedger(Accounts):
                     state.revert(before)
                     return RAISED
                 refused = RAISED, str(wrong)
-            finally:
-                used += steps.used if steps else 0
+            used += steps.used if steps else 0
             if refused is not None:
                 state.revert(mark)
             return refused is None
@@ -256,8 +262,10 @@ class OwnLedger(Accounts):
         book = Book(GuardedState(state))
 
         def ask() -> Any:
-            probe_sizes(method, list(arguments), lambda watched: (self, book, *watched))
-            return method(self, book, *arguments)
+            probe_sizes(getattr(self, _ASK + path), list(arguments), lambda watched: (book, *watched))
+            answer = method(self, book, *arguments)
+            charge_size(answer)
+            return answer
 
         try:
             return call_user_code(ask, calls=CALLS_CHECKED, steps=Steps(self.steps_max))

@@ -4,8 +4,9 @@ Such an operation is one step and cannot be interrupted, while refusing all larg
 times. So the code first runs with integers that charge steps for the size of a result before it is computed. The
 result of the trial is discarded.
 
-The trial does not see an integer that was converted (`int(n)`) or stored by an earlier transaction, sizes passed to
-other compiled functions (`math.factorial(n)`), and `range` outside the called function.
+The trial does not see an integer that an earlier transaction stored, or sizes passed to other compiled functions
+(`math.factorial(n)`). It replaces `range`, `int` and `type` only in functions of the called one's module that are
+reached by their name or through `self`.
 """
 
 import builtins
@@ -14,13 +15,14 @@ from contextlib import suppress
 from types import FunctionType, MethodType
 from typing import Any
 
-from raclette.ledgers.steps import RUNNING
+from raclette.ledgers.steps import ITEMS_OF_STEP, RUNNING, spend
 
 # Arguments up to this value need no trial.
 SMALL_MAX = 1_000
-# Bits of a shifted integer, or items of a repeated sequence, that cost one step.
-ITEMS_OF_STEP = 16
-_ARITHMETIC = ("add", "sub", "mul", "floordiv", "mod", "pow", "lshift", "rshift", "and", "or", "xor")
+# Steps for each item of a list or dictionary that is checked and encoded.
+STEPS_OF_ITEM = 4
+_ARITHMETIC = ("add", "sub", "mul", "floordiv", "mod", "divmod", "pow", "lshift", "rshift", "and", "or", "xor")
+_UNARY = ("abs", "neg", "pos", "invert", "round")
 
 
 def probe_sizes(function: Callable[..., Any], value: Any, arguments: Callable[[Any], Sequence[Any]]) -> None:
@@ -33,9 +35,22 @@ def probe_sizes(function: Callable[..., Any], value: Any, arguments: Callable[[A
         return
     before = steps.used
     with suppress(Exception):
-        _with_counted_range(function)(*arguments(_watched(value)))
+        _with_trial_builtins(function)(*arguments(_watched(value)))
+    steps.resume()
     steps.spend(0)
     steps.used = before
+
+
+def charge_size(value: Any) -> None:
+    """Spend steps for encoding a JSON value, whose parts may repeat as in `[[0] * n] * n`. Raises OutOfSteps."""
+    parts = [value] if RUNNING.get() else []
+    while parts:
+        part = parts.pop()
+        if isinstance(part, str):
+            spend(len(part) // ITEMS_OF_STEP)
+        elif isinstance(part, (dict, list, tuple)):
+            spend(len(part) * STEPS_OF_ITEM)
+            parts += [*part, *part.values()] if isinstance(part, dict) else part
 
 
 def largest_integer(value: Any) -> int:
@@ -47,21 +62,25 @@ def largest_integer(value: Any) -> int:
     return abs(value) if isinstance(value, int) else 0
 
 
-class _Watched(int):
-    """An argument, or an integer computed from one."""
+class _AnyInteger(type):
+    def __instancecheck__(cls, value: object) -> bool:
+        return isinstance(value, int)
+
+
+class _Watched(int, metaclass=_AnyInteger):
+    """An argument, or an integer computed from one. It stands for `int` in the trial."""
+
+
+def _type(value: object) -> type:
+    return _Watched if type(value) is int else type(value)
 
 
 def _watched(value: Any) -> Any:
     if isinstance(value, dict):
         return {key: _watched(part) for key, part in value.items()}
-    if isinstance(value, list):
-        return [_watched(part) for part in value]
+    if type(value) in (list, tuple):
+        return type(value)(map(_watched, value))
     return _Watched(value) if type(value) is int else value
-
-
-def _spend(count: int) -> None:
-    if (steps := RUNNING.get()) is not None:
-        steps.spend(max(count, 0))
 
 
 def _cost(operation: str, left: Any, right: Any) -> int:
@@ -77,16 +96,17 @@ def _cost(operation: str, left: Any, right: Any) -> int:
 def _operator(operation: str, *, is_reflected: bool) -> None:
     name = f"__r{operation}__" if is_reflected else f"__{operation}__"
 
-    def apply(self: int, other: Any, *modulus: Any) -> Any:
-        if not modulus:
-            _spend(_cost(operation, other, self) if is_reflected else _cost(operation, self, other))
-        return _watched(getattr(int, name)(self, other, *modulus))
+    def apply(self: int, *others: Any) -> Any:
+        if len(others) == 1:  # `pow` with a modulus is cheap
+            spend(_cost(operation, others[0], self) if is_reflected else _cost(operation, self, others[0]))
+        return _watched(getattr(int, name)(self, *others))
 
     setattr(_Watched, name, apply)
 
 
-for _operation in _ARITHMETIC:
+for _operation in _ARITHMETIC + _UNARY:
     _operator(_operation, is_reflected=False)
+for _operation in _ARITHMETIC:
     _operator(_operation, is_reflected=True)
 
 
@@ -107,20 +127,40 @@ class _Range(Sequence[Any]):
 
     def __iter__(self) -> Iterator[int]:
         # `list` and `sorted` allocate for the whole length before they iterate, but do not touch that memory.
-        return (_spend(1) or item for item in self._range)  # type: ignore[func-returns-value]
+        return (spend(1) or item for item in self._range)  # type: ignore[func-returns-value]
 
     def __reversed__(self) -> Iterator[int]:
         backwards = self._range[::-1]
         return iter(_Range(backwards.start, backwards.stop, backwards.step))
 
 
-def _with_counted_range(function: Callable[..., Any]) -> Callable[..., Any]:
-    """Return a copy of a function or method in which the name `range` is `_Range`."""
-    if isinstance(function, MethodType):
-        return MethodType(_with_counted_range(function.__func__), function.__self__)
-    if not isinstance(function, FunctionType):
-        return function
-    names = {**function.__globals__, "__builtins__": {**vars(builtins), "range": _Range}}
-    copy = FunctionType(function.__code__, names, function.__name__, function.__defaults__, function.__closure__)
-    copy.__kwdefaults__ = function.__kwdefaults__
-    return copy
+def _with_trial_builtins(function: Callable[..., Any]) -> Any:
+    """Return a copy of a function or method in which it and its module's helpers have `_Range`, `_Watched`, `_type`."""
+    module = getattr(function, "__globals__", {})
+    names = {"__builtins__": {**vars(builtins), "range": _Range, "int": _Watched, "type": _type}}
+
+    def copy(part: Any) -> Any:
+        if type(part) is MethodType and getattr(part, "__globals__", None) is module:
+            return MethodType(copy(part.__func__), _Proxy(part.__self__, copy))
+        if type(part) is not FunctionType or part.__globals__ is not module:
+            return part
+        copied = FunctionType(part.__code__, names, part.__name__, part.__defaults__, part.__closure__)
+        copied.__kwdefaults__, copied.__dict__ = part.__kwdefaults__, part.__dict__
+        return copied
+
+    names |= {name: copy(part) for name, part in dict(module).items() if name != "__builtins__"}
+    return copy(function)
+
+
+class _Proxy:
+    """The `self` of a method in the trial: its attributes pass through `copy`."""
+
+    def __init__(self, target: object, copy: Callable[[Any], Any]) -> None:
+        object.__setattr__(self, "parts", (target, copy))
+
+    def __getattribute__(self, name: str) -> Any:
+        target, copy = object.__getattribute__(self, "parts")
+        return copy(getattr(target, name))
+
+    def __setattr__(self, name: str, value: object) -> None:
+        setattr(object.__getattribute__(self, "parts")[0], name, value)

@@ -1,8 +1,8 @@
 """Step limit of user code, so that a loop over an argument cannot stop a node.
 
-A step is an executed line of Python outside Raclette. The count uses no clock, so it is the same in every run and on
-every processor; versions of Python count a few constructs differently. One operation such as `2 ** n` is a single line
-however long it takes: `size_probe` charges for those.
+A step is an executed line of Python outside Raclette. The count uses no clock and omits what depends on the process:
+imports, logging, the caches of the standard library, and finalisers. Versions of Python count a few constructs
+differently. One operation such as `2 ** n` is a single line however long it takes: `size_probe` charges for those.
 """
 
 import sys
@@ -12,15 +12,22 @@ from types import FrameType
 from typing import Any, TypeVar
 
 from raclette.primitives.errors import ConfigError
+from raclette.primitives.gc_tuning import collector_paused
 
 # Default of `steps_max`: about a tenth of a second.
 STEPS_MAX = 1_000_000
 # Steps for a read or write of the state.
 STEPS_OF_ACCESS = 20
+# Bytes of a record, bits of a shifted integer, or items of a repeated sequence, that cost one step.
+ITEMS_OF_STEP = 16
 # Validation allows this multiple of the limit, so that an honest proposal is valid under all versions of Python.
 CHECKED_FACTOR = 2
 # Parameter of `config.ledger`: the limit also applies to the blocks of other nodes.
 STEP_LIMIT = "stepLimit"
+# Packages whose work depends on earlier calls or on the node's settings. Calls into them are not counted.
+_UNCOUNTED = frozenset(
+    ("importlib", "abc", "re", "enum", "typing", "encodings", "_strptime", "logging", "structlog", "warnings")
+)
 
 # The counter of the running call.
 RUNNING: ContextVar["Steps | None"] = ContextVar("steps", default=None)
@@ -35,8 +42,7 @@ class OutOfSteps(BaseException):
         self._resume_counting = resume_counting
 
     def __del__(self) -> None:
-        # Python stops tracing when a trace function raises. Code that swallows this exception is traced again here.
-        self._resume_counting()
+        self._resume_counting()  # for code that swallows this exception
 
 
 class Steps:
@@ -52,7 +58,7 @@ class Steps:
         """Add steps. Raises OutOfSteps beyond the limit."""
         self.used += count
         if self.used > self.limit:
-            raise OutOfSteps(self._resume)
+            raise OutOfSteps(self.resume)
 
     def uncounted(self, function: Callable[..., Result], *arguments: object) -> Result:
         """Call a function whose work depends on the node's caches, without counting."""
@@ -64,36 +70,38 @@ class Steps:
 
     def call(self, function: Callable[..., Result], *arguments: object) -> Result:
         """Call `function` and count its steps. Raises OutOfSteps. A debugger's trace function is suspended."""
-        before, token = sys.gettrace(), RUNNING.set(self)
-        self._caller = sys._getframe()
-        sys.settrace(self._on_call)
-        try:
-            return function(*arguments)
-        finally:
-            self._caller = None
-            sys.settrace(before)
-            RUNNING.reset(token)
+        with collector_paused():  # it would run finalisers of unrelated objects
+            before, token = sys.gettrace(), RUNNING.set(self)
+            self._caller = sys._getframe()
+            sys.settrace(self._on_call)
+            try:
+                return function(*arguments)
+            finally:
+                self._caller = None
+                sys.settrace(before)
+                RUNNING.reset(token)
 
     def _on_call(self, frame: FrameType, event: str, argument: object) -> Any:
         if self._is_paused or _is_raclette(frame):
             return None
-        if frame.f_code.co_filename.startswith("<frozen importlib"):  # a module is executed by its first import only
+        if str(frame.f_globals.get("__name__")).partition(".")[0] in _UNCOUNTED:
             self._is_paused = True
-            return self._on_import
+            return self._on_uncounted
         return self._on_line
 
     def _on_line(self, frame: FrameType, event: str, argument: object) -> Any:
         if event == "line":
             self.used += 1
             if self.used > self.limit:
-                raise OutOfSteps(self._resume)
+                raise OutOfSteps(self.resume)
         return self._on_line
 
-    def _on_import(self, frame: FrameType, event: str, argument: object) -> Any:
+    def _on_uncounted(self, frame: FrameType, event: str, argument: object) -> Any:
         self._is_paused = event != "return"
-        return self._on_import
+        return self._on_uncounted
 
-    def _resume(self) -> None:
+    def resume(self) -> None:
+        """Trace the running call again. Python stops when a trace function raises, also a RecursionError."""
         if self._caller is None or RUNNING.get() is not self:
             return
         frame: FrameType | None = sys._getframe()
@@ -102,6 +110,12 @@ class Steps:
                 frame.f_trace = self._on_line
             frame = frame.f_back
         sys.settrace(self._on_call)
+
+
+def spend(count: int) -> None:
+    """Add steps to the running call, if it is counted. Raises OutOfSteps."""
+    if (steps := RUNNING.get()) is not None:
+        steps.spend(max(count, 0))
 
 
 def _is_raclette(frame: FrameType) -> bool:

@@ -14,7 +14,7 @@ from threading import RLock
 from typing import TypeVar, cast
 
 from raclette.chain.ledger import StateReader, StateWriter
-from raclette.ledgers.steps import RUNNING, STEPS_OF_ACCESS, Steps
+from raclette.ledgers.steps import RUNNING, STEPS_OF_ACCESS, Steps, spend
 from raclette.primitives.errors import StoreDamaged, StoreRefused
 from raclette.primitives.text import sendable
 
@@ -55,8 +55,7 @@ class GuardedState:
     def keys(self, prefix: bytes) -> list[bytes]:
         """Return the keys with this prefix."""
         keys = self._access(self._state.keys, prefix)
-        if (steps := RUNNING.get()) is not None:
-            steps.spend(len(keys))
+        spend(len(keys))
         return keys
 
     def set(self, key: bytes, value: bytes | None) -> None:

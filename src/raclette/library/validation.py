@@ -44,6 +44,7 @@ def objection_to(node: Node, raw: bytes) -> Answer | None:
         *terms_after(node.ledger, head),
         parent_hash=head.hash,
         block_hash=partial(node.chain.hash_before, head.hash),
+        is_ordered=True,  # all of them, also those that a proposer would leave for later blocks
     )
     journal = StateJournal(state)
     return _after(node, context, waiting, journal, transaction)

@@ -139,7 +139,7 @@ class Data:
     def execute(
         self, context: BlockContext, transactions: Iterable[Transaction], state: StateWriter, *, strict: bool
     ) -> Execution:
-        """Append in order, then pay the reward. A proposer stops once the rule has used `steps_max` in all."""
+        """Append in order, then pay the reward. A proposer stops once the included entries have used `steps_max`."""
         result, used = Execution(), 0
         for transaction in transactions:
             if used >= self._steps_max and not strict and not context.is_ordered:
@@ -150,8 +150,8 @@ class Data:
                 break
             steps = steps_for(self._steps_max, strict=strict, is_validated=self._validates_steps)
             objection = self._objection(transaction.detail, state, CALLS_CHECKED if strict else CALLS_PROPOSED, steps)
-            used += steps.used if steps else 0
             if objection is None:
+                used += steps.used if steps else 0
                 append(state, transaction.detail)
                 result.gas_used += transaction.gas
                 result.included.append(transaction)
