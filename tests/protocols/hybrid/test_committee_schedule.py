@@ -231,3 +231,21 @@ def test_a_day_of_long_ago_is_found_in_few_steps() -> None:
             jump = step.jump
             step, steps = (jump if jump is not None and jump.day.number >= number else step.before), steps + 1
         assert steps <= 40
+
+
+@pytest.mark.parametrize("seed", range(3))
+def test_day_in_charge_is_the_first_that_did_not_end_with_the_final_block(seed: int) -> None:
+    random = Random(seed, 0)
+    past: Past | None = None
+    ends = [(0, LOG)]
+    for number in range(1, 101):
+        # A Byzantine committee can end its day with any block, also with that of an earlier day.
+        ends.append((random.below(3), hash_of(random.below(2))) if random.chance(1, 8) else ends[-1])
+        past = Past(Day(number, number, hash_of(number), ()), End(number, *ends[-1], True, number), past)
+    schedule = FIRST._replace(day=Day(101, 101, hash_of(101), ()), past=past)
+    for day in list(schedule.days())[1:]:
+        final = ends[day.number]
+        other = next((number for number in range(day.number, 101) if ends[number] != final), 101)
+        expected = other if other == 101 or ends[other][0] > final[0] else None
+        found = in_charge(schedule, final, day)
+        assert (found and found.number) == expected

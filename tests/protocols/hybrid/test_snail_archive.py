@@ -17,6 +17,7 @@ from raclette.primitives.errors import StoreDamaged
 from raclette.primitives.units import SECOND
 from raclette.protocols.hybrid import snail_archive
 from raclette.protocols.hybrid.committee_schedule import Day, Schedule
+from raclette.protocols.hybrid.log import Log
 from raclette.protocols.hybrid.messages import SnailBlock, SnailBlocks, SnailQuestion
 from raclette.protocols.hybrid.snail import RECORD
 from raclette.protocols.hybrid.snail_archive import BLOCK, DAY, END, NUMBER
@@ -299,6 +300,20 @@ def test_proof_of_an_old_day_is_found_without_reading_later_blocks() -> None:
     solo.snail._archive._leaves.clear()
     assert solo.snail.recorded(day, 3) is None
     assert solo.snail._archive._leaves == {}, "the day's blocks are read once"
+
+
+def test_snail_block_reads_few_days_of_a_long_stall(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(Log, "may_sign", lambda *_: False)
+    store = CountedStore()
+    solo, rows = Solo(store), []
+    for height in (150, 600):
+        solo.mine(height)
+        store.rows = 0
+        solo.mine(height + 12)
+        rows.append(store.rows)
+    engine: Any = solo.node.engine
+    assert (engine.log.final.number, engine.day.number) == (0, solo.snail.schedule(1).past.day.number + 1)
+    assert rows[1] < 2 * rows[0]
 
 
 @pytest.mark.parametrize("kind", [BLOCK, DAY, END, NUMBER])

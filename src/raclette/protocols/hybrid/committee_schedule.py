@@ -80,13 +80,19 @@ class StoredLinks(NamedTuple):
 
 
 class Past:
-    """Linked list of ended days. `jump` gives O(log n) lookup (Myers, "An applicative random-access stack", 1983)."""
+    """Linked list of ended days. `jump` gives O(log n) lookup (Myers, "An applicative random-access stack", 1983).
 
-    __slots__ = ("_before", "_jump", "day", "end", "stored")
+    All days from `same_since` to this one ended with the same log block.
+    """
+
+    __slots__ = ("_before", "_jump", "day", "end", "same_since", "stored")
 
     def __init__(self, day: Day, end: End, before: "Past | None" = None) -> None:
         self.day = day
         self.end = end
+        self.same_since: int = day.number
+        if before is not None and (before.end.number, before.end.block_hash) == (end.number, end.block_hash):
+            self.same_since = before.same_since
         self.stored: StoredLinks | None = None
         self._before = self._jump = before
         near = before.jump if before is not None else None
@@ -150,6 +156,14 @@ class Schedule(NamedTuple):
         """Return how a day ended, if it has."""
         past = self._past(number)
         return past.end if past is not None else None
+
+    def last_with_end_of(self, number: int) -> int:
+        """Return the last of the consecutive days that ended with the same log block as the ended day `number`."""
+        past = self.past
+        while past is not None and past.same_since > number:
+            jump = past.jump
+            past = jump if jump is not None and jump.same_since > number else past.before
+        return past.day.number if past is not None else number
 
     def _past(self, number: int) -> Past | None:
         past = self.past
@@ -313,7 +327,7 @@ def in_charge(schedule: Schedule, final: tuple[int, bytes], marked: Day) -> Day 
             return day
         if (end.number, end.block_hash) != final:
             return None
-        following = schedule.find(day.number + 1)
+        following = schedule.find(schedule.last_with_end_of(day.number) + 1)
         if following is None:
             return None
         day = following

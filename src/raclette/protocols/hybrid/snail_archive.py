@@ -7,7 +7,7 @@ always holds one branch from block 1 on, without gaps. So the archive is consist
 |----------------|----------------------------------------------------------------------------------------|
 | block/HASH     | block, work, and its schedule: day, day before, two entries, complaints, since, end    |
 | day/HASH       | the day that this block elected: number, the block's number, seats                     |
-| end/HASH       | the end that this block settled: the day, `End`, and the ends that `Past` links to     |
+| end/HASH       | the end that this block settled: the day, `End`, `same_since` and the links of `Past`  |
 | number/NUMBER  | hash of the block on the head's branch                                                 |
 
 A day is named by the hash of the block that elected it, an end by that of the block that settled it.
@@ -159,9 +159,10 @@ class SnailArchive:
         return Leaf(block, body, schedule, bytes_to_int(work, size_max=WORK_BYTES_MAX))
 
     def _decode_end(self, name: bytes, value: bytes) -> Past:
-        election, number, block_hash, forced, at, before, jump = rlp.decode_list(value, 7)
+        election, number, block_hash, forced, at, same_since, before, jump = rlp.decode_list(value, 8)
         day = self._day(as_bytes(election))
         past = Past(day, End(day.number, bytes_to_int(number), as_bytes(block_hash), bool(forced), bytes_to_int(at)))
+        past.same_since = bytes_to_int(same_since)
         past.unlink(StoredLinks(name, as_bytes(before), as_bytes(jump), self._past))
         return past
 
@@ -186,7 +187,13 @@ def _encode(leaf: Leaf) -> Iterator[tuple[bytes, bytes]]:
         yield DAY + name, rlp.encode([int_to_bytes(day.number), int_to_bytes(day.elected), list(day.seats)])
     if past is not None and past.end.at == number:
         _, last, block_hash, forced, at = past.end
-        end = [int_to_bytes(last), block_hash, int_to_bytes(int(forced)), int_to_bytes(at)]
+        end = [
+            int_to_bytes(last),
+            block_hash,
+            int_to_bytes(int(forced)),
+            int_to_bytes(at),
+            int_to_bytes(past.same_since),
+        ]
         yield END + name, rlp.encode([past.day.snail_hash, *end, _name_of(past.before), _name_of(past.jump)])
         last_end = name
     else:
