@@ -196,7 +196,7 @@ def test_own_ledger_accepts_large_amounts_and_applies_them_once():
 
 def test_own_ledger_validates_long_action_by_the_rule_of_its_chain():
     old, new = Lottery(CHAIN), Lottery(CHAIN, parameters={"stepLimit": True})
-    above_limit, far_above = [action("run", "loop", LIMIT // 2 + 100)], [action("run", "loop", 2 * LIMIT)]
+    above_limit, far_above = [action("run", "loop", LIMIT // 2 + 100)], [action("run", "loop", 4 * LIMIT)]
     assert outcomes(old, above_limit, strict=False) == []
     assert outcomes(new, above_limit, strict=True) == [True]
     assert outcomes(new, far_above, strict=True) == [False]
@@ -296,7 +296,7 @@ def test_rule_of_a_program_ends_for_every_value(name):
         ledger.admit(endless, DictState({}))
     proposed = ledger.execute(CONTEXT, [short, endless], DictState({}), strict=False)
     assert (proposed.included, proposed.refused) == ([short], [(endless, "rule")])
-    with pytest.raises(InvalidBlock, match="10,000 steps"):
+    with pytest.raises(InvalidBlock, match="20,000 steps"):
         ledger.execute(CONTEXT, [endless], DictState({}), strict=True)
 
 

@@ -93,6 +93,20 @@ def test_program_reopens_chain_with_partly_written_out_genesis(tmp_path: Path) -
     assert recall_genesis(tmp_path, new, former, ledger) == genesis
 
 
+@pytest.mark.parametrize("had_limit", [False, True])
+def test_program_reopens_chain_after_its_rule_gains_or_loses_a_step_limit(had_limit: bool, tmp_path: Path) -> None:
+    def valid(record: Record, past: object) -> bool:
+        return True
+
+    former, without = (make_genesis(valid, "nakamoto", None, [], written_out=one) for one in (False, True))
+    valid.steps_max = 5_000
+    limited = make_genesis(valid, "nakamoto", None, [])
+    stored, new = (limited, without) if had_limit else (without, limited)
+    identity = identity_of(stored, make_ledger(stored, valid))
+    open_store(tmp_path, identity.chain_id, identity.genesis_hash).close()
+    assert recall_genesis(tmp_path, new, former, make_ledger(new, valid)) == stored != new
+
+
 def test_program_with_fixed_difficulty_makes_the_genesis_of_earlier_versions() -> None:
     def everything(record: Record, past: object) -> bool:
         return True

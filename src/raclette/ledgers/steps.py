@@ -20,8 +20,9 @@ STEPS_MAX = 1_000_000
 STEPS_OF_ACCESS = 20
 # Bytes of a record, bits of a shifted integer, or items of a repeated sequence, that cost one step.
 ITEMS_OF_STEP = 16
-# Validation allows this multiple of the limit, so that an honest proposal is valid under all versions of Python.
-CHECKED_FACTOR = 2
+# Validation allows this multiple of the limit, so that an honest proposal is valid under all versions of Python:
+# 3.14 counts a generator inside `any` twice as high as 3.11.
+CHECKED_FACTOR = 4
 # Parameter of `config.ledger`: the limit also applies to the blocks of other nodes.
 STEP_LIMIT = "stepLimit"
 # Packages whose work depends on earlier calls or on the node's settings. Calls into them are not counted.

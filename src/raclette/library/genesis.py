@@ -106,10 +106,12 @@ def find_genesis(genesis_hash: bytes | None, new: Genesis, former: Genesis, ledg
         return new
     before, now = former.protocol_parameters, new.protocol_parameters
     added = [name for name in now if before.get(name) != now[name]]
+    # The rule may have gained or lost its attribute `steps_max` since the chain began.
+    plain = {name: value for name, value in new.ledger_parameters.items() if name != STEP_LIMIT}
     for count in range(len(added) + 1):
         for names in combinations(added, count):
             settings = {**before, **{name: now[name] for name in names}}
-            for rules in (new.ledger_parameters, former.ledger_parameters):
+            for rules in (plain, {**plain, STEP_LIMIT: True}, former.ledger_parameters):
                 genesis = replace(former, protocol_parameters=settings, ledger_parameters=rules)
                 if genesis_hash == identity_of(genesis, ledger).genesis_hash:
                     return genesis
