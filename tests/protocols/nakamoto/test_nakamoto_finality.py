@@ -1,5 +1,6 @@
-"""Tests that a partitioned miner finalises no block, whatever its timestamps (NAK-35 to NAK-38)."""
+"""Tests that a partitioned miner finalises no block, whatever its timestamps (NAK-35 to NAK-39)."""
 
+from collections.abc import Container
 from typing import Any
 
 import pytest
@@ -184,13 +185,20 @@ def test_nakamoto_pauses_finality_while_its_clock_is_ahead() -> None:
 
 
 @pytest.mark.slow
-def test_nakamoto_without_empty_blocks_delays_finality_by_128_blocks_at_most() -> None:
+def test_nakamoto_without_empty_blocks_finalises_nothing_in_a_long_partition() -> None:
     node, forge = start("fixed", mine_empty=False)
     shared = grow(node, forge, GENESIS, 1_500)
-    head = grow(node, forge, shared, 100 * (PACE_BLOCKS + 20), 0.1)
-    assert node.chain.finalized.number == head.number - PACE_BLOCKS
-    head = grow(node, forge, head, 100 * PACE_BLOCKS, 0.1)
-    assert node.chain.finalized.number == head.number - DEPTH
+    grow(node, forge, shared, 100 * (PACE_BLOCKS + 20), 0.1)
+    assert YOUNG < node.chain.finalized.number <= shared.number
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("pauses", [(100,), range(16, 300, 16)])
+def test_nakamoto_without_empty_blocks_finalises_after_pauses(pauses: Container[int]) -> None:
+    node, forge = start("fixed", mine_empty=False)
+    for number in range(1, 290):
+        node.give(forge.block(node.chain.head, after_s=40_000 if number in pauses else 10))
+    assert node.chain.finalized.number > node.chain.head.number - 2 * 16
 
 
 def test_nakamoto_warns_of_finality_without_empty_blocks() -> None:

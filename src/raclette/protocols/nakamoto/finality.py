@@ -66,13 +66,14 @@ class Settling:
 class Pace:
     """Check that a branch gains work about as fast as its final part did; if not, miners may be on another one."""
 
-    __slots__ = ("_chain", "_last", "_patience", "_steps", "_time", "_work")
+    __slots__ = ("_chain", "_is_steady", "_last", "_patience", "_steps", "_time", "_work")
 
     def __init__(self, parameters: Parameters, chain: ChainView) -> None:
         self._chain = chain
-        # Depth at which a block is final at any pace (NAK-37). Without empty blocks the pace is that of transactions.
-        day = 24 * HOUR // (parameters.block_interval_s * SECOND)
-        self._patience = max(day if parameters.mine_empty else 0, PACE_BLOCKS)
+        # Without empty blocks miners wait for transactions, so pauses are part of the usual pace (NAK-39).
+        self._is_steady = parameters.mine_empty
+        # Depth at which a block is final at any pace (NAK-37).
+        self._patience = max(24 * HOUR // (parameters.block_interval_s * SECOND), PACE_BLOCKS)
         # For each of the latest final blocks: the seconds by which it advanced the median time, and its work.
         self._steps: deque[tuple[int, int]] = deque(maxlen=PACE_BLOCKS)
         # The last block counted as final: its number, its median time, and its branch's work (see `allowed`).
@@ -108,12 +109,12 @@ class Pace:
 
     def _keeps_total_pace(self, work: int, now: int) -> bool:
         """Return whether all blocks above the final ones came fast enough (NAK-36)."""
-        return work - self._work >= TOTAL_PART * self._usual() * (now - self._time)
+        return not self._is_steady or work - self._work >= TOTAL_PART * self._usual() * (now - self._time)
 
     def _usual(self) -> Fraction:
         """Return the work per second of the latest final blocks, without their pauses (NAK-38)."""
         seconds = sorted(step for step, _ in self._steps)
-        longest = PAUSE_DECILES * seconds[9 * len(seconds) // 10]
+        longest = PAUSE_DECILES * seconds[9 * len(seconds) // 10] if self._is_steady else seconds[-1]
         return Fraction(sum(work for _, work in self._steps), max(sum(min(step, longest) for step in seconds), 1))
 
     def _advance(self) -> bool:

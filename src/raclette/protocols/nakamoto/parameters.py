@@ -97,7 +97,7 @@ class Parameters(ProtocolParameters):
         if self.finality_depth and not self.mine_empty:
             yield (
                 "mine_empty false: while other miners wait for transactions, any miner can replace final blocks and so "
-                "split the chain, as can a long partition; true is safe, and finality_depth 0 makes none final"
+                "split the chain, as can a partition; true is safe, and finality_depth 0 makes none final"
             )
         yield from cautions_of_difficulty(self.difficulty_rule)
 

@@ -307,7 +307,7 @@ class Difficulty(Checker):
 
 
 class Finality(Checker):
-    """Invariant: a block becomes final only at its depth, on a branch that kept the pace (NAK-6, NAK-35 to NAK-38)."""
+    """Invariant: a block becomes final only at its depth, on a branch that kept the pace (NAK-6, NAK-35 to NAK-39)."""
 
     shared = True
 
@@ -332,7 +332,7 @@ class Finality(Checker):
         given, what = _given(replica), f"{replica.name} finalised block {final} below {head.number}"
         if not 0 < given.finality_depth <= head.number - final:
             raise Violation("rules", f"{what}; finality_depth is {given.finality_depth}", replica.number)
-        patience = max(PACE_OF, DAY_S // given.block_interval_s if given.mine_empty else 0)
+        patience = max(PACE_OF, DAY_S // given.block_interval_s)
         free = max(before, EXEMPT, head.number - patience)
         if final <= free:
             return
@@ -343,7 +343,7 @@ class Finality(Checker):
             detail = f"{what}: {len(recent) - 1} blocks in {seconds} s are less than three quarters of the usual pace"
             raise Violation("rules", detail, replica.number)
         work = sum(one.difficulty for one in line[1:])
-        for parent, header in pairwise(line[: final - free + 1]):
+        for parent, header in pairwise(line[: final - free + 1] if given.mine_empty else ()):
             began, usual = self._reference(replica, parent)
             if 2 * work < (now - began) * usual:
                 blocks = head.number - parent.number
@@ -358,7 +358,7 @@ class Finality(Checker):
             line = [*_ancestors(replica, header, count + MEDIAN_OF - 1), header]
             times = [median_time(line[first : first + MEDIAN_OF]) for first in range(count + 1)]
             steps = [later - earlier for earlier, later in pairwise(times)]
-            limit = 4 * sorted(steps)[9 * count // 10]
+            limit = 4 * sorted(steps)[9 * count // 10] if _given(replica).mine_empty else max(steps)
             seconds = max(1, sum(min(step, limit) for step in steps))
             self._references[header.hash] = times[-1], Fraction(sum(one.difficulty for one in line[-count:]), seconds)
         return self._references[header.hash]
