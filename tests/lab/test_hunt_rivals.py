@@ -52,7 +52,7 @@ def old_and_new() -> Outcome:
         Submit(216, 0, (0, 1)),
     )
     return run_schedule(
-        RIVALS, EngineSchedule("senate", 6, 4, 5_335, {**parameters, "entry_window_ms": 500}, steps=steps)
+        RIVALS, EngineSchedule("senate", 0, 4, 5_335, {**parameters, "entry_window_ms": 500}, steps=steps)
     )
 
 

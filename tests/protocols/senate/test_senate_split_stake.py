@@ -1,4 +1,4 @@
-"""Tests that a holder gains no turns, buffer space or requests by splitting its stake over many node ids."""
+"""Tests that a holder gains no turns, blocks, buffer space or requests by splitting its stake over many node ids."""
 
 from dataclasses import replace
 from fractions import Fraction
@@ -8,15 +8,18 @@ import pytest
 from senate_world import World
 
 from raclette.chain.validator_registry import Member
+from raclette.engine.contract import Draft
 from raclette.engine.effects import Send
 from raclette.engine.events import Received, TimerFired
 from raclette.primitives.hashing import sha256
-from raclette.primitives.signing import SIGNATURE_BYTES, Claim
+from raclette.primitives.signing import SIGNATURE_BYTES, Claim, Lot
 from raclette.protocols.senate import engine, timers
+from raclette.protocols.senate.codec import reason_of
 from raclette.protocols.senate.lab.invariants import true_leader
-from raclette.protocols.senate.messages import Candidate, Commit, Inquiry
+from raclette.protocols.senate.messages import Candidate, Commit, Inquiry, Prepare
 from raclette.protocols.senate.parameters import Parameters, own_blocks, seeds_tried
 from raclette.protocols.senate.seats import BY_STAKE, MULTINOMIAL, RESIDUAL, Senate
+from raclette.protocols.senate.statements import Extra
 
 SEEDS = [sha256(b"seed %d" % number) for number in range(300)]
 
@@ -70,9 +73,9 @@ def test_senate_without_leader_order_keeps_the_older_order_and_warns() -> None:
 
 
 def test_senate_failure_chances_count_the_choice_among_seeds() -> None:
-    assert (own_blocks(Fraction(1, 6)), seeds_tried(Fraction(1, 6))) == (Fraction(7, 25), Fraction(7, 3))
+    assert (own_blocks(Fraction(1, 6)), seeds_tried(Fraction(1, 6))) == (Fraction(71, 225), Fraction(193, 77))
     warned = [age for age in range(33) if list(Parameters(**Parameters.written_out({"stake_age": age})).cautions())]
-    assert warned == list(range(19))
+    assert warned == list(range(21))
 
 
 @pytest.mark.slow
@@ -101,3 +104,34 @@ def test_senate_asks_holders_by_stake() -> None:
     asked = [one.peer for one in effects if isinstance(one, Send) and isinstance(one.message, Inquiry)]
     assert len(asked) == 30
     assert min(asked.count(node) for node in world.ids[1:3]) >= 7
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("round_number", "is_idle"), [(0, True), (0, False), (1, False)])
+def test_senate_refuses_a_bad_ticket_that_is_proposed_before_the_entries(round_number: int, is_idle: bool) -> None:
+    """A round's leader proposes, as soon as that round begins, the block of the worst ticket of the split holding."""
+    world = World(7, seed=2, split_place=6, split_ids=20, liars=[6], leader_order=BY_STAKE, entry_window_ms=200)
+    world.withhold("proposal")
+    if not is_idle:
+        world.submit(b"pay")
+    assert not round_number or world.run_until(lambda: world.work().round == round_number, 5_000)
+    work, core = world.work(), world[0].engine.core
+    assert len(work.entries) <= round_number
+    statements, leader = core.statements, work.senate.leader(round_number)
+    alpha = statements.ticket_alpha(1, work.seed)
+    small = [node for node in work.senate.stakes if node not in world.ids]
+    worst = min(small, key=lambda node: Lot(node, alpha, world.signatures.lot(node, alpha)).output)
+    director = world.signatures.signer(worst)
+    lots = director.draw(alpha), director.draw(statements.seed_alpha(1, work.seed))
+    extra = Extra(worst, work.seed, *lots, statements.senate_root(work.senate.owners))
+    block = core.chain.build(work.parent, Draft(work.parent.timestamp, bytes(20), extra_data=extra.encode()))
+    written = director.sign(statements.candidate_digest(1, block.hash))
+    digest = statements.proposal_digest(1, round_number, block.hash, reason_of(work.justification))
+    signature = world.signatures.signer(leader).sign(digest)
+    proposal = core.codec.make_proposal(round_number, block.header, work.justification, written, leader, signature)
+    for replica in world.replicas:
+        replica.handle(Received(world.now, leader, proposal.with_block(block)))
+    assert all(replica.engine.core.work.proposal for replica in world.replicas if replica.node_id != leader)
+    assert world.run_until(lambda: world.work().round > round_number or world.work().height > 1, 5_000)
+    sent = [message for replica in world.replicas for message in replica.sent]
+    assert block.hash not in {message.block_hash for message in sent if isinstance(message, Prepare)}

@@ -226,8 +226,9 @@ class SenateEngine(DecidingEngine):
                 continue
             self.directing.write()
             self.voting.propose()
+            if self.core.seats and self.core.work.proposal is not None:
+                self._open()  # SENATE-38
             if self.voting.prepare():
-                self._open()
                 continue
             if not self.voting.lock():
                 return

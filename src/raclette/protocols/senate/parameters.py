@@ -20,7 +20,7 @@ STAKE_AGE_MAX = 32
 ATTACKER = Fraction(1, 6)
 CHANCE_MAX = Fraction(1, 10**11)
 # SENATE-61. Of many small holders a quarter of the stake draws more than a third of 1,024 seats with one seed in 10**9,
-# and a sixth directs 25 blocks in a row at one in 10**13 at most. Owners send votes, seats do not: up to 300 equal
+# and a sixth directs 25 blocks in a row at one in 10**12 at most. Owners send votes, seats do not: up to 300 equal
 # holders send as many as with 301 seats.
 SEATS = 1_024
 STAKE_AGE = 24
@@ -31,14 +31,15 @@ OFFLINE = Fraction(1, 4)
 def own_blocks(share: Fraction) -> Fraction:
     """Return the mean number of its own blocks among which a `share` of the stake can choose at a height.
 
-    It holds for any split of that stake, on a timely network; see "Remaining influence on the seed" in spec/senate.md.
+    It holds for any split of that stake, among many honest holders on a timely network; see "Remaining influence on
+    the seed" in spec/senate.md.
     """
-    ahead = share / (1 - share)
-    return ahead + 2 * ahead**2
+    ahead, in_quorum = share / (1 - share), share / (Fraction(2, 3) - share)
+    return share * (1 + in_quorum) + in_quorum * (ahead + 2 * ahead**2)
 
 
 def seeds_tried(share: Fraction) -> Fraction:
-    """Return the mean number of seeds among which a `share` of the stake, below a third, can choose for a height."""
+    """Return the mean number of seeds among which a `share` of the stake, up to a quarter, can choose for a height."""
     own = own_blocks(share)
     return (1 + 2 * share / (1 - share) + own) / (1 - own)
 

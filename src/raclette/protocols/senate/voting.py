@@ -144,7 +144,7 @@ class Voting:
             return False
         if proposal.round != word.round or word.prepared not in (b"", proposal.header.hash):
             return False
-        if word.prepared and core.me in work.prepares:
+        if (word.prepared and core.me in work.prepares) or self._awaits_entries(proposal):
             return False
         try:
             work.is_refused = not self._is_right(proposal)
@@ -160,6 +160,11 @@ class Voting:
         core.persist_votes()
         self.send_prepare()
         return True
+
+    def _awaits_entries(self, proposal: Proposal) -> bool:
+        """Return whether better tickets may still be announced; until then any ticket would qualify (SENATE-38)."""
+        is_locked = proposal.justification is not None and proposal.justification.lock is not None
+        return not (is_locked or self.core.work.window_over)
 
     def _is_right(self, proposal: Proposal) -> bool:
         core, work = self.core, self.core.work

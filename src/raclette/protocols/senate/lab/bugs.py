@@ -268,4 +268,12 @@ MUTANTS: tuple[Mutant, ...] = (
         swaps=(Swap(Senate, "turns_without", _by_node_id),),
         test="test_senate_asks_holders_by_stake",
     ),
+    mutant(
+        "R54",
+        "senate",
+        "senators prepare before entries are heard, so a leader chooses among the seeds of all its node ids",
+        source="Raclette, spec/senate.md (SENATE-38)",
+        invariants=("rules",),
+        swaps=(Swap(Voting, "_awaits_entries", lambda self, proposal: False),),
+    ),
 )

@@ -14,8 +14,8 @@ from typing import Any
 from raclette.chain.block import Block
 from raclette.chain.header import Header
 from raclette.chain.validator_registry import Member
-from raclette.engine.effects import Effect, Send
-from raclette.engine.events import Event, Received, Started
+from raclette.engine.effects import Effect, Send, SetTimer
+from raclette.engine.events import Event, Received, Started, TimerFired
 from raclette.engine.lightchain import LightChain
 from raclette.engine.message import Message
 from raclette.primitives import rlp
@@ -24,6 +24,7 @@ from raclette.primitives.hashing import sha256
 from raclette.primitives.signing import LOT_BYTES, Lot, digest_of
 from raclette.protocols.senate.messages import Candidate, Justification, Prepare, Proposal, Timeout, Vote
 from raclette.protocols.senate.statements import Extra
+from raclette.protocols.senate.timers import WINDOW
 from raclette.sim.harness import invariants
 from raclette.sim.harness.adversary import below
 from raclette.sim.harness.quorum_rules import require_weight
@@ -213,7 +214,8 @@ class Honesty(Checker):
 class Rounds(Checker):
     """Invariant: a round begins by TIMEOUTs of a quorum of seats, and only its leader proposes.
 
-    Its PREPAREs go to that leader's proposal, and to the highest lock of those TIMEOUTs.
+    Its PREPAREs go to that leader's proposal, and to the highest lock of those TIMEOUTs. Without a lock they wait
+    until the window for entries is over (SENATE-38).
     """
 
     def __init__(self) -> None:
@@ -223,10 +225,14 @@ class Rounds(Checker):
         # By (place, height, round, block): the proposals that a replica has made or received, and its PREPAREs.
         self._known: dict[tuple[int, int, int, bytes], list[Proposal]] = {}
         self._prepared: set[tuple[int, int, int, bytes]] = set()
+        # Places whose window for entries is running.
+        self._gathering: set[int] = set()
 
     def after(self, replica: Replica, event: Event, effects: tuple[Effect, ...]) -> None:
         if not replica.honest:
             return
+        if isinstance(event, TimerFired) and event.name == WINDOW:
+            self._gathering.discard(replica.place)
         if isinstance(event, Received) and isinstance(event.message, Proposal):
             self._note(replica, event.message)
         if not effects:
@@ -236,12 +242,16 @@ class Rounds(Checker):
             self.seen[replica.place] = work.justification
             if fault := self._lacks_quorum(replica, work.parent, work.justification):
                 raise fault
-        for vote in (effect.message for effect in effects if isinstance(effect, Send)):
-            if isinstance(vote, Prepare):
+        for effect in effects:
+            if isinstance(effect, SetTimer) and effect.name == WINDOW:
+                self._gathering.add(replica.place)
+            elif isinstance(effect, Send) and isinstance(vote := effect.message, Prepare):
                 key = replica.place, vote.height, vote.round, vote.block_hash
                 # A crash may have hidden the event that brought the proposal of a restored vote.
                 if key not in self._prepared and not isinstance(event, Started):
-                    self._check(replica, self._known.pop(key, ()))
+                    proposals = self._known.pop(key, [])
+                    self._check(replica, proposals)
+                    self._check_window(replica, proposals)
                 self._prepared.add(key)
 
     def said(self, replica: Replica, message: Message) -> None:
@@ -260,6 +270,11 @@ class Rounds(Checker):
         faults = [self._fault_of(replica, proposal) for proposal in proposals]
         if all(faults) and (fault := next(iter(faults), None)):
             raise fault
+
+    def _check_window(self, replica: Replica, proposals: Sequence[Proposal]) -> None:
+        is_locked = any(proposal.justification and proposal.justification.lock for proposal in proposals)
+        if proposals and not is_locked and replica.place in self._gathering:
+            raise Violation("rules", f"{replica.name} prepared a new block during its entry window", replica.number)
 
     def _fault_of(self, replica: Replica, proposal: Proposal) -> Violation | None:
         header, proof, given = proposal.header, proposal.justification, _given(replica)
