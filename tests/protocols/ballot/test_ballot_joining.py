@@ -1,5 +1,6 @@
-"""Tests of ballot voters that join rounds whose justification is lost (BAL-51, BAL-56)."""
+"""Tests of ballot voters that join rounds whose justification is lost, or follow a leader (BAL-51, BAL-56, BAL-59)."""
 
+from collections import Counter
 from collections.abc import Mapping
 
 import pytest
@@ -7,9 +8,14 @@ from ballot_world import OneVoter, voter_id
 
 from raclette.chain.block import Block
 from raclette.engine.contract import Draft
+from raclette.engine.effects import Fetch
+from raclette.engine.events import Received
 from raclette.protocols.ballot import records
+from raclette.protocols.ballot.lab.attacks import signed_vote
+from raclette.protocols.ballot.phases import FOLLOWER_TIMERS, LEADER_TIMERS, LED_EVERY, leader_of
 from raclette.protocols.ballot.rules import extra_data
 from raclette.protocols.ballot.voter import ROUND, WINDOW
+from raclette.protocols.ballot.weights import register_of
 from raclette.sim.harness.adapter import find_adapter
 from raclette.sim.harness.invariants import Agreement, Innocence
 from raclette.sim.harness.world import EPOCH_S, EngineWorld
@@ -77,12 +83,12 @@ STALLED: Mapping[str, list[dict[int, str]]] = {
 }
 
 
-@pytest.mark.parametrize("on_disk", STALLED.values(), ids=STALLED)
-def test_stalled_height_elects_after_a_restart_with_a_bare_quorum(on_disk: list[dict[int, str]]) -> None:
+def restarted(on_disk: list[dict[int, str]]) -> tuple[EngineWorld, list[Block]]:
+    """Return ten voters, of which the first start with these votes on disk, and the candidates X and Y."""
     ids = [voter_id(number) for number in range(10)]
     adapter = find_adapter("ballot")
     parameters = adapter.parameters(PARAMETERS, ids)
-    world = EngineWorld(adapter.factory(), parameters, ids, checkers=[Agreement(), Innocence()])
+    world = EngineWorld(adapter.factory(), parameters, ids, liars=[9], checkers=[Agreement(), Innocence()])
     blocks = {}
     for name, miner in zip("XY", ids, strict=False):
         built = world.new_chain().build(
@@ -96,4 +102,69 @@ def test_stalled_height_elects_after_a_restart_with_a_bare_quorum(on_disk: list[
         for name in blocks.keys() & said.values():
             replica.disk.records[records.body_key(blocks[name])] = blocks[name].encoded
         replica.start()
+    return world, list(blocks.values())
+
+
+@pytest.mark.parametrize("on_disk", STALLED.values(), ids=STALLED)
+def test_stalled_height_elects_after_a_restart_with_a_bare_quorum(on_disk: list[dict[int, str]]) -> None:
+    world, _ = restarted(on_disk)
     assert world.run_until(lambda: all(replica.height for replica in world.alive), 600_000)
+
+
+# --- rounds with a leader ---------------------------------------------------------------------------------------------
+
+
+@pytest.mark.slow
+def test_height_elects_although_a_liar_keeps_the_vote_split() -> None:
+    """Just before each timer, the liar shows four voters a choice of X, and four others one of Y."""
+    world, blocks = restarted([{0: "X"}, {0: "Y"}] * 4)
+    liar = world.signatures.signer(voter_id(9))
+    while world.elapsed_ms < 1_800_000 and not all(replica.height for replica in world.alive):
+        world.run_until(lambda: all(ROUND in replica.timers or replica.height for replica in world.alive), 60_000)
+        world.run_to(min(replica.timers.get(ROUND, world.now + 1) for replica in world.alive) - 1)
+        for replica in world.alive:
+            if (number := replica.engine.status()["round"]) % 2:
+                vote = signed_vote(replica.engine.core.codec, liar, 1, number - 1, blocks[replica.place % 2].hash)
+                replica.handle(Received(replica.clock, vote.voter, vote))
+        world.run_for(100)
+    assert all(replica.height for replica in world.alive)
+
+
+def before_a_leader(confirming: int, *, is_own: bool = False) -> tuple[OneVoter, Block, bytes, int]:
+    """Return a voter, its candidate, the leader of the round that opens, and that round.
+
+    In the round before, so many of ten voters have confirmed the candidate, and the others have voted blank.
+    """
+    world, block = waiting_in_round_0()
+    head, register = world.chain.genesis.hash, register_of(world.chain.roll, by_stake=True)
+    leaders = ((leader_of(register, head, number), number) for number in range(1_000))
+    leader, number = next((one, number) for one, number in leaders if one and (one == voter_id(0)) == is_own)
+    for voter in range(1, 10):
+        choice = block.hash if voter <= confirming else head
+        world.hear(world.engine.core.codec.make_vote(1, number - 1, choice, voter_id(voter), bytes(64)))
+    return world, block, leader, number
+
+
+@pytest.mark.parametrize(("confirming", "follows"), [(2, True), (3, False)])
+def test_voter_follows_the_leader_unless_another_candidate_may_be_elected(confirming: int, follows: bool) -> None:
+    world, block, leader, number = before_a_leader(confirming)
+    other = world.block(world.chain.genesis, 2, 600)
+    world.hear(world.vote(leader, other, round_number=number))
+    assert other.hash in [effect.block_hash for effect in world.fire(ROUND) if isinstance(effect, Fetch)]
+    world.candidate(other)
+    assert votes_at_timer(world) == [(number, other.hash if follows else block.hash)]
+
+
+@pytest.mark.parametrize(("is_own", "timers"), [(True, LEADER_TIMERS), (False, FOLLOWER_TIMERS)])
+def test_voter_chooses_by_itself_as_leader_or_if_the_leader_names_no_candidate(is_own: bool, timers: int) -> None:
+    world, block, leader, number = before_a_leader(2, is_own=is_own)
+    if not is_own:
+        world.hear(world.engine.core.codec.make_vote(1, number, bytes(32), leader, bytes(64)))
+    assert votes_at_timer(world) == [(number - 1, world.chain.genesis.hash)]
+    assert [votes_at_timer(world) for _ in range(timers - 1)] == [*[[]] * (timers - 2), [(number, block.hash)]]
+
+
+def test_leaders_are_drawn_by_weight() -> None:
+    register = register_of(OneVoter(3, stakes={0: 800}).chain.roll, by_stake=True)
+    drawn = Counter(leader_of(register, bytes(32), LED_EVERY * turn) for turn in range(1, 1_001))
+    assert [round(drawn[voter_id(number)], -2) for number in range(3)] == [800, 100, 100]

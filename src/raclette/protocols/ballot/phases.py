@@ -3,14 +3,32 @@
 Pure functions of the votes held. `spec/ballot.md` has the argument for the thresholds.
 """
 
+from bisect import bisect_right
+from itertools import accumulate
+
+from raclette.primitives.hashing import sha256
 from raclette.protocols.ballot.election import Votes, support
 from raclette.protocols.ballot.fractions import Fraction
 from raclette.protocols.ballot.weights import Register
+
+# BAL-59: the multiples of this number are the rounds with a leader.
+LED_EVERY = 8
+# Timers that find such a round open until the leader chooses, and until other voters choose without its vote.
+LEADER_TIMERS, FOLLOWER_TIMERS = 3, 6
 
 
 def is_confirmation(round_number: int) -> bool:
     """Return whether the votes of this round confirm, and so can elect (BAL-47)."""
     return round_number % 2 == 1
+
+
+def leader_of(register: Register, parent: bytes, round_number: int) -> bytes | None:
+    """Return the leader of a round on the block `parent`, drawn by weight; None if the round has none (BAL-59)."""
+    if not round_number or round_number % LED_EVERY:
+        return None
+    point = int.from_bytes(sha256(parent + round_number.to_bytes(8, "big")), "big") % register.total
+    voters = sorted(register.weights)
+    return voters[bisect_right(list(accumulate(register.weights[voter] for voter in voters)), point)]
 
 
 def agreed(votes: Votes, register: Register, liars: Fraction) -> bytes | None:

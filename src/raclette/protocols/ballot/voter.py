@@ -5,6 +5,8 @@ needs more than half of the weight (BAL-24), and open only on the votes of the p
 rounds choose and odd ones confirm (`phases`).
 """
 
+from collections import Counter
+
 from raclette.chain.block import Block
 from raclette.chain.header import Header
 from raclette.engine.effects import Broadcast, CancelTimer, Persist, Publish, Send, SetTimer
@@ -14,8 +16,17 @@ from raclette.protocols.ballot.admission import Standing
 from raclette.protocols.ballot.codec import BALLOTS_MAX
 from raclette.protocols.ballot.core import Core
 from raclette.protocols.ballot.election import Votes, is_split, still_possible, support
+from raclette.protocols.ballot.fractions import Fraction
 from raclette.protocols.ballot.messages import Ballots, Vote
-from raclette.protocols.ballot.phases import agreed, is_confirmation, joined, locked
+from raclette.protocols.ballot.phases import (
+    FOLLOWER_TIMERS,
+    LEADER_TIMERS,
+    agreed,
+    is_confirmation,
+    joined,
+    leader_of,
+    locked,
+)
 from raclette.protocols.ballot.polls import Polls
 from raclette.protocols.ballot.records import Restored
 from raclette.protocols.ballot.vote_store import HEIGHTS_KEPT, ROUNDS_BEHIND
@@ -45,6 +56,8 @@ class Voter:
         self.round = 0
         self._patience = 0
         self._turn = 0
+        # Round with a leader -> timers that have found it open.
+        self._waited: Counter[int] = Counter()
         polls.on_agreed = self._on_agreed
 
     # --- the window -----------------------------------------------------------------------------------------------
@@ -54,6 +67,7 @@ class Voter:
         core = self._core
         self._head = head
         self._is_over = self._is_short = self.has_voted = False
+        self._waited.clear()
         # BAL-55: what was learnt about the network's delay is forgotten step by step.
         self._patience = max(0, self._patience - 1) if core.confirms else 0
         self.round = max(self._own.get(head.number + 1, {}), default=0)
@@ -264,7 +278,7 @@ class Voter:
         return True
 
     def _phase_choice(self, register: Register, number: int) -> bytes | None:
-        """Return what to vote for in a round; None if it is not open (BAL-48 to BAL-50, BAL-56)."""
+        """Return the vote for a round; None if it is not open, or not yet due (BAL-48 to BAL-50, BAL-56, BAL-59)."""
         core, polls, height, head = self._core, self._polls, self._head.number + 1, self._head.hash
         last = polls.held(height, number - 1)
         has_turnout = register.has_turnout(last, core.needed)
@@ -273,6 +287,13 @@ class Voter:
             return choice or joined(polls.held(height, number), register, core.needed, core.liars)
         if number and not has_turnout:
             return None
+        if (leader := leader_of(register, head, number)) is not None:
+            self._waited[number] += 1
+            vote = polls.held(height, number).get(leader)
+            if vote is not None and self._most_supported({leader: vote}, register, [vote.block_hash]):
+                return locked(last, register, Fraction(2 * core.liars.part, core.liars.whole), head) or vote.block_hash
+            if self._waited[number] < (LEADER_TIMERS if leader == core.node_id else FOLLOWER_TIMERS):
+                return None
         before = polls.held(height, number - 2)
         choice = locked(last, register, core.liars, head)
         choice = choice or self._most_supported(before, register, sorted(support(before, register)))

@@ -70,6 +70,10 @@ def _no_fill_in(self: voter.Voter, register: Register) -> None:
     """Leave skipped rounds without a vote."""
 
 
+def _no_leader(register: Register, parent: bytes, round_number: int) -> bytes | None:
+    return None
+
+
 def _any_joined(votes: Votes, register: Register, needed: Fraction, liars: Fraction) -> bytes | None:
     return min(support(votes, register), default=None)
 
@@ -171,6 +175,15 @@ MUTANTS: tuple[Mutant, ...] = (
         source="Raclette, spec/ballot.md, BAL-51 and BAL-56",
         invariants=("liveness",),
         swaps=(Swap(voter, "joined", _none_joined), Swap(voter.Voter, "_fill_in", _no_fill_in)),
+    ),
+    mutant(
+        "R20b",
+        "ballot",
+        "no round has a leader, so a liar that times its votes keeps a balanced vote split",
+        source="Raclette, spec/ballot.md, BAL-59",
+        invariants=("liveness",),
+        swaps=(Swap(voter, "leader_of", _no_leader),),
+        test="test_height_elects_although_a_liar_keeps_the_vote_split",
     ),
     mutant(
         "R21",

@@ -17,6 +17,7 @@ from raclette.primitives.errors import InvalidCertificate
 from raclette.protocols.ballot.certificate import decode_certificate
 from raclette.protocols.ballot.lab.received import ReceivedVotes, RoundVotes, own_votes, votes_in
 from raclette.protocols.ballot.lab.reference import (
+    LED,
     RECENT,
     confirms,
     faults_of,
@@ -188,7 +189,8 @@ class Rounds(Checker):
                 return "" if 2 * last.support(choice) > 1 + faults else "too few chose it, and too few confirmed it"
             is_excluded = 2 * last.least_opposition() > 2 * quorum - 1 - faults
         elif confirms(replica.world):
-            is_excluded = last.support(choice) > faults or last.least_opposition(choice, parent) > quorum - faults
+            binding = faults if vote.round % LED else 2 * faults  # BAL-59
+            is_excluded = last.support(choice) > faults or last.least_opposition(choice, parent) > quorum - binding
         else:
             is_excluded = last.least_opposition(choice) >= 1 - quorum + faults
         if last.turnout <= quorum:

@@ -11,6 +11,8 @@ from raclette.sim.harness.world import EngineWorld, Replica
 
 # BAL-27, BAL-57: heights below the head at which votes and candidates count.
 RECENT = 8
+# BAL-59: the multiples of this number are the rounds with a leader.
+LED = 8
 
 
 def weights_of_roll(roll: Iterable[Member]) -> dict[bytes, Fraction]:
