@@ -37,6 +37,7 @@ from raclette.protocols.pbft.quorum import Committee
 from raclette.protocols.pbft.statement import Statement
 from raclette.protocols.senate import timers as senate_timers
 from raclette.protocols.senate.engine import SenateEngine
+from raclette.protocols.senate.statements import Statements
 from raclette.protocols.simplex import engine as simplex
 from raclette.protocols.simplex import timers as simplex_timers
 
@@ -135,6 +136,10 @@ def ballot_digest(digest: Any, chain_id: int, height: int, round_number: int, bl
     return bytes(digest(chain_id, height, round_number % 256, block_hash))
 
 
+def proposal_digest(digest: Any, self: Statements, height: int, round_number: int, block_hash: bytes, *_: Any) -> bytes:
+    return bytes(digest(self, height, 0, block_hash))
+
+
 def kit_digest(digest: Any, self: Codec, word: Any) -> bytes:
     """Sign for chain 1, whatever the chain is."""
     committee, chain_id = self.committee, self.committee.chain_id
@@ -159,6 +164,7 @@ BUGS: dict[Question, list[tuple[str, Swap, str]]] = {
     direct.PERIODS: [
         ("hotstuff", around(Codec, "digest")(kit_digest), "valid on a chain with another id"),
         ("ballot", around(ballot_codec, "vote_digest")(ballot_digest), "vote: .* valid in another period"),
+        ("senate", around(Statements, "proposal_digest")(proposal_digest), "proposal: its author's signature is also"),
         (
             "hybrid",
             around(day, "_domain")(lambda domain, chain_id, one: chain_id << 32 | one.number),

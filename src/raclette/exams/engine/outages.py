@@ -28,14 +28,17 @@ def run_outages(world: ExamWorld) -> str:
     world.start_now()
     if not all(_executes(world, b"before %d" % number) for number in range(CALM_BLOCKS)):
         return "the start"
-    phases = dict.fromkeys(message.kind for _, message in world.sent if _is_vote(message) and _has_one_signer(message))
-    outages: dict[str, Callable[[Message], bool]] = {
+    phases = dict.fromkeys(
+        message.kind for _, message in world.sent if _is_vote(message) and len(message.claims()) == 1
+    )
+    outages: dict[str, Callable[[Replica, Replica, Message], bool]] = {
         **{f"the loss of {kind} messages": partial(_is_of, kind) for kind in list(phases)[:PHASES_MAX]},
-        "the loss of proposals": carries_block,
-        "the loss of all votes": _is_vote,
+        "the loss of proposals": lambda sender, receiver, message: carries_block(message),
+        "the loss of all votes": lambda sender, receiver, message: _is_vote(message),
+        "the silence of one replica": lambda sender, receiver, message: sender.place == 0,
     }
-    for name, is_lost in outages.items():
-        world.drops = partial(_drops, is_lost)
+    for name, drops in outages.items():
+        world.drops = drops
         world.submit(b"during " + name.encode())
         world.run_actions(OUTAGE_EVENTS)
         world.heal()
@@ -48,16 +51,8 @@ def _is_vote(message: Message) -> bool:
     return bool(message.claims()) and not carries_block(message)
 
 
-def _has_one_signer(message: Message) -> bool:
-    return len(message.claims()) == 1
-
-
-def _is_of(kind: str, message: Message) -> bool:
+def _is_of(kind: str, sender: Replica, receiver: Replica, message: Message) -> bool:
     return message.kind == kind
-
-
-def _drops(is_lost: Callable[[Message], bool], sender: Replica, receiver: Replica, message: Message) -> bool:
-    return is_lost(message)
 
 
 def _executes(world: ExamWorld, transaction: bytes) -> bool:

@@ -6,7 +6,7 @@ is decoded by an engine that runs in its period, since an outer engine may decod
 """
 
 from collections.abc import Iterator, Mapping, Sequence
-from itertools import islice
+from itertools import combinations, islice
 
 from raclette.engine.contract import Engine
 from raclette.engine.effects import Broadcast, Publish, Send
@@ -20,6 +20,7 @@ from raclette.exams.engine.world import ExamWorld, fail
 from raclette.primitives import rlp
 from raclette.primitives.errors import DecodeError, InvalidCertificate
 from raclette.primitives.signing import SIGNATURE_BYTES, Claim
+from raclette.sim.harness.fallback_adapter import ROUNDS
 from raclette.sim.harness.replica import Replica, feed
 
 # The next round, the same phase or leader again, and the same low bytes.
@@ -126,10 +127,20 @@ def _check(engine: Engine, message: Message, donors: Sequence[Message]) -> None:
     for field in islice(numbers_of(payload), NUMBERS_MAX):
         for step in STEPS:
             _require_same(engine, message, field.plus(step), {claims: payload})
+    for changed in _with_raised_pairs(payload):
+        _require_same(engine, message, changed, {claims: payload})
     for donor in donors:
         given = engine.encode(donor)
         for changed in _with_parts(payload, given):
             _require_same(engine, message, changed, {claims: payload, donor.claims(): given})
+
+
+def _with_raised_pairs(payload: bytes) -> Iterator[bytes]:
+    """Yield the message with two equal numbers raised by one: a codec may compare a round with that of its proof."""
+    fields = list(islice(numbers_of(payload), NUMBERS_MAX))
+    for (_, first), (place, second) in combinations(enumerate(fields), 2):
+        if first.value and first.value == second.value:
+            yield from (field.plus(1) for field in islice(numbers_of(first.plus(1)), place, place + 1))
 
 
 def _with_parts(payload: bytes, donor: bytes) -> Iterator[bytes]:
@@ -140,11 +151,14 @@ def _with_parts(payload: bytes, donor: bytes) -> Iterator[bytes]:
 
 
 def _require_same(engine: Engine, message: Message, changed: bytes, signed: Mapping[tuple[Claim, ...], bytes]) -> None:
-    """Fail if the changed message has the signatures of one in `signed`, but other fields."""
+    """Fail if the changed message has the signatures of one in `signed` but other fields, or is for another round."""
     try:
         decoded = engine.decode(changed)
     except DecodeError:
         return
+    is_moved = any(getattr(decoded, name, None) != getattr(message, name, None) for name in ROUNDS)
+    if is_moved and decoded.claims()[:1] == message.claims()[:1]:
+        fail(f"{message.kind}: its author's signature is also valid in another period: {changed.hex()}")
     original = None if is_closed(decoded) else signed.get(decoded.claims())
     if original is not None and engine.encode(decoded) != original:
         fail(f"{message.kind}: its signature is also valid in another period: {original.hex()} and {changed.hex()}")

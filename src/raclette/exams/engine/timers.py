@@ -20,7 +20,7 @@ from raclette.engine.message import Message, carries_block
 from raclette.engine.message_mutation import signed_as
 from raclette.exams.engine.fields import numbers_of
 from raclette.exams.engine.outages import NewSignatures, signed_steps
-from raclette.exams.engine.world import ExamWorld, RecordedReplica, fail
+from raclette.exams.engine.world import ExamWorld, RecordedReplica, Step, fail
 from raclette.primitives.signing import Claim
 from raclette.primitives.units import MILLISECOND
 from raclette.sim.harness.replica import Replica, feed
@@ -207,13 +207,15 @@ def _check_attacks(replica: RecordedReplica, *, also_repeated: bool) -> None:
         situations.setdefault(re.sub(r"\d+", "", one.name), {}).setdefault(before, one)
     chosen = sorted(one for by_message in situations.values() for one in list(by_message.values())[:SITUATIONS])
     others = [node_id for node_id in replica.world.ids if node_id != replica.node_id]
+    # The delay of another timer may rightly vary, as that of the time that is left of a slot does.
+    compared = {one.name for one in (chosen if also_repeated else _timeouts(replica))}
     chain, done = replica.world.new_chain(), 0
     engine = replica.world.new_engine(replica.node_id, chain, {})
     for number, expiry in enumerate(chosen[:EXPIRIES_MAX]):
         for step in replica.history[done : expiry.step]:
             feed(engine, chain, step.event)
         done = expiry.step
-        _Attack(replica, signed, expiry, *deepcopy((engine, chain))).run(others[number % len(others)])
+        _Attack(replica, signed, expiry, *deepcopy((engine, chain))).run(others[number % len(others)], compared)
 
 
 class _Attack:
@@ -233,8 +235,8 @@ class _Attack:
         shown = {claim.signature for said in signed[: expiry.step] for one in said for claim in one.claims()}
         self._signatures = NewSignatures(replica.node_id, shown)
 
-    def run(self, liar: bytes) -> None:
-        """Send waves of messages until the timer expires or the engine moves on."""
+    def run(self, liar: bytes, compared: Collection[str]) -> None:
+        """Send waves of messages until the timer expires or the engine moves on; then check the `compared` timers."""
         name, timer = self._expiry.name, self._expiry.timer
         repeated, patterns, pushing = self._heard(), self._patterns(liar), ""
         for wave in range(WAVES):
@@ -247,7 +249,7 @@ class _Attack:
             running = self._timers.running.get(name)
             if running is None or running.deadline <= now + timer.delay // 2:
                 if running == timer:
-                    self._compare_timeouts()
+                    self._compare_delays(compared)
                 return
         fail(f"timer {name!r} never expires while one replica keeps sending {pushing} messages")
 
@@ -283,19 +285,24 @@ class _Attack:
                     if lie is not None:
                         yield lie
 
-    def _compare_timeouts(self) -> None:
-        """Continue with the recorded events while the engine acts as recorded, and compare the timer's delays."""
-        name, first = self._expiry.name, self._expiry.step
+    def _compare_delays(self, names: Collection[str]) -> None:
+        """Continue with the recorded events while the engine acts as recorded, and compare the delays of timers."""
+        first = self._expiry.step
         steps = self._replica.history[first : first + COMPARED_EVENTS]
-        delays = [one.delay for step in steps for one in step.effects if isinstance(one, SetTimer) and one.name == name]
-        longest = max([self._expiry.timer.delay, *delays])
+        longest = _longest_delays(self._replica.history) | _longest_delays(steps)
+        longest[self._expiry.name] = max(self._expiry.timer.delay, _longest_delays(steps).get(self._expiry.name, 0))
         for (event, effects), signed in zip(steps, self._signed[first:], strict=False):
             if isinstance(event, bytes):
                 self._chain.submit(event)
                 continue
             if self._acts(event) != (bool(signed) or any(isinstance(effect, Adopt) for effect in effects)):
                 return
-            running = self._timers.running.get(name)
-            if running is not None and running.delay > LONGER_MAX * longest:
-                times = f"{running.delay // MILLISECOND} ms instead of {longest // MILLISECOND} ms"
-                fail(f"timer {name!r} is lengthened by the messages of one replica: {times}")
+            for name, timer in self._timers.running.items():
+                if name in names and timer.delay > LONGER_MAX * max(longest[name], MILLISECOND):
+                    times = f"{timer.delay // MILLISECOND} ms instead of {longest[name] // MILLISECOND} ms"
+                    fail(f"timer {name!r} is lengthened by the messages of one replica: {times}")
+
+
+def _longest_delays(steps: Sequence[Step]) -> dict[str, int]:
+    timers = [effect for step in steps for effect in step.effects if isinstance(effect, SetTimer)]
+    return {timer.name: timer.delay for timer in sorted(timers, key=lambda timer: timer.delay)}
