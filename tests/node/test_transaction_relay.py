@@ -123,7 +123,8 @@ def test_queued_transaction_is_relayed_when_an_authorization_of_another_sender_f
     assert is_included(cluster, queued)
 
 
-def test_executable_payment_earns_the_relay_of_two_that_spend_its_outputs() -> None:
+@pytest.mark.parametrize("is_chain", [True, False])
+def test_executable_payment_earns_the_relay_of_24_descendants(is_chain: bool) -> None:
     cluster, key = stalled("coins"), sample_key(1)
 
     def spend(coin: Coin | None, amount: int = 1) -> tuple[bytes, Coin | None]:
@@ -131,12 +132,15 @@ def test_executable_payment_earns_the_relay_of_two_that_spend_its_outputs() -> N
         return sign_payment(key, cluster.genesis.chain_id, [coin], sample_key(0).address, amount, fee=10**9)
 
     parent, change = spend(genesis_coin(key.address, cluster.genesis.alloc))
-    children = [spend(change, amount) for amount in (1, 2, 3)]
-    raws = [parent, *(raw for raw, _ in children), spend(children[0][1])[0]]
+    raws = [parent]
+    for amount in range(1, 30):
+        raw, rest = spend(change, amount)
+        raws.append(raw)
+        change = rest if is_chain else change
     cluster.inject(0, STRANGER, encode_transactions(raws))
     cluster.run(25_000)
     assert len(cluster.node(0).mempool) == len(raws)
-    assert list(cluster.node(1).mempool.hashes()) == [keccak256(raw) for raw in raws[:3]]
+    assert list(cluster.node(1).mempool.hashes()) == [keccak256(raw) for raw in raws[:25]]
 
 
 def test_transactions_of_a_replayed_proposal_are_not_credited() -> None:

@@ -5,8 +5,8 @@ unconfirmed output can be replaced or evicted for free, so relaying it would let
 
 - A sender earns the relay of `EARNED` queued transactions with each executable one. Otherwise a client that spreads its
   nonces over several nodes would advance by one nonce per hop; this way its window doubles with each hop.
-- An executable transaction also earns the relay of `EARNED` that depend on it, so that the next payment of a chain is
-  with the proposer when its parent is included.
+- An executable transaction also earns the relay of `DEPENDENTS_MAX` that descend from it, so that a client can send
+  a chain of payments to several nodes.
 - A replacement is relayed at once, but the replacement of a recent replacement waits for a timer.
 """
 
@@ -23,8 +23,10 @@ from raclette.primitives.units import SECOND
 
 # The timer belongs to the transaction handler.
 OWNER, TIMER = "transactions", "replacements"
-# Queued transactions of a sender, or dependent ones, that are relayed for each executable one.
+# Queued transactions of a sender that are relayed for each executable one.
 EARNED = 2
+# Relayed descendants of an executable transaction: with it 25, Bitcoin Core's default limit of a chain.
+DEPENDENTS_MAX = 24
 # At most two versions of a transaction are relayed within this time.
 REPLACEMENT_INTERVAL = 1 * SECOND
 
@@ -54,7 +56,7 @@ class TransactionRelay:
         self._withheld: dict[bytes, tuple[bytes | None, bool]] = {}
         # The replacements of this interval, and whether each waits for its end.
         self._replacements: dict[bytes, bool] = {}
-        # Executable transaction -> how many that depend on it were gossiped.
+        # Executable transaction -> how many of its descendants were gossiped.
         self._dependents: dict[bytes, int] = {}
         self._base_fee = mempool.base_fee
 
@@ -160,11 +162,21 @@ class TransactionRelay:
         return True
 
     def _follows(self, parents: tuple[bytes, ...]) -> bool:
-        """Return whether a transaction that depends on `parents` is gossiped now; if so, count it against them."""
-        for parent in parents:
-            is_spent = self._dependents.get(parent, 0) >= EARNED
-            if is_spent or parent in self._withheld or not self._mempool.is_executable(parent):
-                return False
-        for parent in parents:
-            self._dependents[parent] = self._dependents.get(parent, 0) + 1
+        """Return whether a transaction that depends on `parents` is gossiped now; if so, count it for its ancestors."""
+        if any(parent in self._withheld for parent in parents):
+            return False
+        ancestors = dict.fromkeys(parents)
+        unvisited, roots = list(ancestors), []
+        while unvisited:
+            ancestor = unvisited.pop()
+            if not (earlier := self._mempool.dependencies(ancestor)):
+                roots.append(ancestor)
+            unvisited += [one for one in earlier if one not in ancestors]
+            ancestors |= dict.fromkeys(earlier)
+        if not all(
+            self._mempool.is_executable(root) and self._dependents.get(root, 0) < DEPENDENTS_MAX for root in roots
+        ):
+            return False
+        for root in roots:
+            self._dependents[root] = self._dependents.get(root, 0) + 1
         return True
