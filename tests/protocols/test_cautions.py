@@ -30,17 +30,24 @@ def test_cautions_are_absent_for_new_genesis(protocol: str) -> None:
         (
             "hybrid",
             {},
-            ["committee_size 8", "stable_depth 4", "patience 8", "election_interval 0", "difficulty_rule asert"],
+            [
+                "committee_size 8",
+                "stable_depth 4",
+                "patience 8",
+                "ancestor_proofs false",
+                "election_interval 0",
+                "difficulty_rule asert",
+            ],
         ),
         (
             "hybrid",
             {"committee_size": 64, "fruits": 2, "stable_depth": 12, "election_interval": 8, "difficulty_rule": "ema"},
-            ["stable_depth 12", "patience 8", "fruit_lots equal"],
+            ["stable_depth 12", "patience 8", "ancestor_proofs false", "fruit_lots equal"],
         ),
         (
             "hybrid",
             {"committee_size": 128, "stable_depth": 20, "election_interval": 8, "difficulty_rule": "ema"},
-            ["patience 8"],
+            ["patience 8", "ancestor_proofs false"],
         ),
         ("senate", {}, ["seats 100", "seat_draw multinomial", "stake_age 8"]),
         ("senate", {"seats": 1_024, "stake_age": 0}, ["seat_draw multinomial", "stake_age 0"]),

@@ -28,6 +28,7 @@ BEFORE: dict[str, dict[str, Any]] = {
         "election_interval": 0,
         "stable_depth": 4,
         "patience": 8,
+        "ancestor_proofs": False,
         "fruit_lots": "equal",
         "difficulty_rule": "asert",
     },

@@ -1,16 +1,20 @@
 """Tests of HYB-25: a recorded block finalises the blocks below it, of which no proof is left."""
 
+from functools import partial
+
 import pytest
-from test_hybrid_finality import CLOSED, CUT, child_of, order, show
+from test_hybrid_finality import CLOSED, CUT, child_of, order, said, show, tick
 from test_hybrid_strangers import IDS, Lone, block_of, logged, sent
 
 from raclette.chain.block import Block
 from raclette.engine.effects import Fetch
 from raclette.engine.events import BlockReceived
 from raclette.primitives.units import SECOND
-from raclette.protocols.hybrid.messages import Logged, Unproven
+from raclette.protocols.hybrid.messages import Logged, Signed, Unproven
 from raclette.sim.config import SimConfig, Workload
 from raclette.sim.simulate import Simulation
+
+new_node = partial(Lone, ancestor_proofs=True)
 
 
 def pipeline(member: Lone, depth: int) -> list[Block]:
@@ -34,20 +38,32 @@ def recorded(member: Lone, *blocks: Block) -> list[Block]:
 @pytest.mark.parametrize("depth", [2, 5, 70])
 @pytest.mark.parametrize("restarts", [False, True])
 def test_record_finalises_the_ordered_blocks_below_it(depth: int, restarts: bool) -> None:
-    member = Lone()
+    member = new_node()
     blocks = pipeline(member, depth)
     snail = recorded(member, blocks[-1])
     show(snail[: CUT - 1], member)
     assert member.chain.finalized.number == 0
-    member = Lone(before=member) if restarts else member
+    member = new_node(before=member) if restarts else member
     show(snail[CUT - 1 :], member)
     assert member.chain.finalized.hash == blocks[-1].hash
     assert member.engine.status()["abandoned"] == 0
     assert member.engine.day.number == 2
 
 
-def test_record_leaves_the_blocks_above_it_unproved() -> None:
+def test_member_of_an_older_chain_signs_the_blocks_below_a_record_instead() -> None:
+    """Nodes of older versions need a proof of each block, and would stop permanently if the members went on."""
     member = Lone()
+    blocks = pipeline(member, 2)
+    show(recorded(member, blocks[-1]), member)
+    assert member.chain.finalized.number == 0
+    assert [one.entry.number for one in said(tick(member), Signed)] == [1, 2]
+    member.hear(IDS[1], logged(member, blocks[0]))
+    assert member.chain.finalized.hash == blocks[-1].hash
+    assert all(member.chain.certificate(block.hash) for block in blocks)
+
+
+def test_record_leaves_the_blocks_above_it_unproved() -> None:
+    member = new_node()
     blocks = pipeline(member, 6)
     show(recorded(member, blocks[1], blocks[3]), member)
     assert member.chain.finalized.hash == member.engine.log.tip.hash == blocks[3].hash
@@ -56,7 +72,7 @@ def test_record_leaves_the_blocks_above_it_unproved() -> None:
 
 @pytest.mark.parametrize("ordered", [0, 1])
 def test_follower_fetches_the_unproved_blocks_below_a_record(ordered: int) -> None:
-    member, follower = Lone(), Lone(IDS[1])
+    member, follower = new_node(), new_node(IDS[1])
     blocks = pipeline(member, 3)
     for block in blocks[:ordered]:
         follower.chain.check(block)
@@ -72,8 +88,8 @@ def test_follower_fetches_the_unproved_blocks_below_a_record(ordered: int) -> No
 
 
 def test_proof_of_a_running_day_finalises_no_unproved_block() -> None:
-    """Older nodes need a proof of each block, and the members can still give it."""
-    member, follower = Lone(), Lone(IDS[1])
+    """The members can still prove each block."""
+    member, follower = new_node(), new_node(IDS[1])
     first, second = pipeline(member, 2)
     for node in (member, follower):
         node.hear(IDS[3], logged(member, second))

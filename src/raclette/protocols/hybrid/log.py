@@ -3,7 +3,7 @@
 Signatures of more than a third of the seats (`th`) include an honest member's and so prove a block (HYB-20 to HYB-25).
 They cost one extra hop, but followers need no inner engine's codec, and the snail chain records the same proofs. A
 member's tip runs ahead of finality, and it persists a block before signing it. A proved block whose committee is not
-known yet is held. In a day that is cut or has ended, a proof also finalises the unproved blocks below it (HYB-25).
+known yet is held. With `ancestor_proofs`, a proof of a cut or ended day also finalises the blocks below it (HYB-25).
 """
 
 from collections.abc import Callable
@@ -388,9 +388,9 @@ class Log:
     def _proves_ancestors(self, header: Header) -> bool:
         """Return whether a proof of this block also finalises the blocks between `final` and it (HYB-25).
 
-        Until the day is cut its members can still prove each block, and nodes of older versions need those proofs.
+        Until the day is cut its members can still prove each block.
         """
-        day = self.next_day(self.final)
+        day = self.next_day(self.final) if self._core.parameters.ancestor_proofs else None
         if day is None or day.number != day_of(header):
             return False
         return self.final.number < header.number <= self._recorded_end(day)

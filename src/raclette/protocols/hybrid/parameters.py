@@ -46,6 +46,7 @@ class Parameters(ProtocolParameters):
             "election_interval": ELECTION_INTERVAL,
             "stable_depth": STABLE_DEPTH,
             "patience": PATIENCE,
+            "ancestor_proofs": True,
             "fruit_lots": "work",
             "difficulty_rule": "ema",
         }
@@ -79,6 +80,10 @@ class Parameters(ProtocolParameters):
         ge=1,
         le=10_000,
         description="Snail blocks that a committee has to end its day, and then the miners to record what it ordered.",
+    )
+    # A node of an older version needs a proof of each block, and members sign no block that is final for them.
+    ancestor_proofs: bool = Field(
+        False, description="Whether a proof that the snail chain records also finalises the unproved blocks below it."
     )
     fruits: int = Field(
         0,
@@ -186,6 +191,11 @@ class Parameters(ProtocolParameters):
             yield (
                 f"patience {self.patience}: a tenth of the hash power can close a day below its final blocks, and so "
                 f"stop the log, in one hand-over of {round(1 / chance):,}; {PATIENCE} is safe"
+            )
+        if not self.ancestor_proofs:
+            yield (
+                "ancestor_proofs false: if a committee vanishes and the snail chain records a block above one without "
+                "a proof, the log stops until a third of its seats return; true is safe"
             )
         if not self.election_interval:
             yield (

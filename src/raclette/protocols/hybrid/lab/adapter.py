@@ -164,7 +164,8 @@ class Hybrid(Adapter):
         if given.pop("new_depths", False):
             given |= new_depths()
         self._shares = drawn.get("shares", [1] * len(ids))
-        given = {"half_life_s": 300, **given, "initial_difficulty": INITIAL_DIFFICULTY, "block_interval_s": INTERVAL_S}
+        given = {"half_life_s": 300, "ancestor_proofs": True, **given}
+        given |= {"initial_difficulty": INITIAL_DIFFICULTY, "block_interval_s": INTERVAL_S}
         return {**given, "validators": ["0x" + node_id.hex() for node_id in ids]}
 
     def unit_ms(self, drawn: Mapping[str, Any]) -> int:
