@@ -4,7 +4,7 @@ from dataclasses import replace
 
 import pytest
 from test_hybrid_finality import order, said, show, tick
-from test_hybrid_strangers import IDS, STRANGER, Lone, block_of
+from test_hybrid_strangers import IDS, STRANGER, Lone, answer, block_of
 
 from raclette.chain.block import Block
 from raclette.primitives.units import SECOND
@@ -51,6 +51,22 @@ def test_replayed_snail_block_lets_no_restarted_member_sign() -> None:
     assert member.engine.log.is_current
     assert not signs(member)
     show(miner.mine(), member)
+    assert signs(member)
+
+
+def test_gossiped_snail_block_counts_although_a_peer_has_sent_it_in_an_answer() -> None:
+    """A peer can make the member ask at any time, and so deliver each new block before the gossip does."""
+    member, miner = Lone(), Lone(IDS[1])
+    (stored,) = miner.mine()
+    show([stored], member)
+    member = Lone(before=member)
+    show([stored], member)
+    (found,) = miner.mine()
+    orphan = Block(replace(found.header, parent_hash=bytes(32)), found.transactions)
+    answer(miner, member, member.hear(IDS[1], SnailBlock(orphan, ())))
+    assert member.engine.snail.chain.head.hash == found.hash
+    assert not signs(member)
+    show([found], member)
     assert signs(member)
 
 

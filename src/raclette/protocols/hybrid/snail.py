@@ -68,6 +68,8 @@ class Snail:
         self._questions = Questions()
         self._branches = Branches()
         self._growth = Growth(self.chain.on_branch, parameters, is_new=not setup.records)
+        # Height of the head when the node started.
+        self._resumed_at = 0
 
     def has_grown(self) -> bool:
         """Return whether new blocks show that miners extend this chain now (HYB-18)."""
@@ -117,6 +119,7 @@ class Snail:
                     self._core.emit(effect)
         # Only once: two branches may take the lead in turn, and each switch would rewrite the archive's index.
         self.chain.adopt(head)
+        self._resumed_at = self.chain.head.number
         # They are already stored, and need no relaying.
         self.chain.take_news()
         self.moved = True
@@ -186,7 +189,11 @@ class Snail:
             if self.chain.header(block.hash) is None:
                 self.ask(peer, b"")
             return
-        if self.chain.header(block.hash) is None and self._is_well_formed(peer, block):
+        if self.chain.header(block.hash) is not None:
+            # HYB-18: a peer may have sent it in an answer before the gossip came.
+            if block.number > self._resumed_at:
+                self._growth.note(block.header, self._core.clock)
+        elif self._is_well_formed(peer, block):
             self._growth.note(block.header, self._core.clock)
             self.feed(BlockReceived(self._core.now, peer, block, b""), relay=True)
 

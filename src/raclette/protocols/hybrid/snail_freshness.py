@@ -24,7 +24,7 @@ class Growth:
         self._found = b""
 
     def note(self, header: Header, clock: int) -> None:
-        """Remember a block before the chain receives it, unless it is too old at `clock` (ns) to be newly mined."""
+        """Remember an own or gossiped block, unless it is too old at `clock` (ns) to be newly mined."""
         if not self.is_proved() and header.timestamp + self._age_max >= clock // SECOND:
             self._found = header.hash
 
