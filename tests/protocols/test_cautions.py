@@ -71,6 +71,25 @@ def test_cautions_name_each_unsafe_parameter(protocol: str, parameters: dict[str
     assert told(protocol, parameters) == names
 
 
+@pytest.mark.parametrize(
+    ("chosen", "names"),
+    [
+        ({"half_life_s": 60}, ["half_life_s 60"]),
+        ({"block_interval_s": 60}, ["block_interval_s 60"]),
+        ({"block_interval_s": 60, "half_life_s": 1_800}, []),
+        ({"block_interval_s": 5}, []),
+        ({"stable_depth": 14}, ["stable_depth 14, patience 14"]),
+        ({"committee_size": 96}, ["committee_size 96"]),
+        ({"future_limit_s": 600}, ["future_limit_s 600"]),
+        ({"timeout_ms": 30_000}, ["timeout_ms 30000"]),
+        ({"timeout_ms": 30_000, "stable_depth": 10_000, "patience": 10_000}, []),
+    ],
+)
+@pytest.mark.slow
+def test_hybrid_warns_of_its_failure_chance_for_a_year(chosen: dict[str, Any], names: list[str]) -> None:
+    assert told("hybrid", find_protocol("hybrid").parameters.written_out(chosen)) == names
+
+
 @pytest.mark.parametrize("protocol", ["pbft", "simplex", "hybrid"])
 def test_of_fewer_than_four_validators_none_may_lie(protocol: str) -> None:
     fresh = find_protocol(protocol).parameters.written_out({})

@@ -4,6 +4,7 @@ Each term is for the best strategy known; none is proved to be the best possible
 """
 
 from fractions import Fraction
+from functools import lru_cache
 from typing import Any, NamedTuple
 
 from raclette.protocols.hybrid.parameters import Parameters
@@ -46,6 +47,12 @@ def per_year(parameters: Parameters, share: float, delay_s: float = DELAY_S) -> 
     seats = float(parameters.captured(Fraction(min(1, gain * share)).limit_denominator(10_000)))
     stability, record = _stability(parameters, share, 0), _record(parameters, share, 2 * delay_s)
     return Terms(min(1, elections * seats), min(1, blocks * stability), min(1, elections * record))
+
+
+@lru_cache(maxsize=16)
+def total_per_year(share: float, **chosen: Any) -> float:
+    """Return the sum of `per_year` for a new genesis with the `chosen` values; cached, since any RPC client can ask."""
+    return min(1, sum(per_year(of_new_genesis(**chosen), share)))
 
 
 def per_partition(parameters: Parameters, share: float, lasting_s: float, delay_s: float = DELAY_S) -> float:

@@ -28,6 +28,20 @@ PATIENCE = STABLE_DEPTH
 # Attacker share that a new genesis tolerates, and the failure probability per election above which we warn.
 ATTACKER = Fraction(1, 10)
 CHANCE_MAX = Fraction(1, 1_000_000)
+# The same for a year, by all terms of `failure_chance`, and the parameters that raise it. The block interval does so in
+# both directions: against `half_life_s`, and against delays.
+YEARLY_CHANCE_MAX = 0.1
+_SAFER_IF_GREATER = (
+    "committee_size",
+    "stable_depth",
+    "patience",
+    "election_interval",
+    "half_life_s",
+    "block_interval_s",
+)
+_SAFER_IF_LESS = ("block_interval_s", "future_limit_s", "timeout_ms")
+# The time to compute that chance grows with the cube of a depth, and a lower depth still gives an upper bound.
+_DEPTH_COMPUTED_MAX = 40
 # Genesis files without `inner` rely on this value, so it does not follow the default protocol of new networks.
 DEFAULT_INNER = "pbft"
 
@@ -177,21 +191,7 @@ class Parameters(ProtocolParameters):
     def cautions(self) -> Iterator[str]:
         """Warn of values that do not tolerate an attacker with a tenth of the hash power (HYB-61)."""
         yield from cautions_of([1] * len(self.validators))
-        if self.committee_size < SEATS and (chance := self.captured(ATTACKER)) > CHANCE_MAX:
-            yield (
-                f"committee_size {self.committee_size}: a tenth of the hash power gets a third of the seats, and "
-                f"decides alone, in one election of {round(1 / chance):,}; {SEATS} are safe"
-            )
-        if self.stable_depth < STABLE_DEPTH and (chance := by_reorganisation(ATTACKER, self.stable_depth)) > CHANCE_MAX:
-            yield (
-                f"stable_depth {self.stable_depth}: a tenth of the hash power can replace one election of "
-                f"{round(1 / chance):,}, and so split the chain; {STABLE_DEPTH} is safe"
-            )
-        if self.patience < PATIENCE and (chance := by_reorganisation(ATTACKER, self.patience)) > CHANCE_MAX:
-            yield (
-                f"patience {self.patience}: a tenth of the hash power can close a day below its final blocks, and so "
-                f"stop the log, in one hand-over of {round(1 / chance):,}; {PATIENCE} is safe"
-            )
+        yield from list(self._cautions_of_sizes()) or self._cautions_of_failure_chance()
         if not self.ancestor_proofs:
             yield (
                 "ancestor_proofs false: if a committee vanishes and the snail chain records a block above one without "
@@ -208,6 +208,42 @@ class Parameters(ProtocolParameters):
                 "seats for its work, and half as many more after a pause; work is safe"
             )
         yield from cautions_of_difficulty(self.difficulty_rule)
+
+    def _cautions_of_sizes(self) -> Iterator[str]:
+        """Warn of each size that fails too often in a single election."""
+        if self.committee_size < SEATS and (chance := self.captured(ATTACKER)) > CHANCE_MAX:
+            yield (
+                f"committee_size {self.committee_size}: a tenth of the hash power gets a third of the seats, and "
+                f"decides alone, in one election of {round(1 / chance):,}; {SEATS} are safe"
+            )
+        if self.stable_depth < STABLE_DEPTH and (chance := by_reorganisation(ATTACKER, self.stable_depth)) > CHANCE_MAX:
+            yield (
+                f"stable_depth {self.stable_depth}: a tenth of the hash power can replace one election of "
+                f"{round(1 / chance):,}, and so split the chain; {STABLE_DEPTH} is safe"
+            )
+        if self.patience < PATIENCE and (chance := by_reorganisation(ATTACKER, self.patience)) > CHANCE_MAX:
+            yield (
+                f"patience {self.patience}: a tenth of the hash power can close a day below its final blocks, and so "
+                f"stop the log, in one hand-over of {round(1 / chance):,}; {PATIENCE} is safe"
+            )
+
+    def _cautions_of_failure_chance(self) -> Iterator[str]:
+        """Warn of values that together make a fork within a year too likely; name those that may raise the chance."""
+        from raclette.protocols.hybrid.failure_chance import of_new_genesis, total_per_year  # it imports this module
+
+        usual = of_new_genesis()
+        names = [name for name in _SAFER_IF_GREATER if getattr(self, name) < getattr(usual, name)]
+        names += [name for name in _SAFER_IF_LESS if getattr(self, name) > getattr(usual, name)]
+        if not names or not self.election_interval:
+            return
+        capped = {name: min(getattr(self, name), _DEPTH_COMPUTED_MAX) for name in ("stable_depth", "patience")}
+        chance = total_per_year(float(ATTACKER), **self.model_dump(exclude={"validators", "complain_ms"}) | capped)
+        if chance > YEARLY_CHANCE_MAX:
+            given, safe = (", ".join(f"{name} {getattr(one, name)}" for name in names) for one in (self, usual))
+            yield (
+                f"{given}: a tenth of the hash power can fork the log within a year with a chance of up to "
+                f"{100 * chance:.0f} %; recommended: {safe}"
+            )
 
     def captured(self, share: Fraction) -> Fraction:
         """Return the probability that this share of the hash power wins a third of the seats in an election."""
