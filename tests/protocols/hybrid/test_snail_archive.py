@@ -4,12 +4,15 @@ import shutil
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
+from unittest.mock import Mock
 
 import pytest
 from solo_node import FIRST_BLOCK, GENESIS, Solo, open_folder
-from test_hybrid_strangers import IDS, STRANGER, Lone, accused, answer, sent
+from test_hybrid_strangers import IDS, STRANGER, Lone, accused, answer, logged, sent
 from test_hybrid_world import engines, simulate
 
+from raclette.chain.block import Block
+from raclette.chain.header import Header
 from raclette.engine.effects import Effect, Persist
 from raclette.engine.events import Event, Pending
 from raclette.node.database_check import examine, open_subject
@@ -17,6 +20,7 @@ from raclette.primitives.errors import StoreDamaged
 from raclette.primitives.units import SECOND
 from raclette.protocols.hybrid import snail_archive
 from raclette.protocols.hybrid.committee_schedule import Day, Schedule
+from raclette.protocols.hybrid.day import nonce_of
 from raclette.protocols.hybrid.log import Log
 from raclette.protocols.hybrid.messages import SnailBlock, SnailBlocks, SnailQuestion
 from raclette.protocols.hybrid.snail import RECORD
@@ -300,6 +304,18 @@ def test_proof_of_an_old_day_is_found_without_reading_later_blocks() -> None:
     solo.snail._archive._leaves.clear()
     assert solo.snail.recorded(day, 3) is None
     assert solo.snail._archive._leaves == {}, "the day's blocks are read once"
+
+
+def test_recheck_of_a_held_block_reads_no_days_after_the_one_that_it_names(monkeypatch: pytest.MonkeyPatch) -> None:
+    lone = Lone(STRANGER)
+    lone.mine(300)
+    header = Header(parent_hash=STRANGER, number=10**6, timestamp=1, nonce=nonce_of(2))
+    lone.hear(IDS[1], logged(lone, Block(header), day=2))
+    assert lone.engine.log.waiting == 1
+    read = Mock(wraps=lone.engine.snail.archive.get)
+    monkeypatch.setattr(lone.engine.snail.archive, "get", read)
+    lone.engine.log.take(IDS[1], *lone.engine.log._held[header.hash][1:])
+    assert read.call_count <= 10
 
 
 def test_snail_block_reads_few_days_of_a_long_stall(monkeypatch: pytest.MonkeyPatch) -> None:

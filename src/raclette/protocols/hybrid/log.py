@@ -272,8 +272,10 @@ class Log:
 
     def _elected(self, entry: Entry) -> Day | None:
         """Return the entry's day if its election is on our snail branch."""
-        day = self.snail.schedule().find(entry.day)
-        return day if day is not None and day.snail_hash == entry.election else None
+        # By hash: a search by number would take dozens of reads for an old day, at each recheck of a held block.
+        day = self.snail.elected_at(entry.election)
+        is_named = day is not None and day.number == entry.day
+        return day if is_named and self.snail.depth_of(entry.election) is not None else None
 
     def _file(self, signed: Signed) -> None:
         number = signed.entry.number
