@@ -1,5 +1,7 @@
 """Tests of the hunt on hybrid: schedules rotate committees, stay within its assumptions and catch planted bugs."""
 
+from unittest.mock import patch
+
 import pytest
 
 from raclette.lab.hunt.engines.draw import draw_swarm
@@ -13,6 +15,7 @@ from raclette.lab.mutants import find_mutant
 from raclette.protocols.hybrid.lab.adapter import PARTED_MS_MAX
 from raclette.protocols.hybrid.lab.claim import Claim
 from raclette.protocols.hybrid.lab.strategies import longest_run
+from raclette.protocols.hybrid.snail_archive import SnailArchive
 from raclette.sim.harness.adapter import find_adapter
 from raclette.sim.harness.world import EngineWorld
 
@@ -61,6 +64,13 @@ def test_hybrid_tactics_without_plans_give_each_node_a_share_of_the_hash_power(t
         schedule = TACTICS[tactic].draw("hybrid", seed)
         assert isinstance(schedule, EngineSchedule)
         assert len(schedule.parameters["shares"]) == schedule.nodes
+
+
+@pytest.mark.slow
+def test_some_schedules_archive_snail_blocks_early_and_are_clean() -> None:
+    with patch.object(SnailArchive, "add", autospec=True, side_effect=SnailArchive.add) as add:
+        assert run_seed("hybrid", 62).breaches == ()
+    assert add.called
 
 
 def test_a_schedule_is_read_again_as_it_was_written() -> None:

@@ -13,11 +13,13 @@ from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from typing import Any
 
+from raclette.engine.contract import Engine, EngineFactory, EngineSetup
 from raclette.engine.message import Message
 from raclette.lab.hunt.engines.latency import Conditions
 from raclette.lab.hunt.engines.schedule import EngineSchedule
 from raclette.lab.hunt.engines.steps import Crash, Cut, KindLoss, LinkFaults, Step
 from raclette.primitives.randomness import Random
+from raclette.protocols.hybrid.engine import HybridEngine
 from raclette.protocols.hybrid.lab.adversary import HybridAdversary
 from raclette.protocols.hybrid.lab.claim import Claim, new_depths
 from raclette.protocols.hybrid.lab.invariants import (
@@ -40,7 +42,7 @@ from raclette.sim.config import SimConfig
 from raclette.sim.harness.adapter import Adapter, find_adapter
 from raclette.sim.harness.world import Checker, EngineWorld, Replica, Violation
 
-_STREAM_FIT, _STREAM_PLAN = 106, 152
+_STREAM_FIT, _STREAM_PLAN, _STREAM_ARCHIVE = 106, 152, 186
 INITIAL_DIFFICULTY = 1 << 20
 # Maximum durations (ms) of a fault that withholds snail blocks.
 PARTED_MS_MAX = (500, 1_500, 3_000)
@@ -52,6 +54,8 @@ NODE_LIARS_PERCENT = 4
 CALM_DAYS = 2
 # Extra snail intervals, since block times are random.
 LUCK = 20
+# Depths from which snail blocks are archived in one schedule of so many: no run reaches the real depth (HYB-5).
+ARCHIVED_DEPTHS, ARCHIVED_ONE_IN = (1, 3, 10), 8
 _SNAIL = ("snail-block", "snail-question", "snail-blocks", "fruit", "complaint")
 _LOG = ("entry", "logged", "unproven")
 _NEWS = frozenset(("snail-block", "snail-blocks", "snail-question", "logged", "unproven", "sync"))
@@ -84,7 +88,20 @@ class Hybrid(Adapter):
     def __init__(self, protocol: str = "") -> None:
         super().__init__(protocol)
         self._shares: Sequence[int] = ()
+        self._archived_depth = 0
         self._claim = Claim()
+
+    def factory(self) -> EngineFactory:
+        """Return a factory of engines that archive their snail blocks at the schedule's depth, if it has one."""
+        honest, depth = super().factory(), self._archived_depth
+
+        def make(setup: EngineSetup) -> Engine:
+            engine = honest(setup)
+            assert isinstance(engine, HybridEngine)
+            engine.snail.chain._recent = depth
+            return engine
+
+        return make if depth else honest
 
     def draw_parameters(self, random: Random) -> dict[str, Any]:
         """Draw parameters; elections follow complaints, or in a third of the worlds a timetable."""
@@ -142,6 +159,9 @@ class Hybrid(Adapter):
         stable, patience = random.between(blocks + 2, blocks + 5), random.between(blocks + 3, blocks + 9)
         given |= {"stable_depth": stable, "patience": patience, "freshness": 2 * stable + random.choice((1, 20))}
         given["shares"] = _shares(schedule, int(given.pop("liars_percent")))
+        archive = Random(schedule.seed, _STREAM_ARCHIVE)
+        if archive.chance(1, ARCHIVED_ONE_IN):
+            given["archived_depth"] = archive.choice(ARCHIVED_DEPTHS)
         duration = schedule.duration
         if random.chance(1, 6):
             lasting = (given["committee_size"] + stable + 2 * patience + random.between(0, 10)) * 1_000 * INTERVAL_S
@@ -163,6 +183,7 @@ class Hybrid(Adapter):
         given = {key: value for key, value in drawn.items() if key not in ("shares", "parted_ms", "liars_percent")}
         if given.pop("new_depths", False):
             given |= new_depths()
+        self._archived_depth = given.pop("archived_depth", 0)
         self._shares = drawn.get("shares", [1] * len(ids))
         given = {"half_life_s": 300, "ancestor_proofs": True, **given}
         given |= {"initial_difficulty": INITIAL_DIFFICULTY, "block_interval_s": INTERVAL_S}
