@@ -2,15 +2,17 @@
 
 from collections import Counter, deque
 from collections.abc import Iterator
+from functools import partial
 from typing import Any
 
 import pytest
 
 from raclette import PROTOCOLS, SimConfig
+from raclette.gossip.seen import SeenSet
 from raclette.node.engine_records import load_records
 from raclette.node.node import Node
 from raclette.primitives.units import SECOND
-from raclette.protocols.hybrid import snail_archive
+from raclette.protocols.nakamoto.forkchoice import BlockTree
 from raclette.sim.config import Workload
 from raclette.sim.simulate import Simulation
 
@@ -18,18 +20,18 @@ from raclette.sim.simulate import Simulation
 YOUNG, OLD = 160, 256
 # One item more for every so many blocks counts as growth.
 BLOCKS_PER_ITEM = 3
-# Caches and windows that take thousands of blocks to fill, by class and attribute, with the limit of each.
-BOUNDED = {
-    ("DecodeMemo", "_young"): "decode_cache.GENERATION",
-    ("NodeGate", "_claims"): "gate.CLAIMS_REMEMBERED",
-    ("ConsensusRelay", "_statements"): "consensus_relay.STATEMENTS_MAX",
-    ("ConsensusRelay", "_heard"): "consensus_relay.STATEMENTS_MAX",
-    ("Archive", "_headers"): "archive.HEADERS_CACHED_MAX",
-    ("Tree", "seen"): "TopicLimits.seen_max",
-    ("HeaderRules", "_checked"): "nakamoto.rules.CHECKED_MAX",
-    ("Nakamoto", "_tree"): "nakamoto.forkchoice.WINDOW",
-    ("Codec", "_alike"): "pbft.codec.ALIKE_MAX",
-}
+# Limits of caches that take thousands of blocks to fill, and the limit that they get here.
+LIMITS = (
+    "chain.archive.HEADERS_CACHED_MAX",
+    "node.consensus_relay.STATEMENTS_MAX",
+    "node.decode_cache.GENERATION",
+    "node.gate.CLAIMS_REMEMBERED",
+    "protocols.hybrid.snail_archive.CACHED_MAX",
+    "protocols.hybrid.snail_chain.RECENT_BLOCKS",
+    "protocols.nakamoto.rules.CHECKED_MAX",
+    "protocols.pbft.codec.ALIKE_MAX",
+)
+SMALL = 8
 PARAMETERS: dict[str, dict[str, Any]] = {
     "nakamoto": {"block_interval_s": 1},
     # With finality; without it, lost candidates stay until there are `ChainLimits.side_blocks_max`.
@@ -62,7 +64,7 @@ def sizes(node: Node) -> Counter[str]:
         if type(value).__module__.startswith("raclette"):
             kind = type(value).__name__
             counts[kind] += 1
-            queue.extend((held, f"{kind}.{name}") for name, held in attributes(value) if (kind, name) not in BOUNDED)
+            queue.extend((held, f"{kind}.{name}") for name, held in attributes(value))
     return counts
 
 
@@ -86,8 +88,10 @@ def growth(protocol: str) -> dict[str, tuple[int, int]]:
 @pytest.mark.slow
 @pytest.mark.parametrize("protocol", list(PROTOCOLS))
 def test_node_is_no_larger_on_an_older_chain(protocol: str, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("raclette.protocols.hybrid.snail_chain.RECENT_BLOCKS", 16)
-    monkeypatch.setattr(snail_archive, "CACHED_MAX", 4)
+    for limit in LIMITS:
+        monkeypatch.setattr(f"raclette.{limit}", SMALL)
+    monkeypatch.setattr("raclette.protocols.nakamoto.engine.BlockTree", partial(BlockTree, window=SMALL))
+    monkeypatch.setattr("raclette.gossip.tree.SeenSet", lambda _, age: SeenSet(3 * SMALL, age))
     assert growth(protocol) == {}
 
 
