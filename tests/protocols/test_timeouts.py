@@ -119,8 +119,7 @@ def test_withheld_certificates_do_not_lengthen_delta_of_hotstuff(nodes: int, lia
     run.run(2_000 * (2 * len(liars) + 2))
     assert run.waits.result().unfinished == 0
     for replica in run.world.alive:
-        rotations = replica.engine.round // nodes + 1
-        assert replica.engine.turns_lost > rotations * len(liars) - len(liars)
+        assert replica.engine.turns_lost == sum(view % nodes in liars for view in range(1, replica.engine.round))
         assert (replica.engine.delta.since, replica.engine.delta.ceiling_ms) == (0, parameters["delta_cap_ms"])
 
 

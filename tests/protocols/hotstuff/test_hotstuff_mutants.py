@@ -10,12 +10,12 @@ from raclette.lab.mutants import find_mutant
 @pytest.mark.parametrize(
     ("mutant", "seed"),
     [
-        ("H1", 96),
+        ("H1", 141),
         ("H2", 3),
         ("H3", 28),
-        ("H4", 81),
+        ("H4", 5),
         ("H5", 276),
-        ("H6", 81),
+        ("H6", 4),
         ("H7", 6),
         ("H8", 5),
         ("H9", 4),

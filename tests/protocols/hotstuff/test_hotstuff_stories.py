@@ -9,12 +9,14 @@ from worlds import StoryWorld
 from raclette.engine.contract import Draft
 from raclette.engine.effects import Fetch
 from raclette.engine.events import Received
+from raclette.engine.message import Message
 from raclette.lab.mutants import find_mutant
 from raclette.primitives.errors import InvalidCertificate
-from raclette.protocols.hotstuff.messages import Decision, Proposal, Standpoint, Timeout, Vote
+from raclette.protocols.hotstuff.messages import Again, Decision, Proposal, Standpoint, Timeout, Vote
 from raclette.protocols.kit import Quorum
 from raclette.protocols.kit.finalisation import extra_data
 from raclette.protocols.records import BODY
+from raclette.sim.harness.replica import Replica
 
 DELTA_MS = 50
 BLOCK, CHILD = bytes(31) + b"\x01", bytes(31) + b"\x02"
@@ -226,3 +228,92 @@ def test_a_fetched_block_is_recorded_before_it_is_voted_for_again() -> None:
     world.run_for(20 * DELTA_MS)
     assert unrecorded
     assert not any(unrecorded)
+
+
+def certificate_of(world: StoryWorld, vote: Vote, voters: tuple[int, ...]) -> Quorum[Vote]:
+    engines = [world[place].engine for place in voters]
+    return Quorum(vote, tuple(engine.codec.sign(vote, engine.signer).claim for engine in engines))
+
+
+def test_hotstuff_finalises_although_each_certificate_is_completed_late() -> None:
+    """The liar adds its vote to any two, and shows that certificate to one replica when the next leader proposes."""
+    world = world_of(liars=[1], repeat_ms=20)
+    world.delay = (2, 2)
+    voters: dict[Vote, set[int]] = {}
+    shown: set[int] = set()
+
+    def drops(sender: Replica, receiver: Replica, message: Message) -> bool:
+        if sender.place == 1:
+            return not isinstance(message, Proposal) or receiver.place == 2
+        if isinstance(message, Vote) and receiver.place == 1:
+            voters.setdefault(Vote(message.round, message.block_hash, message.below), {1}).add(sender.place)
+        if isinstance(message, Proposal | Again) and message.round not in shown:
+            for vote, places in voters.items():
+                if vote.round == message.round - 1 and len(places) == 3:
+                    shown.add(message.round)
+                    told = Standpoint(certificate_of(world, vote, tuple(sorted(places))), None)
+                    world.at(0, world.arrival(world[1], world[3 if sender.place == 0 else 0], told))
+        return False
+
+    world.drops = drops
+    world.submit(b"pay bob")
+    assert world.run_until(lambda: world.included_everywhere([b"pay bob"]), ms=8 * DELTA_MS)
+    assert shown
+    assert [replica.engine.turns_lost for replica in world.replicas] == [1, 1, 1]
+
+
+def world_with_late_vote() -> StoryWorld:
+    """Liars 1 and 2 lead. Replica 0 alone sees the certificate of view 1, and votes on it after its TIMEOUT of 2."""
+    world = world_of(7, liars=[1, 2], repeat_ms=10_000)
+    world.delay = (5, 5)
+    world.drops = lambda sender, receiver, message: (
+        sender.place in (1, 2) and (sender.place, message.kind) != (1, "proposal")
+    )
+    world.submit(b"pay bob")
+    assert world.run_until(lambda: (own := world[0].engine.said(Timeout)) and own.round == 2, ms=10 * DELTA_MS)
+    late = next(message for message in world[2].sent if isinstance(message, Again))
+    for place in (1, 2):
+        world.crash(place)
+    world[0].handle(Received(world.now, world.ids[2], late))
+    assert (world[0].engine.said(Vote).round, world[0].engine.lock) == (2, 1)
+    return world
+
+
+def test_hotstuff_replica_reports_lock_that_a_late_vote_has_raised() -> None:
+    world = world_with_late_vote()
+    assert world.run_until(lambda: world.included_everywhere([b"pay bob"]), ms=3 * DELTA_MS)
+
+
+def test_hotstuff_late_vote_locks_replica_across_restart() -> None:
+    """The next leader does not hear of the lock. Replica 0 refuses its proposal and shows the certificate (HS-24)."""
+    world = world_with_late_vote()
+    world.drops = lambda sender, receiver, message: sender.place == 0
+    world.crash(0)
+    world.restart(0)
+    assert world.run_until(lambda: world[3].engine.said(Proposal), ms=2 * DELTA_MS)
+    world.heal()
+    world.run_for(DELTA_MS)
+    assert [world[place].engine.said(Vote).round for place in (0, 4)] == [2, 3]
+    assert all(replica.engine.excuses(3) for replica in world.replicas)
+    assert world.run_until(lambda: world.included_everywhere([b"pay bob"]), ms=6 * DELTA_MS)
+
+
+def test_hotstuff_leader_relays_certificate_if_next_proposal_reaches_only_itself() -> None:
+    world = world_of(liars=[2], repeat_ms=10_000)
+    world.drops = lambda sender, receiver, message: sender.place == 2 and receiver.place != 1
+    world.submit(b"pay bob")
+    world.run_for(2 * DELTA_MS)
+    assert [replica.engine.round for replica in world.replicas] == [2, 2, 2]
+
+
+def test_hotstuff_replica_asks_idle_peers_when_its_view_times_out() -> None:
+    """Replica 0 misses the last announcement, and would retransmit only much later."""
+    world = world_of(repeat_ms=10_000)
+    # Peers answer once in half of `repeat_ms`, and have done so at the start.
+    world.run_for(6_000)
+    world.drops = lambda sender, receiver, message: (receiver.place, message.kind) == (0, "settled")
+    world.submit(b"pay bob")
+    world.run_for(2 * DELTA_MS)
+    assert [replica.height for replica in world.replicas] == [0, 1, 1, 1]
+    world.heal()
+    assert world.run_until(lambda: world[0].height == 1, ms=4 * DELTA_MS)

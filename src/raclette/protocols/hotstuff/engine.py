@@ -29,10 +29,13 @@ class HotStuffEngine(Replica):
 
     def __init__(self, setup: EngineSetup) -> None:
         super().__init__(setup, parse_parameters(Parameters, setup.parameters))
-        # HS-10: certificates by view, from that of the last final block on. The highest is our lock.
+        # HS-10: certificates by view, from that of the last final block on.
         self.certificates: dict[int, Quorum[Vote]] = {}
         self.timeouts: Quorum[Timeout] | None = None
-        self._relayed = self._reported = self._objected = 0
+        # `_decided`: the view whose certificate, with the next one, made the last block final.
+        self._relayed = self._objected = self._decided = 0
+        # The view whose leader was last sent our STANDPOINT, and our lock at that time.
+        self._reported = (0, 0)
         self.delta = self.adapt(self.parameters.delta_ms, self.parameters.delta_cap_ms)
         self.on_standpoint(self.kept(Standpoint) or Standpoint(None, None))
         # HS-12: a crash may have come between a final block and the record of what made it final.
@@ -46,6 +49,12 @@ class HotStuffEngine(Replica):
     def high(self) -> Quorum[Vote] | None:
         """The highest certificate."""
         return self.certificates[max(self.certificates)] if self.certificates else None
+
+    @property
+    def lock(self) -> int:
+        """HS-21: the view of the certificate that we last voted on, or of a final block's if that is later."""
+        voted = self.said(Vote)
+        return max(0 if voted is None else voted.below, self._decided, self.round_of(self.final))
 
     @property
     def round(self) -> int:
@@ -100,6 +109,7 @@ class HotStuffEngine(Replica):
 
     def on_final(self, proof: Decision) -> None:
         """Record the proof's certificates and drop those below the final block."""
+        self._decided = proof.first.word.round
         self.on_quorum(proof.first)
         self.on_quorum(proof.second)
         self.certificates = {
@@ -115,30 +125,37 @@ class HotStuffEngine(Replica):
     def advance(self) -> None:
         """Finalise, propose, vote or time out, as far as the state allows."""
         self._decide()
-        self._object(self.round)
+        # HS-12: persist the highest certificate before sending a message that depends on it.
+        self.keep(self.shows()[0])
+        view = self.round
+        if self.timeouts is not None and self.timeouts.word.round == view - 1 and not self._is_led(view):
+            self._report(view)
+        self._judge_proposals(view)
+        self._object(view)
         tip = self.tip()
         if tip is None:
             return
-        # HS-12: persist the lock before sending a message that depends on it.
-        self.keep(self.shows()[0])
-        view, high = self.round, self.high
-        self._report(view)
         if self.leads(view):
-            self._lead(view, tip, high)
+            self._lead(view, tip, self.high)
+        self._relay_certificate(view, tip)
+        self._time_out(view, tip)
+
+    def _judge_proposals(self, view: int) -> None:
+        """Vote for the leader's proposal if it is valid and safe (HS-21)."""
         for proposal in self.heard(Proposal, view).values():
-            below = tip.hash if proposal.below is None else proposal.below.word.block_hash
+            below = self.final.hash if proposal.below is None else proposal.below.word.block_hash
             on_it = proposal.header.parent_hash == below
             if on_it and self.is_safe(proposal.below) and self.accepts(proposal):
                 self._vote(view, proposal.header.hash, rank(proposal.below))
         again = self.heard(Again, view).get(self.leader(view))
         if again is not None and self.is_safe(again.below):
-            self._vote_again(view, again, tip)
-        self._relay_certificate(view, tip)
-        self._time_out(view, tip)
+            header = self.header_of(again.below.word.block_hash, again.below)
+            if header is not None:
+                self._vote_again(view, again, header)
 
     def is_safe(self, below: Quorum[Vote] | None) -> bool:
-        """Return whether no known certificate ranks above `below` (HS-21)."""
-        return rank(below) >= rank(self.high)
+        """Return whether `below` ranks at least as high as the lock (HS-21)."""
+        return rank(below) >= self.lock
 
     def excuses(self, round: int) -> bool:
         """Return whether a known certificate of an earlier view outranks this view's proposal (HS-24, HS-33)."""
@@ -155,18 +172,15 @@ class HotStuffEngine(Replica):
                 self.tell(self.shows()[0])
 
     def _report(self, view: int) -> None:
-        """Send the highest certificate to the leader after a failed view, unless our TIMEOUT did (HS-20)."""
-        gave_up, lost = self.said(Timeout), self.timeouts
-        if view == self._reported or lost is None or lost.word.round < view - 1:
-            return
-        self._reported = view
-        if gave_up is None or gave_up.round < view - 1:
+        """Send the highest certificate to the view's leader, and again if a late vote has raised the lock (HS-20)."""
+        if self._reported < (view, self.lock):
+            self._reported = view, self.lock
             self.tell(self.shows()[0], self.leader(view))
 
     def _relay_certificate(self, view: int, tip: Header) -> None:
-        """Broadcast our view's certificate if the next leader is silent for one Delta (HS-22)."""
+        """Broadcast our view's certificate if the next view lasts for one Delta (HS-22)."""
         ended = self.certificates.get(view - 1)
-        if ended is None or not self.leads(view - 1) or self._is_led(view):
+        if ended is None or not self.leads(view - 1):
             return
         if view > self._relayed and self.has_work(tip) and self.over("next leader", view, self.parameters.delta_ms):
             self._relayed = view
@@ -193,9 +207,9 @@ class HotStuffEngine(Replica):
         """Send a vote to this leader and the next, also after our TIMEOUT for the view (HS-21)."""
         self.say(Vote(view, block_hash, below), self.leader(view), self.leader(view + 1))
 
-    def _vote_again(self, view: int, again: Again, tip: Header) -> None:
+    def _vote_again(self, view: int, again: Again, header: Header) -> None:
         """Persist a re-proposed block, which may only have been fetched, then vote for it (HS-43)."""
-        self.persist_branch(tip, self.round_of)
+        self.persist_branch(header, self.round_of)
         self._vote(view, again.below.word.block_hash, rank(again.below))
 
     def _time_out(self, view: int, tip: Header) -> None:
@@ -206,7 +220,7 @@ class HotStuffEngine(Replica):
             gave_up = self.said(Timeout)
             if gave_up is None or gave_up.round < view:
                 self.say(Timeout(view))
-                self.tell(self.shows()[0], self.leader(view + 1))
+                self._report(view + 1)
 
     # --- finality -------------------------------------------------------------------------------------------------
 

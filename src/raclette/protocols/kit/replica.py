@@ -387,6 +387,8 @@ class Replica(Learner, DecidingEngine):
             self._turn = None
             if self._adapting and not self.leads(self.round):
                 self._expired = self.round
+                # Others may be ahead and idle, and rounds may be shorter than the pause between retransmissions.
+                self.broadcast(Standing(self.round, self.proven.number))
         if name != REPEAT:
             self._over[name] = since
             return

@@ -10,7 +10,7 @@ from raclette.node import peer_penalties
 from raclette.primitives.rlp import Item, as_bytes, bytes_to_int
 from raclette.primitives.signing import SIGNATURE_BYTES
 from raclette.protocols.committee import Committee, Votes
-from raclette.protocols.hotstuff.engine import HotStuffEngine
+from raclette.protocols.hotstuff.engine import HotStuffEngine, rank
 from raclette.protocols.hotstuff.messages import Again, Decision, Proposal, Standpoint, Timeout, Vote
 from raclette.protocols.kit import Quorum, field_encodings
 from raclette.protocols.timeouts import Patience
@@ -90,10 +90,13 @@ def _vote_unless_timed_out(self: HotStuffEngine, view: int, block_hash: bytes, b
         _vote(self, view, block_hash, below)
 
 
-def _vote_unrecorded(self: HotStuffEngine, view: int, again: Again, tip: Header) -> None:
+def _vote_unrecorded(self: HotStuffEngine, view: int, again: Again, header: Header) -> None:
     """Vote for a fetched block without storing it."""
     self._vote(view, again.below.word.block_hash, again.below.word.round)
 
+
+# Lock on every certificate that a replica has seen.
+_LOCK_ON_SIGHT = Swap(HotStuffEngine, "lock", property(lambda self: rank(self.high)))
 
 MUTANTS: tuple[Mutant, ...] = (
     mutant(
@@ -185,6 +188,7 @@ MUTANTS: tuple[Mutant, ...] = (
         source="Raclette, spec/hotstuff.md, HS-33",
         invariants=("pace", "liveness"),
         swaps=(
+            _LOCK_ON_SIGHT,
             Swap(HotStuffEngine, "excuses", lambda self, view: False),
             Swap(Patience, "confirms_delay", lambda self, leader: True),
         ),
@@ -195,7 +199,7 @@ MUTANTS: tuple[Mutant, ...] = (
         "a view that is lost to a withheld certificate counts as a sign of a slow network",
         source="Raclette, spec/hotstuff.md, HS-24",
         invariants=("pace", "liveness"),
-        swaps=(Swap(HotStuffEngine, "excuses", lambda self, view: False),),
+        swaps=(_LOCK_ON_SIGHT, Swap(HotStuffEngine, "excuses", lambda self, view: False)),
     ),
     mutant(
         "R56",
@@ -204,5 +208,14 @@ MUTANTS: tuple[Mutant, ...] = (
         source="Raclette, spec/hotstuff.md, HS-21",
         invariants=PROGRESS,
         swaps=(Swap(HotStuffEngine, "_vote", _vote_unless_timed_out),),
+    ),
+    mutant(
+        "R57",
+        "hotstuff",
+        "a replica locks on every certificate that it sees, so one liar wastes each view with that of the view before",
+        source="Raclette, spec/hotstuff.md, HS-21",
+        invariants=PROGRESS,
+        swaps=(_LOCK_ON_SIGHT,),
+        test="test_hotstuff_finalises_although_each_certificate_is_completed_late",
     ),
 )

@@ -4,7 +4,7 @@ from raclette.chain.header import Header
 from raclette.engine.effects import Effect
 from raclette.engine.events import Event, Received
 from raclette.engine.message import Message
-from raclette.protocols.hotstuff.messages import Decision, Standpoint, Vote
+from raclette.protocols.hotstuff.messages import Again, Decision, Proposal, Standpoint, Vote
 from raclette.protocols.kit.lab.invariants import Quorums
 from raclette.protocols.records import BODY
 from raclette.sim.harness.world import Checker, Replica, Violation
@@ -23,12 +23,33 @@ class Proofs(Quorums):
 
 
 class Locks(Checker):
-    """Invariant: an honest replica never votes on a lower certificate than one that it voted on or received."""
+    """Invariant: an honest replica never votes on a lower certificate than before (HS-21).
+
+    Nor does it report or propose on a lower one than it has received (HS-8, HS-20).
+    """
 
     def __init__(self) -> None:
         # Its last vote counts after a crash, too; what was only shown does not.
         self._voted: dict[int, Vote] = {}
         self._shown: dict[tuple[int, int], int] = {}
+        self._proposed: set[tuple[int, str, int]] = set()
+
+    def said(self, replica: Replica, message: Message) -> None:
+        if isinstance(message, Standpoint):
+            certificate = message.high
+        elif isinstance(message, Proposal | Again):
+            place = replica.number, message.kind, message.round
+            if place in self._proposed:
+                return
+            self._proposed.add(place)
+            certificate = message.below
+        else:
+            return
+        view = 0 if certificate is None else certificate.word.round
+        known = self._shown.get((replica.number, replica.boots), 0)
+        if replica.honest and view < known:
+            detail = f"{replica.name} sends a {message.kind} with the certificate of view {view}, and knows {known}"
+            raise Violation("view-base", detail, replica.number)
 
     def after(self, replica: Replica, event: Event, effects: tuple[Effect, ...]) -> None:
         if replica.honest:
@@ -43,9 +64,8 @@ class Locks(Checker):
         last = self._voted.get(replica.number)
         if vote is None or (last is not None and vote.round <= last.round):
             return
-        known = max(0 if last is None else last.below, self._shown.get((replica.number, replica.boots), 0))
-        if vote.below < known:
-            detail = f"{replica.name} votes on the certificate of view {vote.below}, and knows that of {known}"
+        if last is not None and vote.below < last.below:
+            detail = f"{replica.name} votes on the certificate of view {vote.below}, after that of {last.below}"
             raise Violation("view-base", detail, replica.number)
         self._voted[replica.number] = vote
 
