@@ -9,8 +9,9 @@ from eth_account import Account
 
 from raclette.chain.presets import sample_key
 from raclette.chain.transaction import sign_transfer
-from raclette.ledgers.coins import Coin
+from raclette.ledgers.coins import Coin, Output, lock_to, sign_spend
 from raclette.ledgers.coins.samples import genesis_coin, sign_payment
+from raclette.ledgers.coins.transaction import coins_made
 from raclette.live.host import USEFUL_SECONDS, LiveHost
 from raclette.node.host import Gains
 from raclette.node.sync import GetHeaders, serve_headers
@@ -141,6 +142,24 @@ def test_executable_payment_earns_the_relay_of_24_descendants(is_chain: bool) ->
     cluster.run(25_000)
     assert len(cluster.node(0).mempool) == len(raws)
     assert list(cluster.node(1).mempool.hashes()) == [keccak256(raw) for raw in raws[:25]]
+
+
+@pytest.mark.slow
+def test_relayed_part_of_a_chain_over_many_senders_does_not_grow_with_each_block() -> None:
+    cluster = Cluster(observers=1, accounts=4)
+    cluster.genesis = replace(cluster.genesis, ledger="coins")
+    cluster.start()
+    raws, coin = [], genesis_coin(sample_key(1).address, cluster.genesis.alloc)
+    for number in range(100):
+        outputs = [Output(coin.output.amount - 10**9, lock_to(sample_key(1 + (number + 1) % 2).address))]
+        raws.append(sign_spend(cluster.genesis.chain_id, [coin], outputs, [[sample_key(1 + number % 2)]]))
+        (coin,) = coins_made(keccak256(raws[-1]), outputs)
+    cluster.inject(0, STRANGER, encode_transactions(raws))
+    sizes = []
+    while cluster.node(1).chain.head.number < 6 and len(sizes) < 1_000:
+        cluster.run(1)
+        sizes.append(len(cluster.node(1).mempool))
+    assert max(sizes) == 1 + cluster.node(1).mempool.limits.held_sender_max
 
 
 def test_transactions_of_a_replayed_proposal_are_not_credited() -> None:

@@ -6,7 +6,7 @@ unconfirmed output can be replaced or evicted for free, so relaying it would let
 - A sender earns the relay of `EARNED` queued transactions with each executable one. Otherwise a client that spreads its
   nonces over several nodes would advance by one nonce per hop; this way its window doubles with each hop.
 - An executable transaction also earns the relay of `DEPENDENTS_MAX` that descend from it, so that a client can send
-  a chain of payments to several nodes.
+  a chain of payments to several nodes. The relayed part of a chain is at most as long as one sender's may be.
 - A replacement is relayed at once, but the replacement of a recent replacement waits for a timer.
 """
 
@@ -166,8 +166,11 @@ class TransactionRelay:
         if any(parent in self._withheld for parent in parents):
             return False
         ancestors = dict.fromkeys(parents)
-        unvisited, roots = list(ancestors), []
+        unvisited, roots = list(ancestors), list[bytes]()
         while unvisited:
+            # Each block renews the count, so a chain over many senders would grow, and this walk with it.
+            if len(ancestors) - len(unvisited) - len(roots) >= self._mempool.limits.held_sender_max:
+                return False
             ancestor = unvisited.pop()
             if not (earlier := self._mempool.dependencies(ancestor)):
                 roots.append(ancestor)
