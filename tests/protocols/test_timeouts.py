@@ -110,6 +110,16 @@ def test_cap_rises_if_only_blocks_are_slow(protocol: str, unit: str) -> None:
 
 
 @pytest.mark.slow
+def test_senate_cap_rises_if_a_hop_exceeds_it() -> None:
+    """The first height takes dozens of rounds, and the next ones keep its timer."""
+    world = StoryWorld("senate", round_timeout_ms=100, round_timeout_cap_ms=100)
+    world.delay = (125, 125)
+    for number, hops in enumerate((200, 40, 40)):
+        world.submit(b"payment %d" % number)
+        assert world.run_until(lambda: world.included_everywhere(world.submitted), hops * 125)
+
+
+@pytest.mark.slow
 @pytest.mark.parametrize(("nodes", "liars"), [(4, (1,)), (7, (1, 4)), (7, (4, 6)), (7, (2, 3)), (10, (1, 4, 7))])
 def test_withheld_certificates_do_not_lengthen_delta_of_hotstuff(nodes: int, liars: tuple[int, ...]) -> None:
     adapter, parameters = find_adapter("hotstuff"), {"delta_ms": 500, "delta_cap_ms": 500 * (1 if nodes == 7 else 16)}

@@ -9,12 +9,15 @@ from collections import deque
 from raclette.engine.effects import CancelTimer, SetTimer
 from raclette.primitives.units import MILLISECOND
 from raclette.protocols.senate.core import Core
+from raclette.protocols.timeouts import LONGEST_MS
 
 ENTRY, WINDOW, ROUND, REPEAT, IDLE, DOUBT = "entry", "window", "round", "repeat", "idle", "doubt"
 # Retransmissions per round timeout, so that a lost message is resent well before the round ends.
 REPEATS_PER_TIMEOUT = 4
 # The timeout doubles at most so often; the cap comes first.
 DOUBLINGS_MAX = 32
+# The cap doubles after so many rounds of one height, since a hop may be longer than the cap.
+ROUNDS_PER_CAP = 32
 # Heights whose votes are measured. Their median ignores one outage, and one leader that tells some senators late.
 VOTES_REMEMBERED = 3
 # A vote takes two hops, a round up to eight: payment, entry, candidate, proposal, PREPARE, COMMIT, and two to spare.
@@ -37,7 +40,7 @@ class Timers:
         """
         prepared_at = self.core.work.prepared_at
         if prepared_at is not None:
-            longest = self.core.parameters.round_timeout_cap_ms * MILLISECOND // VOTES_PER_ROUND
+            longest = max(self.core.parameters.round_timeout_cap_ms * MILLISECOND, self.patience) // VOTES_PER_ROUND
             self._votes.append(min(self.core.now - prepared_at, self.patience, longest))
 
     @property
@@ -81,7 +84,9 @@ class Timers:
     def patience(self) -> int:
         """SENATE-35: leader timeout in ns. Doubles per round up to the cap, and covers the measured latency."""
         parameters, round_number = self.core.parameters, self.core.work.round
-        timeout = min(parameters.round_timeout_cap_ms, parameters.round_timeout_ms << min(round_number, DOUBLINGS_MAX))
+        cap = parameters.round_timeout_cap_ms
+        cap = max(cap, min(cap << min(round_number // ROUNDS_PER_CAP, DOUBLINGS_MAX), LONGEST_MS))
+        timeout = min(cap, parameters.round_timeout_ms << min(round_number, DOUBLINGS_MAX))
         return max(timeout * MILLISECOND, VOTES_PER_ROUND * self.vote)
 
     @property
