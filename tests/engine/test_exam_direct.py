@@ -3,6 +3,7 @@
 from collections.abc import Callable, Iterator
 from dataclasses import replace
 from functools import partial
+from types import ModuleType
 from typing import Any
 
 import pytest
@@ -18,18 +19,25 @@ from raclette.lab.mutants.planting import Swap, swapped
 from raclette.primitives.errors import InvariantBroken
 from raclette.primitives.question import Question, Skipped
 from raclette.primitives.units import HOUR
-from raclette.protocols import kit
+from raclette.protocols import PROTOCOLS, Protocol, kit, nakamoto
 from raclette.protocols.ballot import codec as ballot_codec
 from raclette.protocols.ballot import core as ballot_core
 from raclette.protocols.ballot import rules as ballot_rules
 from raclette.protocols.ballot.engine import Ballot
 from raclette.protocols.ballot.voter import Voter
+from raclette.protocols.hybrid import codec as hybrid_codec
 from raclette.protocols.hybrid import day
+from raclette.protocols.hybrid import engine as hybrid_engine
+from raclette.protocols.hybrid import records as hybrid_records
 from raclette.protocols.hybrid.engine import HybridEngine
+from raclette.protocols.kit import example
 from raclette.protocols.kit.codec import Codec
 from raclette.protocols.mysticeti.order import Order
+from raclette.protocols.nakamoto import mining as nakamoto_mining
 from raclette.protocols.nakamoto.difficulty import Ema
 from raclette.protocols.nakamoto.engine import Nakamoto
+from raclette.protocols.nakamoto.finality import Settling
+from raclette.protocols.nakamoto.mining import Mining
 from raclette.protocols.nakamoto.rules import HeaderRules
 from raclette.protocols.pbft import engine as pbft
 from raclette.protocols.pbft import timers as pbft_timers
@@ -121,6 +129,20 @@ def window_only_for_higher_head(on_head: Any, self: Voter, head: Any) -> None:
         on_head(self, head)
 
 
+@around(Mining, "start")
+def candidate_time_by_height(start: Any, self: Mining, now: int, head: Any, rival: Any = None) -> Any:
+    known = vars(self).setdefault("by_height", {})
+    median = known.setdefault(head.number, nakamoto_mining.median_time_past(head, self._chain.header))
+    with swapped(Swap(nakamoto_mining, "median_time_past", lambda *_: median)):
+        return start(self, now, head, rival)
+
+
+@around(kit.Replica, "over")
+def each_message_restarts_timer(over: Any, self: kit.Replica, name: str, since: Any, ms: int) -> bool:
+    heard = sum(len(self.heard(kind, self.round)) for kind in self.messages if kind.__name__ == "Timeout")
+    return bool(over(self, name, (since, heard), ms))
+
+
 def dated_by(choose: Callable[[list[int]], int]) -> Swap:
     """Date a Mysticeti block by one of its leader's parents, and not by their median."""
 
@@ -185,6 +207,7 @@ BUGS: dict[Question, list[tuple[str, Swap, str]]] = {
         ("simplex", timer_outlives_iteration, "'iteration' is not restarted for a new leader"),
         ("senate", without_timer(SenateEngine, "round", lambda self, _: self.core.work.round > 0), "second leader"),
         ("senate", timeout_restarts_round, "'round' never expires while one replica keeps sending timeout"),
+        ("hotstuff", each_message_restarts_timer, "'view' is restarted by one replica's timeout, without progress"),
         ("simplex", far_vote_doubles_timeout, "'iteration' is lengthened by the messages of one replica"),
         ("nakamoto", without_timer(Nakamoto, "nakamoto/refresh", is_expiry), "a miner's candidate is . s old"),
     ],
@@ -214,6 +237,7 @@ BUGS: dict[Question, list[tuple[str, Swap, str]]] = {
         ("ballot", register_by_height, "after a reorganisation|only if it has another branch"),
         ("ballot", window_only_for_higher_head, "'ballot/window' is restarted at each new head, but not after"),
         ("nakamoto", difficulty_by_height, "after a reorganisation|only if it has another branch"),
+        ("nakamoto", candidate_time_by_height, "another time in its candidate after a reorganisation"),
         ("hybrid", committee_by_day_number, "another set of validators after a reorganisation"),
     ],
 }
@@ -241,6 +265,68 @@ def test_direct_check_finds_planted_bug(ask: Any, question: Question, name: str,
     with swapped(swap), pytest.raises(InvariantBroken, match=failure):
         asked.extend(ask(name))
     assert asked[-1] == question
+
+
+def test_reorganisation_check_finds_wait_for_finality_that_began_on_another_branch(ask: Any) -> None:
+    bug = around(Settling, "adopted")(lambda adopted, self, now, number, kept: adopted(self, now, number, number - 1))
+    with swapped(bug), pytest.raises(InvariantBroken, match="is final after a reorganisation"):
+        list(ask("nakamoto", next(one for one in nakamoto.DECLARATION.exam if "finality_depth" in one)))
+
+
+def test_period_check_finds_complaint_that_is_signed_without_its_election(ask: Any) -> None:
+    digest = hybrid_codec.complaint_digest
+    users = (hybrid_codec, hybrid_engine, hybrid_records)
+    swaps = [Swap(user, "complaint_digest", lambda chain_id, _: digest(chain_id, b"")) for user in users]
+    with swapped(*swaps), pytest.raises(InvariantBroken, match="complaint: its signature is also valid in another"):
+        list(ask("hybrid", {"timeout_ms": 200, "complain_ms": 10}))
+
+
+@kit.message
+class Heartbeat(kit.Word):
+    once = False
+    count: int
+
+
+class WithHeartbeats(example.Example):
+    """Also gives up a leader that sends no heartbeat."""
+
+    messages = (*example.Example.messages, Heartbeat)
+    sent = received = 0
+
+    def on_heartbeat(self, heartbeat: Heartbeat) -> None:
+        self.received += heartbeat.round == self.round
+
+    def advance(self) -> None:
+        super().advance()
+        round, parent = self.round, self.parent()
+        if parent is None or not self.has_work(parent):
+            return
+        if self.leads(round) and self.over("send", (round, self.sent), self.patience.ms // 6):
+            self.sent += 1
+            self.say(Heartbeat(round, self.sent))
+        if not self.leads(round) and self.over("heartbeat", (round, self.received), self.patience.ms // 2):
+            self.say(example.GiveUp(round))
+
+
+class WithReports(example.Example):
+    """Signs a message at fixed intervals, with one pause, so that its timer is started twice."""
+
+    messages = (*example.Example.messages, Heartbeat)
+    sent = 0
+
+    def advance(self) -> None:
+        super().advance()
+        if self.final.number != 2 and self.over("report", self.sent, 1_000):
+            self.sent += 1
+            self.say(Heartbeat(self.round, self.sent))
+
+
+@pytest.mark.parametrize("engine", [WithHeartbeats, WithReports])
+def test_timer_check_accepts_timer_that_is_no_timeout(ask: Any, monkeypatch: pytest.MonkeyPatch, engine: type) -> None:
+    module = ModuleType("custom")
+    vars(module).update(Parameters=example.Parameters, make_engine=engine, __file__=__file__)
+    monkeypatch.setitem(PROTOCOLS, "custom", Protocol("custom", own=module))
+    assert direct.TIMERS in list(ask("custom"))
 
 
 def test_promises_check_finds_late_record_without_the_protocols_help() -> None:

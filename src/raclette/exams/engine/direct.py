@@ -37,7 +37,8 @@ PERIODS = Question(
 )
 TIMERS = Question(
     "timeouts restart with progress, and one replica can neither postpone nor lengthen them",
-    "restart a timeout on a quorum or a final block, never on a single message; `--without patience` skips this",
+    "restart a timeout on a quorum or a final block; a timer that single messages restart needs such a timeout beside "
+    "it; `--without patience` skips this",
 )
 TIMES = Question(
     "one replica cannot set the time of the chain",
@@ -111,7 +112,9 @@ def questions(
         yield REORGANISATIONS
         # The exam's parameters may make every block final at once, where the defaults do not.
         tried = (parameters, {}) if is_built_in and not chosen else (parameters,)
-        if not any(check_reorganisations(maker(ForkedWorld, given), limit) for given in tried):
+        # Not every pair of branches leads back to a height at which the engine has mined.
+        seeds = (seed,) if world[0].engine.needs_certificate else (seed, seed + 1)
+        if not any(sum(check_reorganisations(maker(ForkedWorld, of, one), limit) for one in seeds) for of in tried):
             yield Skipped(REORGANISATIONS.asks, "two halves of the network built no competing branches")
 
 

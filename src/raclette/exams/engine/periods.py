@@ -1,8 +1,9 @@
 """Engine exam: a signature is valid in one period only: one chain, day, height, round and phase.
 
 `signatures` changes single bytes of a few messages. This check takes signatures to another chain, raises each number
-by steps that expose a truncated or reduced one, and puts a message's parts into messages of other periods. A message
-is decoded by an engine that runs in its period, since an outer engine may decode only those of the current day.
+by steps that expose a truncated or reduced one, changes each hash, and puts a message's parts into messages of other
+periods. A message is decoded by an engine that runs in its period, since an outer engine may decode only those of the
+current day.
 """
 
 from collections.abc import Iterator, Mapping, Sequence
@@ -13,12 +14,13 @@ from raclette.engine.effects import Broadcast, Publish, Send
 from raclette.engine.events import Started
 from raclette.engine.lightchain import LightChain
 from raclette.engine.message import Message, author_of, carries_block, is_closed
-from raclette.engine.message_mutation import items_of
+from raclette.engine.message_mutation import flipped, items_of
 from raclette.exams.engine.fields import numbers_of
 from raclette.exams.engine.outages import run_outages
 from raclette.exams.engine.world import ExamWorld, fail
 from raclette.primitives import rlp
 from raclette.primitives.errors import DecodeError, InvalidCertificate
+from raclette.primitives.hashing import HASH_BYTES
 from raclette.primitives.signing import SIGNATURE_BYTES, Claim
 from raclette.sim.harness.fallback_adapter import ROUNDS
 from raclette.sim.harness.replica import Replica, feed
@@ -127,7 +129,7 @@ def _check(engine: Engine, message: Message, donors: Sequence[Message]) -> None:
     for field in islice(numbers_of(payload), NUMBERS_MAX):
         for step in STEPS:
             _require_same(engine, message, field.plus(step), {claims: payload})
-    for changed in _with_raised_pairs(payload):
+    for changed in (*_with_raised_pairs(payload), *_with_other_hashes(payload)):
         _require_same(engine, message, changed, {claims: payload})
     for donor in donors:
         given = engine.encode(donor)
@@ -141,6 +143,14 @@ def _with_raised_pairs(payload: bytes) -> Iterator[bytes]:
     for (_, first), (place, second) in combinations(enumerate(fields), 2):
         if first.value and first.value == second.value:
             yield from (field.plus(1) for field in islice(numbers_of(first.plus(1)), place, place + 1))
+
+
+def _with_other_hashes(payload: bytes) -> Iterator[bytes]:
+    """Yield the message with one of its hashes changed: a hash may name the period."""
+    items = items_of(payload)
+    for place, item in enumerate(items):
+        if isinstance(item, bytes) and len(item) == HASH_BYTES:
+            yield payload[:1] + rlp.encode([*items[:place], flipped(item), *items[place + 1 :]])
 
 
 def _with_parts(payload: bytes, donor: bytes) -> Iterator[bytes]:

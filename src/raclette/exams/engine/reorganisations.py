@@ -2,8 +2,8 @@
 
 Two halves of a network build two branches, with different block times and, where they can, different validators. One
 engine gets both branches in turn, and a second engine only the current one. Whenever they have the same head, they must
-name the same validators, mine on the same block with the same target, and accept the same headers. The first must also
-have restarted the timers that the second restarts at each new head.
+name the same validators, mine on the same block with the same target and time, and accept the same headers. The first
+must also have restarted the timers that the second restarts at each new head, and may not finalise more blocks.
 """
 
 from collections.abc import Callable, Iterator, Sequence
@@ -20,7 +20,7 @@ from raclette.exams.engine.block_times import TOLERANCE_S
 from raclette.exams.engine.orders import NON_MEMBER
 from raclette.exams.engine.rules import answer_to
 from raclette.exams.engine.world import ExamWorld, fail
-from raclette.primitives.units import MILLISECOND, SECOND
+from raclette.primitives.units import HOUR, MILLISECOND, SECOND
 from raclette.sim.harness.replica import Replica
 
 # The first turn gives SHORTEST blocks of a branch, or more until the validators differ, but at most LONGEST. Each
@@ -34,6 +34,8 @@ SLOWER = 3
 SETTLE_MS = 10
 # Ancestors whose times are tried in a candidate: more than half of those that a median may cover.
 PROBES = 8
+# Time on a branch after which a wait for finality is over.
+PAUSE = HOUR
 
 
 class _Staked(LightChain):
@@ -66,8 +68,7 @@ def check_reorganisations(make: Callable[[], ForkedWorld], limit: int | None) ->
     first = _grow(grown)
     if not first:
         return False
-    half = len(grown.ids) // 2
-    branches = [iter(_messages(grown, senders)) for senders in (grown.ids[:half], grown.ids[half:])]
+    branches = _branches(grown)
     both, *straight = (_Follower(make(), grown) for _ in range(3))
     compared = False
     for turn in range(TURNS):
@@ -82,7 +83,24 @@ def check_reorganisations(make: Callable[[], ForkedWorld], limit: int | None) ->
     reasons = both.accusations - straight[0].accusations - straight[1].accusations
     if reasons:
         fail(f"an engine accuses honest peers of {', '.join(sorted(reasons))} only if it has another branch")
+    _check_finality(make, grown, first)
     return compared
+
+
+def _check_finality(make: Callable[[], ForkedWorld], grown: ExamWorld, first: int) -> None:
+    """Check that the time that an engine spent on one branch does not make the blocks of another final."""
+    both, straight = (_Follower(make(), grown) for _ in range(2))
+    old, new = _branches(grown)
+    while _height(both.node) <= first and (said := next(old, None)) is not None:
+        both.hear(max(both.world.now, grown.now), *said)
+    later = both.world.now + PAUSE
+    for said in new:
+        now = max(both.world.now, later)
+        for follower in (both, straight):
+            follower.hear(now, *said)
+        final, expected = (follower.node.chain.finalized.number for follower in (both, straight))
+        if both.tip == straight.tip and final > expected:
+            fail(f"block {final} is final after a reorganisation, but not at an engine that went straight to that head")
 
 
 def _due(message: Message, limit: int | None, grown: ExamWorld) -> int:
@@ -121,6 +139,12 @@ def _exceeds(replica: Replica, length: int) -> bool:
 def _height(replica: Replica) -> int:
     """Return the number of the block that the replica mines, or would mine."""
     return max(replica.chain.head.number + 1, replica.search.header.number if replica.search is not None else 0)
+
+
+def _branches(world: ExamWorld) -> list[Iterator[tuple[bytes, Message]]]:
+    """Return the messages of each half of a finished world."""
+    half = len(world.ids) // 2
+    return [iter(_messages(world, senders)) for senders in (world.ids[:half], world.ids[half:])]
 
 
 def _messages(world: ExamWorld, senders: Sequence[bytes]) -> list[tuple[bytes, Message]]:
@@ -186,6 +210,8 @@ class _Follower:
         yield "set of validators", node.engine.validators()
         yield "block to mine on", search and search.header.parent_hash
         yield "difficulty", search and (search.header.difficulty, search.target)
+        # A candidate may be older than the clock; only its ancestors can date it later.
+        yield "time in its candidate", search and max(search.header.timestamp, self.world.now // SECOND)
         yield "verdict on a header", [self.verdict(header) for header in probes]
 
     def verdict(self, header: Header) -> str:

@@ -13,7 +13,7 @@ from itertools import islice
 from typing import NamedTuple, cast
 
 from raclette.engine.contract import Engine
-from raclette.engine.effects import Adopt, Broadcast, CancelTimer, Effect, Finalize, Publish, Send, SetTimer
+from raclette.engine.effects import Adopt, Broadcast, CancelTimer, Certify, Effect, Finalize, Publish, Send, SetTimer
 from raclette.engine.events import Event, Received, TimerFired
 from raclette.engine.lightchain import LightChain
 from raclette.engine.message import Message, carries_block
@@ -91,23 +91,24 @@ def _expiries(replica: RecordedReplica, *, also_repeated: bool = False) -> Itera
 def check_timers(make: Callable[[], ExamWorld], outages: ExamWorld, *, strict: bool) -> None:
     """Check the timers that expired in the finished world `outages`. Raises InvariantBroken.
 
-    With `strict`, retransmission timers are attacked too, and `status` must name the view or round of one leader.
+    With `strict`, retransmission timers are attacked too, `status` must name the view or round of one leader, and
+    a single message may not restart a timer even once.
     """
     timeouts = [one for replica in outages.instances for one in _timeouts(replica)]
     if timeouts:
         _check_steady_load(make(), timeouts)
         _check_second_timeout(make(), {one.kind for one in timeouts})
     for place in VICTIMS:
+        _check_attacks(outages[place], also_repeated=strict)
         if strict:
             _check_views(outages[place])
-        _check_attacks(outages[place], also_repeated=strict)
 
 
 # --- restart ----------------------------------------------------------------------------------------------------------
 
 
 def _check_steady_load(world: ExamWorld, timeouts: Sequence[Expiry]) -> None:
-    """Check that none of these timeouts occurs while blocks keep becoming final."""
+    """Check that none of these timeouts occurs while blocks keep becoming final, unless its expiry starts it again."""
     names, kinds = {one.name for one in timeouts}, {one.kind for one in timeouts}
     hop_ms = max(1, min(one.timer.delay for one in timeouts) // HOPS // MILLISECOND)
     world.delay = (hop_ms, hop_ms)
@@ -120,7 +121,8 @@ def _check_steady_load(world: ExamWorld, timeouts: Sequence[Expiry]) -> None:
     for replica in world.instances:
         for one in _expiries(replica):
             blocks = one.finals - one.timer.finals
-            if one.kind in kinds and blocks >= BLOCKS:
+            is_periodic = one.name in _timers_after([replica.history[one.step]]).running
+            if one.kind in kinds and blocks >= BLOCKS and not is_periodic:
                 fail(f"timer {one.name!r} is not restarted: it causes a {one.kind} after {blocks} final blocks")
 
 
@@ -145,23 +147,33 @@ def _check_second_timeout(world: ExamWorld, kinds: Collection[str]) -> None:
 
 
 def _check_views(replica: RecordedReplica) -> None:
-    """Check that no timeout runs on through two changes of the view."""
+    """Check that no timeout runs on through two changes of the view, and that no timer restarts without progress."""
     chain, names = replica.world.new_chain(), {one.name for one in _timeouts(replica)}
+    acting = {one.name for one in _expiries(replica)}
     engine, timers = replica.world.new_engine(replica.node_id, chain, {}), Timers()
     view, name, changes = 0, "", 0
-    for event, effects in replica.history if names else ():
+    for (event, effects), signed in zip(replica.history, signed_steps(replica), strict=True):
         feed(engine, chain, event)
+        restarted = acting & timers.running.keys() & {one.name for one in effects if isinstance(one, SetTimer)}
         timers.add(event, effects)
         if not effects:
             continue
         status, before = engine.status(), view
         view = status.get("view", status.get("round", 0))
         changes += view > before
+        if restarted and isinstance(event, Received) and view == before and not (signed or _advances(event, effects)):
+            fail(f"timer {min(restarted)!r} is restarted by one replica's {event.message.kind}, without progress")
         for effect in effects:
             if isinstance(effect, SetTimer) and effect.name in names:
                 name, changes = effect.name, 0
         if changes > 1 and name in timers.running:
             fail(f"timer {name!r} is not restarted for a new leader: it still runs in view {view}")
+
+
+def _advances(event: Received, effects: Sequence[Effect]) -> bool:
+    """Return whether a message holds the signatures of several replicas, or completes a block or a certificate."""
+    has_several = len({claim.author for claim in event.message.claims()}) > 1
+    return has_several or any(isinstance(effect, Adopt | Certify | Finalize) for effect in effects)
 
 
 def _timeouts(replica: RecordedReplica) -> list[Expiry]:
@@ -186,11 +198,16 @@ def _kinds_before_finality(world: ExamWorld) -> set[str]:
     return kinds
 
 
+def _timers_after(steps: Sequence[Step]) -> Timers:
+    timers = Timers()
+    for step in steps:
+        timers.add(*step)
+    return timers
+
+
 def _outlived(replica: RecordedReplica, names: Collection[str]) -> list[int]:
     """Return the deadlines of those of the named timers that have been running for BLOCKS final blocks."""
-    timers = Timers()
-    for step in replica.history:
-        timers.add(*step)
+    timers = _timers_after(replica.history)
     running = [timers.running[name] for name in names if name in timers.running]
     return [one.deadline for one in running if timers.finals - one.finals >= BLOCKS]
 
@@ -232,6 +249,8 @@ class _Attack:
         self._replica, self._signed, self._expiry, self._engine, self._chain = replica, signed, expiry, engine, chain
         self._timers = Timers()
         self._timers.running[expiry.name] = expiry.timer
+        # The timers that ran before the attack, and that it has neither restarted nor cancelled.
+        self._untouched = _timers_after(replica.history[: expiry.step]).running
         shown = {claim.signature for said in signed[: expiry.step] for one in said for claim in one.claims()}
         self._signatures = NewSignatures(replica.node_id, shown)
 
@@ -251,12 +270,24 @@ class _Attack:
                 if running == timer:
                     self._compare_delays(compared)
                 return
-        fail(f"timer {name!r} never expires while one replica keeps sending {pushing} messages")
+        if not self._has_backup(now):
+            fail(f"timer {name!r} never expires while one replica keeps sending {pushing} messages")
+
+    def _has_backup(self, now: int) -> bool:
+        """Return whether an untouched timer causes the same message, as a round's timer does beside a heartbeat's."""
+        for name, timer in sorted(self._untouched.items(), key=lambda item: item[1].deadline):
+            effects = feed(self._engine, self._chain, TimerFired(max(now, timer.deadline), name))
+            if self._expiry.kind in [message.kind for message in map(self._signatures.message_of, effects) if message]:
+                return True
+        return False
 
     def _acts(self, event: Event) -> bool:
         """Handle an event; return whether the engine signs something new or adopts a block."""
         effects = feed(self._engine, self._chain, event)
         self._timers.add(event, effects)
+        for effect in effects:
+            if isinstance(effect, SetTimer | CancelTimer):
+                self._untouched.pop(effect.name, None)
         return any(isinstance(effect, Adopt) or self._signatures.message_of(effect) for effect in effects)
 
     def _received(self, steps: slice) -> list[Received]:

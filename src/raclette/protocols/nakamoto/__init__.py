@@ -45,7 +45,7 @@ DECLARATION = Declaration(
     final_by_work=True,
     draft=_draft,
     claim=Claim("less than half of the hash power (Nakamoto 2008, section 11)", _check_power),
-    exam=[{"time_refresh_ms": 200}, {"fork_choice": "ghost", "difficulty_rule": "fixed"}],
+    exam=[{"time_refresh_ms": 200}, {"fork_choice": "ghost", "difficulty_rule": "fixed"}, {"finality_depth": 6}],
     explore={"difficulty_rule": "fixed", "block_interval_s": 1},
     explanation=(
         "Any node may mine the next block. Finding a valid one takes many hashes, which makes attacks expensive. "
