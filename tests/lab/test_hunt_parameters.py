@@ -16,7 +16,7 @@ from raclette.sim.harness.adapter import find_adapter
 @pytest.mark.parametrize("protocol", PROTOCOLS)
 def test_every_parameter_of_the_model_is_drawn_in_running_worlds_and_at_its_ends(protocol: str) -> None:
     model, adapter = find_protocol(protocol).parameters, find_adapter(protocol)
-    schedules = [fitted(adapter, draw_swarm(adapter, seed)) for seed in range(400)]
+    schedules = [fitted(adapter, draw_swarm(adapter, seed), lambda schedule: schedule) for seed in range(400)]
     ids = [bytes((0xA0, number)) * 16 for number in range(10)]
     lived: dict[str, set[str]] = {}
     for schedule in schedules:
