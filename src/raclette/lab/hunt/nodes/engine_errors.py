@@ -12,7 +12,7 @@ from typing import Any
 from raclette.engine.contract import Engine
 from raclette.engine.effects import Adopt, Effect, Finalize
 from raclette.engine.events import BlockReceived, Event, Gathered, Received
-from raclette.engine.message import Message, author_of, counts_as_vote
+from raclette.engine.message import Message, author_of, carries_block, counts_as_vote
 from raclette.node.node import Node
 from raclette.primitives.errors import ConfigError
 from raclette.primitives.randomness import Random
@@ -156,7 +156,8 @@ class FailingEngines(Simulation):
 
     def _is_poison(self, error: EngineError, event: Received) -> bool:
         age = self.world.kernel.now - error.at
-        if error.how not in LASTING or age < 0 or (age > BLOCKS_RAISE_NS and not counts_as_vote(event.message)):
+        is_vote = counts_as_vote(event.message) and not carries_block(event.message)  # the kit's proposals are both
+        if error.how not in LASTING or age < 0 or (age > BLOCKS_RAISE_NS and not is_vote):
             return False
         return (author_of(event.message) or event.peer) == self.world.hosts[error.node].node_id
 
