@@ -249,7 +249,7 @@ MUTANTS: tuple[Mutant, ...] = (
         "pbft",
         "view timeouts double without a cap and never decrease",
         source="hyperledger/besu #7642 (a round timer of 4096 s)",
-        invariants=PROGRESS,
+        invariants=(*PROGRESS, "patience"),
         swaps=(
             Swap(Timers, "on_progress", _never_patient_again),
             Swap(Timers, "view_timeout_ms", property(_uncapped)),
