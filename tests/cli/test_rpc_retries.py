@@ -56,7 +56,7 @@ def test_a_repeated_transaction_that_had_arrived_is_a_success(why: str) -> None:
     answers = {
         "eth_sendRawTransaction": {"error": refusal},
         "raclette_sendRawTransactions": {"result": [refusal]},
-        "eth_getTransactionByHash": {"result": {"hash": HASH}},
+        "eth_getTransactionByHash": {"result": {"hash": HASH, "raw": RAW}},
     }
     assert told(lambda client: client.call("eth_sendRawTransaction", RAW), answers, broken=1)[0] == HASH
     assert told(lambda client: client.call("raclette_sendRawTransactions", [RAW]), answers, broken=1)[0] == [HASH]

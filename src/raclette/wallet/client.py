@@ -1,5 +1,7 @@
 """JSON-RPC client for commands, the demo and benchmarks: keep-alive HTTP with batches, and newHeads.
 
+Results pass `verification.verify`, so every call may raise FalseAnswer.
+
 Wallets and tests use web3.py; this client exists because a load generator must cost less than what it measures.
 """
 
@@ -15,6 +17,7 @@ import orjson
 from raclette.primitives.spelling import bare
 from raclette.wallet.rpc_errors import RpcError, Unreachable
 from raclette.wallet.rpc_retries import accept, may_repeat, refused_copies
+from raclette.wallet.verification import verify
 
 # httpx and websockets are imported lazily: many commands import this module, and few connect.
 if TYPE_CHECKING:
@@ -84,7 +87,7 @@ class RpcClient:
         """Call a method and return its result. Raises RpcError, Unreachable."""
         self._next += 1
         answer = await self._post({"jsonrpc": "2.0", "id": self._next, "method": method, "params": parameters})
-        return _result(answer)
+        return _result(answer, method, parameters)
 
     async def batch(self, calls: Sequence[tuple[str, Sequence[Any]]]) -> list[Any]:
         """Return the results in call order, with an RpcError for each failed call. Raises Unreachable."""
@@ -96,7 +99,7 @@ class RpcClient:
         if isinstance(answers, dict):
             raise _error(answers)
         by_id = {answer["id"]: answer for answer in answers}
-        return [_error(by_id[i]) if "error" in by_id[i] else by_id[i]["result"] for i in range(len(calls))]
+        return [_error(by_id[i]) if "error" in by_id[i] else _result(by_id[i], *call) for i, call in enumerate(calls)]
 
     async def _post(self, body: Any) -> Any:
         requests = body if isinstance(body, list) else [body]
@@ -185,7 +188,7 @@ class RpcSocket:
             await self._connection.send(orjson.dumps(request), text=True)
         except ConnectionClosed as error:
             raise Unreachable(f"the WebSocket was closed: {error}") from error
-        return _result(await future)
+        return _result(await future, method, parameters)
 
     async def heads(self) -> AsyncGenerator[dict[str, Any], None]:
         """Subscribe to new heads and yield them until the connection ends."""
@@ -218,9 +221,10 @@ class RpcSocket:
             future.set_exception(Unreachable("the WebSocket was closed"))
 
 
-def _result(answer: dict[str, Any]) -> Any:
+def _result(answer: dict[str, Any], method: str, parameters: Sequence[Any]) -> Any:
     if "error" in answer:
         raise _error(answer)
+    verify(method, parameters, answer["result"])
     return answer["result"]
 
 

@@ -29,7 +29,9 @@ from raclette.wallet.pending_transactions import (
     equal_spend,
     equal_waiting,
 )
+from raclette.wallet.rpc_errors import FalseAnswer
 from raclette.wallet.rpc_retries import SEND
+from raclette.wallet.verification import is_public_key, read_bytes
 
 # Signing attempts when other programs use the same account, and the refusals that call for another.
 NONCE_TRIES = 20
@@ -194,8 +196,8 @@ async def _published_key(client: RpcClient, address: str) -> bytes | None:
         return None  # a ledger without a directory
 
 
-def _key(text: str | None) -> bytes | None:
-    return None if text is None else bytes.fromhex(text[2:])
+def _key(value: Any) -> bytes | None:
+    return read_bytes(value) if is_public_key(value) else None
 
 
 async def send(
@@ -349,30 +351,43 @@ async def gas_price(client: RpcClient) -> int:
 
 
 async def letters(client: RpcClient, key: AccountKey) -> list[DecryptedMemo]:
-    """Return every memo to or from the key's account that it can decrypt, oldest first."""
+    """Return every memo to or from the key's account that it can decrypt, oldest first. Raises FalseAnswer.
+
+    Encryption does not authenticate the sender, so each memo is read from its signed transaction.
+    """
     chain = await chain_id(client)
-    found: list[DecryptedMemo] = []
+    found: dict[bytes, DecryptedMemo] = {}
     start: str | None = "earliest"
     while start is not None:
         page = await client.call("raclette_memos", checksum_address(key.address), start, "latest")
-        for memo in page["memos"]:
-            sender, receiver = parse_address(memo["from"]), parse_address(memo["to"])
-            try:
-                text = open_sealed(
-                    bytes.fromhex(memo["sealed"][2:]),
-                    key=key,
-                    chain_id=chain,
-                    sender=sender,
-                    receiver=receiver,
-                    nonce=int(memo["nonce"], 16),
-                )
-            except DecodeError:
-                continue  # damaged or in another format
-            value, block = int(memo["value"], 16), int(memo["blockNumber"], 16)
-            found.append(
-                DecryptedMemo(
-                    checksum_address(sender), checksum_address(receiver), value, block, text.decode(errors="replace")
-                )
-            )
+        for first in range(0, len(page["memos"]), ASKED_MAX):
+            memos = page["memos"][first : first + ASKED_MAX]
+            signed = await client.batch([("eth_getTransactionByHash", (memo["transactionHash"],)) for memo in memos])
+            for memo, transaction in zip(memos, signed, strict=True):
+                if isinstance(transaction, RpcError):
+                    raise transaction
+                if transaction is None or "input" not in transaction or transaction["to"] is None:
+                    if memo["to"] is None:
+                        continue  # the creation of a contract
+                    raise FalseAnswer("raclette_memos", "it lists a memo without a transaction")
+                if letter := _opened(transaction, int(memo["blockNumber"], 16), key, chain):
+                    found[read_bytes(transaction["hash"])] = letter
         start = page["nextBlock"]
-    return found
+    return list(found.values())
+
+
+def _opened(transaction: dict[str, Any], block: int, key: AccountKey, chain: int) -> DecryptedMemo | None:
+    """Decrypt a transaction's memo; None if it is damaged, in another format or for another account."""
+    sender, receiver = parse_address(transaction["from"]), parse_address(transaction["to"])
+    sealed, nonce, value = (
+        read_bytes(transaction["input"]),
+        int(transaction["nonce"], 16),
+        int(transaction["value"], 16),
+    )
+    try:
+        text = open_sealed(sealed, key=key, chain_id=chain, sender=sender, receiver=receiver, nonce=nonce)
+    except DecodeError:
+        return None
+    return DecryptedMemo(
+        checksum_address(sender), checksum_address(receiver), value, block, text.decode(errors="replace")
+    )

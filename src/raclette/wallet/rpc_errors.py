@@ -20,3 +20,10 @@ class Unreachable(RacletteError):
     def __init__(self, message: str, *, may_have_arrived: bool = False) -> None:
         super().__init__(message)
         self.may_have_arrived = may_have_arrived
+
+
+class FalseAnswer(RacletteError):
+    """An answer that contradicts a hash, a signature or an address: the node, or a proxy before it, is faulty."""
+
+    def __init__(self, method: str, cause: str) -> None:
+        super().__init__(f"the node's answer to {method} is false: {cause}; use another node (--rpc)")

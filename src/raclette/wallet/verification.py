@@ -1,0 +1,159 @@
+"""Checks of a node's answers against the request: a public key has its address, a transaction its hash and sender.
+
+`RpcClient` applies them to every answer. SECURITY.md lists what a client cannot check.
+"""
+
+from collections.abc import Callable, Mapping, Sequence
+from typing import Any
+
+from raclette.chain.transaction import (
+    BLOB,
+    DYNAMIC_FEE,
+    LEGACY,
+    ORDINARY,
+    SET_CODE,
+    EthereumTransaction,
+    decode_authored,
+    encode_transaction,
+)
+from raclette.chain.transaction_lists import SignedAuthorization
+from raclette.primitives.errors import DecodeError, RacletteError
+from raclette.primitives.hashing import keccak256
+from raclette.primitives.keys import address_of, checksum_address, parse_address
+from raclette.wallet.rpc_errors import FalseAnswer
+
+_Json = Mapping[str, Any]
+
+
+def verify(method: str, parameters: Sequence[Any], result: Any) -> None:
+    """Raise FalseAnswer if `result` cannot be the answer to this call. Null passes: absence has no proof."""
+    check = _CHECKS.get(method)
+    if check is None or result is None:
+        return
+    try:
+        check(parameters, result)
+    except (RacletteError, LookupError, TypeError, ValueError, AttributeError, OverflowError) as error:
+        raise FalseAnswer(method, f"it is malformed ({type(error).__name__})") from error
+    except _Mismatch as mismatch:
+        raise FalseAnswer(method, str(mismatch)) from None
+
+
+def read_bytes(text: str) -> bytes:
+    """Parse 0x text. Raises ValueError."""
+    return bytes.fromhex(text[2:])
+
+
+class _Mismatch(Exception):
+    """Two parts of an answer, or the answer and the request, that contradict each other."""
+
+
+def _check_key(address: str, key: str | None) -> None:
+    if key is not None and (owner := address_of(read_bytes(key))) != (asked := parse_address(address)):
+        raise _Mismatch(f"the public key for {checksum_address(asked)} is that of {checksum_address(owner)}")
+
+
+def _check_query(parameters: Sequence[Any], result: Any) -> None:
+    """Check the directory's queries. A custom ledger may use their names for values that are no public keys."""
+    path = parameters[0]
+    key = result.get("public_key") if isinstance(result, dict) else result
+    if path not in ("public_key", "account", "whois") or not is_public_key(key):
+        return
+    _check_key(result["address"] if path == "whois" else parameters[1][0], key)
+
+
+def is_public_key(value: Any) -> bool:
+    """Return whether `value` is a public key as 0x text."""
+    try:
+        address_of(read_bytes(value))
+    except (DecodeError, LookupError, TypeError, ValueError):
+        return False
+    return True
+
+
+def _check_hash(asked: str, found: bytes) -> None:
+    if read_bytes(asked) != found:
+        raise _Mismatch(f"the transaction for 0x{read_bytes(asked).hex()} has the hash 0x{found.hex()}")
+
+
+def _check_transaction(asked: str, found: _Json) -> None:
+    """Check each form that `found` has: `raw` (only its ledger can recover the sender), and Ethereum's fields."""
+    _check_hash(asked, read_bytes(found["hash"]))
+    if "raw" in found:
+        _check_hash(asked, keccak256(read_bytes(found["raw"])))
+        if "input" not in found:
+            return
+    fields = _fields(found)
+    raw = encode_transaction(fields)
+    _check_hash(asked, keccak256(raw))
+    types = (*ORDINARY, BLOB, SET_CODE)
+    signer = decode_authored(raw, fields.chain_id or 0, allow_unprotected=True, allow_high_s=True, types=types).sender
+    if (named := parse_address(found["from"])) != signer:
+        raise _Mismatch(f"{checksum_address(signer)} has signed the transaction, not {checksum_address(named)}")
+
+
+def _fields(found: _Json) -> EthereumTransaction:
+    def number(name: str, source: _Json = found) -> int:
+        return int(source[name], 16)
+
+    kind = number("type")
+    fees = ("maxPriorityFeePerGas", "maxFeePerGas") if kind >= DYNAMIC_FEE else ("gasPrice", "gasPrice")
+    chain_id = number("chainId") if "chainId" in found else None
+    return EthereumTransaction(
+        type=kind,
+        chain_id=chain_id,
+        nonce=number("nonce"),
+        max_priority_fee=number(fees[0]),
+        max_fee=number(fees[1]),
+        gas=number("gas"),
+        to=None if found["to"] is None else parse_address(found["to"]),
+        value=number("value"),
+        data=read_bytes(found["input"]),
+        access_list=tuple(
+            (read_bytes(one["address"]), tuple(map(read_bytes, one["storageKeys"])))
+            for one in found.get("accessList", ())
+        ),
+        y_parity=(number("v") + 1) % 2 if kind == LEGACY else number("v"),
+        r=number("r"),
+        s=number("s"),
+        authorizations=tuple(
+            SignedAuthorization(
+                number("chainId", one),
+                read_bytes(one["address"]),
+                *(number(name, one) for name in ("nonce", "yParity", "r", "s")),
+            )
+            for one in found.get("authorizationList", ())
+        ),
+        blobs=tuple(map(read_bytes, found.get("blobVersionedHashes", ()))),
+        max_blob_fee=number("maxFeePerBlobGas") if kind == BLOB else 0,
+    )
+
+
+def _check_pending(sender: str, transactions: _Json) -> None:
+    for found in transactions.values():
+        _check_transaction(found["hash"], found)
+        if parse_address(found["from"]) != parse_address(sender):
+            raise _Mismatch(f"a transaction of {checksum_address(parse_address(sender))} has another sender")
+
+
+def _check_pool_of(parameters: Sequence[Any], pool: _Json) -> None:
+    for transactions in pool.values():
+        _check_pending(parameters[0], transactions)
+
+
+def _check_pool(_: Sequence[Any], pool: _Json) -> None:
+    for senders in pool.values():
+        for sender, transactions in senders.items():
+            _check_pending(sender, transactions)
+
+
+_CHECKS: Mapping[str, Callable[[Sequence[Any], Any], None]] = {
+    "eth_getRawTransactionByHash": lambda asked, raw: (
+        None if raw == "0x" else _check_hash(asked[0], keccak256(read_bytes(raw)))
+    ),
+    "eth_getTransactionByHash": lambda asked, found: _check_transaction(asked[0], found),
+    "eth_getTransactionReceipt": lambda asked, found: _check_hash(asked[0], read_bytes(found["transactionHash"])),
+    "raclette_query": _check_query,
+    "raclette_resolve": lambda _, found: _check_key(found["address"], found["publicKey"]),
+    "txpool_content": _check_pool,
+    "txpool_contentFrom": _check_pool_of,
+}
