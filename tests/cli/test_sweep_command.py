@@ -76,3 +76,23 @@ def test_a_metric_that_no_run_has_is_refused_before_anything_runs(
     assert f"--metric {metric}: no run has it; " in said
     assert hint in said
     assert not out.exists()
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("where", ["raclette.lab.sweep.scenario.run_seed", "raclette.lab.scenario.run.run_instant"])
+def test_sweep_repeats_runs_that_did_not_finish(
+    shell: Shell, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, where: str
+) -> None:
+    """Outside the simulation an exception becomes an error, inside it a violation."""
+
+    def run_out_of_memory(*_: object) -> None:
+        raise MemoryError
+
+    monkeypatch.setattr("raclette.lab.report.sweep.write_sweep_report", lambda *_, **__: None)
+    words = ("sweep", "selfish-race", "--seeds", "2", *SMALL, "--out", str(tmp_path), "--json")
+    with monkeypatch.context() as short:
+        short.setattr(where, run_out_of_memory)
+        assert shell(*words).code == 1
+    second, third = shell(*words), shell(*words)
+    assert (second.code, second.json["run_before"], second.json["runs"]) == (0, 0, 2)
+    assert (third.code, third.json["run_before"]) == (0, 2)

@@ -10,6 +10,7 @@ from typing import Any
 import pytest
 
 from raclette.lab.sweep import Axis, Journal, Plan, make_plan, parse_axis, read_rows, run_sweep, write_parquet
+from raclette.lab.sweep import run as sweep_run
 from raclette.lab.sweep.results import JOURNAL, TABLE, flat
 from raclette.lab.sweep.run import SchedulerGone
 from raclette.primitives.errors import ConfigError
@@ -166,6 +167,42 @@ def test_sweep_refuses_a_worker_with_other_code_and_resumes(tmp_path: Path, monk
             run_sweep(plan(), kept, product_of, scheduler=address)
     assert [row["seed"] for row in kept.rows.values() if row["error"]] == [3] * 4
     assert len(kept.rows) == 12
+
+
+_BARRIERS: list[threading.Barrier] = []
+
+
+def meet(scenario: Mapping[str, Any], values: tuple[tuple[str, Any], ...], seed: int) -> dict[str, Any]:
+    """Return only once enough runs are in progress together."""
+    _BARRIERS[0].wait(60)
+    return {"agreed": True}
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("at_first", [0, 1])
+def test_sweep_uses_workers_that_join_during_a_run(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, at_first: int
+) -> None:
+    distributed = pytest.importorskip("distributed")
+    monkeypatch.setattr("raclette.lab.sweep.run.RECOUNT_S", 0.05)
+    _BARRIERS[:] = [threading.Barrier(4)]
+    four = make_plan({}, [], range(4), "1.0")
+    with (
+        distributed.LocalCluster(
+            n_workers=at_first, threads_per_worker=2, processes=False, dashboard_address=None, silence_logs=50
+        ) as cluster,
+        journal(tmp_path, four) as kept,
+    ):
+        count = sweep_run._count_threads
+
+        def count_then_grow(client: Any) -> int:
+            threads = count(client)
+            cluster.scale(2)
+            return threads
+
+        monkeypatch.setattr(sweep_run, "_count_threads", count_then_grow)
+        run_sweep(four, kept, meet, scheduler=cluster.scheduler_address)
+    assert [row["error"] for row in kept.rows.values()] == [""] * 4
 
 
 def other_code_on_workers() -> str:

@@ -114,13 +114,12 @@ def run_grid(
     *,
     command: str,
     json: bool,
-    again: bool = False,
 ) -> None:
     """Let `work` run the cells missing from the journal in `directory`, then write and print the results.
 
-    `again` repeats runs that ended with an error. `command` reproduces the rows. Exits with VERDICT_FAILED if a run
-    failed or broke a property unexpectedly. A folder of an earlier model is only reported; if it lacks runs, the exit
-    code is USAGE.
+    Runs that did not finish count as missing. `command` reproduces the rows. Exits with VERDICT_FAILED if a run failed
+    or broke a property unexpectedly. A folder of an earlier model is only reported; if it lacks runs, the exit code is
+    USAGE.
     """
     from raclette.lab.report.sweep import write_sweep_report
     from raclette.lab.scenario.notes import default_notes
@@ -131,7 +130,7 @@ def run_grid(
     directory = report_for(directory, sweep=True) or directory
     plan, is_earlier = _plan_for(directory, grid)
     with Journal(directory, {"plan": plan.name, "command": command, "cells": len(plan.cells)}) as journal:
-        if again and not is_earlier:
+        if not is_earlier:
             journal.forget_failures()
         before = len(journal.rows)
         try:
@@ -175,12 +174,14 @@ def run_grid(
         _show(found)
     if unwritten:
         fail(unwritten, USAGE)
-    if missing := len(plan.cells) - len(rows) + (found["failed"] if again and is_earlier else 0):
+    if missing := len(plan.cells) - len(rows) + (found["failed"] if is_earlier else 0):
         fail(
             f"--out {directory}: its runs were {_EARLIER}, so the remaining {missing} of {len(plan.cells)} are not "
             "added; give another --out to repeat all runs, or finish with the version that began them",
             USAGE,
         )
+    if found["failed"] and not json:
+        errors.print("The same command repeats the failed runs.")
     if found["failed"] or found["broken"]:
         raise typer.Exit(VERDICT_FAILED)
 

@@ -41,7 +41,7 @@ def sweep(
     first: Annotated[int, typer.Option(min=0, help="The first seed.")] = 1,
     beyond: Beyond = False,
     out: Annotated[
-        Path | None, typer.Option(help="Rows, table and report; default: sweep-NAME. Runs in it are not run again.")
+        Path | None, typer.Option(help="Rows, table and report; default: sweep-NAME. Its finished runs are kept.")
     ] = None,
     metric: Annotated[
         list[str] | None, typer.Option(help="Column of the results to draw; default: the usual ones. Repeatable.")
@@ -60,8 +60,9 @@ def sweep(
 ) -> None:
     """Run a scenario over every combination of values, with many seeds each, on all cores or on a cluster.
 
-    After an interruption the same command resumes. Writes a table with a row for each run (Parquet and CSV) and a
-    report. Exit code 1 if a run failed or broke a property that the scenario does not expect to break.
+    The same command resumes after an interruption, and repeats failed runs. Writes a table with a row for each run
+    (Parquet and CSV) and a report. Exit code 1 if a run failed or broke a property that the scenario does not expect
+    to break.
     """
     from raclette.lab.sweep import run_sweep
     from raclette.lab.sweep.scenario import run_scenario_cell

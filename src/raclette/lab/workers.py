@@ -32,7 +32,7 @@ class Died:
     code: int
 
     def __str__(self) -> str:
-        why = " (killed, perhaps out of memory: try fewer --jobs)" if self.code == -signal.SIGKILL else ""
+        why = " (killed, perhaps out of memory: try fewer processes)" if self.code == -signal.SIGKILL else ""
         return f"the process running this ended with code {self.code}{why}"
 
 

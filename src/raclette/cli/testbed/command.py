@@ -217,7 +217,7 @@ def _run_series(
     options = ["--repeat", str(len(seeds)), "--seed", str(seeds[0]), *bed.options()]
     command = grid.command("testbed", order.put, options)
     directory = out or Path(f"testbed-{order.file.name}")
-    run_grid(grid, directory, series.work, command=command, json=json, again=True)
+    run_grid(grid, directory, series.work, command=command, json=json)
 
 
 def _check_fidelity(scenario: "Scenario") -> None:

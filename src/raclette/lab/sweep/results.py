@@ -58,8 +58,16 @@ class Journal:
         self.rows[row["cell"]] = row
 
     def forget_failures(self) -> None:
-        """Leave out the rows of runs that ended with an error, so that these are run again."""
-        self.rows = {name: row for name, row in self.rows.items() if not row.get("error")}
+        """Leave out the rows of runs that did not finish, so that these are run again.
+
+        The cause may have passed: a killed worker, a lack of memory, a full disk. An exception inside a simulation is
+        stored as the violation "exception", not as an error.
+        """
+        self.rows = {
+            name: row
+            for name, row in self.rows.items()
+            if not row.get("error") and (row.get("as_expected") or not row.get("violated", "").startswith("exception:"))
+        }
 
     def __enter__(self) -> "Journal":
         return self

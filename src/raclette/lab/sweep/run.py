@@ -1,19 +1,22 @@
 """Execution of a sweep's cells on local cores or an existing dask scheduler.
 
-Each worker has one cell at a time, which bounds the number of futures and the loss from a crash. An exception or a dead
-worker gives an error row and no retry (on dask, set `distributed.scheduler.allowed-failures: 0`). A dask worker with
+Each worker thread has one cell at a time, which bounds the number of futures and the loss from a crash. The threads of a
+cluster are counted every second, since a batch system adds and removes them. An exception or a dead worker gives an
+error row and no retry within the call (on dask, set `distributed.scheduler.allowed-failures: 0`). A dask worker with
 other code stops the sweep and leaves no row; each cell checks that, since workers come and go.
 """
 
 import logging
 import os
 import pickle
+import time
 import traceback
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from concurrent.futures import CancelledError
-from contextlib import contextmanager, suppress
+from contextlib import contextmanager
 from functools import partial
 from itertools import islice
+from queue import Empty, SimpleQueue
 from typing import Any
 
 from raclette.lab.sweep.plan import Cell, Plan
@@ -22,8 +25,10 @@ from raclette.lab.workers import Died, Workers
 from raclette.primitives.errors import ConfigError, RacletteError
 from raclette.version import UNIDENTIFIED, software
 
-# Seconds to wait for the scheduler, or for a killed worker's replacement.
+# Seconds to wait for the scheduler.
 CONNECT_S = 20
+# Seconds between two counts of a cluster's threads.
+RECOUNT_S = 1.0
 
 RunCell = Callable[[Mapping[str, Any], tuple[tuple[str, Any], ...], int], Row]
 """`run(scenario, values, seed)` gives the row of that run. It travels to the workers, so it is a module's function."""
@@ -109,37 +114,47 @@ def _run_here(plan: Plan, cells: Sequence[Cell], run: RunCell, workers: int) -> 
 
 
 def _run_on(client: Any, plan: Plan, missing: list[Cell], run: RunCell, keep: Callable[[Row], None]) -> None:
-    from distributed import KilledWorker, as_completed
+    from distributed import KilledWorker
 
     scenario = dict(plan.scenario)
     waiting = iter(missing)
-    cells: dict[str, Cell] = {}
-    finished = as_completed()
-
-    def submit_next() -> None:
-        for cell in islice(waiting, 1):
+    running: dict[Any, Cell] = {}
+    finished: SimpleQueue[Any] = SimpleQueue()
+    threads, recount_at = 0, 0.0
+    while True:
+        if time.monotonic() >= recount_at:
+            threads, recount_at = _count_threads(client), time.monotonic() + RECOUNT_S
+        # One cell waits even without workers, so that an adaptive cluster starts one.
+        for cell in islice(waiting, max(0, max(threads, 1) - len(running))):
             call = _pickled_call(_run_if_same_code, software(), run, scenario, cell)
             future = client.submit(pickle.loads, call, key=f"cell-{cell.name}", retries=0, pure=False)
-            cells[future.key] = cell
-            finished.add(future)
-
-    workers = len(client.nthreads())
-    for _ in range(sum(client.nthreads().values()) or 1):
-        submit_next()
-    for future in finished:
+            running[future] = cell
+            future.add_done_callback(finished.put)
+        if not running:
+            return
+        try:
+            future = finished.get(timeout=RECOUNT_S)
+        except Empty:
+            continue
         if future.cancelled():
             # Only dask cancels futures, when it loses the scheduler.
             raise CancelledError
-        cell = cells.pop(future.key)
-        error = future.exception()
+        cell, error = running.pop(future), future.exception()
         if error is not None and not isinstance(error, KilledWorker):
             raise _refusal(client, error)
         keep(future.result() if error is None else _failed(cell, f"KilledWorker: {error}"))
         if error is not None:
-            # Wait for the replacement, so that the next cell is not queued on a worker that may die too.
-            with suppress(TimeoutError):
-                client.wait_for_workers(workers, timeout=CONNECT_S)
-        submit_next()
+            recount_at = 0.0  # the next cell must not queue behind another, on a worker that may die too
+
+
+def _count_threads(client: Any) -> int:
+    """Return the number of worker threads now. Raises CancelledError if the scheduler has gone."""
+    if client.status != "running":
+        raise CancelledError
+    try:
+        return int(sum(client.nthreads().values()))
+    except OSError:
+        raise CancelledError from None
 
 
 def _pickled_call(function: Callable[..., object], *arguments: object) -> bytes:
