@@ -1,14 +1,30 @@
 """Tests of exhaustive exploration of a small network's schedules with few deviations from the fault-free one."""
 
-from collections.abc import Iterator
+import json
+from array import array
+from collections import defaultdict
+from collections.abc import Callable, Iterator
+from dataclasses import dataclass
+from functools import partial
 from pathlib import Path
+from random import Random
+from types import MappingProxyType
+from typing import Any
 
 import pytest
+from pydantic import BaseModel
+from typer.testing import CliRunner
 
-from raclette.lab.explore import ExploreConfig, explore, exploring, search
+from raclette.cli.app import app
+from raclette.lab.explore import ExploreConfig, copying, explore, exploring, search
+from raclette.lab.explore.copying import Copier
+from raclette.lab.explore.fingerprints import Fingerprints, Signatures
 from raclette.lab.explore.moves import Move
 from raclette.lab.hunt import read_replay, run_schedule, run_seed
+from raclette.lab.hunt.outcome import Breach
 from raclette.lab.hunt.tactics import TURNS
+from raclette.lab.workers import Died
+from raclette.primitives.errors import ConfigError
 from raclette.protocols import PROTOCOLS, Protocol
 from raclette.protocols.kit import example
 
@@ -98,3 +114,109 @@ def test_custom_protocol_can_be_explored_and_hunted(stranger: str) -> None:
     outcome = run_seed(stranger, TURNS.index("engines"))
     assert (outcome.tactic, outcome.failed) == ("engines", False)
     assert outcome.happened["blocks"]
+
+
+@dataclass(frozen=True)
+class Frozen:
+    held: Any
+
+
+@dataclass(frozen=True, slots=True)
+class Slotted:
+    held: Any
+
+
+class Model(BaseModel, frozen=True):
+    held: Any
+
+
+class Log(list[int]):
+    pass
+
+
+class Box:
+    count = 0
+
+
+def counting() -> Callable[[], None]:
+    count = 0
+
+    def step() -> None:
+        nonlocal count
+        count += 1
+
+    return step
+
+
+def with_view() -> tuple[Any, ...]:
+    table: dict[int, int] = {}
+    return MappingProxyType(table), table.update
+
+
+# For each kind of state: how it is made, and how it is changed.
+STATES: dict[str, tuple[Callable[[], Any], Callable[[Any], object]]] = {
+    "frozen dataclass": (lambda: Frozen({}), lambda state: state.held.update(a=1)),
+    "nested": (lambda: Slotted((1, Frozen([]))), lambda state: state.held[1].held.append(1)),
+    "frozen model": (lambda: Model(held=set()), lambda state: state.held.add(1)),
+    "frozenset": (lambda: frozenset([Box()]), lambda state: setattr(min(state), "count", 1)),
+    "mapping proxy": (with_view, lambda state: state[1]({1: 1})),
+    "closure": (counting, lambda state: state()),
+    "partial": (lambda: partial(list.append, []), lambda state: state(1)),
+    "default factory": (lambda: defaultdict(counting()), lambda state: state.default_factory()),
+    "list subclass": (Log, lambda state: state.append(1)),
+    "bytearray": (bytearray, lambda state: state.append(1)),
+    "random": (lambda: Random(1), lambda state: state.random()),
+}
+
+
+@pytest.mark.parametrize("kind", STATES)
+def test_branches_share_no_state_and_differ_in_their_fingerprints(kind: str) -> None:
+    make, change = STATES[kind]
+    state, prints = make(), Fingerprints(Signatures(b"world"))
+    before, branch = prints.of(state, 0), Copier().copy(state)
+    assert prints.of(branch, 0) == before
+    change(branch)
+    assert prints.of(state, 0) == before != prints.of(branch, 0)
+
+
+def test_copier_shares_constants_and_refuses_a_generator() -> None:
+    constant = Frozen((1, Slotted(b"a")))
+    assert Copier().copy(constant) is constant
+    with pytest.raises(ConfigError, match="has a generator"):
+        Copier().copy(Frozen(number for number in range(2)))
+
+
+@pytest.mark.slow
+def test_trusted_frozen_classes_hold_no_state_of_an_engine(monkeypatch: pytest.MonkeyPatch) -> None:
+    """The listed classes hold tables that are complete when the object is made."""
+    holders, is_constant = set(), copying.is_constant
+
+    def noting(value: Any) -> bool:
+        if not (found := is_constant(value)) and copying.is_frozen(type(value)):
+            holders.add(type(value).__name__)
+            return True
+        return found
+
+    monkeypatch.setattr(copying, "TRUSTED", "no package")
+    monkeypatch.setattr(copying, "is_constant", noting)
+    for protocol in PROTOCOLS:
+        explore(ExploreConfig(protocol, seconds=1e-9))
+    assert holders == {"Parameters", "Register"}
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("failure", "said"), [("time", "not all tried"), ("worker", "process died"), ("replay", "did not recur")]
+)
+def test_explore_does_not_pass_after_a_failure_of_its_own(
+    monkeypatch: pytest.MonkeyPatch, failure: str, said: str
+) -> None:
+    def each(function: object, items: list[object], jobs: int) -> Iterator[tuple[object, object]]:
+        false = [search.Found(Breach("agreement", "not real"), ())] * (failure == "replay")
+        yield items[0], Died(-9) if failure == "worker" else search.Part(false, array("q"), failure != "time")
+
+    monkeypatch.setattr(exploring, "WIDE", 0)
+    monkeypatch.setattr(exploring, "each", each)
+    done = CliRunner().invoke(app, ["explore", "simplex", "--deviations", "1", "--json"])
+    assert done.exit_code == 1
+    assert said in json.loads(done.stdout)["inconclusive"]

@@ -49,8 +49,9 @@ def explore(
     """Try every schedule of a small network with a bounded number of deviations from the fault-free one.
 
     A late message or early timeout counts once; a crash between two effects, a loss or a lie counts twice. Fewer
-    deviations are tried first, so findings are minimal. Exit code 0 if nothing was found, else 1. With a mutant
-    planted: 0 if it was caught, 1 if not.
+    deviations are tried first, so findings are minimal. Exit code 0 if nothing was found; 1 for a finding, or if the
+    search is inconclusive: it did not complete --deviations (at least one), or a violation did not replay. With a
+    mutant planted: 0 if it was caught, 1 if not.
     """
     from raclette.lab.explore import ExploreConfig
     from raclette.lab.explore import explore as run
@@ -90,7 +91,7 @@ def explore(
         _show(report)
     if report.ended == "interrupted":
         interrupted(f"{report.seen:,} states had been explored")
-    if report.caught != bool(mutant):
+    if report.caught != bool(mutant) or report.inconclusive:
         raise typer.Exit(VERDICT_FAILED)
 
 
@@ -104,7 +105,9 @@ def _show(report: "ExploreReport") -> None:
         remark(
             "cut short", f"by {report.ended}, with {report.seen:,} states of {len(report.states)} deviations", "yellow"
         )
-    if report.plan is None:
+    if report.inconclusive:
+        remark("inconclusive", f"after {seconds}: {report.inconclusive}", "red")
+    elif report.plan is None:
         remark(
             "nothing found", f"in {seconds}" + f": {mutant} was not caught" * bool(mutant), "red" if mutant else "green"
         )

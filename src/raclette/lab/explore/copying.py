@@ -1,14 +1,16 @@
 """Fast deep copies of running engines, for branching from one state.
 
 Unlike `copy.deepcopy`, it shares immutable values, which is ten times as fast, and it rebinds closures to the copy.
+A frozen object is immutable only if all that it holds is.
 """
 
 import copy
-from collections import deque
+import gc
+from collections import defaultdict, deque
 from collections.abc import Callable, Iterable
 from enum import Enum
 from fractions import Fraction
-from functools import partial
+from functools import cached_property, partial
 from types import (
     BuiltinFunctionType,
     CellType,
@@ -18,10 +20,11 @@ from types import (
     ModuleType,
     NoneType,
 )
-from typing import Any, TypeAlias, TypeVar
+from typing import Any, Generic, TypeAlias, TypeVar
 
 from pydantic import BaseModel
 
+from raclette.primitives.errors import ConfigError
 from raclette.primitives.immutable import Immutable
 
 T = TypeVar("T")
@@ -31,17 +34,58 @@ _Plan: TypeAlias = Callable[[Any, Memo], Any]
 
 # CPython's Py_TPFLAGS_HEAPTYPE: the type was made by a class statement.
 _MADE_BY_PYTHON = 1 << 9
-_PLAIN = (int, str, bytes, bool, float, NoneType, Fraction, frozenset, range, ModuleType, MappingProxyType, type)
+_PLAIN = (int, str, bytes, bool, float, NoneType, Fraction, range, ModuleType, type)
+# Frozen classes of this package are not inspected, for speed; a test checks those of all protocols.
+TRUSTED = "raclette."
 
 
-def cannot_change(kind: type) -> bool:
-    """Return whether a type is immutable. Frozen classes are trusted to be."""
+def is_frozen(kind: type) -> bool:
+    """Return whether a type is a frozen dataclass or pydantic model. Its fields may still hold mutable objects."""
     parameters = getattr(kind, "__dataclass_params__", None)
     if parameters is not None:
         return bool(parameters.frozen)
-    if issubclass(kind, BaseModel):
-        return bool(kind.model_config.get("frozen"))
+    return issubclass(kind, BaseModel) and bool(kind.model_config.get("frozen"))
+
+
+def cannot_change(kind: type) -> bool:
+    """Return whether all objects of a type are immutable."""
+    if is_frozen(kind) and kind.__module__.startswith(TRUSTED):
+        return True
     return issubclass(kind, (*_PLAIN, Enum, Immutable)) and not issubclass(kind, tuple)
+
+
+def is_constant(value: Any) -> bool:
+    """Return whether a value and all that it holds are immutable, apart from cached properties."""
+    kind = type(value)
+    if kind in _PLAIN or cannot_change(kind):
+        return True
+    if isinstance(value, tuple | frozenset):
+        return all(map(is_constant, value))
+    if not is_frozen(kind):
+        return False
+    names = (*getattr(value, "__dict__", ()), *slots_of(kind))
+    return all(
+        is_constant(getattr(value, name, None))
+        for name in names
+        if not isinstance(getattr(kind, name, None), cached_property)
+    )
+
+
+def is_opaque(kind: type) -> bool:
+    """Return whether a type keeps state outside its attributes, as a type written in C and its subclasses do."""
+    return any(
+        not base.__flags__ & _MADE_BY_PYTHON or isinstance(vars(base).get("__new__"), BuiltinFunctionType)
+        for base in kind.__mro__
+        if base not in (object, Generic)
+    )
+
+
+def refusal(kind: type) -> ConfigError:
+    """Return the error for state that cannot be copied or compared."""
+    return ConfigError(
+        f"the engine's state has a {kind.__qualname__}, which explore cannot copy or compare; accepted: numbers, text, "
+        "collections, and objects that hold these"
+    )
 
 
 def slots_of(kind: type) -> tuple[str, ...]:
@@ -64,6 +108,10 @@ class Copier:
             set: self._set,
             deque: lambda value, memo: deque((self._copy(held, memo) for held in value), value.maxlen),
             tuple: self._tuple,
+            frozenset: self._frozenset,
+            defaultdict: self._defaultdict,
+            MappingProxyType: lambda value, memo: MappingProxyType(self._copy(gc.get_referents(value)[0], memo)),
+            CellType: self._cell,
             FunctionType: self._function,
             MethodType: self._method,
             BuiltinFunctionType: self._builtin,
@@ -94,9 +142,21 @@ class Copier:
         if issubclass(kind, tuple):
             return self._tuple
         plain = kind.__reduce_ex__ is object.__reduce_ex__ and not hasattr(kind, "__deepcopy__")
-        if plain and kind.__flags__ & _MADE_BY_PYTHON and not issubclass(kind, dict | list | set | deque):
-            return self._planned(slots_of(kind))
-        return lambda value, memo: copy.deepcopy(value, memo)
+        plan = self._planned(slots_of(kind)) if plain and not is_opaque(kind) else _deep_copy
+        if is_frozen(kind):
+            return lambda value, memo: value if is_constant(value) else plan(value, memo)
+        return plan
+
+    def _frozenset(self, value: frozenset[Any], memo: Memo) -> frozenset[Any]:
+        if self._constant.issuperset(map(type, value)):
+            return value
+        return frozenset(self._copy(held, memo) for held in value)
+
+    def _defaultdict(self, value: defaultdict[Any, Any], memo: Memo) -> defaultdict[Any, Any]:
+        found = memo[id(value)] = defaultdict[Any, Any]()
+        found.default_factory = self._copy(value.default_factory, memo)
+        found.update((self._copy(key, memo), self._copy(held, memo)) for key, held in value.items())
+        return found
 
     def _dict(self, value: dict[Any, Any], memo: Memo) -> dict[Any, Any]:
         constant = self._constant
@@ -151,14 +211,16 @@ class Copier:
         """Copy a closure so that its cells refer to the copied objects."""
         if not value.__closure__:
             return value
-        held = [cell.cell_contents for cell in value.__closure__]
-        items = [self._copy(item, memo) for item in held]
-        if all(map(_is, items, held)):
-            return value
-        cells = tuple(CellType(item) for item in items)
+        cells = tuple(self._copy(cell, memo) for cell in value.__closure__)
         found = FunctionType(value.__code__, value.__globals__, value.__name__, value.__defaults__, cells)
         found.__kwdefaults__ = value.__kwdefaults__
         memo[id(value)] = found
+        return found
+
+    def _cell(self, value: CellType, memo: Memo) -> CellType:
+        found = memo[id(value)] = CellType()
+        for held in gc.get_referents(value):  # none if the variable is unbound
+            found.cell_contents = self._copy(held, memo)
         return found
 
     def _method(self, value: MethodType, memo: Memo) -> MethodType:
@@ -178,8 +240,15 @@ class Copier:
         return partial(self._copy(value.func, memo), *(self._copy(item, memo) for item in value.args), **keywords)
 
 
+def _deep_copy(value: Any, memo: Memo) -> Any:
+    try:
+        return copy.deepcopy(value, memo)
+    except TypeError as error:
+        raise refusal(type(value)) from error
+
+
 def _is(one: object, other: object) -> bool:
     return one is other
 
 
-__all__ = ["Copier", "cannot_change", "slots_of"]
+__all__ = ["Copier", "cannot_change", "is_constant", "is_frozen", "is_opaque", "refusal", "slots_of"]

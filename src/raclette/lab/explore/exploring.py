@@ -2,7 +2,7 @@
 
 import os
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from contextlib import closing
 from copy import copy
 from dataclasses import dataclass, field
@@ -10,13 +10,13 @@ from pathlib import Path
 from typing import Any, NamedTuple
 
 from raclette.lab.explore.plan import TACTIC, Plan, make_plan
-from raclette.lab.explore.search import Found, Part, Search, patience_of
+from raclette.lab.explore.search import FOUND_MAX, Found, Part, Search, patience_of
 from raclette.lab.explore.single_replica import ReplicaHost
 from raclette.lab.explore.transitions import Machine
 from raclette.lab.hunt.finding import REPLAY, Replay, write_finding
 from raclette.lab.hunt.invariant_names import OF_ENGINES, check_invariants
 from raclette.lab.hunt.omitted import without_options
-from raclette.lab.hunt.outcome import Breach, Outcome
+from raclette.lab.hunt.outcome import DIED, Breach, Outcome
 from raclette.lab.hunt.tactics import TACTICS
 from raclette.lab.hunt.trial import planted, run_schedule
 from raclette.lab.mutants import find_mutant
@@ -68,7 +68,8 @@ class ExploreConfig:
 class ExploreReport:
     """Result of an exploration. `states[n]` counts the states within n deviations, for each completed level.
 
-    `ended` is why the next level stopped ("time", "memory", "interrupted" or ""); `seen` includes its states.
+    `ended` is why the next level stopped ("time", "memory", "worker-died", "interrupted" or ""); `seen` includes
+    its states.
     """
 
     config: ExploreConfig
@@ -88,6 +89,24 @@ class ExploreReport:
         """Whether a violation was found."""
         return self.breach is not None
 
+    @property
+    def inconclusive(self) -> str:
+        """Why the lack of a finding is not a pass; empty if it is one, or if a violation was found."""
+        done, wanted = len(self.states) - 1, self.config.deviations or 1
+        if self.caught:
+            return ""
+        if self.unconfirmed:
+            return (
+                "violations did not recur in their replay; the engine may keep state in class attributes or globals, "
+                "or use clocks or randomness"
+            )
+        if self.ended == DIED:
+            return "a worker process died, perhaps out of memory; try fewer --jobs"
+        if done < wanted:
+            advice = "; give more --minutes" if self.ended == "time" else ""
+            return f"the schedules with {max(done, 0) + 1} deviations were not all tried{advice}"
+        return ""
+
     def to_json(self) -> dict[str, Any]:
         """Return the report as JSON."""
         return {
@@ -105,6 +124,7 @@ class ExploreReport:
             "schedule": self.plan.to_json() if self.plan else None,
             "folder": self.folder,
             "unconfirmed": self.unconfirmed,
+            "inconclusive": self.inconclusive or None,
         }
 
 
@@ -174,7 +194,7 @@ def _deepen(search: Search, report: ExploreReport, jobs: int, limits: Limits) ->
     """Add one deviation at a time until a violation is found or a limit is reached."""
     wanted, found = report.config.deviations, search.begin()
     while True:
-        if any(_is_true(one, report) for one in found) or not search.whole:
+        if _is_decided(found, report) or not search.whole:
             return
         if len(report.states) == search.level:
             report.states.append(len(search.seen))
@@ -195,9 +215,9 @@ def _try_parts(search: Search, report: ExploreReport, jobs: int, limits: Limits)
     with closing(each(try_part, [(task, place) for place in range(NODES)], min(jobs, NODES))) as parts:
         for number, (_, part) in enumerate(parts, 1):
             if isinstance(part, Died):
-                limits.ended = "memory"
+                limits.ended = DIED
                 return False
-            if any(_is_true(one, report) for one in part.found):
+            if _is_decided(part.found, report):
                 return False
             seen.update(part.states)
             report.seen, whole = len(seen), whole and part.whole
@@ -248,6 +268,11 @@ def _try(search: Search, task: Task, place: int) -> Part:
             return search.try_part(place, lambda found: _play(found, task.protocol, task.without)[1].failed)
     finally:
         search.enough = before
+
+
+def _is_decided(findings: Iterable[Found], report: ExploreReport) -> bool:
+    """Replay findings; return True as soon as one recurs, or FOUND_MAX have not."""
+    return any(_is_true(one, report) or len(report.unconfirmed) >= FOUND_MAX for one in findings)
 
 
 def _is_true(found: Found, report: ExploreReport) -> bool:

@@ -9,14 +9,17 @@ States are equivalent if they differ only in
 An engine that depends on these could behave differently; only the first of several equivalent states is explored.
 """
 
-from collections import deque
+import gc
+import pickle
+from collections import defaultdict, deque
 from collections.abc import Callable, Iterable
 from enum import Enum
+from functools import partial
 from hashlib import blake2b
-from types import BuiltinFunctionType, FunctionType, MethodType
+from types import BuiltinFunctionType, CellType, FunctionType, MappingProxyType, MethodType
 from typing import Any, TypeAlias
 
-from raclette.lab.explore.copying import cannot_change, slots_of
+from raclette.lab.explore.copying import cannot_change, is_constant, is_frozen, is_opaque, refusal, slots_of
 from raclette.primitives import rlp
 from raclette.primitives.errors import DecodeError
 from raclette.primitives.signing import SIGNATURE_BYTES, Claim, IdealSignatures
@@ -71,8 +74,14 @@ class Fingerprints:
             set: self._set,
             frozenset: self._set,
             Claim: lambda claim: self.word(claim.signature),
-            FunctionType: lambda _: _CODE,
+            MappingProxyType: self._dict,
+            FunctionType: lambda value: (
+                self._list(value.__closure__) if value.__closure__ and not self._inside else _CODE
+            ),
+            CellType: self._cell,
+            partial: lambda value: self._list((value.func, value.args, value.keywords)),
             BuiltinFunctionType: lambda _: _CODE,
+            defaultdict: lambda value: hash((self.look(value.default_factory), self._dict(value))),
             MethodType: lambda method: _CODE if self._inside else self.look(method.__self__),
             **dict.fromkeys(still, lambda _: _CODE),
         }
@@ -113,10 +122,45 @@ class Fingerprints:
             look = self._dict
         elif issubclass(kind, int):
             look = self._int
+        elif cannot_change(kind):
+            look = self._object(kind, fixed=True)
+        elif is_frozen(kind):
+            look = self._frozen(kind)
+        elif is_opaque(kind):
+            look = self._opaque(kind)
         else:
-            look = self._object(kind, fixed=cannot_change(kind))
+            look = self._object(kind, fixed=False)
         self._looks[kind] = look
         return look
+
+    def _frozen(self, kind: type) -> _Look:
+        """Return the hash function of a frozen type whose objects may hold mutable ones."""
+        constant, mutable = self._object(kind, fixed=True), self._object(kind, fixed=False)
+        return lambda value: constant(value) if id(value) in self._known or is_constant(value) else mutable(value)
+
+    def _opaque(self, kind: type) -> _Look:
+        """Return the hash function of a type with state outside its attributes. It raises ConfigError."""
+        attributes = self._object(kind, fixed=False)
+
+        def look(value: Any) -> int:
+            if self._inside:
+                return attributes(value)
+            if isinstance(value, list | deque):
+                return hash((attributes(value), self._list(value)))
+            if isinstance(value, set | frozenset):
+                return hash((attributes(value), self._set(value)))
+            try:
+                return int.from_bytes(blake2b(pickle.dumps(value), digest_size=7).digest(), "big")
+            except (TypeError, AttributeError, pickle.PicklingError) as error:
+                raise refusal(kind) from error
+
+        return look
+
+    def _cell(self, cell: CellType) -> int:
+        if id(cell) in self._met:
+            return _AGAIN
+        self._met.add(id(cell))
+        return self._list(gc.get_referents(cell))
 
     def _int(self, value: int) -> int:
         return hash((_AGE, self._clock - value)) if value >= TIMES_FROM else value
@@ -160,7 +204,7 @@ class Fingerprints:
     def _set(self, value: Any) -> int:
         return hash(frozenset(map(self.look, value)))
 
-    def _dict(self, value: dict[Any, Any]) -> int:
+    def _dict(self, value: Any) -> int:
         if not value:
             return 0
         return hash(frozenset(map(hash, zip(self._all(value), self._all(value.values()), strict=True))))
