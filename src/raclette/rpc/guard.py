@@ -1,16 +1,19 @@
 """`Origin` and `Host` checks that keep foreign web pages from calling the server through a visitor's browser.
 
 `Origin` must be local or listed. `Host` must be an IP address, "localhost" or listed, which stops DNS rebinding.
-Programs send no `Origin` and pass. Browser extensions (wallets) pass too: the user installed them, and no web page can
-send their scheme.
+Programs pass: they send no `Origin`, or their name (titanoboa), whereas a browser sends a URL or "null" (RFC 6454).
+Browser extensions (wallets) pass too: the user installed them, and no web page can send their scheme.
 """
 
 import ipaddress
+import re
 from collections.abc import Iterable
 from urllib.parse import urlsplit
 
 # Extensions of Chromium and its kin, of Firefox, of Safari.
 EXTENSION_SCHEMES = frozenset({"chrome-extension", "moz-extension", "safari-web-extension"})
+# A program's name: no colon, which every URL has, and no comma or "null", which a list of origins could consist of.
+_PROGRAM = re.compile(r"(?!.*\bnull\b)[a-z][^:,]*", re.IGNORECASE)
 
 
 class Guard:
@@ -33,8 +36,8 @@ class Guard:
         return name is not None and (name in self._vhosts or _is_ip(name))
 
     def allows_origin(self, origin: str | None, host: str | None = None) -> bool:
-        """Return whether `Origin` is allowed. Requests without one and from this server's own pages are."""
-        if origin is None or "*" in self._origins or origin.lower() in self._origins:
+        """Return whether `Origin` is allowed. Requests of programs and of this server's own pages are."""
+        if origin is None or "*" in self._origins or origin.lower() in self._origins or _PROGRAM.fullmatch(origin):
             return True
         if host is not None and origin.lower() in (f"http://{host.lower()}", f"https://{host.lower()}"):
             return self._is_named(host)
