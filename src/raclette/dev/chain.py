@@ -41,6 +41,7 @@ from raclette.dev.records import (
 )
 from raclette.dev.snapshots import Moment, Point, Settings, Snapshots
 from raclette.engine.contract import Draft
+from raclette.ledgers.evm.admission import explain
 from raclette.ledgers.evm.contract import EMPTY_CODE_HASH, AccountChange, Changes, Result
 from raclette.ledgers.evm.records import read_account, write_changes
 from raclette.primitives.errors import Refused
@@ -161,14 +162,29 @@ class DevChain:
     # Blocks
 
     def take(self, transaction: Transaction) -> None:
-        """Add a transaction to the pool. Raises Refused."""
+        """Add a transaction to the pool. Raises Refused.
+
+        Two requests that networks refuse are accepted, since Ape and Brownie make them on development chains: the gas
+        of a whole block means the most that a transaction may use, and the price 0 sets the next base fee to 0.
+        """
         if transaction.detail.max_fee < self.least_price:
             offered = f"gas price {transaction.detail.max_fee}, minimum needed {self.least_price}"
             raise Refused("underpriced", f"transaction underpriced: {offered}")
-        room = self.ledger.terms_after(self.head).gas_limit
+        base_fee, room = self.ledger.terms_after(self.head)
         if transaction.gas > room:
             raise Refused("gas-limit", f"exceeds block gas limit: gas {transaction.gas}, limit {room}")
-        self.pool.add(transaction, self.state)
+        if transaction.gas > transaction.prepared.gas and transaction.gas not in (room, self.head.gas_limit):
+            named = transaction.prepared._replace(gas=transaction.gas)
+            raise Refused("gas-per-transaction", explain("gas-per-transaction", named, self.ledger.begins[0].fork))
+        is_free = base_fee and not transaction.detail.max_fee and self._fee is None
+        if is_free:
+            self.choose_fee(0)
+        try:
+            self.pool.add(transaction, self.state)
+        except BaseException:  # also for state that a fork has yet to fetch
+            if is_free:
+                self.choose_fee(None)
+            raise
         batch, self._arrivals = Batch(), self._arrivals + 1
         batch.put(Table.CONSENSUS, WAITING + transaction.hash, self._arrivals.to_bytes(PLACE_BYTES) + transaction.raw)
         self._writes.write(batch)
@@ -384,8 +400,8 @@ class DevChain:
         self.pool.expect(self.head)
         self.keep()
 
-    def choose_fee(self, base_fee: int) -> None:
-        """Set the next block's base fee in wei per gas; later ones adjust from there."""
+    def choose_fee(self, base_fee: int | None) -> None:
+        """Set the next block's base fee in wei per gas (None: by EIP-1559); later ones adjust from there."""
         self._keep_since(self.state.checkpoint(), base_fee)
         self.pool.expect(self.head)
 

@@ -10,6 +10,7 @@ from raclette.chain.header import Header
 from raclette.chain.ledger import BlockContext, Execution, StateReader, StateWriter, Terms, Transaction
 from raclette.chain.state import Changes as Entries
 from raclette.chain.state import StateJournal
+from raclette.chain.transaction import EthereumTransaction
 from raclette.dev.blobs import BLOBS_MAX, without_blobs
 from raclette.dev.console import CONSOLE
 from raclette.dev.impersonation import read_stamped
@@ -89,6 +90,7 @@ class DevLedger(Evm):
         self.randoms: dict[bytes, bytes] = {}
         self._gas_limit: int | None = None
         self._usual_gas_max = self.transaction_gas_max
+        self._gas_cap = prices_of(self.begins[0].fork).gas_per_transaction
         # This ledger as it was when the chain had another id: transactions of old blocks are signed for that one.
         self._former: list[DevLedger] = []
         # Results by sender and nonce, cleared before each block: receipts lack the reason for a failure.
@@ -113,6 +115,14 @@ class DevLedger(Evm):
         message = self.message(sender, detail)._replace(unlocked=True)
         fee = detail.price(self.base_fee)
         return Transaction(raw, keccak256(raw), sender, detail.nonce, fee, detail.gas, (), detail, message)
+
+    def _signed_message(self, sender: bytes, detail: EthereumTransaction) -> Message:
+        """Build the message of a signed transaction, with at most the gas that the fork allows (EIP-7825).
+
+        `DevChain.take` decides which transactions may name more.
+        """
+        message, cap = self.message(sender, detail), self._gas_cap
+        return message if cap is None or message.gas <= cap else message._replace(gas=cap)
 
     def decode_signed(self, raw: bytes) -> Transaction:
         """Decode a client's signed transaction. Raises Refused."""

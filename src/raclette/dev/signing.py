@@ -133,6 +133,9 @@ class Signing:
         both, wanted = "anvil hardhat", Parameter("wanted", BOOLEAN)
         publish(table, both, "impersonateAccount", self.impersonate, address)
         publish(table, both, "stopImpersonatingAccount", self.stop_impersonating, address)
+        # Ganache's names. Brownie uses the first for any chain that it has not started itself.
+        add("evm_unlockUnknownAccount", address, returns="null")(self.impersonate)
+        add("evm_lockUnknownAccount", address, returns="null")(self.stop_impersonating)
         publish(table, both, "autoImpersonateAccount", self.impersonate_all, wanted)
 
 

@@ -193,7 +193,7 @@ class Evm(SimulatedCalls, Bank):
             )
         except DecodeError as wrong:
             raise Refused(wrong.reason, str(wrong)) from None
-        message = self.message(sender, detail)
+        message = self._signed_message(sender, detail)
         # Do not load an interpreter before the first execution, which may never come.
         find = flaw if self._make is None else self._make.flaw
         flaws = [find(message, fork) for fork in self._forks.forks]
@@ -230,6 +230,10 @@ class Evm(SimulatedCalls, Bank):
         if surcharge and detail.value:
             raise Refused("takes-no-money", "directory and roll take no money")
         return message_of(sender, detail, surcharge)
+
+    def _signed_message(self, sender: bytes, detail: EthereumTransaction) -> Message:
+        """Build the message of a signed transaction, as opposed to a read-only call."""
+        return self.message(sender, detail)
 
     def admit(self, transaction: Transaction, state: StateReader) -> Standing:
         """Check like `bank`, and reject senders with code (EIP-3607). Raises Refused."""
