@@ -1,5 +1,6 @@
 """Options of a new development chain, and its genesis."""
 
+import sys
 import time
 from collections.abc import Mapping
 from dataclasses import dataclass
@@ -18,8 +19,8 @@ from raclette.primitives.units import ETHER, MEBIBYTE
 from raclette.rpc.config import RpcLimits
 
 PROTOCOL = "dev"
-# Clients are trusted: they may send a whole state, and wait for ten thousand blocks.
-LIMITS = RpcLimits(body_bytes_max=64 * MEBIBYTE, request_s=300)
+# Clients are trusted: they may send a whole state, wait for ten thousand blocks, and search all blocks for logs.
+LIMITS = RpcLimits(body_bytes_max=64 * MEBIBYTE, request_s=300, log_blocks_max=sys.maxsize)
 # Anvil's and Hardhat's chain id.
 CHAIN_ID = 31_337
 # One gwei, as in Anvil and Hardhat.

@@ -5,10 +5,12 @@ Index rows are only hints (`raclette.chain.address_index`): each is verified aga
 
 import asyncio
 import time
-from collections.abc import AsyncIterator, Sequence
+from collections.abc import AsyncIterator, Iterable, Sequence
+from heapq import merge
+from itertools import chain
 from typing import Any, NamedTuple, Protocol, runtime_checkable
 
-from raclette.chain.address_index import END, START, Mention, Place, mention_finder, places
+from raclette.chain.address_index import END, MET, SENT, START, Mention, Place, mention_finder, places
 from raclette.chain.block import Block
 from raclette.chain.indexing import Index
 from raclette.chain.ledger import Transaction
@@ -24,6 +26,8 @@ from raclette.store.contract import Reader
 BEHIND_MAX = 100
 # Seconds that a request waits for an index that is built on demand.
 CATCH_UP_S = 10.0
+# Rows skipped between two yields: less than half a millisecond.
+ROWS_PER_TURN = 64
 
 
 @runtime_checkable
@@ -58,10 +62,32 @@ class IndexHit(NamedTuple):
         return self.receipt.logs[self.place.log]
 
 
+def index_of(context: Context) -> Index | None:
+    """Return the host's address index, or None if it keeps none."""
+    backend: Any = context.backend
+    return backend.index if isinstance(backend, Indexed) else None
+
+
+async def blocks_mentioning(reader: Reader, addresses: Iterable[bytes], first: int, last: int) -> AsyncIterator[int]:
+    """Yield in order the numbers from `first` to `last` of the indexed blocks that may involve one of the addresses."""
+    scans = []
+    for address in addresses:
+        await asyncio.sleep(0)
+        scan = places(reader, (SENT, MET), address, Place(first, 0), Place(last + 1, 0), newest=False)
+        if (oldest := next(scan, None)) is not None:  # seeks now, so that `merge` does not seek for all at once
+            scans.append(chain((oldest,), scan))
+    previous = None
+    for count, place in enumerate(merge(*scans), 1):
+        if place.number != previous:
+            previous = place.number
+            yield previous
+        elif count % ROWS_PER_TURN == 0:
+            await asyncio.sleep(0)
+
+
 async def up_to_date(context: Context) -> Reader:
     """Index up to the head and return the reader. Raises RpcError if the index is disabled or far behind."""
-    backend: Any = context.backend
-    index = backend.index if isinstance(backend, Indexed) else None
+    index = index_of(context)
     if index is None:
         raise server_error("this node has no address index: set index = true under [node] in node.toml")
     until, head = time.monotonic() + CATCH_UP_S, context.view.head.number

@@ -1,7 +1,8 @@
-"""Log filters and log search, which skips blocks by their bloom filters. Source: geth's eth/filters."""
+"""Log filters and log search, which skips blocks by the address index and bloom filters. Source: geth's eth/filters."""
 
 import asyncio
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import AsyncIterator, Callable, Iterable, Iterator, Sequence
+from itertools import chain
 from typing import Any, NamedTuple
 
 import orjson
@@ -10,8 +11,10 @@ from raclette.chain.block import Block
 from raclette.chain.header import ZERO_BLOOM, Header
 from raclette.chain.ledger import Transaction
 from raclette.chain.receipt import TOPICS_MAX, Log, Receipt, may_have
+from raclette.ledgers.evm.ledger import Evm
 from raclette.node.view import SkimsHeaders
 from raclette.rpc.errors import LIMIT_EXCEEDED, RESPONSE_TOO_LARGE, RpcError, invalid_parameters, server_error
+from raclette.rpc.index_queries import blocks_mentioning, index_of
 from raclette.rpc.lookup import Lookup, movable_from, on_branch, require_header
 from raclette.rpc.parameter_types import LATEST, BlockRef, Kind, read_address, read_block, read_hash, read_list
 from raclette.rpc.render import gas_used, log_json, receipt_json
@@ -126,7 +129,7 @@ class FoundLogs:
         receipts = await self._context.lookup.receipts(view, block)
         for _, json in matches(block, receipts, self._wanted.has, removed=removed):
             text = orjson.dumps(json)
-            self._room -= len(text)
+            self._room -= len(text) + len(",")
             if self._room < 0:
                 raise RpcError(RESPONSE_TOO_LARGE, "response too large")
             self.logs.append(orjson.Fragment(text))
@@ -143,19 +146,53 @@ async def search(context: Context, what: Search) -> list[orjson.Fragment]:
         await findings.add(header)
         return findings.logs
     first, last = _ends(context, what)
+    async for header in _candidates(context, what.wanted, first, last):
+        try:
+            await findings.add(header)
+        except RpcError as error:
+            if error.code != RESPONSE_TOO_LARGE or header.number == first:
+                raise
+            # Infura's wording, by which indexers split a range.
+            advice = f"Try with this block range [{first:#x}, {header.number - 1:#x}]"
+            raise RpcError(RESPONSE_TOO_LARGE, f"response too large. {advice}") from None
+    return findings.logs
+
+
+async def _candidates(context: Context, wanted: LogCriteria, first: int, last: int) -> AsyncIterator[Header]:
+    """Yield the headers in the range that may have wanted logs. Raises RpcError if too many need a look."""
+    view, index = context.view, index_of(context)
+    middle = movable_from(view, first, last)
+    newest = on_branch(view, middle, last)
+    # Only `evm` is known to index the addresses of its logs. A short range takes less time than a seek per address.
+    is_long = last - first > min(context.limits.log_blocks_max, BLOCKS_PER_TURN * len(wanted.addresses))
+    if index is not None and wanted.addresses and is_long and isinstance(view.ledger, Evm):
+        unindexed = max(first, min(middle, index.reached + 1))
+        check_range(context, unindexed, last)
+        async for number in blocks_mentioning(index.reader, wanted.addresses, first, unindexed - 1):
+            if (found := view.canonical(number)) is not None:
+                yield found
+        first = unindexed
+    check_range(context, first, last)
     if isinstance(view, SkimsHeaders):
-        middle = movable_from(view, first, last)
-        newest = on_branch(view, middle, last)
-        is_wanted = what.wanted.may_be_in if what.wanted.choices <= CHOICES_PER_TURN else _is_filled
+        is_wanted = wanted.may_be_in if wanted.choices <= CHOICES_PER_TURN else _is_filled
         for start in range(first, middle, BLOCKS_PER_TURN):
             await asyncio.sleep(0)
             for header in view.headers_with(start, min(BLOCKS_PER_TURN, middle - start), is_wanted):
-                await findings.add(header)
+                yield header
     else:
-        newest = on_branch(view, first, last)
+        newest = chain(on_branch(view, first, middle - 1), newest)
     for header in newest:
-        await findings.add(header)
-    return findings.logs
+        yield header
+
+
+def check_range(context: Context, first: int, last: int) -> None:
+    """Raise RpcError if the blocks are too many to look at each.
+
+    Wording and measure (`last` - `first`) are those of BNB Smart Chain's node: indexers retry with exactly that range.
+    """
+    if last - first > context.limits.log_blocks_max:
+        most = context.limits.log_blocks_max
+        raise invalid_parameters(f"exceed maximum block range: {most} (max_log_blocks under [rpc] in node.toml)")
 
 
 def _is_filled(bloom: bytes) -> bool:
@@ -179,8 +216,6 @@ def _ends(context: Context, what: Search) -> tuple[int, int]:
     end = require_header(view, last).number
     if start > end:
         raise invalid_parameters("invalid block range params")
-    if (count := end + 1 - start) > context.limits.log_blocks_max:
-        raise invalid_parameters(f"{count} blocks, at most {context.limits.log_blocks_max} at once")
     return start, end
 
 

@@ -7,6 +7,7 @@ from typing import Any, NamedTuple
 from raclette.chain.header import Header
 from raclette.rpc.encoding import Json
 from raclette.rpc.errors import invalid_parameters
+from raclette.rpc.logs import check_range
 from raclette.rpc.lookup import on_branch, require_header
 from raclette.rpc.methods.parity import WANTED, reward_of
 from raclette.rpc.parameter_types import (
@@ -67,8 +68,7 @@ async def find_calls(context: Context, what: Search) -> Json:
     first, last = (require_header(view, ref).number for ref in (what.first, what.last))
     if first > last:
         raise invalid_parameters("invalid block range params")
-    if (blocks := last + 1 - first) > context.limits.log_blocks_max:
-        raise invalid_parameters(f"{blocks} blocks, at most {context.limits.log_blocks_max} at once")
+    check_range(context, first, last)
     found: list[bytes] = []
     most = None if what.most is None else what.after + what.most
 
