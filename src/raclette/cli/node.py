@@ -153,6 +153,7 @@ def _rpc_config(section: "RpcSection") -> "RpcConfig":
         leaving_bytes_max=section.max_waiting_mib * MEBIBYTE,
         connections_max=section.max_connections,
         websockets_max=section.max_websockets,
+        log_blocks_max=section.max_log_blocks,
     )
     files = served_folder() if section.files else None
     return RpcConfig(
@@ -164,6 +165,7 @@ def _rpc_config(section: "RpcSection") -> "RpcConfig":
         files=files,
         proxies=section.trusted_proxies,
         awaits_address=True,
+        extra_data=section.extra_data,
     )
 
 

@@ -246,6 +246,17 @@ class RpcSection(Section):
         description="Part of connections, places and memory that one client may hold: a network, IPv4 /24 or IPv6 /64. "
         "Behind a proxy that `trusted_proxies` lacks all clients are one: 1 there.",
     )
+    max_log_blocks: int = Field(
+        default=100_000,
+        ge=1,
+        description="Block range of one log query or `trace_filter`. For a log query with an address, only blocks "
+        "count that the index (`index` under `[node]`) does not have yet.",
+    )
+    extra_data: Literal["auto", "whole", "cut"] = Field(
+        default="auto",
+        description="A header's `extraData` beyond 32 bytes: `whole` hashes to the block's hash, `cut` suits web3.py. "
+        "`auto` cuts it only for the `User-Agent` of web3.py and its transports.",
+    )
     trusted_proxies: tuple[Annotated[str, AfterValidator(parse_proxy)], ...] = Field(
         default=(),
         description="IP addresses or networks of reverse proxies that add the client's address to `X-Forwarded-For`. "

@@ -16,6 +16,7 @@ from raclette.rpc.clients import Clients, Reservation
 from raclette.rpc.config import RpcConfig, RpcLimits
 from raclette.rpc.dispatch import Dispatcher, Pieces, size_of
 from raclette.rpc.encoding import in_parts
+from raclette.rpc.extra_data import is_whole_for
 from raclette.rpc.feed import Feed
 from raclette.rpc.files import Files
 from raclette.rpc.filters import Filters
@@ -51,7 +52,7 @@ class RpcApp:
     """The ASGI application; it needs the protocols of `bounded_protocols`. Shut it down with `close`, then `end`."""
 
     def __init__(self, backend: Backend, config: RpcConfig, methods: MethodTable, site: Site | None = None) -> None:
-        self._limits = config.limits
+        self._limits, self._extra_data = config.limits, config.extra_data
         self._guard = Guard(config.origins, config.vhosts)
         self._dispatcher = Dispatcher(methods, config.limits)
         self.clients, self.loop_budget = Clients(config), LoopTimeBudget()
@@ -178,7 +179,9 @@ class RpcApp:
 
     def _context_for(self, scope: Scope, headers: dict[bytes, bytes]) -> Context:
         peer = _peer_of(scope)
-        return replace(self._context, client=self.clients.proxies.client_of(peer, headers)) if peer else self._context
+        client = self.clients.proxies.client_of(peer, headers) if peer else ""
+        whole = is_whole_for(self._extra_data, headers.get(b"user-agent", b""))
+        return replace(self._context, client=client, whole_extra_data=whole)
 
     def _check(self, headers: dict[bytes, bytes]) -> None:
         host, origin = headers.get(b"host"), headers.get(b"origin")

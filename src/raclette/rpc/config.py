@@ -4,6 +4,7 @@ from dataclasses import dataclass, field
 
 from raclette.primitives.errors import ConfigError
 from raclette.primitives.units import KIBIBYTE, MEBIBYTE
+from raclette.rpc.extra_data import ExtraData
 from raclette.store.shared_folder import SharedFolder
 
 
@@ -52,7 +53,7 @@ class RpcLimits:
     notifications_max: int = 1_024
     # Blocks searched by one raclette_memos call, at up to a millisecond each.
     memo_blocks_max: int = 2_000
-    # Blocks searched by one eth_getLogs, at some 50 us each where they have no such logs.
+    # Range of one eth_getLogs, at some 50 us a block without such logs. Blocks that the index rules out do not count.
     log_blocks_max: int = 100_000
     # Gas of one read-only call (geth: 50 million): half a second natively, some seconds in precompiles, less than 160
     # MiB of memory. Calls run one at a time, so this bounds them all; queued calls hold no request slot.
@@ -71,7 +72,8 @@ class RpcConfig:
 
     `origins`: web pages allowed besides local ones, "*" for any. `vhosts`: host names accepted besides "localhost" and
     IP addresses, against DNS rebinding. `files`: the folder served at /files. `proxies`: addresses and networks of
-    trusted reverse proxies. `awaits_address`: bind even if the machine does not have the address yet.
+    trusted reverse proxies. `awaits_address`: bind even if the machine does not have the address yet. `extra_data`:
+    which clients get more than 32 bytes of a header's `extraData`.
     """
 
     host: str = "127.0.0.1"
@@ -82,6 +84,7 @@ class RpcConfig:
     files: SharedFolder | None = None
     proxies: tuple[str, ...] = ()
     awaits_address: bool = False
+    extra_data: ExtraData = "auto"
 
     def __post_init__(self) -> None:
         if not 0 <= self.port <= 65535:

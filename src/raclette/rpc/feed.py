@@ -28,6 +28,7 @@ DELIVERIES_PER_TURN = 256
 LOGS_PER_TURN = 100
 
 NEW_HEADS = "newHeads"
+WHOLE_HEADS = "newHeads, with whole extraData"
 PENDING_HASHES = "newPendingTransactions"
 PENDING_FULL = "newPendingTransactions, full"
 LOGS = "logs"
@@ -48,6 +49,7 @@ class Feed:
         # Keys are subscription ids; a dictionary keeps the order in which they came.
         self._subscribers: dict[str, dict[str, Deliver]] = {
             NEW_HEADS: {},
+            WHOLE_HEADS: {},
             PENDING_HASHES: {},
             PENDING_FULL: {},
             LOGS: {},
@@ -88,7 +90,7 @@ class Feed:
     def _listen(self) -> None:
         """Keep exactly the notice streams open that have subscribers."""
         pending = self._subscribers[PENDING_HASHES] or self._subscribers[PENDING_FULL]
-        heads = self._subscribers[NEW_HEADS] or self._subscribers[LOGS]
+        heads = self._subscribers[NEW_HEADS] or self._subscribers[WHOLE_HEADS] or self._subscribers[LOGS]
         for kind, wanted in ((NewHead, bool(heads)), (Accepted, bool(pending))):
             if wanted and kind not in self._streams:
                 stream = self._backend.subscribe(kind)
@@ -133,7 +135,10 @@ class Feed:
     async def _tell(self, notice: Notice) -> None:
         if isinstance(notice, NewHead):
             for header in notice.added:
-                await self._deliver(NEW_HEADS, header_json(header))
+                if self._subscribers[NEW_HEADS]:
+                    await self._deliver(NEW_HEADS, header_json(header))
+                if self._subscribers[WHOLE_HEADS]:
+                    await self._deliver(WHOLE_HEADS, header_json(header, whole=True))
             for header in notice.removed if self._wanted else ():
                 await self._tell_logs(header, removed=True)
             for header in notice.added if self._wanted else ():

@@ -160,12 +160,12 @@ async def search(context: Context, what: Search) -> list[orjson.Fragment]:
 
 async def _candidates(context: Context, wanted: LogCriteria, first: int, last: int) -> AsyncIterator[Header]:
     """Yield the headers in the range that may have wanted logs. Raises RpcError if too many need a look."""
-    view, index = context.view, index_of(context)
+    view, index = context.view, index_of(context) if wanted.addresses else None
     middle = movable_from(view, first, last)
     newest = on_branch(view, middle, last)
     # Only `evm` is known to index the addresses of its logs. A short range takes less time than a seek per address.
     is_long = last - first > min(context.limits.log_blocks_max, BLOCKS_PER_TURN * len(wanted.addresses))
-    if index is not None and wanted.addresses and is_long and isinstance(view.ledger, Evm):
+    if index is not None and is_long and isinstance(view.ledger, Evm):
         unindexed = max(first, min(middle, index.reached + 1))
         check_range(context, unindexed, last)
         async for number in blocks_mentioning(index.reader, wanted.addresses, first, unindexed - 1):

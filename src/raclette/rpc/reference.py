@@ -46,7 +46,7 @@ _CODES = (
     (INTERNAL_ERROR, "method handler crashed", "A bug in the node; see its log."),
     (SERVER_ERROR, "nonce too low: next nonce 5, tx nonce 3; header not found; …", "Well-formed, but refused."),
     (TIMED_OUT, "request timed out", "The time limit has passed."),
-    (RESPONSE_TOO_LARGE, "response too large", "Request less at once."),
+    (RESPONSE_TOO_LARGE, "response too large", "Request less at once. For logs, the message names a range that fits."),
     (LIMIT_EXCEEDED, "limit exceeded: …", "Too many requests at once, or too many subscriptions or filters."),
 )
 
@@ -81,8 +81,8 @@ null if the block or transaction is unknown, unless the text says otherwise. Ter
 
 ## Limits
 
-The server accepts requests from local and listed origins, and only for IP addresses, `localhost` and listed host names
-([security](../SECURITY.md)).
+The server accepts requests from programs and from local and listed web origins, and only for IP addresses, `localhost`
+and listed host names ([security](../SECURITY.md)).
 
 | resource | limit |
 |---|---|
@@ -94,7 +94,7 @@ The server accepts requests from local and listed origins, and only for IP addre
 | WebSocket | {limits.subscriptions_max} subscriptions; closed (code 1013) at {limits.notifications_max} unsent \
 notifications |
 | contract call | {limits.call_gas_max} gas |
-| log search | {limits.log_blocks_max} blocks |
+| log search | a range of {limits.log_blocks_max} blocks (`max_log_blocks`); any range with an address, from the index |
 | trace | {limits.trace_steps_max} steps, {limits.trace_s:g} seconds |
 
 A node keeps all blocks, transactions and receipts. Balances, calls, traces and proofs need a block's state, which is

@@ -36,8 +36,8 @@ def hex_data(data: bytes) -> str:
     return "0x" + data.hex()
 
 
-def header_json(header: Header) -> dict[str, Any]:
-    """Render all hashed fields of a header. Overlong `extraData` is cut, and is whole in `consensusData`."""
+def header_json(header: Header, *, whole: bool = False) -> dict[str, Any]:
+    """Render all hashed fields of a header. Overlong `extraData` is cut unless `whole`; `consensusData` has it all."""
     out = {
         "number": hex(header.number),
         "hash": hex_data(header.hash),
@@ -52,7 +52,7 @@ def header_json(header: Header) -> dict[str, Any]:
         "gasLimit": hex(header.gas_limit),
         "gasUsed": hex(header.gas_used),
         "timestamp": hex(header.timestamp),
-        "extraData": hex_data(header.extra_data[:EXTRA_DATA_SHOWN_MAX]),
+        "extraData": hex_data(header.extra_data if whole else header.extra_data[:EXTRA_DATA_SHOWN_MAX]),
         "mixHash": hex_data(header.mix_hash),
         "nonce": hex_data(header.nonce),
         "baseFeePerGas": hex(header.base_fee),
@@ -70,10 +70,10 @@ def without_author(shown: dict[str, Any]) -> dict[str, Any]:
     return {**shown, "hash": None, "miner": None, "nonce": None}
 
 
-def block_json(block: Block, transactions: Any) -> dict[str, Any]:
-    """Render a block; `transactions` is the list of hashes or objects, or its JSON."""
+def block_json(block: Block, transactions: Any, *, whole: bool = False) -> dict[str, Any]:
+    """Render a block; `transactions` is the list of hashes or objects, or its JSON. `whole`: as in `header_json`."""
     out = {
-        **header_json(block.header),
+        **header_json(block.header, whole=whole),
         "size": hex(block_size(block)),
         "uncles": [],
         "transactions": transactions,

@@ -101,6 +101,8 @@ class Context:
     subscriber: Subscriber | None = None
     # The caller's network (`clients`), if known.
     client: str = ""
+    # Whether the caller gets all of a header's `extraData` (`extra_data`).
+    whole_extra_data: bool = False
 
     @property
     def view(self) -> NodeView:

@@ -8,7 +8,7 @@ from raclette.rpc.encoding import Json, encode_each
 from raclette.rpc.logs import encode_receipt
 from raclette.rpc.lookup import find_block
 from raclette.rpc.parameter_types import BLOCK, BOOLEAN, HASH, INDEX, BlockRef
-from raclette.rpc.render import block_json, hex_data, transaction_json, without_author
+from raclette.rpc.render import EXTRA_DATA_SHOWN_MAX, block_json, hex_data, transaction_json, without_author
 from raclette.rpc.table import Context, MethodTable, Parameter
 
 
@@ -22,20 +22,23 @@ async def block_by_ref(context: Context, ref: BlockRef, full: bool) -> Json | No
     block = find_block(context.view, ref)
     if block is None:
         return None
+    # Short values look the same to all clients, which then share the cached answer.
+    whole = context.whole_extra_data and len(block.header.extra_data) > EXTRA_DATA_SHOWN_MAX
 
     async def with_hashes() -> dict[str, Any]:
-        return block_json(block, [hex_data(item) for item in block.transaction_hashes])
+        return block_json(block, [hex_data(item) for item in block.transaction_hashes], whole=whole)
 
     async def with_transactions() -> dict[str, Any]:
         transactions = await context.lookup.transactions(context.view, block)
         shown = (transaction_json(entry, block.header, i) for i, entry in enumerate(transactions))
-        return block_json(block, await encode_each(shown))
+        return block_json(block, await encode_each(shown), whole=whole)
 
     if ref.made is not None:
         return Json(orjson.dumps(without_author(await (with_transactions() if full else with_hashes()))))
+    kind = "whole block" if whole else "block"
     if full:
-        return await context.lookup.json("block with transactions", block, with_transactions)
-    return await context.lookup.json("block", block, with_hashes)
+        return await context.lookup.json(f"{kind} with transactions", block, with_transactions)
+    return await context.lookup.json(kind, block, with_hashes)
 
 
 async def block_by_hash(context: Context, block_hash: bytes, full: bool) -> Json | None:

@@ -52,7 +52,7 @@ async def has_code(context: Context, address: bytes, ref: BlockRef) -> bool:
 
 def _block_json(context: Context, block: Block, transactions: Any) -> dict[str, Any]:
     """Render a block without its logs bloom, which Otterscan does not use."""
-    shown = block_json(block, transactions)
+    shown = block_json(block, transactions, whole=context.whole_extra_data)
     return {**shown, "logsBloom": None, "transactionCount": len(block.transactions)}
 
 
@@ -270,7 +270,7 @@ def header_by_number(context: Context, ref: BlockRef) -> dict[str, Any]:
     header = find_header(context.view, ref)
     if header is None:
         raise server_error(f"block header not found: {ref.number}")
-    return header_json(header)
+    return header_json(header, whole=context.whole_extra_data)
 
 
 def header_by_hash(context: Context, block_hash: bytes) -> dict[str, Any]:
@@ -278,7 +278,7 @@ def header_by_hash(context: Context, block_hash: bytes) -> dict[str, Any]:
     header = context.view.header(block_hash)
     if header is None:
         raise server_error(f"block header not found: {hex_data(block_hash)}")
-    return header_json(header)
+    return header_json(header, whole=context.whole_extra_data)
 
 
 async def latest_logs(context: Context, search: Search, options: dict[str, int]) -> list[orjson.Fragment]:

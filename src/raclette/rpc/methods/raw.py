@@ -16,8 +16,8 @@ def header_by_ref(context: Context, ref: BlockRef) -> dict[str, Any] | None:
     """Return the block's header."""
     header = find_header(context.view, ref)
     if ref.made is not None:
-        return without_author(header_json(ref.made.header))
-    return None if header is None else header_json(header)
+        return without_author(header_json(ref.made.header, whole=context.whole_extra_data))
+    return None if header is None else header_json(header, whole=context.whole_extra_data)
 
 
 def header_by_hash(context: Context, block_hash: bytes) -> dict[str, Any] | None:
