@@ -15,7 +15,7 @@ from raclette.cli.output import REFUSED, UNREACHABLE, WAITS
 from raclette.cli.payments import at_node
 from raclette.primitives.errors import Refused
 from raclette.primitives.hashing import keccak256
-from raclette.wallet import coins, operations, pending_transactions, unfinished
+from raclette.wallet import coins, operations, pending_transactions, send_records
 from raclette.wallet.client import RpcClient
 from raclette.wallet.folder import Wallet
 from raclette.wallet.rpc_errors import RpcError, Unreachable
@@ -271,7 +271,7 @@ def test_killed_send_is_continued_by_the_next_one(shell: Shell, halted: World, m
     assert (first.code, _waiting(halted)) == (WAITS, 1)
     shell.refusal(REFUSED, "send", "bob", "3")
     halted.mine()
-    monkeypatch.setattr(unfinished, "RETRIES_S", -1)
+    monkeypatch.setattr(send_records, "RETRIES_S", -1)
     second = shell("send", "bob", "3", "--json")
     assert second.json["hash"] != first.json["hash"]
     assert _waiting(halted) == 1

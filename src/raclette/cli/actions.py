@@ -7,7 +7,7 @@ import typer
 
 from raclette.cli.app import app, examples
 from raclette.cli.output import Json, console, one_line_errors, print_json, readable
-from raclette.cli.payments import DEFAULT_RPC, Again, From, Rpc, Wait, at_node, finished, send_once, tell, unlocked
+from raclette.cli.payments import DEFAULT_RPC, Again, From, Id, Rpc, Sender, Wait, at_node, tell, unlocked
 from raclette.cli.values import argument_of, text_of
 from raclette.cli.wallet import Folder
 from raclette.ledgers import LEDGERS
@@ -19,7 +19,7 @@ from raclette.wallet import operations
 from raclette.wallet.client import RpcClient
 from raclette.wallet.folder import Wallet
 from raclette.wallet.pending_transactions import Equal, Sent
-from raclette.wallet.unfinished import Unfinished
+from raclette.wallet.sending import Keeper
 
 # Queries of Raclette's own ledgers that take an address, and which of their arguments it is.
 _ADDRESS_AT = {
@@ -39,33 +39,34 @@ def do_action(
     sender: From = None,
     wait: Wait = True,
     again: Again = False,
+    payment_id: Id = None,
     rpc: Rpc = DEFAULT_RPC,
     wallet: Folder = None,
     json: bool = Json,
 ) -> None:
     """Sign an action of a custom ledger (`raclette new ledger NAME`) and submit it."""
+    sending = Sender("do", wallet, wait, again, payment_id)
     key = unlocked(Wallet(wallet), sender)
     said = [action, *map(argument_of, arguments or ())]
 
-    async def work(client: RpcClient, again: bool) -> dict[str, Any]:
+    async def work(client: RpcClient) -> dict[str, Any]:
         ledger = await operations.ledger_of(client)
         if ledger in LEDGERS:
             raise Refused("no-actions", f"the ledger of this chain is {ledger}; actions are for ledgers of your own")
         chain = await operations.chain_id(client)
-        earlier = Unfinished(Wallet(wallet).folder, chain, key.address, said)
 
-        async def act() -> Sent:
+        async def act(keep: Keeper) -> Sent:
             return await operations.send_next(
                 client,
                 key.address,
                 lambda nonce: sign_action(key, chain_id=chain, nonce=nonce, action=said),
-                None if again else _equal_action(key, chain, said),
-                earlier.keep,
+                None if keep.again else _equal_action(key, chain, said),
+                keep,
             )
 
-        return await finished(client, earlier, act, again, wait)
+        return await sending.send(client, key, (said,), act, asks=True)
 
-    tell(send_once(rpc, work, again), action, json)
+    tell(sending.run(rpc, work), action, json)
 
 
 def _equal_action(key: AccountKey, chain: int, action: Sequence[Any]) -> Equal:

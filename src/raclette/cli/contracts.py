@@ -13,12 +13,12 @@ from raclette.cli.payments import (
     Again,
     Fee,
     From,
+    Id,
     Rpc,
+    Sender,
     TakesNumbers,
     Wait,
     bidding,
-    finished,
-    send_once,
     tell,
     unlocked,
 )
@@ -28,13 +28,13 @@ from raclette.ledgers.evm.abi.typed import Find, function_of, plain_value, shown
 from raclette.ledgers.evm.addresses import created_address
 from raclette.ledgers.evm.compiled import compiled_in, interface_in
 from raclette.primitives.amounts import parse_amount
-from raclette.primitives.errors import DecodeError, Refused
+from raclette.primitives.errors import ConfigError, DecodeError, Refused
 from raclette.primitives.keys import AccountKey, checksum_address
 from raclette.wallet import operations
 from raclette.wallet.client import RpcClient, RpcError
 from raclette.wallet.folder import Wallet
 from raclette.wallet.pending_transactions import Sent, equal_request
-from raclette.wallet.unfinished import Unfinished
+from raclette.wallet.sending import Keeper
 
 # Gas margin, since the estimate is for the current state: a fraction of it, up to a cap.
 SPARE_PART, SPARE_GAS_MAX = 4, 1_000_000
@@ -64,19 +64,16 @@ async def _transact(
     data: bytes,
     wei: int,
     bid: Callable[[RpcClient], Awaitable[int]],
-    again: bool,
-    wait: bool,
-    user_wallet: Wallet,
+    sending: Sender,
 ) -> dict[str, Any]:
-    """Sign and submit a transaction with estimated gas. Raises WaitsAlready if an equal one waits, unless `again`."""
+    """Sign and submit a transaction with estimated gas. Raises as `Sender.send`."""
     who = checksum_address(key.address)
     chain = await operations.chain_id(client)
-    earlier = Unfinished(user_wallet.folder, chain, key.address, to, wei, data)
     asked = {"from": who, "input": "0x" + data.hex(), "value": hex(wei)}
     if to is not None:
         asked["to"] = checksum_address(to)
 
-    async def send() -> Sent:
+    async def send(keep: Keeper) -> Sent:
         fee = await bid(client)
         gas = int(await client.call("eth_estimateGas", asked), 16)
         gas += min(gas // SPARE_PART, SPARE_GAS_MAX)
@@ -84,10 +81,10 @@ async def _transact(
         def sign(nonce: int) -> bytes:
             return sign_transaction(key, chain_id=chain, nonce=nonce, to=to, value=wei, data=data, gas=gas, max_fee=fee)
 
-        equal = None if again else equal_request(to, wei, data)
-        return await operations.send_next(client, key.address, sign, equal, earlier.keep)
+        equal = None if keep.again else equal_request(to, wei, data)
+        return await operations.send_next(client, key.address, sign, equal, keep)
 
-    return await finished(client, earlier, send, again, wait)
+    return await sending.send(client, key, (to, wei, data), send, asks=True)
 
 
 @app.command(
@@ -110,24 +107,25 @@ def deploy(
     fee: Fee = None,
     wait: Wait = True,
     again: Again = False,
+    payment_id: Id = None,
     rpc: Rpc = DEFAULT_RPC,
     wallet: Folder = None,
     json: bool = Json,
 ) -> None:
     """Deploy a compiled contract. The arguments are those of its constructor."""
     contract, wei, bid = compiled_in(file), parse_amount(value), bidding(fee)
-    user_wallet = Wallet(wallet)
+    user_wallet, sending = Wallet(wallet), Sender("deploy", wallet, wait, again, payment_id)
     key = unlocked(user_wallet, sender)
     constructor = contract.interface.constructor
 
-    async def work(client: RpcClient, again: bool) -> dict[str, Any]:
+    async def work(client: RpcClient) -> dict[str, Any]:
         await _require_contracts(client)
         values = await values_of(constructor, arguments or [], _finder(client, user_wallet))
         data = contract.interface.creation(contract.code, *values)
-        result = await _transact(client, key, None, data, wei, bid, again, wait, user_wallet)
+        result = await _transact(client, key, None, data, wei, bid, sending)
         return result | {"address": checksum_address(created_address(key.address, result["nonce"]))}
 
-    result = send_once(rpc, work, again)
+    result = sending.run(rpc, work)
     tell(result, f"{contract.name} at {result['address']}", json)
 
 
@@ -157,6 +155,7 @@ def call(
     fee: Fee = None,
     wait: Wait = True,
     again: Again = False,
+    payment_id: Id = None,
     rpc: Rpc = DEFAULT_RPC,
     wallet: Folder = None,
     json: bool = Json,
@@ -165,9 +164,12 @@ def call(
     interface = None if abi is None else interface_in(abi).interface
     entry = function_of(function) if interface is None else interface.function(function)
     wei, bid, user_wallet = parse_amount(value), bidding(fee), Wallet(wallet)
+    sending = Sender("call", wallet, wait, again, payment_id)
+    if payment_id is not None and not send:
+        raise ConfigError("--id names a transaction; accepted: with --send")
     key = unlocked(user_wallet, sender) if send else None
 
-    async def work(client: RpcClient, again: bool) -> Any:
+    async def work(client: RpcClient) -> Any:
         await _require_contracts(client)
         find = _finder(client, user_wallet)
         to = await find(address)
@@ -175,7 +177,7 @@ def call(
         data = entry.hash[:4] + encode([part.type for part in entry.inputs], values)
         try:
             if key is not None:
-                return await _transact(client, key, to, data, wei, bid, again, wait, user_wallet)
+                return await _transact(client, key, to, data, wei, bid, sending)
             asked = {"to": checksum_address(to), "input": "0x" + data.hex(), "value": hex(wei)}
             if sender:
                 asked["from"] = checksum_address(await find(sender))
@@ -183,7 +185,7 @@ def call(
         except RpcError as error:
             raise _in_its_words(error, interface) from None
 
-    result = send_once(rpc, work, again)
+    result = sending.run(rpc, work)
     if send:
         tell(result, entry.signature, json)
     else:

@@ -8,7 +8,7 @@ import typer
 
 from raclette.cli.app import app, examples
 from raclette.cli.output import Json, one_line_errors
-from raclette.cli.payments import DEFAULT_RPC, Fee, From, Rpc, Wait, at_node, bidding, outcome, tell, unlocked
+from raclette.cli.payments import DEFAULT_RPC, Again, Fee, From, Id, Rpc, Sender, Wait, at_node, bidding, tell, unlocked
 from raclette.cli.wallet import Folder
 from raclette.live.keyfile import load_key
 from raclette.primitives.errors import ConfigError, Refused
@@ -17,6 +17,7 @@ from raclette.protocols import declaration_of, find_protocol
 from raclette.wallet import operations
 from raclette.wallet.client import RpcClient
 from raclette.wallet.folder import Wallet
+from raclette.wallet.sending import Keeper
 
 # Seconds between two polls of the last final block.
 LOOK_S = 0.5
@@ -35,6 +36,8 @@ def enroll(
     sender: From = None,
     fee: Fee = None,
     wait: Wait = True,
+    again: Again = False,
+    payment_id: Id = None,
     drain: Annotated[
         bool, typer.Option("--drain", help="Also wait until the account's former node can be switched off.")
     ] = False,
@@ -52,6 +55,7 @@ def enroll(
     if drain and not wait:
         raise ConfigError("--drain waits for a block: accepted without --no-wait")
     node = None if key_file is None else Ed25519Signer(load_key(key_file))
+    sending = Sender("enroll", wallet, wait, again, payment_id)
     key, bid = unlocked(Wallet(wallet), sender), bidding(fee)
 
     async def work(client: RpcClient) -> dict[str, Any]:
@@ -59,7 +63,11 @@ def enroll(
         protocol = str(state["protocol"])
         if not find_protocol(protocol).enrolls:
             raise Refused("no-stake", f"the protocol of this chain is {protocol}, which does not use stake")
-        found = await outcome(client, await operations.enroll(client, key, node, await bid(client)), wait)
+
+        async def submit(keep: Keeper) -> dict[str, Any]:
+            return await operations.enroll(client, key, node, await bid(client), keep)
+
+        found = await sending.send(client, key, (None if node is None else node.public_key,), submit)
         if not found.get("succeeded"):
             return found
         needed_until = found["block"] + _delay(state)

@@ -7,7 +7,7 @@ import typer
 
 from raclette.cli.app import app, examples
 from raclette.cli.output import Json, console, one_line_errors, print_json, print_table, readable, short
-from raclette.cli.payments import DEFAULT_RPC, From, Rpc, Wait, at_node, outcome, tell, unlocked
+from raclette.cli.payments import DEFAULT_RPC, Again, From, Id, Rpc, Sender, Wait, at_node, tell, unlocked
 from raclette.cli.values import data_of, text_of
 from raclette.cli.wallet import Folder
 from raclette.ledgers.data import sign_entry
@@ -33,6 +33,8 @@ def add(
     data: Annotated[str, typer.Argument(help="Text; or JSON: an object, a list, or a text in double quotes.")],
     sender: From = None,
     wait: Wait = True,
+    again: Again = False,
+    payment_id: Id = None,
     rpc: Rpc = DEFAULT_RPC,
     wallet: Folder = None,
     json: bool = Json,
@@ -41,6 +43,7 @@ def add(
 
     It is public and permanent.
     """
+    sending = Sender("add", wallet, wait, again, payment_id)
     key = unlocked(Wallet(wallet), sender)
 
     async def work(client: RpcClient) -> dict[str, Any]:
@@ -48,8 +51,7 @@ def add(
         # Canonical, so that programs (`Peer.get_data`) read the value.
         text = orjson.dumps(data_of(data), option=orjson.OPT_SORT_KEYS)
         raw = sign_entry(key, chain_id=await operations.chain_id(client), data=text)
-        sent = await operations.hand_over(client, raw, None)
-        return await outcome(client, sent, wait)
+        return await sending.send(client, key, (text,), lambda keep: operations.hand_over(client, raw, None, keep))
 
     tell(at_node(rpc, work), "added", json)
 

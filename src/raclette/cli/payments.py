@@ -2,7 +2,9 @@
 
 import asyncio
 import re
-from collections.abc import Awaitable, Callable, Iterable
+from collections.abc import Awaitable, Callable, Iterable, Sequence
+from dataclasses import dataclass
+from pathlib import Path
 from typing import Annotated, Any, TypeVar
 
 import typer
@@ -34,7 +36,8 @@ from raclette.wallet.client import RpcClient
 from raclette.wallet.folder import Account, Wallet
 from raclette.wallet.pending_transactions import LOOK_FIRST, AlreadyPending, NotIncluded, Sent, included
 from raclette.wallet.rpc_errors import RpcError, Unreachable
-from raclette.wallet.unfinished import Unfinished
+from raclette.wallet.send_records import Record
+from raclette.wallet.sending import Keeper, Step, request_of, send_once
 
 R = TypeVar("R")
 
@@ -46,7 +49,15 @@ Fee = Annotated[
     str | None, typer.Option("--fee", help="What to bid per gas, in wei or as 2gwei (default: the node's gas price).")
 ]
 Wait = Annotated[bool, typer.Option(help="Wait until a block contains it.")]
-Again = Annotated[bool, typer.Option("--again", help="Send without asking even if an equal transaction is pending.")]
+Again = Annotated[bool, typer.Option("--again", help="Send a second one, even if an equal command has not finished.")]
+Id = Annotated[
+    str | None,
+    typer.Option(
+        "--id",
+        metavar="KEY",
+        help="Name this transaction, e.g. invoice-17: the same KEY sends it once, also after success.",
+    ),
+]
 DEFAULT_RPC = "http://127.0.0.1:8545"
 _TOO_LITTLE = re.compile(r"insufficient funds.*?(?:balance|have) (\d+),? (?:tx cost|want) (\d+)")
 _NEGATIVE = re.compile(r"-[.,]?\d")
@@ -86,17 +97,69 @@ def _in_coins(error: RpcError) -> RpcError:
     return RpcError(error.code, f"insufficient funds: {held} at hand, {needed} needed", error.data)
 
 
-def send_once(rpc: str, work: Callable[[RpcClient, bool], Awaitable[R]], again: bool) -> R:
-    """Run `work(client, again)`. If an equal transaction is pending, ask first; without a terminal raise Refused."""
-    try:
-        return at_node(rpc, lambda client: work(client, again))
-    except AlreadyPending as earlier:
-        if not prompts.is_terminal():
-            raise Refused("waits-already", f"{earlier}; accepted: --again, which sends a second one") from None
-        errors.print(str(earlier), markup=False, soft_wrap=True)
-        if not typer.confirm("Send a second one?", err=True):
-            raise typer.Exit(WAITS) from None
-    return at_node(rpc, lambda client: work(client, True))
+@dataclass
+class Sender:
+    """The options of a command that signs, and its only way to send: see `wallet.sending`. Raises ConfigError."""
+
+    command: str
+    wallet: Path | None
+    wait: bool
+    again: bool
+    payment_id: str | None
+
+    def __post_init__(self) -> None:
+        if self.payment_id is not None and not self.payment_id.strip():
+            raise ConfigError("--id is empty; accepted: a name for this transaction, such as invoice-17")
+        if self.payment_id is not None and self.again:
+            raise ConfigError("--id sends once and --again sends a second one; accepted: one of them")
+
+    def run(self, rpc: str, work: Callable[[RpcClient], Awaitable[R]]) -> R:
+        """Do `work` as `at_node` does. If an equal transaction is pending, ask; without a terminal raise Refused."""
+        try:
+            return at_node(rpc, work)
+        except AlreadyPending as earlier:
+            if not prompts.is_terminal():
+                raise Refused("waits-already", f"{earlier}; accepted: --again, which sends a second one") from None
+            errors.print(str(earlier), markup=False, soft_wrap=True)
+            if not typer.confirm("Send a second one?", err=True):
+                raise typer.Exit(WAITS) from None
+        self.again = True
+        return at_node(rpc, work)
+
+    async def send(
+        self, client: RpcClient, key: AccountKey, contents: Sequence[object], *steps: Step, asks: bool = False
+    ) -> dict[str, Any]:
+        """Run the steps that earlier attempts have left, and wait for their blocks.
+
+        `contents` is what makes two commands equal; it must not depend on the time, the chain's state or chance.
+        If an earlier attempt is pending, the command waits for it, or with `asks` leaves the choice to `run`.
+        Returns the outcome of the first transaction that failed or is pending, else of the first; {} without any.
+        """
+        request = await request_of(client, key.address, self.command, contents)
+        with Record(Wallet(self.wallet).folder, request, self.payment_id, _warn) as record:
+            try:
+                results = await send_once(
+                    client,
+                    record,
+                    steps,
+                    lambda sent: outcome(client, sent, self.wait),
+                    again=self.again,
+                    may_be_new=not prompts.is_terminal(),
+                    refuses_pending=asks,
+                )
+            except (RpcError, Refused, Unreachable):
+                if len(steps) > 1 and (count := len(record.transactions)):
+                    _warn(f"{count} of {len(steps)} transactions are sent; the same command continues")
+                raise
+        unfinished = (one for one in results if "waits" in one or not one.get("succeeded", True))
+        result = next(unfinished, results[0] if results else {})
+        if not all("sent_before" in one for one in results):
+            result.pop("sent_before", None)
+        return result if self.payment_id is None else result | {"id": self.payment_id}
+
+
+def _warn(line: str) -> None:
+    errors.print(f"warning: {line}", markup=False, soft_wrap=True)
 
 
 def _acting(user_wallet: Wallet, name: str | None) -> Account:
@@ -125,23 +188,6 @@ def bidding(fee: str | None) -> Callable[[RpcClient], Awaitable[int]]:
 async def outcome(client: RpcClient, sent: dict[str, Any], wait: bool) -> dict[str, Any]:
     """Return `sent` plus its result if `wait`, unless the node mines on request. `waits` says why it is pending."""
     return sent if not wait or "waits" in sent else await _awaited(client, sent)
-
-
-async def finished(
-    client: RpcClient, earlier: Unfinished, send: Callable[[], Awaitable[Sent]], again: bool, wait: bool
-) -> dict[str, Any]:
-    """Return the `outcome` of `send`, or, unless `again`, that of the same unfinished transaction in `earlier`."""
-    sent = None if again else await earlier.result(client, may_be_new=not prompts.is_terminal())
-    try:
-        if sent is None:
-            sent = await send()
-        result = sent if "sent_before" in sent else await outcome(client, sent, wait)
-    except (RpcError, Refused):  # the node has refused or dropped it
-        earlier.forget()
-        raise
-    if "waits" not in result:
-        earlier.forget()
-    return result
 
 
 async def _awaited(client: RpcClient, sent: dict[str, Any], *, is_funding: bool = False) -> dict[str, Any]:
@@ -184,7 +230,8 @@ def tell(result: dict[str, Any], what: str, json: bool, notes: Iterable[str] = (
 def _told(result: dict[str, Any], what: str) -> list[str]:
     if "waits" not in result:
         where = f"in block {result['block']}" if "block" in result else "handed over"
-        before = ["It was sent before and waited; nothing was sent now. Accepted: --again, which sends a second one."]
+        second = "another --id" if "id" in result else "--again"
+        before = [f"It was sent before; nothing was sent now. Accepted: {second}, which sends a second one."]
         return [f"{what}: {where}", result["hash"], *(before if "sent_before" in result else ())]
     if "unanswered" in result:
         return [f"{what}: {result['waits']}", result["hash"], f"{LOOK_FIRST[0].upper()}{LOOK_FIRST[1:]}."]
@@ -200,6 +247,7 @@ def _told(result: dict[str, Any], what: str) -> list[str]:
     epilog=examples(
         "raclette send bob 2.5",
         'raclette send bob 1 --message "for the cheese" --from alice',
+        "raclette send bob 900 --id rent-2026-03",
         "raclette send 0xd8dA6BF26964aF9D7eEd9e03E53415D37aA96045 0.1 --no-wait",
     ),
     rich_help_panel="Use",
@@ -220,6 +268,7 @@ def send(
     fee: Fee = None,
     wait: Wait = True,
     again: Again = False,
+    payment_id: Id = None,
     rpc: Rpc = DEFAULT_RPC,
     wallet: Folder = None,
     json: bool = Json,
@@ -228,7 +277,7 @@ def send(
 
     Without arguments, lists recipients and prompts for the rest.
     """
-    user_wallet = Wallet(wallet)
+    user_wallet, sending = Wallet(wallet), Sender("send", wallet, wait, again, payment_id)
     if name is None:
         prompts.require_terminal()
         _acting(user_wallet, sender)  # fail on an ambiguous sender before prompting
@@ -239,19 +288,15 @@ def send(
     wei, bid = parse_amount(" ".join(amount)), bidding(fee)
     key = unlocked(user_wallet, sender)
 
-    async def work(client: RpcClient, again: bool) -> dict[str, Any]:
+    async def work(client: RpcClient) -> dict[str, Any]:
         to = await operations.resolve(client, user_wallet, name)
-        earlier = Unfinished(
-            user_wallet.folder, await operations.chain_id(client), key.address, to.address, wei, message
-        )
 
-        async def pay() -> Sent:
-            price = await bid(client)
-            return await operations.send(client, key, to, wei, message, price, again=again, keep=earlier.keep)
+        async def pay(keep: Keeper) -> Sent:
+            return await operations.send(client, key, to, wei, message, await bid(client), again=keep.again, keep=keep)
 
-        return await finished(client, earlier, pay, again, wait)
+        return await sending.send(client, key, (to.address, wei, message), pay, asks=True)
 
-    tell(send_once(rpc, work, again), f"{format_amount(wei)} to {bare(name)}", json)
+    tell(sending.run(rpc, work), f"{format_amount(wei)} to {bare(name)}", json)
 
 
 @app.command(
@@ -267,6 +312,8 @@ def register(
     ] = None,
     fee: Fee = None,
     wait: Wait = True,
+    again: Again = False,
+    payment_id: Id = None,
     rpc: Rpc = DEFAULT_RPC,
     wallet: Folder = None,
     json: bool = Json,
@@ -279,6 +326,7 @@ def register(
     wei, bid = None if fund is None else parse_amount(fund), bidding(fee)
     name = same_text(name)
     check_name(name.encode())
+    sending = Sender("register", wallet, wait, again, payment_id)
     key = unlocked(Wallet(wallet), sender)
 
     async def work(client: RpcClient) -> dict[str, Any]:
@@ -296,7 +344,10 @@ def register(
         return await publish(client) | {"funded": funded}
 
     async def publish(client: RpcClient) -> dict[str, Any]:
-        return await outcome(client, await operations.register(client, key, name, await bid(client)), wait)
+        async def submit(keep: Keeper) -> dict[str, Any]:
+            return await operations.register(client, key, name, await bid(client), keep)
+
+        return await sending.send(client, key, (name,), submit)
 
     result = at_node(rpc, work)
     if result.get("registered") == "before" and not json:

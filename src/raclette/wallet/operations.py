@@ -2,7 +2,7 @@
 
 import asyncio
 from collections.abc import Callable
-from typing import Any, NamedTuple, TypeAlias
+from typing import Any, NamedTuple
 
 from raclette.chain.transaction import intrinsic_gas, sign_transaction
 from raclette.chain.validator_registry import GAS_PER_ENTRY, ROLL_ADDRESS, sign_entry
@@ -23,6 +23,7 @@ from raclette.wallet.pending_transactions import (
     INCLUSION_TIMEOUT_S,
     LOOK_FIRST,
     Equal,
+    Keep,
     Sent,
     check_new,
     equal_request,
@@ -30,7 +31,7 @@ from raclette.wallet.pending_transactions import (
     equal_waiting,
 )
 from raclette.wallet.rpc_errors import FalseAnswer
-from raclette.wallet.rpc_retries import SEND
+from raclette.wallet.rpc_retries import SEND, is_refusal
 from raclette.wallet.verification import is_public_key, read_bytes
 
 # Signing attempts when other programs use the same account, and the refusals that call for another.
@@ -38,8 +39,6 @@ NONCE_TRIES = 20
 _NONCE_USED = ("nonce too low", "already known", "replacement transaction underpriced")
 # Calls that nodes take in one batch.
 ASKED_MAX = 1_000
-# Remembers a signed transaction before a node gets it.
-Keep: TypeAlias = Callable[[Sent], None]
 
 
 class Recipient(NamedTuple):
@@ -71,21 +70,27 @@ async def next_nonce(client: RpcClient, address: bytes) -> int:
 
 
 async def hand_over(client: RpcClient, raw: bytes, nonce: int | None, keep: Keep | None = None) -> Sent:
-    """Call `keep`, then submit a signed transaction. Coins and entries have no nonce.
+    """Record a signed transaction in `keep` and submit it. Coins and entries have no nonce.
 
     If the node may have received it but does not answer, `waits` says so. Raises RpcError, and Unreachable if the node
     did not receive it. A cancellation carries a note for the user with the transaction's hash.
     """
     sent = Sent(raw, nonce)
     if keep is not None:
-        keep(sent)
+        keep.keep(sent)
     try:
         await client.call(SEND, "0x" + raw.hex())
     except asyncio.CancelledError as interrupt:
         interrupt.add_note(f"{sent['hash']} may be sent: {LOOK_FIRST}")
         raise
+    except RpcError as error:
+        if keep is not None and is_refusal(error):
+            keep.drop()
+        raise
     except Unreachable as lost:
         if not lost.may_have_arrived:
+            if keep is not None:
+                keep.drop()
             raise
         try:
             found = await client.call("eth_getTransactionByHash", sent["hash"])
@@ -106,7 +111,7 @@ async def send_next(
 ) -> Sent:
     """Sign with the account's next nonce and submit, retrying if another program used that nonce meanwhile.
 
-    Returns {"hash", "nonce"}. Raises RpcError, and WaitsAlready if a pending transaction matches `equal`.
+    Returns {"hash", "nonce"}. Raises RpcError, and AlreadyPending if a pending transaction matches `equal`.
     """
     for tries_left in reversed(range(NONCE_TRIES)):
         nonce = await next_nonce(client, address)
@@ -213,7 +218,7 @@ async def send(
 ) -> Sent:
     """Sign and submit a transfer with an optional encrypted memo. Returns {"hash", "nonce"}; coins have no nonce.
 
-    Raises Refused, also on ledgers without payments; WaitsAlready if an equal payment is pending, unless `again`.
+    Raises Refused, also on ledgers without payments; AlreadyPending if an equal payment is pending, unless `again`.
     `keep` gets each signed payment before the node does.
     """
     ledger, chain = await ledger_for(client, "send"), await chain_id(client)
@@ -291,7 +296,9 @@ def _has_a_name(name: str) -> Refused:
     return Refused("has-a-name", said)
 
 
-async def register(client: RpcClient, key: AccountKey, name: str, fee: int = 0) -> dict[str, Any]:
+async def register(
+    client: RpcClient, key: AccountKey, name: str, fee: int = 0, keep: Keep | None = None
+) -> dict[str, Any]:
     """Publish name and public key in the directory. Returns {"hash", "nonce"}, of an equal pending one if any.
 
     Raises Refused if the name is invalid or taken, or the account has one.
@@ -300,7 +307,7 @@ async def register(client: RpcClient, key: AccountKey, name: str, fee: int = 0) 
     if await is_registered(client, key.address, name):
         raise _has_a_name(name)
     if traits_of(ledger).model == "outputs":
-        return await _name_from_coins(client, key, name, fee)
+        return await _name_from_coins(client, key, name, fee, keep)
     request = equal_request(directory.DIRECTORY_ADDRESS, 0, directory.registration(name, key.public_key))
     if earlier := await equal_waiting(client, key.address, request):
         return {"hash": earlier, "nonce": None}
@@ -309,25 +316,30 @@ async def register(client: RpcClient, key: AccountKey, name: str, fee: int = 0) 
         client,
         key.address,
         lambda nonce: directory.sign_registration(key, chain_id=chain, nonce=nonce, name=name, fee=fee),
+        keep=keep,
     )
 
 
-async def _name_from_coins(client: RpcClient, key: AccountKey, name: str, fee: int) -> dict[str, Any]:
+async def _name_from_coins(
+    client: RpcClient, key: AccountKey, name: str, fee: int, keep: Keep | None
+) -> dict[str, Any]:
     chain = await chain_id(client)
     try:
-        return await _from_coins(client, key, lambda held: name_from(key, chain, held, name, fee))
+        return await _from_coins(client, key, lambda held: name_from(key, chain, held, name, fee), keep=keep)
     except RpcError as error:
         if "holds nothing" not in str(error):
             raise
         raise Refused("no-names", "only genesis gives names on this chain: its config.ledger has no `names`") from None
 
 
-async def enroll(client: RpcClient, key: AccountKey, node: Signer | None, fee: int = 0) -> dict[str, Any]:
+async def enroll(
+    client: RpcClient, key: AccountKey, node: Signer | None, fee: int = 0, keep: Keep | None = None
+) -> dict[str, Any]:
     """Assign the account's stake to `node`, or to no node if None. Returns {"hash", "nonce"}. Raises Refused."""
     ledger, chain = await ledger_for(client, "enroll"), await chain_id(client)
     data = b"" if node is None else sign_entry(node, chain, key.address)
     if traits_of(ledger).model == "outputs":
-        return await _from_coins(client, key, lambda held: entry_from(key, chain, held, data, fee))
+        return await _from_coins(client, key, lambda held: entry_from(key, chain, held, data, fee), keep=keep)
     if earlier := await equal_waiting(client, key.address, equal_request(ROLL_ADDRESS, 0, data)):
         return {"hash": earlier, "nonce": None}
     gas = intrinsic_gas(data) + GAS_PER_ENTRY
@@ -335,7 +347,7 @@ async def enroll(client: RpcClient, key: AccountKey, node: Signer | None, fee: i
     def sign(nonce: int) -> bytes:
         return sign_transaction(key, chain_id=chain, nonce=nonce, to=ROLL_ADDRESS, data=data, gas=gas, max_fee=fee)
 
-    return await send_next(client, key.address, sign)
+    return await send_next(client, key.address, sign, keep=keep)
 
 
 async def name_of(client: RpcClient, address: str) -> str | None:

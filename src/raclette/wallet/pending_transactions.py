@@ -2,7 +2,7 @@
 
 import asyncio
 from collections.abc import Callable, Mapping
-from typing import Any, TypeAlias
+from typing import Any, Protocol, TypeAlias
 
 from raclette.ledgers.coins.script import lock_to
 from raclette.ledgers.coins.transaction import Output, decode_spend
@@ -37,6 +37,16 @@ class Sent(dict[str, Any]):
     def __init__(self, raw: bytes, nonce: int | None) -> None:
         super().__init__(hash="0x" + keccak256(raw).hex(), nonce=nonce)
         self.raw = raw
+
+
+class Keep(Protocol):
+    """A durable place for one transaction: `sending.Keeper`."""
+
+    def keep(self, sent: Sent) -> None:
+        """Record a signed transaction before a node gets it. Raises RpcError if it is another command's."""
+
+    def drop(self) -> None:
+        """Forget the transaction, which no node has taken."""
 
 
 class NotIncluded(RacletteError):
@@ -140,7 +150,7 @@ async def equal_waiting(client: RpcClient, sender: bytes, is_equal: Equal) -> st
 
 
 async def check_new(client: RpcClient, sender: bytes, is_equal: Equal) -> None:
-    """Raise WaitsAlready if `equal_waiting` finds a transaction."""
+    """Raise AlreadyPending if `equal_waiting` finds a transaction."""
     if found := await equal_waiting(client, sender, is_equal):
         raise AlreadyPending(found)
 

@@ -9,10 +9,16 @@ from collections.abc import Iterator, Sequence
 from typing import Any
 
 from raclette.primitives.hashing import keccak256
+from raclette.wallet.rpc_errors import RpcError
 
 # Methods that are not idempotent.
 ONCE = frozenset({"raclette_faucet", "raclette_mine"})
 SEND, SEND_MANY = "eth_sendRawTransaction", "raclette_sendRawTransactions"
+# JSON-RPC's code for a refused transaction, and the reasons with which a node may have taken it all the same.
+REFUSAL = -32000
+_UNDECIDED = ("node-failed", "node-stopping")
+# Codes of requests that a node has not looked at: invalid, unknown, or beyond a limit.
+_UNREAD = (-32600, -32601, -32602, -32005)
 
 # Where an outcome stands, and the key or index under which it can be replaced.
 _Place = tuple[Any, str | int]
@@ -21,6 +27,12 @@ _Place = tuple[Any, str | int]
 def may_repeat(requests: Sequence[dict[str, Any]]) -> bool:
     """Return whether these requests can safely be sent again."""
     return not any(request["method"] in ONCE for request in requests)
+
+
+def is_refusal(error: RpcError) -> bool:
+    """Return whether this answer to a transaction proves that the node has not taken it, as a timeout does not."""
+    reason = error.data.get("reason") if isinstance(error.data, dict) else None
+    return error.code in _UNREAD or (error.code == REFUSAL and reason is not None and reason not in _UNDECIDED)
 
 
 def refused_copies(requests: Sequence[dict[str, Any]], answers: Sequence[dict[str, Any]]) -> dict[str, _Place]:

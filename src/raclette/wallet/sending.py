@@ -1,0 +1,181 @@
+"""The send path of every command that signs: a command that is repeated until it succeeds pays once.
+
+A command is a list of steps, each of which submits one transaction. A repeated command runs only the steps that have no
+recorded transaction, or one that no block can contain any more; the others' are submitted again if the node lacks them.
+"""
+
+from collections.abc import Awaitable, Callable, Sequence
+from dataclasses import dataclass, field
+from typing import Any, TypeAlias
+
+from raclette.ledgers.coins.transaction import decode_spend
+from raclette.primitives.errors import DecodeError, Refused
+from raclette.primitives.keys import checksum_address
+from raclette.wallet.client import RpcClient
+from raclette.wallet.pending_transactions import AlreadyPending, Sent
+from raclette.wallet.rpc_errors import RpcError, Unreachable
+from raclette.wallet.rpc_retries import REFUSAL, SEND
+from raclette.wallet.send_records import Record, Request
+
+
+@dataclass
+class Keeper:
+    """The place of one step in its command's record. A step passes it to the function that submits, as `keep`."""
+
+    record: Record
+    step: int
+    # Whether to send even if an equal transaction is pending.
+    again: bool
+    # JSON fields of the result that a repeated command needs, too. Set them before submitting.
+    details: dict[str, Any] = field(default_factory=dict)
+
+    def keep(self, sent: Sent) -> None:
+        """Record a signed transaction. Raises RpcError, as a node that had it would, if it is another command's.
+
+        A node that is behind leads equal payments to the same nonce or coins, and so to one transaction.
+        """
+        sent.update(self.details)
+        if other := self.record.keep(self.step, sent):
+            said = (
+                f"already known: another command has sent {sent['hash']}. If this node lacks it, repeat the command "
+                f"when the node has caught up; if the chain was reset, delete {other}"
+            )
+            raise RpcError(REFUSAL, said)
+
+    def drop(self) -> None:
+        """Forget the transaction, which no node has taken."""
+        self.record.drop(self.step)
+
+
+# Signs and submits one transaction and returns its hash and nonce, or None if nothing is left to do.
+Step: TypeAlias = Callable[[Keeper], Awaitable[dict[str, Any] | None]]
+# Adds `block` and `succeeded`, or `waits`, to a submitted transaction; or nothing, if the command does not wait.
+Outcome: TypeAlias = Callable[[dict[str, Any]], Awaitable[dict[str, Any]]]
+
+
+async def request_of(client: RpcClient, account: bytes, command: str, contents: Sequence[object]) -> Request:
+    """Bind a command's contents to the node's chain."""
+    genesis = (await client.call("eth_getBlockByNumber", "0x0", False))["hash"]
+    chain_id = int(await client.call("eth_chainId"), 16)
+    return Request(f"0x{int(genesis, 16):064x}", chain_id, account, command, tuple(contents))
+
+
+async def send_once(
+    client: RpcClient,
+    record: Record,
+    steps: Sequence[Step],
+    outcome: Outcome,
+    *,
+    again: bool = False,
+    may_be_new: bool = False,
+    refuses_pending: bool = False,
+) -> list[dict[str, Any]]:
+    """Run or resume a command and return its transactions' outcomes. `sent_before` marks those found in a block.
+
+    `again` ignores earlier attempts; `may_be_new` ignores a completed one after a long pause. If an earlier attempt's
+    transaction is pending, `refuses_pending` raises AlreadyPending instead of waiting for it. Raises Refused if the
+    node refuses an earlier transaction that a block may still contain, and what `Record.open` and the steps raise.
+    """
+    record.open(is_new=again)
+    if not again and not record.transactions and (former := record.former()) is not None:
+        record.migrate(former, is_of_this_chain=await _is_known(client, former))
+    is_named = record.name is not None
+    found = {step: await _in_block(client, sent) for step, sent in record.transactions.items()}
+    if may_be_new and record.is_old and not is_named and len(found) == len(steps) and all(found.values()):
+        record.drop(*found)
+        found = {}
+    submitted: dict[int, dict[str, Any]] = {}
+    for step, submit in enumerate(steps):
+        sent = found.get(step)
+        if sent is None and step in record.transactions:
+            sent = await _resume(client, record, step, refuses_pending and not is_named)
+        if sent is None:
+            sent = await submit(Keeper(record, step, again or is_named))
+        if sent is not None:
+            submitted[step] = sent
+            if "waits" in sent:
+                break
+    results = {
+        step: sent if "block" in sent or "waits" in sent else await outcome(sent) for step, sent in submitted.items()
+    }
+    await _settle(client, record, results)
+    return list(results.values())
+
+
+async def _is_known(client: RpcClient, sent: Sent) -> bool:
+    return await client.call("eth_getTransactionByHash", sent["hash"]) is not None
+
+
+async def _in_block(client: RpcClient, sent: dict[str, Any]) -> dict[str, Any] | None:
+    """Return the outcome of an earlier attempt's transaction, or None if the node's chain does not contain it."""
+    receipt = await client.call("eth_getTransactionReceipt", sent["hash"])
+    if receipt is None:
+        return None
+    block, succeeded = int(receipt["blockNumber"], 16), receipt["status"] == "0x1"
+    return {**sent, "block": block, "succeeded": succeeded, "sent_before": True}
+
+
+async def _resume(client: RpcClient, record: Record, step: int, refuses_pending: bool) -> dict[str, Any] | None:
+    """Return a step's recorded transaction, which the node has afterwards; None if no block can ever contain it."""
+    sent = record.transactions[step]
+    if not await _is_known(client, sent):
+        # In this order: if the transaction itself has used its nonce or coins, the node knows it afterwards.
+        if await _is_superseded(client, record.request, sent) and not await _is_known(client, sent):
+            record.drop(step)
+            return None
+        try:
+            await client.call(SEND, "0x" + sent.raw.hex())
+        except RpcError as error:
+            if not await _is_known(client, sent):
+                why = str(error).partition(":")[0]
+                second = "--again" if record.name is None else "another --id"
+                said = (
+                    f"the same was sent before as {sent['hash']}, which this node lacks and refuses for now ({why}); "
+                    f"it may be paid: repeat the command when the node has caught up; {second} sends a second one"
+                )
+                raise Refused("outcome-unknown", said) from None
+        else:
+            return sent
+    found = await _in_block(client, sent)
+    if found is None and refuses_pending:
+        raise AlreadyPending(sent["hash"])
+    return found or sent
+
+
+async def _is_superseded(client: RpcClient, request: Request, sent: Sent) -> bool:
+    """Return whether a final block has used the transaction's nonce or one of its coins. False without proof."""
+    try:
+        if sent["nonce"] is not None:
+            used = await client.call("eth_getTransactionCount", checksum_address(request.account), "finalized")
+            return bool(int(used, 16) > sent["nonce"])
+        final = await _final_height(client)
+        for coin in decode_spend(sent.raw, request.chain_id, names=True).coins:
+            question = ("raclette_query", "output", ["0x" + coin.outpoint.hex()])
+            if await client.call(*question, hex(final)) is None:  # spent, or not created yet
+                creator = await _in_block(client, {"hash": "0x" + coin.hash.hex()})
+                if creator["block"] <= final if creator else await client.call(*question, "earliest"):
+                    return True
+    except (RpcError, DecodeError, Refused):  # the node lacks that state; or an entry, which nothing supersedes
+        pass
+    return False
+
+
+async def _final_height(client: RpcClient) -> int:
+    return int((await client.call("raclette_status"))["finalized"]["number"])
+
+
+async def _settle(client: RpcClient, record: Record, results: dict[int, dict[str, Any]]) -> None:
+    """Update the record. A transaction that failed in a final block moved nothing, so its step may run again."""
+    if any("waits" in result for result in results.values()):
+        return
+    try:
+        height = await _final_height(client)
+        seen = {step: one if "block" in one else await _in_block(client, one) for step, one in results.items()}
+    except (RpcError, Unreachable):
+        height, seen = 0, {}
+    final = {step for step, one in seen.items() if one is not None and one["block"] <= height}
+    failed = {step for step, result in results.items() if not result.get("succeeded", True)}
+    if failed:
+        record.drop(*(failed & final & set(record.transactions)))
+    else:
+        record.succeed(is_final=final == set(results))
