@@ -13,6 +13,8 @@ import typer
 from typer.core import TyperCommand, TyperGroup
 from typer.main import get_command
 
+from raclette.cli.argument_checks import check_arguments
+from raclette.primitives.errors import Misuse
 from raclette.primitives.gc_tuning import imported
 
 INDEX = Path(__file__).with_name("commands.json")
@@ -43,7 +45,7 @@ class Commands(TyperGroup):
             self.params, self.add_help_option = own, True
 
     def resolve_command(self, ctx: Any, args: list[str]) -> Any:
-        """Import the modules of the command that the first argument names, then resolve it."""
+        """Import the modules of the command that the first argument names, resolve it and check its arguments."""
         files = self._files.pop(args[0], ())
         for file in files:
             import_module(f"raclette.cli.{file}")
@@ -51,7 +53,15 @@ class Commands(TyperGroup):
             root: Any = get_command(app)
             self.commands[args[0]] = root.commands[args[0]]
             imported()
-        return super().resolve_command(ctx, args)
+        name, command, words = super().resolve_command(ctx, args)
+        if name is not None and not ctx.resilient_parsing:
+            try:
+                check_arguments(ctx, name, command, words)
+            except Misuse as error:
+                from raclette.cli.output import USAGE, fail
+
+                fail(str(error), USAGE)
+        return name, command, words
 
 
 app = typer.Typer(

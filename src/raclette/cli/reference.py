@@ -12,6 +12,7 @@ from rich.markup import render
 from typer.main import get_command
 
 from raclette.cli.app import app
+from raclette.cli.argument_checks import EMPTY_IS_DEFAULT
 from raclette.cli.commands import MODULES, load
 from raclette.cli.output import EXIT_CODES
 
@@ -30,6 +31,12 @@ JavaScript cannot count that far.
 |---|---|
 """
 _ENVIRONMENT = """
+An empty or blank value, as a script writes it for an unset variable, is refused with exit code 2; so are `nan` and
+`inf`. Free text may be empty: `--message`, data, a question, and the arguments of contracts and actions. Where the
+default is harmless, an empty value selects it: {empty_is_default}.
+
+An empty variable of this table counts as unset, except that an empty `RACLETTE_PASSPHRASE` is the empty passphrase.
+
 | variable | means |
 |---|---|
 | `RACLETTE_RPC` | the node that `send`, `balance`, `block`, `console` … ask: `http://127.0.0.1:8545` |
@@ -45,7 +52,8 @@ _ENVIRONMENT = """
 def reference() -> str:
     """Return docs/cli.md as Markdown."""
     codes = "".join(f"| {code} | {meaning} |\n" for code, meaning in EXIT_CODES.items())
-    parts = [_HEAD + codes + _ENVIRONMENT]
+    options = ", ".join(f"`{name}`" for name in sorted(EMPTY_IS_DEFAULT) if name.startswith("-"))
+    parts = [_HEAD + codes + _ENVIRONMENT.format(empty_is_default=options)]
     panel = ""
     for path, command in commands():
         if len(path) == 1 and _panel(command) != panel:
