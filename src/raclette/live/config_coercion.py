@@ -4,6 +4,7 @@ Accepts a list as comma-separated text, a quoted number or an unquoted amount; e
 Other values are left to the key's own validation.
 """
 
+import math
 from decimal import Decimal
 from pathlib import Path
 from types import UnionType
@@ -53,6 +54,8 @@ def as_meant(value: Any, wanted: Any, base: Path) -> Any:
     if wanted in (int, float):
         return _number(value)
     if isinstance(value, (int, float)) and not isinstance(value, bool):
+        if not math.isfinite(value):
+            raise ValueError("accepted: a finite number, or text in quotes")
         value = format(Decimal(repr(value)), "f")
     return parse_path(value, base) if wanted is Path and isinstance(value, str) else value
 

@@ -16,6 +16,9 @@ overridden by an environment variable, `RACLETTE_<SECTION>__<KEY>`, for example
 `RACLETTE_NETWORK__LISTEN=0.0.0.0:7045`; entries of a list are parted by commas. What a [faucet](words.md#money) or a
 [tracker](words.md#network) is for is explained on [another page](services.md).
 
+An empty or blank value, in the file or in a variable, clears a key that may have none: a name, a list, an optional
+address or file. For other keys, such as `data_dir`, it is refused; omit the key to get its default.
+
 This page is generated from the code (`make docs`).
 """
 

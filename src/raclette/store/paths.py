@@ -10,6 +10,7 @@ from pathlib import Path
 from urllib.parse import unquote
 
 from raclette.primitives.errors import ConfigError
+from raclette.primitives.spelling import bare
 
 _HERE = Path()
 # Linux's limit.
@@ -24,17 +25,19 @@ _ESCAPED = re.compile(r"\\([ ()&'\"\[\]!$;,])")
 
 
 def parse_path(text: str, base: Path = _HERE) -> Path:
-    """Expand a path, unless it exists literally. Raises ConfigError.
+    """Expand a path, unless it exists literally. Raises ConfigError, also for an empty one.
 
     A relative path stays relative; `base` is the folder from which it counts.
     """
     if len(text) > PATH_MAX:
         raise ConfigError(f"{text[:SHOWN_MAX]!r}…: {len(text):,} characters; accepted: a path of at most {PATH_MAX:,}")
-    if text[:1] not in ("~", "$") and _exists(base / text):
+    if bare(text) and text[:1] not in ("~", "$") and _exists(base / text):
         return Path(text)
-    text = text.strip()
+    written, text = text, text.strip()
     if len(text) > 1 and text[0] + text[-1] in _QUOTES:
         text = text[1:-1].strip()
+    if not bare(_without_scheme(text)):
+        raise ConfigError(f"the path {written!r} is empty; accepted: a file or folder (. is the current one)")
     if any(character < " " for character in text):
         cause = "holds a control character: within double quotes, TOML reads \\n and \\t so; write / instead of \\"
         raise ConfigError(f"{text!r} {cause}")
