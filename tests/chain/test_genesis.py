@@ -23,6 +23,7 @@ from raclette.chain.genesis import (
 from raclette.chain.header import EMPTY_ROOT, Header
 from raclette.chain.trie.persistent import root_of_mapping
 from raclette.ledgers import ledger_of
+from raclette.ledgers.evm.fork_schedule import timetable_of
 from raclette.primitives.error_collector import ErrorCollector
 from raclette.primitives.errors import ConfigError
 from raclette.primitives.keys import checksum_address
@@ -324,3 +325,21 @@ def test_a_quantity_has_a_range() -> None:
     assert quantity("0xff", "x", high=255) == 255
     with pytest.raises(ConfigError, match=r"x is 256; accepted: an integer .* from 0 to 255"):
         quantity(256, "x", high=255)
+
+
+def test_foreign_genesis_keys_are_read_in_any_case() -> None:
+    config = {"protocol": "nakamoto", "ledger": "evm", "londonBlock": 0}
+    usual = {"config": config | {"chainId": 7}, "extraData": "0x01", "gasLimit": "0x989680", "gasUsed": "0x0"}
+    other = {"config": config | {"chainID": 7}, "extradata": "0x01", "GasLimit": "0x989680", "gasused": "0x0"}
+    digest = Genesis.from_json(usual).digest
+    assert Genesis.from_json(other).digest == digest
+    with pytest.raises(ConfigError, match="extradata is unknown"):
+        Genesis.from_json(usual | {"extradata": "0x02"})
+    # These keys are ignored: reading them would give existing chains another hash.
+    ignored = {"config": usual["config"] | {"berlinblock": 0}, "basefeepergas": None}
+    assert Genesis.from_json(usual | ignored).digest == digest
+
+
+def test_fork_schedule_takes_besus_names() -> None:
+    schedule = timetable_of({"EIP150Block": 0, "MuirGlacierBlock": 0, "londonBlock": 2, "preMergeForkBlock": 5})
+    assert [schedule.at(number, 0).name for number in (0, 4, 5)] == ["TANGERINE", "LONDON", "PARIS"]

@@ -6,7 +6,8 @@ as a block number other than 0, are left in and rejected later.
 """
 
 import re
-from collections.abc import Mapping, Sequence
+from collections import Counter
+from collections.abc import Collection, Mapping, Sequence
 from typing import Any
 
 from raclette.primitives.spelling import did_you_mean
@@ -29,12 +30,31 @@ _FORKS = re.compile(r"\w+(Block|Time)|terminalTotalDifficulty")
 _WITH_FORKS = ("evm",)
 
 
-def set_aside(data: Mapping[str, Any], config_keys: Sequence[str]) -> tuple[dict[str, Any], tuple[str, ...]]:
-    """Return `data` without the ignored keys, and their paths. `config_keys` are the known keys of `config`."""
+def respelled(data: Mapping[str, Any], keys: Collection[str]) -> dict[str, Any]:
+    """Return `data` with `keys` in their usual case, which geth and Besu ignore.
+
+    A key without a value, or beside another spelling of itself, stays as it is.
+    """
+    usual = {key.lower(): key for key in keys}
+    spellings = Counter(key.lower() for key, value in data.items() if value is not None)
+    found = {}
+    for key, value in data.items():
+        meant = usual.get(key.lower(), key)
+        is_clear = value is not None and key not in keys and meant not in data and spellings[key.lower()] == 1
+        found[meant if is_clear else key] = value
+    return found
+
+
+def set_aside(
+    data: Mapping[str, Any], keys: Sequence[str], config_keys: Sequence[str]
+) -> tuple[dict[str, Any], tuple[str, ...]]:
+    """Return `data` without the ignored keys, and their paths. `keys` and `config_keys` are the known ones."""
+    data = respelled(data, (*keys, *_ZEROS))
     own = {key: value for key, value in data.items() if not _says_nothing(key, value)}
     unused = [key for key in data if key not in own]
     config = data.get("config")
     if isinstance(config, Mapping):
+        config = respelled(config, config_keys)
         ledger = _with_forks(config)
         own["config"] = {key: value for key, value in config.items() if not _SETTINGS.fullmatch(key)}
         if len(own["config"]) < len(config):  # another client's file: keep only known keys and typos

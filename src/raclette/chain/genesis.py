@@ -94,7 +94,8 @@ class Genesis:
 
         An invalid protocol or ledger becomes "". Raises ConfigError if `source` is not a JSON object.
         """
-        data, unused = foreign_genesis.set_aside(source if isinstance(source, Mapping) else _load(source), _CONFIG_KEYS)
+        loaded = source if isinstance(source, Mapping) else _load(source)
+        data, unused = foreign_genesis.set_aside(loaded, _KEYS, _CONFIG_KEYS)
         _check_keys(data, _KEYS, "", mistakes)
         found: dict[str, Any] = {"protocol": "", "ledger": "", "unused": unused}
         config = mistakes.attempt(_section, data.get("config", {}), "config")

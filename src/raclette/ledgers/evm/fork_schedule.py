@@ -11,6 +11,7 @@ from collections.abc import Mapping
 from itertools import pairwise
 from typing import Any, NamedTuple
 
+from raclette.chain.foreign_genesis import respelled
 from raclette.chain.genesis import quantity
 from raclette.ledgers.evm.forks import Fork
 from raclette.primitives.errors import ConfigError
@@ -27,6 +28,7 @@ _BEGINS = {
     "istanbulBlock": Fork.ISTANBUL,
     "berlinBlock": Fork.BERLIN,
     "londonBlock": Fork.LONDON,
+    "preMergeForkBlock": Fork.PARIS,  # older Besu's name
     "mergeForkBlock": Fork.PARIS,  # older geth's name
     "mergeNetSplitBlock": Fork.PARIS,  # Besu's spelling
     "mergeNetsplitBlock": Fork.PARIS,
@@ -38,7 +40,7 @@ _BEGINS = {
 # A value of 0 means that the merge is active from the start.
 _MERGED = "terminalTotalDifficulty"
 # Forks without effect on contracts: bomb delays, blob limits, and EIP-155, which always applies here.
-_UNNOTICED = re.compile(r"(daoFork|eip155|muirGlacier|arrowGlacier|grayGlacier)Block|bpo\dTime")
+_UNNOTICED = re.compile(r"(daoFork|eip155|muirGlacier|arrowGlacier|grayGlacier)Block|bpo\dTime", re.IGNORECASE)
 
 
 class Activation(NamedTuple):
@@ -73,6 +75,7 @@ def timetable_of(said: Any) -> ForkSchedule:
     """Parse a fork name (in any case) or geth's keys. Raises ConfigError."""
     if not isinstance(said, Mapping):
         return ForkSchedule({_fork_called(said): (0, 0)})
+    said = respelled(said, _BEGINS)
     places = {key: quantity(said[key], f"config.{key}") for key in _BEGINS if said.get(key) is not None}
     for key in said:
         if key not in _BEGINS and key != _MERGED and not _UNNOTICED.fullmatch(key):
