@@ -5,6 +5,7 @@ Source: BIP-39 (mnemonic to seed), BIP-32 (key tree), BIP-44 (Ethereum's path m/
 
 import hmac
 from hashlib import pbkdf2_hmac
+from unicodedata import normalize
 
 from raclette.primitives.errors import ConfigError
 from raclette.primitives.keys import CURVE_ORDER, AccountKey
@@ -19,7 +20,7 @@ PATH = "m/44'/60'/0'/0"
 
 def derive_keys(phrase: str, count: int, path: str = PATH) -> list[AccountKey]:
     """Return the mnemonic's first `count` keys. Raises ConfigError for an invalid mnemonic or path."""
-    words = " ".join(phrase.lower().split())
+    words = " ".join(normalize("NFKD", phrase).lower().split())
     if words != PHRASE:
         _check(words)
     seed = pbkdf2_hmac("sha512", words.encode(), b"mnemonic", _SEED_ROUNDS)
