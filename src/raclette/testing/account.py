@@ -5,6 +5,7 @@ from typing import TYPE_CHECKING
 from raclette.ledgers.evm.contract import AccountRecord
 from raclette.ledgers.evm.records import read_account, read_code, read_slot
 from raclette.primitives.keys import checksum_address, parse_address
+from raclette.testing.values import to_data, whole
 
 if TYPE_CHECKING:
     from raclette.testing.chain import Chain
@@ -38,7 +39,7 @@ class Account(str):
 
     @balance.setter
     def balance(self, wei: int) -> None:
-        self._chain.edit(self, balance=wei)
+        self._chain.edit(self, balance=whole("balance", wei))
 
     @property
     def nonce(self) -> int:
@@ -52,7 +53,7 @@ class Account(str):
 
     @code.setter
     def code(self, code: bytes) -> None:
-        self._chain.edit(self, code=code)
+        self._chain.edit(self, code=to_data("code", code))
 
     @property
     def key(self) -> str | None:
@@ -61,7 +62,8 @@ class Account(str):
 
     def slot(self, number: int) -> int:
         """Return a word of the contract's storage."""
-        return self._chain.look(lambda state: read_slot(state, bytes(self), number))
+        slot = whole("slot", number)
+        return self._chain.look(lambda state: read_slot(state, bytes(self), slot))
 
     def set_slot(self, number: int, word: int) -> None:
         """Set a word of the contract's storage."""

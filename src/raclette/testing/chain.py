@@ -21,17 +21,16 @@ from raclette.ledgers.evm.contract import Log, Result
 from raclette.primitives.errors import ConfigError, Misuse
 from raclette.rpc.read_only_calls import words_of
 from raclette.testing.account import Account
+from raclette.testing.artifacts import artifact_of
 from raclette.testing.contract import Contract, Event, Receipt, Reverted, encoded
+from raclette.testing.examples import ExampleIsolation
 from raclette.testing.in_process_chain import InProcessChain, Mark, Outcome
-from raclette.testing.values import received, to_bytes
+from raclette.testing.values import account_changes, optional_whole, received, to_bytes, to_data, whole
 
 if TYPE_CHECKING:
     from web3 import AsyncWeb3, Web3
 
 T = TypeVar("T")
-
-# Artifact folders of Foundry and Hardhat.
-_PROJECT = ("out/*/{}.json", "artifacts/**/{}.json")
 
 # Open chains, which the pytest plugin restores.
 open_chains: WeakSet["Chain"] = WeakSet()
@@ -57,12 +56,22 @@ class Chain:
         block: int | str | None = None,
     ) -> None:
         """Fund `accounts` with `ether` each; fork the node at URL `fork` after `block`. Raises ConfigError."""
-        plan = Plan(chain_id, accounts, ether, hardfork=hardfork, timestamp=timestamp, gas_limit=gas_limit)
+        plan = Plan(
+            optional_whole("chain_id", chain_id),
+            whole("accounts", accounts),
+            whole("ether", ether),
+            hardfork=hardfork,
+            timestamp=optional_whole("timestamp", timestamp),
+            gas_limit=optional_whole("gas_limit", gas_limit),
+        )
+        if not (isinstance(block, str) and block.strip()):
+            block = optional_whole("block", block)
         self.silent = InProcessChain(StartOptions(plan, url=fork, block=block))
         self.keys = {key.address: "0x" + key.secret.hex() for key in keys_of(self._dev.genesis)}
         self.accounts = [self.account(address) for address in self.keys]
         self._interfaces: dict[bytes, Interface] = {}
         open_chains.add(self)
+        self.silent.before_use = ExampleIsolation(self.remember).before_use
         if (plugin := sys.modules.get("raclette.testing.plugin")) is not None:
             plugin.keep_chains()
 
@@ -70,9 +79,14 @@ class Chain:
     def _dev(self) -> DevChain:
         return self.silent.dev
 
+    def unmanage(self) -> None:
+        """Stop restoring the chain after tests and examples."""
+        open_chains.discard(self)
+        self.silent.before_use = lambda: None
+
     def close(self) -> None:
         """Close the chain. Idempotent."""
-        open_chains.discard(self)
+        self.unmanage()
         self.silent.close()
 
     def __enter__(self) -> "Chain":
@@ -138,7 +152,7 @@ class Chain:
         gas: int | None = None,
     ) -> Outcome:
         fields = self._fields(to, data, sender, value)
-        outcome = self.silent.send(fields if gas is None else fields | {"gas": gas})
+        outcome = self.silent.send(fields if gas is None else fields | {"gas": whole("gas", gas)})
         self._require(outcome.result, interface)
         return outcome
 
@@ -151,7 +165,8 @@ class Chain:
 
     def _fields(self, to: bytes | None, data: bytes, sender: object, value: int) -> dict[str, Any]:
         who = to_bytes(self.accounts[0] if sender is None else sender)
-        return {"from": who, "input": data, "value": value} | ({} if to is None else {"to": to})
+        fields = {"from": who, "input": to_data("data", data), "value": whole("value", value)}
+        return fields if to is None else fields | {"to": to}
 
     def _require(self, result: Result, interface: Interface | None) -> None:
         """Raise Reverted if the call failed. Custom errors are decoded with all known ABIs, the callee's first."""
@@ -192,14 +207,16 @@ class Chain:
 
     @time.setter
     def time(self, seconds: int) -> None:
+        seconds = whole("time", seconds)
         if seconds <= self.time:
             raise Misuse(f"it is {self.time} already, and time does not go back; `undoing` does")
+        self.silent.before_use()
         self._dev.clock.fixed = seconds
         self.mine()
 
     def mine(self, blocks: int = 1) -> None:
         """Mine `blocks` blocks."""
-        self.silent.run(self.silent.backend.mine_many(blocks))
+        self.silent.run(self.silent.backend.mine_many(whole("blocks", blocks)))
 
     @contextmanager
     def undoing(self) -> Iterator[None]:
@@ -221,9 +238,9 @@ class Chain:
         return self.silent.complete(lambda: read(self._dev.state))
 
     def edit(self, account: object, **changes: Any) -> None:
-        """Change an account as `DevChain.edit` does."""
-        address = to_bytes(account)
-        self.silent.complete(lambda: self._dev.edit(address, **changes))
+        """Change an account as `DevChain.edit` does. Raises Misuse, and then changes nothing."""
+        address, checked = to_bytes(account), account_changes(changes)
+        self.silent.complete(lambda: self._dev.edit(address, **checked))
 
     # For other libraries
 
@@ -276,9 +293,8 @@ def _find(
             raise ConfigError(f"the object has {len(compiled)} contracts; accepted: one, with its `abi` and `bytecode`")
         return compiled[0]
     name = str(what)
-    if name.isidentifier() and not Path(name).exists():
-        found = sorted(path for pattern in _PROJECT for path in Path().glob(pattern.format(name)))
-        if len(found) > 1:
-            raise ConfigError(f"there are several {name}: {', '.join(map(str, found))}; name the file")
-        name = str(found[0]) if found else name
+    if not name.strip():
+        raise ConfigError(f"the contract {name!r} is empty; accepted: a name, a file, or an object with its `abi`")
+    if name.isidentifier() and not Path(name).is_file():
+        name = str(artifact_of(name) or name)
     return read(name)

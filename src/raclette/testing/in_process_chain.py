@@ -1,6 +1,7 @@
 """Development chain without a server: its event loop runs in the caller's thread, only during a call."""
 
 import asyncio
+import json
 import math
 import time
 from collections.abc import Callable, Coroutine, Sequence
@@ -67,6 +68,8 @@ class InProcessChain:
         self._helper: ThreadPoolExecutor | None = None
         self._spent, self._patience = 0.0, LOAD_S
         self.is_closed = False
+        # Called in the caller's thread before anything that can change the chain.
+        self.before_use: Callable[[], None] = lambda: None
         dev = self.run(start(options))
         dev.clock.stop()
         self.backend = DevBackend(dev, self._hear)
@@ -95,6 +98,7 @@ class InProcessChain:
             work.close()
             raise Misuse("this chain is closed")
         with self._lock:
+            self.before_use()
             began = time.thread_time()
             if _is_in_loop():  # a thread cannot run two loops
                 self._helper = self._helper or ThreadPoolExecutor(1, "raclette-testing")
@@ -123,6 +127,7 @@ class InProcessChain:
     def complete(self, work: Callable[[], T]) -> T:
         """Run `work`, fetching missing forked state as needed. Raises Elsewhere."""
         with self._lock:
+            self.before_use()
             return work() if self.dev.origin is None else self.run(self.backend.complete(work))
 
     # Snapshots
@@ -154,9 +159,12 @@ class InProcessChain:
         return self.run(self._dispatcher.answer(body, self._context))
 
     def request(self, method: str, values: Sequence[Any]) -> Any:
-        """Call an RPC method and return its result. Raises RpcError."""
-        body = {"jsonrpc": "2.0", "id": 1, "method": method, "params": values}
-        answer = orjson.loads(self.answer(orjson.dumps(body)))
+        """Call an RPC method and return its result. Raises RpcError; Misuse for values that JSON lacks."""
+        try:  # orjson would write NaN as null, which selects a default
+            body = json.dumps({"jsonrpc": "2.0", "id": 1, "method": method, "params": values}, allow_nan=False)
+        except (TypeError, ValueError) as wrong:
+            raise Misuse(f"the parameters of {method} are not JSON: {wrong}") from None
+        answer = orjson.loads(self.answer(body.encode()))
         if "error" in answer:
             raise RpcError(**answer["error"])
         return answer["result"]

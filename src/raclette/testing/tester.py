@@ -19,7 +19,8 @@ from raclette.primitives.units import ETHER
 from raclette.rpc.errors import EXECUTION_REVERTED, RpcError
 from raclette.rpc.parameter_types import read_block
 from raclette.testing import shapes
-from raclette.testing.chain import Chain, open_chains
+from raclette.testing.chain import Chain
+from raclette.testing.values import optional_whole, to_bytes, whole
 
 # The value that web3.py reports for every eth-tester backend.
 CHAIN_ID = 131_277_322_940_537
@@ -57,14 +58,14 @@ class RacletteBackend(BaseChainBackend):  # type: ignore[misc]
             timestamp=chosen.get("timestamp"),
             gas_limit=chosen.get("gas_limit"),
         )
-        open_chains.discard(self.chain)  # eth-tester has snapshots of its own
+        self.chain.unmanage()  # eth-tester has snapshots of its own
         self._silent = self.chain.silent
         self._silent.request("evm_setAutomine", [False])
         self._keys: dict[bytes, AccountKey] = {}
         for key in _keys(len(state), mnemonic, hd_path):
             self.add_account(key.secret)
         for address, account in state.items():
-            self._dev.edit(address, **account)
+            self.chain.edit(address, **account)
         self._beginning = self.take_snapshot(), dict(self._keys)
 
     @property
@@ -98,7 +99,8 @@ class RacletteBackend(BaseChainBackend):  # type: ignore[misc]
     ) -> dict[bytes, dict[str, Any]]:
         """Return `genesis_state` for the constructor, with identical accounts."""
         account = {"balance": BALANCE, "storage": {}, "code": b"", "nonce": 0, **(overrides or {})}
-        return {key.address: dict(account) for key in _keys(num_accounts or ACCOUNTS, mnemonic, hd_path)}
+        count = optional_whole("accounts", num_accounts) or ACCOUNTS
+        return {key.address: dict(account) for key in _keys(count, mnemonic, hd_path)}
 
     # Snapshots, time, blocks
 
@@ -116,11 +118,12 @@ class RacletteBackend(BaseChainBackend):  # type: ignore[misc]
 
     def time_travel(self, to_timestamp: int) -> None:
         """Mine a block one second before `to_timestamp`."""
-        self.chain.time = to_timestamp - 1
+        self.chain.time = whole("time", to_timestamp) - 1
 
     def mine_blocks(self, num_blocks: int = 1, coinbase: bytes = ZERO_ADDRESS) -> tuple[bytes, ...]:
         """Mine blocks and return their hashes."""
-        self._dev.coinbase = coinbase
+        num_blocks = whole("blocks", num_blocks)
+        self._dev.coinbase = to_bytes(coinbase)
         first = self.chain.height + 1
         self.chain.mine(num_blocks)
         headers = map(self._dev.chain.canonical, range(first, first + num_blocks))
@@ -145,7 +148,8 @@ class RacletteBackend(BaseChainBackend):  # type: ignore[misc]
         return bytes.fromhex(self._request("eth_getCode", _text(account), _place(block_number))[2:])
 
     def get_storage(self, account: bytes, slot: int, block_number: int | str = "latest") -> int:
-        return int(self._request("eth_getStorageAt", _text(account), hex(slot), _place(block_number)), 16)
+        position = hex(whole("slot", slot))
+        return int(self._request("eth_getStorageAt", _text(account), position, _place(block_number)), 16)
 
     def get_base_fee(self, block_number: int | str = "latest") -> int:
         fee: int = self.get_block_by_number(block_number)["base_fee_per_gas"]
@@ -202,9 +206,9 @@ class RacletteBackend(BaseChainBackend):  # type: ignore[misc]
     def get_fee_history(
         self, block_count: int = 1, newest_block: int | str = "latest", reward_percentiles: list[int] | None = None
     ) -> dict[str, Any]:
-        if not 1 <= block_count <= 1024:
+        if block_count not in range(1, 1025):
             raise ValidationError("block_count must be between 1 and 1024")
-        found = self._request("eth_feeHistory", hex(block_count), _place(newest_block), reward_percentiles or [])
+        found = self._request("eth_feeHistory", hex(int(block_count)), _place(newest_block), reward_percentiles or [])
         return {
             "oldest_block": int(found["oldestBlock"], 16),
             "base_fee_per_gas": [int(fee, 16) for fee in found["baseFeePerGas"]],

@@ -1,22 +1,112 @@
-"""Conversion between test values and ABI values: addresses may be text, accounts or contracts, bytes 0x text."""
+"""Checks and conversion of the values that a test passes, before they reach the chain, and of those that it gets.
 
-from collections.abc import Callable
+Addresses may be text, accounts or contracts; bytes may be 0x text; integers may be of any numeric type.
+"""
+
+import sys
+from collections.abc import Callable, Mapping
+from decimal import Decimal
+from numbers import Real
 from typing import Any
 
+from raclette.chain.genesis import GAS_LIMIT_MIN, UINT64_MAX, UINT256_MAX
+from raclette.chain.header import ADDRESS_BYTES
+from raclette.chain.transaction import CHAIN_ID_MAX
+from raclette.dev.parameter_types import TIME_MAX
 from raclette.ledgers.evm.abi.types import split_types
-from raclette.primitives.errors import DecodeError, Misuse
+from raclette.ledgers.evm.ledger import GAS_LIMIT_MAX
+from raclette.primitives.errors import ConfigError, DecodeError, Misuse
 from raclette.primitives.keys import parse_address
 from raclette.primitives.spelling import parse_hex
+from raclette.primitives.units import ETHER
 
 Leaf = Callable[[str, Any], Any]
+
+# Least and greatest value of each number, by its name in error messages.
+_RANGES = {
+    **dict.fromkeys(("balance", "value", "slot", "word"), (0, UINT256_MAX)),
+    **dict.fromkeys(("gas", "block"), (0, UINT64_MAX)),
+    **dict.fromkeys(("time", "timestamp"), (0, TIME_MAX)),
+    "nonce": (0, UINT64_MAX - 1),
+    "blocks": (0, 10_000_000),  # each block's header stays in memory
+    "accounts": (1, 100_000),
+    "ether": (0, UINT256_MAX // ETHER),
+    "chain_id": (1, CHAIN_ID_MAX),
+    "gas_limit": (GAS_LIMIT_MIN, GAS_LIMIT_MAX),
+}
+# Above this, a float cannot hold every integer.
+_FLOAT_EXACT_MAX = 2**53
+
+
+def whole(name: str, value: Any) -> int:
+    """Return the number called `name` as an int. Raises ConfigError, a Misuse, with its range."""
+    least, most = _RANGES[name]
+    number = _integer(value)
+    if number is None or not least <= number <= most:
+        is_rounded = number is None and isinstance(value, float) and value.is_integer()
+        cause = ", a float that may be rounded" if is_rounded else ""
+        shown = "2**256 - 1" if most == UINT256_MAX else f"{most:,}"
+        raise ConfigError(f"{name} is {value!r:.90}{cause}; accepted: a whole number from {least:,} to {shown}")
+    return number
+
+
+def optional_whole(name: str, value: Any) -> int | None:
+    """Return None for None, else as `whole`."""
+    return None if value is None else whole(name, value)
+
+
+def _integer(value: Any) -> int | None:
+    """Return the integer that a number stands for; None for fractions, rounded floats and other types."""
+    if isinstance(value, bool) or not isinstance(value, (int, Real, Decimal)):
+        return None
+    if isinstance(value, float) and abs(value) > _FLOAT_EXACT_MAX:
+        # 1e23 means 10**23, not the nearest float; the last digit of 1.1 * 10**18 is an error of rounding.
+        value = Decimal(repr(float(value))).normalize()
+        if len(value.as_tuple().digits) > sys.float_info.dig:
+            return None
+    try:
+        number = int(value)
+    except (ValueError, OverflowError):  # NaN, infinity
+        return None
+    return number if number == value else None
+
+
+def to_data(name: str, value: Any) -> bytes:
+    """Return bytes, or hexadecimal text, as bytes. Raises Misuse."""
+    if isinstance(value, (bytes, bytearray, memoryview)):
+        return bytes(value)
+    if not isinstance(value, str):
+        raise Misuse(f"{name} is {value!r:.90}; accepted: bytes, or 0x text")
+    try:
+        return parse_hex(value)
+    except ValueError as wrong:
+        raise Misuse(f"{name}: {wrong}") from None
+
+
+def account_changes(changes: Mapping[str, Any]) -> dict[str, Any]:
+    """Return the checked arguments of `DevChain.edit`, without those that are None. Raises Misuse."""
+    checked: dict[str, Any] = {}
+    for name, value in changes.items():
+        if value is None:
+            continue
+        if name in ("balance", "nonce"):
+            checked[name] = whole(name, value)
+        elif name == "code":
+            checked[name] = to_data(name, value)
+        elif name == "storage" and isinstance(value, Mapping):
+            checked[name] = {whole("slot", slot): whole("word", word) for slot, word in value.items()}
+        else:
+            raise Misuse(f"{name} is {value!r:.90}; accepted: balance, nonce, code, and storage as words by slot")
+    return checked
 
 
 def to_bytes(value: Any) -> bytes:
     """Return an address as bytes. Raises Misuse."""
-    if isinstance(value, bytes):
-        return value
     if hasattr(value, "__bytes__"):
-        return bytes(value)
+        address = bytes(value)
+        if len(address) != ADDRESS_BYTES:
+            raise Misuse(f"{value!r:.90} is not an address: it has {len(address)} bytes, not {ADDRESS_BYTES}")
+        return address
     try:
         return parse_address(value)
     except (DecodeError, TypeError, AttributeError) as wrong:
@@ -36,6 +126,8 @@ def received(kind: str, value: Any, account: Callable[[bytes], Any]) -> Any:
 def _give(kind: str, value: Any) -> Any:
     if kind == "address":
         return to_bytes(value)
+    if kind.startswith(("uint", "int")) and (number := _integer(value)) is not None:
+        return number
     if kind.startswith("bytes") and isinstance(value, str):
         try:
             return parse_hex(value)

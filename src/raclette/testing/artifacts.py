@@ -1,0 +1,68 @@
+"""Search for a contract by name in the Foundry or Hardhat project around the current folder."""
+
+import os
+import re
+from pathlib import Path
+from typing import Any
+
+from raclette.primitives.errors import ConfigError
+from raclette.store.text_files import read_toml
+
+_FOUNDRY = "foundry.toml"
+_MARKERS = (_FOUNDRY, *(f"hardhat.config.{ending}" for ending in ("js", "ts", "cjs", "mjs", "cts", "mts")))
+
+
+def artifact_of(name: str) -> Path | None:
+    """Return the project's compiled file of a contract; None if the project has no such contract.
+
+    Raises ConfigError if there are several files, or a source without one: a bundled contract of that name must not
+    take its place.
+    """
+    root = _project_root()
+    foundry = _foundry_folders(root)
+    outputs = dict.fromkeys(root / folder for folder in (foundry.get("out", "out"), "artifacts"))
+    # Foundry adds the compiler's version or profile if there are several: Vault.0.8.28.json.
+    found = sorted(
+        path
+        for folder in outputs
+        for path in folder.glob(f"**/{name}.*")
+        if path.suffix == ".json" and not path.name.endswith((".dbg.json", ".abi.json", ".metadata.json"))
+    )
+    if len(found) > 1:
+        raise ConfigError(f"there are several {name}: {', '.join(map(str, found))}; name the file")
+    if found:
+        return found[0]
+    for folder in dict.fromkeys((foundry.get("src", "contracts"), "contracts")):
+        if (source := _source_of(name, root / folder)) is not None:
+            searched = " or ".join(map(str, outputs))
+            raise ConfigError(
+                f"{name} of {source} is not compiled in {searched}; build the project, or name the compiled file"
+            )
+    return None
+
+
+def _project_root() -> Path:
+    """Return the nearest folder with compiled contracts here or a tool's configuration, relative to the current one."""
+    here = Path.cwd()
+    if not any((here / folder).is_dir() for folder in ("out", "artifacts")):
+        for folder in (here, *here.parents):
+            if any(os.path.isfile(folder / marker) for marker in _MARKERS):
+                return Path(os.path.relpath(folder))
+    return Path()
+
+
+def _foundry_folders(root: Path) -> dict[str, str]:
+    """Return `src` and `out` as Foundry chooses them: by variable, else by the active profile, else the default one."""
+    if not (root / _FOUNDRY).is_file():
+        return {}
+    profiles: Any = read_toml(root / _FOUNDRY).get("profile", {})
+    chosen = profiles.get("default", {}) | profiles.get(os.environ.get("FOUNDRY_PROFILE"), {})
+    return {key: os.environ.get(f"FOUNDRY_{key.upper()}") or str(chosen.get(key, key)) for key in ("src", "out")}
+
+
+def _source_of(name: str, folder: Path) -> Path | None:
+    """Return a Solidity or Vyper file in `folder` that defines the contract."""
+    definition = re.compile(rf"(?m)^\s*(?:abstract\s+)?contract\s+{name}\b".encode())
+    solidity = (path for path in sorted(folder.glob("**/*.sol")) if path.is_file())
+    defining = (path for path in solidity if definition.search(path.read_bytes()))
+    return next(defining, None) or next(folder.glob(f"**/{name}.vy"), None)

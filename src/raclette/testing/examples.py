@@ -1,0 +1,45 @@
+"""Isolation of Hypothesis examples: a chain is restored when an example that used it ends.
+
+The chain asks Hypothesis for the running example, so this also covers state machines and tests within tests, which
+pytest does not see. Hypothesis is never imported here.
+"""
+
+import sys
+from collections.abc import Callable
+from contextlib import suppress
+from typing import Any
+from weakref import WeakSet
+
+from raclette.primitives.errors import Misuse
+
+
+class ExampleIsolation:
+    """Restore points of one chain for the running examples. The example that creates the chain keeps its changes."""
+
+    def __init__(self, remember: Callable[[], Callable[[], None]]) -> None:
+        self._remember = remember
+        self._seen: WeakSet[Any] = WeakSet()
+        self._is_restoring = False
+        if (example := _running_example()) is not None:
+            self._seen.add(example)
+
+    def before_use(self) -> None:
+        """Set a restore point if the running example has not used the chain yet."""
+        example = _running_example()
+        if example is not None and example not in self._seen and not self._is_restoring:
+            self._seen.add(example)
+            go_back = self._remember()
+            sys.modules["hypothesis.control"].cleanup(lambda: self._restore(go_back))
+
+    def _restore(self, go_back: Callable[[], None]) -> None:
+        self._is_restoring = True  # an enclosing example must not remember the state that is undone here
+        try:
+            with suppress(Misuse):  # the example has reset the chain itself
+                go_back()
+        finally:
+            self._is_restoring = False
+
+
+def _running_example() -> object | None:
+    control = sys.modules.get("hypothesis.control")
+    return control.current_build_context() if control and control.currently_in_test_context() else None
