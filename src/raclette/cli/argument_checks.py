@@ -29,11 +29,12 @@ def check_arguments(parent: Any, name: str, command: Any, words: list[str]) -> N
         if words and words[0] in command.commands:
             check_arguments(parent, words[0], command.commands[words[0]], words[1:])
         return
-    context = command.make_context(name, list(words), parent=parent, resilient_parsing=True)
+    context = command.context_class(command, info_name=name, parent=parent, resilient_parsing=True)
     # The text as typed: Typer has already turned an empty path into the current folder.
     typed = command.make_parser(context).parse_args(list(words))[0]
     if typed.get("help") is True:
         return
+    converted = command.make_context(name, list(words), parent=parent, resilient_parsing=True).params
     for parameter in command.params:
         given, label = typed.get(parameter.name), parameter.opts[0]
         label = label if label.startswith("-") else label.upper()
@@ -43,7 +44,7 @@ def check_arguments(parent: Any, name: str, command: Any, words: list[str]) -> N
             if isinstance(text, str) and _is_refused_as_empty(parameter, text):
                 advice = "" if parameter.required else ", or omit it"
                 raise Misuse(f"{label} is empty ({text!r}); give a value{advice}")
-        for number in _each(context.params.get(parameter.name)):
+        for number in _each(converted.get(parameter.name)):
             limit = getattr(parameter, "max", None) or FRACTIONAL_MAX
             if isinstance(number, float) and not abs(number) <= limit:  # also NaN, which passes Typer's ranges
                 raise Misuse(f"{label} is {number}; accepted: a finite number of at most {limit:,}")
