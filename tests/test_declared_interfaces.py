@@ -25,12 +25,15 @@ OTHER_CHAINS = {
     ),
     "hybrid's proof-of-work chain": (
         "src/raclette/protocols/hybrid/engine.py",
+        "src/raclette/protocols/hybrid/lab/adapter.py",
         "src/raclette/protocols/hybrid/lab/strategies.py",
     ),
     "raclette.testing.Chain": (
         "src/raclette/testing/chain.py",
         "src/raclette/testing/tester.py",
+        "tests/testing/test_checked_values.py",
         "tests/testing/test_contracts_under_test.py",
+        "tests/testing/test_hypothesis_examples.py",
     ),
     "test doubles": ("tests/node/test_sync.py", "tests/rpc/test_rpc_reorganisations.py"),
 }

@@ -24,7 +24,7 @@ def test_a_path_means_what_it_means_to_a_shell(home: Path) -> None:
     assert parse_path("~") == home
     for text in ("keys/node.key", r"keys\node.key", "./keys/node.key", "'keys/node.key'"):
         assert parse_path(text) == Path("keys/node.key"), text
-    assert parse_path("") == Path()
+    assert parse_path(".") == Path()
 
 
 @pytest.mark.parametrize(

@@ -7,16 +7,19 @@ pytest does not see. Hypothesis is never imported here.
 import sys
 from collections.abc import Callable
 from contextlib import suppress
-from typing import Any
+from typing import TYPE_CHECKING, Any
 from weakref import WeakSet
 
 from raclette.primitives.errors import Misuse
+
+if TYPE_CHECKING:
+    from raclette.testing.chain import Return
 
 
 class ExampleIsolation:
     """Restore points of one chain for the running examples. The example that creates the chain keeps its changes."""
 
-    def __init__(self, remember: Callable[[], Callable[[], None]]) -> None:
+    def __init__(self, remember: Callable[[], "Return"]) -> None:
         self._remember = remember
         self._seen: WeakSet[Any] = WeakSet()
         self._is_restoring = False
@@ -31,7 +34,7 @@ class ExampleIsolation:
             go_back = self._remember()
             sys.modules["hypothesis.control"].cleanup(lambda: self._restore(go_back))
 
-    def _restore(self, go_back: Callable[[], None]) -> None:
+    def _restore(self, go_back: "Return") -> None:
         self._is_restoring = True  # an enclosing example must not remember the state that is undone here
         try:
             with suppress(Misuse):  # the example has reset the chain itself
