@@ -5,14 +5,17 @@ imports, logging, the caches of the standard library, and finalisers. Versions o
 differently. One operation such as `2 ** n` is a single line however long it takes: `size_probe` charges for those.
 """
 
+import gc
 import sys
 from collections.abc import Callable, Iterator, Mapping
+from contextlib import ExitStack
 from contextvars import ContextVar
 from types import FrameType
 from typing import Any, TypeVar
 
 from raclette.primitives.errors import ConfigError
 from raclette.primitives.gc_tuning import collector_paused
+from raclette.primitives.recursion_limit import TRACED_LIMIT, thread_counters
 
 # Default of `steps_max`: about a tenth of a second.
 STEPS_MAX = 1_000_000
@@ -29,6 +32,11 @@ STEP_LIMIT = "stepLimit"
 _UNCOUNTED = frozenset(
     ("importlib", "abc", "re", "enum", "typing", "encodings", "_strptime", "logging", "structlog", "warnings")
 )
+# With fewer calls left, the cycle collector is suspended: a finaliser could overflow the stack inside the trace
+# function, which ends tracing.
+_CALLS_OF_COLLECTOR = 100
+# Calls that `_on_call` nests itself, which count towards a limit that the interpreter enforces.
+_CALLS_OF_TRACING = 2
 
 # The counter of the running call.
 RUNNING: ContextVar["Steps | None"] = ContextVar("steps", default=None)
@@ -53,7 +61,12 @@ class Steps:
         self.limit = limit
         self.used = 0
         self._caller: FrameType | None = None
-        self._is_paused = False
+        self._is_paused = self._was_paused = False
+        # See `recursion_limit`.
+        self._counters: Any = None
+        self._traced_limit = 0
+        self._may_collect = False
+        self._cleanup = ExitStack()
 
     def spend(self, count: int) -> None:
         """Add steps. Raises OutOfSteps beyond the limit."""
@@ -71,7 +84,13 @@ class Steps:
 
     def call(self, function: Callable[..., Result], *arguments: object) -> Result:
         """Call `function` and count its steps. Raises OutOfSteps. A debugger's trace function is suspended."""
-        with collector_paused():  # it would run finalisers of unrelated objects
+        with self._cleanup:
+            self._counters, self._traced_limit = thread_counters(), TRACED_LIMIT.get()
+            self._may_collect = self._counters is not None
+            if not self._may_collect:
+                self._cleanup.enter_context(collector_paused())
+            gc.callbacks.append(self._on_collection)
+            self._cleanup.callback(gc.callbacks.remove, self._on_collection)
             before, token = sys.gettrace(), RUNNING.set(self)
             self._caller = sys._getframe()
             sys.settrace(self._on_call)
@@ -82,13 +101,31 @@ class Steps:
                 sys.settrace(before)
                 RUNNING.reset(token)
 
+    def _on_collection(self, phase: str, _: object) -> None:
+        """Omit the finalisers that the cycle collector runs in the counted thread."""
+        if RUNNING.get() is not self:
+            return
+        if phase == "start":
+            self._was_paused, self._is_paused = self._is_paused, True
+        else:
+            self._is_paused = self._was_paused
+
     def _on_call(self, frame: FrameType, event: str, argument: object) -> Any:
+        if self._may_collect and self._counters[0] < _CALLS_OF_COLLECTOR:
+            self._may_collect = False
+            self._cleanup.enter_context(collector_paused())
+        if self._traced_limit and self._is_too_deep(frame):
+            raise RecursionError("maximum recursion depth exceeded")
         if self._is_paused or _is_raclette(frame):
             return None
         if str(frame.f_globals.get("__name__")).partition(".")[0] in _UNCOUNTED:
             self._is_paused = True
             return self._on_uncounted
         return self._on_line
+
+    def _is_too_deep(self, frame: FrameType) -> bool:
+        depth = self._counters[1] - self._counters[0] - 1 + _CALLS_OF_TRACING
+        return depth > self._traced_limit and not self._is_paused and frame.f_code is not Steps._on_collection.__code__
 
     def _on_line(self, frame: FrameType, event: str, argument: object) -> Any:
         if event == "line":

@@ -4,11 +4,9 @@ Python counts depth from the start of the thread, so the same recursion could fa
 Here depth is counted from the call itself. Admission and proposals allow `CALLS_PROPOSED`, validation allows
 `CALLS_CHECKED`, so an honest proposal is valid under all Python versions, which count some calls differently.
 
-Python's limit applies to all threads, so one call runs at a time.
+Other threads keep their recursion limit. One call runs at a time, since a deep one suspends the cycle collector.
 """
 
-import re
-import sys
 from collections.abc import Callable
 from threading import RLock
 from typing import TypeVar, cast
@@ -16,6 +14,7 @@ from typing import TypeVar, cast
 from raclette.chain.ledger import StateReader, StateWriter
 from raclette.ledgers.steps import RUNNING, STEPS_OF_ACCESS, Steps, spend
 from raclette.primitives.errors import StoreDamaged, StoreRefused
+from raclette.primitives.recursion_limit import stack_depth, thread_recursion_limit
 from raclette.primitives.text import sendable
 
 CALLS_PROPOSED = 800
@@ -24,7 +23,6 @@ CALLS_CHECKED = 2_000
 SPARE_BYTES = 64 * 1024 * 1024
 # Maximum characters kept of an exception message from user code.
 SAID_MAX = 500
-_DEPTH = re.compile(r"recursion depth (\d+)")
 _TURN = RLock()
 
 Result = TypeVar("Result")
@@ -113,9 +111,7 @@ def call_user_code(
 
 
 def _call(function: Callable[..., Result], arguments: tuple[object, ...], calls: int) -> Result:
-    with _TURN:
-        limit = sys.getrecursionlimit()
-        sys.setrecursionlimit(_depth() + calls)
+    with _TURN, thread_recursion_limit(stack_depth() + calls):
         try:
             return function(*arguments)
         except RecursionError:
@@ -126,8 +122,6 @@ def _call(function: Callable[..., Result], arguments: tuple[object, ...], calls:
             raise
         except BaseException as error:
             raise EndsProgram(type(error).__name__) from None
-        finally:
-            sys.setrecursionlimit(limit)
     if cause.endswith("there is"):
         bytearray(SPARE_BYTES)
     raise TooLarge(cause)
@@ -140,14 +134,3 @@ def text_of(error: BaseException) -> str:
     except Exception:
         return ""
     return sendable(said[:SAID_MAX])
-
-
-def _depth() -> int:
-    """Return the stack depth as Python counts it, which only the error of `setrecursionlimit` reveals."""
-    try:
-        sys.setrecursionlimit(1)
-    except RecursionError as refused:
-        found = _DEPTH.search(str(refused))
-        if found is not None:
-            return int(found[1])
-    raise RuntimeError("this Python does not tell the depth of its stack")

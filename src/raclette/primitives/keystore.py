@@ -103,7 +103,8 @@ def eth_account() -> Any:
     try:
         from eth_account import Account
     finally:
-        sys.setrecursionlimit(limit)
+        if sys.getrecursionlimit() != limit:  # setting it resets every thread's own limit
+            sys.setrecursionlimit(limit)
     return Account
 
 
