@@ -28,6 +28,8 @@ def open_to_write(path: Path, options: StoreOptions = BUILT_IN) -> tuple[Rdict, 
 
     Raises StoreRefused (locked, newer), StoreDamaged.
     """
+    if is_open_here(path):  # within a process, RocksDB compares paths as text
+        raise _in_use(path)
     _check_current(path)
     _check_manifest(path, path)
     note = read_note(path)
@@ -94,17 +96,14 @@ def _open(folder: Path, access: AccessType, mode: DBRecoveryMode, chosen: StoreO
 def _alone(path: Path) -> Iterator[None]:
     """Hold RocksDB's file lock. Raises StoreRefused, OSError.
 
-    Rejects a database that this process has open, since closing the file would release its lock.
+    This process must not have the database open, since closing the file would release its lock.
     """
-    in_use = StoreRefused(f"{path}: in use by another process (or twice by this one)")
-    if is_open_here(path):
-        raise in_use
     fd = os.open(path / "LOCK", os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o644)
     try:
         fcntl.lockf(fd, fcntl.LOCK_EX | fcntl.LOCK_NB)
         yield
     except BlockingIOError:
-        raise in_use from None
+        raise _in_use(path) from None
     finally:
         os.close(fd)
 
@@ -146,10 +145,14 @@ def _forgotten(path: Path, note: Synced, last: int) -> StoreDamaged:
     )
 
 
+def _in_use(path: Path) -> StoreRefused:
+    return StoreRefused(f"{path}: in use by another process (or twice by this one)")
+
+
 def _refusal(path: Path, text: str) -> RacletteError:
     """Classify RocksDB's failure to open by its text, since it has no error codes."""
     if "LOCK" in text and ("lock hold by current process" in text or os.strerror(errno.EAGAIN) in text):
-        return StoreRefused(f"{path}: in use by another process (or twice by this one)")
+        return _in_use(path)
     if "Column families not opened" in text:
         unknown = text.partition("Column families not opened:")[2].strip()
         return StoreRefused(f"{path}: has tables that this version does not know ({unknown})")

@@ -27,6 +27,9 @@ from raclette.store.synced import SyncedNote
 from raclette.store.tables import BUILT_IN, StoreOptions
 from raclette.store.view import View
 
+# Held from the check that this process does not have a database open until its note says so.
+_OPENING = Lock()
+
 
 class RocksStore:
     """One database directory. Used from one thread, but `sync` may run in another.
@@ -64,8 +67,9 @@ class RocksStore:
         try:
             make_folder(self.path)
             make_private(self.path)
-            native, self.dropped_bytes = open_to_write(self.path, self.options)
-            self._note = SyncedNote(self.path, native.latest_sequence_number())
+            with _OPENING:
+                native, self.dropped_bytes = open_to_write(self.path, self.options)
+                self._note = SyncedNote(self.path, native.latest_sequence_number())
             self._counts_file = CountsFile(self.path, self.counts)
         except OSError as error:
             refusal = refusal_in(error)

@@ -86,7 +86,7 @@ class SyncedNote:
 
 def is_open_here(folder: Path) -> bool:
     """Return whether this process has the database in `folder` open for writing. Raises OSError."""
-    return any(note.is_in(folder) for note in list(_written_here))
+    return (folder / FILE_NAME).exists() and any(note.is_in(folder) for note in list(_written_here))
 
 
 def read_note(folder: Path) -> Synced | None:
