@@ -28,6 +28,7 @@ if TYPE_CHECKING:
     from raclette.exams.ledger.suite import check_ledger
     from raclette.ledgers import LEDGERS
     from raclette.library.answer import Answer, Status
+    from raclette.library.block import Block
     from raclette.library.blockchain import Blockchain
     from raclette.library.identity import Identity
     from raclette.library.peer import Peer
@@ -54,6 +55,7 @@ _HOMES = {
     "LEDGERS": "raclette.ledgers",
     "PROTOCOLS": "raclette.protocols",
     "Answer": "raclette.library.answer",
+    "Block": "raclette.library.block",
     "Blockchain": "raclette.library.blockchain",
     "ChainView": "raclette.engine.contract",
     "Draft": "raclette.engine.contract",
@@ -91,6 +93,7 @@ __all__ = [
     "LEDGERS",
     "PROTOCOLS",
     "Answer",
+    "Block",
     "Blockchain",
     "ChainView",
     "Draft",

@@ -12,11 +12,12 @@ from typing import Any
 import pytest
 from waiting import PATIENCE_S, eventually
 
-from raclette import Blockchain, Identity, Peer, Record, Status
+from raclette import Answer, Block, Blockchain, Identity, Peer, Record, Status
 from raclette.library.background_loop import Background, NotConnected, NotRunning
 from raclette.library.values import History
 from raclette.live.peer_exchange import PeerExchange
-from raclette.primitives.errors import ConfigError, Misuse
+from raclette.live.transport.contract import PeerAddress
+from raclette.primitives.errors import ConfigError, Misuse, Refused
 from raclette.primitives.units import HOUR
 
 
@@ -104,7 +105,7 @@ def test_disconnect_covers_peers_that_are_discovered_but_not_linked_yet(monkeypa
         with group("alice", "bob", "carol") as (_, bob, carol):
             eventually(lambda: bob.node_id in carol._exchange._records, "carol learns bob's address")
             eventually(lambda: carol.node_id in bob._exchange._records, "bob learns carol's address")
-            assert carol.disconnect() == 1
+            assert (carol.disconnect("alice"), carol.disconnect("bob")) == (1, 0)
             patch.undo()
             carol._background.call(carol._exchange.look)
             assert carol._transport.wanted == ()
@@ -283,3 +284,64 @@ def test_a_closed_peer_says_so() -> None:
     with pytest.raises(NotRunning, match="closed"):
         peer.add_data(1)
     assert not threads_since(before, "raclette-alice")
+
+
+@pytest.mark.slow
+def test_disconnect_stops_all_threads_and_holds_until_connect() -> None:
+    with Peer("alice", valid=not_sour) as alice:
+        before = threading.enumerate()
+        with Peer("bob", valid=not_sour) as bob:
+            address = bob.address
+            bob.connect(*alice.address)
+            assert bob.add_data("first", wait=True) == 1
+            assert alice.wait_until(lambda: values(alice) == ["first"])
+            assert bob.disconnect() == 1
+            assert (values(bob), bob.peers, bob.blocks[1].data) == (["first"], [], "first")
+            eventually(lambda: not threads_since(before, ""), "bob's threads have ended")
+            assert bob.add_data("offline", wait=True) == 1
+            with Peer("new", valid=not_sour) as new:
+                new._background.call(lambda: new._transport.want(PeerAddress(bob.node_id, *address)))
+                eventually(lambda: bob._transport.counters.refusals["banned"], "bob refuses a link")
+            assert (bob.peers, values(alice)) == ([], ["first"])
+            assert bob.connect() == ""
+            assert alice.connect(*address) == "bob"
+            assert alice.wait_until(lambda: "offline" in values(alice))
+
+
+@pytest.mark.slow
+def test_entry_that_is_pending_at_disconnect_is_mined_on_wait() -> None:
+    with Peer("alice", active=False) as alice:
+        answer = alice.add_data("pending")
+        assert alice.add_data("pending", wait=True, timeout=0) == 0
+        alice.disconnect()
+        alice._active = True
+        assert alice.wait(answer)
+
+
+@pytest.mark.slow
+def test_peer_may_be_used_while_another_thread_disconnects_it() -> None:
+    with Peer("alice") as alice, ThreadPoolExecutor(2) as threads:
+        answers = threads.map(lambda number: (alice.add_data(number, wait=True), alice.head)[0], range(6))
+        for _ in range(6):
+            assert (alice.disconnect(), alice.connect()) == (0, "")
+        assert all(answer.status is not Status.INVALID for answer in answers)
+
+
+@pytest.mark.slow
+def test_outcome_of_a_refusal_or_a_block_is_not_pending() -> None:
+    with Peer("alice", valid=not_sour) as alice:
+        full = Answer(Status.RETRY, "pool-full: no room", bytes(32))
+        for refused in (alice.add_data("sour milk"), alice.submit(b"junk"), alice.add_data("x" * 20_000), full):
+            assert alice.outcome(refused) == refused
+            assert not alice.wait(refused, timeout=10 * PATIENCE_S)
+        assert alice.outcome(alice.add_block(alice.blockchain().mine_block("elsewhere"))) == 1
+
+
+def test_mine_block_names_a_duplicate() -> None:
+    chain = Blockchain()
+    block = chain.mine_block("twice")
+    assert isinstance(block, Block)
+    assert chain.add_block(block)
+    with pytest.raises(Refused, match="already") as refused:
+        chain.mine_block("twice")
+    assert refused.value.reason == "duplicate"

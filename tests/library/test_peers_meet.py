@@ -111,3 +111,17 @@ def test_answer_is_a_number_and_true_only_if_accepted() -> None:
         assert (int(accepted), accepted.status, invalid.status) == (1, Status.ACCEPTED, Status.INVALID)
         assert accepted != invalid
         assert accepted != "accepted"
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("calls_connect", [False, True])
+def test_member_rejoins_a_tracker_that_has_restarted_with_another_key(calls_connect: bool) -> None:
+    with Tracker("127.0.0.1", 0) as first:
+        address = first.address
+        ann = Peer("ann", tracker=address)
+        ann.connect()
+    with ann, Tracker(*address) as second:
+        if calls_connect:
+            eventually(lambda: not ann._transport.live_link(first._transport.node_id), "the old link is down")
+            assert ann.connect() == "tracker"
+        eventually(lambda: second.peer_list == ["ann"], "ann is listed again")

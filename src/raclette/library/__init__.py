@@ -16,9 +16,10 @@ ledger `data`: signed values in order, validated by a rule (`raclette.ledgers.da
 """
 
 from raclette.library.answer import Answer, Status
+from raclette.library.block import Block
 from raclette.library.blockchain import Blockchain
 from raclette.library.identity import Identity
 from raclette.library.peer import Peer
 from raclette.library.values import Record
 
-__all__ = ["Answer", "Blockchain", "Identity", "Peer", "Record", "Status"]
+__all__ = ["Answer", "Block", "Blockchain", "Identity", "Peer", "Record", "Status"]

@@ -42,6 +42,11 @@ class Background:
         """Run `work` on the loop and return its result. Raises NotRunning, TimeoutError, and what it raises."""
         return self._result_of(self._hand_over(work), timeout)
 
+    def check_thread(self) -> None:
+        """Raise Misuse on the loop's own thread."""
+        if threading.current_thread() is self._thread:
+            raise Misuse("this is the peer's own thread (a rule, perhaps): it cannot wait for itself")
+
     def _hand_over(self, work: Coroutine[Any, Any, T], *, is_last: bool = False) -> "Future[T]":
         with self._door:
             if self._closed:
@@ -49,7 +54,7 @@ class Background:
                 raise NotRunning("this peer is closed")
             if threading.current_thread() is self._thread:
                 work.close()
-                raise Misuse("this is the peer's own thread (a rule, perhaps): it cannot wait for itself")
+                self.check_thread()
             self._closed = is_last
             return asyncio.run_coroutine_threadsafe(work, self._loop)
 

@@ -80,13 +80,14 @@ class Blockchain:
 
     @property
     def view(self) -> NodeView:
-        """The node's read side, with all that RPC can ask."""
+        """The node's read side, with all that RPC can ask. Not thread-safe."""
         return self._node.view
 
     @property
     def head(self) -> Header:
         """The newest block's header."""
-        return self.view.head
+        with self._lock:
+            return self.view.head
 
     @property
     def blocks(self) -> list[Block]:
@@ -167,8 +168,8 @@ class Blockchain:
         """Mine (or vote on) a block of the pending data and add it; None if none waits or votes are missing.
 
         With `data`, return a sealed block with this value on `prev_hash` (default: the head) for `add_block`, without
-        adding it. Other threads may use the chain meanwhile. Raises Refused if the rule forbids the value, and Misuse
-        for an unknown block or a protocol without proof of work.
+        adding it. Other threads may use the chain meanwhile. Raises Refused for a duplicate or if the rule forbids the
+        value, and Misuse for an unknown block or a protocol without proof of work.
         """
         if data is not _WAITING:
             return self._mine_on(data, prev_hash or self.head.hash)
@@ -215,13 +216,16 @@ class Blockchain:
 
     def verify_chain(self) -> Answer:
         """Check the store's consistency, then replay all blocks on a new node."""
-        for problem in self._node.chain.verify():
-            return Answer(Status.INVALID, problem, self.head.hash)
+        with self._lock:
+            head = self.head.hash
+            for problem in self._node.chain.verify():
+                return Answer(Status.INVALID, problem, head)
+            text = self.to_json()
         try:
-            self.load_json(self.to_json(), valid=self.valid)
+            self.load_json(text, valid=self.valid)
         except (InvalidBlock, DecodeError) as wrong:
-            return Answer(Status.INVALID, str(wrong), self.head.hash)
-        return Answer(Status.ACCEPTED, "", self.head.hash)
+            return Answer(Status.INVALID, str(wrong), head)
+        return Answer(Status.ACCEPTED, "", head)
 
     # Files
 

@@ -34,6 +34,8 @@ def draft(node: Node, genesis: Genesis, parent_hash: bytes, raw: bytes, now: int
     planned = plan(genesis.protocol_parameters, node.chain, parent, node.node_id, now // SECOND)
     block = node.chain.build(parent, planned._replace(transactions=(raw,)))
     if not block.transactions:
+        if (state := node.chain.state(parent_hash)) is not None:
+            node.ledger.admit(node.decode(raw), state)  # raises with the ledger's reason
         raise Refused("rule", "the rule of this chain does not allow it")
     return block
 

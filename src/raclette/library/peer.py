@@ -2,6 +2,8 @@
 
 It is the node of `raclette node` with the ledger `data` and the program's rule. All methods are thread-safe. `close`,
 the end of a `with` block or the program's exit disconnects it and stops the thread.
+
+`disconnect()` stops the node and keeps its store. Reads then run in the caller's thread; writes start a new node.
 """
 
 import asyncio
@@ -10,13 +12,11 @@ import threading
 import time
 from collections import Counter
 from collections.abc import Callable, Mapping, Sequence
-from contextlib import AsyncExitStack
+from contextlib import AsyncExitStack, suppress
 from pathlib import Path
-from typing import Any, NamedTuple
+from typing import Any, NamedTuple, TypeVar
 
-import structlog
-
-from raclette.chain.block import Block
+from raclette.chain import block as chain_block
 from raclette.chain.genesis import Genesis
 from raclette.chain.header import Header
 from raclette.ledgers import traits_of
@@ -24,36 +24,44 @@ from raclette.ledgers.data import sign_entry
 from raclette.library import reading, validation
 from raclette.library.answer import Answer, Status
 from raclette.library.background_loop import Background, NotConnected, NotRunning
+from raclette.library.block import Block
 from raclette.library.blockchain import Blockchain
 from raclette.library.genesis import identity_of, make_genesis, make_ledger, recall_genesis
 from raclette.library.identity import Identity
 from raclette.library.values import Record, Valid, encode_value
 from raclette.live.addresses import host_and_port, parse_host_port
 from raclette.live.host import HostSettings, LiveHost, stop_and_flush
-from raclette.live.logs import set_up_logs
+from raclette.live.logs import Logger
 from raclette.live.miner.driver import Miner
 from raclette.live.peer_exchange import PeerExchange
 from raclette.live.tracker.client import Membership, TrackerClient
 from raclette.live.transport.contract import PeerAddress, Role
 from raclette.live.transport.controls import check_name
+from raclette.live.transport.link import Link
 from raclette.live.transport.tls import context_for, node_id_of
 from raclette.live.transport.tls_transport import TlsTransport
 from raclette.node.host import NewHead
 from raclette.node.node import NodeConfig, open_node
 from raclette.primitives.errors import ConfigError, DecodeError, Misuse, PeerFault, Refused
 from raclette.primitives.signing import NODE_ID_BYTES, Ed25519Verifier
-from raclette.primitives.units import SECOND
+from raclette.primitives.units import HOUR
 from raclette.protocols import find_protocol
 from raclette.store.contract import Store
 from raclette.store.database import open_store
 from raclette.store.memory import MemoryStore
+from raclette.store.slow_work_notice import disable_notice
 
-_log = structlog.get_logger(room="peer")
+_log = Logger("peer")
+
+T = TypeVar("T")
 
 CONNECT_SECONDS = 10.0
-# Ban of a peer after `disconnect`: it has learned this peer's address, and would dial it at once.
-DISCONNECT_BAN = 60 * SECOND
+# Ban of a peer after `disconnect`, in effect until `connect` lifts it: peers redial the addresses that they know.
+DISCONNECT_BAN = 1_000_000 * HOUR
+# Interval at which a member that has lost its tracker checks whether one with another key has replaced it.
+TRACKER_CHECK_SECONDS = 1.0
 _POLL_SECONDS = 0.01
+_PENDING = "waits for a block"
 # Recent own transactions kept so that `outcome` can explain them.
 SUBMITTED_MAX = 1_024
 # Refusals that trying again does not change.
@@ -69,6 +77,17 @@ class Neighbour(NamedTuple):
     name: str
     node_id: bytes
     address: str
+
+
+class _Transport(TlsTransport):
+    """A transport that refuses every link while it `is_offline`."""
+
+    is_offline = False
+
+    def admit(self, link: Link) -> bool:
+        if self.is_offline:
+            raise PeerFault("banned")
+        return super().admit(link)
 
 
 def _tracker_address(tracker: str | tuple[str, int]) -> tuple[str, int] | None:
@@ -117,9 +136,8 @@ class Peer:
             self.name = check_name(name)
         except DecodeError as error:
             raise ConfigError(f"name: {error.detail}") from None
-        if not structlog.is_configured():
-            set_up_logs("warning")
-        self._folder = None if folder is None else Path(folder)
+        disable_notice()
+        self._folder = None if folder is None else Path(folder).absolute()
         self.identity = identity or (Identity() if self._folder is None else Identity.kept_in(self._folder))
         if chain is not None:
             genesis, valid = genesis or chain.genesis, valid or chain.valid
@@ -137,31 +155,46 @@ class Peer:
         self._tracker_at = _tracker_address(tracker)
         self._active = active
         self._tracker: TrackerClient | None = None
+        self._tracker_watch: asyncio.Task[None] | None = None
         # Peers that `disconnect` has banned.
         self._disconnected: set[bytes] = set()
         # hash -> bytes of what was accepted here: to say later why no block contains it.
         self._submitted: dict[bytes, bytes] = {}
         self._news = threading.Condition()
         self._seen = 0  # heads that have come
-        self._background = Background(name)
+        # Held to start or stop the node, and to read from a stopped one.
+        self._switch = threading.RLock()
+        self._is_stopped, self._is_closed = True, False
+        # From `disconnect()` until `connect`.
+        self._is_offline = False
+        self._chain_identity = known = identity_of(self.genesis, self._ledger)
+        self._store: Store = (
+            MemoryStore()
+            if self._folder is None
+            else open_store(self._folder / "db", known.chain_id, known.genesis_hash)
+        )
         try:
-            self._background.run(self._start(chain))
+            self._launch(chain)
         except BaseException:
-            self._background.close()
+            self._store.close()
             raise
         atexit.register(self.close)
 
     # Start and stop
 
+    def _launch(self, chain: Blockchain | None = None) -> None:
+        self._background = Background(self.name)
+        try:
+            self._background.run(self._start(chain))
+        except BaseException:
+            self._background.close()
+            raise
+        self._is_stopped = False
+        self._where = self._where[0], self._transport.port
+
     async def _start(self, chain: Blockchain | None) -> None:
-        identity = identity_of(self.genesis, self._ledger)
-        self._store: Store = (
-            MemoryStore()
-            if self._folder is None
-            else open_store(self._folder / "db", identity.chain_id, identity.genesis_hash)
-        )
+        identity = self._chain_identity
         async with AsyncExitStack() as ending:
-            ending.callback(self._store.close)
             config = NodeConfig(
                 self.genesis,
                 self.identity.signer,
@@ -172,7 +205,8 @@ class Peer:
                 restarts_engine=True,
             )
             self._node = open_node(config, self._store)
-            self._transport = TlsTransport(self.identity.seed, identity, listen=self._where, name=self.name)
+            self._transport = _Transport(self.identity.seed, identity, listen=self._where, name=self.name)
+            self._transport.is_offline = self._is_offline
             self._host = LiveHost(
                 self._node,
                 self._transport,
@@ -185,6 +219,8 @@ class Peer:
             ending.push_async_callback(stop_and_flush, self._host, self._node.chain)
             self._exchange = PeerExchange(identity.chain_id, self._transport, self.identity.signer)
             self._host.finder = self._exchange
+            for peer in self._disconnected:
+                self._ban(peer)
             await self._host.start()
             self._exchange.start()
             ending.callback(self._exchange.stop)
@@ -194,11 +230,49 @@ class Peer:
                 self._take_over(chain)
             self._ending = ending.pop_all()
 
+    def _stop(self) -> None:
+        """Stop the node and its threads. Call it with `_switch`."""
+        if not self._is_stopped:
+            self._is_stopped = True
+            self._background.close(self._ending.aclose)
+
+    def _on_node(self, work: Callable[[Background], T], if_stopped: Callable[[], T] | None = None) -> T:
+        """Return `work(background)`. A stopped node answers with `if_stopped`, or else is started again.
+
+        Raises NotRunning, and ConfigError if the port has been taken meanwhile.
+        """
+        self._background.check_thread()
+        while True:
+            with self._switch:
+                if self._is_closed:
+                    raise NotRunning("this peer is closed")
+                if self._is_stopped:
+                    if if_stopped is not None:
+                        return if_stopped()
+                    self._launch()
+                background = self._background
+            try:
+                return work(background)
+            except NotRunning:
+                if background is self._background and not self._is_stopped:
+                    raise
+
+    def _read(self, function: Callable[[], T]) -> T:
+        return self._on_node(lambda background: background.call(function), function)
+
     def close(self) -> None:
         """Stop mining, disconnect, close the store and stop the thread. Idempotent."""
-        self._background.close(self._ending.aclose)
-        atexit.unregister(self.close)
-        self._tell()
+        self._background.check_thread()
+        with self._switch:
+            if self._is_closed:
+                return
+            self._is_closed = True
+            try:
+                self._stop()
+            finally:
+                atexit.unregister(self.close)
+                self._tell()
+                self._store.close()
 
     def __enter__(self) -> "Peer":
         return self
@@ -216,7 +290,7 @@ class Peer:
     @property
     def address(self) -> tuple[str, int]:
         """Where others `connect`: host and port."""
-        return self._where[0], self._transport.port
+        return self._where
 
     def connect(
         self, host: str = "", port: int = 0, node_id: bytes | None = None, *, timeout: float = CONNECT_SECONDS
@@ -226,14 +300,22 @@ class Peer:
         Without an address, join the tracker and link with the peers that it names; return the tracker's name. Peers
         tell each other their addresses, so one link is enough to find all. Without `node_id`, the key that answers at
         the address is taken for the right one, and no other from then on. Raises NotConnected with the reason: no
-        answer, or a peer of another chain or rule."""
+        answer, or a peer of another chain or rule.
+
+        After `disconnect()` it also accepts links again; without address and tracker it does only that.
+        """
         if node_id is not None and len(node_id) != NODE_ID_BYTES:
             raise Misuse(f"a node id has {NODE_ID_BYTES} bytes, not {len(node_id)}")
-        if not host:
-            if not self._tracker_at:
-                raise Misuse("connect: no address, and this peer has no tracker; accepted: host and port, or tracker=")
-            return self._background.run(self._join(*self._tracker_at, timeout), timeout + CONNECT_SECONDS)
-        return self._background.run(self._connect(host, port, node_id, timeout), timeout + CONNECT_SECONDS)
+        if not host and not self._tracker_at and not self._is_offline:
+            raise Misuse("connect: no address, and this peer has no tracker; accepted: host and port, or tracker=")
+
+        async def link() -> str:
+            self._is_offline = self._transport.is_offline = False
+            if host:
+                return await self._connect(host, port, node_id, timeout)
+            return await self._join(*self._tracker_at, timeout) if self._tracker_at else ""
+
+        return self._on_node(lambda background: background.run(link(), timeout + CONNECT_SECONDS))
 
     async def _join(self, host: str, port: int, timeout: float) -> str:
         """Join the tracker and return its name. After a failure its key is forgotten, so another may answer later."""
@@ -253,15 +335,10 @@ class Peer:
     async def _become_member(self, host: str, port: int, where: str, before: Counter[str], timeout: float) -> str:
         try:
             async with asyncio.timeout(timeout):
-                if self._tracker is None:
-                    self._tracker = await self._make_tracker_client(host, port)
-                    self._host.tracker_handler = self._tracker
-                    self._tracker.start()
-                    # The link outlives `disconnect`, and is not reported to the new client.
-                    link = self._transport.live_link(self._tracker.tracker_id)
-                    if link is not None and link.hello is not None and link.hello.role is Role.TRACKER:
-                        self._tracker.on_tracker_up(link.hello)
-                while not self._tracker.joined:
+                await self._follow_tracker(host, port)
+                if self._tracker_watch is None:
+                    self._tracker_watch = asyncio.create_task(self._watch_tracker(host, port))
+                while self._tracker is not None and not self._tracker.joined:
                     if why := self._hopeless_since(before):
                         raise NotConnected(f"{where}: {why}")
                     if self._tracker.trouble:
@@ -274,20 +351,40 @@ class Peer:
             raise NotConnected(f"{where}: not joined after {timeout:g} s") from None
         except (OSError, PeerFault) as error:
             raise NotConnected(f"{where}: {error}") from None
-        link = self._transport.live_link(self._tracker.tracker_id)
+        link = None if self._tracker is None else self._transport.live_link(self._tracker.tracker_id)
         return link.hello.name if link is not None and link.hello is not None else ""
 
-    async def _make_tracker_client(self, host: str, port: int) -> TrackerClient:
-        """Create a client that announces our address towards the tracker. Raises OSError, PeerFault."""
+    async def _watch_tracker(self, host: str, port: int) -> None:
+        while True:
+            await asyncio.sleep(TRACKER_CHECK_SECONDS)
+            with suppress(OSError, PeerFault):  # TimeoutError is an OSError
+                async with asyncio.timeout(CONNECT_SECONDS):
+                    await self._follow_tracker(host, port)
+
+    async def _follow_tracker(self, host: str, port: int) -> None:
+        """Start a client for the key that answers at the address, unless one has it. Raises OSError, PeerFault.
+
+        A tracker without a folder has a new key at each start. Any key will do: peers sign their own records.
+        """
+        if self._tracker is not None and self._transport.live_link(self._tracker.tracker_id) is not None:
+            return
         node_id, own_host = await self._who_is(host, port)
+        if self._tracker is not None and self._tracker.tracker_id == node_id:
+            return
+        self._stop_tracker_client()
         if self._transport.hello.host:
             own_host = self._transport.hello.host
         chain_id = self._node.chain.chain_id
         tracker = PeerAddress(node_id, host, port)
         membership = Membership(tracker, chain_id, self.name, b"", own_host, self._transport.port)
-        return TrackerClient(
+        self._host.tracker_handler = self._tracker = TrackerClient(
             membership, self.identity.signer, self._transport, self._store, usefulness=self._host.usefulness
         )
+        self._tracker.start()
+        # The link may be older than the client, and is then not reported to it.
+        link = self._transport.live_link(node_id)
+        if link is not None and link.hello is not None and link.hello.role is Role.TRACKER:
+            self._tracker.on_tracker_up(link.hello)
 
     async def _connect(self, host: str, port: int, node_id: bytes | None, timeout: float) -> str:
         before = self._transport.counters.refusals.copy()
@@ -340,28 +437,40 @@ class Peer:
     def disconnect(self, who: str | bytes | None = None) -> int:
         """Disconnect a peer by name or node id, or all peers and the tracker; return the number of links cut.
 
-        These peers are then refused for a minute, or until `connect` names them or joins the tracker anew.
+        A named peer is refused until `connect` names it or joins the tracker anew. Without a name, all threads stop and
+        every link is refused until `connect`; the chain can still be read, and `add_data` resumes mining.
         """
-        return self._background.call(lambda: self._disconnect(who))
+        if who is not None:
+            return self._on_node(lambda background: background.call(lambda: self._disconnect(who)), lambda: 0)
+        self._background.check_thread()
+        with self._switch:
+            count = len(self.peers)
+            self._stop()
+            self._is_offline = True
+            return count
 
-    def _disconnect(self, who: str | bytes | None) -> int:
-        if who is None and self._tracker is not None:
-            self._leave_tracker()
+    def _disconnect(self, who: str | bytes) -> int:
         hellos = [link.hello for link in self._transport.links() if link.hello.role is Role.NODE]
-        cut = [hello.node_id for hello in hellos if who in (None, hello.name, hello.node_id)]
-        # Peers that are discovered but not linked yet would be dialled within a second.
-        for peer in {*cut, *(known for known in self._exchange.known if who in (None, known))}:
-            self._exchange.avoid(peer)
-            self._transport.unwant(peer)
-            self._transport.drop(peer, "disconnected", DISCONNECT_BAN)
+        cut = [hello.node_id for hello in hellos if who in (hello.name, hello.node_id)]
+        # A peer that is discovered but not linked yet would be dialled within a second.
+        for peer in {*cut, *self._exchange.named(who), *([who] if isinstance(who, bytes) else [])}:
+            self._ban(peer)
             self._disconnected.add(peer)
-        for wanted in self._transport.wanted:
-            if who is None or who == wanted.node_id:
-                self._transport.unwant(wanted.node_id)
         return len(cut)
+
+    def _ban(self, peer: bytes) -> None:
+        self._exchange.avoid(peer)
+        self._transport.unwant(peer)
+        self._transport.drop(peer, "disconnected", DISCONNECT_BAN)
 
     def _leave_tracker(self) -> None:
         """Tell the tracker that we leave; `connect()` joins it again."""
+        if self._tracker_watch is not None:
+            self._tracker_watch.cancel()
+            self._tracker_watch = None
+        self._stop_tracker_client()
+
+    def _stop_tracker_client(self) -> None:
         if self._tracker is not None:
             self._tracker.stop()
             self._transport.unwant(self._tracker.tracker_id)
@@ -370,7 +479,7 @@ class Peer:
     @property
     def peers(self) -> list[Neighbour]:
         """The peers that this one is linked with."""
-        links = self._background.call(self._transport.links)
+        links = self._on_node(lambda background: background.call(self._transport.links), lambda: ())
         return [
             Neighbour(link.hello.name, link.hello.node_id, link.address)
             for link in links
@@ -384,19 +493,27 @@ class Peer:
 
     # Data
 
-    def add_data(self, value: Any) -> Answer:
+    def add_data(self, value: Any, *, wait: bool = False, timeout: float = 30.0) -> Answer:
         """Sign a JSON value and broadcast it. Raises Misuse (not JSON; another ledger).
 
         On return it is in the mempool, and on disk if there is a folder. RETRY: the mempool is full. INVALID: a
         duplicate, or the rule forbids it after the chain and the mempool.
+
+        With `wait`, return the `outcome` once a block contains the value, a conflicting one has won, or `timeout`
+        seconds have passed.
         """
         if traits_of(self.genesis.ledger).model != "entries":
             raise Misuse(f"the ledger {self.genesis.ledger!r} keeps no data; accepted: `submit` of its transactions")
-        return self.submit(sign_entry(self.identity.account, chain_id=self.genesis.chain_id, data=encode_value(value)))
+        raw = sign_entry(self.identity.account, chain_id=self.genesis.chain_id, data=encode_value(value))
+        answer = self.submit(raw)
+        if not wait or not answer:
+            return answer
+        self.wait(answer, timeout=timeout)
+        return self.outcome(answer)
 
     def submit(self, raw: bytes) -> Answer:
         """Submit a raw transaction of the ledger."""
-        return self._background.run(self._submit(raw))
+        return self._on_node(lambda background: background.run(self._submit(raw)))
 
     async def _submit(self, raw: bytes) -> Answer:
         objection = validation.objection_to(self._node, raw)
@@ -413,38 +530,42 @@ class Peer:
 
     def get_data(self, number: int | None = None) -> list[Record]:
         """Return all records, oldest first, or one block's. Raises Misuse (no such block; another ledger)."""
-        return self._background.call(lambda: reading.records(self._node.view, number))
+        return self._read(lambda: reading.records(self._node.view, number))
 
     def query(self, path: str, *arguments: Any) -> Any:
         """Run a ledger query on the head's state. Raises Misuse."""
-        chain, ledger = self._node.chain, self._ledger
-        return self._background.call(lambda: ledger.query(path, arguments, chain.state(chain.head.hash)))
+        return self._read(
+            lambda: self._ledger.query(path, arguments, self._node.chain.state(self._node.view.head.hash))
+        )
 
     # The chain
 
     @property
     def head(self) -> Header:
         """The newest block's header."""
-        return self._background.call(lambda: self._node.view.head)
+        return self._read(lambda: self._node.view.head)
 
     @property
     def blocks(self) -> list[Block]:
         """All blocks of the head's branch, genesis first."""
-        return self._background.call(lambda: reading.blocks(self._node.view))
+        return self._read(lambda: [Block.of(block, self._ledger.decode) for block in reading.blocks(self._node.view)])
 
     def to_json(self) -> str:
         """Return the whole chain as JSON text, for `Blockchain.load_json`."""
-        return self._background.call(lambda: reading.write(self._node.view, self.genesis))
+        return self._read(lambda: reading.write(self._node.view, self.genesis))
 
     def blockchain(self) -> Blockchain:
         """Return a verified, independent copy of the chain."""
         return Blockchain.load_json(self.to_json(), valid=self.valid, identity=self.identity)
 
-    def add_block(self, block: Block, certificate: bytes = b"") -> Answer:
+    def add_block(self, block: chain_block.Block, certificate: bytes = b"") -> Answer:
         """Verify a block from elsewhere and take it in; the engine decides whether it becomes the head."""
-        return self._background.call(
-            lambda: validation.offer(self._node, block, certificate, self._host.now(), self._host.take)
-        )
+        plain = chain_block.Block(block.header, block.transactions)
+
+        def offer() -> Answer:
+            return validation.offer(self._node, plain, certificate, self._host.now(), self._host.take)
+
+        return self._on_node(lambda background: background.call(offer))
 
     def _take_over(self, chain: Blockchain) -> None:
         for block in chain.blocks[1:]:
@@ -464,22 +585,35 @@ class Peer:
 
         def is_decided() -> bool:
             outcomes.append(self.outcome(answer))
-            return outcomes[-1].status is not Status.RETRY
+            if outcomes[-1].reason != _PENDING:
+                return True
+            self._on_node(lambda _: None)  # after `disconnect()`, resume mining
+            return False
 
         return self.wait_until(is_decided, timeout=timeout) and bool(outcomes[-1])
 
     def outcome(self, answer: Answer) -> Answer:
-        """Return ACCEPTED if the data is in a block, RETRY if pending, INVALID if the chain now conflicts with it."""
-        return self._background.call(lambda: self._outcome(answer.hash))
+        """Return ACCEPTED if the data is in a block, RETRY if pending, INVALID if the chain now conflicts with it.
 
-    def _outcome(self, transaction_hash: bytes) -> Answer:
-        if self._node.view.locate(transaction_hash) is not None:
+        A refusal is returned as it is, unless the same data has been accepted at another time.
+        """
+        return self._read(lambda: self._outcome(answer))
+
+    def _outcome(self, answer: Answer) -> Answer:
+        view, transaction_hash = self._node.view, answer.hash
+        if transaction_hash and (view.locate(transaction_hash) is not None or self._has_block(answer)):
             return Answer(Status.ACCEPTED, "", transaction_hash)
+        if not answer and transaction_hash not in self._node.mempool:
+            return answer
         raw = self._submitted.get(transaction_hash)
         objection = None if raw is None else validation.objection_after_head(self._node, raw)
         if objection is not None and objection.status is Status.INVALID:
             return objection
-        return Answer(Status.RETRY, "waits for a block", transaction_hash)
+        return Answer(Status.RETRY, _PENDING, transaction_hash)
+
+    def _has_block(self, answer: Answer) -> bool:
+        """Return whether this is an answer of `add_block` for a block that the node has."""
+        return bool(answer) and self._node.chain.header(answer.hash) is not None
 
     def wait_until(self, condition: Callable[[], bool], *, timeout: float = 30.0) -> bool:
         """Wait until `condition()` holds, checked after each new head. False on timeout (seconds) or close."""

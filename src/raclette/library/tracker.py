@@ -48,7 +48,7 @@ class Tracker:
         self.genesis = genesis or make_genesis(valid, protocol, parameters, members)
         self._chain = identity_of(self.genesis, make_ledger(self.genesis, valid))
         self._where, self._name = (host, port), name
-        self._folder = None if folder is None else Path(folder)
+        self._folder = None if folder is None else Path(folder).absolute()
         self._background: Background | None = None
 
     @property

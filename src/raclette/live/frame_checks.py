@@ -19,8 +19,7 @@ from functools import partial
 from itertools import cycle
 from typing import Protocol, TypeAlias
 
-import structlog
-
+from raclette.live.logs import Logger
 from raclette.live.peer_budget import BudgetLimits, PeerBudget
 from raclette.live.transport.contract import Transport
 from raclette.node.host import TURNS, Gate, Lane, Parcel, SplitsFrames
@@ -28,7 +27,7 @@ from raclette.primitives.errors import PeerFault
 from raclette.primitives.signing import Verifier
 from raclette.primitives.units import KIBIBYTE, MEBIBYTE
 
-_log = structlog.get_logger(room="gate")
+_log = Logger("gate")
 
 # Bytes that one peer may have queued at the gate in all lanes (a little more than two of the largest frames), and
 # frames, since small ones have overhead too. Reading pauses above and resumes below half.

@@ -10,9 +10,8 @@ from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-import structlog
-
 from raclette.live.folder_metadata import FolderMetadata, read_past, write_past
+from raclette.live.logs import Logger
 from raclette.live.transport.controls import DETAIL_CHARS_MAX, printable
 from raclette.live.transport.tls_transport import TlsTransport
 from raclette.node.condition_rules import RULES
@@ -25,7 +24,7 @@ from raclette.store.rocks import RocksStore
 if TYPE_CHECKING:
     from raclette.live.host import LiveHost
 
-_log = structlog.get_logger(room="watch")
+_log = Logger("watch")
 
 # Interval between health checks: short enough for an alarm, long enough to cost nothing.
 LOOK_INTERVAL = 1 * SECOND

@@ -21,8 +21,6 @@ from functools import partial
 from pathlib import Path
 from typing import Any, Protocol
 
-import structlog
-
 from raclette.chain.chain import Chain
 from raclette.chain.header import Header
 from raclette.chain.indexing import Index
@@ -34,7 +32,7 @@ from raclette.live.effects import EffectQueue
 from raclette.live.frame_checks import FrameScheduler
 from raclette.live.health_monitor import HealthMonitor
 from raclette.live.hostinfo import describe
-from raclette.live.logs import traceback_of
+from raclette.live.logs import Logger, traceback_of
 from raclette.live.notices import NOTICES_MAX, NoticeHub, Subscription
 from raclette.live.peer_budget import BudgetLimits
 from raclette.live.sealing import Sealer, SearcherFactory
@@ -74,7 +72,7 @@ from raclette.primitives.units import SECOND
 from raclette.store.contract import Store
 from raclette.store.stats import describe_storage
 
-_log = structlog.get_logger(room="host")
+_log = Logger("host")
 
 # Effects that may wait for the disk before the gate holds back frames: about a second's worth under full load.
 EFFECTS_WAITING_MAX = 20_000

@@ -5,7 +5,7 @@ import time
 from contextlib import suppress
 from typing import TYPE_CHECKING
 
-import structlog
+from raclette.live.logs import Logger
 
 if TYPE_CHECKING:
     from raclette.live.host import LiveHost
@@ -18,7 +18,7 @@ REST_BUSY = 99
 # Event loop lag (s) from which indexing yields to the node.
 LAG_S_MAX = 0.1
 
-_log = structlog.get_logger(room="index")
+_log = Logger("index")
 
 
 class Indexing:

@@ -84,6 +84,40 @@ class SteadyStream:
             self._stream.flush()
 
 
+class Logger:
+    """A component's logger. It follows structlog's configuration; without one, warnings go to standard error.
+
+    A program that embeds a node thus needs no configuration, and its own is never changed.
+    """
+
+    def __init__(self, room: str) -> None:
+        self._room = room
+        self._configured = structlog.get_logger(room=room)
+
+    def __getattr__(self, method: str) -> Any:
+        if structlog.is_configured():
+            return getattr(self._configured, method)
+        output = structlog.WriteLogger(cast(TextIO, _STANDARD_ERROR))
+        return getattr(_WARNINGS_ONLY(output, _PLAIN, {"room": self._room}), method)
+
+
+class _StandardError:
+    """The current `sys.stderr`, without write errors."""
+
+    def write(self, text: str) -> None:
+        with suppress(OSError, ValueError, AttributeError):  # full, closed, or None
+            sys.stderr.write(text)
+            sys.stderr.flush()
+
+    def flush(self) -> None:
+        pass
+
+
+_STANDARD_ERROR = _StandardError()
+_WARNINGS_ONLY: Any = structlog.make_filtering_bound_logger(logging.WARNING)
+_PLAIN = (structlog.processors.add_log_level, structlog.processors.TimeStamper(fmt="iso", utc=True), PlainText())
+
+
 def _let_go() -> None:
     """Redirect unwritable streams at exit, since a failed flush would change the exit code."""
     for stream in (sys.stdout, sys.stderr):

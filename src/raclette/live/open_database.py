@@ -14,8 +14,6 @@ from dataclasses import dataclass, replace
 from datetime import UTC, datetime
 from pathlib import Path
 
-import structlog
-
 from raclette.chain.archive import GENESIS_KEY, Archive
 from raclette.chain.block import Block
 from raclette.chain.genesis import SPELLINGS, Genesis, make_genesis_block
@@ -23,6 +21,7 @@ from raclette.chain.header import EMPTY_ROOT, Header
 from raclette.chain.opening import begin
 from raclette.chain.trie.bulk import nodes_of_state, root_of_nodes, root_of_state
 from raclette.ledgers import ledger_of
+from raclette.live.logs import Logger
 from raclette.live.transport.contract import ChainIdentity
 from raclette.primitives.error_collector import ErrorCollector
 from raclette.primitives.errors import ConfigError
@@ -50,7 +49,7 @@ AHEAD_SECONDS = 24 * 60 * 60
 TIMESTAMP_END = 1 << 33
 _SECONDS_IN_400_YEARS = 146_097 * 24 * 60 * 60
 
-_log = structlog.get_logger(room="process")
+_log = Logger("process")
 
 
 @dataclass(frozen=True, slots=True)

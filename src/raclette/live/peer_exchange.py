@@ -69,10 +69,9 @@ class PeerExchange:
         if self._task is not None:
             self._task.cancel()
 
-    @property
-    def known(self) -> tuple[bytes, ...]:
-        """The node ids of all peers with a record, linked or not."""
-        return tuple(self._records)
+    def named(self, name: str | bytes) -> list[bytes]:
+        """Return the node ids of the peers whose record has this name, linked or not."""
+        return [node_id for node_id, record in self._records.items() if record.name == name]
 
     def avoid(self, peer: bytes) -> None:
         """Do not dial this peer at a learned address."""

@@ -8,8 +8,6 @@ from collections.abc import AsyncIterator
 from contextlib import AsyncExitStack, asynccontextmanager
 from dataclasses import dataclass
 
-import structlog
-
 from raclette.chain.indexing import Index
 from raclette.compiler.machine_code import disable_compiled_code, why_unavailable
 from raclette.live.addresses import parse_host_port, parse_peer
@@ -18,6 +16,7 @@ from raclette.live.faucet import Faucet, GrantBook, load_account_key
 from raclette.live.host import HostSettings, LiveHost, stop_and_flush
 from raclette.live.indexing import Indexing
 from raclette.live.keyfile import load_or_create_key
+from raclette.live.logs import Logger
 from raclette.live.metrics import MetricsServer, make_registry
 from raclette.live.open_database import chain_identity, load_genesis, open_origin, read_genesis
 from raclette.live.sealing import SearcherFactory
@@ -41,7 +40,7 @@ from raclette.primitives.units import MILLISECOND, SECOND
 from raclette.protocols import find_protocol
 from raclette.store.contract import Store
 
-_log = structlog.get_logger(room="process")
+_log = Logger("process")
 
 # Longest batching delay of a block under load: hardly noticeable to users.
 GATHER = 200 * MILLISECOND

@@ -7,13 +7,12 @@ The database aborts silently if it cannot start a thread, so that is tested firs
 from threading import Event, Thread
 from typing import TypeVar
 
-import structlog
-
 from raclette.live.config import NodeConfigFile, TrackerConfigFile
+from raclette.live.logs import Logger
 from raclette.primitives.errors import MachineRefuses
 from raclette.store.tables import open_files_max
 
-_log = structlog.get_logger(room="process")
+_log = Logger("process")
 
 F = TypeVar("F", NodeConfigFile, TrackerConfigFile)
 

@@ -5,14 +5,13 @@ import time
 from collections.abc import Callable, Iterable, Sequence
 from concurrent.futures import ThreadPoolExecutor
 
-import structlog
-
 from raclette.chain.ledger import Transaction
 from raclette.live.effects import EffectQueue
+from raclette.live.logs import Logger
 from raclette.node.host import HostEffect
 from raclette.primitives.errors import Refused
 
-_log = structlog.get_logger(room="host")
+_log = Logger("host")
 
 # Transactions of one client that are worked on before another client's get their turn: some 20 ms for the thread.
 JOB_TRANSACTIONS = 256

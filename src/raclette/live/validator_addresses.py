@@ -13,10 +13,10 @@ import time
 from collections import Counter
 from contextlib import suppress
 
-import structlog
 from google.protobuf.message import DecodeError as ProtobufError
 
 from raclette.live import wire_pb2 as wire
+from raclette.live.logs import Logger
 from raclette.live.tracker.messages import encode, parse
 from raclette.live.tracker.records import PeerRecord
 from raclette.live.transport.contract import PeerAddress, Service
@@ -30,7 +30,7 @@ from raclette.primitives.hashing import sha256
 from raclette.primitives.signing import Signer
 from raclette.store.contract import Batch, Store, Table
 
-_log = structlog.get_logger(room="transport")
+_log = Logger("transport")
 
 # Interval between checks for missing links and unsent records.
 LOOK_SECONDS = 1.0

@@ -14,9 +14,8 @@ from dataclasses import dataclass
 from random import SystemRandom
 from typing import Any
 
-import structlog
-
 from raclette.live import wire_pb2 as wire
+from raclette.live.logs import Logger
 from raclette.live.tracker.book import PeerBook
 from raclette.live.tracker.messages import NEIGHBOURS_MAX, PAGE_RECORDS, encode, parse
 from raclette.live.tracker.neighbours import PLACES, Neighbours, in_random_order
@@ -30,7 +29,7 @@ from raclette.primitives.signing import NODE_ID_BYTES, Signer
 from raclette.primitives.units import MINUTE
 from raclette.store.contract import Batch, Store, Table
 
-_log = structlog.get_logger(room="tracker")
+_log = Logger("tracker")
 
 # Peers whose records are kept here. More than a tracker lists by default makes no sense.
 DIRECTORY_MAX = 10_000

@@ -8,12 +8,10 @@ from collections import Counter
 from collections.abc import Callable
 from typing import Any
 
-import structlog
-
 from raclette.engine.effects import SetTimer
 from raclette.live.clock import make_steady_clock
 from raclette.live.effects import EffectQueue
-from raclette.live.logs import traceback_of
+from raclette.live.logs import Logger, traceback_of
 from raclette.live.tracker.machine import (
     NOT_JOINED,
     Dial,
@@ -35,7 +33,7 @@ from raclette.node.host import Flush, Lane
 from raclette.primitives.units import MINUTE, SECOND
 from raclette.store.contract import Store
 
-_log = structlog.get_logger(room="tracker")
+_log = Logger("tracker")
 
 # A peer that breaks the tracker's rules is refused for this long (ns).
 FAULT_BAN = 1 * MINUTE

@@ -14,9 +14,8 @@ from collections import Counter
 from collections.abc import Iterable
 from dataclasses import replace
 
-import structlog
-
 from raclette.live.clock import agree_on_offset
+from raclette.live.logs import Logger
 from raclette.live.transport.bootstrap import Bootstrap
 from raclette.live.transport.contract import (
     ChainIdentity,
@@ -44,7 +43,7 @@ from raclette.primitives.signing import Ed25519Signer
 from raclette.primitives.units import SECOND
 from raclette.version import software
 
-_log = structlog.get_logger(room="transport")
+_log = Logger("transport")
 
 # Interval of liveness checks, as a fraction of the ping interval, and its maximum.
 _WATCHES_PER_PING = 4

@@ -1,0 +1,171 @@
+"""Tests that the library leaves the process-wide state of its program alone, and is safe beside its threads."""
+
+import gc
+import logging
+import os
+import signal
+import sys
+import threading
+import warnings
+from collections.abc import Callable, Iterator
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+from typing import Any
+
+import pytest
+import structlog
+from waiting import PATIENCE_S
+
+from raclette import Blockchain, Peer, Record
+from raclette.ledgers.steps import Steps
+from raclette.ledgers.user_code import CALLS_CHECKED, CALLS_PROPOSED, TooLarge, call_user_code
+from raclette.library.values import History
+from raclette.live.logs import Logger
+from raclette.primitives.errors import StoreRefused
+from raclette.primitives.recursion_limit import thread_counters
+
+
+def nest(levels: int) -> int:
+    return levels and nest(levels - 1)
+
+
+def process_state() -> dict[str, Any]:
+    return {
+        "recursion": sys.getrecursionlimit(),
+        "collector": (gc.isenabled(), gc.get_threshold()),
+        "switches": sys.getswitchinterval(),
+        "structlog": structlog.is_configured(),
+        "logging": (logging.lastResort, list(logging.root.handlers), logging.root.level, warnings.showwarning),
+        "hooks": (sys.excepthook, sys.unraisablehook, threading.excepthook, sys.gettrace()),
+        "signals": [signal.getsignal(number) for number in (signal.SIGINT, signal.SIGTERM)],
+        "folder": Path.cwd(),
+    }
+
+
+@pytest.fixture(params=[1_000, 1_100, 20_000])
+def limit(request: pytest.FixtureRequest) -> Iterator[int]:
+    before = sys.getrecursionlimit()
+    sys.setrecursionlimit(request.param)
+    yield request.param
+    sys.setrecursionlimit(before)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("make", [lambda rule: Peer("ann", valid=rule), lambda rule: Blockchain(valid=rule)])
+def test_library_leaves_process_state_alone_while_a_rule_runs(make: Callable[[Any], Any], limit: int) -> None:
+    entered, proceed = threading.Event(), threading.Event()
+
+    def rule(record: Record, past: History) -> bool:
+        entered.set()
+        return proceed.wait(PATIENCE_S)
+
+    before, callbacks = process_state(), list(gc.callbacks)
+    chain = make(rule)
+    with ThreadPoolExecutor(1) as thread:
+        adding = thread.submit(chain.add_data, 1)
+        try:
+            assert entered.wait(PATIENCE_S)
+            assert process_state() == before
+            assert nest(limit - 150) == 0
+        finally:
+            proceed.set()
+        assert adding.result()
+    if isinstance(chain, Peer):
+        chain.close()
+    assert (process_state(), gc.callbacks) == (before, callbacks)
+
+
+@pytest.mark.parametrize("calls", [CALLS_PROPOSED, CALLS_CHECKED])
+def test_rule_has_the_same_depth_under_any_limit_of_the_program(limit: int, calls: int) -> None:
+    assert call_user_code(nest, calls - 5, calls=calls) == 0
+    with pytest.raises(TooLarge, match="nested calls"):
+        call_user_code(nest, calls + 5, calls=calls)
+    with pytest.raises(TooLarge, match="nested calls"):
+        call_user_code(nest, calls + 5, calls=calls, steps=Steps(10**6))
+    assert call_user_code(nest, calls - 10, calls=calls, steps=Steps(10**6)) == 0
+    assert thread_counters()[1] == limit
+    assert nest(limit - 150) == 0
+
+
+def test_limit_that_the_program_sets_during_a_rule_is_kept(limit: int) -> None:
+    def rule() -> None:
+        thread.submit(sys.setrecursionlimit, 3_000).result()
+
+    with ThreadPoolExecutor(1) as thread:
+        call_user_code(rule, calls=CALLS_PROPOSED)
+    assert (sys.getrecursionlimit(), nest(2_800)) == (3_000, 0)
+    with pytest.raises(RecursionError):
+        nest(3_000)
+
+
+@pytest.mark.slow
+def test_collection_at_the_deepest_call_does_not_end_the_step_limit() -> None:
+    def allocate(levels: int) -> Any:
+        if levels:
+            return allocate(levels - 1)
+        kept: list[Any] = []
+        while len(kept) < 20_000:
+            kept += [[]]
+        return kept
+
+    for levels in range(CALLS_PROPOSED - 10, CALLS_PROPOSED):
+        with pytest.raises(TooLarge):
+            call_user_code(allocate, levels, calls=CALLS_PROPOSED, steps=Steps(30_000))
+    assert gc.isenabled()
+
+
+def test_logger_writes_only_warnings_without_a_configuration(capsys: pytest.CaptureFixture[str]) -> None:
+    log = Logger("peer")
+    log.info("quiet")
+    log.warning("loud", why="test")
+    out, error = capsys.readouterr()
+    assert (out, error.split()[-3:], error.count("\n")) == ("", ["loud", "room=peer", "why=test"], 1)
+    assert not structlog.is_configured()
+
+
+@pytest.mark.slow
+def test_folder_has_one_peer_under_any_spelling(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.chdir(tmp_path)
+    with Peer("ann", folder="chain") as ann:
+        Path("link").symlink_to("chain")
+        for spelling in ("chain", tmp_path / "chain", "link", "chain/../chain"):
+            with pytest.raises(StoreRefused, match="in use"):
+                Peer("bob", folder=spelling)
+        Path("other").mkdir()
+        os.chdir("other")
+        with Peer("bob", folder="chain") as bob:
+            assert ann.add_data("kept", wait=True)
+            assert bob.get_data() == []
+    with Peer("ann", folder=tmp_path / "link") as ann:
+        assert [record.value for record in ann.get_data()] == ["kept"]
+
+
+class _Guarded:
+    """A proxy that records each use without the lock."""
+
+    def __init__(self, target: Any, lock: Any, unlocked: list[str]) -> None:
+        self._target, self._lock, self._unlocked = target, lock, unlocked
+
+    def __getattr__(self, name: str) -> Any:
+        if name != "decode" and not self._lock._is_owned():  # decoding has no state
+            self._unlocked.append(name)
+        return getattr(self._target, name)
+
+
+@pytest.mark.slow
+def test_every_member_of_blockchain_uses_the_node_under_the_lock() -> None:
+    local, unlocked = Blockchain(), []
+    block = local.mine_block("first")
+    arguments = {
+        "add_block": (block,),
+        "verify_block": (block,),
+        "add_data": (1,),
+        "submit": (b"",),
+        "query": ("count",),
+    }
+    local._node = _Guarded(local._node, local._lock, unlocked)
+    for name in sorted({name for name in vars(Blockchain) if name[0] != "_"} - {"view", "load_json"}):
+        member = getattr(local, name)
+        if callable(member):
+            member(*arguments.get(name, ()))
+        assert not unlocked, name
