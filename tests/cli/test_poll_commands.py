@@ -1,18 +1,20 @@
 """Tests of the voting commands: open and secret elections, one vote per voter, and public tallies."""
 
 import asyncio
+import time
 from collections.abc import Iterator
 from pathlib import Path
-from typing import cast
+from typing import Any, cast
 
 import pytest
 
 from cli.shell import MiningBackend, Shell, World, serve
 from raclette.chain.genesis import Genesis, even_alloc
 from raclette.chain.presets import sample_key
-from raclette.cli.election_deadline import ending_of
+from raclette.cli.election_deadline import Duration, ending_of, schedule_of
 from raclette.ledgers import written_out
 from raclette.ledgers.poll import commitment
+from raclette.ledgers.poll.election import format_time
 from raclette.primitives.errors import ConfigError
 from raclette.primitives.hashing import keccak256
 from raclette.primitives.keys import checksum_address
@@ -24,6 +26,7 @@ from raclette.wallet.kept_ballots import keep_seed, make_salt, new_seed, read_sa
 DINNER = {"id": "dinner", "question": "What?", "choices": ["raclette", "fondue"], "voters": "alloc"}
 # Votes are taken in blocks 1 and 2, revealed in 3 to 5.
 BOARD = {**DINNER, "id": "board", "choices": ["Ann", "Bo"], "closes": 3, "reveals": 6}
+LUNCH = ("open-election", "lunch", "What?", "-c", "soup", "-c", "salad", "-v", "alice")
 ALICE = checksum_address(sample_key(0).address)
 
 
@@ -157,11 +160,33 @@ def test_the_console_votes(shell: Shell, booth: World) -> None:
 
 
 class MinedClient:
-    """Fake RPC client of a chain with a block every 15 seconds."""
+    """Fake RPC client of a chain with `rules` 2, a block every 15 seconds, and a pause of two days before `paused`."""
 
-    async def call(self, method: str, block: str, full: bool) -> dict[str, str]:
-        number = 50 if block == "latest" else int(block, 16)
-        return {"number": hex(number), "timestamp": hex(1_000 + 15 * number), "difficulty": "0x1000"}
+    def __init__(self, height: int = 50, paused: int = 1, target: int | None = None) -> None:
+        self.height, self.paused, self.target = height, paused, target
+
+    async def call(self, method: str, block: str = "", *_: Any) -> Any:
+        if method != "eth_getBlockByNumber":
+            return 2 if block == "rules" else {"block_interval_s": self.target}
+        number = self.height if block == "latest" else int(block, 16)
+        stamp = 1_000 + 15 * number + 172_800 * (number >= self.paused)
+        return {"number": hex(number), "timestamp": hex(stamp), "difficulty": "0x1000"}
+
+
+@pytest.mark.parametrize(
+    ("client", "blocks"),
+    [
+        (MinedClient(3), 240),
+        (MinedClient(3, paused=3), 240),
+        (MinedClient(50, paused=45), 240),
+        (MinedClient(0, target=10), 360),
+        (MinedClient(50, target=60), 240),
+    ],
+)
+def test_hour_on_an_older_mined_chain_ignores_pauses(client: MinedClient, blocks: int) -> None:
+    hour = Duration(3_600, is_time=True)
+    schedule = asyncio.run(schedule_of(cast(RpcClient, client), hour, hour, voters=9))
+    assert (schedule.closes - client.height - 1, schedule.reveals - schedule.closes) == (blocks, blocks)
 
 
 @pytest.mark.parametrize(
@@ -174,18 +199,39 @@ def test_election_end_is_estimated_from_the_block_rate_of_a_mined_chain(closes: 
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(("lasting", "blocks"), [("30 min", 1_800), ("1h", 3_600)])
-def test_open_election_takes_times_as_blocks_of_an_idle_chain(
-    shell: Shell, people: Wallet, booth: World, lasting: str, blocks: int
+@pytest.mark.parametrize(
+    ("lasting", "revealing", "seconds"), [("30 min", "2h", (1_800, 7_200)), ("60", "1d", (60, 86_400))]
+)
+def test_open_election_takes_times_and_prints_the_ends(
+    shell: Shell, booth: World, lasting: str, revealing: str, seconds: tuple[int, int]
 ) -> None:
-    opening = ("open-election", "lunch", "What?", "-c", "soup", "-c", "salad", "-v", "alice", "--lasting", lasting)
-    block = shell(*opening, "--json").json["block"]
-    found = next(one for one in shell("elections", "--json").json if one["id"] == "lunch")
-    assert found["closes"] - block == blocks
+    before = int(time.time())
+    said = shell(*LUNCH, "--lasting", lasting, "--revealing", revealing).out
+    found = shell("elections", "--json").json[-1]
+    assert before <= found["closes_at"] - seconds[0] <= time.time()
+    assert found["reveals_at"] - found["closes_at"] == seconds[1]
+    assert f"voting closes at {format_time(found['closes_at'])}" in said
+    assert f"revealing ends at {format_time(found['reveals_at'])}" in said
+    assert shell("vote", "lunch", "soup", "--json").json["ends_at"] == found["closes_at"]
+    assert "voting in lunch goes on: voting closes at" in shell.refusal(5, "reveal", "lunch")
 
 
-def test_open_election_refuses_what_is_no_time(shell: Shell, people: Wallet, booth: World) -> None:
-    opening = ("open-election", "lunch", "What?", "-c", "soup", "-c", "salad", "-v", "alice", "--lasting", "soon")
+@pytest.mark.slow
+def test_open_election_on_older_rules_adds_a_block_for_each_voter(shell: Shell, people: Wallet) -> None:
+    parameters = written_out("poll", {"rules": 2})
+    genesis = Genesis("pbft", "poll", 4242, ledger_parameters=parameters, alloc=even_alloc(5, 10**18))
+    for world in serve(backend=MiningBackend(genesis)):
+        shell.env["RACLETTE_RPC"] = world.url
+        said = shell(*LUNCH, "-v", "bob", "--lasting", "1h", "--revealing", "1min").out
+        found = shell("elections", "--json").json[-1]
+        assert (found["closes"], found["reveals"]) == (1 + 3_602, 1 + 3_602 + 62)
+        assert "voting closes in 3601 blocks" in said
+        assert "closes elections at a height" in said
+
+
+@pytest.mark.parametrize("lasting", ["soon", "", "0min", "1.5h"])
+def test_open_election_refuses_what_is_no_time(shell: Shell, lasting: str) -> None:
+    opening = (*LUNCH, "--lasting", lasting)
     assert "accepted: a number of blocks, or a time such as 90s" in shell.refusal(2, *opening)
 
 

@@ -18,6 +18,7 @@ from raclette.store.memory import MemoryStore
     [
         ("coins", {}, "indexBySize false: "),
         ("poll", {"keepFailed": True}, "rules 1: "),
+        ("poll", {"rules": 2}, "rules 2: "),
         ("data", {"rule": "one_each", "stepLimit": True}, "maxDepth is missing: "),
         ("data", {"rule": "one_each", "maxDepth": 32}, "stepLimit false: "),
     ],

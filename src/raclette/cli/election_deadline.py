@@ -1,18 +1,26 @@
-"""End of an election's current phase, in blocks (authoritative) and in estimated time."""
+"""Ends of an election's phases: from the durations that an organiser gives, and as commands print them."""
 
+import math
 import re
+import statistics
+import time
+from itertools import pairwise
 from typing import Any, NamedTuple
 
+from raclette.ledgers.poll.election import format_time
+from raclette.ledgers.poll.limits import NEVER, TIME_MAX
 from raclette.primitives.errors import ConfigError, Refused
 from raclette.wallet.client import RpcClient
 from raclette.wallet.rpc_errors import RpcError
 
-# Blocks over which the pace of a mined chain is taken.
-PACE_BLOCKS = 20
+# The pace of a mined chain is the median over PACE_SPANS runs of PACE_BLOCKS blocks, so a pause does not count.
+PACE_SPANS, PACE_BLOCKS = 5, 4
+# A timed phase shorter than this many block intervals gets a warning: one mined block in 150 takes longer.
+INTERVALS_MIN = 5
 _SECONDS = {"s": 1, "m": 60, "h": 3_600, "d": 86_400}
 _LASTING = re.compile(r"(\d{1,9})\s*(|s|sec|seconds?|m|min|minutes?|h|hours?|d|days?)")
 VOTING_CLOSES = "voting closes"
-# Phase: the field with its end height, and its description.
+# Phase: the field with its end, and its description.
 _ENDS = {
     "pending": ("opens", "voting opens"),
     "voting": ("closes", VOTING_CLOSES),
@@ -23,57 +31,126 @@ _ENDS = {
 class Deadline(NamedTuple):
     """End of a phase after `blocks` more blocks, or about `seconds` (None if blocks come only for transactions).
 
-    `at_most`: `seconds` is an upper bound, since the chain is faster when busy.
+    `at_most`: `seconds` is an upper bound, since the chain is faster when busy. A timed election has `at`, in seconds
+    since 1970, and `blocks` is an estimate.
     """
 
     what: str
     blocks: int
     seconds: int | None
     at_most: bool
+    at: int | None = None
 
     def __str__(self) -> str:
+        if self.at is not None:
+            left = f"in {_spoken(self.seconds)}" if self.seconds else "with the next block"
+            return f"{self.what} at {format_time(self.at)}, {left}"
         blocks = f"{self.blocks} block{'' if self.blocks == 1 else 's'}"
         if self.seconds is None:
             return f"{self.what} in {blocks}, and this chain makes one only for transactions"
         return f"{self.what} in {blocks}, {'within' if self.at_most else 'in about'} {_spoken(self.seconds)}"
 
     def to_json(self) -> dict[str, Any]:
-        return {"ends_in_blocks": self.blocks, "ends_in_seconds": self.seconds}
+        return {"ends_in_blocks": self.blocks, "ends_in_seconds": self.seconds, "ends_at": self.at}
 
 
 # Of a phase that does not end.
-ENDLESS = {"ends_in_blocks": None, "ends_in_seconds": None}
+ENDLESS = {"ends_in_blocks": None, "ends_in_seconds": None, "ends_at": None}
 
 
-async def ending_of(client: RpcClient, election: dict[str, Any]) -> Deadline | None:
-    """Return the end of the election's current phase, or None if it never ends."""
-    ends, what = _ENDS.get(election["phase"], ("", ""))
+class Duration(NamedTuple):
+    """Length of a phase: `number` seconds if it `is_time`, else blocks. 0 means that there is no such end."""
+
+    number: int
+    is_time: bool
+
+    def seconds(self, pace: float) -> int:
+        """Return the length in seconds, with a block every `pace` seconds."""
+        return self.number if self.is_time else math.ceil(self.number * pace)
+
+
+class Schedule(NamedTuple):
+    """The fields of a new `Election` that delimit its phases, and warnings for the organiser."""
+
+    opens: int
+    closes: int
+    reveals: int
+    is_timed: bool = False
+    notes: tuple[str, ...] = ()
+
+
+def parse_duration(text: str, option: str) -> Duration:
+    """Parse "60" (blocks) or a time such as "90min". Raises ConfigError."""
+    found = _LASTING.fullmatch(text.strip().lower())
+    if found is None or (found[2] and not int(found[1])):
+        raise ConfigError(f"{option} {text!r}: accepted: a number of blocks, or a time such as 90s, 30min, 1h, 2days")
+    number, unit = int(found[1]), found[2]
+    return Duration(number * _SECONDS[unit[0]], True) if unit else Duration(number, False)
+
+
+async def schedule_of(client: RpcClient, voting: Duration, revealing: Duration, voters: int) -> Schedule:
+    """Return the schedule of an election that opens now. Raises ConfigError, Refused.
+
+    It is timed if a duration is a time and the chain has `rules` 3. On older chains times become block counts.
+    """
+    head = await client.call("eth_getBlockByNumber", "latest", False)
+    following = int(head["number"], 16) + 1
+    if not voting.is_time and not revealing.is_time:
+        return Schedule(0, *_ends(following, voting.number, revealing.number))
+    mined = await _mined_every(client)
+    pace = mined or await _idle_every(client)
+    if pace is None:
+        said = "this chain makes blocks only for transactions, so no time can be said: name a number of blocks"
+        raise Refused("no-pace", said)
+    if await _has_timed_elections(client):
+        return _timed(voting.seconds(pace), revealing.seconds(pace), pace)
+    # Without mining, each ballot can make a block of its own.
+    room = 0 if mined else voters
+    blocks = (math.ceil(one.number / pace) + room if one.is_time else one.number for one in (voting, revealing))
+    note = f"this chain closes elections at a height (rules below 3), so times are estimates: a block per {pace:.3g} s"
+    if room:
+        note += ", and one more for each voter. Other transactions end a phase sooner, absent voters later"
+    return Schedule(0, *_ends(following, *blocks), notes=(note,))
+
+
+def _ends(start: int, voting: int, revealing: int) -> tuple[int, int]:
+    return start + voting if voting else NEVER, start + voting + revealing if revealing else 0
+
+
+def _timed(voting: int, revealing: int, pace: float) -> Schedule:
+    now = int(time.time())
+    if now + voting + revealing > TIME_MAX:
+        raise ConfigError(
+            f"an election of {_spoken(voting + revealing)} ends after the year 9999; for ever: --lasting 0"
+        )
+    notes = tuple(
+        f"{phase} lasts {_spoken(seconds)}, and a block comes about every {pace:.3g} s: ballots may miss it"
+        for phase, seconds in (("voting", voting), ("revealing", revealing))
+        if 0 < seconds < INTERVALS_MIN * pace
+    )
+    return Schedule(now, *_ends(now, voting, revealing), True, notes)
+
+
+async def ending_of(client: RpcClient, election: dict[str, Any], phase: str | None = None) -> Deadline | None:
+    """Return the end of a phase of the election, by default the current one; None if it never ends."""
+    ends, what = _ENDS.get(phase or election["phase"], ("", ""))
     height = election.get(ends)
     if height is None:
         return None
     blocks = height - 1 - election["height"]
+    if (at := election.get(f"{ends}_at")) is not None:
+        return Deadline(what, blocks, max(0, at - max(election["time"], int(time.time()))), at_most=False, at=at)
     mined = await _mined_every(client)
     pace = mined or election.get("idle_seconds")
     return Deadline(what, blocks, round(blocks * pace) if pace else None, at_most=mined is None)
 
 
-async def blocks_in(client: RpcClient, text: str, option: str) -> int:
-    """Convert "60" (blocks) or a duration such as "90min" to a block count. Raises ConfigError, Refused.
-
-    Durations use the block rate of an idle chain; a busy chain reaches the count sooner.
-    """
-    found = _LASTING.fullmatch(text.strip().lower())
-    if found is None:
-        raise ConfigError(f"{option} {text!r}: accepted: a number of blocks, or a time such as 90s, 30min, 1h, 2days")
-    number, unit = int(found[1]), found[2]
-    if not unit:
-        return number
-    seconds = number * next(size for begins, size in _SECONDS.items() if unit.startswith(begins))
-    pace = await _mined_every(client) or await _idle_every(client)
-    if pace is None:
-        said = "this chain makes blocks only for transactions, so no time can be said: name a number of blocks"
-        raise Refused("no-pace", said)
-    return max(1, round(seconds / pace))
+async def _has_timed_elections(client: RpcClient) -> bool:
+    """Return whether the chain has `rules` 3. Nodes that lack the query cannot run such a chain."""
+    try:
+        return bool(await client.call("raclette_query", "rules", []) >= 3)
+    except RpcError:
+        return False
 
 
 async def _idle_every(client: RpcClient) -> float | None:
@@ -87,14 +164,33 @@ async def _idle_every(client: RpcClient) -> float | None:
 
 
 async def _mined_every(client: RpcClient) -> float | None:
-    """Return the mean seconds between recent blocks, or None if blocks are not mined."""
+    """Return the seconds between mined blocks, or None if blocks are not mined.
+
+    It is the target interval, or the recent pace if that is faster, so that an election does not close early. Genesis
+    is left out, since it can be much older than block 1.
+    """
     last = await client.call("eth_getBlockByNumber", "latest", False)
-    number = int(last["number"], 16)
-    if int(last["difficulty"], 16) <= 1 or not number:
+    if int(last["difficulty"], 16) <= 1:
         return None
-    first = await client.call("eth_getBlockByNumber", hex(max(0, number - PACE_BLOCKS)), False)
-    took = int(last["timestamp"], 16) - int(first["timestamp"], 16)
-    return max(1, took) / (number - int(first["number"], 16))
+    number = int(last["number"], 16)
+    step = PACE_BLOCKS if number > PACE_SPANS * PACE_BLOCKS else 1
+    heights = range(number - step, 0, -step)[:PACE_SPANS]
+    blocks = [last, *[await client.call("eth_getBlockByNumber", hex(height), False) for height in heights]]
+    spans = [later - earlier for later, earlier in pairwise(int(block["timestamp"], 16) for block in blocks)]
+    recent = max(1, statistics.median_low(spans)) / step if spans else None
+    target = await _target_interval(client)
+    if target is None or recent is None:
+        return target or recent
+    return min(target, recent) if step == PACE_BLOCKS else target
+
+
+async def _target_interval(client: RpcClient) -> float | None:
+    """Return the seconds between blocks that the difficulty aims at; None if the node does not report them."""
+    try:
+        found: float | None = (await client.call("raclette_consensusState")).get("block_interval_s")
+    except RpcError:
+        return None
+    return found
 
 
 def _spoken(seconds: int) -> str:

@@ -11,14 +11,22 @@ from typing import Annotated, Any
 import typer
 
 from raclette.cli.app import app, examples
-from raclette.cli.election_deadline import ENDLESS, VOTING_CLOSES, Deadline, blocks_in, ending_of
+from raclette.cli.election_deadline import (
+    ENDLESS,
+    VOTING_CLOSES,
+    Deadline,
+    Schedule,
+    ending_of,
+    parse_duration,
+    schedule_of,
+)
 from raclette.cli.output import Json, console, one_line_errors, print_json, print_pairs, print_table
 from raclette.cli.payments import DEFAULT_RPC, From, Rpc, Wait, at_node, outcome, tell, unlocked
 from raclette.cli.voters import Voters, VotersFile, addresses_of, enrolments, listed_voters
 from raclette.cli.wallet import Folder
 from raclette.ledgers.poll.actions import Action, Commit, Enrol, Open, Reveal, Vote, sign_action
 from raclette.ledgers.poll.election import Election, commitment
-from raclette.ledgers.poll.limits import NEVER, VOTERS_PER_ACTION_MAX
+from raclette.ledgers.poll.limits import VOTERS_PER_ACTION_MAX
 from raclette.primitives.errors import Refused
 from raclette.primitives.keys import AccountKey, checksum_address
 from raclette.primitives.spelling import did_you_mean, same_text
@@ -164,7 +172,7 @@ def reveal(
 ) -> None:
     """Reveal a vote in a secret election after voting has closed. Unrevealed votes are not counted.
 
-    `raclette open-election board … --lasting 60 --revealing 60` opens such an election.
+    `raclette open-election board … --lasting 1h --revealing 1h` opens such an election.
     """
 
     async def choose(client: RpcClient, key: AccountKey) -> Action:
@@ -176,7 +184,8 @@ def reveal(
             raise Refused("nothing-to-reveal", f"{checksum_address(key.address)} has nothing to reveal: {state}")
         if asked["phase"] == "voting":
             ending = await ending_of(client, asked)
-            raise Refused("election-open", f"voting in {election} goes on until height {asked['closes']}: {ending}")
+            until = "" if "closes_at" in asked else f" until height {asked['closes']}"
+            raise Refused("election-open", f"voting in {election} goes on{until}: {ending}")
         chain, name = await operations.chain_id(client), election.encode()
         folder = Wallet(wallet).folder
         for salt in read_salts(folder, key, chain, name, bytes.fromhex(held[2:])):
@@ -245,7 +254,7 @@ def _shown_ending(election: dict[str, Any], ending: Deadline | None) -> str:
     "open-election",
     epilog=examples(
         'raclette open-election lunch "What for lunch?" -c soup -c salad -v alice -v bob',
-        'raclette open-election council "Who?" -c Ann -c Bo --voters members.csv --lasting 60 --revealing 60',
+        'raclette open-election council "Who?" -c Ann -c Bo --voters members.csv --lasting 2days --revealing 1d',
     ),
     rich_help_panel="Use",
 )
@@ -259,8 +268,8 @@ def open_election(
     lasting: Annotated[
         str,
         typer.Option(
-            help="Voting period: 30min, 1h, 2days, or a number of blocks. A busy chain makes blocks faster "
-            "and closes it sooner. 0: for ever.",
+            help="Voting period: 30min, 1h, 2days, or a number of blocks, which a busy chain reaches sooner. "
+            "0: for ever.",
         ),
     ] = "0",
     revealing: Annotated[
@@ -276,32 +285,42 @@ def open_election(
 
     Each account's vote is permanently public; in a secret election, once it is revealed.
     """
-    if revealing != "0" and lasting == "0":
+    voting, revealed = parse_duration(lasting, "--lasting"), parse_duration(revealing, "--revealing")
+    if revealed.number and not voting.number:
         raise Refused("no-end", "a secret election has to close before votes are revealed: add --lasting")
 
     listed = listed_voters(voter, voters)
-    count = 0
+    count, schedule = 0, Schedule(0, 0, 0)
 
     async def choose(client: RpcClient, key: AccountKey) -> list[Enrol | Open]:
-        nonlocal count
+        nonlocal count, schedule
         await _ask(client, "elections")
         enrolled = await addresses_of(client, Wallet(wallet), listed)
         count = len(enrolled)
-        open_for = await blocks_in(client, lasting, "--lasting")
-        reveal_for = await blocks_in(client, revealing, "--revealing")
-        height = int(await client.call("eth_blockNumber"), 16)
-        closes = height + 1 + open_for if open_for else NEVER
-        ends = (closes, closes + reveal_for if reveal_for else 0)
-        first = _opening(election, question, choices, ends, key, enrolled[:VOTERS_PER_ACTION_MAX])
+        schedule = await schedule_of(client, voting, revealed, count)
+        first = _opening(election, question, choices, schedule, key, enrolled[:VOTERS_PER_ACTION_MAX])
         return [first, *enrolments(election, enrolled[VOTERS_PER_ACTION_MAX:])]
 
     result = act(sender, wallet, rpc, wait, choose)
-    tell(result, f"election {election} with {count} voter{'s' * (count > 1)}", json)
+    shown, endings = at_node(rpc, lambda client: _opened(client, election))
+    what = f"election {election} with {count} voter{'s' * (count > 1)}"
+    tell(result | shown | {"warnings": list(schedule.notes)}, what, json, [*endings, *schedule.notes])
+
+
+async def _opened(client: RpcClient, name: str) -> tuple[dict[str, Any], list[str]]:
+    """Return the end of a new election's voting as JSON, and a line for each end."""
+    found = await _ask(client, "election", name)
+    if found is None:
+        return ENDLESS, [f"once it is in a block, this shows its end: raclette tally {name}"]
+    endings = [await ending_of(client, found, phase) for phase in ("voting", "revealing")]
+    return _shown(endings[0]), [str(ending) for ending in endings if ending is not None] or ["it never closes"]
 
 
 def _opening(
-    name: str, question: str, choices: Sequence[str], ends: tuple[int, int], key: AccountKey, voters: Sequence[bytes]
+    name: str, question: str, choices: Sequence[str], schedule: Schedule, key: AccountKey, voters: Sequence[bytes]
 ) -> Open:
-    closes, reveals = ends
+    opens, closes, reveals, is_timed, _ = schedule
     asked, *texts = (same_text(text).encode() for text in (question, *choices))  # no two choices may look the same
-    return Open(Election(name.encode(), asked, tuple(texts), 0, closes, reveals, key.address), tuple(voters))
+    return Open(
+        Election(name.encode(), asked, tuple(texts), opens, closes, reveals, key.address, is_timed), tuple(voters)
+    )

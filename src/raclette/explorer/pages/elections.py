@@ -4,7 +4,8 @@ from collections.abc import Mapping
 from typing import Any
 
 from raclette.explorer.reader import NotFound, Reader
-from raclette.explorer.rendering import PageContent, span
+from raclette.explorer.rendering import PageContent, count, span
+from raclette.ledgers.poll.election import format_time
 
 ELECTIONS_MAX = 200
 
@@ -24,14 +25,24 @@ async def show_one(reader: Reader, name: str) -> PageContent:
     if tally is None:
         raise NotFound(f"There is no election {name[:80]!r} here.")
     election = reader.ask("election", name)
-    values = {"tally": tally, "election": election, "time_left": _time_left(reader, election)}
+    ends = {name: _end(election, name) for name in ("closes", "reveals")}
+    values = {"tally": tally, "election": election, "ends": ends, "time_left": _time_left(reader, election)}
     return PageContent("election.html", tally["question"], values)
+
+
+def _end(election: Mapping[str, Any], name: str) -> str:
+    """Format the end of a phase as a time or a block; "" if it has none."""
+    if election[name] is None:
+        return ""
+    return f"at {format_time(election[f'{name}_at'])}" if "time" in election else f"with block {count(election[name])}"
 
 
 def _time_left(reader: Reader, election: Mapping[str, Any]) -> str:
     """Format the time until voting closes, as `raclette tally` does; "" if closed or unknown."""
     if election["phase"] not in ("pending", "voting") or election["closes"] is None:
         return ""
+    if "time" in election:
+        return f"in {span(election['closes_at'] - election['time'])}"
     is_mined = reader.view.head.difficulty > 1
     pace = reader.pace().get("gap") if is_mined else election["idle_seconds"]
     blocks = election["closes"] - 1 - election["height"]

@@ -37,9 +37,9 @@ def _index_by_page(self: Unspent, state: StateWriter, *, by_size: bool = False) 
     _unspent_init(self, state, by_size=False)
 
 
-def _ends_of_all(organiser: bytes, height: int, state: StateReader) -> list[int]:
-    """Return one entry for each election of the chain, also closed ones and those of other organisers."""
-    return [0] * len(read_names(state))
+def _count_all(organiser: bytes, height: int, state: StateReader) -> int:
+    """Count all elections of the chain, also closed ones and those of other organisers."""
+    return len(read_names(state))
 
 
 def _accept_undo(*_: Any) -> Iterator[str]:
@@ -138,6 +138,6 @@ MUTANTS: tuple[Mutant, ...] = (
         "the limit on elections counts closed ones, and those of all organisers",
         source="Raclette: one organiser used up all elections of a chain in three blocks",
         invariants=("ledger-input",),
-        swaps=(Swap(execution, "read_ends", _ends_of_all),),
+        swaps=(Swap(execution, "count_unclosed", _count_all),),
     ),
 )

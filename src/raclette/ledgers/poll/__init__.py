@@ -16,7 +16,7 @@ def _examples(parameters: Mapping[str, Any], voters: Sequence[str]) -> list[str]
     public = next((one for one in parameters.get("elections", []) if one["voters"] == "alloc"), None)
     votes = [] if public is None else [f"raclette vote {public['id']} {shlex.quote(public['choices'][0])}"]
     enrolled = " ".join(f"-v {voter}" for voter in voters)
-    opening = f'raclette open-election board "Who?" -c Ann -c Bo {enrolled} --lasting 60 --revealing 60'
+    opening = f'raclette open-election board "Who?" -c Ann -c Bo {enrolled} --lasting 1min --revealing 1min'
     return [*votes, "raclette elections", opening]
 
 

@@ -5,6 +5,7 @@ RLP [2, name, [voter, ...]]                                                     
 RLP [3, name, choice]                                                           vote (the choice's number, from 0)
 RLP [4, name, commitment]                                                       vote in a secret election
 RLP [5, name, choice, salt]                                                     reveal that vote
+RLP [6, name, question, [choice, ...], opens, closes, reveals, [voter, ...]]    open a timed election (`rules` 3)
 """
 
 from collections.abc import Sequence
@@ -66,8 +67,9 @@ class Reveal(NamedTuple):
 
 
 Action: TypeAlias = Open | Enrol | Vote | Commit | Reveal
-_KINDS: tuple[type[Action], ...] = (Open, Enrol, Vote, Commit, Reveal)
-_FIELDS = (7, 2, 2, 2, 3)
+_KINDS: tuple[type[Action], ...] = (Open, Enrol, Vote, Commit, Reveal, Open)
+_FIELDS = (7, 2, 2, 2, 3, 7)
+_OPEN_TIMED = 6
 
 
 def encode_action(action: Action) -> bytes:
@@ -75,6 +77,7 @@ def encode_action(action: Action) -> bytes:
     kind: Encodable = int_to_bytes(1 + _KINDS.index(type(action)))
     match action:
         case Open(election, voters):
+            kind = int_to_bytes(_OPEN_TIMED) if election.is_timed else kind
             times = map(int_to_bytes, (election.opens, election.closes, election.reveals))
             return rlp.encode([kind, election.name, election.question, election.choices, *times, voters])
         case Enrol(name, voters):
@@ -94,17 +97,17 @@ def decode_action(data: bytes, sender: bytes) -> Action:
         number = bytes_to_int(kind, size_max=1)
         if not 1 <= number <= len(_KINDS) or len(fields) != _FIELDS[number - 1]:
             raise Refused("bad-action", f"poll: no action {number} with {len(fields)} fields")
-        return _read(_KINDS[number - 1], fields, sender)
+        return _read(number, fields, sender)
     except DecodeError as wrong:
         raise Refused("bad-action", f"poll: {wrong}") from None
 
 
-def _read(kind: type[Action], fields: list[Item], sender: bytes) -> Action:
-    name = as_bytes(fields[0])
+def _read(number: int, fields: list[Item], sender: bytes) -> Action:
+    kind, name = _KINDS[number - 1], as_bytes(fields[0])
     if kind is Open:
         opens, closes, reveals = (bytes_to_int(field, size_max=8) for field in fields[3:6])
         choices = tuple(as_bytes(choice) for choice in as_list(fields[2]))
-        election = Election(name, as_bytes(fields[1]), choices, opens, closes, reveals, sender)
+        election = Election(name, as_bytes(fields[1]), choices, opens, closes, reveals, sender, number == _OPEN_TIMED)
         return Open(check_election(election, takes_lookalikes=True), _voters(fields[6]))
     if kind is Enrol:
         return Enrol(name, _voters(fields[1]))

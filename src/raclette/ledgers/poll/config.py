@@ -13,7 +13,7 @@ PARAMETERS = ("elections", "organisers", "keepFailed", "idleSeconds", "everyScri
 # Maximum of `idleSeconds`; a longer wait for each height would be useless.
 IDLE_SECONDS_MAX = 3_600
 # Version of the rules for opening elections.
-RULES_NEWEST = 2
+RULES_NEWEST = 3
 ELECTION_KEYS = ("id", "question", "choices", "voters", "opens", "closes", "reveals", "organiser")
 
 

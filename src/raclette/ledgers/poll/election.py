@@ -1,9 +1,10 @@
 """Definition and validation of an election: question, choices and phases.
 
-Block heights delimit the phases; timestamps would let a proposer close an election early. A ballot counts if its block
-is in the right phase.
+Block heights delimit the phases, or, in a *timed* election, the chain's time: the greatest timestamp of a block and its
+ancestors. A ballot counts if its block is in the right phase. Load and proposers can advance the height at any rate,
+but the time only as far ahead of the clocks as the protocol allows.
 
-    height    < opens     < closes     < reveals
+    position  < opens     < closes     < reveals
     open      pending  |  voting    |  closed
     secret    pending  |  voting    |  revealing  |  closed
 
@@ -14,9 +15,10 @@ Votes are hidden only until they are revealed. Lasting secrecy would need mixing
 
 import re
 from collections.abc import Sequence
+from datetime import UTC, datetime, timedelta
 from typing import NamedTuple
 
-from raclette.ledgers.poll.limits import CHOICE_BYTES_MAX, CHOICES_MAX, NEVER, QUESTION_BYTES_MAX
+from raclette.ledgers.poll.limits import CHOICE_BYTES_MAX, CHOICES_MAX, NEVER, QUESTION_BYTES_MAX, TIME_MAX
 from raclette.ledgers.poll.lookalikes import look_of
 from raclette.primitives.errors import Refused
 from raclette.primitives.hashing import keccak256
@@ -29,7 +31,10 @@ _NAME = re.compile(rb"[a-z0-9][a-z0-9-]{0,31}")
 
 
 class Election(NamedTuple):
-    """An election. `reveals` is 0 unless it is secret. Only `organiser` (an address, or empty) may enrol voters."""
+    """An election. `reveals` is 0 unless it is secret. Only `organiser` (an address, or empty) may enrol voters.
+
+    `opens`, `closes` and `reveals` are heights, or seconds since 1970 if it `is_timed`.
+    """
 
     name: bytes
     question: bytes
@@ -38,19 +43,41 @@ class Election(NamedTuple):
     closes: int
     reveals: int
     organiser: bytes
+    is_timed: bool = False
 
     @property
     def is_secret(self) -> bool:
         """Whether it uses commit and reveal."""
         return self.reveals > 0
 
-    def phase(self, height: int) -> str:
-        """Return the phase of a block at `height`."""
-        if height < self.opens:
+    def phase(self, position: int) -> str:
+        """Return the phase of a block at `position`: its height, or the chain's time if the election is timed."""
+        if position < self.opens:
             return PENDING
-        if height < self.closes:
+        if position < self.closes:
             return VOTING
-        return REVEALING if height < self.reveals else CLOSED
+        return REVEALING if position < self.reveals else CLOSED
+
+    def started(self, time: int) -> "Election":
+        """Return a timed election as a block at `time` opens it: at once, and with no phase shortened.
+
+        The ends move by the time that the transaction waited after `opens`. They never move back, since the first
+        block after a pause can have a timestamp from before it (`mysticeti`).
+        """
+        delay = max(0, time - self.opens)
+        closes, reveals = (end and min(end + delay, NEVER) for end in (self.closes, self.reveals))
+        return self._replace(opens=0, closes=closes, reveals=reveals)
+
+    def describe(self, position: int) -> str:
+        """Format a position for a message."""
+        return format_time(position) if self.is_timed else f"height {position}"
+
+
+def format_time(seconds: int) -> str:
+    """Format seconds since 1970 as a date and time in UTC."""
+    if seconds > TIME_MAX:
+        return f"{seconds} s after 1970"
+    return f"{datetime(1970, 1, 1, tzinfo=UTC) + timedelta(seconds=seconds):%Y-%m-%d %H:%M:%S} UTC"
 
 
 def check_election(election: Election, *, takes_lookalikes: bool = False) -> Election:
@@ -67,10 +94,11 @@ def check_election(election: Election, *, takes_lookalikes: bool = False) -> Ele
         raise Refused("bad-election", "a choice appears twice")
     if not takes_lookalikes:
         check_choices(election.choices)
-    if not 0 <= election.opens < election.closes <= NEVER:
-        raise Refused("bad-election", f"it opens at height {election.opens} and closes at {election.closes}")
-    if election.reveals and not election.closes < election.reveals <= NEVER:
-        raise Refused("bad-election", f"it closes at height {election.closes} and reveals end at {election.reveals}")
+    unit, last = ("time", TIME_MAX) if election.is_timed else ("height", NEVER)
+    if not 0 <= election.opens < election.closes <= last:
+        raise Refused("bad-election", f"it opens at {unit} {election.opens} and closes at {election.closes}")
+    if election.reveals and not election.closes < election.reveals <= last:
+        raise Refused("bad-election", f"it closes at {unit} {election.closes} and reveals end at {election.reveals}")
     return election
 
 

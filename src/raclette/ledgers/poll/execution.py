@@ -14,15 +14,17 @@ from raclette.ledgers.poll.records import (
     REVEALED,
     Ballot,
     Tally,
+    count_unclosed,
     has_newer_rules,
     is_in_address,
     is_tally_in_address,
     organiser_key,
     read_ballot,
     read_election,
-    read_ends,
     read_names,
+    read_position,
     read_tally,
+    read_time,
     write_ballot,
     write_election,
     write_name,
@@ -46,13 +48,14 @@ def find_obstacle(
     election = _find(action.name, state)
     if election is None:
         return "unknown-election", f"there is no election {quoted(action.name)}"
+    position = read_position(height, state, is_timed=election.is_timed)
     if isinstance(action, Enrol):
-        return _cannot_enrol(action, election, sender, state, height)
+        return _cannot_enrol(action, election, sender, state, position)
     ballot = read_ballot(election.name, sender, state)
     if ballot is None:
         return "not-enrolled", f"{checksum_address(sender)} is no voter of {election.name.decode()}"
     if isinstance(action, Reveal):
-        return _cannot_reveal(action, election, ballot, sender, height, chain_id)
+        return _cannot_reveal(action, election, ballot, sender, position, chain_id)
     if ballot.standing != ENROLLED:
         return "duplicate-vote", f"{DUPLICATE}: {checksum_address(sender)} has voted in {election.name.decode()}"
     if election.is_secret != isinstance(action, Commit):
@@ -60,7 +63,7 @@ def find_obstacle(
         return "wrong-ballot", f"{election.name.decode()} is {kind}"
     if isinstance(action, Vote) and action.choice >= len(election.choices):
         return "unknown-choice", f"{election.name.decode()} has no choice {action.choice}"
-    return _wrong_time(election, height, VOTING)
+    return _wrong_time(election, position, VOTING)
 
 
 def _find(name: bytes, state: StateReader) -> Election | None:
@@ -75,12 +78,12 @@ def _cannot_open(action: Open, sender: bytes, state: StateReader, height: int) -
         return "no-organiser", f"{checksum_address(sender)} may not open elections"
     if _find(name, state) is not None:
         return "election-exists", f"there is an election {name.decode()} already"
-    if action.election.closes <= height:
+    if not action.election.is_timed and action.election.closes <= height:
         return "election-closed", f"{name.decode()} would close at height {action.election.closes}, before it begins"
     if has_newer_rules(state):
         if is_tally_in_address(name, state):
             return "no-election", f"an account stands where the tally of {quoted(name)} would be: choose another name"
-        if len(read_ends(sender, height, state)) >= ELECTIONS_MAX:
+        if count_unclosed(sender, height, state) >= ELECTIONS_MAX:
             said = f"{checksum_address(sender)} has {ELECTIONS_MAX} elections that have not closed, which is the limit"
             return "too-many-elections", said
     elif len(read_names(state)) >= ELECTIONS_MAX:
@@ -89,12 +92,12 @@ def _cannot_open(action: Open, sender: bytes, state: StateReader, height: int) -
 
 
 def _cannot_enrol(
-    action: Enrol, election: Election, sender: bytes, state: StateReader, height: int
+    action: Enrol, election: Election, sender: bytes, state: StateReader, position: int
 ) -> tuple[str, str] | None:
     if sender != election.organiser:
         return "no-organiser", f"{checksum_address(sender)} is not the organiser of {election.name.decode()}"
-    if height >= election.closes:
-        return "election-closed", f"voting in {election.name.decode()} closed at height {election.closes}"
+    if position >= election.closes:
+        return "election-closed", f"voting in {election.name.decode()} closed at {election.describe(election.closes)}"
     for voter in action.voters:
         if read_ballot(election.name, voter, state) is not None:
             return "already-enrolled", f"{checksum_address(voter)} is a voter of {election.name.decode()} already"
@@ -102,7 +105,7 @@ def _cannot_enrol(
 
 
 def _cannot_reveal(
-    action: Reveal, election: Election, ballot: Ballot, sender: bytes, height: int, chain_id: int
+    action: Reveal, election: Election, ballot: Ballot, sender: bytes, position: int, chain_id: int
 ) -> tuple[str, str] | None:
     name = election.name.decode()
     if ballot.standing != COMMITTED:
@@ -113,25 +116,28 @@ def _cannot_reveal(
         return "unknown-choice", f"{name} has no choice {action.choice}"
     if commitment(chain_id, election.name, sender, action.choice, action.salt) != ballot.held:
         return "wrong-reveal", f"this choice and salt are not what {checksum_address(sender)} committed to in {name}"
-    return _wrong_time(election, height, REVEALING)
+    return _wrong_time(election, position, REVEALING)
 
 
-def _wrong_time(election: Election, height: int, wanted: str) -> tuple[str, str] | None:
-    phase = election.phase(height)
+def _wrong_time(election: Election, position: int, wanted: str) -> tuple[str, str] | None:
+    phase = election.phase(position)
     if phase == wanted:
         return None
     if phase == PENDING:
-        return "election-pending", f"{election.name.decode()} opens at height {election.opens}; this is {height}"
+        return "election-pending", f"{election.name.decode()} opens at height {election.opens}; this is {position}"
     if phase == CLOSED or wanted == VOTING:
-        return "election-closed", f"it is too late at height {height}: {election.name.decode()} is {phase}"
-    return "election-open", f"voting in {election.name.decode()} goes on until height {election.closes}"
+        return (
+            "election-closed",
+            f"it is too late at {election.describe(position)}: {election.name.decode()} is {phase}",
+        )
+    return "election-open", f"voting in {election.name.decode()} goes on until {election.describe(election.closes)}"
 
 
 def perform(action: Action, sender: bytes, state: StateWriter, height: int) -> None:
     """Apply an action that passed `find_obstacle` in a block at `height`."""
     match action:
         case Open(election, voters):
-            begin(election, voters, state, height)
+            begin(election.started(read_time(state)) if election.is_timed else election, voters, state, height)
         case Enrol(name, voters):
             enrol(name, voters, state)
         case Vote(name, choice):

@@ -1,6 +1,6 @@
 """Limits of the `poll` ledger, with units and reasons. They are consensus rules, equal on all nodes."""
 
-# Elections in genesis, and those of one organiser that have not closed. Their ends are one record: at most 9 KB. On
+# Elections in genesis, and those of one organiser that have not closed. Their ends take at most 9 KB. On
 # chains without `rules` 2 it is the number of all elections ever.
 ELECTIONS_MAX = 1_000
 # UTF-8 bytes of a question and of a choice.
@@ -13,6 +13,8 @@ CHOICES_MAX = 32
 VOTERS_PER_ACTION_MAX = 500
 # Closing height of an election that never closes.
 NEVER = 2**63 - 1
+# Latest end of a timed election, in seconds since 1970: the end of the year 9999.
+TIME_MAX = 253_402_300_799
 # Bytes of the salt that keeps a committed choice from being guessed.
 SALT_BYTES = 32
 # Gas for permanent records (a voter costs as much as a new storage slot in Ethereum), on top of the intrinsic gas.

@@ -2,8 +2,8 @@
 
 Transactions use Ethereum's format, with the action as data (`actions`). There are no fees: only enrolled voters and
 organisers may send, and they can fill blocks for free. Balances (stakes, rewards) cannot be transferred. Each block
-writes its height to the state, so that admission, which sees no block, can check the election's phase. A leader can
-hurry an election or censor votes.
+writes its height and time to the state, so that admission, which sees no block, can check the election's phase. A
+leader can censor votes, and hurry an election that closes at a height.
 
 Besides `alloc` ({address: {"balance", "name", "publicKey", "node"}}), genesis may have in `config.ledger`:
 
@@ -16,12 +16,13 @@ added. New chains also have these parameters (`FRESH`):
 
 - "keepFailed": true. A failed action is included and uses its nonce. Otherwise a duplicate vote leaves its nonce unused
   and blocks the sender's later transactions.
-- "idleSeconds": 1. While an election waits for a height, blocks come at least this often (`node.idle`). Otherwise an
-  idle chain never reaches the closing height.
+- "idleSeconds": 1. While an election waits for a height or time, blocks come at least this often (`node.idle`).
+  Otherwise an idle chain never reaches it.
 - "everyScript": true. Texts may contain any character except terminal controls. Otherwise validity depends on Python's
   Unicode version, and nodes may disagree.
-- "rules": 2. The election limit counts unclosed elections per organiser, look-alike choices are refused, and a tally
-  cannot overwrite an account. Otherwise a chain has at most 1,000 elections in total.
+- "rules": 3. From 2, the election limit counts unclosed elections per organiser, look-alike choices are refused, and a
+  tally cannot overwrite an account. Otherwise a chain has at most 1,000 elections in total. From 3, a transaction can
+  open a timed election.
 """
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
@@ -53,12 +54,14 @@ from raclette.ledgers.poll.limits import NEVER
 from raclette.ledgers.poll.queries import QUERIES
 from raclette.ledgers.poll.records import (
     COUNT_KEY,
+    advance_time,
     has_newer_rules,
     is_of_election,
     organiser_key,
     read_election,
     read_height,
     read_names,
+    read_time,
     read_until,
     write_height,
 )
@@ -66,7 +69,7 @@ from raclette.primitives.errors import ConfigError, InvalidBlock, Misuse, Refuse
 from raclette.primitives.keys import checksum_address
 
 # Recommended parameters of a new genesis.
-FRESH: Mapping[str, Any] = MappingProxyType({"keepFailed": True, "idleSeconds": 1, "everyScript": True, "rules": 2})
+FRESH: Mapping[str, Any] = MappingProxyType({"keepFailed": True, "idleSeconds": 1, "everyScript": True, "rules": 3})
 # Reason codes of unauthorised senders. The mempool refuses their transactions, though a block could include them.
 _STRANGERS = frozenset({"unknown-election", "not-enrolled", "no-organiser", "no-stake"})
 
@@ -76,12 +79,14 @@ def cautions(parameters: Mapping[str, Any]) -> Iterator[str]:
     if read_rules(parameters) < 2:
         yield (
             "rules 1: one organiser can use up the 1,000 elections of the chain, and choices of an election may look "
-            "the same; a new chain with 2 is safe"
+            "the same; elections close at a height, so load shortens them; a new chain with 3 is safe"
         )
+    elif read_rules(parameters) < 3:
+        yield "rules 2: elections close at a height, so load shortens them; a new chain with 3 closes them at a time"
 
 
-# A query of the ledger's parameters, not of its state.
-IDLE_SECONDS = "idle_seconds"
+# Queries of the ledger's parameters, not of its state.
+IDLE_SECONDS, RULES = "idle_seconds", "rules"
 
 
 class Poll(Accounts):
@@ -131,6 +136,8 @@ class Poll(Accounts):
         if detail.to != POLL_ADDRESS:
             raise Refused("no-money", f"the poll ledger has ballots only, for {checksum_address(POLL_ADDRESS)}")
         action = decode_action(detail.data, sender)
+        if isinstance(action, Open) and action.election.is_timed and self._rules < 3:
+            raise Refused("bad-action", f"poll: a timed election needs rules 3, and this chain has {self._rules}")
         if isinstance(action, Open) and not self._every_script:
             check_letters(action.election)
         if isinstance(action, Open) and self._rules >= 2:
@@ -187,6 +194,8 @@ class Poll(Accounts):
         self, context: BlockContext, transactions: Iterable[Transaction], state: StateWriter, *, strict: bool
     ) -> Execution:
         """Execute in order, pay the reward, store the height. With `strict`, the caller reverts on InvalidBlock."""
+        if self._rules >= 3:
+            advance_time(state, context.timestamp)
         result = run_in_order(context, transactions, lambda one: self._run(one, state, context.number), strict=strict)
         self.reward(context, state)
         write_height(state, context.number)
@@ -222,10 +231,10 @@ class Poll(Accounts):
         return super().supply(entry for entry in entries if not is_of_election(*entry))
 
     def awaits_block(self, state: StateReader) -> bool:
-        """Return whether an election waits for a height beyond the next block."""
+        """Return whether an election waits for a time, or for a height beyond the next block."""
         following = read_height(state) + 1
         if has_newer_rules(state):
-            return following < read_until(state)
+            return following < read_until(state, is_timed=False) or read_time(state) < read_until(state, is_timed=True)
         return any(
             following < time < NEVER
             for name in read_names(state)
@@ -240,12 +249,18 @@ class Poll(Accounts):
         (name) -> votes per choice, numbers of enrolled, cast and unrevealed, finality and winners; "ballot" (name,
         address) -> the voter's standing, None if not enrolled; "balance", "nonce", "public_key" and "whois" as in
         `bank`, for genesis names; "idle_seconds" -> seconds between blocks on an idle chain with a running election, or
-        None.
+        None; "rules" -> that parameter.
+
+        For a timed election, "election" adds the chain's `time`, `closes_at` and `reveals_at`, in seconds since 1970.
+        Its heights are estimates, for clients that know no times.
         """
         if path == IDLE_SECONDS and not arguments:
             return self.idle_seconds or None
+        if path == RULES and not arguments:
+            return self._rules
         if path not in QUERIES:
-            raise Misuse(f"the poll ledger has no query {path!r}; accepted: {', '.join((*QUERIES, IDLE_SECONDS))}")
+            accepted = ", ".join((*QUERIES, IDLE_SECONDS, RULES))
+            raise Misuse(f"the poll ledger has no query {path!r}; accepted: {accepted}")
         answer, wanted = QUERIES[path]
         if len(arguments) != wanted:
             raise Misuse(f"query {path!r} takes {wanted} arguments, not {len(arguments)}")

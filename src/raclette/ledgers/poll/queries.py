@@ -16,7 +16,9 @@ from raclette.ledgers.poll.records import (
     read_election,
     read_height,
     read_names,
+    read_position,
     read_tally,
+    read_time,
 )
 from raclette.primitives.keys import checksum_address
 
@@ -36,8 +38,8 @@ def _head(election: Election, state: StateReader) -> dict[str, Any]:
         "choices": [choice.decode() for choice in election.choices],
         "secret": election.is_secret,
         "height": height,
-        # Phase of the next block, which a ballot sent now would enter.
-        "phase": election.phase(height + 1),
+        # Phase of the next block, which a ballot sent now would enter. If timed: as of the chain's time so far.
+        "phase": election.phase(read_position(height + 1, state, is_timed=election.is_timed)),
     }
 
 
@@ -45,13 +47,20 @@ def _election(arguments: Sequence[Any], state: StateReader) -> dict[str, Any] | 
     election = read_election(asked_name(arguments[0]), state)
     if election is None:
         return None
-    return {
+    found = {
         **_head(election, state),
         "opens": election.opens,
         "closes": None if election.closes == NEVER else election.closes,
         "reveals": election.reveals or None,
         "organiser": checksum_address(election.organiser) if election.organiser else None,
     }
+    if election.is_timed:
+        time = found["time"] = read_time(state)
+        for name in ("closes", "reveals"):
+            end = found[f"{name}_at"] = found[name]
+            # The height at one block a second, as on an idle chain with the default `idleSeconds`.
+            found[name] = end and found["height"] + 1 + max(0, end - time)
+    return found
 
 
 def _tally(arguments: Sequence[Any], state: StateReader) -> dict[str, Any] | None:

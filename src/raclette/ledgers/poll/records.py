@@ -16,6 +16,12 @@ With `rules` 2, these replace the last record:
     0x0c "of" | organiser              -> RLP [height, ...]: sorted ends of its elections that were running when it
                                           opened the last one
 
+With `rules` 3, a timed election's record has a seventh field, 1, and its ends are listed separately:
+
+    0x0c "time"                        -> the chain's time: the greatest timestamp since genesis
+    0x0c "timed-until"                 -> as "until", in seconds
+    0x0c "timed-of" | organiser        -> as "of", in seconds
+
 A name of 19 letters gives a key as long as an address, and one address in 128 begins with 8 or 9. Such keys are told
 apart by their value.
 """
@@ -33,7 +39,10 @@ from raclette.primitives.rlp import as_bytes, as_list, bytes_to_int, int_to_byte
 HEIGHT_KEY = b"\x0cheight"
 ELECTIONS_KEY = b"\x0celections"
 COUNT_KEY = b"\x0ccount"
-_OPENED, _UNTIL, _OF = b"\x0copened", b"\x0cuntil", b"\x0cof"
+_TIME, _OPENED = b"\x0ctime", b"\x0copened"
+# By whether the elections are timed.
+_UNTIL = {False: b"\x0cuntil", True: b"\x0ctimed-until"}
+_OF = {False: b"\x0cof", True: b"\x0ctimed-of"}
 _ELECTION, _TALLY = b"\x08", b"\x09"
 
 # A ballot's standing: enrolled and not cast; a choice (number); a commitment (32 bytes); a revealed choice (number).
@@ -90,8 +99,24 @@ def write_height(state: StateWriter, height: int) -> None:
     state.set(HEIGHT_KEY, height.to_bytes(8))
 
 
+def read_time(state: StateReader) -> int:
+    """Return the chain's time in seconds since 1970; 0 before the first block and without `rules` 3."""
+    return int.from_bytes(state.get(_TIME) or b"")
+
+
+def advance_time(state: StateWriter, timestamp: int) -> None:
+    """Store a block's timestamp if it is the greatest: an earlier one (`nakamoto`) must not reopen an election."""
+    if timestamp > read_time(state):
+        state.set(_TIME, timestamp.to_bytes(8))
+
+
+def read_position(height: int, state: StateReader, *, is_timed: bool) -> int:
+    """Return the position of the block at `height` for an election: that height, or the chain's time."""
+    return read_time(state) if is_timed else height
+
+
 def has_newer_rules(state: StateReader) -> bool:
-    """Return whether genesis has `rules` 2."""
+    """Return whether genesis has `rules` 2 or later."""
     return state.get(COUNT_KEY) is not None
 
 
@@ -108,11 +133,16 @@ def write_names(state: StateWriter, names: list[bytes]) -> None:
     state.set(ELECTIONS_KEY, rlp.encode(names))
 
 
-def read_ends(organiser: bytes, height: int, state: StateReader) -> list[int]:
-    """Return the sorted end heights above `height` of an organiser's elections (`rules` 2)."""
-    record = state.get(_OF + organiser)
+def count_unclosed(organiser: bytes, height: int, state: StateReader) -> int:
+    """Return the number of an organiser's elections that have not closed in the block at `height` (`rules` 2)."""
+    return sum(len(_read_ends(organiser, height, state, is_timed)) for is_timed in (False, True))
+
+
+def _read_ends(organiser: bytes, height: int, state: StateReader, is_timed: bool) -> list[int]:
+    record = state.get(_OF[is_timed] + organiser)
+    position = read_position(height, state, is_timed=is_timed)
     ends = [] if record is None else [bytes_to_int(end) for end in rlp.decode_list(record)]
-    return [end for end in ends if end > height]
+    return [end for end in ends if end > position]
 
 
 def write_name(election: Election, height: int, state: StateWriter) -> None:
@@ -120,15 +150,16 @@ def write_name(election: Election, height: int, state: StateWriter) -> None:
     count = int.from_bytes(state.get(COUNT_KEY) or b"")
     state.set(_OPENED + count.to_bytes(8), election.name)
     state.set(COUNT_KEY, (count + 1).to_bytes(8))
-    ends = sorted([*read_ends(election.organiser, height, state), max(election.closes, election.reveals)])
-    state.set(_OF + election.organiser, rlp.encode([int_to_bytes(end) for end in ends]))
+    is_timed = election.is_timed
+    ends = sorted([*_read_ends(election.organiser, height, state, is_timed), max(election.closes, election.reveals)])
+    state.set(_OF[is_timed] + election.organiser, rlp.encode([int_to_bytes(end) for end in ends]))
     times = (time for time in (election.opens, election.closes, election.reveals) if time < NEVER)
-    state.set(_UNTIL, max(read_until(state), *times).to_bytes(8))
+    state.set(_UNTIL[is_timed], max(read_until(state, is_timed=is_timed), *times).to_bytes(8))
 
 
-def read_until(state: StateReader) -> int:
-    """Return the greatest height at which an election opens, closes or ends, or 0 (`rules` 2)."""
-    return int.from_bytes(state.get(_UNTIL) or b"")
+def read_until(state: StateReader, *, is_timed: bool) -> int:
+    """Return the greatest height or time at which an election opens, closes or ends, or 0 (`rules` 2)."""
+    return int.from_bytes(state.get(_UNTIL[is_timed]) or b"")
 
 
 def read_election(name: bytes, state: StateReader) -> Election | None:
@@ -136,7 +167,7 @@ def read_election(name: bytes, state: StateReader) -> Election | None:
     record = state.get(_ELECTION + name)
     if record is None or not is_of_election(_ELECTION, record):
         return None
-    question, choices, opens, closes, reveals, organiser = rlp.decode_list(record, 6)
+    question, choices, opens, closes, reveals, organiser, *timed = rlp.decode_list(record)
     return Election(
         name,
         as_bytes(question),
@@ -145,13 +176,15 @@ def read_election(name: bytes, state: StateReader) -> Election | None:
         bytes_to_int(closes),
         bytes_to_int(reveals),
         as_bytes(organiser),
+        bool(timed),
     )
 
 
 def write_election(election: Election, state: StateWriter) -> None:
     """Store an election."""
     times = map(int_to_bytes, (election.opens, election.closes, election.reveals))
-    record = rlp.encode([election.question, election.choices, *times, election.organiser])
+    timed = [b"\x01"] if election.is_timed else []
+    record = rlp.encode([election.question, election.choices, *times, election.organiser, *timed])
     state.set(_ELECTION + election.name, record)
 
 

@@ -341,6 +341,7 @@ class Ballot:
         return {
             "head": {"number": head.number, "hash": "0x" + head.hash.hex(), "weight": self.tree.weight(head.hash)},
             "quorum": core.parameters.quorum,
+            "block_interval_s": core.parameters.block_interval_s,
             "final": core.final,
             "round": self.voter.round,
             "voters": register.size if register is not None else 0,

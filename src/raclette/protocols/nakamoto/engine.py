@@ -347,6 +347,7 @@ class Nakamoto:
         difficulty = self._rule.after(head, self._chain.header)
         return {
             "fork_choice": self._parameters.fork_choice,
+            "block_interval_s": self._parameters.block_interval_s,
             "difficulty_rule": self._parameters.difficulty_rule,
             "head": {"number": head.number, "hash": "0x" + head.hash.hex(), "timestamp": head.timestamp},
             "difficulty": difficulty,

@@ -35,8 +35,11 @@ GAS_ELECTION, GAS_VOTER, GAS_BALLOT = 60_000, 20_000, 5_000
 QUESTION_MAX, CHOICE_MAX, CHOICES_MAX, VOTERS_MAX = 256, 64, 32, 500
 NEVER = 2**63 - 1
 IDLE_MAX = 3_600
-OPEN, ENROL, VOTE, COMMIT, REVEAL = range(1, 6)
-_FIELDS = {OPEN: 8, ENROL: 3, VOTE: 3, COMMIT: 3, REVEAL: 4}
+# The last second of the year 9999.
+TIME_MAX = 253_402_300_799
+OPEN, ENROL, VOTE, COMMIT, REVEAL, OPEN_TIMED = range(1, 7)
+OPENINGS = (OPEN, OPEN_TIMED)
+_FIELDS = {OPEN: 8, OPEN_TIMED: 8, ENROL: 3, VOTE: 3, COMMIT: 3, REVEAL: 4}
 SALT = "0x" + "5a" * 32
 # Obstacle of a sender that is not authorised at any height.
 _STRANGER = "stranger"
@@ -59,15 +62,17 @@ class Vote:
     closes: int
     reveals: int
     organiser: bytes
+    is_timed: bool = False
     ballots: dict[bytes, tuple[str, Any]] = field(default_factory=dict)
 
-    def phase(self, height: int) -> str:
-        """Return the phase of a block at `height`."""
-        if height < self.opens:
+    def phase(self, height: int, time: int) -> str:
+        """Return the phase of a block at `height` when the chain's time is `time`."""
+        now = time if self.is_timed else height
+        if now < self.opens:
             return "pending"
-        if height < self.closes:
+        if now < self.closes:
             return "voting"
-        return "revealing" if height < self.reveals else "closed"
+        return "revealing" if now < self.reveals else "closed"
 
     def is_sound(self, *, every_script: bool) -> bool:
         """Return whether the election is valid."""
@@ -79,6 +84,7 @@ class Vote:
             and len(set(self.choices)) == len(self.choices)
             and 0 <= self.opens < self.closes <= NEVER
             and (not self.reveals or self.closes < self.reveals <= NEVER)
+            and (not self.is_timed or max(self.closes, self.reveals) <= TIME_MAX)
         )
 
     @property
@@ -108,6 +114,8 @@ class PollModel(Accounts):
         rules = setting.parameters
         self.keeps_failed = bool(rules.get("keepFailed"))
         self.every_script = bool(rules.get("everyScript"))
+        self.has_times = rules.get("rules", 1) >= 3
+        self.time = 0
         funded = [address(place) for place in range(ACCOUNTS) if text_of(place) in setting.alloc]
         named = {text_of(place): address(place) for place in range(ACCOUNTS)}
         self.organisers = [named[text] for text in rules["organisers"]] if "organisers" in rules else funded
@@ -136,8 +144,8 @@ class PollModel(Accounts):
             gas += GAS_ENTRY
         elif to == POLL and self._is_action(order.action):
             kind = order.action[0]
-            gas += GAS_ELECTION * (kind == OPEN)
-            gas += GAS_VOTER * len(order.action[-1]) if kind in (OPEN, ENROL) else GAS_BALLOT
+            gas += GAS_ELECTION * (kind in OPENINGS)
+            gas += GAS_VOTER * len(order.action[-1]) if kind in (*OPENINGS, ENROL) else GAS_BALLOT
         else:
             return None
         return Reading(order.sender, order.nonce, 0, gas) if gas <= order.gas <= self.gas_limit else None
@@ -146,14 +154,14 @@ class PollModel(Accounts):
         if not action or len(action) != _FIELDS.get(action[0]):
             return False
         kind, name, *rest = action
-        if kind in (OPEN, ENROL):
+        if kind in (*OPENINGS, ENROL):
             voters = rest[-1]
             if len(voters) > VOTERS_MAX or len(set(voters)) < len(voters):
                 return False
-        if kind == OPEN:
+        if kind in OPENINGS:
             question, choices, opens, closes, reveals, _ = rest
-            election = Vote(name, question, choices, opens, closes, reveals, b"")
-            return election.is_sound(every_script=self.every_script)
+            election = Vote(name, question, choices, opens, closes, reveals, b"", kind == OPEN_TIMED)
+            return (kind == OPEN or self.has_times) and election.is_sound(every_script=self.every_script)
         if kind == COMMIT:
             return len(rest[0]) == 66
         return kind == ENROL or (rest[0] < 2**32 and (kind == VOTE or len(rest[1]) == 66))
@@ -165,25 +173,28 @@ class PollModel(Accounts):
             return None if self.balances.get(sender) else _STRANGER
         kind, name, *rest = order.action
         election = self.elections.get(name)
-        if kind == OPEN:
+        if kind in OPENINGS:
             if sender not in self.organisers:
                 return _STRANGER
-            return "late" if election is not None or rest[3] <= height else None
+            return "late" if election is not None or (kind == OPEN and rest[3] <= height) else None
         if election is None:
             return _STRANGER + " here"
         if kind == ENROL:
             if sender != election.organiser:
                 return _STRANGER
             known = any(bytes.fromhex(voter[2:]) in election.ballots for voter in rest[0])
-            return "late" if known or height >= election.closes else None
+            return "late" if known or self._is_late(election) else None
         if sender not in election.ballots:
             return _STRANGER + " here"
         return None if self._counts(order, election) else "late"
 
+    def _is_late(self, election: Vote) -> bool:
+        return election.phase(self.block.number, self.time) in ("revealing", "closed")
+
     def _counts(self, order: Order, election: Vote) -> bool:
         kind, name, *rest = order.action
         standing, held = election.ballots[order.sender]
-        phase = election.phase(self.block.number)
+        phase = election.phase(self.block.number, self.time)
         if kind == REVEAL:
             fits = standing == "committed" and rest[0] < len(election.choices) and rest[1] == SALT
             return fits and held == hidden(self.setting.chain, name, order.sender, rest[0]) and phase == "revealing"
@@ -206,6 +217,15 @@ class PollModel(Accounts):
         told = self.keeps_failed and (organises or not obstacle.startswith(_STRANGER))
         return Standing(following, 0, 0, futile=True) if told else None
 
+    def take(self, sent: Sent) -> Done | str:
+        """Try to include a candidate. Admission, which comes before, knows only the parent's time."""
+        self.time = max(self.time, self.block.timestamp)
+        return super().take(sent)
+
+    def finish(self) -> None:
+        self.time = max(self.time, self.block.timestamp)
+        super().finish()
+
     def perform(self, sent: Sent) -> Done | None:
         order, obstacle = sent.order, self._obstacle(sent.order)
         if order.nonce != self.nonces[order.sender] or (obstacle is not None and not self.keeps_failed):
@@ -220,7 +240,12 @@ class PollModel(Accounts):
         if kind == OPEN:
             question, choices, opens, closes, reveals, _ = rest
             self.elections[name] = Vote(name, question, choices, opens, closes, reveals, order.sender)
-        if kind in (OPEN, ENROL):
+        if kind == OPEN_TIMED:
+            question, choices, opens, closes, reveals, _ = rest
+            start = max(opens, self.time)
+            closes, reveals = (min(start + end - opens, NEVER) if end else 0 for end in (closes, reveals))
+            self.elections[name] = Vote(name, question, choices, 0, closes, reveals, order.sender, is_timed=True)
+        if kind in (*OPENINGS, ENROL):
             voters = {bytes.fromhex(voter[2:]): ("enrolled", None) for voter in rest[-1]}
             self.elections[name].ballots |= voters
         else:
@@ -238,7 +263,7 @@ class PollModel(Accounts):
     def _answers_of(self, election: Vote) -> Iterator[Answer]:
         height, name = self.block.number, election.name
         head: dict[str, Any] = {"id": name, "question": election.question, "choices": list(election.choices)}
-        head |= {"secret": election.reveals > 0, "height": height, "phase": election.phase(height + 1)}
+        head |= {"secret": election.reveals > 0, "height": height, "phase": election.phase(height + 1, self.time)}
         times = {
             "opens": election.opens,
             "closes": None if election.closes == NEVER else election.closes,
@@ -246,6 +271,10 @@ class PollModel(Accounts):
             "organiser": checksum_address(election.organiser) if election.organiser else None,
             "idle_seconds": self.setting.parameters.get("idleSeconds") or None,
         }
+        if election.is_timed:
+            times |= {"time": self.time, "closes_at": times["closes"], "reveals_at": times["reveals"]}
+            for key, end in (("closes", election.closes), ("reveals", election.reveals)):
+                times[key] = times[key] and height + 1 + max(end, self.time) - self.time
         yield Answer("election", (name,), head | times)
         counts, is_final = election.counts, head["phase"] == "closed"
         cast = sum(standing != "enrolled" for standing, _ in election.ballots.values())
@@ -296,8 +325,8 @@ class PollModel(Accounts):
             order = replace(order, to=ROLL.hex(), action=(), data=data.hex())
             gas = GAS_ENTRY
         else:
-            gas = GAS_ELECTION * (action[0] == OPEN)
-            gas += GAS_VOTER * len(action[-1]) if action[0] in (OPEN, ENROL) else GAS_BALLOT
+            gas = GAS_ELECTION * (action[0] in OPENINGS)
+            gas += GAS_VOTER * len(action[-1]) if action[0] in (*OPENINGS, ENROL) else GAS_BALLOT
         order = replace(order, gas=gas_of_bytes(order) + gas)
         self.sent.append(order)
         changed = to_the_border(random, order, self)
@@ -314,7 +343,7 @@ class PollModel(Accounts):
             able = [place for place in accounts if address(place) == election.organiser]
             known = election.ballots if random.chance(3, 4) else ()
             return _one_of(random, able), (ENROL, election.name, _draw_voters(random, known))
-        is_late = self.block.number >= election.closes
+        is_late = self._is_late(election)
         wanted = "committed" if election.reveals and is_late else "enrolled"
         able = [place for place in accounts if election.ballots.get(address(place), ("", 0))[0] == wanted]
         signer = _one_of(random, able)
@@ -354,10 +383,11 @@ class PollModel(Accounts):
             )
         if random.chance(1, 10):
             name = random.choice(("", "-a", "A", "z" * 33))
-        opens = max(0, self.block.number + random.choice((-1, 0, 0, 0, 1)))
+        is_timed = self.has_times and random.chance(2, 3)
+        opens = max(0, (self.time if is_timed else self.block.number) + random.choice((-1, 0, 0, 0, 1)))
         closes = opens + random.choice((0, 1, 1, 1, 2, 2, 3)) if random.chance(3, 4) else near(random, NEVER)
         reveals = random.choice((0, 0, 0, closes, closes + 1, closes + 2))
-        return OPEN, name, question, choices, opens, closes, reveals, _draw_voters(random)
+        return OPEN_TIMED if is_timed else OPEN, name, question, choices, opens, closes, reveals, _draw_voters(random)
 
 
 def _one_of(random: Random, able: Sequence[int]) -> int:
