@@ -188,3 +188,20 @@ def test_a_revert_says_why(interface):
 def test_what_is_no_abi_is_called_so(abi):
     with pytest.raises(Misuse, match=r"invalid ABI|not a known ABI type"):
         Interface(abi)
+
+
+@pytest.mark.parametrize(
+    ("fields", "mutability"),
+    [
+        ({}, "nonpayable"),
+        ({"payable": True}, "payable"),
+        ({"constant": True, "payable": False}, "view"),
+        ({"constant": False, "payable": False}, "nonpayable"),
+        ({"constant": False}, "payable"),
+        ({"constant": True, "payable": False, "stateMutability": "pure"}, "pure"),
+        ({"type": "constructor", "payable": True}, "payable"),
+        ({"type": "fallback", "payable": True}, "payable"),
+    ],
+)
+def test_interface_derives_mutability_from_older_fields(fields, mutability):
+    assert Interface([{"name": "deposit"} | fields]).entries[0].mutability == mutability

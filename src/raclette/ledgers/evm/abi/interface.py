@@ -165,8 +165,19 @@ def reason_of(output: bytes) -> str | None:
 def _entry(found: Mapping[str, Any]) -> Entry:
     kind = found.get("type", "function")
     inputs, outputs = (tuple(map(_parameter, found.get(side, ()))) for side in ("inputs", "outputs"))
-    name, mutability = found.get("name", kind), found.get("stateMutability", "nonpayable")
-    return Entry(kind, name, inputs, outputs, mutability, found.get("anonymous", False))
+    return Entry(kind, found.get("name", kind), inputs, outputs, _mutability(found), found.get("anonymous", False))
+
+
+def _mutability(found: Mapping[str, Any]) -> str:
+    """Return `stateMutability`, or derive it from `constant` and `payable`, which Solidity wrote before 0.4.16.
+
+    Before 0.4.0 there was only `constant`, and every function took money.
+    """
+    if stated := found.get("stateMutability"):
+        return str(stated)
+    if found.get("constant"):
+        return "view"
+    return "payable" if found.get("payable", "constant" in found) else "nonpayable"
 
 
 def _parameter(found: Mapping[str, Any]) -> Parameter:
