@@ -148,27 +148,27 @@ _ALL = (
     ),
     Metric(
         "latency-p50", "median latency", "ms",
-        "from a transaction's first submission until the first honest node has it on its chain: the median, with "
-        "unfinished ones censored",
+        "from a transaction's first submission until the first honest node has it on its chain: the shortest time "
+        "within which more than half get there, with unfinished ones censored",
         "warm-up; the wait for finality; later reorganisations",
         _latency(50),
     ),
     Metric(
         "latency-p99", "latency, 99th percentile", "ms",
-        "the 99th percentile of the same times",
+        "the same for more than 99 % of the transactions",
         "as `latency-p50`",
         _latency(99),
     ),
     Metric(
         "finality-p50", "median time to finality", "ms",
-        "from a block's proposal until it is final at a node: the median over blocks and honest nodes, with blocks "
-        "that are not final yet censored",
+        "from a block's proposal until it is final at a node, over blocks and honest nodes: the shortest time within "
+        "which more than half are, with blocks that are not final yet censored",
         "warm-up; the wait in the mempool; nodes that are down at the end",
         _finality(50),
     ),
     Metric(
         "finality-p99", "time to finality, 99th percentile", "ms",
-        "the 99th percentile of the same times",
+        "the same for more than 99 % of the blocks and nodes",
         "as `finality-p50`",
         _finality(99),
     ),

@@ -21,6 +21,9 @@ runs at instant fidelity, `nodes` all others. See the [glossary](words.md). This
 {rows}
 - **Unmeasured metrics** are missing from `--json` and blank in tables, never 0. Engine fidelity has no
   transactions. It has no stale rate for voting protocols, and no messages or reorganisations for miners.
+- **Percentiles** are observed values, never interpolated: the smallest that covers more than that share. The median of
+  two waits is the longer one, and the 99th percentile of up to 100 is the longest. Reports, `raclette sim` and the
+  testbed use the same rule.
 - **Censored** waits had not ended when the run did. Percentiles include them by the estimator of Kaplan and Meier. A
   percentile that lies beyond what was observed is empty: a chain that stops halfway has no `latency-p99`.
 - **Warm-up** is `stop.warm_up`, in blocks or as a duration. It is part of the run, not added to it. An adaptive
