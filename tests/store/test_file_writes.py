@@ -9,12 +9,14 @@ import pytest
 
 import raclette
 from raclette.deploy.local_network import write_toml
-from raclette.live.keyfile import create_key
+from raclette.live.faucet import load_account_key
+from raclette.live.keyfile import create_key, load_key
 from raclette.primitives.errors import ConfigError
 from raclette.primitives.keys import AccountKey
 from raclette.primitives.keystore import SCRYPT_WORK_FAST
-from raclette.store.files import create_file, write_file
+from raclette.store.files import create_file, move_file, write_file
 from raclette.wallet.folder import Wallet
+from raclette.wallet.received_files import Destination
 
 # Pictures, tables and reports of a command, which can be made again; logs; copies of a view; files within a draft.
 _OUTPUTS = {"cli/playback.py", "cli/scenarios.py", "cli/sim.py", "cli/testbed/remote.py", "store/view.py"}
@@ -142,3 +144,53 @@ def test_no_other_code_writes_files_that_must_survive():
     files = [file for room in ("cli", "dev", "explorer", "live", "store") for file in (root / room).rglob("*.py")]
     writers = {str(file.relative_to(root)) for file in files if re.search(r"\.write_(text|bytes)\(", file.read_text())}
     assert writers == _OUTPUTS
+
+
+@pytest.mark.parametrize("kind", ["pipe", "folder", "link to a pipe", "link"])
+def test_no_writer_replaces_what_is_no_regular_file(kind, tmp_path):
+    """A link that the user names is followed; `move_file` and a name that an author chose leave it alone."""
+    target, other = tmp_path / "target", tmp_path / "other"
+    os.mkfifo(tmp_path / "fifo")
+    other.write_text("kept")
+    if kind.startswith("link"):
+        target.symlink_to(other if kind == "link" else "fifo")
+    else:
+        (os.mkfifo if kind == "pipe" else os.mkdir)(target)
+    before = target.lstat()
+    writers = [lambda: move_file(other, target), lambda: Destination(tmp_path, overwrites=True).path_for("target")]
+    if kind != "link":
+        writers.append(lambda: write_file(target, "new"))
+    if "pipe" in kind:
+        writers.append(lambda: Destination(target, overwrites=True))
+    for write in writers:
+        with pytest.raises(OSError, match=r"is a (pipe|folder|link); accepted: a regular file"):
+            write()
+    assert (target.lstat().st_ino, other.read_text()) == (before.st_ino, "kept")
+    assert sorted(each.name for each in tmp_path.iterdir()) == ["fifo", "other", "target"]
+
+
+@pytest.mark.parametrize(
+    ("owner", "mode", "is_safe"),
+    [
+        (7, 0o600, True),
+        (7, 0o400, True),
+        (7, 0o440, False),
+        (0, 0o440, True),
+        (0, 0o640, True),
+        (0, 0o660, False),
+        (0, 0o444, False),
+    ],
+)
+def test_group_may_read_a_secret_only_if_root_owns_it(owner, mode, is_safe, tmp_path, monkeypatch):
+    node_key, faucet_key = tmp_path / "node.key", tmp_path / "faucet.key"
+    create_key(node_key)
+    faucet_key.write_text("11" * 32)
+    for load, file in ((load_key, node_key), (load_account_key, faucet_key)):
+        with monkeypatch.context() as patch:
+            patch.setattr(os, "fstat", lambda _: os.stat_result((stat.S_IFREG | mode, 0, 0, 1, owner, 0, 0, 0, 0, 0)))
+            patch.setattr(os, "geteuid", lambda: 7)
+            if is_safe:
+                assert load(file)
+            else:
+                with pytest.raises(ConfigError, match="chmod 600" if owner else "0440 with the owner root"):
+                    load(file)

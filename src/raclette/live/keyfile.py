@@ -1,10 +1,9 @@
-"""The node's private key file: PKCS #8 in PEM (RFC 5958, RFC 8410), readable by its owner only.
+"""The node's private key file: PKCS #8 in PEM (RFC 5958, RFC 8410), private as `files.exposure` defines.
 
 Created at the first start. The key is the node's identity and signs its votes; a lost one cannot be replaced.
 """
 
 import os
-import stat
 from pathlib import Path
 
 from cryptography.exceptions import UnsupportedAlgorithm
@@ -18,7 +17,7 @@ from cryptography.hazmat.primitives.serialization import (
 
 from raclette.primitives.errors import ConfigError
 from raclette.primitives.text import decode
-from raclette.store.files import create_file, make_folder
+from raclette.store.files import create_file, exposure, make_folder
 
 _OWNER_ONLY = 0o600
 # A PEM with one Ed25519 key has 119 bytes.
@@ -49,14 +48,14 @@ def load_key(path: Path) -> bytes:
     """Return the 32 secret bytes. Raises FileNotFoundError; ConfigError if readable by others or no Ed25519 key."""
     try:
         with path.open("rb") as file:
-            mode = stat.S_IMODE(os.fstat(file.fileno()).st_mode)
+            unsafe = exposure(path, os.fstat(file.fileno()))
             pem = file.read(_KEY_FILE_BYTES_MAX)
     except FileNotFoundError:
         raise
     except OSError as error:
         raise ConfigError(f"key file {path}: cannot be read: {error.strerror}") from error
-    if os.name == "posix" and mode & 0o077:
-        raise ConfigError(f"key file {path}: mode {mode:04o} lets others read it; accepted: 0600 (chmod 600 {path})")
+    if unsafe:
+        raise ConfigError(f"key file {path}: {unsafe}")
     if b"ENCRYPTED" in pem:
         raise ConfigError(
             f"key file {path}: encrypted, and a node starts without being asked; accepted: without a passphrase, as "

@@ -16,6 +16,7 @@ from pathlib import Path
 PRIVATE_FOLDER = 0o700
 # How a file system says that it lacks a kind of sync. Any other error means that data may be lost.
 _UNSUPPORTED = (errno.EINVAL, errno.ENOTSUP, errno.EOPNOTSUPP, errno.ENOTTY)
+_KINDS = {stat.S_IFDIR: "a folder", stat.S_IFIFO: "a pipe", stat.S_IFLNK: "a link", stat.S_IFSOCK: "a socket"}
 
 
 def needs_full_sync() -> bool:
@@ -84,7 +85,7 @@ def write_file(path: Path, data: bytes | str, mode: int | None = None, *, is_dur
 
     `mode` defaults to the existing file's, or to the process's default.
     """
-    path = path.resolve() if path.is_symlink() else path
+    path = follow_link(path)
     if mode is None and path.exists():
         mode = stat.S_IMODE(path.stat().st_mode)
     _write(path, data, mode, replaces=True, is_durable=is_durable)
@@ -96,8 +97,12 @@ def create_file(path: Path, data: bytes | str, mode: int | None = 0o600) -> None
 
 
 def move_file(temporary: Path, path: Path, *, replaces: bool = True, is_durable: bool = True) -> None:
-    """Rename a synced file within its folder. Raises OSError; FileExistsError unless `replaces`."""
+    """Rename a synced file within its folder. Raises OSError, also as `check_replaceable`.
+
+    Raises FileExistsError if `path` exists, unless `replaces`.
+    """
     if replaces:
+        check_replaceable(path)
         temporary.replace(path)
     else:
         try:
@@ -111,6 +116,38 @@ def move_file(temporary: Path, path: Path, *, replaces: bool = True, is_durable:
             temporary.unlink()
     if is_durable:
         sync_folder(path.parent)
+
+
+def check_replaceable(path: Path) -> None:
+    """Raise OSError if `path` exists and is not a regular file: a rename would destroy a pipe, device or link."""
+    try:
+        kind = stat.S_IFMT(path.lstat().st_mode)
+    except FileNotFoundError:
+        return
+    if kind != stat.S_IFREG:
+        raise OSError(errno.EINVAL, f"is {_KINDS.get(kind, 'a device')}; accepted: a regular file", str(path))
+
+
+def follow_link(path: Path) -> Path:
+    """Return the file to replace in order to write to `path`. Raises OSError as `check_replaceable`."""
+    target = Path(os.path.realpath(path)) if path.is_symlink() else path
+    if path.exists() and not target.exists():  # /dev/stdout leads to a pipe or socket without a name
+        raise OSError(errno.EINVAL, "is a stream; accepted: a regular file", str(path))
+    check_replaceable(target)
+    return target
+
+
+def exposure(path: Path, found: os.stat_result) -> str:
+    """Return why the mode of a secret file is unsafe, or "" if it is safe.
+
+    Its group may read a file that root owns: containers mount secrets that way, and PostgreSQL has the same rule.
+    """
+    mode = stat.S_IMODE(found.st_mode)
+    if not mode & (0o037 if found.st_uid == 0 else 0o077):
+        return ""
+    is_own = found.st_uid == os.geteuid()
+    accepted = f"0600 (chmod 600 {path})" if is_own else "0600, or 0440 with the owner root and this user's group"
+    return f"mode {mode:04o} lets others {'read' if mode & 0o044 else 'use'} it; accepted: {accepted}"
 
 
 def temporary_in(folder: Path) -> Path:

@@ -7,22 +7,28 @@ from pathlib import Path
 from raclette.primitives.errors import ConfigError, DecodeError
 from raclette.primitives.shared_file import NAME_BYTES_MAX, PieceCipher, SharedFile, split_name
 from raclette.primitives.text import STEERING
-from raclette.store.files import move_file, private, sync_file, temporary_in
+from raclette.store.files import check_replaceable, follow_link, move_file, private, sync_file, temporary_in
 from raclette.wallet.download import NotFetched
 
 
 class Destination:
-    """Target of a download: the file or folder `out`, else the current folder. Raises ConfigError if it is missing."""
+    """Target of a download: the file or folder `out`, else the current folder.
+
+    Only `out` may be a link, since the author chooses the name within a folder. Raises ConfigError if the folder is
+    missing, OSError if `out` is a pipe or device.
+    """
 
     def __init__(self, out: Path | None, *, overwrites: bool) -> None:
-        self._out, self._overwrites = out, overwrites
-        self.folder = Path() if out is None else out if out.is_dir() else out.parent
+        self._file = None if out is None or out.is_dir() else follow_link(out)
+        self._overwrites = overwrites
+        self.folder = (out or Path()) if self._file is None else self._file.parent
         if not self.folder.is_dir():
             raise ConfigError(f"there is no folder {self.folder}")
 
     def path_for(self, name: str) -> Path:
-        """Return the target path. Raises ConfigError if it exists and may not be overwritten."""
-        path = self.folder / name if self._out is None or self._out.is_dir() else self._out
+        """Return the target path. Raises ConfigError if it may not be overwritten, OSError if it is no regular file."""
+        path = self._file or self.folder / name
+        check_replaceable(path)
         if os.path.lexists(path) and not self._overwrites:
             raise _exists(path)
         return path

@@ -1,7 +1,6 @@
-"""The faucet's key file: 64 hex digits, or a keystore with a passphrase file; readable by its owner only."""
+"""The faucet's key file: 64 hex digits, or a keystore with a passphrase file; private as `files.exposure` defines."""
 
 import os
-import stat
 from pathlib import Path
 
 from raclette.primitives.errors import ConfigError, Misuse
@@ -9,7 +8,7 @@ from raclette.primitives.key_import import read_key
 from raclette.primitives.keys import SECRET_BYTES, AccountKey
 from raclette.primitives.keystore import WrongPassphrase
 from raclette.primitives.text import TextError, decode
-from raclette.store.files import create_file
+from raclette.store.files import create_file, exposure
 
 _OWNER_ONLY = 0o600
 # Keystores of all wallets have under a kilobyte.
@@ -51,12 +50,12 @@ def load_or_create_account_key(path: Path) -> AccountKey:
 def _read_private(path: Path) -> str:
     try:
         with path.open("rb") as file:
-            mode = stat.S_IMODE(os.fstat(file.fileno()).st_mode)
+            unsafe = exposure(path, os.fstat(file.fileno()))
             data = file.read(_FILE_BYTES_MAX)
     except OSError as error:
         raise ConfigError(f"{path}: cannot be read: {error.strerror}") from None
-    if os.name == "posix" and mode & 0o077:
-        raise ConfigError(f"{path}: mode {mode:04o} lets others read it; accepted: 0600 (chmod 600 {path})")
+    if unsafe:
+        raise ConfigError(f"{path}: {unsafe}")
     try:
         return decode(data)
     except TextError as error:
