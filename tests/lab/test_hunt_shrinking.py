@@ -1,6 +1,7 @@
 """Tests of shrinking failing schedules, and of writing and reading replay files."""
 
 import json
+import re
 from pathlib import Path
 
 import pytest
@@ -13,6 +14,9 @@ from raclette.lab.hunt.shrink import Shrinker
 from raclette.lab.hunt.tactic import Schedule
 from raclette.lab.hunt.tactics import TACTICS
 from raclette.primitives.errors import ConfigError
+from raclette.primitives.randomness import Random
+from raclette.protocols import PROTOCOLS
+from raclette.sim.harness.adapter import find_adapter
 
 NOISE = (
     LinkFaults(0, 100, 5, 0, 1, 20),
@@ -151,3 +155,23 @@ def test_invalid_replay_file_is_refused_with_the_key(change: dict[str, object], 
     path.write_text(json.dumps(values))
     with pytest.raises(ConfigError, match=names):
         read_replay(path, "pbft")
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("protocol", list(PROTOCOLS))
+def test_replay_without_parameters_uses_defaults_or_names_the_key(protocol: str, tmp_path: Path) -> None:
+    """The file starts without parameters, and gets each one that an error asks for."""
+    path, drawn = tmp_path / "replay.json", find_adapter(protocol).draw_parameters(Random(1))
+    for tactic in ("engines",):
+        given: dict[str, object] = {}
+        schedule = {"seed": 1, "nodes": 4, "parameters": given} | ({"duration": 300} if tactic == "engines" else {})
+        while True:
+            path.write_text(json.dumps({"format": 1, "protocol": protocol, "tactic": tactic, "schedule": schedule}))
+            try:
+                replay = read_replay(path, protocol)
+                break
+            except ConfigError as error:
+                (key,) = re.findall(r"parameters\.(\w+): missing", str(error))
+                given[key] = drawn[key]
+        assert run_schedule(replay.tactic, replay.schedule, "").breaches == ()
+        assert replay.to_json()["schedule"]["parameters"] == given

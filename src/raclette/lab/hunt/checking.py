@@ -1,10 +1,12 @@
 """Validation of edited schedules, so that a typing error is not reported as a protocol bug or as a clean run."""
 
 from collections.abc import Mapping
+from dataclasses import replace
 from typing import Any
 
 from raclette.lab.hunt.engines.run_schedule import replica_id
 from raclette.lab.hunt.engines.schedule import EngineSchedule
+from raclette.lab.hunt.parameters import WithDefaults
 from raclette.lab.hunt.tactic import Schedule
 from raclette.primitives.errors import ConfigError
 from raclette.primitives.spelling import accepted_are
@@ -13,8 +15,11 @@ from raclette.protocols.parameters import parse_parameters
 from raclette.sim.harness.adapter import Adapter, find_adapter
 
 
-def check_schedule(schedule: Schedule, path: str) -> None:
-    """Raise ConfigError for a parameter, message kind or lie that the protocol does not have."""
+def check_schedule(schedule: Schedule, path: str) -> Schedule:
+    """Return the schedule, with the protocol's defaults for the parameters that it omits.
+
+    Raises ConfigError for a parameter, message kind or lie that the protocol does not have.
+    """
     parameters = getattr(getattr(schedule, "config", schedule), "parameters", {})
     if isinstance(schedule, EngineSchedule):
         adapter = find_adapter(schedule.protocol)
@@ -30,6 +35,9 @@ def check_schedule(schedule: Schedule, path: str) -> None:
         parse_parameters(model, {**named, **parameters})
     except ConfigError as wrong:
         raise ConfigError(f"{path}.parameters: {wrong}") from None
+    if isinstance(schedule, EngineSchedule):
+        return replace(schedule, parameters=WithDefaults(schedule.parameters, schedule.protocol, parameters))
+    return schedule
 
 
 def _completed(adapter: Adapter, schedule: EngineSchedule, path: str) -> Mapping[str, Any]:

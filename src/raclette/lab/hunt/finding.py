@@ -58,7 +58,7 @@ def read_replay(path: Path, protocol: str) -> Replay:
         raise ConfigError(f"{path}: protocol: this is a run of {values.get('protocol')!r}, not of {protocol!r}")
     tactic = find_tactic(values.get("tactic"), f"{path}: tactic")
     schedule = tactic.read(protocol, values.get("schedule", {}), f"{path}: schedule")
-    check_schedule(schedule, f"{path}: schedule")
+    schedule = check_schedule(schedule, f"{path}: schedule")
     mutant, checkers = values.get("mutant", ""), values.get("checkers", [])
     if not isinstance(mutant, str) or not isinstance(checkers, list):
         raise ConfigError(f"{path}: mutant is a word and checkers a list")

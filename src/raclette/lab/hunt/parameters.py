@@ -5,11 +5,13 @@ draws use a separate random stream, so the rest of a schedule is unaffected.
 """
 
 from collections.abc import Collection, Mapping, Sequence
+from functools import cached_property
 from typing import Any
 
 from raclette.engine.parameter_bounds import accepts
 from raclette.primitives.randomness import Random
 from raclette.protocols import find_protocol
+from raclette.protocols.parameters import parse_parameters
 from raclette.sim.harness.adapter import find_adapter
 from raclette.sim.harness.seats import faults_of
 
@@ -27,6 +29,24 @@ COMMITTEE_VALUES: Mapping[str, Sequence[Any]] = {
 }
 # Varied only without Byzantine nodes: among few seats, a single one may own too many.
 _FOR_THE_HONEST = ("seats", "malicious", "faults", "quorum")
+
+
+class WithDefaults(dict[str, Any]):
+    """Parameters whose lookup of an omitted key gives the value that an engine with `complete` uses.
+
+    Iteration, `in` and `get` see only the given keys, so a schedule is written back as it was read.
+    """
+
+    def __init__(self, given: Mapping[str, Any], protocol: str, complete: Mapping[str, Any]) -> None:
+        super().__init__(given)
+        self._protocol, self._complete = protocol, complete
+
+    @cached_property
+    def _effective(self) -> dict[str, Any]:
+        return parse_parameters(find_protocol(self._protocol).parameters, self._complete).model_dump()
+
+    def __missing__(self, name: str) -> Any:
+        return self._effective[name]
 
 
 def of_new_genesis(protocol: str, given: Mapping[str, Any]) -> dict[str, Any]:

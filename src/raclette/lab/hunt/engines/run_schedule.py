@@ -6,6 +6,7 @@ from raclette.lab.hunt.engines.reached_situations import ReachedSituations
 from raclette.lab.hunt.engines.schedule import EngineSchedule
 from raclette.lab.hunt.engines.steps import Crash, RoundCut, StepRunner
 from raclette.lab.hunt.outcome import EXCUSED, Breach, Outcome
+from raclette.lab.hunt.parameters import WithDefaults
 from raclette.lab.hunt.tactic import Sink
 from raclette.primitives.units import MILLISECOND
 from raclette.sim.harness.adapter import Adapter, find_adapter
@@ -42,6 +43,7 @@ def make_world(schedule: EngineSchedule, adapter: Adapter, sink: Sink | None = N
         sink=sink,
     )
     world.wire = schedule.wire
+    world.parameters = WithDefaults(parameters, schedule.protocol, parameters)
     return world
 
 

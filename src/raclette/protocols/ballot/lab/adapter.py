@@ -19,7 +19,14 @@ from raclette.protocols.ballot.lab.fork_choice import ForkChoice
 from raclette.protocols.ballot.lab.invariants import Agreement, Certificates, Honesty, Rounds, StoredCandidates
 from raclette.protocols.ballot.lab.plans import planned, stakes_of
 from raclette.protocols.ballot.lab.received import ReceivedVotes
-from raclette.protocols.ballot.lab.reference import liar_weight, pseudonym, quorum_of, shares_of_roll, weighs_by_stake
+from raclette.protocols.ballot.lab.reference import (
+    faults_of,
+    liar_weight,
+    pseudonym,
+    quorum_of,
+    shares_of_roll,
+    weighs_by_stake,
+)
 from raclette.protocols.ballot.messages import Candidate, Vote
 from raclette.sim.config import SimConfig
 from raclette.sim.harness.adapter import Adapter
@@ -169,7 +176,7 @@ class Ballot(Adapter):
 
     def promises_progress(self, world: EngineWorld) -> bool:
         """Return whether liveness is guaranteed (spec/ballot.md, "Liveness in version 1")."""
-        quorum, faults, lying = quorum_of(world), Fraction(world.parameters["faults"]), liar_weight(world)
+        quorum, faults, lying = quorum_of(world), faults_of(world), liar_weight(world)
         if 2 * quorum < 1:
             return lying < 1 - quorum
         if weighs_by_stake(world):  # "No round stalls"
