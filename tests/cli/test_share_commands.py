@@ -1,5 +1,6 @@
 """Tests of `raclette share`, `get` and `unshare`: storing, serving, verifying, decrypting and deleting files."""
 
+import os
 from collections.abc import Iterator
 from hashlib import sha256
 from pathlib import Path
@@ -11,12 +12,14 @@ from cli.shell import MiningBackend, Shell, World, serve
 from raclette.chain.genesis import Genesis, even_alloc
 from raclette.chain.presets import sample_key
 from raclette.ledgers.data import sign_entry
+from raclette.primitives.errors import ConfigError
+from raclette.primitives.keys import checksum_address
 from raclette.primitives.shared_file import SharedFile
 from raclette.rpc.config import RpcConfig
 from raclette.store.shared_folder import FOLDER_VARIABLE, SharedFolder
 from raclette.wallet.folder import Wallet
 from raclette.wallet.received_files import own_name
-from raclette.wallet.sharing import sources
+from raclette.wallet.sharing import file_key, hash_of, sources, stored_bytes
 
 CONTENT = b"a scan of 320 KB" * 20_000
 on_each_ledger = pytest.mark.parametrize("node", ["bank", "data", "evm"], indirect=True)
@@ -65,7 +68,7 @@ def test_get_fetches_public_file_from_node(shell: Shell, node: World, scan: Path
     shared = shell("share", str(scan), "--json").json
     assert (shared["sha256"], shared["size"]) == (sha256(CONTENT).hexdigest(), len(CONTENT))
     got = shell("get", shared["hash"], "--json", **elsewhere(tmp_path)).json
-    assert got["source"] == "node"
+    assert (got["source"], got["verified"]) == ("node", True)
     assert (here / "scan.dcm").read_bytes() == CONTENT
     assert [path.name for path in here.iterdir()] == ["scan.dcm"]
 
@@ -198,7 +201,7 @@ def test_entries_of_data_are_fetched_by_number(shell: Shell, node: World, scan: 
     assert "readers on other machines need a link" in shell("share", str(scan), "--for", "bob").out
     shell("add", "no file")
     assert "encrypted file, 320,0" in shell("entries").out
-    assert shell("get", "0", "--from", "bob").code == 0
+    assert "the node names 0x" in shell("get", "0", "--from", "bob").out
     assert "not the record of a shared file" in shell.refusal(5, "get", "1")
     assert "there is no entry 2" in shell.refusal(5, "get", "2")
 
@@ -240,3 +243,56 @@ def test_password_of_node_address_is_not_sent_for_files(monkeypatch: pytest.Monk
     monkeypatch.setenv(FOLDER_VARIABLE, str(tmp_path))
     (source,) = sources(SharedFile("ab" * 32, 1), "http://ann:secret@node.example:8545/rpc/", "")
     assert source.place == f"http://node.example:8545/rpc/files/{'ab' * 32}"
+
+
+def test_share_refuses_direct_link_for_encrypted_file(shell: Shell, people: Wallet, scan: Path) -> None:
+    for link in ("https://example.org/s/scan.dcm", "https://example.org/?file=scan", "https://example.org/files"):
+        assert "links are public even with --for" in shell.refusal(
+            2, "share", str(scan), "--for", "bob", "--link", link
+        )
+
+
+@pytest.mark.slow
+def test_get_follows_named_link_and_refuses_pipe(shell: Shell, node: World, scan: Path, here: Path) -> None:
+    entry = shell("share", str(scan), "--json").json["hash"]
+    os.mkfifo("pipe")
+    for more in ((), ("--force",)):
+        assert shell.refusal(2, "get", entry, "-o", "pipe", *more) == "pipe: is a pipe; accepted: a regular file"
+    Path("mine").write_text("mine")
+    Path("scan.dcm").symlink_to("mine")
+    assert "is a link" in shell.refusal(2, "get", entry, "--force")
+    assert shell("get", entry, "-o", "scan.dcm", "--force").code == 0
+    assert (Path("pipe").is_fifo(), Path("scan.dcm").is_symlink(), Path("mine").read_bytes()) == (True, True, CONTENT)
+
+
+@pytest.mark.slow
+@on_each_ledger
+def test_repeated_share_stores_one_copy(shell: Shell, node: World, scan: Path, here: Path) -> None:
+    first, second = (shell("share", str(scan), "--for", names, "--json").json for names in ("bob", "bob,alice,bob"))
+    assert first["readers"] == {"bob": checksum_address(sample_key(1).address)}
+    assert [row["sha256"] for row in shell("unshare", "--list", "--json").json] == [first["sha256"]]
+    assert shell("unshare", second["hash"]).code == 0
+    assert "node: HTTP 404" in shell.refusal(1, "get", first["hash"], "--from", "bob")
+
+
+def test_unshare_deletes_by_sha256_without_node(shell: Shell, tmp_path: Path) -> None:
+    assert shell("unshare", "--list").out.startswith("no files in")
+    digest = SharedFolder(tmp_path / "files").add([b"hello"]).sha256
+    assert shell("unshare", "--list").out.startswith(digest)
+    for words in ((), (digest, "--list")):
+        assert "accepted: one of them" in shell.refusal(2, "unshare", *words)
+    assert shell("unshare", digest).code == 0
+    assert shell("unshare", "--list", "--json").json == []
+
+
+def test_file_key_encrypts_one_content_for_one_set_of_readers(scan: Path, tmp_path: Path) -> None:
+    author, readers, digest = sample_key(0), [sample_key(1).public_key], hash_of(scan)[0]
+    given = (author, 1, readers, scan, digest)
+    others = (sample_key(1), 2, [], scan.with_name("other"), "00" * 32)
+    keys = {file_key(*given[:place], other, *given[place + 1 :]) for place, other in enumerate(others)}
+    assert len(keys | {file_key(*given)}) == 6
+    scan.write_bytes(b"changed")
+    folder = SharedFolder(tmp_path / "stored")
+    with pytest.raises(ConfigError, match="has changed while it was read"):
+        folder.add(stored_bytes(scan, digest, file_key(*given)))
+    assert list(folder.path.iterdir()) == []

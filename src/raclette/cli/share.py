@@ -1,6 +1,6 @@
 """Commands `raclette share`, `get` and `unshare`: off-chain files whose hash and link are on the chain."""
 
-import secrets
+from datetime import UTC, datetime
 from pathlib import Path
 from typing import Annotated, Any
 
@@ -11,8 +11,9 @@ from raclette.cli.output import Json, console, one_line_errors, print_json, read
 from raclette.cli.payments import DEFAULT_RPC, Fee, From, Rpc, Wait, at_node, bidding, outcome, tell, unlocked
 from raclette.cli.wallet import Folder
 from raclette.primitives.errors import ConfigError, Refused
-from raclette.primitives.keys import checksum_address
-from raclette.primitives.shared_file import KEY_BYTES, KEYS_MAX, SharedFile
+from raclette.primitives.keys import address_of, checksum_address
+from raclette.primitives.shared_file import KEYS_MAX, SharedFile
+from raclette.primitives.spelling import bare
 from raclette.primitives.text import sendable
 from raclette.store.shared_folder import SharedFolder
 from raclette.wallet import operations, sharing
@@ -47,7 +48,7 @@ def share(
     ] = None,
     link: Annotated[
         str,
-        typer.Option(help="Download URL. If it ends with /, the file's hash is appended."),
+        typer.Option(help="Download URL. If it ends with /, the file's hash is appended; with --for it must."),
     ] = "",
     sender: From = None,
     fee: Fee = None,
@@ -70,22 +71,25 @@ def share(
         raise ConfigError("--for names no account; accepted: names, addresses or public keys, with commas between them")
     if len(names) >= KEYS_MAX:
         raise ConfigError(f"--for has {len(names)} readers; accepted: at most {KEYS_MAX - 1}")
+    is_direct = bool(link) and not link.endswith("/")
+    if names and is_direct:
+        raise ConfigError(
+            "--link names a file, and links are public even with --for; accepted: an address that ends with /, "
+            "to which the encrypted file's hash is appended"
+        )
     key = unlocked(user_wallet, sender)
 
     async def work(client: RpcClient) -> dict[str, Any]:
         await sharing.require_ledger(client)
         public_keys = [await sharing.reader_key(client, user_wallet, name) for name in names]
-        file_key = secrets.token_bytes(KEY_BYTES) if names else None
-        is_new = False
-        if link and not link.endswith("/") and not file_key:
-            digest, size = sharing.hash_of(file)
-        else:
-            digest, size, is_new = folder.add(sharing.stored_bytes(file, file_key))
+        chain_id, (digest, size), is_new = await operations.chain_id(client), sharing.hash_of(file), False
+        file_key = sharing.file_key(key, chain_id, public_keys, file, digest) if names else None
+        if not is_direct:
+            digest, size, is_new = folder.add(sharing.stored_bytes(file, digest, file_key))
         try:
             where = link + digest if link.endswith("/") else link
             record = SharedFile(digest, size, where, "" if file_key else sendable(file.name))
             if file_key:
-                chain_id = await operations.chain_id(client)
                 record = record.with_key(file_key, author=key, readers=public_keys, chain_id=chain_id)
             sent = await sharing.publish(client, key, record, await bid(client))
         except (Refused, RpcError):  # it is not on the chain, unless the connection broke
@@ -94,11 +98,13 @@ def share(
             raise
         stored = folder.find(digest)
         more = {"sha256": digest, "size": size, "link": where, "stored": None if stored is None else str(stored)}
-        return await outcome(client, sent, wait) | more
+        addresses = {name: checksum_address(address_of(one)) for name, one in zip(names, public_keys, strict=True)}
+        return await outcome(client, sent, wait) | more | {"readers": addresses}
 
     result = at_node(rpc, work)
     hint = "" if link else "; readers on other machines need a link (--link)"
     notes = [f"stored in {readable(result['stored'])}{hint}"] if result["stored"] else []
+    notes += [f"{readable(name)} is {address}" for name, address in result["readers"].items() if name != address]
     tell(result, f"{readable(file.name)} for {readable(', '.join(names)) if names else 'all readers'}", json, notes)
 
 
@@ -116,7 +122,7 @@ def get(
     private: Annotated[
         bool, typer.Option("--private", help="Follow the chain's link into private networks and to this machine, too.")
     ] = False,
-    force: Annotated[bool, typer.Option("--force", help="Overwrite a file that exists.")] = False,
+    force: Annotated[bool, typer.Option("--force", help="Overwrite a regular file that exists.")] = False,
     sender: From = None,
     rpc: Rpc = DEFAULT_RPC,
     wallet: Folder = None,
@@ -144,27 +150,57 @@ def get(
     path, source = at_node(rpc, work)
     author = checksum_address(found.author)
     if json:
-        print_json({"file": str(path), "sha256": found.file.sha256, "author": author, "source": source})
-    else:
+        origin = {"author": author, "verified": found.is_verified, "source": source}
+        print_json({"file": str(path), "sha256": found.file.sha256} | origin)
+    elif found.is_verified:
         console.print(f"{readable(path)}: as {author} shared it", markup=False, soft_wrap=True)
+    else:
+        said = f"the node names {author} as its author; to verify that, give the hash instead of the number"
+        console.print(f"{readable(path)}: {said}", markup=False, soft_wrap=True)
 
 
-@app.command(epilog=examples("raclette unshare 12"), rich_help_panel="Use")
+@app.command(epilog=examples("raclette unshare 12", "raclette unshare --list"), rich_help_panel="Use")
 @one_line_errors
-def unshare(entry: Entry, rpc: Rpc = DEFAULT_RPC, json: bool = Json) -> None:
+def unshare(
+    entry: Annotated[
+        str | None, typer.Argument(help="An entry as for `raclette get`, or a SHA-256 of --list, which needs no node.")
+    ] = None,
+    lists: Annotated[bool, typer.Option("--list", help="Show the stored files instead of deleting one.")] = False,
+    rpc: Rpc = DEFAULT_RPC,
+    json: bool = Json,
+) -> None:
     """Delete this machine's copy of a shared file, so that its nodes no longer serve it.
 
     Its hash stays on the chain, and readers keep the copies that they fetched.
     """
     folder = SharedFolder()
+    if lists == (entry is not None):
+        raise ConfigError(f"unshare has {'both' if lists else 'neither'} of ENTRY and --list; accepted: one of them")
+    if entry is None:
+        _list_stored(folder, json)
+        return
 
     async def look(client: RpcClient) -> str:
         return (await sharing.find(client, entry)).file.sha256
 
-    digest = at_node(rpc, look)
+    stored = folder.find(bare(entry).lower())
+    digest = stored.name if stored else at_node(rpc, look)
     if not folder.delete(digest):
         raise ConfigError(f"{folder.path} has no file {digest}")
     if json:
         print_json({"deleted": str(folder.path / digest)})
     else:
         console.print(f"deleted {folder.path / digest}", markup=False, soft_wrap=True)
+
+
+def _list_stored(folder: SharedFolder, json: bool) -> None:
+    rows = []
+    for path in folder.files():
+        found = path.stat()
+        time = datetime.fromtimestamp(found.st_mtime, UTC).isoformat(timespec="seconds")
+        rows.append({"sha256": path.name, "size": found.st_size, "time": time})
+    if json:
+        print_json(rows)
+    else:
+        lines = [f"{row['sha256']}  {row['time']}  {row['size']:,} bytes" for row in rows]
+        console.print("\n".join(lines) or f"no files in {readable(folder.path)}", markup=False, soft_wrap=True)

@@ -7,7 +7,7 @@ The record is JSON, so that every node, explorer and program treats it as ordina
     "name": text                                                    optional, only of files that are not encrypted
     "keys": [0x-text, ...], "keyHash": 64 hex digits                only of encrypted files
 
-An encrypted file has a random 32-byte key. For each reader and the author, the key is sealed as a memo (`sealed_memos`)
+An encrypted file has its own 32-byte key. For each reader and the author, the key is sealed as a memo (`sealed_memos`)
 under a nonce that no transaction can have, so the two cannot be confused. The record does not name the readers: each
 tries every sealed key. `keyHash`, the key's SHA-256, ensures that all readers see the same content, which
 ChaCha20-Poly1305 alone does not.

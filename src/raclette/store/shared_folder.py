@@ -53,6 +53,11 @@ class SharedFolder:
         path = self.path / name if _NAME.fullmatch(name) else None
         return path if path is not None and path.is_file() and not path.is_symlink() else None
 
+    def files(self) -> list[Path]:
+        """Return the stored files, oldest first. Raises OSError."""
+        found = (self.find(path.name) for path in self.path.iterdir()) if self.path.exists() else ()
+        return sorted(filter(None, found), key=lambda path: (path.stat().st_mtime_ns, path.name))
+
     def delete(self, name: str) -> bool:
         """Delete the file with this hash. Returns whether there was one. Raises OSError."""
         path = self.find(name)

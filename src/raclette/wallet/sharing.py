@@ -1,8 +1,9 @@
 """Shared files over RPC and HTTP, as `raclette share` and `raclette get` need them."""
 
+import hmac
 import os
 import re
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from hashlib import sha256
 from pathlib import Path
 from typing import Any, NamedTuple
@@ -10,6 +11,7 @@ from typing import Any, NamedTuple
 from raclette.chain.transaction import sign_transaction
 from raclette.ledgers import ledgers_with, traits_of
 from raclette.ledgers.data.entry import decode_entry, sign_entry
+from raclette.primitives import rlp
 from raclette.primitives.errors import ConfigError, DecodeError, Refused
 from raclette.primitives.hashing import keccak256
 from raclette.primitives.keys import AccountKey, parse_address
@@ -36,11 +38,12 @@ _NUMBER = re.compile("[0-9]{1,15}")
 
 
 class SignedRecord(NamedTuple):
-    """A record on the chain, and the address that signed it."""
+    """A record on the chain, and its author. `is_verified`: the client has checked the signature."""
 
     author: bytes
     chain_id: int
     file: SharedFile
+    is_verified: bool = True
 
 
 async def require_ledger(client: RpcClient) -> str:
@@ -94,7 +97,7 @@ async def find(client: RpcClient, entry: str) -> SignedRecord:
         if not entries:
             raise Refused("no-entry", f"there is no entry {text} on this chain")
         author, data = parse_address(entries[0]["author"]), bytes.fromhex(entries[0]["data"][2:])
-        return SignedRecord(author, chain_id, SharedFile.decode(data))
+        return SignedRecord(author, chain_id, SharedFile.decode(data), is_verified=False)  # the state has no signatures
     digits = _HASH.fullmatch(text)
     if digits is None:
         raise ConfigError(
@@ -103,7 +106,7 @@ async def find(client: RpcClient, entry: str) -> SignedRecord:
     transaction = await client.call("eth_getTransactionByHash", "0x" + digits[1])
     if transaction is None:
         raise Refused("no-entry", f"there is no transaction 0x{digits[1]} on this chain")
-    if traits_of(ledger).model == "entries":
+    if "input" not in transaction:
         author, data = decode_entry(bytes.fromhex(transaction["raw"][2:]), chain_id)
     else:
         author, data = parse_address(transaction["from"]), bytes.fromhex(transaction["input"][2:])
@@ -117,16 +120,32 @@ def read(file: Path) -> Iterator[bytes]:
             yield piece
 
 
-def stored_bytes(file: Path, key: bytes | None) -> Iterator[bytes]:
-    """Yield the bytes that a node serves: the file, encrypted together with its name if there is a key."""
-    if key is None:
-        yield from read(file)
-        return
-    cipher = PieceCipher(key)
-    yield cipher.feed(name_header(sendable(file.name)))
+def file_key(author: AccountKey, chain_id: int, readers: Iterable[bytes], file: Path, digest: str) -> bytes:
+    """Derive the key of a file with the SHA-256 `digest` from the author's secret.
+
+    The same file for the same readers gets the same key, so a repeated command stores no second copy.
+    """
+    keys = sorted({author.public_key, *readers})
+    content = rlp.encode([rlp.int_to_bytes(chain_id), keys, name_header(sendable(file.name)), bytes.fromhex(digest)])
+    return hmac.digest(author.secret, b"raclette shared file" + content, "sha256")
+
+
+def stored_bytes(file: Path, digest: str, key: bytes | None) -> Iterator[bytes]:
+    """Yield the bytes that a node serves: the file, encrypted together with its name if there is a key.
+
+    Raises ConfigError at the end if the file no longer has the SHA-256 `digest`. The caller must then discard the
+    bytes: a key may encrypt one content only.
+    """
+    cipher, found = None if key is None else PieceCipher(key), sha256()
+    if cipher:
+        yield cipher.feed(name_header(sendable(file.name)))
     for piece in read(file):
-        yield cipher.feed(piece)
-    yield cipher.finish()
+        found.update(piece)
+        yield cipher.feed(piece) if cipher else piece
+    if found.hexdigest() != digest:
+        raise ConfigError(f"{file} has changed while it was read; share it when it is complete")
+    if cipher:
+        yield cipher.finish()
 
 
 def hash_of(file: Path) -> tuple[str, int]:
