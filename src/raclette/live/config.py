@@ -138,7 +138,8 @@ class NodeSection(Section):
     data_dir: Path = Field(default=Path("data"), description="Directory of the database; made if missing.")
     key_file: Path | None = Field(
         default=None,
-        description="The node's private key (PEM, mode 0600); made if missing. Default: `node.key` in `data_dir`.",
+        description="The node's private key (PEM); made if missing. Default: `node.key` in `data_dir`. Only its owner "
+        "may read it (mode 0600), and its group if the owner is root (0440), as for a container's mounted secret.",
     )
     genesis: Path = Field(default=Path("genesis.json"), description="The chain's genesis file: the same at every node.")
     active: bool = Field(default=True, description="Propose, vote or mine; false: only follow.")
@@ -272,10 +273,11 @@ class FaucetSection(Section):
 
     key_file: Path | None = Field(
         default=None,
-        description="Private key of the paying account (64 hex digits or a V3 keystore, mode 0600), for it alone.",
+        description="Private key of the paying account (64 hex digits or a V3 keystore), for it alone. "
+        "Mode as for the node's `key_file`.",
     )
     passphrase_file: Path | None = Field(
-        default=None, description="Passphrase of the keystore (mode 0600), if `key_file` is one."
+        default=None, description="Passphrase of the keystore (of the same mode), if `key_file` is one."
     )
     request_max: Amount = Field(default=format_amount(_FAUCET.request_max), description="Most per request.")
     address_max: Amount = Field(default=format_amount(_FAUCET.address_max), description="Most per address in 30 days.")
@@ -394,7 +396,7 @@ class TrackerSection(Section):
     data_dir: Path = Field(default=Path("tracker-data"), description="Directory of its database; made if missing.")
     key_file: Path | None = Field(
         default=None,
-        description="Its private key (PEM, mode 0600); made if missing. Default: `tracker.key` in `data_dir`.",
+        description="Its private key (PEM, like a node's); made if missing. Default: `tracker.key` in `data_dir`.",
     )
     genesis: Path = Field(default=Path("genesis.json"), description="Genesis of the chain whose peers meet here.")
     neighbours: Policy = Field(
