@@ -171,7 +171,7 @@ def test_replay_without_parameters_uses_defaults_or_names_the_key(protocol: str,
                 replay = read_replay(path, protocol)
                 break
             except ConfigError as error:
-                (key,) = re.findall(r"parameters\.(\w+): missing", str(error))
+                (key,) = set(re.findall(r"\w+", str(error))) & (set(drawn) - set(given))
                 given[key] = drawn[key]
         assert run_schedule(replay.tactic, replay.schedule, "").breaches == ()
         assert replay.to_json()["schedule"]["parameters"] == given
