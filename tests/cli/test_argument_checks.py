@@ -95,3 +95,9 @@ def test_blank_variables_are_refused_and_help_is_still_shown(shell: Shell) -> No
     assert shell.refusal(2, "block", RACLETTE_RPC=" ").startswith("$RACLETTE_RPC is empty")
     assert "the path ' ' is empty" in shell.refusal(2, "wallet", "list", RACLETTE_WALLET=" ")
     assert shell("join", "--fingerprint", "", "--help").code == 0
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("option", ["--chain-id", "--base-fee", "--gas-limit"])
+def test_dev_refuses_numbers_that_no_block_holds(shell: Shell, option: str) -> None:
+    assert "accepted" in shell.refusal(2, "dev", "--port", "0", "--seconds", "0", option, str(2**256))

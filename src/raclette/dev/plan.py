@@ -6,7 +6,8 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Any
 
-from raclette.chain.genesis import GAS_LIMIT_DEFAULT, Genesis
+from raclette.chain.genesis import GAS_LIMIT_DEFAULT, Genesis, quantity
+from raclette.chain.transaction import CHAIN_ID_MAX
 from raclette.dev.accounts import PATH, PHRASE, derive_keys
 from raclette.dev.state_files import Saved
 from raclette.ledgers import evm
@@ -54,7 +55,7 @@ def make_genesis(plan: Plan, saved: Saved | None = None) -> Genesis:
     return Genesis(
         PROTOCOL,
         "evm",
-        plan.chain_id or (saved and saved.chain_id) or CHAIN_ID,
+        quantity(plan.chain_id or (saved and saved.chain_id) or CHAIN_ID, "the chain id", low=1, high=CHAIN_ID_MAX),
         ledger_parameters={
             **evm.traits.recommended,
             "fork": plan.hardfork or NEWEST.name.lower(),
@@ -64,7 +65,7 @@ def make_genesis(plan: Plan, saved: Saved | None = None) -> Genesis:
         alloc=alloc | known,
         timestamp=now if plan.timestamp is None else plan.timestamp,
         gas_limit=plan.gas_limit or GAS_LIMIT_DEFAULT,
-        base_fee=BASE_FEE if plan.base_fee is None else plan.base_fee,
+        base_fee=BASE_FEE if plan.base_fee is None else quantity(plan.base_fee, "the base fee"),
     )
 
 
