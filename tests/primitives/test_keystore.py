@@ -7,6 +7,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+from Crypto.Protocol.KDF import scrypt
 from cryptography.hazmat.primitives.ciphers import Cipher
 from cryptography.hazmat.primitives.ciphers.algorithms import AES
 from cryptography.hazmat.primitives.ciphers.modes import CBC, CTR
@@ -158,3 +159,20 @@ def test_a_wallet_leaves_the_recursion_limit_of_the_process_alone(
     before = sys.getrecursionlimit()
     assert eth_account() == "loaded"
     assert sys.getrecursionlimit() == before
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("n", [2**15, 2**16])
+def test_keystore_opens_on_both_sides_of_openssls_limit_for_scrypt(n: int) -> None:
+    derived = scrypt(b"brie", b"salt", 32, N=n, r=1, p=1)
+    keystore = sealed(KEY.secret, b"brie")
+    ciphertext = Cipher(AES(derived[:16]), CTR(bytes(16))).encryptor().update(KEY.secret)
+    keystore["crypto"] |= {
+        "kdf": "scrypt",
+        "kdfparams": {"n": n, "r": 1, "p": 1, "dklen": 32, "salt": b"salt".hex()},
+        "ciphertext": ciphertext.hex(),
+        "mac": keccak256(derived[16:] + ciphertext).hex(),
+    }
+    assert decrypt_key(keystore, "brie").address == KEY.address
+    with pytest.raises(WrongPassphrase):
+        decrypt_key(keystore, "feta")

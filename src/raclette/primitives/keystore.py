@@ -158,6 +158,11 @@ def _derivation(name: str, parameters: Mapping[str, Any]) -> Callable[[bytes], b
         raise Misuse("crypto.kdfparams ask for more memory or time than any wallet uses")
     if n < 2 or n & (n - 1):
         raise Misuse(f"crypto.kdfparams.n is {n}; accepted: powers of two")
+    if n.bit_length() > 16 * r:  # OpenSSL requires n < 2^(16 r); the format's own test vector has n = 2^18, r = 1
+        from Crypto.Protocol.KDF import scrypt
+
+        derive: Any = scrypt  # its stubs allow text only
+        return lambda passphrase: bytes(derive(passphrase, salt, length, N=n, r=r, p=p))
     return lambda passphrase: Scrypt(salt=salt, length=length, n=n, r=r, p=p).derive(passphrase)
 
 
