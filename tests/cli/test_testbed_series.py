@@ -11,9 +11,11 @@ import pytest
 from cli.pages import ROOT, mentioned
 from cli.shell import Shell
 from raclette.cli.testbed import command
+from raclette.cli.testbed.kept_runs import MARKER, cleared, mark
 from raclette.cli.testbed.run import RunResult
 from raclette.cli.testbed.series import Forecast, clock
 from raclette.deploy.local_network import LocalNetwork, NetworkPlan, ProcessFailed
+from raclette.primitives.errors import ConfigError, StoreRefused
 from raclette.sim.config import SimConfig, Workload
 from raclette.sim.simulate import Simulation
 
@@ -212,3 +214,41 @@ def test_commands_of_the_designs_that_audit_or_start_processes_run(
         words = [names.get(word, word) for word in line.split()[1:]]
         done = shell(*words, *(["--blocks", "2"] if words[0] == "audit" else []))
         assert done.code == 0, (line, done.err)
+
+
+def begin_run(folder: Path, nodes: int) -> None:
+    """Write the files that a run leaves."""
+    with cleared(folder):
+        network = LocalNetwork(NetworkPlan(folder, nodes=nodes, accounts=1))
+        mark(folder)
+        for process in (*network.nodes, network.tracker):
+            (process.folder / "db").mkdir()
+            (process.folder / "db" / "CURRENT").touch()
+
+
+def test_run_replaces_only_the_files_of_an_earlier_run(tmp_path: Path) -> None:
+    begin_run(tmp_path, 3)
+    for name in ("notes.txt", "node-1/notes.txt"):
+        (tmp_path / name).write_text("mine")
+    with cleared(tmp_path):
+        left = {str(path.relative_to(tmp_path)) for path in tmp_path.rglob("*")}
+        with pytest.raises(StoreRefused, match="a network runs there"), cleared(tmp_path):
+            pass
+    assert left == {"notes.txt", "node-1", "node-1/notes.txt", MARKER}
+
+
+@pytest.mark.parametrize("case", ["no marker", "later network", "link"])
+def test_run_refuses_the_folder_of_another_network(tmp_path: Path, case: str) -> None:
+    folder = tmp_path / "kept"
+    begin_run(folder, 1)
+    if case == "no marker":
+        (folder / MARKER).unlink()
+    elif case == "later network":
+        LocalNetwork(NetworkPlan(folder, nodes=1, accounts=2))
+    else:
+        (folder / "node-0").rename(tmp_path / "elsewhere")
+        (folder / "node-0").symlink_to(tmp_path / "elsewhere")
+    before = set(tmp_path.rglob("*"))
+    with pytest.raises(ConfigError, match="is not marked as a testbed's file"):
+        begin_run(folder, 1)
+    assert set(tmp_path.rglob("*")) == before

@@ -9,6 +9,7 @@ from typing import Any
 
 from raclette.cli.testbed.clients import Clients
 from raclette.cli.testbed.faults import FaultPlan, Skipped
+from raclette.cli.testbed.kept_runs import cleared, mark
 from raclette.cli.testbed.observe import RunObserver, count_frames
 from raclette.cli.testbed.verdicts import Verdicts
 from raclette.deploy.links import Wires
@@ -59,8 +60,9 @@ async def run_on_processes(
     neighbours: str = "all",
     profiles: Path | None = None,
 ) -> RunResult:
-    """Run the scenario and stop all processes. Raises ProcessFailed, WiresFailed, ConfigError.
+    """Run the scenario and stop all processes. Raises ProcessFailed, WiresFailed, ConfigError, StoreRefused.
 
+    The files of an earlier run in `folder` are replaced.
     `neighbours` is the tracker's policy, `profiles` a folder for the nodes' profiles.
     """
     plan = NetworkPlan(
@@ -77,8 +79,11 @@ async def run_on_processes(
         profiles=profiles,
     )
     progress(f"starting {config.nodes} processes on {wires.name}")
-    async with LocalNetwork(plan) as network:
-        return await _Runner(config, network, wires, progress).run()
+    with cleared(folder):
+        network = LocalNetwork(plan)
+        mark(folder)
+        async with network:
+            return await _Runner(config, network, wires, progress).run()
 
 
 class _Runner:
