@@ -19,7 +19,7 @@ from raclette.chain.presets import sample_key
 from raclette.cli import up
 from raclette.cli.join import _CAUSES
 from raclette.deploy import join_folder
-from raclette.deploy.local_network import LocalNetwork, NetworkPlan
+from raclette.deploy.local_network import LocalNetwork, NetworkPlan, write_toml
 from raclette.deploy.network_folders import Machine, Plan, create_network
 from raclette.deploy.ports import free_port
 from raclette.exams.transport import Listener
@@ -28,8 +28,9 @@ from raclette.live.open_database import chain_identity, open_origin, read_genesi
 from raclette.live.transport.bootstrap import Bootstrap
 from raclette.live.transport.contract import ChainIdentity, PeerAddress, Role
 from raclette.live.transport.tls_transport import TlsTransport
-from raclette.primitives.errors import PeerFault
+from raclette.primitives.errors import ConfigError, PeerFault
 from raclette.primitives.units import ETHER
+from raclette.store.text_files import read_toml
 from raclette.wallet.client import RpcClient, wait_until_ready
 from raclette.wallet.folder import Wallet
 
@@ -218,7 +219,7 @@ def test_join_names_what_answers_instead_of_a_node(
     assert list(tmp_path.iterdir()) == []
 
 
-@pytest.mark.parametrize("reason", [*_CAUSES, "full"])
+@pytest.mark.parametrize("reason", [*_CAUSES, "full", "no {room}", "{"])
 def test_join_has_one_line_and_an_exit_code_for_each_cause(
     reason: str, tmp_path: Path, shell: Shell, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -294,3 +295,57 @@ def test_join_json_is_one_object(tmp_path: Path, shell: Shell, monkeypatch: pyte
         out = shell("join", address, "--json").out
     assert json.loads(out)["new"] is True
     assert load_config(NodeConfigFile, next(tmp_path.glob("chain-*")) / "node.toml").node.active
+
+
+@pytest.mark.slow
+def test_second_join_refuses_other_options_and_avoids_the_first_ports(
+    tmp_path: Path, shell: Shell, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.chdir(tmp_path)
+    # As in separate processes: the first join's locks are gone.
+    monkeypatch.setattr(join_folder, "claim_port", lambda first, taken: min(set(range(first, first + 9)) - taken))
+    with served(make_genesis(tmp_path / "cheese", protocol="nakamoto")) as address:
+        join = ("join", address, "--json", "--folder")
+        first = shell(*join, "a/ann", "--name", "ann", "--account", "ann").json
+        second = shell(*join, "b/ben", "--account", "ben").json
+        assert shell(*join, "a/ann", "--name", "ann", "--account", "ann").json == first | {"new": False}
+        assert shell(*join, "a/ann").json == first | {"new": False}
+        for option in (["--name", "ben"], ["--account", "ben"], ["--account", "cem"], ["--no-mining"]):
+            assert f"other settings ({' '.join(option)}: node." in shell.refusal(2, *join, "a/ann", *option)
+    assert (first["rpc"], second["rpc"]) == ("http://127.0.0.1:8545", "http://127.0.0.1:8546")
+    assert load_config(NodeConfigFile, tmp_path / "b/ben/node.toml").network.listen.endswith(":7046")
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("folder", [".", "../link", "../dangling", "\U0001f9c0/deep"])
+def test_join_accepts_any_vacant_folder_and_printable_name(
+    tmp_path: Path, shell: Shell, monkeypatch: pytest.MonkeyPatch, folder: str
+) -> None:
+    (tmp_path / "here").mkdir()
+    (tmp_path / "link").symlink_to("here")
+    (tmp_path / "dangling").symlink_to("missing")
+    monkeypatch.chdir(tmp_path / "here")
+    with served(make_genesis(tmp_path / "cheese")) as address:
+        assert shell("join", address, "--json", "--folder", folder, "--name", "\U0001f9c0").code == 0
+    assert load_config(NodeConfigFile, Path(folder, "node.toml")).node.name == "\U0001f9c0"
+    assert list(tmp_path.rglob(".raclette-join-*")) == []
+
+
+def test_join_refuses_an_unusable_folder_before_the_download(
+    tmp_path: Path, shell: Shell, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.delattr(join_folder, "_fetch")
+    with served(make_genesis(tmp_path / "cheese")) as address:
+        assert "accepted for a service" in shell.refusal(2, "join", address, "--folder", "new/a$b")
+        assert "cannot be created" in shell.refusal(2, "join", address, "--folder", "cheese/genesis.json/node")
+    assert [path.name for path in tmp_path.iterdir()] == ["cheese"]
+
+
+def test_written_toml_reads_back_and_refuses_text_that_is_not_unicode(tmp_path: Path) -> None:
+    text = "".join(map(chr, (*range(0x100), 0x2028, 0xFEFF, 0xFFFF, 0x10000, 0x10FFFF))) + "\\ud83e"
+    sections = {"node": {"name": text, "peers": [text], "active": True, "threads": 0}}
+    write_toml(tmp_path / "node.toml", sections)
+    assert read_toml(tmp_path / "node.toml") == sections
+    with pytest.raises(ConfigError, match="not UTF-8"):
+        write_toml(tmp_path / "node.toml", {"node": {"data_dir": "\udcff"}})

@@ -12,7 +12,7 @@ from live_stubs import CHAIN, address_of, transport_for, until
 from test_transport_strangers import RawPeer, run
 
 from raclette.exams.transport import Listener
-from raclette.live.transport import bootstrap
+from raclette.live.transport import bootstrap, genesis_source
 from raclette.live.transport.bootstrap import Bootstrap, GenesisPart, decode_part, encode_part
 from raclette.live.transport.contract import PeerAddress, Role
 from raclette.live.transport.controls import decode_control, encode_get_genesis
@@ -159,3 +159,46 @@ def test_parts_with_too_many_peers_are_refused() -> None:
     assert decode_part(encode_part(GenesisPart(CHAIN, 1, 0, b"x", peers[1:]))).peers == peers[1:]
     with pytest.raises(PeerFault, match="bad-genesis-part"):
         decode_part(encode_part(GenesisPart(CHAIN, 1, 0, b"x", peers)))
+
+
+def download(file: Path) -> bytes:
+    """Serve a file and fetch it. Raises PeerFault."""
+    received = io.BytesIO()
+
+    async def story() -> None:
+        node = transport_for(1)
+        await node.start(Listener())
+        node.bootstrap = bootstrap_of(node, file)
+        try:
+            await (await contact("127.0.0.1", node.port, SEED)).save(received)
+        finally:
+            await node.stop()
+
+    run(story)
+    return received.getvalue()
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("item", [b"{},", b"[", b"1.5,", b'{"a":[]},'])
+def test_download_refuses_a_file_of_tiny_values(tmp_path: Path, item: bytes) -> None:
+    (tmp_path / "genesis.json").write_bytes(item * 400_000)
+    with pytest.raises(PeerFault, match="too-dense"):
+        download(tmp_path / "genesis.json")
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("item", [b'"%s":{"balance":1},' % (b"a" * 40), b'"0x1":"0x1",'])
+def test_download_accepts_the_shortest_accounts_and_slots(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, item: bytes
+) -> None:
+    monkeypatch.setattr(genesis_source, "_ALLOWANCE", 0)
+    (tmp_path / "genesis.json").write_bytes(item * 1_000)
+    assert download(tmp_path / "genesis.json") == item * 1_000
+
+
+@pytest.mark.slow
+def test_download_gives_up_on_a_node_that_sends_single_bytes(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(genesis_source, "STEP_SECONDS", 0.2)
+    monkeypatch.setattr(bootstrap, "GENESIS_PART_BYTES_MAX", 1)
+    with pytest.raises(PeerFault, match="too-slow"):
+        download(write_genesis(tmp_path))

@@ -31,6 +31,12 @@ _HASH = re.compile("(?:0x)?([0-9a-f]{64})")
 _CAUSES = {
     "unreachable": ("no answer from {}: {}", UNREACHABLE),
     "lost": ("{}: connection lost: {}", UNREACHABLE),
+    "too-slow": ("{} sends its genesis file too slowly: {}; try again, or name another node", UNREACHABLE),
+    "too-dense": (
+        "{} sends a genesis file with more values than accounts need in {}, which could exhaust the memory; if you "
+        "trust the file, copy it and use `raclette node`",
+        REFUSED,
+    ),
     "no-peer-port": (
         "{} is not a peer port (no TLS between nodes there); accepted: the port of network.listen in the other node's "
         "node.toml, by default 7045, and not the port of its RPC",
@@ -100,6 +106,7 @@ def join(
 
     Compare the fingerprint with `raclette block 0` on a machine of the network, or give it with --fingerprint. The
     passphrase of a new account is asked for, or taken from $RACLETTE_PASSPHRASE. With --json the node is not started.
+    A folder that has a node of this chain is used as it is; options that differ from its node.toml are refused.
     """
     from raclette.deploy.join_folder import join_network
     from raclette.deploy.network_folders import TRACKER_PORT, with_peer_port
@@ -121,10 +128,10 @@ def join(
             user=_Terminal(is_quiet=json),
         )
     except PeerFault as fault:
-        words, code = _CAUSES.get(fault.reason, (f"{{}} refused ({fault.reason}): {{}}", REFUSED))
+        words, code = _CAUSES.get(fault.reason, ("{} refused ({reason}): {}", REFUSED))
         if fault.reason == "unreachable" and with_peer_port(node) != with_peer_port(node, TRACKER_PORT):
             words += f"; a tracker has port {TRACKER_PORT}, unless configured otherwise"
-        fail(words.format(where, fault.detail), code)
+        fail(words.format(where, fault.detail, reason=fault.reason), code)
     if json:
         print_json(_described(joined))
         return

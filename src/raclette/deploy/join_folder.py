@@ -1,24 +1,26 @@
 """Creation of a joining node's folder: genesis file, database, key, configuration and service.
 
-The folder is created atomically and replaces nothing.
+A new folder is created atomically; an empty one is filled, with the configuration last. Nothing is replaced.
 """
 
 import asyncio
 import os
 import re
+import secrets
 import socket
 import sys
 import tempfile
-from collections.abc import Callable, Sequence
-from contextlib import AbstractContextManager
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import AbstractContextManager, contextmanager, suppress
 from pathlib import Path
 from typing import NamedTuple, Protocol
 
+from raclette.chain.genesis import Genesis
 from raclette.deploy.extension_files import copy_into, own_code
 from raclette.deploy.local_network import write_toml
 from raclette.deploy.network_folders import PEER_PORT, RPC_PORT, is_loopback, listen_host, write_service
 from raclette.deploy.ports import claim_port
-from raclette.live.addresses import host_and_port
+from raclette.live.addresses import host_and_port, parse_host_port
 from raclette.live.config import NodeConfigFile, load_config
 from raclette.live.keyfile import create_key, load_or_create_key
 from raclette.live.logs import set_up_logs
@@ -27,16 +29,20 @@ from raclette.live.transport.contract import ChainIdentity, PeerAddress
 from raclette.live.transport.controls import check_name
 from raclette.live.transport.genesis_source import GenesisSource, contact
 from raclette.primitives.errors import ConfigError, DecodeError, PeerFault, StoreRefused
-from raclette.primitives.keys import checksum_address
+from raclette.primitives.keys import checksum_address, parse_address
 from raclette.primitives.signing import Ed25519Signer
 from raclette.protocols import find_protocol
 from raclette.store.database import open_existing
-from raclette.store.files import sync_file, sync_folder
+from raclette.store.files import make_folder, sync_file, sync_folder
+from raclette.store.text_files import read_toml
 from raclette.wallet.folder import Account, Wallet
 
 # An account that is made because the wallet has none.
 ACCOUNT = "me"
 GENESIS, CONFIG, DATA = "genesis.json", "node.toml", "data"
+# In the wallet's folder: the folders that `join` has made, one a line. It only serves to choose unused ports.
+JOINED = "joined"
+_DRAFT = ".raclette-join-"
 # Characters of the machine's name, and digits of the node's id, in the node's name: a tracker takes each name once.
 _HOST_CHARS, _ID_DIGITS = 32, 6
 
@@ -77,37 +83,100 @@ def join_network(
     """Fetch the genesis file from the node or tracker at `address` and create a node folder for that chain.
 
     Without `mines` the node mines only on request. Raises PeerFault ("wrong-genesis": another fingerprint),
-    ConfigError, StoreRefused; then nothing is stored.
+    ConfigError, StoreRefused; then nothing is stored. An existing node of the chain is returned, if the options fit it.
     """
     set_up_logs("warning")
     _check_name(name)
     wallet = Wallet()
-    _check_account(wallet, account)
+    if account and not wallet.has(account):
+        wallet.check_free(account)
     where = host_and_port(*address)
-    parent = (folder or Path("chain")).resolve().parent
-    parent.mkdir(parents=True, exist_ok=True)
-    with tempfile.TemporaryDirectory(prefix=".raclette-join-", dir=parent) as temporary:
-        draft = Path(temporary) / "node"
-        seed = create_key(draft / DATA / "node.key")
-        source = asyncio.run(contact(*address, seed))
-        chain = source.first.chain
-        if fingerprint and chain.genesis_hash != fingerprint:
-            raise PeerFault(
-                "wrong-genesis", f"its chain has fingerprint 0x{chain.genesis_hash.hex()}, not the given one"
-            )
-        folder = folder or Path(f"chain-{chain.chain_id}")
-        if _has_node(folder, chain, where):
-            return _existing(folder, chain)
+    source = asyncio.run(contact(*address, secrets.token_bytes(32)))
+    chain = source.first.chain
+    if fingerprint and chain.genesis_hash != fingerprint:
+        raise PeerFault("wrong-genesis", f"its chain has fingerprint 0x{chain.genesis_hash.hex()}, not the given one")
+    folder = folder or Path(f"chain-{chain.chain_id}")
+    if _has_node(folder, chain, where):
+        joined = _existing(folder, chain)
+        _check_unchanged(joined, wallet, name, account, mines=mines)
+        return joined
+    _check_choice(wallet, account)
+    place = Path(os.path.realpath(folder))
+    with _drafting(place) as draft:
+        _write_service(draft, place)  # before the download, since it refuses some paths
+        node_id = Ed25519Signer(create_key(draft / DATA / "node.key")).public_key
         _fetch(source, draft / GENESIS, user)
-        origin = _begin_chain(draft, where, chain, user)
-        rules = origin.genesis
+        rules = _begin_chain(draft, where, chain, user).genesis
         user.say(f"chain {chain.chain_id}: {rules.protocol}, ledger {rules.ledger}")
         user.say(f"fingerprint: 0x{chain.genesis_hash.hex()}")
+        name = name or f"{socket.gethostname().partition('.')[0][:_HOST_CHARS] or 'node'}-{node_id.hex()[:_ID_DIGITS]}"
         owner = _account(wallet, account, user)
-        _write(draft, folder.resolve(), origin, source, name, owner, mines=mines)
-        os.rename(draft, folder)
-        sync_folder(folder.resolve().parent)
+        _write(draft, rules, source, name, owner, _configured_ports(wallet, place), mines=mines)
+        load_config(NodeConfigFile, draft / CONFIG)
+    with suppress(OSError), (wallet.folder / JOINED).open("ab") as listed:
+        listed.write(os.fsencode(place) + b"\n")
     return _existing(folder, chain)._replace(is_new=True)
+
+
+@contextmanager
+def _drafting(place: Path) -> Iterator[Path]:
+    """Yield a temporary folder whose contents appear at `place` if the block succeeds. Raises ConfigError.
+
+    An existing folder is not replaced, since it may be a shell's current folder or a mount point.
+    """
+    nearest = next(path for path in (place, *place.parents) if os.path.lexists(path))
+    try:
+        temporary = tempfile.TemporaryDirectory(prefix=_DRAFT, dir=nearest)
+    except OSError as error:
+        raise ConfigError(f"{place}: cannot be created in {nearest}: {error.strerror}") from None
+    with temporary:
+        draft = Path(temporary.name) / "node"
+        make_folder(draft)
+        yield draft
+        if not _is_vacant(place):
+            raise ConfigError(f"{place} has got other files meanwhile, and nothing is overwritten")
+        if place.exists():
+            for path in sorted(draft.iterdir(), key=lambda path: path.name == CONFIG):
+                path.rename(place / path.name)
+            sync_folder(place)
+        else:
+            place.parent.mkdir(parents=True, exist_ok=True)
+            draft.rename(place)
+            sync_folder(place.parent)
+
+
+def _is_vacant(folder: Path) -> bool:
+    """Return whether the folder is missing or empty, apart from drafts, which a killed `join` leaves."""
+    return not folder.exists() or (folder.is_dir() and all(path.name.startswith(_DRAFT) for path in folder.iterdir()))
+
+
+def _check_unchanged(joined: Joined, wallet: Wallet, name: str, account: str, *, mines: bool) -> None:
+    """Raise ConfigError if an option asks for something else than the existing node does."""
+    node, differences = joined.config.node, []
+    if name and name != node.name:
+        differences.append(f"--name {name}: node.name is {node.name!r}")
+    if account and not (wallet.has(account) and wallet.find(account).address == parse_address(node.beneficiary)):
+        differences.append(f"--account {account}: node.beneficiary is {node.beneficiary}, another account")
+    if not mines and node.miner_threads:
+        differences.append(f"--no-mining: node.miner_threads is {node.miner_threads}, not 0")
+    if differences:
+        raise ConfigError(
+            f"{joined.folder} has a node with other settings ({'; '.join(differences)}); omit these options, edit "
+            f"{joined.folder / CONFIG}, or name another folder with --folder"
+        )
+
+
+def _configured_ports(wallet: Wallet, place: Path) -> set[int]:
+    """Return the ports of nodes that may be stopped now: those beside `place`, and those joined with this wallet."""
+    files, ports = set(place.parent.glob(f"*/{CONFIG}")), set()
+    with suppress(OSError):
+        files |= {Path(os.fsdecode(line), CONFIG) for line in (wallet.folder / JOINED).read_bytes().splitlines()}
+    for file in files:
+        with suppress(OSError, ValueError, ConfigError):
+            if file.is_file():
+                tables = [table for table in read_toml(file).values() if isinstance(table, dict)]
+                ports |= {parse_host_port(str(table["listen"]))[1] for table in tables if table.get("listen")}
+    return ports
 
 
 def _check_name(name: str) -> None:
@@ -117,12 +186,9 @@ def _check_name(name: str) -> None:
         raise ConfigError(f"--name {name!r}: accepted: printable characters, at most 64 bytes of them") from None
 
 
-def _check_account(wallet: Wallet, name: str) -> None:
-    """Raise ConfigError if the account is ambiguous or its name is invalid."""
-    if name:
-        if not wallet.has(name):
-            wallet.check_free(name)
-    elif len(accounts := wallet.accounts()) > 1 and not wallet.has_choice:
+def _check_choice(wallet: Wallet, name: str) -> None:
+    """Raise ConfigError if the account is ambiguous."""
+    if not name and len(accounts := wallet.accounts()) > 1 and not wallet.has_choice:
         names = ", ".join(account.name for account in accounts)
         raise ConfigError(f"choose the account for the node's block rewards with --account; there are: {names}")
 
@@ -139,7 +205,7 @@ def _has_node(folder: Path, chain: ChainIdentity, where: str) -> bool:
 
     Raises ConfigError, StoreRefused.
     """
-    if not folder.exists() or (folder.is_dir() and not any(folder.iterdir())):
+    if _is_vacant(folder):
         return False
     file = folder / CONFIG
     data = load_config(NodeConfigFile, file).node.data_dir if file.is_file() else folder / DATA
@@ -190,23 +256,21 @@ def _begin_chain(draft: Path, where: str, chain: ChainIdentity, user: Dialogue) 
 
 
 def _write(
-    draft: Path, place: Path, origin: OpenDatabase, source: GenesisSource, name: str, owner: Account, *, mines: bool
+    draft: Path, rules: Genesis, source: GenesisSource, name: str, owner: Account, taken: set[int], *, mines: bool
 ) -> None:
-    """Write the configuration and service; `place` is the folder's final path."""
-    protocol = find_protocol(origin.genesis.protocol)
-    node_id = Ed25519Signer(source.seed).public_key
+    """Write the configuration, with ports that are not in `taken`, and copy custom modules."""
+    protocol = find_protocol(rules.protocol)
     is_here = is_loopback(source.ip)
-    machine = socket.gethostname().partition(".")[0][:_HOST_CHARS] or "node"
     others = _reachable((*(() if source.is_tracker else (source.node,)), *source.first.peers), is_here=is_here)
     tracker = _reachable([source.tracker] if source.tracker else [], is_here=is_here)
-    port = claim_port(PEER_PORT)
+    port = claim_port(PEER_PORT, taken)
     # A tracker passes on the advertised address, not the connection's source address.
     advertise = {} if is_here or not tracker else {"advertise": host_and_port(source.own_ip, port)}
     write_toml(
         draft / CONFIG,
         {
             "node": {
-                "name": name or f"{machine}-{node_id.hex()[:_ID_DIGITS]}",
+                "name": name,
                 "data_dir": DATA,
                 "genesis": GENESIS,
                 "beneficiary": checksum_address(owner.address),
@@ -220,14 +284,18 @@ def _write(
                 "peers": [str(peer) for peer in others],
                 "tracker": str(tracker[0]) if tracker else "",
             },
-            "rpc": {"listen": f"127.0.0.1:{claim_port(RPC_PORT)}"},
+            "rpc": {"listen": f"127.0.0.1:{claim_port(RPC_PORT, taken)}"},
         },
     )
-    program = Path(sys.executable).with_name("raclette")
-    service = re.sub(r"[^A-Za-z0-9-]", "-", place.name)
-    write_service(draft, service, str(program) if program.exists() else "raclette", place)
-    for own in own_code(origin.genesis.protocol, origin.genesis.ledger):
+    for own in own_code(rules.protocol, rules.ledger):
         copy_into(draft, own)
+
+
+def _write_service(draft: Path, place: Path) -> None:
+    """Write the service; `place` is the folder's final path. Raises ConfigError if a unit cannot hold it."""
+    program = Path(sys.executable).with_name("raclette")
+    service = re.sub(r"[^A-Za-z0-9-]", "-", place.name).lstrip("-") or "raclette"
+    write_service(draft, service, str(program) if program.exists() else "raclette", place)
 
 
 def _reachable(peers: Sequence[PeerAddress], *, is_here: bool) -> list[PeerAddress]:

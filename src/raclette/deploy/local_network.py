@@ -7,6 +7,7 @@ with `raclette node --config …`.
 import asyncio
 import json
 import os
+import re
 import shutil
 import signal
 import sys
@@ -29,10 +30,11 @@ from raclette.live.keyfile import load_or_create_key
 from raclette.live.process_usage import cpu_seconds_of, total
 from raclette.live.tracker.policy import NeighbourPolicy
 from raclette.primitives.defaults import DEFAULT_PROTOCOL
-from raclette.primitives.errors import RacletteError
+from raclette.primitives.errors import ConfigError, RacletteError
 from raclette.primitives.hashing import sha256
 from raclette.primitives.keys import checksum_address
 from raclette.primitives.signing import Ed25519Signer
+from raclette.primitives.text import sendable
 from raclette.primitives.units import ETHER
 from raclette.protocols import find_protocol
 from raclette.store.files import make_folder, write_file
@@ -418,10 +420,22 @@ class LocalNetwork:
 
 
 def write_toml(path: Path, sections: Mapping[str, Mapping[str, Any]]) -> None:
-    """Write a flat TOML file. Values are written as JSON, which TOML reads the same way."""
+    """Write a flat TOML file in ASCII. Raises ConfigError for a text that is not Unicode, such as some file names."""
     lines: list[str] = []
     for section, values in sections.items():
         lines.append(f"[{section}]")
-        lines += [f"{key} = {json.dumps(value)}" for key, value in values.items()]
+        lines += [f"{key} = {_toml_value(value)}" for key, value in values.items()]
         lines.append("")
     write_file(path, "\n".join(lines), 0o600)
+
+
+def _toml_value(value: Any) -> str:
+    """Format a value as JSON does, except for characters above U+FFFF: TOML has no surrogate pairs."""
+    text = json.dumps(value, ensure_ascii=False)
+    if sendable(text) != text:
+        raise ConfigError(f"{value!a}: not UTF-8 text, which a configuration file needs")
+    return re.sub("[^ -~]", lambda found: _escape(ord(found[0])), text)
+
+
+def _escape(code: int) -> str:
+    return f"\\u{code:04x}" if code <= 0xFFFF else f"\\U{code:08x}"

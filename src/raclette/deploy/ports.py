@@ -9,7 +9,7 @@ import fcntl
 import os
 import socket
 import tempfile
-from collections.abc import Iterator
+from collections.abc import Container, Iterator
 from functools import cache
 from pathlib import Path
 from typing import IO
@@ -48,13 +48,14 @@ class PortPool:
                 self._ports = self._walk()
         raise NoPort(f"no free port from {FIRST} to {END - 1}")
 
-    def claim(self, first: int, tries: int = 100) -> int:
+    def claim(self, first: int, tries: int = 100, *, taken: Container[int] = ()) -> int:
         """Reserve the first free, unclaimed port from `first` until this process exits; return `first` if none is.
 
+        Ports in `taken` are skipped.
         If the lock folder is unusable, as when another user owns it, a free port is returned without a lock.
         """
         for port in range(first, first + tries):
-            if not is_free(port):
+            if port in taken or not is_free(port):
                 continue
             try:
                 held = self._locked(port)
@@ -122,6 +123,6 @@ def free_port() -> int:
     return _pool().take()
 
 
-def claim_port(first: int) -> int:
-    """Reserve `first` or a following port for this process; concurrent programs get different ones."""
-    return _pool().claim(first)
+def claim_port(first: int, taken: Container[int] = ()) -> int:
+    """Reserve `first` or a following port, not in `taken`, for this process; concurrent programs get different ones."""
+    return _pool().claim(first, taken=taken)

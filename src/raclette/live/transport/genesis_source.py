@@ -31,6 +31,11 @@ ANSWER_SECONDS = 10.0
 ATTEMPTS_MAX = 6
 PAUSE_SECONDS = 1.0
 PART_BYTES_MIN = 4 * KIBIBYTE
+# The lowest rate, about 4 KiB/s: each further `STEP_BYTES` must arrive within `STEP_SECONDS`.
+STEP_BYTES, STEP_SECONDS = 256 * KIBIBYTE, 60.0
+# Parsing takes memory for each value, however short. A file needs this many bytes for each object or list and for each
+# comma, beyond an allowance; the shortest account has 46 bytes, and a storage slot 12.
+_BYTES_PER_BRACKET, _BYTES_PER_COMMA, _ALLOWANCE = 32, 8, 1 << 20
 # A part with the names of peers and a tracker around it: 65 texts of at most 330 bytes.
 _FRAME_BYTES_MAX = GENESIS_PART_BYTES_MAX + 32 * KIBIBYTE
 _READ_BYTES = 64 * KIBIBYTE
@@ -70,9 +75,31 @@ class GenesisSource:
 
     async def save(self, file: IO[bytes], progress: Callable[[int], None] = lambda done: None) -> None:
         """Write the whole file. `progress` gets the bytes written so far. Raises PeerFault, OSError."""
-        file.write(self.first.data)
+        done = counted = needed = 0
+
+        def take(data: bytes) -> None:
+            nonlocal done, counted, needed
+            needed += _BYTES_PER_BRACKET * (data.count(b"{") + data.count(b"[")) + _BYTES_PER_COMMA * data.count(b",")
+            if needed > self.first.size + _ALLOWANCE:
+                raise PeerFault("too-dense", f"{self.first.size:,} bytes")
+            file.write(data)
+            done += len(data)
+            if done >= counted + STEP_BYTES:
+                counted = done
+                limit.reschedule(asyncio.get_running_loop().time() + STEP_SECONDS)
+            progress(done)
+
+        try:
+            async with asyncio.timeout(STEP_SECONDS) as limit:
+                take(self.first.data)
+                await self._fetch_rest(take)
+        except TimeoutError:
+            rate = f"less than {STEP_BYTES // KIBIBYTE} KiB in {STEP_SECONDS:.0f} s"
+            raise PeerFault("too-slow", f"{rate}, with {done:,} of {self.first.size:,} bytes received") from None
+
+    async def _fetch_rest(self, take: Callable[[bytes], None]) -> None:
+        """Pass each part after the first to `take`, reconnecting as needed."""
         done, failures, count = len(self.first.data), 0, GENESIS_PART_BYTES_MAX
-        progress(done)
         while done < self.first.size:
             before = done
             try:
@@ -82,9 +109,8 @@ class GenesisSource:
                     while done < self.first.size:
                         part = await connection.ask(done, count)
                         self._check(part, done)
-                        file.write(part.data)
+                        take(part.data)
                         done += len(part.data)
-                        progress(done)
             except _Interrupted as cause:
                 if done == before:
                     failures, count = failures + 1, max(PART_BYTES_MIN, count // 4)
