@@ -217,7 +217,8 @@ def test_share_and_get_refuse_invalid_arguments(shell: Shell, node: World, peopl
     assert "there is no transaction" in shell.refusal(5, "get", "0x" + "00" * 32)
     assert "is not an entry; accepted: the hash" in shell.refusal(2, "get", "scan")
     for nobody in ("", " ", ","):  # an unset variable must not make a file public
-        assert "--for names no account" in shell.refusal(2, "share", str(tmp_path / "scan"), "--for", nobody)
+        said = shell.refusal(2, "share", str(tmp_path / "scan"), "--for", nobody)
+        assert said.startswith("--for names no account" if nobody == "," else "--for is empty")
     assert not (tmp_path / "stored").exists()
 
 
@@ -273,6 +274,15 @@ def test_repeated_share_stores_one_copy(shell: Shell, node: World, scan: Path, h
     assert [row["sha256"] for row in shell("unshare", "--list", "--json").json] == [first["sha256"]]
     assert shell("unshare", second["hash"]).code == 0
     assert "node: HTTP 404" in shell.refusal(1, "get", first["hash"], "--from", "bob")
+
+
+@pytest.mark.slow
+@on_each_ledger
+def test_share_with_id_sends_once(shell: Shell, node: World, scan: Path, tmp_path: Path) -> None:
+    first, second = (shell("share", str(scan), "--for", "bob", "--id", "scan-1", "--json").json for _ in range(2))
+    assert (second["hash"], second["sent_before"]) == (first["hash"], True)
+    assert "scan-1" in shell.refusal(5, "share", str(scan), "--id", "scan-1")
+    assert [path.name for path in (tmp_path / "stored").iterdir()] == [first["sha256"]]
 
 
 def test_unshare_deletes_by_sha256_without_node(shell: Shell, tmp_path: Path) -> None:

@@ -8,7 +8,7 @@ import typer
 
 from raclette.cli.app import app, examples
 from raclette.cli.output import Json, console, one_line_errors, print_json, readable
-from raclette.cli.payments import DEFAULT_RPC, Fee, From, Rpc, Wait, at_node, bidding, outcome, tell, unlocked
+from raclette.cli.payments import DEFAULT_RPC, Again, Fee, From, Id, Rpc, Sender, Wait, at_node, bidding, tell, unlocked
 from raclette.cli.wallet import Folder
 from raclette.primitives.errors import ConfigError, Refused
 from raclette.primitives.keys import address_of, checksum_address
@@ -53,6 +53,8 @@ def share(
     sender: From = None,
     fee: Fee = None,
     wait: Wait = True,
+    again: Again = False,
+    payment_id: Id = None,
     rpc: Rpc = DEFAULT_RPC,
     wallet: Folder = None,
     json: bool = Json,
@@ -64,6 +66,7 @@ def share(
     """
     if not file.is_file():
         raise ConfigError(f"{file}: {'a folder' if file.is_dir() else 'no such file'}; accepted: a file")
+    sending = Sender("share", wallet, wait, again, payment_id)
     user_wallet, folder, bid = Wallet(wallet), SharedFolder(), bidding(fee)
     link = str(parse_link(link)) if link else ""
     names = [name.strip() for text in readers or () for name in text.split(",") if name.strip()]
@@ -91,15 +94,18 @@ def share(
             record = SharedFile(digest, size, where, "" if file_key else sendable(file.name))
             if file_key:
                 record = record.with_key(file_key, author=key, readers=public_keys, chain_id=chain_id)
-            sent = await sharing.publish(client, key, record, await bid(client))
-        except (Refused, RpcError):  # it is not on the chain, unless the connection broke
+            price = await bid(client)
+            sent = await sending.send(
+                client, key, (record.encode(),), lambda keep: sharing.publish(client, key, record, price, keep)
+            )
+        except (Refused, RpcError, ConfigError):  # a repeated command stores the same bytes again
             if is_new:
                 folder.delete(digest)
             raise
         stored = folder.find(digest)
         more = {"sha256": digest, "size": size, "link": where, "stored": None if stored is None else str(stored)}
         addresses = {name: checksum_address(address_of(one)) for name, one in zip(names, public_keys, strict=True)}
-        return await outcome(client, sent, wait) | more | {"readers": addresses}
+        return sent | more | {"readers": addresses}
 
     result = at_node(rpc, work)
     hint = "" if link else "; readers on other machines need a link (--link)"

@@ -26,6 +26,7 @@ from raclette.wallet.client import RpcClient, as_url
 from raclette.wallet.download import Downloader, NotFetched, parse_link
 from raclette.wallet.folder import Wallet
 from raclette.wallet.received_files import Destination, Incoming
+from raclette.wallet.sending import Keeper
 
 # Transaction models that carry arbitrary data.
 _MODELS = ("accounts", "entries")
@@ -67,7 +68,7 @@ async def reader_key(client: RpcClient, wallet: Wallet, name: str) -> bytes:
     return reader.public_key
 
 
-async def publish(client: RpcClient, key: AccountKey, record: SharedFile, fee: int) -> dict[str, Any]:
+async def publish(client: RpcClient, key: AccountKey, record: SharedFile, fee: int, keep: Keeper) -> dict[str, Any]:
     """Put a record on the chain in a transaction from `key`'s account to itself. Returns {"hash", "nonce"}.
 
     The ledger `data` accepts an author's identical record only once; then the earlier hash is returned.
@@ -78,11 +79,12 @@ async def publish(client: RpcClient, key: AccountKey, record: SharedFile, fee: i
         earlier = "0x" + keccak256(raw).hex()
         if await client.call("eth_getTransactionByHash", earlier) is not None:
             return {"hash": earlier, "nonce": None}
-        return await operations.hand_over(client, raw, None)
+        return await operations.hand_over(client, raw, None, keep)
     return await operations.send_next(
         client,
         key.address,
         lambda nonce: sign_transaction(key, chain_id=chain_id, nonce=nonce, to=key.address, data=data, max_fee=fee),
+        keep=keep,
     )
 
 
