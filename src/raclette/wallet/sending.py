@@ -8,6 +8,7 @@ from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass, field
 from typing import Any, TypeAlias
 
+from raclette.ledgers.coins.execution import genesis_hash
 from raclette.ledgers.coins.transaction import decode_spend
 from raclette.primitives.errors import DecodeError, Refused
 from raclette.primitives.keys import checksum_address
@@ -37,8 +38,8 @@ class Keeper:
         sent.update(self.details)
         if other := self.record.keep(self.step, sent):
             said = (
-                f"already known: another command has sent {sent['hash']}. If this node lacks it, repeat the command "
-                f"when the node has caught up; if the chain was reset, delete {other}"
+                f"already known: another command has sent {sent['hash']}. If this node lacks it, let the node catch up "
+                f"or repeat that command first; if the chain was reset, delete {other}"
             )
             raise RpcError(REFUSAL, said)
 
@@ -119,8 +120,7 @@ async def _resume(client: RpcClient, record: Record, step: int, refuses_pending:
     """Return a step's recorded transaction, which the node has afterwards; None if no block can ever contain it."""
     sent = record.transactions[step]
     if not await _is_known(client, sent):
-        # In this order: if the transaction itself has used its nonce or coins, the node knows it afterwards.
-        if await _is_superseded(client, record.request, sent) and not await _is_known(client, sent):
+        if await _is_superseded(client, record.request, sent):
             record.drop(step)
             return None
         try:
@@ -143,20 +143,28 @@ async def _resume(client: RpcClient, record: Record, step: int, refuses_pending:
 
 
 async def _is_superseded(client: RpcClient, request: Request, sent: Sent) -> bool:
-    """Return whether a final block has used the transaction's nonce or one of its coins. False without proof."""
+    """Return whether another transaction in a final block has used the nonce or one of the coins. False without proof.
+
+    The questions go in one batch, so that one node answers them behind a load balancer, too. The last asks for the
+    transaction itself: if it has used its nonce or coins, the node knows it by then.
+    """
+    itself = ("eth_getTransactionByHash", [sent["hash"]])
+    if sent["nonce"] is not None:
+        count = ("eth_getTransactionCount", [checksum_address(request.account), "finalized"])
+        used, known = await client.batch([count, itself])
+        return known is None and isinstance(used, str) and int(used, 16) > sent["nonce"]
     try:
-        if sent["nonce"] is not None:
-            used = await client.call("eth_getTransactionCount", checksum_address(request.account), "finalized")
-            return bool(int(used, 16) > sent["nonce"])
-        final = await _final_height(client)
-        for coin in decode_spend(sent.raw, request.chain_id, names=True).coins:
-            question = ("raclette_query", "output", ["0x" + coin.outpoint.hex()])
-            if await client.call(*question, hex(final)) is None:  # spent, or not created yet
-                creator = await _in_block(client, {"hash": "0x" + coin.hash.hex()})
-                if creator["block"] <= final if creator else await client.call(*question, "earliest"):
-                    return True
-    except (RpcError, DecodeError, Refused):  # the node lacks that state; or an entry, which nothing supersedes
-        pass
+        coins = decode_spend(sent.raw, request.chain_id, names=True).coins
+    except (DecodeError, Refused):  # an entry, which nothing supersedes
+        return False
+    final = await _final_height(client)
+    for coin in coins:
+        creation = ("eth_getTransactionReceipt", ["0x" + coin.hash.hex()])
+        output = ("raclette_query", ["output", ["0x" + coin.outpoint.hex()], hex(final)])
+        receipt, unspent, known = await client.batch([creation, output, itself])
+        has_existed = isinstance(receipt, dict) and int(receipt["blockNumber"], 16) <= final
+        if (has_existed or coin.hash == genesis_hash(request.account)) and unspent is None and known is None:
+            return True
     return False
 
 
