@@ -6,11 +6,11 @@ import pytest
 
 from cli.shell import MiningBackend, Shell, serve
 from raclette.chain.genesis import Genesis, even_alloc
-from raclette.cli.voters import voters_in
 from raclette.ledgers import written_out
 from raclette.primitives.errors import ConfigError
 from raclette.primitives.keys import checksum_address
 from raclette.wallet.folder import Wallet
+from raclette.wallet.voter_lists import voters_in
 
 ANNA, OTTO = (checksum_address(bytes([number] * 20)) for number in (1, 2))
 
@@ -26,12 +26,12 @@ ANNA, OTTO = (checksum_address(bytes([number] * 20)) for number in (1, 2))
     ],
 )
 def test_voters_are_read_from_every_kind_of_list(text: str) -> None:
-    assert voters_in(text) == [ANNA, OTTO]
+    assert voters_in(text).items == [ANNA, OTTO]
 
 
 def test_voters_by_name_are_one_a_line() -> None:
-    assert voters_in("anna\notto\n") == ["anna", "otto"]
-    assert voters_in("anna, otto") == ["anna", "otto"]
+    assert voters_in("anna\notto\n").items == ["anna", "otto"]
+    assert voters_in("anna, otto").items == ["anna", "otto"]
     for text, said in (
         ("anna berg\n", "line 1: 2 words"),
         ("# none\n", "has no voters"),

@@ -2,8 +2,7 @@
 
 import json as json_module
 from collections import defaultdict
-from collections.abc import Iterable, Mapping
-from pathlib import Path
+from collections.abc import Iterable
 from typing import Any
 
 from raclette.cli.app import examples
@@ -14,11 +13,8 @@ from raclette.ledgers.bank import directory
 from raclette.ledgers.bank.account import EMPTY_CODE_HASH, decode_account
 from raclette.ledgers.coins.records import output_in
 from raclette.ledgers.coins.script import lock_to, owner_of
-from raclette.primitives.errors import ConfigError
 from raclette.primitives.keys import checksum_address
-from raclette.primitives.text import TextError, parse_json
 from raclette.store.database import open_existing
-from raclette.store.text_files import read_text
 
 
 @group.command(epilog=examples("raclette db alloc cheese-1/data"))
@@ -72,16 +68,3 @@ def accounts_in(entries: Iterable[tuple[bytes, bytes]], ledger: str) -> tuple[di
         if balances.get(owner) or owner in published:
             found[checksum_address(owner)] = entry
     return found, left
-
-
-def read_alloc(path: Path) -> Mapping[str, Any]:
-    """Read the output of `raclette db alloc`, or the `alloc` of a genesis file. Raises ConfigError."""
-    try:
-        found = parse_json(read_text(path))
-    except TextError as error:
-        raise ConfigError(f"{path}: {error.said}") from None
-    if isinstance(found, dict) and isinstance(found.get("alloc"), dict):
-        found = found["alloc"]
-    if not isinstance(found, dict) or not all(isinstance(entry, dict) for entry in found.values()):
-        raise ConfigError(f'{path}: accepted: {{ADDRESS: {{"balance": …}}}}, as `raclette db alloc` prints it')
-    return {owner: {key: value for key, value in entry.items() if key != "node"} for owner, entry in found.items()}

@@ -11,6 +11,7 @@ import typer
 from raclette.cli.output import USAGE, VERDICT_FAILED, errors, fail, interrupted, print_json, print_pairs, remark
 from raclette.cli.results import PAGE, report_for, write_report
 from raclette.cli.scenarios import read_values
+from raclette.cli.summaries import tell_summary
 from raclette.primitives.errors import ConfigError
 
 if TYPE_CHECKING:
@@ -129,6 +130,8 @@ def run_grid(
 
     directory = report_for(directory, sweep=True) or directory
     plan, is_earlier = _plan_for(directory, grid)
+    if not is_earlier:
+        _tell_tables(grid, plan)
     with Journal(directory, {"plan": plan.name, "command": command, "cells": len(plan.cells)}) as journal:
         if not is_earlier:
             journal.forget_failures()
@@ -184,6 +187,17 @@ def run_grid(
         errors.print("The same command repeats the failed runs.")
     if found["failed"] or found["broken"]:
         raise typer.Exit(VERDICT_FAILED)
+
+
+def _tell_tables(grid: Grid, plan: "Plan") -> None:
+    """Print once what is read from each file of latencies or links that the cells name."""
+    from raclette.lab.scenario import with_values
+    from raclette.lab.scenario.load import table_summaries
+
+    points = dict.fromkeys(cell.values for cell in plan.cells)
+    found = (table_summaries(with_values(grid.raw, dict(values)), grid.file.folder) for values in points)
+    for summary in dict.fromkeys(map(tuple, found)):
+        tell_summary(summary)
 
 
 def _plan_for(directory: Path, grid: Grid) -> "tuple[Plan, bool]":

@@ -4,20 +4,22 @@ import os
 import re
 import shlex
 from collections.abc import Iterator, Sequence
+from dataclasses import replace
 from pathlib import Path
 from typing import Annotated, Any
 
 import typer
 
 from raclette.chain.transaction import CHAIN_ID_MAX
-from raclette.cli.alloc import read_alloc
 from raclette.cli.app import app, examples
 from raclette.cli.output import Json, console, errors, one_line_errors, print_json
 from raclette.cli.scenarios import read_values
+from raclette.cli.summaries import tell_summary
 from raclette.cli.testbed.inventory import read_inventory
 from raclette.cli.tolerance import described_tolerance, told_tolerance
 from raclette.cli.wallet import new_passphrase
-from raclette.deploy.host_lists import has_inventory, hosts_in
+from raclette.deploy.balance_lists import accounts_listed
+from raclette.deploy.host_lists import ListedHost, has_inventory, hosts_in
 from raclette.deploy.network_folders import (
     PEER_PORT,
     RPC_PORT,
@@ -33,12 +35,11 @@ from raclette.deploy.network_folders import (
 from raclette.live.addresses import host_and_port
 from raclette.live.open_database import chain_identity, read_genesis
 from raclette.primitives.defaults import DEFAULT_PROTOCOL
-from raclette.primitives.errors import ConfigError
-from raclette.primitives.text import TextError
+from raclette.primitives.tables import Reading, at_line
 from raclette.protocols import find_protocol
 from raclette.protocols.outage import tolerance_of
 from raclette.store.paths import parse_path
-from raclette.store.text_files import read_text
+from raclette.store.table_files import read_table
 
 # Note for protocols whose validators are fixed in genesis.
 FIXED_MEMBERS = "under {} these nodes vote for ever: none can be added or removed without a new chain"
@@ -61,8 +62,8 @@ def network(
         str,
         typer.Option(
             help="The machines, with commas between them: an address, also as user@address for SSH, or NODE-ID@address "
-            "if its owner keeps the key (`raclette node --id`); or a file with a machine a line, or an inventory "
-            "(docs/testbed.md, Ansible). Needed unless there are --tracker and --protocol nakamoto."
+            "if its owner keeps the key (`raclette node --id`); or a file with a machine a row (text, CSV, .xlsx), or "
+            "an inventory (docs/testbed.md, Ansible). Needed unless there are --tracker and --protocol nakamoto."
         ),
     ] = "",
     protocol: Annotated[
@@ -93,8 +94,8 @@ def network(
     alloc: Annotated[
         Path | None,
         typer.Option(
-            help="Begin with the accounts of another chain: what `raclette db alloc` printed, or a genesis file. No "
-            "account `owner` then."
+            help="Begin with these accounts: what `raclette db alloc` printed, a genesis file, or a table of addresses "
+            "and balances (CSV, .xlsx). No account `owner` then."
         ),
     ] = None,
     port: Annotated[
@@ -127,7 +128,7 @@ def network(
         where,
         port,
         rpc_port or RPC_PORT,
-        {} if alloc is None else read_alloc(alloc),
+        {} if alloc is None else _accounts(alloc),
     )
     found = create_network(folder, plan, new_passphrase)
     for note in (*_notes_on(protocol), *find_protocol(protocol).cautions(found.genesis.protocol_parameters)):
@@ -161,20 +162,38 @@ def _machines(hosts: str, port: int = PEER_PORT, rpc_port: int | None = None) ->
     """Return one node per machine, ignoring an inventory's slots: two on one machine would fail together."""
     if not _is_inventory(hosts):
         return parse_machines(hosts, port, rpc_port or RPC_PORT)
-    text = read_text(parse_path(hosts))
-    if not has_inventory(text):
-        try:
-            return parse_machines(" ".join(hosts_in(text)), port, rpc_port or RPC_PORT)
-        except TextError as wrong:
-            raise wrong.within(hosts) from None
-        except ConfigError as wrong:
-            raise ConfigError(f"{hosts}: {wrong}") from None
+    found = read_table(parse_path(hosts), _listed_hosts)
+    if found.items:
+        tell_summary(found.summary)
+        machines = parse_machines(" ".join(host.word for host in found.items), port, rpc_port or RPC_PORT)
+        return [
+            replace(machine, ssh=f"-p {host.ssh_port} {machine.ssh}") if host.ssh_port and machine.ssh else machine
+            for machine, host in zip(machines, found.items, strict=True)
+        ]
     return [
         Machine(
             host.address, host.first_port, rpc_port or host.first_port + 1, shlex.join(host.ssh_words), host.raclette
         )
         for host in read_inventory(parse_path(hosts)).hosts
     ]
+
+
+def _listed_hosts(text: str) -> Reading[ListedHost]:
+    """Return the validated hosts of a list; none for a testbed inventory. Raises TextError with the line."""
+    if has_inventory(text):
+        return Reading([], [], ["a testbed inventory"])
+    found = hosts_in(text)
+    for host, line in zip(found.items, found.lines, strict=True):
+        with at_line(line):
+            parse_machines(host.word)
+    return found
+
+
+def _accounts(path: Path) -> dict[str, Any]:
+    """Read the file of `--alloc`, and print its summary. Raises ConfigError."""
+    found = read_table(path, accounts_listed)
+    tell_summary(found.summary)
+    return dict(found.items)
 
 
 def _is_inventory(hosts: str) -> bool:

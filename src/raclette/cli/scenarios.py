@@ -30,6 +30,7 @@ from raclette.cli.output import (
 from raclette.cli.playback import PlaybackFile
 from raclette.cli.progress_bars import progress_bar
 from raclette.cli.results import SCENARIO, report_for, write_report
+from raclette.cli.summaries import tell_summary
 from raclette.cli.violations import show_blame, show_violations
 from raclette.primitives.errors import ConfigError
 from raclette.primitives.spelling import parse_number
@@ -113,6 +114,7 @@ def check(
 
     opened = open_scenario(file)
     scenario = read_scenario(opened, read_values(put or []), beyond=beyond)
+    _tell_tables(opened, put or [])
     resolved = resolve(scenario, scenario.seeds[0])
     found = {
         "valid": True,
@@ -132,6 +134,13 @@ def check(
         print_json(found)
     else:
         print_pairs("", {name.replace("_", " "): value for name, value in found.items() if value not in ("", {})})
+
+
+def _tell_tables(file: "ScenarioFile", put: Sequence[str]) -> None:
+    from raclette.lab.scenario import with_values
+    from raclette.lab.scenario.load import table_summaries
+
+    tell_summary(table_summaries(with_values(file.raw, read_values(put)), file.folder))
 
 
 def read_values(pairs: Sequence[str]) -> dict[str, Any]:
@@ -175,6 +184,10 @@ class ScenarioRequest:
             values["seeds"] = {"first": first, "count": max(1, seeds)}
             self._seeds = ["--seed", str(first), *(["--seeds", str(seeds)] if seeds > 1 else [])]
             self.scenario = read_scenario(self.file, values, beyond=beyond)
+
+    def tell_tables(self) -> None:
+        """Print what is read from the scenario's files of latencies and links."""
+        _tell_tables(self.file, self.put)
 
     def first(self) -> "ScenarioRequest":
         """Return the order for the first seed only."""

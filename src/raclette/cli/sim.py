@@ -131,6 +131,7 @@ def sim(
         if kernel is not None:
             put = [*(put or []), f"kernel={kernel!r}"]
         order = ScenarioRequest(file, put=put or [], beyond=beyond, seed=seed if "seed" in said else None, seeds=seeds)
+        order.tell_tables()
         if (explore or page) and not said & {"seed", "seeds"}:
             order = order.first()
         if log or diagram or watch or explore or page:

@@ -2,16 +2,27 @@
 
 import re
 from collections.abc import Iterator
-from ipaddress import ip_address
+from ipaddress import IPv4Address, IPv6Address, ip_address
+from typing import NamedTuple
 
+from raclette.deploy.ansible_inventory import is_ansible, parse_inventory
 from raclette.primitives.errors import ConfigError
-from raclette.primitives.spelling import bare
-from raclette.primitives.text import TextError, written_lines
+from raclette.primitives.spelling import quoted
+from raclette.primitives.tables import ItemColumn, Reading, Row, Table, at_line, collect, listing
+from raclette.primitives.text import TextError
 
-_SECTION = re.compile(r"\[([\w.-]+)(?::(\w+))?\]")
-_VARIABLE = re.compile(r"""([\w.-]+)\s*=\s*["']?([^"'\s]+)["']?""")
-# Headers of the column that has the machines, the best first.
-_COLUMNS = ("ip", "ip address", "address", "host", "hostname", "server", "machine")
+_IP_COLUMNS = ("ip", "ip address", "ansible host", "address")
+_NAME_COLUMNS = ("host", "hostname", "host name", "server", "machine")
+_USER_COLUMNS = ("user", "username", "user name", "login", "ssh user", "ansible user")
+_SSH_PORT_COLUMNS = ("ssh port", "ansible port")
+# Formats that look like a list of words, each with its name.
+_OTHER_FORMATS = (
+    (re.compile(r"^[ ]+hosts:", re.MULTILINE), "YAML"),
+    (
+        re.compile(r"^[ \t]*Host[ ]+\S+\n\s*(?:HostName|User|Port)[ ]", re.MULTILINE | re.IGNORECASE),
+        "an SSH configuration",
+    ),
+)
 # 10.0.0.1-4 as people write it, node[01:12] as Ansible does, node{1..4} as shells do.
 _RANGES = (
     re.compile(r"(?P<before>(?:.*@)?(?:\d+\.){3})(?P<low>\d+)-(?:(?:\d+\.){3})?(?P<high>\d+)(?P<after>(?::\d+)?)"),
@@ -21,28 +32,93 @@ _RANGES = (
 _RANGE_MAX = 1_000
 
 
-def hosts_in(text: str) -> list[str]:
-    """Return the hosts in a file's text as user@host:port, as far as given. Raises TextError with the line."""
-    variables: dict[str, str] = {}
-    found: list[dict[str, str]] = []
-    column, kind, mark = -1, "", ""
-    for number, written in written_lines(text):
-        line = re.sub(r"(?:^|\s);.*", "", written)
-        if section := _SECTION.fullmatch(line):
-            kind = section[2] or ""
-        elif kind == "vars":
-            variables |= dict(_VARIABLE.findall(line))
-        elif kind != "children":
-            own = dict(_VARIABLE.findall(line))
-            parts = re.split(mark or _mark_of(line), _VARIABLE.sub("", line))
-            cells = [cell for cell in map(_bare_cell, parts) if cell or mark]
-            if not found and column < 0 and (names := [name for name in _COLUMNS if name in map(str.lower, cells)]):
-                column, mark = [cell.lower() for cell in cells].index(names[0]), _mark_of(line)
-                continue
-            found += [{"host": host} | own for cell in _hosts_of(cells, column, number) for host in expanded(cell)]
-    if not found:
-        raise TextError("has no hosts; accepted: one a line")
-    return list(dict.fromkeys(_login({**variables, **one}) for one in found))
+class ListedHost(NamedTuple):
+    """A machine as `--hosts` spells it (user@host:port, as far as given), and its SSH port; 0 for the default."""
+
+    word: str
+    ssh_port: int = 0
+
+    def __str__(self) -> str:
+        return f"{self.word} (SSH port {self.ssh_port})" if self.ssh_port else self.word
+
+
+_Entry = tuple[int, str, ListedHost]
+
+
+def hosts_in(text: str) -> Reading[ListedHost]:
+    """Return the distinct machines in a file's text. Raises TextError with the line."""
+    for form, name in _OTHER_FORMATS:
+        if found := form.search(text):
+            said = f"this is {name}; accepted: one host a line, a table, or an Ansible inventory in INI format"
+            raise TextError(said, text.count("\n", 0, found.start()) + 1)
+    if is_ansible(text):
+        hosts, notes = parse_inventory(text, expanded)
+        entries = (entry for host in hosts for entry in _entries(host.line, host.address, host.user, host.ssh_port))
+        return collect("host", entries, lambda: notes)
+    column = ItemColumn("host", (*_IP_COLUMNS, *_NAME_COLUMNS), ("hosts",), _is_address)
+    table = column.parse(re.sub(r"^[ ]*;[ ].*", "#", text, flags=re.MULTILINE))
+    if table.header is None and table.delimiter in " \t":
+        _drop_system_entries(table)
+    return collect("host", _from_table(table, column), table.remarks)
+
+
+def _from_table(table: Table, column: ItemColumn) -> Iterator[_Entry]:
+    if "port" in table.names:
+        raise table.error("column 'port' is ambiguous; accepted: 'ssh port' or 'peer port'")
+    cells = column.cells(table)
+    needs_address = (
+        table.width > 1
+        and any(_is_address(cell) for _, cell in cells)
+        and not any(table.names[place] in _NAME_COLUMNS for place in table.used if table.header)
+    )
+    others = [table.column(names) for names in (_USER_COLUMNS, _SSH_PORT_COLUMNS, ("peer port",))]
+    for row, cell in cells:
+        if needs_address and not _is_address(cell) and "." not in cell:
+            raise TextError(f"{quoted(cell)} is no address; accepted: an IP address or a full host name", row.line)
+        user, ssh_port, port = ("" if place is None else table.cell(row, place, optional=True) for place in others)
+        if port:
+            cell = f"[{cell}]:{port}" if isinstance(_ip(cell), IPv6Address) else f"{cell}:{port}"
+        yield from _entries(row.line, cell, user, ssh_port)
+
+
+def _entries(line: int, host: str, user: str, ssh_port: str) -> list[_Entry]:
+    """Return the machines of one row: several for a range."""
+    if ssh_port and not (re.fullmatch(r"[0-9]{1,5}", ssh_port) and 0 < int(ssh_port) < 2**16):
+        raise TextError(f"{quoted(ssh_port)} is no SSH port; accepted: 1 to 65535", line)
+    if user and "@" in host and not host.startswith(f"{user}@"):
+        raise TextError(f"{quoted(host)} also has the user {quoted(user)}; accepted: one user", line)
+    login = f"{user}@{host}" if user and "@" not in host else host
+    with at_line(line):
+        words = list(expanded(login))
+    if re.search(r"[\s,;{}#]", words[0]):
+        raise TextError(f"{quoted(login)} is not one host; accepted: an address or user@address", line)
+    return [(line, word.rpartition("@")[2].lower(), ListedHost(word, int(ssh_port or 0))) for word in words]
+
+
+def _drop_system_entries(table: Table) -> None:
+    """Leave out the lines of /etc/hosts that name no other machine. Raises TextError for a name with IPv4 and IPv6."""
+    named = [(row, address) for row in table.rows if len(row.cells) > 1 and (address := _ip(row.cells[0]))]
+    lines = {
+        row.line for row, address in named if address.is_multicast or address.is_unspecified or address.is_reserved
+    }
+    own = lines | {row.line for row, address in named if address.is_loopback}
+    lines = own if len(own) < len(table.rows) else lines - {row.line for row, address in named if address.is_loopback}
+    if lines:
+        table.rows = [row for row in table.rows if row.line not in lines]
+        table.notes.append(f"loopback and reserved addresses are not read: lines {listing(sorted(lines))}")
+    seen: dict[str, tuple[Row, int]] = {}
+    for row, address in named:
+        for name in " ".join(row.cells[1:]).split() if row.line not in lines else ():
+            first, version = seen.setdefault(name, (row, address.version))
+            if version != address.version:
+                raise TextError(f"{quoted(name)} has an address in line {first.line}; accepted: one a host", row.line)
+
+
+def _ip(text: str) -> IPv4Address | IPv6Address | None:
+    try:
+        return ip_address(text)
+    except ValueError:
+        return None
 
 
 def expanded(word: str) -> Iterator[str]:
@@ -61,7 +137,10 @@ def expanded(word: str) -> Iterator[str]:
 
 def is_wrong_address(host: str) -> bool:
     """Return whether this is a malformed IP address; no host name ends in a numeric label (RFC 3696)."""
-    return not _is_address(host) and re.fullmatch(r"[\d-]+", host.rpartition(".")[2]) is not None and ":" not in host
+    is_range = any(form.fullmatch(host) for form in _RANGES)
+    return (
+        not (_ip(host) or is_range) and re.fullmatch(r"[\d-]+", host.rpartition(".")[2]) is not None and ":" not in host
+    )
 
 
 def has_inventory(text: str) -> bool:
@@ -69,36 +148,9 @@ def has_inventory(text: str) -> bool:
     return re.search(r"^\s*(?:(?:control|hosts)\s*=|\[\[hosts\]\])", text, re.MULTILINE) is not None
 
 
-def _bare_cell(cell: str) -> str:
-    return bare(cell).strip("\"'")
-
-
-def _mark_of(line: str) -> str:
-    return next((mark for mark in ";\t," if mark in line), r"\s+")
-
-
-def _hosts_of(cells: list[str], column: int, number: int) -> list[str]:
-    """Return a line's host cells: the host column, all cells, or the one address among names."""
-    if column >= 0:
-        return cells[column : column + 1]
-    addresses = [cell for cell in cells if _is_address(cell)]
-    if len(addresses) == len(cells) or len(cells) == 1:
-        return cells
-    if len(addresses) == 1:
-        return addresses
-    raise TextError(f"{len(cells)} names; accepted: one host a line", number)
-
-
 def _is_address(cell: str) -> bool:
-    try:
-        ip_address(cell.rpartition("@")[2].partition(":")[0] if cell.count(":") == 1 else cell.rpartition("@")[2])
-    except ValueError:
-        return any(form.fullmatch(cell) for form in _RANGES)
-    return True
-
-
-def _login(one: dict[str, str]) -> str:
-    """Return the login, using Ansible's address and user if given."""
-    host = one.get("ansible_host", one["host"])
-    user = one.get("ansible_user", "")
-    return f"{user}@{host}" if user and "@" not in host else host
+    """Return whether a cell is an IP address, even a mistyped one, or a range; with or without user and port."""
+    host = cell.rpartition("@")[2]
+    host = host.partition(":")[0] if host.count(":") == 1 else re.sub(r"^\[(.*)\](?::\d+)?$", r"\1", host)
+    is_like = re.fullmatch(r"\d+(?:\.\d+){3}", host) or any(form.fullmatch(cell) for form in _RANGES)
+    return " " not in cell and bool(is_like or _ip(host))

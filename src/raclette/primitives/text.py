@@ -8,7 +8,7 @@ import json
 import re
 import tomllib
 from codecs import BOM_UTF8, BOM_UTF16_BE, BOM_UTF16_LE, BOM_UTF32_BE, BOM_UTF32_LE
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Sequence
 from typing import Any
 from unicodedata import name as name_of_character
 
@@ -38,9 +38,6 @@ _QUOTED = {
     "shell": r'"(?:[^"\\]++|\\.)*+"?|' r"'[^']*+'?",
 }
 _ODD = {syntax: re.compile(f"({quoted})|([{_ODD_SPACES}])", re.DOTALL) for syntax, quoted in _QUOTED.items()}
-_LIST_COMMENT = re.compile(r"(?:^|\s)#.*")
-_SEPARATOR_LINE = re.compile(r'"?sep=.?"?')
-_ODD_BLANKS = "\u00a0\u2007\u202f\ufeff\u200b"
 _CURLY = "“”„‟‘’‚‛«»"
 # Words in plain quotes stay as they are; then words in curly ones, of which one may be plain; then an option's dash.
 _TYPOGRAPHY = re.compile(
@@ -108,6 +105,8 @@ def decode(data: bytes) -> str:
 
 
 def _not_utf8(data: bytes, position: int) -> TextError:
+    if data.startswith(b"PK\x03\x04"):
+        return TextError("is a workbook or another archive; accepted: a text file")
     line = len((data[:position] + b".").splitlines())
     return TextError(f"not UTF-8 (line {line}): save it as UTF-8")
 
@@ -115,14 +114,6 @@ def _not_utf8(data: bytes, position: int) -> TextError:
 def sendable(text: str) -> str:
     """Replace lone surrogates, which JSON allows and UTF-8 does not, with question marks."""
     return text if text.isascii() else text.encode(errors="replace").decode()
-
-
-def written_lines(text: str) -> Iterator[tuple[int, str]]:
-    """Yield (number, content) of a list's lines, without blank lines, # comments and Excel's `sep=` line."""
-    for number, written in enumerate(text.split("\n"), 1):
-        line = _LIST_COMMENT.sub("", written).rstrip(f" \t,;{_ODD_BLANKS}").lstrip(f" {_ODD_BLANKS}")
-        if line and not _SEPARATOR_LINE.fullmatch(line):
-            yield number, line
 
 
 def check_typed(text: str) -> None:

@@ -99,13 +99,15 @@ def _join_islands(links: Graph) -> None:
                     stack.append(peer)
 
 
-def from_edges(nodes: int, edges: Sequence[Sequence[int]]) -> Graph:
-    """Build a graph from pairs of node numbers. Raises ConfigError."""
+def from_edges(nodes: int, edges: Sequence[Sequence[int]], lines: Sequence[int] = ()) -> Graph:
+    """Build a graph from pairs of node numbers; errors name their `lines` in a file, if known. Raises ConfigError."""
     links: list[set[int]] = [set() for _ in range(nodes)]
-    for edge in edges:
+    for place, edge in enumerate(edges):
         if len(edge) != 2 or edge[0] == edge[1] or not all(0 <= end < nodes for end in edge):
             hint = "; the first node is 0" if nodes in edge and not any(0 in pair for pair in edges) else ""
-            raise ConfigError(f"topology.edges: {list(edge)} is not two different nodes of 0 to {nodes - 1}{hint}")
+            line = f"line {lines[place]}: " if lines and lines[place] else ""
+            said = f"{list(edge)} is not two different nodes of 0 to {nodes - 1}{hint}"
+            raise ConfigError(f"topology.edges: {line}{said}")
         links[edge[0]].add(edge[1])
         links[edge[1]].add(edge[0])
     alone = [node for node, row in enumerate(links) if not row] if nodes > 1 else []
@@ -119,7 +121,8 @@ def from_edges(nodes: int, edges: Sequence[Sequence[int]]) -> Graph:
 def from_file(nodes: int, path: Path) -> Graph:
     """Build a graph from a file that `read_edges` accepts. Raises ConfigError."""
     try:
-        return from_edges(nodes, read_edges(path))
+        found = read_edges(path)
+        return from_edges(nodes, found.items, found.lines)
     except ConfigError as error:
         raise ConfigError(f"topology.file: {str(error).removeprefix('topology.edges: ')}") from None
 

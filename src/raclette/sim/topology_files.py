@@ -1,16 +1,16 @@
 """Reader for topology files: JSON, TOML, edge lists, tables, GraphML and GML."""
 
-import csv
 import re
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from pathlib import Path
 from typing import Any
 from xml.etree import ElementTree
 
 from raclette.primitives.errors import ConfigError
-from raclette.primitives.spelling import parse_number
+from raclette.primitives.spelling import parse_number, quoted
+from raclette.primitives.tables import Reading, Table, at_line, collect, listing, parse_table
 from raclette.primitives.text import TextError, parse_json, parse_toml
-from raclette.store.text_files import read_text
+from raclette.store.table_files import read_table
 
 ACCEPTED = (
     "accepted are pairs of node numbers: a list in JSON, a line each, a table with the columns source and target, "
@@ -18,27 +18,27 @@ ACCEPTED = (
 )
 # Names that programs give to the ends of a link, in pairs.
 _ENDS = (("source", "target"), ("from", "to"), ("node1", "node2"), ("a", "b"), ("u", "v"), ("src", "dst"))
-# Excel's separator line is not part of the table; its errors, such as #REF!, are not comments.
-_COMMENT = re.compile(r"\s*(?:#(?![A-Z/0]+[!?]|N/A)|%|//|sep=.\s*$)")
-_QUOTED = re.compile(r'"[^"]*"')
+_COMMENT = re.compile(r"^[ \t]*(?:%|//)", re.MULTILINE)
+# networkx writes a link's attributes at the end of its line.
+_ATTRIBUTES = re.compile(r"\{(.*)\}[ \t]*$", re.MULTILINE)
+_GML_KEY = re.compile(r'(\w+)\s+(?:"[^"]*"|\[[^\]]*\]|\S+)')
+_ONLY_LINKS = "a topology gives only the links; latency and bandwidth are set in the scenario's [network]"
 _GML = re.compile(r"^\s*graph\s*\[", re.MULTILINE)
 _GML_PART = re.compile(r"\b(node|edge)\s*\[([^\[\]]*(?:\[[^\[\]]*\][^\[\]]*)*)\]")
 _GML_NUMBER = re.compile(r"\b(id|source|target)\s+(\d+)\b")
 
-Pairs = list[tuple[int, int]]
+Link = tuple[int, int]
 
 
-def read_edges(path: Path) -> Pairs:
-    """Return the links in a file. Raises ConfigError that names the file."""
+def read_edges(path: Path) -> Reading[Link]:
+    """Return the distinct links in a file, each with its lower end first. Raises ConfigError that names the file."""
     try:
-        return _parse(read_text(path), path.suffix.lower())
+        return read_table(path, lambda text: _parse(text, path.suffix.lower()))
     except OSError as error:
         raise ConfigError(f"{path}: {error.strerror}") from None
-    except TextError as error:
-        raise error.within(str(path)) from None
 
 
-def _parse(text: str, suffix: str) -> Pairs:
+def _parse(text: str, suffix: str) -> Reading[Link]:
     """Detect the format mainly by content, since file names are unreliable."""
     start = text.lstrip()
     if suffix == ".toml":
@@ -52,35 +52,41 @@ def _parse(text: str, suffix: str) -> Pairs:
     return _from_lines(text)
 
 
-def _from_data(data: Any) -> Pairs:
+def _from_data(data: Any) -> Reading[Link]:
     """Read a list of pairs, bare or under `edges`, or networkx's node-link data."""
     if isinstance(data, dict):
         names = [node.get("id") for node in data.get("nodes") or () if isinstance(node, dict)]
         data = data.get("edges", data.get("links"))
         if isinstance(data, list) and all(isinstance(edge, dict) for edge in data):
-            return _numbered(names, [(edge.get("source"), edge.get("target")) for edge in data])
+            ends = [(edge.get("source"), edge.get("target")) for edge in data]
+            return _numbered(names, ends, (key for edge in data for key in edge))
     if not isinstance(data, list) or not all(isinstance(edge, list) and len(edge) == 2 for edge in data):
         raise TextError(ACCEPTED)
-    return [(_number(a), _number(b)) for a, b in data]
+    return _links([(0, _number(a), _number(b)) for a, b in data], [])
 
 
-def _from_graphml(text: str) -> Pairs:
+def _from_graphml(text: str) -> Reading[Link]:
     try:
         root = ElementTree.fromstring(text)
     except ElementTree.ParseError as error:
         raise TextError(f"no XML: {error}") from None
     parts = [(part.tag.rpartition("}")[2], part) for part in root.iter()]
     names = [part.get("id") for tag, part in parts if tag == "node"]
-    return _numbered(names, [(part.get("source"), part.get("target")) for tag, part in parts if tag == "edge"])
+    edges = [part for tag, part in parts if tag == "edge"]
+    keys = {part.get("id"): part.get("attr.name") for tag, part in parts if tag == "key"}
+    attributes = (str(keys.get(data.get("key")) or data.get("key", data.tag)) for edge in edges for data in edge)
+    return _numbered(names, [(edge.get("source"), edge.get("target")) for edge in edges], attributes)
 
 
-def _from_gml(text: str) -> Pairs:
+def _from_gml(text: str) -> Reading[Link]:
     parts = [(kind, dict(_GML_NUMBER.findall(inner))) for kind, inner in _GML_PART.findall(text)]
     names = [part.get("id") for kind, part in parts if kind == "node"]
-    return _numbered(names, [(part.get("source"), part.get("target")) for kind, part in parts if kind == "edge"])
+    ends = [(part.get("source"), part.get("target")) for kind, part in parts if kind == "edge"]
+    keys = (key for kind, inner in _GML_PART.findall(text) if kind == "edge" for key in _GML_KEY.findall(inner))
+    return _numbered(names, ends, keys)
 
 
-def _numbered(names: Sequence[Any], edges: Sequence[tuple[Any, Any]]) -> Pairs:
+def _numbered(names: Sequence[Any], edges: Sequence[tuple[Any, Any]], attributes: Iterable[str]) -> Reading[Link]:
     """Map the listed nodes to numbers from 0 in order, unless their names are exactly these numbers."""
     numbers = {str(name): number for number, name in enumerate(names)}
     if set(numbers) == {str(number) for number in range(len(names))}:
@@ -88,53 +94,54 @@ def _numbered(names: Sequence[Any], edges: Sequence[tuple[Any, Any]]) -> Pairs:
     for end in (end for edge in edges for end in edge):
         if str(end) not in numbers:
             raise TextError(f"a link has the end {end!r}, which is no node of this file")
-    return _some([(numbers[str(a)], numbers[str(b)]) for a, b in edges])
-
-
-def _some(found: Pairs) -> Pairs:
-    if not found:
+    if not edges:
         raise TextError("has names, but no links")
-    return found
+    return _links([(0, numbers[str(a)], numbers[str(b)]) for a, b in edges], _unread(attributes))
 
 
-def _from_lines(text: str) -> Pairs:
-    rows = list(_cells(text))
-    if not rows:
-        raise TextError(f"is empty; {ACCEPTED}")
-    ends = _ends_of_header(rows[0][1]) if rows else None
-    found = []
-    for line, cells in rows[ends is not None :]:
-        while ends is None and not cells[-1]:  # spreadsheets fill up lines
-            cells.pop()
+def _unread(attributes: Iterable[str]) -> list[str]:
+    """Return notes on the attributes of links other than their ends."""
+    names = [quoted(name) for name in dict.fromkeys(attributes) if name not in _ENDS[0]]
+    return [f"attributes not read: {listing(names)}", _ONLY_LINKS] if names else []
+
+
+def _links(found: Sequence[tuple[int, int, int]], notes: Sequence[str]) -> Reading[Link]:
+    """Collect (line, end, end) entries; a link has no direction."""
+    links = ((line, (min(a, b), max(a, b))) for line, a, b in found)
+    entries = ((line, link, link) for line, link in links)
+    return collect("link", entries, lambda: notes, lambda link: f"{link[0]}-{link[1]}")
+
+
+def _from_lines(text: str) -> Reading[Link]:
+    attributes = [name for inner in _ATTRIBUTES.findall(text) for name in re.findall(r"(\w+)['\"]?\s*:", inner)]
+    table = parse_table(
+        _ATTRIBUTES.sub("", _COMMENT.sub("# ", text)),
+        lambda names: _names_of_ends(names) is not None,
+        lambda cell: parse_number(cell) is not None,
+    )
+    if not table.rows:
+        raise TextError("has names, but no links" if table.header else f"is empty; {ACCEPTED}")
+    found = list(_rows_as_links(table))
+    return _links(found, [*table.remarks(), *[_ONLY_LINKS] * (table.width > 2), *_unread(attributes)])
+
+
+def _rows_as_links(table: Table) -> Iterator[tuple[int, int, int]]:
+    ends = _names_of_ends(table.names)
+    if table.header and ends is None:
+        raise table.error(f"{quoted(table.header.cells[0])} is not a node number; {ACCEPTED}")
+    columns = [table.column([name]) or 0 for name in ends] if ends else [0, 1]
+    for row in table.rows:
         # Without a header, a third number may be a weight, or another neighbour.
-        if len(cells) != 2 if ends is None else len(cells) <= max(ends):
-            raise TextError(f"{len(cells)} columns; {ACCEPTED}", line)
-        first, second = ends or (0, 1)
-        try:
-            found.append((_number(cells[first]), _number(cells[second])))
-        except TextError as error:
-            raise TextError(error.said, line) from None
-    return _some(found)
+        if ends is None and len(row.cells) != 2:
+            raise TextError(f"{len(row.cells)} columns; {ACCEPTED}", row.line)
+        with at_line(row.line):
+            a, b = (_number(table.cell(row, column)) for column in columns)
+        yield row.line, a, b
 
 
-def _cells(text: str) -> Iterator[tuple[int, list[str]]]:
-    """Yield the non-empty lines, split at commas, semicolons, tabs or spaces."""
-    for line, written in enumerate(text.split("\n"), 1):
-        if _COMMENT.match(written) or not written.strip(" \t,;"):
-            continue
-        if written.rstrip().endswith("}"):  # networkx writes attributes there
-            written = written.partition("{")[0]
-        written = written.strip(" ")
-        bare = _QUOTED.sub("", written)  # with decimal commas, the separator is another character
-        mark = next((mark for mark in ";\t," if mark in bare), " ")
-        yield line, [cell.strip() for cell in next(csv.reader([written], delimiter=mark, skipinitialspace=True))]
-
-
-def _ends_of_header(cells: Sequence[str]) -> tuple[int, int] | None:
-    """Return the columns of both ends, or None if the line is not a header."""
-    names = [cell.lower() for cell in cells]
-    known = next((pair for pair in _ENDS if pair[0] in names and pair[1] in names), None)
-    return (names.index(known[0]), names.index(known[1])) if known else None
+def _names_of_ends(names: Sequence[str]) -> tuple[str, str] | None:
+    """Return the names of both ends' columns, or None if these names are not a header."""
+    return next((pair for pair in _ENDS if pair[0] in names and pair[1] in names), None)
 
 
 def _number(end: Any) -> int:

@@ -17,6 +17,7 @@ from pydantic_core import ErrorDetails
 from raclette.lab.scenario.engine import check_light
 from raclette.lab.scenario.errors import all_mistakes
 from raclette.lab.scenario.instant import check_instant
+from raclette.lab.scenario.latency_files import with_latencies
 from raclette.lab.scenario.library import library_text, scenario_names
 from raclette.lab.scenario.metrics import check_metrics
 from raclette.lab.scenario.model import Scenario
@@ -28,6 +29,7 @@ from raclette.primitives.errors import ConfigError
 from raclette.primitives.spelling import accepted_are, did_you_mean
 from raclette.primitives.text import TextError
 from raclette.protocols.parameters import accepts
+from raclette.sim.topology_files import read_edges
 from raclette.store.paths import parse_path
 from raclette.store.text_files import read_text
 
@@ -107,13 +109,22 @@ def read_scenario(file: ScenarioFile, values: Mapping[str, Any] | None = None, *
 def scenario_from(raw: Mapping[str, Any], folder: Path = Path(), *, beyond: bool = False) -> Scenario:
     """Validate a scenario given as a mapping. Raises ScenarioError without file and line."""
     try:
-        scenario = Scenario.model_validate(fill_in(raw))
+        scenario = Scenario.model_validate(with_latencies(fill_in(raw), folder)[0])
     except ValidationError as error:
         raise explain(Scenario, error) from None
     if beyond:
         scenario = scenario.model_copy(update={"beyond": True})
     check(scenario, folder)
     return scenario
+
+
+def table_summaries(raw: Mapping[str, Any], folder: Path) -> list[str]:
+    """Return what is read from the files of latencies and links that a valid scenario names."""
+    filled, found = with_latencies(fill_in(raw), folder)
+    topology = filled.get("topology")
+    if isinstance(topology, Mapping) and topology.get("file"):
+        found += read_edges(folder / parse_path(topology["file"], folder)).summary
+    return found
 
 
 def check(scenario: Scenario, folder: Path = Path()) -> None:
@@ -193,4 +204,4 @@ def _model_in(annotation: Any) -> type[BaseModel] | None:
     return next((found for part in get_args(annotation) if (found := _model_in(part)) is not None), None)
 
 
-__all__ = ["ScenarioFile", "check", "explain", "open_scenario", "read_scenario", "scenario_from"]
+__all__ = ["ScenarioFile", "check", "explain", "open_scenario", "read_scenario", "scenario_from", "table_summaries"]

@@ -145,7 +145,9 @@ class Network(Section):
     )
     regions: Annotated[tuple[str, ...], Tuple] = Field(default=(), description="regions: region names.")
     latencies: Annotated[tuple[tuple[Duration, ...], ...], Tuple] = Field(
-        default=(), description="regions: latency matrix, one row per region."
+        default=(),
+        description="regions: matrix of one-way latencies, one row per region; or the name of a "
+        "[table](tables.md#latencies), relative to the scenario file.",
     )
     upload: Annotated[tuple[Rate, ...], Tuple] = Field(
         default=(), description="regions: a node's upload rate, per region."
@@ -212,8 +214,8 @@ class Topology(Section):
     degree: int = Field(default=8, ge=2, description="regular: neighbours per node.")
     file: str = Field(
         default="",
-        description="file: pairs of node numbers, as JSON, one a line, CSV, GraphML or GML; "
-        "relative to the scenario file.",
+        description="file: pairs of node numbers, as JSON, one a line, a [table](tables.md#topologies), GraphML "
+        "or GML; relative to the scenario file.",
     )
 
 

@@ -1,0 +1,11 @@
+"""Output of what a command has read from the user's tables."""
+
+from collections.abc import Iterable
+
+from raclette.cli.output import errors, readable
+
+
+def tell_summary(lines: Iterable[str]) -> None:
+    """Print a table's summary on standard error, so that the command's result stays alone on standard output."""
+    for line in lines:
+        errors.print(readable(line), markup=False, emoji=False, soft_wrap=True)

@@ -1,0 +1,132 @@
+"""Parsing of Ansible inventories in INI format: each host's address, user and SSH port.
+
+Host lines are shell words, not INI, so `configparser` reads only the sections of variables.
+"""
+
+import configparser
+import re
+import shlex
+from collections import defaultdict
+from collections.abc import Callable, Iterable
+from dataclasses import dataclass, field
+from typing import NamedTuple
+
+from raclette.primitives.spelling import bare, quoted
+from raclette.primitives.tables import at_line, listing
+from raclette.primitives.text import TextError
+
+_SECTION = re.compile(r"\[([\w.-]+)(?::([a-z]+))?\]")
+_COMMENT = re.compile(r"(?:^|\s)[#;].*")
+_SSH_PORT = re.compile(r"(\[[0-9a-fA-F:.]+\]|(?:[^:\[]|\[[^\]]*\])+):(\d+)")
+_READ = ("ansible_host", "ansible_user", "ansible_port")
+
+
+class InventoryHost(NamedTuple):
+    """A host and the first line that names it. `user` and `ssh_port` may be empty."""
+
+    line: int
+    address: str
+    user: str
+    ssh_port: str
+
+
+@dataclass
+class _Host:
+    line: int
+    groups: set[str] = field(default_factory=set)
+    variables: dict[str, str] = field(default_factory=dict)
+
+
+def is_ansible(text: str) -> bool:
+    """Return whether a line is a section's header, or sets a variable after a host."""
+    lines = (bare(_COMMENT.sub("", line)) for line in text.split("\n"))
+    return any(_SECTION.fullmatch(line) or re.match(r'[^\s,;"]+\s+\w+\s*=', line) for line in lines)
+
+
+def parse_inventory(text: str, expand: Callable[[str], Iterable[str]]) -> tuple[list[InventoryHost], list[str]]:
+    """Return the hosts of all groups, each once, and notes for the summary. Raises TextError.
+
+    `expand` expands ranges. As in Ansible, a host's variables override its groups', and a group's its parents'.
+    """
+    hosts: dict[str, _Host] = {}
+    parents: dict[str, set[str]] = defaultdict(set)
+    variables: dict[str, dict[str, str]] = defaultdict(dict)
+    group, kind = "ungrouped", "hosts"
+    for number, written in enumerate(text.split("\n"), 1):
+        line = bare(_COMMENT.sub("", written))
+        with at_line(number):
+            if section := _SECTION.fullmatch(line):
+                group, kind = section[1], section[2] or "hosts"
+                if kind not in ("hosts", "vars", "children"):
+                    raise TextError(f"unknown section {quoted(line)}; accepted: [GROUP], :vars and :children")
+            elif line and kind == "vars":
+                variables[group] |= _group_variable(line)
+            elif line and kind == "children":
+                parents[line].add(group)
+            elif line:
+                pattern, own = _host_line(bare(written))
+                for name in expand(pattern):
+                    _add(hosts.setdefault(name, _Host(number)), name, group, own)
+    found, unread = [], set[str]()
+    for name, host in hosts.items():
+        with at_line(host.line):
+            merged = _inherited(host.groups, parents, variables) | host.variables
+            if merged.get("ansible_connection") == "local" and len(hosts) > 1:
+                raise TextError(f"{quoted(name)} is Ansible's own machine; accepted: only hosts that run a node")
+        unread |= merged.keys() - _READ
+        address, user, port = (merged.get(key, "") for key in _READ)
+        found.append(InventoryHost(host.line, address or name, user, port))
+    groups = sorted({group for host in hosts.values() for group in host.groups})
+    notes = [f"groups read, each host once: {listing(groups)}", "the folders group_vars and host_vars are not read"]
+    return found, notes + [f"variables not read: {listing(sorted(unread))}"] * bool(unread)
+
+
+def _key(name: str) -> str:
+    """Return today's name of a variable."""
+    return re.sub(r"^ansible_ssh_(host|user|port)$", r"ansible_\1", name)
+
+
+def _group_variable(line: str) -> dict[str, str]:
+    parser = configparser.ConfigParser(delimiters=("=",), interpolation=None)
+    try:
+        parser.read_string(f"[vars]\n{line}")
+    except configparser.Error:
+        raise TextError(f"{quoted(line)} is no variable; accepted: NAME=VALUE") from None
+    return {_key(name): value.strip("\"'") for name, value in parser["vars"].items()}
+
+
+def _host_line(line: str) -> tuple[str, dict[str, str]]:
+    """Return a line's host or range, and its variables."""
+    words = shlex.split(re.sub(r"\s*=\s*(?=[^\s=]+(?:\s|$))", "=", line), comments=True)
+    name, *pairs = words[: next((place for place, word in enumerate(words) if word.startswith(";")), None)]
+    if "=" in name or any("=" not in pair for pair in pairs):
+        raise TextError(f"{quoted(line)}; accepted: one host a line, then NAME=VALUE pairs")
+    own = {_key(key): value for key, _, value in (pair.partition("=") for pair in pairs)}
+    if with_port := _SSH_PORT.fullmatch(name):
+        name, own = with_port[1], {"ansible_port": with_port[2]} | own
+    return name, own
+
+
+def _add(host: _Host, name: str, group: str, own: dict[str, str]) -> None:
+    for key in _READ:
+        if key in own and host.variables.get(key, own[key]) != own[key]:
+            raise TextError(f"{quoted(name)} has another {key} in an earlier line; accepted: one value")
+    host.groups.add(group)
+    host.variables |= own
+
+
+def _inherited(groups: set[str], parents: dict[str, set[str]], variables: dict[str, dict[str, str]]) -> dict[str, str]:
+    """Merge the variables of groups and their ancestors in Ansible's order: by depth, then by name."""
+    depths = {"all": 0}
+
+    def depth(group: str, below: tuple[str, ...]) -> int:
+        if group in below or len(below) > 100:
+            raise TextError(f"the group {quoted(group)} contains itself; accepted: a hierarchy of groups")
+        if group not in depths:
+            depths[group] = 1 + max((depth(parent, (*below, group)) for parent in parents[group]), default=0)
+        return depths[group]
+
+    for group in sorted(groups):
+        depth(group, ())
+    order = sorted(depths, key=lambda name: (depths[name], int(variables[name].get("ansible_group_priority", 1)), name))
+    return {key: value for group in order for key, value in variables[group].items()}

@@ -1,0 +1,354 @@
+"""The reader of users' tables and lists: rows with line numbers, columns by name, and a summary of what was read.
+
+A row gives one item or raises TextError with its line. Whatever is left out (titles, comments, other columns,
+repetitions) is named in the summary. docs/tables.md describes the accepted forms.
+"""
+
+import csv
+import io
+import re
+from collections.abc import Callable, Collection, Hashable, Iterable, Iterator, Sequence
+from contextlib import contextmanager
+from dataclasses import dataclass, field
+from typing import Generic, NamedTuple, TypeVar
+
+from raclette.primitives.errors import ConfigError, DecodeError
+from raclette.primitives.spelling import bare, quoted
+from raclette.primitives.text import TextError
+
+T = TypeVar("T")
+
+# Items, columns or line numbers that a summary lists.
+_SHOWN_MAX = 3
+_NAMES_SHOWN_MAX = 12
+# Rows among which the header is searched.
+_HEAD_ROWS = 12
+_QUOTED = r'(?<![^,;\s])"(?:[^"]++|"")*+"'
+# Not comments: Excel's errors (#REF!), a column named #, and a number inside a cell (Room #3).
+_COMMENT = r"(?:^#(?![,;\t]+\w)|(?<=[^\S\n])#(?![,;\t]|\d[^\n]*[,;\t]))(?![A-Z/0]+[!?]|N/A)[^\n]*"
+_QUOTED_OR_COMMENT = re.compile(rf"({_QUOTED})(?: +(?=[,;\t#]|$))?|{_COMMENT}", re.MULTILINE)
+_DECLARED_DELIMITER = re.compile(r'\A\s*"?sep=([^\n"])"?[,;\t ]*$', re.MULTILINE)
+# A cell that can be a column's name, unlike a value or the usual words for a missing one.
+_HEADING = re.compile(r"(?!(?:n/?a|no|none|null|tb[adc]|todo|pending|unknown|missing)$)[^\W\d][^\d@.:]*", re.IGNORECASE)
+
+
+class Row(NamedTuple):
+    """A row's first line, counted from 1, and its cells without the empty ones at the end."""
+
+    line: int
+    cells: tuple[str, ...]
+
+    def at(self, column: int) -> str:
+        """Return a cell; empty if the row is shorter."""
+        return self.cells[column] if column < len(self.cells) else ""
+
+
+@dataclass(frozen=True)
+class Reading(Generic[T]):
+    """The distinct items of a file, the line of each (0: unknown), and the summary that commands print."""
+
+    items: list[T]
+    lines: list[int]
+    summary: list[str]
+
+
+@dataclass
+class Table:
+    """The rows below the header, if there is one. `delimiter` is a space if words, not cells, were separated."""
+
+    header: Row | None
+    rows: list[Row]
+    delimiter: str
+    notes: list[str]
+    used: set[int] = field(default_factory=set)
+
+    @property
+    def names(self) -> list[str]:
+        """The header's cells as `column_name` spells them."""
+        return [column_name(cell) for cell in self.header.cells] if self.header else []
+
+    @property
+    def width(self) -> int:
+        """The number of columns."""
+        return max([len(self.names), *(len(row.cells) for row in self.rows)])
+
+    def error(self, said: str) -> TextError:
+        """Return an error about the header, or about the first row if there is none."""
+        return TextError(said, next((row.line for row in (self.header, *self.rows[:1]) if row), 0))
+
+    def title(self, column: int) -> str:
+        """Return a column's name in quotes, else its number from 1."""
+        return quoted(self.header.at(column)) if self.header and self.header.at(column) else str(column + 1)
+
+    def only(self, columns: Sequence[int], what: str) -> int | None:
+        """Return the only one of `columns`, or None. Raises TextError if there are several."""
+        if len(columns) > 1:
+            titles = " and ".join(map(self.title, columns[:_SHOWN_MAX]))
+            raise self.error(f"columns {titles} could each hold the {what}; accepted: a header that names only one")
+        return columns[0] if columns else None
+
+    def column(self, names: Sequence[str]) -> int | None:
+        """Return the column that has one of `names`, or None. Raises TextError if there are several."""
+        return self.only([column for column, name in enumerate(self.names) if name in names], names[0])
+
+    def column_with_unit(self, names: Sequence[str], units: Collection[str]) -> tuple[int | None, str]:
+        """Return the column called NAME, NAME (UNIT) or UNIT, and its unit if it has one."""
+        forms = [f"{name} {unit}".strip() for name in (*names, "") for unit in ("", *units) if name or unit]
+        column = self.column([*forms, *(f"{name} in {unit}" for name in names for unit in units)])
+        unit = "" if column is None else self.names[column].split()[-1]
+        return column, unit if unit in units else ""
+
+    def cell(self, row: Row, column: int, *, optional: bool = False) -> str:
+        """Return a cell and mark its column as read. Raises TextError if it is empty or the row is too long."""
+        self.used.add(column)
+        if self.header and len(row.cells) > len(self.header.cells):
+            said = f"{len(row.cells)} cells below a header of {len(self.header.cells)}"
+            raise TextError(f"{said}; accepted: quotes around a cell that contains {self.delimiter!r}", row.line)
+        if not row.at(column) and not optional:
+            raise TextError(f"column {self.title(column)} is empty; accepted: a value in each row", row.line)
+        if self.header and row.at(column) and row.at(column) == self.header.at(column):
+            raise TextError(f"{quoted(row.at(column))} repeats the header; accepted: one header", row.line)
+        return row.at(column)
+
+    def number(self, row: Row, column: int, unit: str) -> str:
+        """Return a cell's number with its own unit, else with `unit`. Raises TextError if either is ambiguous."""
+        text = self.cell(row, column)
+        if self.delimiter == ";":  # as spreadsheets write it where decimals follow a comma
+            if re.fullmatch(r"[1-9]\d{0,2}[.,]\d{3}[^\d.,]*", text):
+                said = f"{quoted(text)} may have a decimal or a thousands point; remove it or add a 0"
+                raise TextError(said, row.line)
+            text = re.sub(r"^(\d+),(\d+[^\d.,]*)$", r"\1.\2", text)
+        if text[-1].isalpha():
+            return text
+        if not unit:
+            said = f"{quoted(text)} in column {self.title(column)} has no unit"
+            raise TextError(f"{said}; accepted: a unit in the header or in each cell", row.line)
+        return f"{text} {unit}"
+
+    def remarks(self) -> list[str]:
+        """Return which columns were read and which were not, then the notes."""
+        filled = {column for row in self.rows for column, cell in enumerate(row.cells) if cell}
+        found = []
+        if self.used and (self.header or len(filled) > 1):
+            for what, columns in (("read", self.used), ("not read", filled - self.used)):
+                found += [f"columns {what}: {listing(map(self.title, sorted(columns)))}"] if columns else []
+        return found + self.notes
+
+
+def column_name(cell: str) -> str:
+    """Return a header cell in lower case, with single spaces for punctuation."""
+    return " ".join(re.findall(r"[^\W_]+", cell.casefold()))
+
+
+def listing(words: Iterable[object], most: int = _NAMES_SHOWN_MAX) -> str:
+    """Join the first words with commas, and count the rest."""
+    found = list(map(str, words))
+    return ", ".join(found[:most]) + (f" and {len(found) - most} more" if len(found) > most else "")
+
+
+@contextmanager
+def at_line(line: int) -> Iterator[None]:
+    """Give the error of a value's parser the line of that value."""
+    try:
+        yield
+    except TextError as error:
+        raise TextError(error.said, error.line or line) from None
+    except (ConfigError, DecodeError, ValueError) as error:
+        raise TextError(str(error), line) from None
+
+
+def collect(
+    noun: str,
+    entries: Iterable[tuple[int, Hashable, T]],
+    remarks: Callable[[], Iterable[str]],
+    show: Callable[[T], str] = str,
+    *,
+    may_repeat: bool = True,
+) -> Reading[T]:
+    """Return the items of (line, key, item) entries, each key once. `remarks` is called after the last entry.
+
+    Raises TextError if there is no item, or a key has two different items; without `may_repeat`, any two.
+    """
+    found: dict[Hashable, tuple[int, T]] = {}
+    repeated = []
+    for line, key, item in entries:
+        if key not in found:
+            found[key] = line, item
+            continue
+        first, earlier = found[key]
+        if earlier != item or not may_repeat:
+            where = f" of line {first}" if first else ""
+            raise TextError(f"{show(item)} conflicts with {show(earlier)}{where}; accepted: each {noun} once", line)
+        repeated.append(f"line {line} (as line {first})" if line else show(item))
+    if not found:
+        raise TextError(f"has no {noun}s; accepted: one a row")
+    items = [item for _, item in found.values()]
+    first_items = ", ".join(map(show, items[:_SHOWN_MAX])) + (", ..." if len(items) > _SHOWN_MAX else "")
+    summary = [f"{len(items)} {noun}{'s' * (len(items) != 1)}: {first_items}", *remarks()]
+    if repeated:
+        summary.append(f"repeated, counted once: {listing(repeated, _SHOWN_MAX)}")
+    return Reading(items, [line for line, _ in found.values()], summary)
+
+
+def parse_table(text: str, is_header: Callable[[list[str]], bool], is_item: Callable[[str], bool]) -> Table:
+    """Split text into header and rows. Raises TextError for unbalanced quotes.
+
+    `is_header` recognises a header by its column names. A row with a cell for which `is_item` holds is data, and so
+    are all rows below it.
+    """
+    rows, delimiter, notes = _split(text)
+    start = next((place for place, row in enumerate(rows) if any(map(is_item, row.cells))), len(rows))
+    head = rows[: min(start, _HEAD_ROWS)]
+    named = [row for row in head if is_header([column_name(cell) for cell in row.cells])]
+    header = next((row for row in named if len(row.cells) > 1), None)
+    if header is None and start < len(rows):  # a header with unknown names, such as in another language
+        columns = [column for column, cell in enumerate(rows[start].cells) if is_item(cell)]
+        headings = (row for row in head if all(_HEADING.fullmatch(row.at(column)) for column in columns))
+        header = next((row for row in headings if len(row.cells) >= len(rows[start].cells) > 1), None)
+        notes += [f"line {header.line} is the header: {listing(map(quoted, header.cells))}"] if header else []
+    # Above a single column, a single word may be an item.
+    if header is None and named and all(_is_phrase(row) for row in head if row.line < named[0].line):
+        header = named[0]
+    titles = [row for row in head if row.line < header.line] if header else []
+    if header is None and start < len(rows) and len(rows[start].cells) == 1 and all(map(_is_phrase, head)):
+        titles = head
+    notes += [f"line {row.line} is a title: {quoted(' '.join(row.cells))}" for row in titles]
+    rows = rows[len(titles) + (header is not None) :]
+    if header is None and any(len(row.cells) == 1 and _is_phrase(row) for row in rows):
+        rows = [
+            Row(row.line, tuple(re.split(r"[\s,;]+", row.cells[0]))) if len(row.cells) == 1 else row for row in rows
+        ]
+        delimiter = " "
+    return Table(header, rows, delimiter, notes)
+
+
+def _is_phrase(row: Row) -> bool:
+    return len(row.cells) > 1 or re.search(r"[\s,;]", row.cells[0]) is not None
+
+
+def _split(text: str) -> tuple[list[Row], str, list[str]]:
+    """Return the rows that are not empty, the delimiter, and notes on comments and on cells with line breaks."""
+    written = text.split("\n")
+    text = _QUOTED_OR_COMMENT.sub(lambda found: found[1] or "", text)
+    lines = text.split("\n")
+    comments = [number for number, line in enumerate(lines, 1) if not line.strip() and "#" in written[number - 1]]
+    notes = [f"comment lines: {listing(comments)}"] if comments else []
+    if declared := _DECLARED_DELIMITER.match(text):
+        delimiter, text = declared[1], "\n" * declared[0].count("\n") + text[declared.end() :]
+    else:
+        delimiter = _delimiter_of(text)
+    if delimiter == " ":
+        text = re.sub(r"[^\S\n]", " ", text)
+    reader = csv.reader(io.StringIO(text), delimiter=delimiter, skipinitialspace=True, strict=True)
+    rows, spanning, line = [], [], 1
+    try:
+        for record in reader:
+            cells = [_plain(cell) for cell in record]
+            while cells and not cells[-1]:
+                cells.pop()
+            if cells:
+                rows.append(Row(line, tuple(cells)))
+            if reader.line_num > line:
+                spanning.append(f"{line} to {reader.line_num}")
+            line = reader.line_num + 1
+    except csv.Error as error:
+        raise TextError(f'invalid CSV ({error}); accepted: quotes around a whole cell, as "a, b"', line) from None
+    if spanning:
+        notes.append(f"one row each, because a quoted cell has line breaks: lines {listing(spanning)}")
+    return rows, delimiter, notes
+
+
+def _plain(cell: str) -> str:
+    """Strip blanks, stray delimiters at the end, and single quotes."""
+    cell = bare(bare(cell).rstrip(",;"))
+    return cell[1:-1] if len(cell) > 1 and cell[0] == cell[-1] == "'" else cell
+
+
+def _delimiter_of(text: str) -> str:
+    """Return the delimiter that most lines have outside quotes; a comma only if it is the most frequent."""
+    lines = re.sub(_QUOTED, "q", text).split("\n")
+    marks = [mark for mark in ";\t," if any(mark in line.rstrip(" \t,;") for line in lines)]
+    return max(marks, key=lambda mark: sum(mark in line for line in lines), default=" ")
+
+
+@dataclass(frozen=True)
+class ItemColumn:
+    """The rules that find the one column of a list of voters or hosts.
+
+    `is_item` recognises a cell that is certainly an item (an address); other items are single words (names). `names`
+    are the column's names, and `vague_names` those that count only if no column has addresses. With `names_in_a_row`,
+    the only row of a file may list names, and not only addresses.
+    """
+
+    noun: str
+    names: Sequence[str]
+    vague_names: Sequence[str]
+    is_item: Callable[[str], bool]
+    names_in_a_row: bool = False
+
+    def parse(self, text: str) -> Table:
+        """Split text into header and rows. Raises TextError."""
+        known = {*self.names, *self.vague_names}
+        table = parse_table(text, lambda names: not known.isdisjoint(names), self.is_item)
+        header = table.header
+        if header is None or table.delimiter != " " or len(header.cells) == 1:
+            return table
+        # Words do not form columns if a name has several.
+        is_ragged = any(len(row.cells) != len(header.cells) for row in table.rows)
+        if is_ragged and any(map(self.is_item, table.rows[0].cells)):
+            table.notes.append(f"line {header.line} is a title: {quoted(' '.join(header.cells))}")
+            table.header = None
+        return table
+
+    def cells(self, table: Table) -> list[tuple[Row, str]]:
+        """Return each row with its item. The only row of a file may hold several. Raises TextError."""
+        rows = table.rows
+        if not rows or (table.header is None and table.width == 1):
+            return [(row, row.cells[0]) for row in rows]
+        if table.header is None:
+            cells = [cell for cell in rows[0].cells if cell]
+            count = sum(map(self.is_item, cells))
+            are_names = self.names_in_a_row and count == 0 and table.delimiter != " "
+            if len(rows) == 1 and (count == len(cells) or are_names):
+                return [(rows[0], cell) for cell in cells]
+            if table.delimiter == " " or not any(self.is_item(cell) for row in rows for cell in row.cells):
+                table.notes.append("words beside the addresses are not read")
+                return [(row, self._among_words(row)) for row in sorted(rows, key=lambda row: len(row.cells) == 1)]
+        column = self._column(table)
+        return [(row, table.cell(row, column)) for row in rows]
+
+    def _among_words(self, row: Row) -> str:
+        """Return a row's only address. `cells` passes rows of several words first, since a single word may be right."""
+        found = [cell for cell in row.cells if self.is_item(cell)]
+        if len(row.cells) == 1 and "." in row.cells[0]:  # a full host name
+            return row.cells[0]
+        if len(found) != 1:
+            said = f"{len(found)} addresses" if found else f"{len(row.cells)} words and no address"
+            said = said if len(row.cells) > 1 else f"{quoted(row.cells[0])} is no address, unlike the other rows"
+            raise TextError(
+                f"{said}; accepted: one {self.noun} a line, or a header such as {self.names[0]!r}", row.line
+            )
+        return found[0]
+
+    def _column(self, table: Table) -> int:
+        names = table.names
+        holding = sorted({place for row in table.rows for place, cell in enumerate(row.cells) if self.is_item(cell)})
+        named = [place for place, name in enumerate(names) if name in self.names]
+        # A column `address` with spaces in it is a postal address.
+        spaced = {place for row in table.rows for place, cell in enumerate(row.cells) if " " in cell}
+        of_words = [place for place in named if place not in spaced]
+        vague = [place for place, name in enumerate(names) if name in self.vague_names]
+        best = min((self.names.index(names[place]) for place in of_words), default=0)
+        for columns in (
+            [place for place in named if place in holding],
+            [place for place in of_words if names[place] == self.names[best]],
+            holding,
+            named,
+            [place for place in vague if place not in spaced],
+            vague,
+        ):
+            if (column := table.only(columns, self.noun)) is not None:
+                if table.header and not table.header.at(column):
+                    raise table.error(f"column {column + 1} is empty; accepted: a {self.noun} or the column's name")
+                return column
+        raise table.error(f"no column of {self.noun}s; accepted: a header such as {self.names[0]!r}")
