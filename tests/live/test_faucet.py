@@ -230,6 +230,16 @@ def test_faucet_gives_one_network_a_part_of_the_day(town: Town) -> None:
     assert run(story()) == ["", "", "faucet-client-limit", ""]
 
 
+def test_faucet_lets_a_network_exceed_its_default_share_up_to_half_of_the_day(town: Town) -> None:
+    faucet = town.opened(network_day_max=100, request_max=10, day_max=160)
+    for newcomer in NEWCOMERS[:8]:
+        run(faucet.give(newcomer, 10, client="192.0.2.1"))
+    assert refusal(faucet, NEWCOMERS[8], 10, client="192.0.2.2") == "faucet-client-limit"
+    for newcomer in NEWCOMERS[8:13]:
+        run(faucet.give(newcomer, 10, client="198.51.100.1"))
+    assert refusal(faucet, NEWCOMERS[13], 10, client="198.51.100.1") == "faucet-client-limit"
+
+
 def test_faucet_book_forgets_the_smallest_grant_when_it_is_full(town: Town, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(book, "GRANTS_MAX", 3)
 

@@ -140,9 +140,9 @@ def test_memory_cuts_the_largest_of_the_client_that_holds_most():
     )
     assert small.add(10)
     assert large.add(39)
-    assert not small.add(2)
     assert memory.tight == {"a"}
     assert other.add(45)
+    assert not small.add(7)
     assert memory.hold("c", print).add(30)
     assert (cut, memory.used) == (["large"], 85)
     large.close()

@@ -98,7 +98,7 @@ def test_websockets_through_a_proxy_are_counted_for_their_clients():
             return line.recv(4_096).split()[1].decode()
 
         for world in serve(RpcConfig(port=0, limits=limits, proxies=("127.0.0.1",))):
-            assert [connect(world, "203.0.113.1") for _ in range(9)] == ["101"] * 8 + ["503"]
+            assert [connect(world, "203.0.113.1") for _ in range(13)] == ["101"] * 12 + ["503"]
             assert connect(world, "198.51.100.1") == "101"
             clients = world.server._app.clients
             # Their frames count for the clients, too.

@@ -441,11 +441,9 @@ def test_all_filters_together_keep_a_bounded_number_of_addresses(monkeypatch: py
 
 
 def test_full_filters_make_room_at_the_cost_of_the_client_with_most(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("raclette.rpc.filters.FILTERS_MAX", 8)
-
     async def run() -> None:
         backend = FakeBackend()
-        filters = Filters(Feed(backend, LoopTimeBudget()))
+        filters = Filters(Feed(backend, LoopTimeBudget()), 8)
         first, second, *_ = (filters.add(BlockFilter(backend), "a") for _ in range(8))
         with pytest.raises(RpcError, match="limit exceeded"):
             filters.add(BlockFilter(backend), "a")

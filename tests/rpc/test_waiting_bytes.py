@@ -6,7 +6,7 @@ import json
 from rpc_world import FakeBackend
 from waiting import run_steadily
 
-from raclette.rpc.clients import MemoryBudget
+from raclette.rpc.clients import MemoryBudget, Slots
 from raclette.rpc.config import RpcLimits
 from raclette.rpc.dispatch import Dispatcher
 from raclette.rpc.feed import Feed
@@ -25,12 +25,12 @@ def make_context():
     return Context(backend, LIMITS, Lookup(), Filters(feed), client="a"), feed
 
 
-def test_dispatcher_refuses_answers_past_the_bytes_of_a_client():
+def test_dispatcher_refuses_answers_past_the_bytes_of_the_server():
     async def run():
         context, _ = make_context()
         methods = MethodTable()
         methods.add("long", returns="text")(lambda _: "x" * 60_000)
-        memory = MemoryBudget(400_000, 0.25)
+        memory = MemoryBudget(100_000, 0.25)
         body = json.dumps([{"jsonrpc": "2.0", "id": number, "method": "long"} for number in range(3)]).encode()
         with memory.hold("a", print) as waiting:
             pieces, _ = await Dispatcher(methods, LIMITS).respond(body, context, waiting)
@@ -49,8 +49,8 @@ def test_websocket_that_does_not_read_is_cut_by_bytes():
     async def run():
         context, feed = make_context()
         wire = type("Wire", (), {"writable": asyncio.Event(), "write": lambda *_: None})()
-        memory = MemoryBudget(400_000, 0.25)
-        sessions = [Session(asyncio.Event().wait, print, wire, context, feed, memory) for _ in range(2)]
+        memory = MemoryBudget(100_000, 0.25)
+        sessions = [Session(asyncio.Event().wait, print, wire, context, feed, memory, Slots(8, 1)) for _ in range(2)]
         for _ in range(2):
             for session in sessions:
                 session._offer(b"x" * 40_000)

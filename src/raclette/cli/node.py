@@ -143,25 +143,18 @@ async def run_node(settings: "NodeConfigFile", end_with_input: bool = False) -> 
 
 def _rpc_config(section: "RpcSection") -> "RpcConfig":
     from raclette.live.addresses import parse_host_port
-    from raclette.primitives.units import MEBIBYTE
-    from raclette.rpc.config import RpcConfig, RpcLimits
+    from raclette.rpc.config import RpcConfig
+    from raclette.rpc.limit_keys import limits_of
     from raclette.store.shared_folder import served_folder
 
     host, port = parse_host_port(section.listen)
-    limits = RpcLimits(
-        client_share=section.client_share,
-        leaving_bytes_max=section.max_waiting_mib * MEBIBYTE,
-        connections_max=section.max_connections,
-        websockets_max=section.max_websockets,
-        log_blocks_max=section.max_log_blocks,
-    )
     files = served_folder() if section.files else None
     return RpcConfig(
         host=host,
         port=port,
         origins=section.origins,
         vhosts=section.vhosts,
-        limits=limits,
+        limits=limits_of(section),
         files=files,
         proxies=section.trusted_proxies,
         awaits_address=True,

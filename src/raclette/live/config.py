@@ -240,12 +240,46 @@ class RpcSection(Section):
     max_waiting_mib: int = Field(
         default=512, ge=1, le=65_536, description="MiB of answers that clients have not taken yet."
     )
+    max_subscriptions: int = Field(
+        default=512,
+        ge=1,
+        le=65_536,
+        description="Subscriptions of one WebSocket. All together have 16 times `max_websockets`, or this many if "
+        "that is more.",
+    )
+    max_notifications: int = Field(
+        default=1_024, ge=1, description="Unsent notifications at which a WebSocket is closed."
+    )
+    max_filters: int = Field(default=1_000, ge=1, le=65_536, description="Installed filters of all clients.")
+    max_live_pages: int = Field(default=128, ge=1, le=65_536, description="Open explorer pages with live updates.")
+    max_downloads: int = Field(
+        default=32, ge=1, le=1_024, description="Shared files sent at once; further requests wait."
+    )
+    download_wait_s: float = Field(
+        default=20.0, gt=0, le=86_400, description="Seconds that a download waits while no other one advances."
+    )
+    max_queued_requests: int = Field(
+        default=512, ge=1, le=65_536, description="Requests that wait for their turn or for a receipt."
+    )
+    max_request_mib: int = Field(default=2, ge=1, le=1_024, description="MiB of a request or WebSocket message.")
+    max_batch: int = Field(default=1_000, ge=1, le=1_000_000, description="Calls in a batch.")
+    max_response_mib: int = Field(default=25, ge=1, le=4_096, description="MiB of the response to one request.")
+    request_timeout_s: float = Field(default=30.0, gt=0, le=86_400, description="Seconds to answer one request.")
+    delivery_timeout_s: float = Field(
+        default=15.0,
+        gt=0,
+        le=86_400,
+        description="Seconds for a client to send a request, or to read more of a response.",
+    )
+    max_call_gas: int = Field(default=50_000_000, ge=21_000, le=2**40, description="Gas of one `eth_call` or estimate.")
+    trace_timeout_s: float = Field(default=5.0, gt=0, le=86_400, description="Seconds of one trace.")
+    max_trace_steps: int = Field(default=2_000_000, ge=1, description="Opcodes of one trace.")
     client_share: float = Field(
         default=0.25,
         gt=0,
         le=1,
-        description="Part of connections, places and memory that one client may hold: a network, IPv4 /24 or IPv6 /64. "
-        "Behind a proxy that `trusted_proxies` lacks all clients are one: 1 there.",
+        description="Part of connections, places and memory that one client keeps on a full node: a network, "
+        "IPv4 /24 or IPv6 /64. Behind a proxy that `trusted_proxies` lacks all clients are one: 1 there.",
     )
     max_log_blocks: int = Field(
         default=100_000,
@@ -285,7 +319,11 @@ class FaucetSection(Section):
     network_day_max: int = Field(
         default=_FAUCET.network_day_max, ge=1, description="Requests of one network (IPv4 /24, IPv6 /64) in 24 hours."
     )
-    network_max: Amount = Field(default="0", description="Most per network in 24 hours; 0: five times `request_max`.")
+    network_max: Amount = Field(
+        default="0",
+        description="Most per network in 24 hours. 0: five times `request_max`, and more while all grants "
+        "of 24 hours are within half of `day_max` and of the balance.",
+    )
 
     def limits(self) -> FaucetLimits:
         """Return the faucet's limits, in wei."""

@@ -20,7 +20,9 @@ class QueueFull(RpcError):
     """Error for a full request queue."""
 
     def __init__(self) -> None:
-        super().__init__(LIMIT_EXCEEDED, "limit exceeded: too many requests at once, try again later")
+        super().__init__(
+            LIMIT_EXCEEDED, "limit exceeded: too many requests at once, try again later (rpc.max_queued_requests)"
+        )
 
 
 class RequestSlot:

@@ -3,7 +3,7 @@
 import asyncio
 import time
 from collections.abc import Iterable
-from contextlib import suppress
+from contextlib import closing, suppress
 from dataclasses import replace
 from typing import Any, TypeAlias
 
@@ -12,7 +12,7 @@ from raclette.primitives.units import MEBIBYTE
 from raclette.rpc.admission import SMALL_BODY_BYTES
 from raclette.rpc.backend import Backend
 from raclette.rpc.bounded_protocols import CUT, WIRE, was_paused
-from raclette.rpc.clients import Clients, Reservation
+from raclette.rpc.clients import Clients, Reservation, limit_exceeded
 from raclette.rpc.config import RpcConfig, RpcLimits
 from raclette.rpc.dispatch import Dispatcher, Pieces, size_of
 from raclette.rpc.encoding import in_parts
@@ -25,7 +25,7 @@ from raclette.rpc.lookup import Lookup
 from raclette.rpc.loop_time_budget import LoopTimeBudget
 from raclette.rpc.repeated_requests import Caller
 from raclette.rpc.session import Receive, Send, Session
-from raclette.rpc.site import METHODS, Site, SiteAdapter
+from raclette.rpc.site import METHODS, RETRY_AFTER, Site, SiteAdapter
 from raclette.rpc.table import Context, MethodTable
 
 Scope: TypeAlias = dict[str, Any]
@@ -57,16 +57,12 @@ class RpcApp:
         self._dispatcher = Dispatcher(methods, config.limits)
         self.clients, self.loop_budget = Clients(config), LoopTimeBudget()
         self._feed = Feed(backend, self.loop_budget)
-        self._context = Context(backend, config.limits, Lookup(), Filters(self._feed))
+        self._context = Context(backend, config.limits, Lookup(), Filters(self._feed, config.limits.filters_max))
         self._fronts = [] if site is None else [SiteAdapter(site, self.loop_budget, self.clients.viewers)]
         if config.files is not None:
             self._fronts.append(
                 SiteAdapter(
-                    Files(config.files),
-                    self.loop_budget,
-                    self.clients.downloads,
-                    config.limits.download_wait_s,
-                    is_home=False,
+                    Files(config.files), self.loop_budget, self.clients.downloads, config.limits.download_wait_s
                 )
             )
 
@@ -97,10 +93,10 @@ class RpcApp:
         origin = headers.get(b"origin")
         context = self._context_for(scope, headers)
         cut = scope["state"][CUT]
-        with self.clients.passage(_peer_of(scope), context.client) as may_pass:
+        with self.clients.passage(_peer_of(scope), context.client, cut) as may_pass:
             if not may_pass:
-                refused = b"limit exceeded: too many requests of this client at once, try again later\n"
-                await self._respond_in_turn(context, send, 503, refused, _REFUSAL)
+                refused = f"{limit_exceeded(self.clients.forwarded, 'requests', 'max_connections')}\n".encode()
+                await self._respond_in_turn(context, send, 503, refused, [*_REFUSAL, RETRY_AFTER])
                 return
             with self.clients.arriving.hold(context.client, cut) as arriving:
                 upload = Upload(receive, self._limits, self.loop_budget, arriving)
@@ -197,20 +193,18 @@ class RpcApp:
             headers = _first_of_each(scope["headers"])
             self._check(headers)
             context = self._context_for(scope, headers)
-            if not self.clients.websockets.take(context.client):
-                most = f"{self.clients.websockets.each} for a client, {self._limits.websockets_max} in all"
-                raise BadRequest(503, f"limit exceeded: {most} WebSockets")
+            wire, clients = scope["state"][WIRE], self.clients
+            session = Session(receive, send, wire, context, self._feed, clients.leaving, clients.subscriptions)
+            slot = clients.websockets.take(context.client, session.give_way)
+            if slot is None:
+                raise BadRequest(503, limit_exceeded(clients.websockets, "WebSockets", "max_websockets"))
         except BadRequest as error:
             await _reject(send, error)
             return
-        try:
-            wire = scope["state"][WIRE]
+        with closing(slot):
             wire.count_for(context.client)
             await send({"type": "websocket.accept"})
-            session = Session(receive, send, wire, context, self._feed, self.clients.leaving)
             await session.run(self._dispatcher, self.loop_budget)
-        finally:
-            self.clients.websockets.give_back(context.client)
 
 
 class Upload:
@@ -240,7 +234,9 @@ class Upload:
         if len(body) > self._limits.body_bytes_max:
             raise BadRequest(413, f"content length too large (over {self._limits.body_bytes_max})")
         if not self._waiting.count(len(body)):
-            raise BadRequest(503, "limit exceeded: too many bytes of requests at once, try again later")
+            raise BadRequest(
+                503, "limit exceeded: too many bytes of requests at once, try again later (rpc.max_request_mib)"
+            )
 
     async def discard(self) -> None:
         """Drain the body within limits: closing earlier resets the connection before the client reads the error."""

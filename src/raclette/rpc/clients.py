@@ -1,12 +1,14 @@
 """Per-client quotas of connections, request slots and memory. CPU time is shared by `loop_time_budget`.
 
 A client is an IPv4 /24 or IPv6 /64 (`live.addresses.network_of`), so reconnecting or switching addresses does not reset
-its quota. Trusted proxies may use all connections; their requests count for the forwarded clients.
+its quota. A client may exceed its share while there is room, and gives way to one that is within its own.
+Trusted proxies may use all connections; their requests count for the forwarded clients.
 """
 
 import asyncio
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
+from itertools import islice
 from typing import Protocol
 
 from raclette.primitives.units import KIBIBYTE
@@ -17,6 +19,8 @@ from raclette.rpc.proxies import PROXIES, Proxies
 UNCOUNTED_BYTES_MAX = 16 * KIBIBYTE
 # Slots guaranteed to a client, however small its share is.
 PLACES_MIN = 8
+# Subscriptions of a server for each WebSocket that it allows: one head or transaction may notify them all.
+SUBSCRIPTIONS_PER_WEBSOCKET = 16
 
 
 class Quota:
@@ -33,9 +37,13 @@ class Quota:
         """Add `amount` for `client`. Return False and add nothing if a limit would be exceeded."""
         if self.is_over(client, amount) or self.used + amount > self.total:
             return False
+        self.add(client, amount)
+        return True
+
+    def add(self, client: str, amount: int) -> None:
+        """Add `amount` for `client`, whatever the limits."""
         self.held[client] = self.held.get(client, 0) + amount
         self.used += amount
-        return True
 
     def is_over(self, client: str, amount: int = 1) -> bool:
         """Return whether `amount` more would exceed the client's share."""
@@ -51,6 +59,81 @@ class Quota:
             del self.held[client]
 
 
+class Slot:
+    """One of `Slots`. Release it with `close`, also after `cut` has been called."""
+
+    def __init__(self, slots: "Slots", client: str, cut: Callable[[], None] | None) -> None:
+        self.client, self.cut, self._slots = client, cut, slots
+
+    def close(self) -> None:
+        """Release the slot. Idempotent."""
+        self._slots.release(self)
+
+
+class Slots:
+    """Slots for long-lived uses such as WebSockets. A client may exceed its share while there is room.
+
+    A client within its share is admitted as if no client exceeded its own. Without room, the largest client's newest
+    excess slot is cut for it. A slot without `cut` runs to its end, so the total is exceeded until then.
+    """
+
+    def __init__(self, total: int, share: float, least: int = PLACES_MIN, *, keeps_share_free: bool = False) -> None:
+        """With `keeps_share_free`, there is no room for excess slots once only one share is free."""
+        self.total, self.each = total, Quota(total, share, least).each
+        self._room = total - self.each if keeps_share_free else total
+        self.held: dict[str, dict[Slot, None]] = {}
+        self.used = 0
+
+    def can_take(self, client: str) -> bool:
+        """Return whether `take` would succeed."""
+        if self.used < self._room:
+            return True
+        if len(self.held.get(client, ())) >= self.each and client != PROXIES:
+            return False
+        return (
+            sum(len(held) if name == PROXIES else min(len(held), self.each) for name, held in self.held.items())
+            < self.total
+        )
+
+    def take(self, client: str, cut: Callable[[], None] | None = None) -> Slot | None:
+        """Return a slot, or None if there is none for this client. `cut` asks the holder to close it."""
+        return self.add(client, cut) if self.can_take(client) else None
+
+    def add(self, client: str, cut: Callable[[], None] | None) -> Slot:
+        """Return a slot for a client of which `can_take` is true."""
+        if self.used >= self._room:
+            self._cut_excess()
+        slot = Slot(self, client, cut)
+        self.held.setdefault(client, {})[slot] = None
+        self.used += 1
+        return slot
+
+    def release(self, slot: Slot) -> None:
+        """Implement `Slot.close`."""
+        held = self.held.get(slot.client, {})
+        if slot in held:
+            del held[slot]
+            self.used -= 1
+            if not held:
+                del self.held[slot.client]
+
+    def _cut_excess(self) -> None:
+        excess = (
+            [slot for slot in islice(held, self.each, None) if slot.cut is not None]
+            for client, held in self.held.items()
+            if client != PROXIES
+        )
+        if most := max(excess, key=len, default=None):
+            cut, most[-1].cut = most[-1].cut, None
+            if cut is not None:
+                cut()
+
+
+def limit_exceeded(slots: Slots, what: str, key: str) -> str:
+    """Return the message for a client that gets no slot; `key` is the setting of `[rpc]` that raises the limit."""
+    return f"limit exceeded: {slots.total} {what} in all, {slots.each} guaranteed to a client (rpc.{key})"
+
+
 class Reservation:
     """Buffered bytes of one request or connection. Use it in a `with` statement, or `close` it."""
 
@@ -59,7 +142,7 @@ class Reservation:
         self._memory = memory
 
     def add(self, size: int) -> bool:
-        """Add `size` bytes, which may be negative. Return False and add nothing if the client is over its limit."""
+        """Add `size` bytes, which may be negative. Return False and add nothing if there is no room for them."""
         return self._memory.add(self, size)
 
     def count(self, size: int) -> bool:
@@ -67,9 +150,14 @@ class Reservation:
         more = size - self.size
         return 0 <= more <= UNCOUNTED_BYTES_MAX or self._memory.add(self, more)
 
+    @property
+    def is_tight(self) -> bool:
+        """Whether its client holds more than half of its share."""
+        return self.client in self._memory.tight
+
     async def room(self) -> None:
-        """Wait while its client holds more than half of its share."""
-        if self.client in self._memory.tight:
+        """Wait while `is_tight`."""
+        if self.is_tight:
             await self._memory.room(self.client)
 
     def close(self) -> None:
@@ -88,8 +176,8 @@ class Reservation:
 class MemoryBudget:
     """Accounting of buffered request or response bytes.
 
-    A client at its share gets no more. Above the total, the largest client loses its largest request or connection
-    until there is room, so that many clients together cannot lock out others.
+    A client may exceed its share while there is room. At the total it gets no more; for a client within its share, the
+    largest client loses its largest request or connection until there is room.
     """
 
     def __init__(self, total: int, share: float, least: int = 0) -> None:
@@ -119,11 +207,10 @@ class MemoryBudget:
         if size <= 0:
             self._release(held, -size)
             return True
-        if self._quota.is_over(held.client, size):
-            return False
-        while not self._quota.take(held.client, size):
-            if not self._cut_largest():
+        while self._quota.used + size > self._quota.total:
+            if self._quota.is_over(held.client, size) or not self._cut_largest():
                 return False
+        self._quota.add(held.client, size)
         held.size += size
         if self._quota.held[held.client] > self._quota.each // 2:
             self.tight.add(held.client)
@@ -236,25 +323,27 @@ class Clients:
         limits, share = config.limits, config.limits.client_share
         self.proxies = Proxies(config.proxies)
         self.connections = Connections(limits.connections_max, share)
-        # Requests in progress that came through proxies: each holds a connection.
-        self.forwarded = Quota(limits.connections_max, share)
-        self.websockets = Quota(limits.websockets_max, share)
-        self.viewers = Quota(limits.viewers_max, share)
-        self.downloads = Quota(limits.downloads_max, share, least=2)
+        # Requests in progress that came through proxies: each holds a connection, and a newcomer needs a free one.
+        self.forwarded = Slots(limits.connections_max, share, keeps_share_free=True)
+        self.websockets = Slots(limits.websockets_max, share)
+        subscriptions = max(SUBSCRIPTIONS_PER_WEBSOCKET * limits.websockets_max, limits.subscriptions_max)
+        self.subscriptions = Slots(subscriptions, share)
+        self.viewers = Slots(limits.viewers_max, share)
+        self.downloads = Slots(limits.downloads_max, share, least=2)
         # Requests on their way in; a client may always send two of the largest.
         self.arriving = MemoryBudget(limits.arriving_bytes_max, share, 2 * limits.body_bytes_max)
         # Unsent responses and notifications.
         self.leaving = MemoryBudget(limits.leaving_bytes_max, share)
 
     @contextmanager
-    def passage(self, peer: str, client: str) -> Iterator[bool]:
+    def passage(self, peer: str, client: str, cut: Callable[[], None] | None = None) -> Iterator[bool]:
         """Hold a slot for a forwarded request if `peer` is a trusted proxy. Yields False if none is left."""
         if self.proxies.holder_of(peer) != PROXIES:
             yield True
-        elif self.forwarded.take(client):
+        elif slot := self.forwarded.take(client, cut):
             try:
                 yield True
             finally:
-                self.forwarded.give_back(client)
+                slot.close()
         else:
             yield False

@@ -7,13 +7,15 @@ from raclette.primitives.units import KIBIBYTE, MEBIBYTE
 from raclette.rpc.extra_data import ExtraData
 from raclette.store.shared_folder import SharedFolder
 
+FILTERS_MAX = 1_000
+
 
 @dataclass(frozen=True, slots=True)
 class RpcLimits:
     """Resource limits for untrusted clients. The defaults suit wallets and the load generator."""
 
-    # Largest share of connections, slots and memory for one client (an IPv4 /24 or IPv6 /64). Use 1 behind a proxy that
-    # is not in `RpcConfig.proxies`, where all clients count as one.
+    # Share of connections, slots and memory that one client (an IPv4 /24 or IPv6 /64) keeps on a full server. Use 1
+    # behind a proxy that is not in `RpcConfig.proxies`, where all clients count as one.
     client_share: float = 0.25
     # Bytes of all requests that arrive, and of all answers and notifications that clients have not taken yet.
     arriving_bytes_max: int = 128 * MEBIBYTE
@@ -44,11 +46,13 @@ class RpcLimits:
     # Open live-update streams of pages.
     viewers_max: int = 128
     # Shared files sent at the same time: each keeps a thread busy with the disk, and the network with its bytes.
-    downloads_max: int = 8
-    # Seconds that a download waits for a slot: a classroom that fetches one file shares one address.
+    downloads_max: int = 32
+    # Seconds that a download waits for a slot while no other download advances.
     download_wait_s: float = 20.0
-    # Subscriptions on a WebSocket.
-    subscriptions_max: int = 16
+    # Subscriptions on a WebSocket: ethers opens one for each event of each contract.
+    subscriptions_max: int = 512
+    # Installed filters of all clients.
+    filters_max: int = FILTERS_MAX
     # Notifications that wait for a slow subscriber before its connection is cut.
     notifications_max: int = 1_024
     # Blocks searched by one raclette_memos call, at up to a millisecond each.

@@ -98,7 +98,10 @@ class TooManyUnread(RpcError):
     """Error for a client with too many unread responses."""
 
     def __init__(self) -> None:
-        super().__init__(LIMIT_EXCEEDED, "limit exceeded: too many answers wait for this client, read them first")
+        super().__init__(
+            LIMIT_EXCEEDED,
+            "limit exceeded: too many answers wait for this client, try again later (rpc.max_waiting_mib)",
+        )
 
 
 class Dispatcher:
@@ -120,11 +123,14 @@ class Dispatcher:
         draft = _Draft()
         try:
             async with asyncio.timeout(self._limits.request_s):
-                if waiting is not None:
-                    await waiting.room()
-                async with self._admission.place(context.client, len(body)):
-                    draft.read(self._parse(body))
-                    await self._fill(draft, context, waiting)
+                while not draft.items:
+                    if waiting is not None:
+                        await waiting.room()
+                    async with self._admission.place(context.client, len(body)):
+                        # Responses may have piled up during the wait for the slot.
+                        if waiting is None or not waiting.is_tight:
+                            draft.read(self._parse(body))
+                            await self._fill(draft, context, waiting)
         except TimeoutError:
             await self._give_up(draft, body, RpcError(TIMED_OUT, "request timed out"))
         except QueueFull as error:

@@ -14,6 +14,7 @@ import orjson
 
 from raclette.chain.header import ZERO_BLOOM, Header
 from raclette.node.view import NodeView
+from raclette.rpc.config import FILTERS_MAX
 from raclette.rpc.errors import LIMIT_EXCEEDED, RpcError, server_error
 from raclette.rpc.feed import PENDING_HASHES, Feed
 from raclette.rpc.logs import CLIENTS_MIN, FoundLogs, Search, check_room
@@ -21,9 +22,8 @@ from raclette.rpc.lookup import MOVABLE_MAX, on_branch
 from raclette.rpc.render import hex_data
 from raclette.rpc.table import Context
 
-# Total filters, of which each client is guaranteed a quarter. Filters expire after IDLE_S without a poll (geth: 5
+# Each client is guaranteed a quarter of the filters. Filters expire after IDLE_S without a poll (geth: 5
 # minutes). When the table is full, a client's new filter replaces its own not polled for FORGOTTEN_S.
-FILTERS_MAX = 1_000
 IDLE_S = 300.0
 FORGOTTEN_S = 60.0
 # Pending transaction hashes kept between two polls.
@@ -132,8 +132,8 @@ class PendingFilter:
 class Filters:
     """A server's filters by id."""
 
-    def __init__(self, feed: Feed) -> None:
-        self._feed = feed
+    def __init__(self, feed: Feed, total: int = FILTERS_MAX) -> None:
+        self._feed, self._total = feed, total
         self._filters: dict[str, Filter] = {}
         # The client of each filter, least recently polled first.
         self._clients: dict[str, str] = {}
@@ -144,9 +144,11 @@ class Filters:
         if isinstance(new, LogFilter):
             kept = ((self._clients[name], one) for name, one in self._filters.items() if isinstance(one, LogFilter))
             check_room(((owner, one.what.wanted) for owner, one in kept), client, new.what.wanted)
-        if len(self._filters) >= FILTERS_MAX and not self._make_room(client):
-            each = FILTERS_MAX // CLIENTS_MIN
-            raise RpcError(LIMIT_EXCEEDED, f"limit exceeded: {each} filters for a client, {FILTERS_MAX} in all")
+        if len(self._filters) >= self._total and not self._make_room(client):
+            each = self._total // CLIENTS_MIN
+            raise RpcError(
+                LIMIT_EXCEEDED, f"limit exceeded: {each} filters for a client, {self._total} in all (rpc.max_filters)"
+            )
         name = hex(secrets.randbits(128))
         self._filters[name], self._clients[name] = new, client
         if isinstance(new, PendingFilter):
@@ -182,7 +184,7 @@ class Filters:
         """Evict the stalest filter of the largest client, or an idle one of `client` if it has its share."""
         counts = Counter(self._clients.values())
         owner, _ = counts.most_common(1)[0]
-        is_own = owner == client or counts[client] >= FILTERS_MAX // CLIENTS_MIN
+        is_own = owner == client or counts[client] >= self._total // CLIENTS_MIN
         oldest = next(name for name, other in self._clients.items() if other == (client if is_own else owner))
         asked_at = self._timers[oldest].when() - IDLE_S
         if is_own and asyncio.get_running_loop().time() - asked_at < FORGOTTEN_S:

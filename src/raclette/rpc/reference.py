@@ -84,18 +84,34 @@ null if the block or transaction is unknown, unless the text says otherwise. Ter
 The server accepts requests from programs and from local and listed web origins, and only for IP addresses, `localhost`
 and listed host names ([security](../SECURITY.md)).
 
-| resource | limit |
-|---|---|
-| request body | {limits.body_bytes_max} bytes, {limits.nodes_max} objects and arrays |
-| batch | {limits.batch_max} calls |
-| response | {limits.response_bytes_max} bytes |
-| concurrent bodies | {limits.in_flight_max} in progress, {limits.waiting_max} queued |
-| one client (IPv4 /24 or IPv6 /64) | {limits.client_share:.0%} of all slots and memory |
-| WebSocket | {limits.subscriptions_max} subscriptions; closed (code 1013) at {limits.notifications_max} unsent \
-notifications |
-| contract call | {limits.call_gas_max} gas |
-| log search | a range of {limits.log_blocks_max} blocks (`max_log_blocks`); any range with an address, from the index |
-| trace | {limits.trace_steps_max} steps, {limits.trace_s:g} seconds |
+| resource | default | key under [`[rpc]`](config.md#rpc) | refusal |
+|---|---|---|---|
+| request body | {limits.body_bytes_max} bytes, {limits.nodes_max} objects and arrays | `max_request_mib` | HTTP 413; \
+{INVALID_REQUEST} |
+| batch | {limits.batch_max} calls | `max_batch` | {INVALID_REQUEST} `batch too large` |
+| response | {limits.response_bytes_max} bytes | `max_response_mib` | {RESPONSE_TOO_LARGE} `response too large` |
+| time of a request | {limits.request_s:g} seconds | `request_timeout_s` | {TIMED_OUT} `request timed out` |
+| time to send or read | {limits.delivery_s:g} seconds | `delivery_timeout_s` | HTTP 408, or closed |
+| concurrent bodies | {limits.in_flight_max} in progress, {limits.waiting_max} queued | `max_queued_requests` | \
+HTTP 503 with {LIMIT_EXCEEDED} |
+| unread responses | {limits.leaving_bytes_max} bytes | `max_waiting_mib` | requests wait; {LIMIT_EXCEEDED} |
+| connections | {limits.connections_max} | `max_connections` | closed |
+| WebSockets | {limits.websockets_max} | `max_websockets` | HTTP 503 |
+| subscriptions of a WebSocket | {limits.subscriptions_max} | `max_subscriptions` | {LIMIT_EXCEEDED} |
+| unsent notifications | {limits.notifications_max} | `max_notifications` | closed with code 1013 |
+| filters | {limits.filters_max} | `max_filters` | {LIMIT_EXCEEDED} |
+| live pages | {limits.viewers_max} | `max_live_pages` | HTTP 503 |
+| downloads | {limits.downloads_max} | `max_downloads`, `download_wait_s` | requests wait; HTTP 503 |
+| contract call | {limits.call_gas_max} gas | `max_call_gas` | out of gas |
+| log search | a range of {limits.log_blocks_max} blocks; any range with an address, from the index | `max_log_blocks` \
+| an error that names the limit |
+| trace | {limits.trace_steps_max} steps, {limits.trace_s:g} seconds | `max_trace_steps`, `trace_timeout_s` | \
+{SERVER_ERROR} |
+
+One client (an IPv4 /24 or IPv6 /64) may use all slots and memory that are free. On a full node it keeps
+{limits.client_share:.0%} (`client_share`): its newest WebSockets (code 1013) and live pages are closed for other
+clients. Its downloads are finished, so up to twice `max_downloads` can run for a while. `raclette get` waits 30
+seconds for a download to start.
 
 A node keeps all blocks, transactions and receipts. Balances, calls, traces and proofs need a block's state, which is
 kept for the newest {HISTORY_DEFAULT} blocks or as `history` in [node.toml](config.md#node) says (`"all"`: every state

@@ -9,7 +9,7 @@ from dataclasses import replace
 from typing import Any, Protocol, TypeAlias
 
 from raclette.rpc.admission import SMALL_BODY_BYTES
-from raclette.rpc.clients import MemoryBudget
+from raclette.rpc.clients import MemoryBudget, Slot, Slots, limit_exceeded
 from raclette.rpc.dispatch import Dispatcher, Pieces
 from raclette.rpc.encoding import in_parts
 from raclette.rpc.errors import LIMIT_EXCEEDED, METHOD_NOT_FOUND, RpcError, invalid_parameters, server_error
@@ -24,7 +24,7 @@ Message: TypeAlias = MutableMapping[str, Any]
 Receive: TypeAlias = Callable[[], Awaitable[Message]]
 Send: TypeAlias = Callable[[Message], Awaitable[None]]
 
-# "Try again later" (RFC 6455, section 7.4.1, for close codes): the subscriber did not keep up.
+# "Try again later" (RFC 6455, section 7.4.1, for close codes): the subscriber did not keep up, or gives way.
 CLOSE_TOO_SLOW = 1013
 # Frames (RFC 6455, sections 5.2 and 5.4) are encoded here at a tenth of the library's cost, since a new head may go to
 # thousands of subscriptions.
@@ -44,9 +44,16 @@ class Session(Subscriber):
     """An accepted connection. `run` returns when it is over."""
 
     def __init__(
-        self, receive: Receive, send: Send, wire: Wire, context: Context, feed: Feed, memory: MemoryBudget
+        self,
+        receive: Receive,
+        send: Send,
+        wire: Wire,
+        context: Context,
+        feed: Feed,
+        memory: MemoryBudget,
+        subscriptions: Slots,
     ) -> None:
-        """Count unsent bytes in `memory`."""
+        """Count unsent bytes in `memory`, and subscriptions in the server's `subscriptions`."""
         self._receive, self._send, self._wire, self._feed, self._limits = receive, send, wire, feed, context.limits
         self._context = replace(context, subscriber=self)
         # Frames that wait until the client reads, or until a long answer is out.
@@ -55,10 +62,17 @@ class Session(Subscriber):
         self._is_answering = False
         self._overrun = asyncio.Event()
         self._memory, self._queued = memory, memory.hold(context.client, self._overrun.set)
-        self._subscriptions: set[str] = set()
+        self._slots = subscriptions
+        self._subscriptions: dict[str, Slot] = {}
+        self._close_reason = "too slow"
         # Notifications of a subscription may not overtake the answer that names it.
         self._new: set[str] = set()
         self._held: list[bytes] = []
+
+    def give_way(self) -> None:
+        """End the session, whose client exceeds its share of a full server."""
+        self._close_reason = "limit exceeded: another client needs the slot"
+        self._overrun.set()
 
     async def run(self, dispatcher: Dispatcher, loop_budget: LoopTimeBudget) -> None:
         """Serve until the client leaves or falls behind."""
@@ -72,7 +86,7 @@ class Session(Subscriber):
             await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)
         finally:
             for subscription in sorted(self._subscriptions):
-                self._feed.remove(subscription)
+                self.unsubscribe(subscription)
             for task in tasks:
                 task.cancel()
             _log_crashes(await asyncio.gather(*tasks, return_exceptions=True))
@@ -86,7 +100,7 @@ class Session(Subscriber):
         """Send the close reason if the client still reads; the server closes the connection either way."""
         try:
             async with asyncio.timeout(1):
-                await self._send({"type": "websocket.close", "code": CLOSE_TOO_SLOW, "reason": "too slow"})
+                await self._send({"type": "websocket.close", "code": CLOSE_TOO_SLOW, "reason": self._close_reason})
         except (TimeoutError, OSError):
             return
 
@@ -165,7 +179,13 @@ class Session(Subscriber):
             raise RpcError(METHOD_NOT_FOUND, f'no "{kind[:80]}" subscription in eth namespace')
         wanted = _read_options(kind, options)
         if len(self._subscriptions) >= self._limits.subscriptions_max:
-            raise RpcError(LIMIT_EXCEEDED, f"limit exceeded: {self._limits.subscriptions_max} subscriptions")
+            raise RpcError(
+                LIMIT_EXCEEDED,
+                f"limit exceeded: {self._limits.subscriptions_max} subscriptions (rpc.max_subscriptions)",
+            )
+        client = self._context.client
+        if not self._slots.can_take(client):
+            raise RpcError(LIMIT_EXCEEDED, limit_exceeded(self._slots, "subscriptions", "max_websockets"))
         subscription = hex(secrets.randbits(128))
         head = f'{{"jsonrpc":"2.0","method":"eth_subscription","params":{{"subscription":"{subscription}","result":'
         prefix = head.encode()
@@ -174,17 +194,17 @@ class Session(Subscriber):
             self._notify(subscription, text_frame(b"%b%b}}" % (prefix, result)))
 
         if kind == LOGS:
-            self._feed.add_logs(wanted, subscription, deliver, self._context.client)
+            self._feed.add_logs(wanted, subscription, deliver, client)
         else:
             self._feed.add(PENDING_FULL if kind == PENDING_HASHES and options else kind, subscription, deliver)
-        self._subscriptions.add(subscription)
+        self._subscriptions[subscription] = self._slots.add(client, self.give_way)
         self._new.add(subscription)
         return subscription
 
     def unsubscribe(self, subscription: str) -> bool:
         if subscription not in self._subscriptions:
             raise server_error("subscription not found")
-        self._subscriptions.remove(subscription)
+        self._subscriptions.pop(subscription).close()
         self._feed.remove(subscription)
         return True
 

@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, Protocol
 from urllib.parse import parse_qsl
 
-from raclette.rpc.clients import Quota, Reservation
+from raclette.rpc.clients import Reservation, Slot, Slots, limit_exceeded
 from raclette.rpc.fair_queue import FairQueue
 from raclette.rpc.loop_time_budget import LoopTimeBudget
 
@@ -16,6 +16,8 @@ if TYPE_CHECKING:
     from raclette.rpc.table import Context
 
 HTML = "text/html; charset=utf-8"
+# Header of a refusal for lack of room: the seconds after which a client may retry (RFC 9110, 10.2.3).
+RETRY_AFTER = (b"retry-after", b"1")
 METHODS = ("GET", "HEAD", "POST")
 VISITOR_COOKIE = "raclette-visitor"
 _VISITOR = re.compile(rb"(?:^|;) *%b=([0-9a-f]+)" % VISITOR_COOKIE.encode())
@@ -72,10 +74,17 @@ class SiteAdapter:
     """Adapter that serves a `Site` over ASGI."""
 
     def __init__(
-        self, site: Site, loop_budget: LoopTimeBudget, places: Quota, wait_s: float = 0, *, is_home: bool = True
+        self, site: Site, loop_budget: LoopTimeBudget, places: Slots, download_wait_s: float | None = None
     ) -> None:
-        """Limit open streams by `places`, waiting up to `wait_s` seconds. `is_home` redirects `/` to the site."""
-        self._wait_s, self._line = wait_s, FairQueue()
+        """Limit open streams by `places`. Streams of pages are cut for other clients, and `/` redirects to the site.
+
+        With `download_wait_s` the streams are downloads: they are never cut, and wait for a slot until no other has
+        advanced for so many seconds.
+        """
+        self._wait_s, self._line, is_home = download_wait_s or 0, FairQueue(), download_wait_s is None
+        # Slots taken for waiting clients, and the loop time at which a stream last advanced.
+        self._handed: dict[str, list[Slot]] = {}
+        self._moved_at = 0.0
         self._site, self._loop_budget, self._places, self._is_home = site, loop_budget, places, is_home
         self._viewers: set[asyncio.Task[None]] = set()
 
@@ -99,35 +108,56 @@ class SiteAdapter:
         page = await self._loop_budget.run(context.client, self._answer(scope, body, context, send, leaving))
         if page.more is None:
             return
-        if self._places.take(context.client) or await self._wait(context.client):
+        slot = self._places.take(context.client, leaving.cut if self._is_home else None) or await self._wait(
+            context.client, receive
+        )
+        if slot is not None:
             try:
                 await self._stay(page, page.more, context.client, receive, send)
             finally:
-                self._leave(context.client)
+                self._leave(slot)
         else:
             await page.more.aclose()
-            await _send_whole(Page(b"too many open streams: try again later\n", 503, "text/plain"), send)
+            what, key = ("live pages", "max_live_pages") if self._is_home else ("downloads", "max_downloads")
+            text = limit_exceeded(self._places, what, key)
+            await _send_whole(Page(f"{text}\n".encode(), 503, "text/plain", (RETRY_AFTER,)), send)
 
-    async def _wait(self, client: str) -> bool:
-        """Wait for a stream slot and take it. Return False on timeout."""
+    async def _wait(self, client: str, receive: "Receive") -> Slot | None:
+        """Wait for a stream slot while other streams advance. Return None on timeout, or if the client has left."""
         if not self._wait_s:
-            return False
-        called = self._line.join(client)
+            return None
+        loop, called = asyncio.get_running_loop(), self._line.join(client)
+        since, gone = loop.time(), asyncio.create_task(_until_gone(receive))
         try:
-            async with asyncio.timeout(self._wait_s):
-                await called
-        except TimeoutError:
-            return called.done() and not called.cancelled()
+            while not (called.done() or gone.done()):
+                if (left := max(since, self._moved_at) + self._wait_s - loop.time()) <= 0:
+                    break
+                await asyncio.wait((called, gone), timeout=left, return_when=asyncio.FIRST_COMPLETED)
         except asyncio.CancelledError:
-            if called.done() and not called.cancelled():
-                self._leave(client)
+            if not called.cancel():
+                self._leave(self._claim(client))
             raise
-        return True
+        finally:
+            gone.cancel()
+        return None if called.cancel() else self._claim(client)
 
-    def _leave(self, client: str) -> None:
+    def _claim(self, client: str) -> Slot:
+        slot = self._handed[client].pop()
+        if not self._handed[client]:
+            del self._handed[client]
+        return slot
+
+    def _hand_to(self, client: str) -> bool:
+        slot = self._places.take(client)
+        if slot is not None:
+            self._handed.setdefault(client, []).append(slot)
+        return slot is not None
+
+    def _leave(self, slot: Slot) -> None:
         """Release a stream slot and pass it to a waiting client."""
-        self._places.give_back(client)
-        while self._line and self._line.call_if(self._places.take):
+        slot.close()
+        self._moved_at = asyncio.get_running_loop().time()
+        while self._line and self._line.call_if(self._hand_to):
             pass
 
     async def _answer(
@@ -144,7 +174,8 @@ class SiteAdapter:
             page = await self._site.answer(PageRequest(path, query, context, scope["method"], body, _visitor_of(scope)))
         if page.more is None:
             if not leaving.count(len(page.body)):
-                page = Page(b"too many pages wait for this client, read them first\n", 503, "text/plain")
+                text = "limit exceeded: too many pages wait for this client, try again later (rpc.max_waiting_mib)\n"
+                page = Page(text.encode(), 503, "text/plain", (RETRY_AFTER,))
             await _send_whole(page, send)
         return page
 
@@ -160,6 +191,7 @@ class SiteAdapter:
 
         async def send_now(message: Any) -> None:
             await send(message)
+            self._moved_at = asyncio.get_running_loop().time()
 
         async def send_in_turn(message: Any) -> None:
             await self._loop_budget.run(client, send_now(message), is_large=True)

@@ -22,7 +22,7 @@ from raclette.primitives.units import ETHER
 # Longest name of a request: a UUID has 36.
 REQUEST_LENGTH_MAX = 64
 NETWORK_LENGTH_MAX = 64
-# Default daily limit of one network, as a multiple of the largest request.
+# Default daily share of one network, as a multiple of the largest request.
 NETWORK_REQUESTS = 5
 # Refusals during shutdown, perhaps after the transaction was accepted: the grant stays and is resent on request.
 _UNDECIDED = frozenset({"node-failed", "node-stopping"})
@@ -38,13 +38,10 @@ class FaucetLimits:
     address_max: int = 100 * ETHER
     # What all may have in a day: the most that a flood of new addresses costs the operator.
     day_max: int = 10_000 * ETHER
-    # Requests that one network may make in a day, and what it may have (0: five times `request_max`).
+    # Requests that one network may make in a day, and what it may have. 0: five times `request_max`, and more while
+    # the day's grants are within half of `day_max` and of the balance.
     network_day_max: int = 100
     network_max: int = 0
-
-    def __post_init__(self) -> None:
-        """Fill in the limit that depends on another one."""
-        object.__setattr__(self, "network_max", self.network_max or NETWORK_REQUESTS * self.request_max)
 
 
 class FaucetHost(Protocol):
@@ -128,22 +125,31 @@ class Faucet:
         limits, book, day_ago = self.limits, self._book, self._host.now() - DAY
         if amount > limits.request_max:
             most = format_amount(limits.request_max)
-            raise Refused("faucet-request-limit", f"the faucet gives at most {most} at a time")
+            said = f"the faucet gives at most {most} at a time (faucet.request_max)"
+            raise Refused("faucet-request-limit", said)
         had = book.given_to(address)
         if had + amount > limits.address_max:
             most = format_amount(limits.address_max)
-            said = f"this address has had {format_amount(had)} of at most {most} a month"
+            said = f"this address has had {format_amount(had)} of at most {most} a month (faucet.address_max)"
             raise Refused("faucet-address-limit", said)
         if book.asked_since(day_ago, network) >= limits.network_day_max:
-            raise Refused("faucet-client-limit", f"{network} has asked {limits.network_day_max} times today")
-        if book.given_since(day_ago, network) + amount > limits.network_max:
-            most = format_amount(limits.network_max)
-            raise Refused("faucet-client-limit", f"{network} can have at most {most} in a day; ask again tomorrow")
-        if book.given_since(day_ago) + amount > limits.day_max:
-            raise Refused("faucet-day-limit", "the faucet has reached its daily limit; ask again tomorrow")
+            said = f"{network} has asked {limits.network_day_max} times today (faucet.network_day_max)"
+            raise Refused("faucet-client-limit", said)
+        given, share = book.given_since(day_ago), limits.network_max or NETWORK_REQUESTS * limits.request_max
+        if book.given_since(day_ago, network) + amount > share and not self._has_room(given, amount):
+            said = f"{network} has used its {format_amount(share)} of a day (faucet.network_max); ask again tomorrow"
+            raise Refused("faucet-client-limit", said)
+        if given + amount > limits.day_max:
+            said = "the faucet has reached its daily limit (faucet.day_max); ask again tomorrow"
+            raise Refused("faucet-day-limit", said)
         cost = amount + self._payer.fee()
         if cost > self._balance():
             raise Refused("faucet-empty", f"the faucet holds {format_amount(self._balance())}, less than that")
+
+    def _has_room(self, given: int, amount: int) -> bool:
+        """Return whether a network may exceed its default share, when `given` wei have been granted in a day."""
+        # The balance may still include those grants, so they are not added back to it.
+        return not self.limits.network_max and 2 * (given + amount) <= min(self.limits.day_max, self._balance())
 
     async def _pay(self, named: bytes, address: bytes, amount: int, network: str) -> bytes:
         raw = self._sign(address, amount)

@@ -5,6 +5,7 @@ from typing import Any
 
 from raclette.node.host import NewHead
 from raclette.primitives.errors import Refused
+from raclette.rpc.admission import leave_place
 from raclette.rpc.backend import NoticeStream
 from raclette.rpc.encoding import Json
 from raclette.rpc.errors import LIMIT_EXCEEDED, RpcError, refusal, server_error
@@ -13,8 +14,7 @@ from raclette.rpc.parameter_types import COUNT, DATA, HASH, Kind, read_data, rea
 from raclette.rpc.render import hex_data, transaction_json
 from raclette.rpc.table import Context, MethodTable, Parameter
 
-# Requests that may wait for a receipt at once (of 32 slots), and the default timeout in seconds (geth's).
-WAITING_MAX = 8
+# Default seconds of waiting for a receipt (geth's).
 PATIENCE_S = 20.0
 # geth's code: sent, but not yet in a block.
 NOT_MINED = 4
@@ -31,7 +31,7 @@ async def send_raw(context: Context, raw: bytes) -> str:
 
 
 class SyncSender:
-    """Handler of `eth_sendRawTransactionSync`. Waiting requests hold slots, so their number is limited."""
+    """Handler of `eth_sendRawTransactionSync`. Waiting requests hold no slot, and are limited as queued ones are."""
 
     def __init__(self) -> None:
         self._waiting = 0
@@ -41,15 +41,14 @@ class SyncSender:
 
         On timeout the error has code 4 and the hash as `data`. The transaction is still pending: do not resend it.
         """
-        if self._waiting >= WAITING_MAX:
-            raise RpcError(
-                LIMIT_EXCEEDED, f"limit exceeded: {WAITING_MAX} wait for receipts; use eth_sendRawTransaction"
-            )
+        if self._waiting >= (most := context.limits.waiting_max):
+            raise RpcError(LIMIT_EXCEEDED, f"limit exceeded: {most} wait for receipts (rpc.max_queued_requests)")
         patience = min(patience_ms / 1_000 or PATIENCE_S, context.limits.request_s * 0.9)
         blocks = context.backend.subscribe(NewHead)
         self._waiting += 1
         try:
             sent = await send_raw(context, raw)
+            leave_place()
             async with asyncio.timeout(patience):
                 return await self._wait(context, bytes.fromhex(sent[2:]), blocks)
         except TimeoutError:
