@@ -4,18 +4,17 @@ import asyncio
 from collections.abc import Callable, Iterable
 from typing import Any
 
-import orjson
-
 from raclette.chain.ledger import Transaction
 from raclette.chain.transaction import ACCESS_LIST, DYNAMIC_FEE, LEGACY, SET_CODE, sign_transaction
 from raclette.dev.backend import DevBackend
 from raclette.dev.impersonation import stamp
 from raclette.dev.method_prefixes import publish
 from raclette.dev.parameter_types import ANYTHING
+from raclette.dev.typed_data import encode_typed
 from raclette.primitives.errors import Refused
 from raclette.primitives.hashing import keccak256
 from raclette.primitives.keys import AccountKey, checksum_address
-from raclette.rpc.errors import invalid_parameters, refusal, server_error
+from raclette.rpc.errors import refusal, server_error
 from raclette.rpc.methods.fees import bid
 from raclette.rpc.parameter_types import ADDRESS, BOOLEAN, CALL, DATA
 from raclette.rpc.render import hex_data, transaction_json
@@ -94,7 +93,7 @@ class Signing:
     async def sign_typed(self, _: Context, address: bytes, typed: Any) -> str:
         """Sign a structure, such as a permit (EIP-712): 65 bytes."""
         # The first import of eth_account takes seconds.
-        return self._sign(address, await asyncio.to_thread(_encode_typed, typed))
+        return self._sign(address, await asyncio.to_thread(encode_typed, typed))
 
     def _sign(self, address: bytes, text: bytes) -> str:
         key = self._keys.get(address)
@@ -137,14 +136,3 @@ class Signing:
         add("evm_unlockUnknownAccount", address, returns="null")(self.impersonate)
         add("evm_lockUnknownAccount", address, returns="null")(self.stop_impersonating)
         publish(table, both, "autoImpersonateAccount", self.impersonate_all, wanted)
-
-
-def _encode_typed(typed: Any) -> bytes:
-    """Return the bytes to sign for EIP-712 data, given as an object or JSON text. Raises RpcError."""
-    from eth_account.messages import encode_typed_data
-
-    try:
-        message = encode_typed_data(full_message=orjson.loads(typed) if isinstance(typed, str) else typed)
-    except Exception as wrong:  # eth_account raises arbitrary types
-        raise invalid_parameters(f"invalid argument 1: no typed data: {wrong!r:.200}") from None
-    return bytes(b"\x19" + message.version + message.header + message.body)

@@ -1,6 +1,7 @@
 """RPC methods for read-only calls, gas estimates, access lists and simulations."""
 
 from collections.abc import Mapping
+from dataclasses import replace
 from typing import Any
 
 from raclette.chain.ledger import StateReader
@@ -11,10 +12,11 @@ from raclette.primitives.keys import checksum_address
 from raclette.rpc.encoding import encode_each
 from raclette.rpc.errors import RpcError, refusal, server_error
 from raclette.rpc.lookup import has_contracts, require_accounts, require_contracts, require_header
+from raclette.rpc.methods.fees import bid
 from raclette.rpc.methods.state import ask_ledger
 from raclette.rpc.overrides import ACCOUNTS, BLOCK_FIELDS
 from raclette.rpc.parameter_types import BLOCK, CALL, LATEST, NEXT, BlockRef
-from raclette.rpc.read_only_calls import estimate, failure_of, find_accesses, make_question, words_of
+from raclette.rpc.read_only_calls import ReadOnlyCall, estimate, failure_of, find_accesses, make_question, words_of
 from raclette.rpc.render import access_list_json, hex_data
 from raclette.rpc.simulation import PLAN, Plan, Simulation
 from raclette.rpc.state_snapshots import StateSnapshot
@@ -46,7 +48,23 @@ async def estimate_gas(context: Context, fields: Fields, ref: BlockRef, accounts
     high = min(asked, most) if asked >= GAS_TRANSACTION else most
     if ref == NEXT:
         return hex(await _estimate_next(context, fields, accounts, block, high))
-    return hex(await estimate(await make_question(context, fields, require_header(view, ref), accounts, block), high))
+    question = await make_question(context, fields, require_header(view, ref), accounts, block)
+    return hex(await _estimate_with_fees(context, fields, question, high))
+
+
+async def _estimate_with_fees(context: Context, fields: Fields, question: ReadOnlyCall, high: int) -> int:
+    """Return gas that also suffices once missing fees are filled in: without them BASEFEE and GASPRICE give 0."""
+    least, message = await estimate(question, high), question.message
+    if least == GAS_TRANSACTION or "gasPrice" in fields or {"maxFeePerGas", "maxPriorityFeePerGas"} <= fields.keys():
+        return least
+    tip, fee = bid(context.view, fields)
+    fee = max(fee, question.context.base_fee)
+    priced = replace(question, message=message._replace(max_priority_fee=tip, max_fee=fee))
+    try:
+        result = await priced.attempt(least)
+        return least if result is not None and result.succeeded else max(least, await estimate(priced, high))
+    except RpcError:  # a call without fees needs no funds
+        return least
 
 
 async def _estimate_next(context: Context, fields: Fields, accounts: Accounts, block: Fields, high: int) -> int:
@@ -69,9 +87,9 @@ async def _estimate_next(context: Context, fields: Fields, accounts: Accounts, b
     )
     question = await make_question(context, fields, head, accounts, surroundings, after_head)
     if not _waits_before(context, question.message.sender):
-        return await estimate(question, high)
+        return await _estimate_with_fees(context, fields, question, high)
     try:
-        least = await estimate(question, high)
+        least = await _estimate_with_fees(context, fields, question, high)
     except RpcError:
         least = 0
     pending = await context.lookup.pending(view, context.client)
@@ -81,7 +99,7 @@ async def _estimate_next(context: Context, fields: Fields, accounts: Accounts, b
             result = await later.attempt(least)
             if result is not None and result.succeeded:
                 return least
-        return max(least, await estimate(later, high))
+        return max(least, await _estimate_with_fees(context, fields, later, high))
     except RpcError:
         if not least:
             raise

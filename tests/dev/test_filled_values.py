@@ -1,0 +1,62 @@
+"""Tests of values that the development chain computes for a client: gas estimates, token amounts and signatures."""
+
+import pytest
+from dev_world import World
+
+from raclette.dev.typed_data import encode_typed
+from raclette.rpc.errors import RpcError
+
+CONTRACT, UNFUNDED = "0x" + "c0" * 20, "0x" + "5b" * 20
+pytestmark = pytest.mark.slow
+
+
+@pytest.fixture
+def world():
+    world = World()
+    yield world
+    world.close()
+
+
+@pytest.mark.parametrize("opcode", ["48", "3a"], ids=["basefee", "gasprice"])
+def test_estimate_without_fees_suffices_for_a_contract_that_stores_a_fee(world, opcode):
+    world.ask("anvil_setCode", CONTRACT, f"0x{opcode}600155")
+    call = {"from": world.accounts[0], "to": CONTRACT}
+    estimates = [
+        world.number("eth_estimateGas", call),
+        world.number("eth_estimateGas", call, "latest"),
+        world.number("eth_estimateGas", call | {"maxPriorityFeePerGas": "0x0"}),
+        int(world.ask("eth_fillTransaction", call)["tx"]["gas"], 16),
+    ]
+    assert world.number("eth_estimateGas", call | {"from": UNFUNDED}) > 21_000
+    assert world.send(to=CONTRACT, gas=hex(min(estimates)))["status"] == "0x1"
+
+
+@pytest.mark.parametrize(("shift", "bits"), [(0, 160), (160, 96), (8, 112), (0, 255), (0, 256)])
+def test_token_amount_changes_only_its_bits_of_the_slot(world, shift, bits):
+    mask, word = 2**bits - 1, 2**256 - 1
+    world.ask("anvil_setCode", CONTRACT, f"0x5f5460{shift:02x}1c7f{mask:064x}165f5260205ff3")
+    world.ask("anvil_setStorageAt", CONTRACT, "0x0", hex(word))
+    world.ask("anvil_setERC20Allowance", UNFUNDED, UNFUNDED, CONTRACT, "0x5")
+    assert world.number("eth_getStorageAt", CONTRACT, "0x0", "latest") == word - ((mask - 5) << shift)
+
+
+def typed(kind, value):
+    types = {"Outer": [{"name": "inner", "type": "Inner[]"}], "Inner": [{"name": "field", "type": kind}]}
+    return {"types": types, "domain": {"name": "Cheese"}, "message": {"inner": [{"field": value}]}}
+
+
+@pytest.mark.parametrize(
+    ("kind", "fitting", "other"),
+    [
+        ("uint256[2]", [1, 2], [1]),
+        ("uint256[2][]", [[1, 2]], [[1, 2], [1, 2, 3]]),
+        ("uint8[][2]", [[], [1]], [[1, 2]]),
+        ("bytes4", "0x01020304", "0x0102"),
+        ("bool", False, "no"),
+        ("string", "7", 7),
+    ],
+)
+def test_typed_data_must_fit_its_types(kind, fitting, other):
+    assert len(encode_typed(typed(kind, fitting))) == 66
+    with pytest.raises(RpcError, match=r"message\.inner\[0\]\.field"):
+        encode_typed(typed(kind, other))
