@@ -3,7 +3,7 @@
 All other requests run the ordinary handler, which is retried after missing state has been fetched.
 """
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Awaitable, Callable, Mapping, Sequence
 from inspect import isawaitable
 from typing import Any, TypeAlias, cast
 
@@ -13,6 +13,7 @@ from raclette.chain.genesis import quantity
 from raclette.chain.storage_keys import slot_key
 from raclette.dev.fork.node import Declined, Elsewhere, plain
 from raclette.dev.fork.remote_state import Origin
+from raclette.dev.fork.searches import Searches
 from raclette.dev.fork.state import ForkedState
 from raclette.node.view import NodeView
 from raclette.primitives.errors import ConfigError
@@ -43,6 +44,14 @@ _OF_STATES = {
     "trace_call",
 }
 _LOGS, _FILTER_LOGS, _FEES = "eth_getLogs", "eth_getFilterLogs", "eth_feeHistory"
+_CALLS = "trace_filter"
+# Searches of all blocks.
+_SEARCHES: Mapping[str, Callable[..., Awaitable[Any]]] = {
+    "ots_searchTransactionsBefore": Searches.before,
+    "ots_searchTransactionsAfter": Searches.after,
+    "ots_getTransactionBySenderAndNonce": Searches.transaction,
+    "ots_getContractCreator": Searches.transaction,
+}
 _SPACES = ("debug_", "erigon_", "eth_", "ots_", "trace_")
 
 # A method and its parameters.
@@ -93,6 +102,12 @@ class Past:
             return await self._search_again(context, arguments[0])
         if method.name == _FEES and (both := await self._fees(context, method, values, *arguments)) is not None:
             return both
+        if method.name in _SEARCHES:
+            return await _SEARCHES[method.name](self._searches(context, method), *arguments)
+        if method.name == _CALLS:
+            first, last = (self._number(context.view, ref) for ref in (arguments[0].first, arguments[0].last))
+            if first <= min(last, self._first):
+                return await self._searches(context, method).calls(values[0], arguments[0], first, last)
         if method.name.startswith(_SPACES):
             asked = self._where(method, context.view, values, arguments)
             if asked is not None:
@@ -103,6 +118,20 @@ class Past:
         if method.name == "eth_getProof":
             await self._origin.complete(lambda: self._check_proof(context, *arguments))
         return await self._origin.complete(lambda: _begin(method, context, arguments))
+
+    def _searches(self, context: Context, method: Method) -> Searches:
+        async def remote(values: Sequence[Any]) -> Any:
+            found = await self._ask(method.name, values)
+            return found and orjson.loads(found.text)
+
+        async def local(arguments: Sequence[Any]) -> Any:
+            found = await self._origin.complete(lambda: _begin(method, context, arguments))
+            return orjson.loads(found.text if isinstance(found, Json) else orjson.dumps(found))
+
+        async def is_shared(transaction: str) -> bool:
+            return await self._ask("eth_getTransactionByHash", [transaction]) is not None
+
+        return Searches(self._first, remote, local, is_shared)
 
     def _where(self, method: Method, view: NodeView, values: list[Any], arguments: Sequence[Any]) -> list[Any] | None:
         """Return the parameters to forward, or None if the request is answered locally."""

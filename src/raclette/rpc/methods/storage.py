@@ -5,7 +5,7 @@ from heapq import nsmallest
 from typing import Any
 
 from raclette.chain.ledger import StateReader
-from raclette.chain.storage_keys import slot_key, slots_of
+from raclette.chain.storage_keys import is_slot, slot_key, slots_of
 from raclette.ledgers.evm.records import decode_word
 from raclette.primitives.hashing import keccak256
 from raclette.rpc.errors import server_error
@@ -44,12 +44,14 @@ async def storage_range(
 
 
 def storage_after(state: StateReader, address: bytes, start: bytes, count: int, budget: Budget) -> dict[str, Any]:
-    """Return up to `count` slots and the next key. Raises RpcError if the budget is used up."""
+    """Return up to `count` slots and the next key. Raises RpcError if the budget is used up, or slots are remote."""
     prefix = slots_of(address)
 
     def hashed() -> Iterator[tuple[bytes, bytes]]:
         for key in state.keys(prefix):
             budget.step()  # contracts may have millions of slots
+            if not is_slot(key):  # it stands for the remote slots of a forked contract
+                raise server_error("a fork cannot list the slots of a contract from before it: use eth_getStorageAt")
             slot = key.removeprefix(prefix)
             if (name := keccak256(slot)) >= start:
                 yield name, slot
