@@ -36,3 +36,31 @@ def test_unknown_cpu_time_stays_unknown(capsys: pytest.CaptureFixture[str]) -> N
     names = "transactions ledger transaction_bytes nodes protocol committed_per_s p50_ms p99_ms height"
     show(dict.fromkeys(names.split(), 1) | {"cpu_us_per_transaction": None, "messages": {}, "bytes": {}})
     assert "CPU time not measured" in " ".join(capsys.readouterr().out.split())
+
+
+@pytest.mark.parametrize(
+    ("quotas", "cores"),
+    [({}, 8), ({".": "150000"}, 2), ({"job": "300000", "job/step": "max"}, 3), ({".": "900000"}, 8)],
+)
+def test_usable_cores_follow_affinity_and_quota(
+    monkeypatch: pytest.MonkeyPatch, tmp_path: Path, quotas: dict[str, str], cores: int
+) -> None:
+    (tmp_path / "job" / "step").mkdir(parents=True)
+    (tmp_path / "own").write_text("0::/job/step\n")
+    for group, quota in quotas.items():
+        (tmp_path / group / "cpu.max").write_text(f"{quota} 100000\n")
+    monkeypatch.setattr(process_usage, "_GROUPS", tmp_path)
+    monkeypatch.setattr(process_usage, "_OWN_GROUP", tmp_path / "own")
+    monkeypatch.setattr(os, "cpu_count", lambda: 128)
+    monkeypatch.setattr(os, "sched_getaffinity", lambda _: set(range(8)), raising=False)
+    assert process_usage.usable_cores() == cores
+
+
+def test_no_command_sizes_its_work_by_the_cores_of_the_machine() -> None:
+    root = Path(process_usage.__file__).parents[1]
+    found = {str(path.relative_to(root)) for path in root.rglob("*.py") if b"cpu_count" in path.read_bytes()}
+    assert found == {
+        "live/process_usage.py",
+        "cli/benchmarks/all.py",
+        "cli/scenarios.py",
+    }  # the latter describes the machine

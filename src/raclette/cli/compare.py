@@ -1,6 +1,5 @@
 """Command `raclette compare`: all protocols on one workload and network, with and without faults."""
 
-import os
 import shlex
 from collections.abc import Sequence
 from functools import partial
@@ -18,6 +17,7 @@ from raclette.cli.recommendations import choose, only_here, places_of
 from raclette.cli.results import PAGE, report_for, write_report
 from raclette.cli.scenarios import read_value
 from raclette.ledgers import DEFAULT_LEDGER
+from raclette.live.process_usage import usable_cores
 from raclette.primitives.defaults import DEFAULT_PROTOCOL
 from raclette.primitives.errors import ConfigError
 
@@ -106,14 +106,14 @@ def compare(
             folder,
             command=typed(context),
             rate=rate if "rate" in given(context) else 0,
-            jobs=jobs or os.cpu_count() or 1,
+            jobs=jobs or usable_cores(),
             json=json,
         )
         return
     only_here(given(context))
     if "depth" in given(context) and not is_by_depth(comparison):
         refuse({"depth"}, "has no effect here: certificates make final what these protocols decide")
-    rows, whole = _run(comparison, run_comparison, jobs or os.cpu_count() or 1)
+    rows, whole = _run(comparison, run_comparison, jobs or usable_cores())
     unwritten = ""
     if folder is not None and rows:
         words = _command(comparison, put or [], has_depth=any("depth" in row.finality for row in rows))

@@ -1,6 +1,5 @@
 """Command `raclette progress`: payment latency with slow links and offline members."""
 
-import os
 from pathlib import Path
 from typing import Annotated
 
@@ -13,6 +12,7 @@ from raclette.cli.output import USAGE, VERDICT_FAILED, Json, console, fail, one_
 from raclette.cli.progress_bars import progress_bar
 from raclette.cli.results import PAGE, report_for, write_report
 from raclette.cli.scenarios import read_values
+from raclette.live.process_usage import usable_cores
 from raclette.primitives.defaults import DEFAULT_PROTOCOL
 from raclette.primitives.errors import ConfigError
 from raclette.primitives.spelling import parse_number
@@ -71,7 +71,7 @@ def progress(
         def heard(latency: Latency) -> None:
             bar.advance(task)
 
-        latencies = measure_all(cases, jobs=jobs or os.cpu_count() or 1, progress=heard)
+        latencies = measure_all(cases, jobs=jobs or usable_cores(), progress=heard)
     unwritten = ""
     if folder is not None:
         unwritten = write_report(folder, lambda: write_page(latencies, folder, command=typed(context)))

@@ -1,7 +1,6 @@
 """Command `raclette up`: runs a network, locally or over SSH, with a sample wallet and a live status screen."""
 
 import asyncio
-import os
 import shlex
 import signal
 import time
@@ -28,6 +27,7 @@ from raclette.deploy.temporary import TemporaryNetwork
 from raclette.ledgers import ledger_of, traits_of, unknown_ledger
 from raclette.ledgers.kit import OwnLedger
 from raclette.ledgers.samples import sample_parameters
+from raclette.live.process_usage import usable_cores
 from raclette.primitives.defaults import DEFAULT_PROTOCOL
 from raclette.primitives.errors import ConfigError
 from raclette.primitives.keystore import SCRYPT_WORK_FAST
@@ -144,7 +144,7 @@ def up(
             is_temporary=folder is None,
         )
         plan = as_kept(plan, {name for name in context.params if is_said(context, name)})
-        if hosts is None and (warning := crowding(plan.nodes, os.cpu_count() or 1)):
+        if hosts is None and (warning := crowding(plan.nodes, usable_cores())):
             errors.print(f"note: {warning}", markup=False, soft_wrap=True)
         # Ctrl-C, SIGTERM and closing the terminal are how it is meant to end.
         with suppress(KeyboardInterrupt, asyncio.CancelledError):

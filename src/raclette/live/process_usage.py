@@ -1,10 +1,31 @@
-"""Processor time and memory of processes, in the same units on Linux and macOS. None means not measured."""
+"""Cores, processor time and memory of processes, in the same units on Linux and macOS. None means not measured."""
 
 import os
+import re
 import resource
 import sys
+from collections.abc import Iterator
 from contextlib import suppress
 from pathlib import Path
+
+_GROUPS, _OWN_GROUP = Path("/sys/fs/cgroup"), Path("/proc/self/cgroup")
+
+
+def usable_cores() -> int:
+    """Return the cores that this process may use, which SLURM, `taskset` or a container's quota may limit."""
+    cores = len(os.sched_getaffinity(0)) if hasattr(os, "sched_getaffinity") else os.cpu_count() or 1
+    return min([cores, *_quotas()])
+
+
+def _quotas() -> Iterator[int]:
+    """Yield the CPU quotas of this process's control group (version 2) and its ancestors, rounded up to cores."""
+    own = Path()
+    with suppress(OSError, IndexError):
+        own = Path(re.findall("^0::/(.*)", _OWN_GROUP.read_text("utf-8", "replace"), re.MULTILINE)[0])
+    for group in (own, *own.parents):
+        with suppress(OSError, ValueError):  # "max" is no quota
+            quota, period = map(int, (_GROUPS / group / "cpu.max").read_bytes().split())
+            yield -(-quota // period)
 
 
 def peak_memory() -> int:

@@ -1,7 +1,6 @@
 """Command group `raclette bench`: benchmarks against a stated reference in the same run."""
 
 import asyncio
-import os
 import time
 from collections.abc import Callable, Mapping
 from itertools import cycle
@@ -15,6 +14,7 @@ from raclette.cli.benchmarks.readers import READERS
 from raclette.cli.options import given, refuse
 from raclette.cli.output import Json, console, flattened, one_line_errors, print_json, print_pairs
 from raclette.cli.progress_bars import progress_bar
+from raclette.live.process_usage import usable_cores
 from raclette.primitives.errors import ConfigError
 
 group = typer.Typer(help="Measure this machine against stated references.", no_args_is_help=True)
@@ -249,7 +249,7 @@ def live(
     measured = [name for name in BUILT_IN if traits_of(name).model == "accounts"]
     if ledger not in measured:
         raise ConfigError(f"nothing is measured on the ledger {ledger!r}; accepted: {', '.join(measured)}")
-    cores = os.cpu_count() or 1
+    cores = usable_cores()
     limit = senders_per_s(2.0) * cores / nodes
     if not json:
         console.print(

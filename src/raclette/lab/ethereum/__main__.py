@@ -1,7 +1,6 @@
 """Runner for Ethereum's test fixtures: reports how many cases an EVM implementation passes."""
 
 import argparse
-import os
 import sys
 from collections.abc import Iterator, Sequence
 from pathlib import Path
@@ -14,6 +13,7 @@ from raclette.lab.workers import Died, each
 from raclette.ledgers.evm.forks import NEWEST
 from raclette.ledgers.evm.machines import MACHINES
 from raclette.ledgers.evm.native.machine import kernels
+from raclette.live.process_usage import usable_cores
 from raclette.primitives.errors import CodeUnavailable
 
 # Most failures printed.
@@ -29,7 +29,7 @@ def _options(arguments: Sequence[str] | None) -> argparse.Namespace:
     parser.add_argument("--without", action="append", default=[], metavar="TEXT", help="skip cases with this name")
     parser.add_argument("--seconds", type=float, default=60, help="processor time that a case may take")
     parser.add_argument("--fence", choices=SIDES, help="put a guard page before or after each memory region")
-    parser.add_argument("--jobs", type=int, default=os.cpu_count() or 1, help="processes")
+    parser.add_argument("--jobs", type=int, default=usable_cores(), help="processes")
     return parser.parse_args(arguments)
 
 

@@ -4,7 +4,6 @@ Both execute blocks generated from seeds and must agree. Each mismatch is printe
 """
 
 import argparse
-import os
 import sys
 from collections.abc import Callable, Iterator
 from functools import partial
@@ -19,6 +18,7 @@ from raclette.ledgers.evm.forks import Fork
 from raclette.ledgers.evm.machines import machine_called
 from raclette.ledgers.evm.native.machine import kernels
 from raclette.ledgers.evm.schedule import opcodes_of
+from raclette.live.process_usage import usable_cores
 from raclette.primitives.errors import CodeUnavailable
 
 # Seeds per worker task.
@@ -209,7 +209,7 @@ def _options() -> argparse.Namespace:
     parser.add_argument("--first", type=int, default=0, metavar="SEED", help="first seed")
     parser.add_argument("--against", choices=(PLAIN, PY_EVM), default=PLAIN, help="reference implementation")
     parser.add_argument("--fence", choices=SIDES, help="put a guard page before or after each memory region")
-    parser.add_argument("--jobs", type=int, default=os.cpu_count() or 1, help="processes")
+    parser.add_argument("--jobs", type=int, default=usable_cores(), help="processes")
     options = parser.parse_args()
     for name, value in (("--seeds", options.seeds), ("--jobs", options.jobs)):
         if value < 1:

@@ -21,7 +21,7 @@ from raclette.lab.hunt.tactics import TACTICS
 from raclette.lab.hunt.trial import planted, run_schedule
 from raclette.lab.mutants import find_mutant
 from raclette.lab.workers import Died, each
-from raclette.live.process_usage import peak_memory
+from raclette.live.process_usage import peak_memory, usable_cores
 from raclette.primitives.errors import ConfigError
 from raclette.protocols import declaration_of, find_protocol
 from raclette.sim.harness.adapter import find_adapter
@@ -157,7 +157,7 @@ def explore(config: ExploreConfig, progress: Callable[[Search], None] | None = N
     """Run an exploration, calling `progress` periodically. Raises ConfigError."""
     config.validate()
     report = ExploreReport(config)
-    started, jobs = time.monotonic(), config.jobs or os.cpu_count() or 1
+    started, jobs = time.monotonic(), config.jobs or usable_cores()
     limits = Limits(config.seconds, jobs)
 
     def enough() -> bool:

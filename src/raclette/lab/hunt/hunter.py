@@ -1,6 +1,5 @@
 """Main loop of the hunt: run seeds in parallel up to a limit, then shrink and save the failing ones."""
 
-import os
 import time
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, field
@@ -19,6 +18,7 @@ from raclette.lab.hunt.tactic import Schedule
 from raclette.lab.hunt.tactics import check_tactics, tactic_of
 from raclette.lab.hunt.trial import run_schedule
 from raclette.lab.mutants import find_mutant
+from raclette.live.process_usage import usable_cores
 from raclette.primitives.errors import ConfigError
 from raclette.protocols import find_protocol
 
@@ -154,7 +154,7 @@ def replay_command(
 def hunt(config: HuntConfig, progress: Callable[[Outcome, Coverage], None] | None = None) -> HuntReport:
     """Run a hunt, calling `progress` after each seed. Raises ConfigError."""
     config.validate()
-    jobs = config.jobs or os.cpu_count() or 1
+    jobs = config.jobs or usable_cores()
     coverage = Coverage(config.protocol)
     failures: list[Outcome] = []
     started = time.monotonic()

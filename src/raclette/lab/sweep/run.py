@@ -1,13 +1,12 @@
 """Execution of a sweep's cells on local cores or an existing dask scheduler.
 
-Each worker thread has one cell at a time, which bounds the number of futures and the loss from a crash. The threads of a
-cluster are counted every second, since a batch system adds and removes them. An exception or a dead worker gives an
+Each worker thread has one cell at a time, which bounds the number of futures and the loss from a crash. A cluster's
+threads are counted every second, since a batch system adds and removes them. An exception or a dead worker gives an
 error row and no retry within the call (on dask, set `distributed.scheduler.allowed-failures: 0`). A dask worker with
 other code stops the sweep and leaves no row; each cell checks that, since workers come and go.
 """
 
 import logging
-import os
 import pickle
 import time
 import traceback
@@ -22,6 +21,7 @@ from typing import Any
 from raclette.lab.sweep.plan import Cell, Plan
 from raclette.lab.sweep.results import Journal, Row
 from raclette.lab.workers import Died, Workers
+from raclette.live.process_usage import usable_cores
 from raclette.primitives.errors import ConfigError, RacletteError
 from raclette.version import UNIDENTIFIED, software
 
@@ -90,7 +90,7 @@ def run_sweep(
     if not missing:
         return
     if scheduler is None:
-        for row in _run_here(plan, missing, run, os.cpu_count() or 1 if workers is None else workers):
+        for row in _run_here(plan, missing, run, usable_cores() if workers is None else workers):
             keep(row)
         return
     try:
