@@ -59,8 +59,4 @@ def test_usable_cores_follow_affinity_and_quota(
 def test_no_command_sizes_its_work_by_the_cores_of_the_machine() -> None:
     root = Path(process_usage.__file__).parents[1]
     found = {str(path.relative_to(root)) for path in root.rglob("*.py") if b"cpu_count" in path.read_bytes()}
-    assert found == {
-        "live/process_usage.py",
-        "cli/benchmarks/all.py",
-        "cli/scenarios.py",
-    }  # the latter describes the machine
+    assert found == {"live/process_usage.py", "cli/benchmarks/all.py"}  # the latter describes the machine

@@ -1,7 +1,6 @@
 """Command group `raclette scenarios`, and the execution of `raclette sim FILE`."""
 
 import json as jsonlib
-import os
 import shlex
 from collections.abc import Mapping, Sequence
 from pathlib import Path
@@ -32,6 +31,7 @@ from raclette.cli.progress_bars import progress_bar
 from raclette.cli.results import SCENARIO, report_for, write_report
 from raclette.cli.summaries import tell_summary
 from raclette.cli.violations import show_blame, show_violations
+from raclette.live.process_usage import usable_cores
 from raclette.primitives.errors import ConfigError
 from raclette.primitives.spelling import parse_number
 from raclette.primitives.text import TextError, parse_toml
@@ -285,7 +285,7 @@ def _run_seeds(order: ScenarioRequest, jobs: int, *, record: bool) -> "tuple[lis
             progress.advance(bar)
 
         try:
-            jobs = jobs or os.cpu_count() or 1
+            jobs = jobs or usable_cores()
             return run_scenario(scenario, order.file.folder, jobs=jobs, record=record, progress=heard), True
         except KeyboardInterrupt:
             return sorted(ended, key=lambda outcome: scenario.seeds.index(outcome.seed)), False
