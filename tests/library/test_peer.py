@@ -337,6 +337,26 @@ def test_outcome_of_a_refusal_or_a_block_is_not_pending() -> None:
         assert alice.outcome(alice.add_block(alice.blockchain().mine_block("elsewhere"))) == 1
 
 
+@pytest.mark.slow
+def test_disconnected_peer_takes_another_port_if_its_own_is_gone() -> None:
+    with Peer("alice") as alice:
+        alice.disconnect()
+        with Peer("bob", port=alice.address[1]) as bob:
+            assert alice.connect(*bob.address) == "bob"
+            assert alice.address != bob.address
+
+
+@pytest.mark.slow
+def test_validator_continues_its_chain_after_disconnect(tmp_path: Path) -> None:
+    key = Identity()
+    with Peer("alice", protocol="pbft", members=[key.node_id], identity=key, folder=tmp_path) as alice:
+        for number in range(3):
+            assert alice.add_data(number, wait=True) == 1
+            alice.disconnect()
+        assert values(alice) == [0, 1, 2]
+        assert alice.blockchain().verify_chain()
+
+
 def test_mine_block_names_a_duplicate() -> None:
     chain = Blockchain()
     block = chain.mine_block("twice")

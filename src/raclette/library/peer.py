@@ -151,7 +151,7 @@ class Peer:
         if parameters:
             for caution in find_protocol(self.genesis.protocol).cautions(self.genesis.protocol_parameters):
                 _log.warning("unsafe-genesis", what=caution)
-        self._where = (host, port)
+        self._where, self._takes_any_port = (host, port), port == 0
         self._tracker_at = _tracker_address(tracker)
         self._active = active
         self._tracker: TrackerClient | None = None
@@ -191,6 +191,16 @@ class Peer:
             raise
         self._is_stopped = False
         self._where = self._where[0], self._transport.port
+
+    def _launch_again(self) -> None:
+        """Start at the former port; if that is taken and the system had chosen it, at another."""
+        try:
+            self._launch()
+        except ConfigError:
+            if not self._takes_any_port:
+                raise
+            self._where = self._where[0], 0
+            self._launch()
 
     async def _start(self, chain: Blockchain | None) -> None:
         identity = self._chain_identity
@@ -249,7 +259,7 @@ class Peer:
                 if self._is_stopped:
                     if if_stopped is not None:
                         return if_stopped()
-                    self._launch()
+                    self._launch_again()
                 background = self._background
             try:
                 return work(background)
