@@ -101,6 +101,7 @@ def run_testbed(
     from raclette.lab.scenario import resolve, to_config
 
     order = ScenarioRequest(file, put=put or [], beyond=beyond, seed=seed, seeds=0)
+    order.tell_tables()
     _check_fidelity(order.scenario)
     if hosts is not None and wires == "namespaces":
         raise ConfigError("--wires namespaces: cannot be used with --hosts")
