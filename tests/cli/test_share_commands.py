@@ -218,7 +218,7 @@ def test_share_and_get_refuse_invalid_arguments(shell: Shell, node: World, peopl
     assert "is not an entry; accepted: the hash" in shell.refusal(2, "get", "scan")
     for nobody in ("", " ", ","):  # an unset variable must not make a file public
         said = shell.refusal(2, "share", str(tmp_path / "scan"), "--for", nobody)
-        assert said.startswith("--for names no account" if nobody == "," else "--for is empty")
+        assert said.startswith("--for is empty")
     assert not (tmp_path / "stored").exists()
 
 
