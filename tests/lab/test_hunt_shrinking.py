@@ -162,7 +162,7 @@ def test_invalid_replay_file_is_refused_with_the_key(change: dict[str, object], 
 def test_replay_without_parameters_uses_defaults_or_names_the_key(protocol: str, tmp_path: Path) -> None:
     """The file starts without parameters, and gets each one that an error asks for."""
     path, drawn = tmp_path / "replay.json", find_adapter(protocol).draw_parameters(Random(1))
-    for tactic in ("engines",):
+    for tactic in ("engines", "explored"):
         given: dict[str, object] = {}
         schedule = {"seed": 1, "nodes": 4, "parameters": given} | ({"duration": 300} if tactic == "engines" else {})
         while True:

@@ -19,6 +19,7 @@ from raclette.engine.message import Message
 from raclette.engine.vote_counting import CountsVotes, VoteInfo
 from raclette.lab.explore.copying import Copier
 from raclette.lab.explore.fingerprints import Fingerprints, Signatures
+from raclette.lab.hunt.parameters import WithDefaults
 from raclette.primitives.signing import Claim, IdealSigner
 from raclette.primitives.units import MILLISECOND, SECOND
 from raclette.sim.harness.adapter import Adapter
@@ -218,6 +219,7 @@ class ReplicaHost(EngineWorld):
         super().__init__(
             adapter.factory(), parameters, ids, liars=range(nodes), keeps_all_blocks=adapter.seals, power=[1] * nodes
         )
+        self.parameters = WithDefaults(parameters, adapter.protocol, parameters)
         self.wire = False
         self.adapter = adapter
         self.slots = slots_of(adapter.protocol)
