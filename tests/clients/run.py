@@ -1,7 +1,7 @@
 """Compatibility tests of Ethereum tools against Raclette's chains or Anvil: `make clients`.
 
-Each script prints a line per check, `ok …` or `NO …: why`. This folder is copied to build/clients, where npm also
-installs the tools.
+Each script prints a line per check, `ok …` or `NO …: why`. This folder is copied to build/clients, where npm and pip
+also install the tools.
 """
 
 import json
@@ -14,9 +14,10 @@ import sys
 import threading
 import time
 from collections import deque
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from pathlib import Path
+from tempfile import TemporaryDirectory
 from urllib.error import URLError
 from urllib.request import Request, urlopen
 
@@ -24,12 +25,21 @@ from raclette.chain.presets import sample_key
 from raclette.deploy.ports import free_port
 from raclette.dev.accounts import PHRASE, derive_keys
 
-HERE = Path(__file__).parent
+HERE = Path(__file__).resolve().parent
 ROOT = HERE.parent.parent
 CONTRACTS = ROOT / "src" / "raclette" / "ledgers" / "evm" / "contracts"
 BUILD = ROOT / "build" / "clients"
 PAGE = "page"
-SCRIPTS = ("ethers", "viem", "viem-test", "wallet", "hardhat", "foundry", PAGE)
+# These share the packages of package.json and the contracts that forge compiles.
+NPM_SCRIPTS = ("ethers", "viem", "viem-test", "wallet", "hardhat", "foundry", PAGE)
+# Python frameworks and their packages. Their pins conflict, so each has its own environment.
+FRAMEWORKS = {
+    "ape": "eth-ape==0.8.51 ape-foundry==0.8.12",
+    "brownie": "eth-brownie==1.22.2",
+    "titanoboa": "titanoboa==0.2.8",
+}
+PONDER = "ponder"
+SCRIPTS = (*NPM_SCRIPTS, *FRAMEWORKS, PONDER)
 # These need development-only RPC methods, or (the page) start no network.
 NOT_ON_NETWORKS = ("viem-test", PAGE)
 OURS = ("dev", "up")
@@ -39,15 +49,30 @@ CHAINS = (*OURS, "fork", "anvil")
 START_S, SCRIPT_S = 60, 600
 
 
-def prepare() -> None:
+def prepare(scripts: Sequence[str]) -> None:
     """Copy the scripts, install what they need unless it is there, and compile."""
     shutil.copytree(HERE, BUILD, dirs_exist_ok=True, ignore=shutil.ignore_patterns("__pycache__", "*.py"))
     shutil.copy(CONTRACTS / "Token.sol", BUILD / "contracts")
-    wanted, stamp = (HERE / "package.json").read_text(), BUILD / "installed.json"
+    npm = ["npm", "install", "--no-audit", "--no-fund", "--silent"]
+    if set(scripts) & set(NPM_SCRIPTS):
+        install(BUILD, (HERE / "package.json").read_text(), npm)
+        subprocess.run(["forge", "build", "--quiet"], cwd=BUILD, env=environment(), check=True)
+    if PONDER in scripts:
+        install(BUILD / PONDER, (HERE / PONDER / "package.json").read_text(), npm)
+    for name in filter(FRAMEWORKS.__contains__, scripts):
+        create = [sys.executable, "-m", "venv", "--without-pip", "."]
+        pip = [sys.executable, "-m", "pip", "--python", "bin/python", "install", "--quiet", "--no-compile"]
+        install(BUILD / f"venv-{name}", FRAMEWORKS[name], create, [*pip, *FRAMEWORKS[name].split()])
+
+
+def install(folder: Path, wanted: str, *commands: list[str]) -> None:
+    """Run the commands in the folder, unless they have installed the `wanted` packages there before."""
+    folder.mkdir(exist_ok=True)
+    stamp = folder / "installed.json"
     if not stamp.exists() or stamp.read_text() != wanted:
-        subprocess.run(["npm", "install", "--no-audit", "--no-fund", "--silent"], cwd=BUILD, check=True)
+        for command in commands:
+            subprocess.run(command, cwd=folder, check=True)
         stamp.write_text(wanted)
-    subprocess.run(["forge", "build", "--quiet"], cwd=BUILD, env=environment(), check=True)
 
 
 def environment(**more: str) -> dict[str, str]:
@@ -104,10 +129,18 @@ def wait_for(url: str) -> None:
 
 def tried(script: str, **where: str) -> tuple[int, int]:
     """Run a script, print its failures, and return the numbers of passed and failed checks."""
-    command = ["node", f"{script}.mjs"]
-    done = subprocess.run(
-        command, cwd=BUILD, env=environment(**where), stdout=subprocess.PIPE, text=True, timeout=SCRIPT_S
-    )
+    with TemporaryDirectory() as home:
+        # An empty home folder keeps the user's own accounts and networks out of the test.
+        own = {"HOME": home, "TOKEN": str(CONTRACTS / "Token.json"), "PORT": str(free_port())}
+        if script in FRAMEWORKS:
+            command, folder = [f"{BUILD}/venv-{script}/bin/python", f"{HERE}/python/try_{script}.py"], Path(home)
+        elif script == PONDER:
+            command, folder = ["node", "try.mjs"], BUILD / PONDER
+        else:
+            command, folder, own = ["node", f"{script}.mjs"], BUILD, {}
+        done = subprocess.run(
+            command, cwd=folder, env=environment(**where, **own), stdout=subprocess.PIPE, text=True, timeout=SCRIPT_S
+        )
     lines = done.stdout.splitlines()
     failures = [line.removeprefix("NO ") for line in lines if line.startswith("NO ")]
     if done.returncode:
@@ -167,7 +200,7 @@ def main(names: list[str]) -> int:
         sys.exit(f"no {', '.join(unknown)}; accepted: {', '.join((*CHAINS, *SCRIPTS))}")
     chains = [name for name in names if name in CHAINS] or OURS
     scripts = [name for name in names if name in SCRIPTS] or SCRIPTS
-    prepare()
+    prepare(scripts)
     table, failures = [], 0
     for name in chains:
         with chain(name) as where:
