@@ -1,10 +1,12 @@
 """Tests of the form in which each client gets a header's long `extraData`."""
 
+import json
 from typing import Any
 
 import httpx
 import pytest
-from rpc_world import EXTRA_DATA, serve
+from rpc_world import EXTRA_DATA, World, serve
+from websockets.sync.client import connect
 
 from raclette.rpc.config import RpcConfig
 from raclette.rpc.extra_data import ExtraData, is_whole_for
@@ -59,3 +61,13 @@ def test_every_header_in_an_answer_follows_client_and_setting(
         block_hash = "0x" + world.mine().hash.hex()
         for agent, expected in ((GO, for_go), (WEB3_PY, for_web3_py), (GO, for_go)):
             assert shown(world.url, agent, block_hash) == {expected}
+
+
+def test_new_heads_follow_each_subscriber(world: World) -> None:
+    subscribe = json.dumps({"jsonrpc": "2.0", "id": 1, "method": "eth_subscribe", "params": ["newHeads"]})
+    with connect(world.ws_url, user_agent_header=GO) as go, connect(world.ws_url) as python:
+        for client in (go, python):
+            client.send(subscribe)
+            client.recv(20)
+        world.mine()
+        assert [json.loads(each.recv(20))["params"]["result"]["extraData"] for each in (go, python)] == [WHOLE, CUT]

@@ -13,7 +13,7 @@ from raclette.rpc.clients import MemoryBudget, Slot, Slots, limit_exceeded
 from raclette.rpc.dispatch import Dispatcher, Pieces
 from raclette.rpc.encoding import in_parts
 from raclette.rpc.errors import LIMIT_EXCEEDED, METHOD_NOT_FOUND, RpcError, invalid_parameters, server_error
-from raclette.rpc.feed import LOGS, NEW_HEADS, PENDING_FULL, PENDING_HASHES, SYNCING, Feed
+from raclette.rpc.feed import LOGS, NEW_HEADS, PENDING_FULL, PENDING_HASHES, SYNCING, WHOLE_HEADS, Feed
 from raclette.rpc.logs import LogCriteria, read_wanted
 from raclette.rpc.loop_time_budget import LoopTimeBudget
 from raclette.rpc.table import Context, Subscriber
@@ -195,6 +195,8 @@ class Session(Subscriber):
 
         if kind == LOGS:
             self._feed.add_logs(wanted, subscription, deliver, client)
+        elif kind == NEW_HEADS and self._context.whole_extra_data:
+            self._feed.add(WHOLE_HEADS, subscription, deliver)
         else:
             self._feed.add(PENDING_FULL if kind == PENDING_HASHES and options else kind, subscription, deliver)
         self._subscriptions[subscription] = self._slots.add(client, self.give_way)
