@@ -123,7 +123,7 @@ contracts: ## Recompile the bundled contracts (needs Node.js)
 	npm install --silent --no-save --prefix build/solc solc@0.8.39
 	NODE_PATH=build/solc/node_modules node src/raclette/ledgers/evm/contracts/compile.js
 
-clients: setup ## Test ethers, viem, Hardhat and Foundry against Raclette (needs Node.js 22; ONLY="anvil viem" selects)
+clients: setup ## Test the tools of docs/tools.md against Raclette (needs Node.js 22; ONLY="anvil viem" selects)
 	$(BIN)/python tests/clients/run.py $(ONLY)
 
 browser: $(VENV)/dev.stamp ## Run the explorer's tests in Chromium (installs it if run as root on Debian)
