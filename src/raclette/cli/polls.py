@@ -1,4 +1,4 @@
-"""Commands `raclette vote`, `reveal`, `tally`, `elections` and `open-election`, for the ledger `poll`.
+"""Commands `raclette vote`, `reveal`, `tally`, `elections`, `open-election` and `add-voters`, for the ledger `poll`.
 
 In a secret election `vote` commits to a choice, and `reveal` opens the commitment once voting has closed. Each vote's
 salt is derived from the voter's key and a random seed that is stored in the wallet's folder (`kept_ballots`).
@@ -6,6 +6,7 @@ salt is derived from the voter's key and a random seed that is stored in the wal
 
 import re
 from collections.abc import Awaitable, Callable, Sequence
+from contextlib import suppress
 from typing import Annotated, Any
 
 import typer
@@ -20,11 +21,11 @@ from raclette.cli.election_deadline import (
     parse_duration,
     schedule_of,
 )
-from raclette.cli.output import Json, console, one_line_errors, print_json, print_pairs, print_table
-from raclette.cli.payments import DEFAULT_RPC, From, Rpc, Wait, at_node, outcome, tell, unlocked
-from raclette.cli.voters import Voters, VotersFile, addresses_of, enrolments, listed_voters
+from raclette.cli.output import Json, console, errors, one_line_errors, print_json, print_pairs, print_table
+from raclette.cli.payments import DEFAULT_RPC, Again, From, Id, Rpc, Sender, Wait, at_node, tell, unlocked
+from raclette.cli.voters import Voters, VotersFile, addresses_of, listed_voters
 from raclette.cli.wallet import Folder
-from raclette.ledgers.poll.actions import Action, Commit, Enrol, Open, Reveal, Vote, sign_action
+from raclette.ledgers.poll.actions import Action, Commit, Open, Reveal, Vote
 from raclette.ledgers.poll.election import Election, commitment
 from raclette.ledgers.poll.limits import VOTERS_PER_ACTION_MAX
 from raclette.primitives.errors import Refused
@@ -32,8 +33,11 @@ from raclette.primitives.keys import AccountKey, checksum_address
 from raclette.primitives.spelling import did_you_mean, same_text
 from raclette.wallet import operations
 from raclette.wallet.client import RpcClient, RpcError
+from raclette.wallet.elections import action_step, enrolment_steps, not_enrolled
 from raclette.wallet.folder import Wallet
 from raclette.wallet.kept_ballots import keep_seed, make_salt, new_seed, read_salts
+from raclette.wallet.rpc_errors import Unreachable
+from raclette.wallet.sending import Keeper
 
 # Of voters that have nothing to reveal.
 _STANDINGS = {"enrolled": "it has not voted", "cast": "its vote counts", "revealed": "its vote counts"}
@@ -76,41 +80,18 @@ def _number_of(choice: str, election: dict[str, Any]) -> int:
     raise Refused("unknown-choice", f"{election['id']} has no choice {choice!r}; {accepted}")
 
 
-async def _send(client: RpcClient, key: AccountKey, action: Action) -> dict[str, Any]:
-    chain = await operations.chain_id(client)
-    return await operations.send_next(
-        client, key.address, lambda nonce: sign_action(key, chain_id=chain, nonce=nonce, action=action)
-    )
-
-
-def act(
-    sender: str | None,
-    wallet: Any,
-    rpc: str,
-    wait: bool,
-    choose: Callable[[RpcClient, AccountKey], Awaitable[Action | list[Enrol | Open]]],
+def _act(
+    sending: Sender, account: str | None, rpc: str, work: Callable[[RpcClient, AccountKey], Awaitable[dict[str, Any]]]
 ) -> dict[str, Any]:
-    """Unlock the key, send the actions that `choose` returns and wait for a block. Errors use the account's name.
-
-    Returns the outcome of the first transaction that failed or is pending, else of the first.
-    """
-    user_wallet = Wallet(wallet)
-    key = unlocked(user_wallet, sender)
-
-    async def work(client: RpcClient) -> dict[str, Any]:
-        chosen = await choose(client, key)
-        actions: Sequence[Action] = chosen if isinstance(chosen, list) else [chosen]
-        try:
-            sent = [await _send(client, key, action) for action in actions]
-        except RpcError as error:
-            name = user_wallet.find(checksum_address(key.address)).name
-            said = re.sub(checksum_address(key.address), name, str(error), flags=re.IGNORECASE)
-            raise RpcError(error.code, said, error.data) from None
-        results = [await outcome(client, one, wait) for one in sent]
-        unfinished = (result for result in results if "waits" in result or not result.get("succeeded", True))
-        return next(unfinished, results[0])
-
-    return at_node(rpc, work)
+    """Unlock the key and do `work` with it. The node's errors use the account's name."""
+    user_wallet = Wallet(sending.wallet)
+    key = unlocked(user_wallet, account)
+    try:
+        return sending.run(rpc, lambda client: work(client, key))
+    except RpcError as error:
+        name = user_wallet.find(checksum_address(key.address)).name
+        said = re.sub(checksum_address(key.address), name, str(error), flags=re.IGNORECASE)
+        raise RpcError(error.code, said, error.data) from None
 
 
 @app.command(
@@ -123,6 +104,8 @@ def vote(
     choice: Annotated[str, typer.Argument(help="One of the election's choices.")],
     sender: From = None,
     wait: Wait = True,
+    again: Again = False,
+    payment_id: Id = None,
     rpc: Rpc = DEFAULT_RPC,
     wallet: Folder = None,
     json: bool = Json,
@@ -132,22 +115,29 @@ def vote(
     Each account's vote is permanently public; in a secret election, once it is revealed. `raclette elections` lists
     elections; `raclette up --ledger poll` has sample-0, and `raclette open-election` makes more.
     """
+    sending = Sender("vote", wallet, wait, again, payment_id)
     secret, meant = False, choice
 
-    async def choose(client: RpcClient, key: AccountKey) -> Action:
+    async def work(client: RpcClient, key: AccountKey) -> dict[str, Any]:
         nonlocal secret, meant
         asked = await _election(client, election)
         number, name = _number_of(choice, asked), election.encode()
         secret, meant = asked["secret"], asked["choices"][number]
-        if not secret:
-            return Vote(name, number)
         chain = await operations.chain_id(client)
-        seed = new_seed()
-        hidden = commitment(chain, name, key.address, number, make_salt(key, chain, name, seed))
-        keep_seed(Wallet(wallet).folder, hidden, seed)
-        return Commit(name, hidden)
 
-    result = act(sender, wallet, rpc, wait, choose)
+        async def choose(_: Keeper) -> Action:
+            if not secret:
+                return Vote(name, number)
+            seed = new_seed()
+            hidden = commitment(chain, name, key.address, number, make_salt(key, chain, name, seed))
+            keep_seed(Wallet(wallet).folder, hidden, seed)
+            return Commit(name, hidden)
+
+        # The record's name is a hash of the contents; without the key, it must not show the choice.
+        contents = (election, make_salt(key, chain, name, b"choice %d" % number))
+        return await sending.send(client, key, contents, action_step(client, key, choose))
+
+    result = _act(sending, sender, rpc, work)
     ending = at_node(rpc, lambda client: _ending(client, election))
     notes = [note] if (note := _after_voting(election, secret, ending)) else []
     tell(result | _shown(ending), f"{'sealed vote' if secret else meant} in {election}", json, notes)
@@ -166,6 +156,8 @@ def reveal(
     election: Named,
     sender: From = None,
     wait: Wait = True,
+    again: Again = False,
+    payment_id: Id = None,
     rpc: Rpc = DEFAULT_RPC,
     wallet: Folder = None,
     json: bool = Json,
@@ -174,6 +166,7 @@ def reveal(
 
     `raclette open-election board … --lasting 1h --revealing 1h` opens such an election.
     """
+    sending = Sender("reveal", wallet, wait, again, payment_id)
 
     async def choose(client: RpcClient, key: AccountKey) -> Action:
         asked = await _election(client, election)
@@ -197,7 +190,10 @@ def reveal(
             f"{folder} has no salt for this vote; accepted: --wallet with the folder that `raclette vote` used",
         )
 
-    result = act(sender, wallet, rpc, wait, choose)
+    async def work(client: RpcClient, key: AccountKey) -> dict[str, Any]:
+        return await sending.send(client, key, (election,), action_step(client, key, lambda _: choose(client, key)))
+
+    result = _act(sending, sender, rpc, work)
     ending = at_node(rpc, lambda client: _ending(client, election))
     notes = [] if ending is None else [f"{ending}; then: raclette tally {election}"]
     tell(result | _shown(ending), f"vote in {election} revealed", json, notes)
@@ -277,6 +273,8 @@ def open_election(
     ] = "0",
     sender: From = None,
     wait: Wait = True,
+    again: Again = False,
+    payment_id: Id = None,
     rpc: Rpc = DEFAULT_RPC,
     wallet: Folder = None,
     json: bool = Json,
@@ -290,21 +288,92 @@ def open_election(
         raise Refused("no-end", "a secret election has to close before votes are revealed: add --lasting")
 
     listed = listed_voters(voter, voters)
-    count, schedule = 0, Schedule(0, 0, 0)
+    sending = Sender("open-election", wallet, wait, again, payment_id)
 
-    async def choose(client: RpcClient, key: AccountKey) -> list[Enrol | Open]:
-        nonlocal count, schedule
+    async def work(client: RpcClient, key: AccountKey) -> dict[str, Any]:
         await _ask(client, "elections")
-        enrolled = await addresses_of(client, Wallet(wallet), listed)
-        count = len(enrolled)
-        schedule = await schedule_of(client, voting, revealed, count)
-        first = _opening(election, question, choices, schedule, key, enrolled[:VOTERS_PER_ACTION_MAX])
-        return [first, *enrolments(election, enrolled[VOTERS_PER_ACTION_MAX:])]
+        addresses = await addresses_of(client, Wallet(wallet), listed)
 
-    result = act(sender, wallet, rpc, wait, choose)
-    shown, endings = at_node(rpc, lambda client: _opened(client, election))
-    what = f"election {election} with {count} voter{'s' * (count > 1)}"
-    tell(result | shown | {"warnings": list(schedule.notes)}, what, json, [*endings, *schedule.notes])
+        async def choose(keep: Keeper) -> Action:
+            if await _ask(client, "election", election) is not None:
+                said = f"there is an election {election} already; its organiser can enrol more: raclette add-voters"
+                raise Refused("election-exists", f"{said} {election} …")
+            schedule = await schedule_of(client, voting, revealed, len(addresses))
+            keep.details["warnings"] = list(schedule.notes)
+            return _opening(election, question, choices, schedule, key, addresses[:VOTERS_PER_ACTION_MAX])
+
+        contents = (election, question, choices, *voting, *revealed, addresses)
+        others = enrolment_steps(client, key, election, addresses[VOTERS_PER_ACTION_MAX:])
+        steps = (action_step(client, key, choose), *others)
+        return await _enrol(client, election, addresses, sending.send(client, key, contents, *steps))
+
+    result = _act(sending, sender, rpc, work)
+    shown, endings = (ENDLESS, []) if "waits" in result else at_node(rpc, lambda client: _opened(client, election))
+    what = f"election {election} with {result['voters']} voter{'s' * (result['voters'] > 1)}"
+    tell(result | shown, what, json, [*endings, *result.get("warnings", ())])
+
+
+@app.command(
+    "add-voters",
+    epilog=examples("raclette add-voters lunch -v carol", "raclette add-voters board --voters members.csv"),
+    rich_help_panel="Use",
+)
+@one_line_errors
+def add_voters(
+    election: Named,
+    voter: Voters = None,
+    voters: VotersFile = None,
+    sender: From = None,
+    wait: Wait = True,
+    again: Again = False,
+    payment_id: Id = None,
+    rpc: Rpc = DEFAULT_RPC,
+    wallet: Folder = None,
+    json: bool = Json,
+) -> None:
+    """Enrol more voters in an election that you have opened.
+
+    Enrolled voters are skipped. A transaction takes 500 voters; if one fails, the same command continues.
+    """
+    listed = listed_voters(voter, voters)
+    sending = Sender("add-voters", wallet, wait, again, payment_id)
+
+    async def work(client: RpcClient, key: AccountKey) -> dict[str, Any]:
+        await _ask(client, "elections")
+        addresses = await addresses_of(client, Wallet(wallet), listed)
+        new = len(await not_enrolled(client, election, addresses))
+        steps = enrolment_steps(client, key, election, addresses)
+        result = await _enrol(client, election, addresses, sending.send(client, key, (election, addresses), *steps))
+        return result | {"new": new}
+
+    result = _act(sending, sender, rpc, work)
+    new, known = result["new"], result["voters"] - result["new"]
+    what = f"{new} more voter{'s' * (new != 1)} in {election}" + f" ({known} enrolled already)" * bool(known)
+    if "hash" in result or json:
+        tell(result, what, json)
+    else:
+        console.print(f"{what}: nothing was sent", markup=False, soft_wrap=True)
+
+
+async def _enrol(
+    client: RpcClient, election: str, voters: Sequence[bytes], sending: Awaitable[dict[str, Any]]
+) -> dict[str, Any]:
+    """Await `sending` and add the number of listed `voters`. If it does not finish, print how many are enrolled."""
+
+    async def count() -> dict[str, int]:
+        with suppress(RpcError, Unreachable):  # the outcome is still worth printing
+            if enrolled := len(voters) - len(await not_enrolled(client, election, voters)):
+                errors.print(f"warning: {enrolled} of {len(voters)} listed voters are enrolled", soft_wrap=True)
+            return {"enrolled": enrolled}
+        return {}
+
+    try:
+        result = await sending | {"voters": len(voters)}
+    except (RpcError, Refused):
+        if len(voters) > VOTERS_PER_ACTION_MAX:
+            await count()
+        raise
+    return result | await count() if "waits" in result or not result.get("succeeded", True) else result
 
 
 async def _opened(client: RpcClient, name: str) -> tuple[dict[str, Any], list[str]]:

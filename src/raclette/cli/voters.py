@@ -1,4 +1,4 @@
-"""Command `raclette add-voters`, and the voters that options and files name."""
+"""The voters that options and files name."""
 
 import re
 from collections.abc import Sequence
@@ -7,15 +7,9 @@ from typing import Annotated
 
 import typer
 
-from raclette.cli.app import app, examples
-from raclette.cli.output import Json, one_line_errors
-from raclette.cli.payments import DEFAULT_RPC, From, Rpc, Wait, tell
 from raclette.cli.summaries import tell_summary
-from raclette.cli.wallet import Folder
-from raclette.ledgers.poll.actions import Enrol, Open
-from raclette.ledgers.poll.limits import VOTERS_PER_ACTION_MAX
 from raclette.primitives.errors import ConfigError, DecodeError
-from raclette.primitives.keys import AccountKey, parse_address
+from raclette.primitives.keys import parse_address
 from raclette.primitives.spelling import bare
 from raclette.primitives.tables import listing
 from raclette.store.table_files import read_table
@@ -59,41 +53,3 @@ async def addresses_of(client: RpcClient, wallet: Wallet, listed: Sequence[str])
     if repeated:
         tell_summary([f"one account, counted once: {listing(repeated)}"])
     return list(found)
-
-
-def enrolments(election: str, voters: Sequence[bytes]) -> list[Enrol | Open]:
-    """Split the voters into actions of at most VOTERS_PER_ACTION_MAX."""
-    starts = range(0, len(voters), VOTERS_PER_ACTION_MAX)
-    return [Enrol(election.encode(), tuple(voters[start : start + VOTERS_PER_ACTION_MAX])) for start in starts]
-
-
-@app.command(
-    "add-voters",
-    epilog=examples("raclette add-voters lunch -v carol", "raclette add-voters board --voters members.csv"),
-    rich_help_panel="Use",
-)
-@one_line_errors
-def add_voters(
-    election: Annotated[str, typer.Argument(metavar="ELECTION", help="Its name: see `raclette elections`.")],
-    voter: Voters = None,
-    voters: VotersFile = None,
-    sender: From = None,
-    wait: Wait = True,
-    rpc: Rpc = DEFAULT_RPC,
-    wallet: Folder = None,
-    json: bool = Json,
-) -> None:
-    """Enrol more voters in an election that you have opened."""
-    from raclette.cli.polls import act
-
-    listed = listed_voters(voter, voters)
-    count = 0
-
-    async def choose(client: RpcClient, key: AccountKey) -> list[Enrol | Open]:
-        nonlocal count
-        addresses = await addresses_of(client, Wallet(wallet), listed)
-        count = len(addresses)
-        return enrolments(election, addresses)
-
-    result = act(sender, wallet, rpc, wait, choose)
-    tell(result, f"{count} more voter{'s' * (count != 1)} in {election}", json)

@@ -1,0 +1,63 @@
+"""Steps of the send path (`wallet.sending`) for the ledger `poll`: one action, or the enrolment of many voters."""
+
+from collections.abc import Awaitable, Callable, Sequence
+
+from raclette.ledgers.poll.actions import Action, Enrol, sign_action
+from raclette.ledgers.poll.limits import VOTERS_PER_ACTION_MAX
+from raclette.primitives.keys import AccountKey
+from raclette.wallet import operations
+from raclette.wallet.client import RpcClient
+from raclette.wallet.pending_transactions import Sent
+from raclette.wallet.rpc_errors import RpcError
+from raclette.wallet.sending import Keeper, Step
+
+# Queries in one request: a tenth of a node's default `batch_max`.
+_BATCH = 100
+
+
+def action_step(client: RpcClient, key: AccountKey, choose: Callable[[Keeper], Awaitable[Action | None]]) -> Step:
+    """Return a step that submits the action of `choose`, if any. A repeated command does not choose again."""
+
+    async def step(keep: Keeper) -> Sent | None:
+        action = await choose(keep)
+        if action is None:
+            return None
+        chain = await operations.chain_id(client)
+        return await operations.send_next(
+            client, key.address, lambda nonce: sign_action(key, chain_id=chain, nonce=nonce, action=action), keep=keep
+        )
+
+    return step
+
+
+def enrolment_steps(client: RpcClient, key: AccountKey, election: str, voters: Sequence[bytes]) -> list[Step]:
+    """Return a step for each VOTERS_PER_ACTION_MAX voters, which enrols those of them that are not enrolled yet.
+
+    The parts depend on the list alone, so a repeated command has the same steps.
+    """
+
+    def step(part: Sequence[bytes]) -> Step:
+        async def choose(_: Keeper) -> Action | None:
+            new = await not_enrolled(client, election, part)
+            return Enrol(election.encode(), tuple(new)) if new else None
+
+        return action_step(client, key, choose)
+
+    starts = range(0, len(voters), VOTERS_PER_ACTION_MAX)
+    return [step(voters[start : start + VOTERS_PER_ACTION_MAX]) for start in starts]
+
+
+async def not_enrolled(client: RpcClient, election: str, voters: Sequence[bytes]) -> list[bytes]:
+    """Return the voters that the election lacks at the head; all if it does not exist. Raises RpcError."""
+    missing = []
+    for start in range(0, len(voters), _BATCH):
+        part = voters[start : start + _BATCH]
+        queries = [("ballot", [election, "0x" + voter.hex()]) for voter in part]
+        try:
+            ballots = await client.batch([("raclette_query", query) for query in queries])
+        except RpcError as error:  # the node accepts no batch of this size
+            ballots = [error] * len(part)
+        for voter, query, ballot in zip(part, queries, ballots, strict=True):
+            if (await client.call("raclette_query", *query) if isinstance(ballot, RpcError) else ballot) is None:
+                missing.append(voter)
+    return missing
