@@ -1,0 +1,306 @@
+"""Tests of the send path: a repeated command pays once, on every command that signs."""
+
+import json
+import shutil
+from collections.abc import Callable, Iterator
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import contextmanager
+from pathlib import Path
+from typing import Any
+
+import pytest
+from rpc_world import BALANCE, CHAIN_ID, FakeBackend
+from typer.main import get_command
+
+from cli.shell import PASSPHRASE, MiningBackend, Shell, World, serve
+from raclette.chain.genesis import Genesis
+from raclette.chain.presets import even_alloc, sample_key
+from raclette.cli.app import app
+from raclette.cli.output import REFUSED, USAGE, WAITS
+from raclette.cli.payments import Sender, at_node
+from raclette.ledgers import written_out
+from raclette.primitives.errors import Refused
+from raclette.wallet import coins, operations, pending_transactions, send_records
+from raclette.wallet.client import RpcClient
+from raclette.wallet.folder import Wallet
+from raclette.wallet.rpc_errors import RpcError
+
+pytestmark = pytest.mark.slow
+
+SHOP = "0x" + "be" * 20
+PAY = ("send", SHOP, "5wei")
+DINNER = {"id": "dinner", "question": "What?", "choices": ["raclette", "fondue"], "voters": "alloc"}
+# Votes are taken in blocks 1 and 2, revealed in 3 to 8.
+BOARD = {**DINNER, "id": "board", "closes": 3, "reveals": 9}
+
+
+class Halted(FakeBackend):
+    """Backend of a proof-of-stake chain that makes blocks only in `mine`. `refusal` answers every transaction."""
+
+    refusal: Refused | None = None
+
+    async def submit(self, raw: bytes) -> bytes:
+        if self.refusal is not None:
+            raise self.refusal
+        return await super().submit(raw)
+
+    def host_info(self) -> dict[str, Any]:
+        return super().host_info() | {"conditions": [{"name": "no-quorum", "detail": "no quorum"}]}
+
+    def consensus(self) -> dict[str, Any]:
+        return super().consensus() | {"protocol": "senate", "stake_age": 3}
+
+
+@pytest.fixture(autouse=True)
+def quick(people: Wallet, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(pending_transactions, "PATIENCE_S", 0)
+    monkeypatch.setattr(coins, "PATIENCE_S", 0)
+    monkeypatch.setattr(pending_transactions, "ON_ITS_WAY_S", 0)
+
+
+@contextmanager
+def node(shell: Shell, ledger: str = "bank", kind: type[FakeBackend] = Halted, accounts: int = 5) -> Iterator[World]:
+    """Serve a node with an empty database to `shell`. Equal arguments give the same genesis hash."""
+    elections = {"elections": [DINNER, BOARD], "organisers": ["0x" + sample_key(0).address.hex()]}
+    parameters = written_out("poll", elections) if ledger == "poll" else {}
+    genesis = Genesis("senate", ledger, CHAIN_ID, ledger_parameters=parameters, alloc=even_alloc(accounts, BALANCE))
+    former = shell.env["RACLETTE_RPC"]
+    with contextmanager(serve)(backend=kind(genesis)) as world:
+        shell.env["RACLETTE_RPC"] = world.url
+        yield world
+    shell.env["RACLETTE_RPC"] = former
+
+
+def mine(world: World, *, final: bool = True) -> int:
+    """Make a block and return the number of its transactions."""
+    return len(world.do(lambda: world.backend.mine(final=final)).transactions)
+
+
+def paid(shell: Shell) -> int:
+    return int(shell("balance", SHOP, "--json").json[SHOP])
+
+
+def records(people: Wallet) -> list[Path]:
+    return sorted(path for path in (people.folder / "waiting").rglob("*") if path.is_file())
+
+
+# By command: its ledger, the commands that prepare it with a block each, its arguments, and other arguments.
+SIGNING: dict[str, tuple[str, list[str], str, str]] = {
+    "send": ("coins", [], "bob 3", "bob 4"),
+    "register": ("bank", ["send zoe 5"], "zoe --from zoe", "zoey --from zoe"),
+    "deploy": ("evm", [], "Token Brie BRI", "Token Brie BRIE"),
+    "call": ("evm", [], f"{SHOP} f(uint256) 1 --send", f"{SHOP} f(uint256) 2 --send"),
+    "do": ("visitors", ["do name ann"], "write one", "write two"),
+    "add": ("data", [], "one", "two"),
+    "enroll": ("bank", [], "data/node.key", "--leave"),
+    "share": ("bank", [], "note.txt --for bob", "note.txt"),
+    "vote": ("poll", [], "board fondue", "board raclette"),
+    "reveal": ("poll", ["vote board fondue", "vote dinner fondue"], "board", "dinner"),
+    "open-election": ("poll", [], "tea Which? -c a -c b -v bob --lasting 50", "tea Which? -c a -c c -v bob"),
+    "add-voters": ("poll", ["open-election tea Which? -c a -c b -v bob"], "tea -v zoe", "tea -v alice"),
+}
+
+
+def test_every_command_that_signs_is_walked_and_has_id_and_again() -> None:
+    commands: dict[str, Any] = vars(get_command(app))["commands"]
+    options = {name: {flag for one in command.params for flag in one.opts} for name, command in commands.items()}
+    signing = {name for name, flags in options.items() if {"--from", "--wallet"} <= flags} - {"get", "inbox"}
+    assert signing == set(SIGNING)
+    assert [name for name in signing if not {"--id", "--again"} <= options[name]] == []
+
+
+@pytest.mark.parametrize("command", SIGNING)
+@pytest.mark.parametrize("named", [(), ("--id", "order-7")], ids=["unnamed", "named"])
+def test_repeated_command_sends_once(
+    command: str, named: tuple[str, ...], shell: Shell, people: Wallet, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    ledger, preparation, arguments, others = SIGNING[command]
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.syspath_prepend(tmp_path)
+    people.keep("zoe", sample_key(9), PASSPHRASE)
+    (tmp_path / "note.txt").write_text("for bob")
+    if command == "enroll":
+        shell("node", "--id")
+    if command == "do":
+        ledger = f"guests_{len(named)}"
+        shell("new", "ledger", ledger)
+    words = (command, *arguments.split(), *named, "--json")
+    with node(shell, ledger) as world:
+        for line in preparation:
+            assert (shell(*line.split(), "--no-wait").code, mine(world)) == (0, 1)
+        first = shell(*words)
+        assert first.code == WAITS, first.err
+        assert shell(*words).code in (WAITS, REFUSED)
+        assert mine(world) == 1
+        for _ in range(2 if named else 1):
+            repeated = shell(*words)
+            assert repeated.code == 0, repeated.err
+            assert (repeated.json["hash"], repeated.json["sent_before"]) == (first.json["hash"], True)
+        if named:
+            assert "other contents" in shell.refusal(REFUSED, command, *others.split(), *named)
+        assert mine(world) == 0
+
+
+@pytest.mark.parametrize("ledger", ["bank", "coins"])
+def test_record_survives_a_node_that_has_not_synced(ledger: str, shell: Shell, people: Wallet) -> None:
+    people.keep("zoe", sample_key(9), PASSPHRASE)
+    with node(shell, ledger) as world:
+        shell("send", "zoe", "1", "--no-wait")
+        mine(world)
+        assert shell(*PAY, "--from", "zoe").code == WAITS
+        mine(world)
+        with node(shell, ledger):
+            assert shell(*PAY, "--from", "zoe").code in (REFUSED, WAITS)
+        assert shell(*PAY, "--from", "zoe", "--json").json["sent_before"]
+        assert (mine(world), paid(shell)) == (0, 5)
+
+
+@pytest.mark.parametrize("ledger", ["bank", "coins"])
+def test_record_ends_when_a_final_block_has_used_its_nonce_or_coin(ledger: str, shell: Shell) -> None:
+    with node(shell, ledger):
+        lost = shell(*PAY, "--json").json["hash"]
+    with node(shell, ledger) as world:
+        shell("send", "bob", "1", "--no-wait")
+        mine(world, final=False)
+        world.backend.refusal = Refused("conflict")
+        assert f"sent before as {lost}" in shell.refusal(REFUSED, *PAY)
+        world.backend.refusal = None
+        mine(world)
+        assert shell(*PAY, "--json").json["hash"] != lost
+        assert (mine(world), paid(shell)) == (1, 5)
+
+
+@pytest.mark.parametrize(("reason", "is_kept"), [("pool-full", False), ("node-failed", True)])
+def test_first_refusal_ends_the_record_only_if_it_is_certain(
+    reason: str, is_kept: bool, shell: Shell, people: Wallet
+) -> None:
+    with node(shell) as world:
+        world.backend.refusal = Refused(reason)
+        shell.refusal(REFUSED, *PAY)
+    assert bool(records(people)) == is_kept
+
+
+@pytest.mark.parametrize("named", [(), ("--id", "rent")])
+def test_chain_with_the_same_id_leaves_the_record_alone(named: tuple[str, ...], shell: Shell) -> None:
+    with node(shell) as world:
+        assert shell(*PAY, *named).code == WAITS
+        with node(shell, kind=MiningBackend, accounts=6):
+            assert (shell(*PAY, *named).code, paid(shell)) == (0, 5)
+        mine(world)
+        assert (shell(*PAY, *named).code, mine(world), paid(shell)) == (0, 0, 5)
+
+
+def test_each_payment_of_again_has_its_own_record(shell: Shell, people: Wallet) -> None:
+    with node(shell) as world:
+        sent = [shell(*PAY, *more, "--json").json["hash"] for more in ((), ("--again",))]
+        mine(world)
+        assert [shell(*PAY, "--json").json["hash"] for _ in sent] == sent
+        assert records(people) == []
+
+
+def test_ids_tell_equal_payments_apart_for_ever(shell: Shell, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(send_records, "RETRIES_S", -1)
+    with node(shell, kind=MiningBackend):
+        assert [shell(*PAY, "--id", key).code for key in ("März/../1", "april", "März/../1", "april")] == [0] * 4
+        assert "another account" in shell.refusal(REFUSED, *PAY, "--id", "april", "--from", "bob")
+        for wrong in (("--id", ""), ("--id", " "), ("--id", "may", "--again")):
+            assert "--id" in shell.refusal(USAGE, *PAY, *wrong)
+        assert paid(shell) == 10
+
+
+@pytest.mark.parametrize("first", [("--id", "march"), ("--no-wait",)])
+def test_node_that_is_behind_does_not_merge_two_payments(first: tuple[str, ...], shell: Shell) -> None:
+    with node(shell) as world:
+        shell(*PAY, *first)
+        mine(world, final=False)
+        with node(shell, kind=MiningBackend):
+            assert "another command has sent" in shell.refusal(REFUSED, *PAY, "--id", "april")
+        assert (shell(*PAY, "--id", "april").code, mine(world), paid(shell)) == (WAITS, 1, 10)
+
+
+def test_record_of_a_success_is_deleted_after_the_pause(
+    shell: Shell, people: Wallet, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    with node(shell):
+        shell(*PAY, "--no-wait")
+        assert [path.suffix for path in records(people) if path.suffix] == [".done"]
+        monkeypatch.setattr(send_records, "RETRIES_S", -1)
+        shell("send", "bob", "1", "--no-wait")
+    assert records(people) == []
+
+
+@pytest.mark.parametrize(("named", "code", "total"), [((), 0, 10), (("--id", "rent"), REFUSED, 5)])
+def test_running_command_keeps_its_record(
+    named: tuple[str, ...], code: int, total: int, shell: Shell, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    call, meanwhile = RpcClient.call, []
+
+    async def starts_another(client: RpcClient, method: str, *parameters: Any) -> Any:
+        if method == "eth_getTransactionReceipt":
+            monkeypatch.setattr(RpcClient, "call", call)
+            with ThreadPoolExecutor(1) as thread:
+                meanwhile.append(thread.submit(shell, *PAY, *named).result().code)
+        return await call(client, method, *parameters)
+
+    monkeypatch.setattr(RpcClient, "call", starts_another)
+    with node(shell, kind=MiningBackend):
+        assert (shell(*PAY, *named).code, meanwhile, paid(shell)) == (0, [code], total)
+
+
+def test_folder_that_cannot_be_written_warns_and_stops_a_named_payment(shell: Shell, people: Wallet) -> None:
+    (people.folder / "waiting").touch()
+    with node(shell, kind=MiningBackend):
+        sent, named = shell(*PAY), shell(*PAY, "--id", "rent")
+        assert (sent.code, named.code, paid(shell)) == (0, USAGE, 5)
+    (warning,) = sent.err.splitlines()
+    assert str(people.folder / "waiting") in warning
+    assert "--id needs a wallet folder that can be written" in named.err
+
+
+@pytest.mark.parametrize("damage", [lambda text: text[:20], lambda text: json.dumps(json.loads(text) | {"format": 3})])
+def test_unreadable_record_stops_the_command(damage: Callable[[str], str], shell: Shell, people: Wallet) -> None:
+    with node(shell) as world:
+        shell(*PAY)
+        mine(world)
+        (record,) = people.folder.glob("waiting/*.open")
+        record.write_text(damage(record.read_text()))
+        assert str(record) in shell.refusal(USAGE, *PAY)
+        assert mine(world) == 0
+
+
+def test_command_of_several_transactions_resumes(shell: Shell, people: Wallet) -> None:
+    key, shop, ran = sample_key(0), operations.Recipient(bytes.fromhex(SHOP[2:]), None, "shop"), []
+
+    async def work(client: RpcClient) -> dict[str, Any]:
+        async def step(keep: Any) -> Any:
+            ran.append(keep.step)
+            if ran == [0, 1]:
+                raise RpcError(-32005, "limit exceeded")
+            keep.details["place"] = keep.step
+            return await operations.send(client, key, shop, 10**keep.step, keep=keep)
+
+        return await Sender("test", people.folder, True, False, None).send(client, key, (), step, step, step)
+
+    with node(shell, kind=MiningBackend) as world:
+        with pytest.raises(RpcError):
+            at_node(world.url, work)
+        result = at_node(world.url, work)
+        assert (ran, paid(shell), result["place"], "sent_before" in result) == ([0, 1, 1, 2], 111, 0, False)
+
+
+# What version 0.2.0 left after `raclette send SHOP 5wei` on a halted chain.
+FORMER = Path(__file__).with_name("waiting_of_0_2_0")
+
+
+@pytest.mark.parametrize("tries_other_chain", [False, True])
+def test_record_of_format_1_is_honoured_once(tries_other_chain: bool, shell: Shell, people: Wallet) -> None:
+    with node(shell) as world:
+        sent = shell(*PAY, "--json").json["hash"]
+        mine(world)
+        shutil.rmtree(people.folder / "waiting")
+        shutil.copytree(FORMER, people.folder / "waiting", copy_function=shutil.copyfile)
+        if tries_other_chain:
+            with node(shell, kind=MiningBackend, accounts=6):
+                assert ([shell(*PAY).code for _ in range(2)], paid(shell)) == ([0, 0], 10)
+        assert (shell(*PAY, "--json").json["hash"], mine(world)) == (sent, 0)
+        assert (shell(*PAY).code, mine(world)) == (WAITS, 1)
