@@ -142,7 +142,7 @@ class Sender:
                     client,
                     record,
                     steps,
-                    lambda sent: outcome(client, sent, self.wait),
+                    lambda sent: self._outcome(client, sent),
                     again=self.again,
                     may_be_new=not prompts.is_terminal(),
                     refuses_pending=asks,
@@ -156,6 +156,10 @@ class Sender:
         if not all("sent_before" in one for one in results):
             result.pop("sent_before", None)
         return result if self.payment_id is None else result | {"id": self.payment_id}
+
+    async def _outcome(self, client: RpcClient, sent: dict[str, Any]) -> dict[str, Any]:
+        """Return `sent` plus its result, unless with --no-wait or the node mines on request."""
+        return await _awaited(client, sent) if self.wait else sent
 
 
 def _warn(line: str) -> None:
@@ -185,11 +189,6 @@ def bidding(fee: str | None) -> Callable[[RpcClient], Awaitable[int]]:
     return bid
 
 
-async def outcome(client: RpcClient, sent: dict[str, Any], wait: bool) -> dict[str, Any]:
-    """Return `sent` plus its result if `wait`, unless the node mines on request. `waits` says why it is pending."""
-    return sent if not wait or "waits" in sent else await _awaited(client, sent)
-
-
 async def _awaited(client: RpcClient, sent: dict[str, Any], *, is_funding: bool = False) -> dict[str, Any]:
     try:
         if not is_funding and await _mines_on_request(client):
@@ -215,7 +214,7 @@ async def _mines_on_request(client: RpcClient) -> bool:
 
 
 def tell(result: dict[str, Any], what: str, json: bool, notes: Iterable[str] = ()) -> None:
-    """Print an `outcome`, with `notes` unless JSON. Exits with REFUSED if it failed, with WAITS if it is pending."""
+    """Print a result, with `notes` unless JSON. Exits with REFUSED if it failed, with WAITS if it is pending."""
     if result.get("succeeded", True):
         for line in () if json else (*_told(result, what), *notes):
             console.print(line, soft_wrap=True, markup=False)
