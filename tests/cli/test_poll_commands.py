@@ -11,10 +11,9 @@ import pytest
 from cli.shell import MiningBackend, Shell, World, serve
 from raclette.chain.genesis import Genesis, even_alloc
 from raclette.chain.presets import sample_key
-from raclette.cli.election_deadline import Duration, ending_of, schedule_of
+from raclette.cli.election_deadline import Duration, ending_of, format_time, schedule_of
 from raclette.ledgers import written_out
 from raclette.ledgers.poll import commitment
-from raclette.ledgers.poll.election import format_time
 from raclette.primitives.errors import ConfigError
 from raclette.primitives.hashing import keccak256
 from raclette.primitives.keys import checksum_address

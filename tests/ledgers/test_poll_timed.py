@@ -44,7 +44,7 @@ def test_earlier_timestamp_does_not_reopen_a_timed_election() -> None:
     assert not counts(world, BOB, Vote(b"new", 0), 1_095)
     assert world.poll.admit(world.ask(BOB, Vote(b"new", 0)), world.state).futile == (
         "election-closed",
-        "it is too late at 1970-01-01 00:18:20 UTC: new is closed",
+        "it is too late: new is closed",
     )
 
 

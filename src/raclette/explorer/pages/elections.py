@@ -4,8 +4,7 @@ from collections.abc import Mapping
 from typing import Any
 
 from raclette.explorer.reader import NotFound, Reader
-from raclette.explorer.rendering import PageContent, count, span
-from raclette.ledgers.poll.election import format_time
+from raclette.explorer.rendering import PageContent, clock, count, span
 
 ELECTIONS_MAX = 200
 
@@ -34,7 +33,7 @@ def _end(election: Mapping[str, Any], name: str) -> str:
     """Format the end of a phase as a time or a block; "" if it has none."""
     if election[name] is None:
         return ""
-    return f"at {format_time(election[f'{name}_at'])}" if "time" in election else f"with block {count(election[name])}"
+    return f"at {clock(election[f'{name}_at'])}" if "time" in election else f"with block {count(election[name])}"
 
 
 def _time_left(reader: Reader, election: Mapping[str, Any]) -> str:

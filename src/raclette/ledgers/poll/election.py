@@ -15,7 +15,6 @@ Votes are hidden only until they are revealed. Lasting secrecy would need mixing
 
 import re
 from collections.abc import Sequence
-from datetime import UTC, datetime, timedelta
 from typing import NamedTuple
 
 from raclette.ledgers.poll.limits import CHOICE_BYTES_MAX, CHOICES_MAX, NEVER, QUESTION_BYTES_MAX, TIME_MAX
@@ -67,17 +66,6 @@ class Election(NamedTuple):
         delay = max(0, time - self.opens)
         closes, reveals = (end and min(end + delay, NEVER) for end in (self.closes, self.reveals))
         return self._replace(opens=0, closes=closes, reveals=reveals)
-
-    def describe(self, position: int) -> str:
-        """Format a position for a message."""
-        return format_time(position) if self.is_timed else f"height {position}"
-
-
-def format_time(seconds: int) -> str:
-    """Format seconds since 1970 as a date and time in UTC."""
-    if seconds > TIME_MAX:
-        return f"{seconds} s after 1970"
-    return f"{datetime(1970, 1, 1, tzinfo=UTC) + timedelta(seconds=seconds):%Y-%m-%d %H:%M:%S} UTC"
 
 
 def check_election(election: Election, *, takes_lookalikes: bool = False) -> Election:

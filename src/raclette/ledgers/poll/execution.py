@@ -97,7 +97,8 @@ def _cannot_enrol(
     if sender != election.organiser:
         return "no-organiser", f"{checksum_address(sender)} is not the organiser of {election.name.decode()}"
     if position >= election.closes:
-        return "election-closed", f"voting in {election.name.decode()} closed at {election.describe(election.closes)}"
+        when = "" if election.is_timed else f" at height {election.closes}"
+        return "election-closed", f"voting in {election.name.decode()} closed{when}"
     for voter in action.voters:
         if read_ballot(election.name, voter, state) is not None:
             return "already-enrolled", f"{checksum_address(voter)} is a voter of {election.name.decode()} already"
@@ -126,11 +127,10 @@ def _wrong_time(election: Election, position: int, wanted: str) -> tuple[str, st
     if phase == PENDING:
         return "election-pending", f"{election.name.decode()} opens at height {election.opens}; this is {position}"
     if phase == CLOSED or wanted == VOTING:
-        return (
-            "election-closed",
-            f"it is too late at {election.describe(position)}: {election.name.decode()} is {phase}",
-        )
-    return "election-open", f"voting in {election.name.decode()} goes on until {election.describe(election.closes)}"
+        when = "" if election.is_timed else f" at height {position}"
+        return ("election-closed", f"it is too late{when}: {election.name.decode()} is {phase}")
+    until = f"for {election.closes - position} s" if election.is_timed else f"until height {election.closes}"
+    return "election-open", f"voting in {election.name.decode()} goes on {until}"
 
 
 def perform(action: Action, sender: bytes, state: StateWriter, height: int) -> None:
