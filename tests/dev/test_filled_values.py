@@ -60,3 +60,26 @@ def test_typed_data_must_fit_its_types(kind, fitting, other):
     assert len(encode_typed(typed(kind, fitting))) == 66
     with pytest.raises(RpcError, match=r"message\.inner\[0\]\.field"):
         encode_typed(typed(kind, other))
+
+
+def test_typed_data_may_define_types_that_its_primary_type_does_not_use():
+    plain = typed("bool", True)
+    others = {"Apart": [{"name": "number", "type": "uint8"}], "Batch": [{"name": "all", "type": "Outer[]"}]}
+    assert encode_typed(plain | {"types": plain["types"] | others, "primaryType": "Outer"}) == encode_typed(plain)
+
+
+def test_typed_data_derives_a_primary_type_that_contains_itself():
+    tree = {"types": {"Node": [{"name": "below", "type": "Node[]"}]}, "domain": {}, "message": {"below": []}}
+    assert encode_typed(tree) == encode_typed(tree | {"primaryType": "Node"})
+
+
+@pytest.mark.parametrize("domain", [{"salt": "0x01"}, {"version": 1}])
+def test_typed_data_checks_a_domain_without_declared_type(domain):
+    with pytest.raises(RpcError, match=r"domain\.(salt|version) is"):
+        encode_typed(typed("bool", True) | {"domain": domain})
+
+
+def test_token_amount_is_set_where_an_empty_slot_stands_for_a_default(world):
+    world.ask("anvil_setCode", CONTRACT, "0x5f548015600702015f5260205ff3")  # slot 0, or 7 if that is 0
+    world.ask("anvil_setERC20Allowance", UNFUNDED, UNFUNDED, CONTRACT, "0x5")
+    assert world.number("eth_call", {"to": CONTRACT}, "latest") == 5

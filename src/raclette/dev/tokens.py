@@ -70,7 +70,7 @@ def _find_field(answer: Callable[[int], int | None]) -> tuple[int, int] | None:
 
     `answer` gives the getter's result with a word in the slot. A token may pack other values into it.
     """
-    if answer(0) != 0:
+    if answer(0) != 0 and answer(_MARK) != _MARK:  # an empty slot may stand for a default
         return None
     shift = next(
         (shift for shift in range(0, _WORD_BITS - _MARK.bit_length(), 8) if answer(_MARK << shift) == _MARK), None

@@ -11,6 +11,8 @@ from raclette.rpc.errors import invalid_parameters
 _ARRAY = re.compile(r"(.+)\[(\d*)\]")
 _FIXED_BYTES = re.compile(r"bytes(\d+)")
 _DOMAIN = "EIP712Domain"
+# The fields of a domain that eth-account would pad or convert.
+_DOMAIN_TYPES = {"name": "string", "version": "string", "salt": "bytes32"}
 
 
 def encode_typed(typed: Any) -> bytes:
@@ -19,15 +21,31 @@ def encode_typed(typed: Any) -> bytes:
 
     try:
         whole = orjson.loads(typed) if isinstance(typed, str) else typed
-        message = encode_typed_data(full_message=whole)
         types = whole["types"]
-        used = {field["type"].partition("[")[0] for name in types for field in types[name] if field["type"] != name}
-        primary = whole.get("primaryType") or next(name for name in types if name not in used | {_DOMAIN})
-        _check(whole["domain"], _DOMAIN, types, "domain")
+        inner = {other for name in types for other in _parts(name, types) - {name}}
+        primary = whole.get("primaryType") or next((name for name in types if name not in inner | {_DOMAIN}), "")
+        # viem sends all the types that it was given; eth-account accepts only those in use.
+        used = _used(primary, types) if whole.get("primaryType") else types
+        message = encode_typed_data(full_message=whole | {"types": used})
+        fields = [{"name": name, "type": _DOMAIN_TYPES[name]} for name in whole["domain"] if name in _DOMAIN_TYPES]
+        _check(whole["domain"], _DOMAIN, {_DOMAIN: fields}, "domain")
         _check(whole["message"], primary, types, "message")
     except Exception as wrong:  # eth_account raises arbitrary types
         raise invalid_parameters(f"invalid argument 1: no typed data: {wrong!r:.200}") from None
     return bytes(b"\x19" + message.version + message.header + message.body)
+
+
+def _parts(name: str, types: Mapping[str, Any]) -> set[str]:
+    """Return the structures that the fields of a structure hold, directly or in arrays."""
+    return {field["type"].partition("[")[0] for field in types[name]} & set(types)
+
+
+def _used(primary: str, types: Mapping[str, Any]) -> dict[str, Any]:
+    """Return the definitions of the domain, the primary type and all structures within it."""
+    names = [primary]
+    for name in names:
+        names += _parts(name, types).difference(names)
+    return {name: fields for name, fields in types.items() if name in (_DOMAIN, *names)}
 
 
 def _check(value: Any, kind: str, types: Mapping[str, Any], path: str) -> None:
