@@ -3,7 +3,7 @@
 Transactions use Ethereum's format, with the action as data (`actions`). There are no fees: only enrolled voters and
 organisers may send, and they can fill blocks for free. Balances (stakes, rewards) cannot be transferred. Each block
 writes its height and time to the state, so that admission, which sees no block, can check the election's phase. A
-leader can censor votes, and hurry an election that closes at a height.
+leader can censor votes, hurry an election that closes at a height, and delay a timed one or skip its revealing.
 
 Besides `alloc` ({address: {"balance", "name", "publicKey", "node"}}), genesis may have in `config.ledger`:
 
