@@ -11,7 +11,7 @@ import pytest
 from cli.pages import ROOT, mentioned
 from cli.shell import Shell
 from raclette.cli.testbed import command
-from raclette.cli.testbed.kept_runs import MARKER, cleared, mark
+from raclette.cli.testbed.kept_runs import MARKER, cleared, marking
 from raclette.cli.testbed.run import RunResult
 from raclette.cli.testbed.series import Forecast, clock
 from raclette.deploy.local_network import LocalNetwork, NetworkPlan, ProcessFailed
@@ -216,11 +216,11 @@ def test_commands_of_the_designs_that_audit_or_start_processes_run(
         assert done.code == 0, (line, done.err)
 
 
-def begin_run(folder: Path, nodes: int) -> None:
+def begin_run(folder: Path, nodes: int, **plan: Any) -> None:
     """Write the files that a run leaves."""
     with cleared(folder):
-        network = LocalNetwork(NetworkPlan(folder, nodes=nodes, accounts=1))
-        mark(folder)
+        with marking(folder):
+            network = LocalNetwork(NetworkPlan(folder, nodes=nodes, accounts=1, **plan))
         for process in (*network.nodes, network.tracker):
             (process.folder / "db").mkdir()
             (process.folder / "db" / "CURRENT").touch()
@@ -234,10 +234,10 @@ def test_run_replaces_only_the_files_of_an_earlier_run(tmp_path: Path) -> None:
         left = {str(path.relative_to(tmp_path)) for path in tmp_path.rglob("*")}
         with pytest.raises(StoreRefused, match="a network runs there"), cleared(tmp_path):
             pass
-    assert left == {"notes.txt", "node-1", "node-1/notes.txt", MARKER}
+    assert left == {"notes.txt", "node-1", "node-1/notes.txt"}
 
 
-@pytest.mark.parametrize("case", ["no marker", "later network", "link"])
+@pytest.mark.parametrize("case", ["no marker", "later network", "network after a failed start", "added node", "link"])
 def test_run_refuses_the_folder_of_another_network(tmp_path: Path, case: str) -> None:
     folder = tmp_path / "kept"
     begin_run(folder, 1)
@@ -245,6 +245,13 @@ def test_run_refuses_the_folder_of_another_network(tmp_path: Path, case: str) ->
         (folder / MARKER).unlink()
     elif case == "later network":
         LocalNetwork(NetworkPlan(folder, nodes=1, accounts=2))
+    elif case == "network after a failed start":
+        with pytest.raises(ConfigError, match="neighbours"):
+            begin_run(folder, 1, neighbours="nonsense")
+        LocalNetwork(NetworkPlan(folder, nodes=1, accounts=2))
+    elif case == "added node":
+        (folder / "node-7").mkdir()
+        (folder / "node-7" / "node.key").write_text("mine")
     else:
         (folder / "node-0").rename(tmp_path / "elsewhere")
         (folder / "node-0").symlink_to(tmp_path / "elsewhere")
@@ -252,3 +259,12 @@ def test_run_refuses_the_folder_of_another_network(tmp_path: Path, case: str) ->
     with pytest.raises(ConfigError, match="is not marked as a testbed's file"):
         begin_run(folder, 1)
     assert set(tmp_path.rglob("*")) == before
+
+
+def test_run_replaces_the_files_of_a_start_that_failed(tmp_path: Path) -> None:
+    (tmp_path / "file").touch()
+    with pytest.raises(FileExistsError):
+        begin_run(tmp_path, 2, profiles=tmp_path / "file")
+    assert (tmp_path / "node-1" / "node.key").exists()
+    begin_run(tmp_path, 1)
+    assert not (tmp_path / "node-1").exists()

@@ -4,6 +4,7 @@ Each run has a new genesis, which the databases of an earlier run would refuse. 
 from those of a chain in use, such as one of `raclette up`.
 """
 
+import os
 import re
 import shutil
 from collections.abc import Iterator
@@ -16,7 +17,7 @@ from raclette.primitives.errors import ConfigError, StoreRefused
 from raclette.primitives.hashing import sha256
 from raclette.store.files import make_folder, write_file
 
-# Holds the SHA-256 of the run's genesis file, in hexadecimal; empty until that file is written.
+# Lists the run's process folders and the SHA-256 of its genesis file, one a line.
 MARKER = "testbed.sha256"
 _GENESIS = "genesis.json"
 _PROCESS = re.compile(r"node-\d+|tracker")
@@ -25,7 +26,7 @@ _OF_PROCESS = ("db", "log", "log.1", METADATA, "node.key", "node.toml", "tracker
 
 @contextmanager
 def cleared(folder: Path) -> Iterator[None]:
-    """Lock `folder` and delete the files of an earlier run; call `mark` once the new genesis is written.
+    """Lock `folder` and delete the files of an earlier run; write the new ones within `marking`.
 
     Raises ConfigError if it has another network's files, and StoreRefused if a network runs there.
     """
@@ -36,24 +37,39 @@ def cleared(folder: Path) -> Iterator[None]:
         except StoreRefused:
             raise StoreRefused(f"--keep {folder}: a network runs there; stop it, or name another folder") from None
         _clear(folder)
-        write_file(folder / MARKER, "")
+        (folder / MARKER).unlink(missing_ok=True)
         yield
 
 
-def mark(folder: Path) -> None:
-    """Record that the genesis file in `folder` is a testbed's."""
-    write_file(folder / MARKER, _digest(folder))
+@contextmanager
+def marking(folder: Path) -> Iterator[None]:
+    """Record the network files that are written to a cleared `folder` as a testbed's, also if writing fails."""
+    try:
+        yield
+    finally:
+        write_file(folder / MARKER, "\n".join(sorted({_entry(path) for path in _network_files(folder)})))
 
 
-def _digest(folder: Path) -> bytes:
-    return sha256((folder / _GENESIS).read_bytes()).hex().encode()
+def _processes(folder: Path) -> list[Path]:
+    return [path for path in sorted(folder.iterdir()) if _PROCESS.fullmatch(path.name)]
+
+
+def _network_files(folder: Path) -> list[Path]:
+    """Return the existing files that a run would write, the genesis file last."""
+    paths = [*(process / name for process in _processes(folder) for name in _OF_PROCESS), folder / _GENESIS]
+    return [path for path in paths if os.path.lexists(path)]
+
+
+def _entry(path: Path) -> str:
+    """Return the marker's line that covers a network file."""
+    return sha256(path.read_bytes()).hex() if path.name == _GENESIS else path.parent.name
 
 
 def _clear(folder: Path) -> None:
-    processes = [path for path in sorted(folder.iterdir()) if _PROCESS.fullmatch(path.name)]
-    paths = [*(process / name for process in processes for name in _OF_PROCESS), folder / _GENESIS]
-    found = [path for path in paths if path.exists()]
-    foreign = [path for path in (*processes, *paths) if path.is_symlink()] or ([] if _is_marked(folder) else found)
+    processes, found, marker = _processes(folder), _network_files(folder), folder / MARKER
+    listed = marker.read_bytes().splitlines() if marker.is_file() else []
+    links = [path for path in (*processes, *found) if path.is_symlink()]
+    foreign = links or [path for path in found if _entry(path).encode() not in listed]
     if foreign:
         raise ConfigError(
             f"--keep {folder}: {foreign[0].relative_to(folder)} is not marked as a testbed's file, and is not "
@@ -67,9 +83,3 @@ def _clear(folder: Path) -> None:
     for process in processes:
         with suppress(OSError):  # it has other files
             process.rmdir()
-
-
-def _is_marked(folder: Path) -> bool:
-    if not (folder / MARKER).is_file():
-        return False
-    return not (folder / _GENESIS).exists() or (folder / MARKER).read_bytes() in (b"", _digest(folder))

@@ -9,7 +9,7 @@ from typing import Any
 
 from raclette.cli.testbed.clients import Clients
 from raclette.cli.testbed.faults import FaultPlan, Skipped
-from raclette.cli.testbed.kept_runs import cleared, mark
+from raclette.cli.testbed.kept_runs import cleared, marking
 from raclette.cli.testbed.observe import RunObserver, count_frames
 from raclette.cli.testbed.verdicts import Verdicts
 from raclette.deploy.links import Wires
@@ -80,8 +80,8 @@ async def run_on_processes(
     )
     progress(f"starting {config.nodes} processes on {wires.name}")
     with cleared(folder):
-        network = LocalNetwork(plan)
-        mark(folder)
+        with marking(folder):
+            network = LocalNetwork(plan)
         async with network:
             return await _Runner(config, network, wires, progress).run()
 
