@@ -6,11 +6,15 @@ import re
 import orjson
 import pytest
 
+from raclette.chain.address_index import MET, Mention, row_of
 from raclette.rpc.config import RpcLimits
 from raclette.rpc.errors import RpcError
+from raclette.rpc.index_queries import blocks_mentioning
 from raclette.rpc.logs import read_search, search
 from raclette.rpc.lookup import Lookup
 from raclette.rpc.table import Context
+from raclette.store.contract import Batch, Table
+from raclette.store.memory import MemoryStore
 
 # Code that emits one log, and the accounts that have it.
 EMITS = "0x5f5fa0"
@@ -70,3 +74,23 @@ def test_log_query_is_answered_in_the_range_that_its_refusal_names(world):
         logs(world, small)
     first, last = re.search(r"Try with this block range \[(\w+), (\w+)\]", str(refusal.value)).groups()
     assert logs(world, small, fromBlock=first, toBlock=last) == [1, 21]
+
+
+def test_index_search_reads_one_row_per_block_of_a_busy_address():
+    store, batch, busy, read = MemoryStore(), Batch(), bytes(20), []
+    for number in (0, 1, 5, 6):
+        for position in range(50):
+            batch.put(Table.INDEX, row_of(Mention(MET, busy), number, position), b"")
+    store.write(batch)
+
+    class Counting:
+        def scan(self, *arguments, **options):
+            for row in store.scan(*arguments, **options):
+                read.append(row)
+                yield row
+
+    async def numbers():
+        return [number async for number in blocks_mentioning(Counting(), [busy], 0, 5)]
+
+    assert asyncio.run(numbers()) == [0, 1, 5]
+    assert len(read) == 3

@@ -6,8 +6,7 @@ Index rows are only hints (`raclette.chain.address_index`): each is verified aga
 import asyncio
 import time
 from collections.abc import AsyncIterator, Iterable, Sequence
-from heapq import merge
-from itertools import chain
+from heapq import heapreplace
 from typing import Any, NamedTuple, Protocol, runtime_checkable
 
 from raclette.chain.address_index import END, MET, SENT, START, Mention, Place, mention_finder, places
@@ -26,8 +25,6 @@ from raclette.store.contract import Reader
 BEHIND_MAX = 100
 # Seconds that a request waits for an index that is built on demand.
 CATCH_UP_S = 10.0
-# Rows skipped between two yields: less than half a millisecond.
-ROWS_PER_TURN = 64
 
 
 @runtime_checkable
@@ -70,19 +67,22 @@ def index_of(context: Context) -> Index | None:
 
 async def blocks_mentioning(reader: Reader, addresses: Iterable[bytes], first: int, last: int) -> AsyncIterator[int]:
     """Yield in order the numbers from `first` to `last` of the indexed blocks that may involve one of the addresses."""
-    scans = []
-    for address in addresses:
-        await asyncio.sleep(0)
-        scan = places(reader, (SENT, MET), address, Place(first, 0), Place(last + 1, 0), newest=False)
-        if (oldest := next(scan, None)) is not None:  # seeks now, so that `merge` does not seek for all at once
-            scans.append(chain((oldest,), scan))
-    previous = None
-    for count, place in enumerate(merge(*scans), 1):
-        if place.number != previous:
-            previous = place.number
-            yield previous
-        elif count % ROWS_PER_TURN == 0:
+
+    def next_block(address: bytes, start: int) -> int:
+        # A seek per block: a busy address has a row for each transaction, and no iterator stays open between turns.
+        found = places(reader, (SENT, MET), address, Place(start, 0), Place(last + 1, 0), newest=False)
+        return next(found, END).number
+
+    # Each address with its next block; the first turn of each only seeks.
+    heap, previous = sorted((first - 1, address) for address in addresses), first - 1
+    while heap and heap[0][0] <= last:
+        number, address = heap[0]
+        if number > previous:
+            previous = number
+            yield number
+        else:
             await asyncio.sleep(0)
+        heapreplace(heap, (next_block(address, number + 1), address))
 
 
 async def up_to_date(context: Context) -> Reader:
