@@ -67,3 +67,11 @@ def test_ganache_names_start_and_stop_impersonation(world):
     assert world.send(**{"from": RECEIVER}, to=RECEIVER, gas=block_gas(world), gasPrice="0x0")["status"] == "0x1"
     world.ask("evm_lockUnknownAccount", RECEIVER)
     assert world.send(**{"from": RECEIVER}, to=RECEIVER).startswith("unknown account")
+
+
+@pytest.mark.parametrize("fields", [{"to": RECEIVER, "gas": "0x10"}, {"data": "0x" + "00" * 50_000}])
+def test_transaction_of_price_zero_that_mining_refuses_leaves_the_base_fee(world, fields):
+    before = world.ask("eth_baseFee")
+    world.ask("anvil_impersonateAccount", RECEIVER)
+    assert world.send(**{"from": RECEIVER}, **fields, gasPrice="0x0") in ("intrinsic-gas", "initcode-size")
+    assert world.ask("eth_baseFee") == before != "0x0"

@@ -84,19 +84,20 @@ class DevBackend:
     async def take(self, transaction: Transaction) -> bytes:
         """Submit a decoded transaction. Raises Refused."""
         self.dev.dropped.clear()
-        await self.complete(lambda: self.dev.take(transaction))
-        self._hub.publish(Accepted(transaction))
-        try:
-            while self.automine and self.dev.pool.stats()["pending"]:
-                if not await self.mine(most=1, may_be_empty=False):
-                    break
-        except Elsewhere:  # it cannot be executed: the same one may be sent again
-            self.dev.pool.discard(transaction.hash)
-            self.dev.keep()
-            raise
-        reason = self.dev.dropped.pop(transaction.hash, None)
-        if reason is not None:
-            raise Refused(reason)
+        with self.dev.restoring_fee():
+            await self.complete(lambda: self.dev.take(transaction))
+            self._hub.publish(Accepted(transaction))
+            try:
+                while self.automine and self.dev.pool.stats()["pending"]:
+                    if not await self.mine(most=1, may_be_empty=False):
+                        break
+            except Elsewhere:  # it cannot be executed: the same one may be sent again
+                self.dev.pool.discard(transaction.hash)
+                self.dev.keep()
+                raise
+            reason = self.dev.dropped.pop(transaction.hash, None)
+            if reason is not None:
+                raise Refused(reason)
         return transaction.hash
 
     # Blocks

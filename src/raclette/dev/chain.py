@@ -6,7 +6,7 @@ from its parent and the edits, state roots are correct, and a revert is an ordin
 
 import json
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from contextlib import suppress
+from contextlib import contextmanager, suppress
 from typing import NamedTuple
 
 from raclette.chain.block import Block
@@ -176,19 +176,25 @@ class DevChain:
         if transaction.gas > transaction.prepared.gas and transaction.gas not in (room, self.head.gas_limit):
             named = transaction.prepared._replace(gas=transaction.gas)
             raise Refused("gas-per-transaction", explain("gas-per-transaction", named, self.ledger.begins[0].fork))
-        is_free = base_fee and not transaction.detail.max_fee and self._fee is None
-        if is_free:
-            self.choose_fee(0)
-        try:
+        with self.restoring_fee():
+            if base_fee and not transaction.detail.max_fee and self._fee is None:
+                self.choose_fee(0)
             self.pool.add(transaction, self.state)
-        except BaseException:  # also for state that a fork has yet to fetch
-            if is_free:
-                self.choose_fee(None)
-            raise
         batch, self._arrivals = Batch(), self._arrivals + 1
         batch.put(Table.CONSENSUS, WAITING + transaction.hash, self._arrivals.to_bytes(PLACE_BYTES) + transaction.raw)
         self._writes.write(batch)
         self._waiting[transaction.hash] = None
+
+    @contextmanager
+    def restoring_fee(self) -> Iterator[None]:
+        """Undo the base fee 0 that `take` sets if an exception follows, such as a refusal or missing forked state."""
+        head, fee = self.head, self._fee
+        try:
+            yield
+        except BaseException:
+            if fee is None and self._fee == 0 and self.head == head:
+                self.choose_fee(None)
+            raise
 
     def mine(self, *, most: int = 0, may_be_empty: bool = True) -> Mined | None:
         """Mine a block with up to `most` transactions (0: all that fit). None if it is empty and may not be."""
