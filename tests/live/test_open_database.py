@@ -120,4 +120,4 @@ def test_genesis_in_milliseconds_is_refused_and_a_later_one_is_dated(
     file.write_text(json.dumps(genesis | {"timestamp": 7_000_000_000}))
     for _ in range(2):
         start(file).store.close()
-        assert "2191-10-27T" in capsys.readouterr().out
+        assert "2191-10-27T" in capsys.readouterr().err
