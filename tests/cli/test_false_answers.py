@@ -5,8 +5,10 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+from rpc_world import CHAIN_ID
 
 from cli.shell import Shell, World
+from raclette.chain.impersonation import read_stamped, stamp
 from raclette.chain.ledger import Transaction
 from raclette.chain.presets import sample_key
 from raclette.chain.transaction import (
@@ -20,6 +22,7 @@ from raclette.chain.transaction import (
     sign_transaction,
 )
 from raclette.chain.transaction_lists import SignedAuthorization
+from raclette.cli.output import REFUSED
 from raclette.primitives.hashing import keccak256
 from raclette.primitives.sealed_memos import seal
 from raclette.rpc.render import transaction_json
@@ -126,6 +129,47 @@ def test_verify_refuses_each_changed_field_of_transaction(kind: int, chain_id: i
     for change in changes:
         with pytest.raises(FalseAnswer):
             verify(BY_HASH, [true["hash"]], true | change)
+
+
+@pytest.mark.parametrize(
+    ("kind", "chain_id", "changed", "absent"),
+    [
+        (LEGACY, None, {"chainId": None}, ()),
+        (LEGACY, None, {"chainId": "0x0", "accessList": None}, ()),
+        (LEGACY, 5, {}, ("type", "chainId")),
+        (DYNAMIC_FEE, 5, {"blobVersionedHashes": None, "authorizationList": None}, ("v",)),
+    ],
+)
+def test_verify_accepts_optional_fields_as_other_clients_write_them(
+    kind: int, chain_id: int | None, changed: dict[str, Any], absent: tuple[str, ...]
+) -> None:
+    true = transaction_json(signed(kind, chain_id=chain_id))
+    found = {name: value for name, value in true.items() if name not in absent} | changed
+    verify(BY_HASH, [true["hash"]], found)
+    with pytest.raises(FalseAnswer):
+        verify(BY_HASH, [true["hash"]], found | {"from": OPERATOR_ADDRESS})
+
+
+@pytest.mark.slow
+def test_impersonated_transaction_is_no_false_answer_and_proves_no_sender(
+    shell: Shell, node: World, people: Wallet, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    shell("send", "bob", "1", "-m", "hello")
+    memo = seal(b"pay me", key=ALICE, receiver_key=BOB.public_key, chain_id=CHAIN_ID, nonce=1)
+    fees = {"max_priority_fee": 0, "max_fee": 0, "gas": 30_000, "access_list": ()}
+    raw = stamp(ALICE.address, chain_id=CHAIN_ID, nonce=1, to=BOB.address, value=9, data=memo, **fees)
+    stamped = read_stamped(raw)
+    assert stamped is not None
+    found = transaction_json(Transaction(raw, keccak256(raw), ALICE.address, 1, 0, 30_000, (), stamped[1]))
+    with pytest.raises(FalseAnswer):
+        verify(BY_HASH, [found["hash"]], found | {"from": OPERATOR_ADDRESS})
+    listed = having(transactionHash=found["hash"])
+    falsify(monkeypatch, "raclette_memos", lambda page: page | {"memos": [*page["memos"], listed(page["memos"][0])]})
+    falsify(monkeypatch, BY_HASH, lambda true: true or found)
+    falsify(monkeypatch, "txpool_contentFrom", having(pending={"1": found}))
+    assert [letter["text"] for letter in shell("inbox", "--from", "bob", "--json").json] == ["hello"]
+    assert "impersonated" in shell.refusal(REFUSED, "get", found["hash"])
+    assert shell("send", "bob", "2").code == 0
 
 
 def test_verify_checks_raw_bytes_of_other_ledgers() -> None:

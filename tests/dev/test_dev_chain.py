@@ -11,10 +11,10 @@ from dev_world import NOW, World
 from eth_account import Account
 from eth_account.messages import encode_defunct
 
+from raclette.chain.impersonation import stamp
 from raclette.cli.dev_screen import shown, told
 from raclette.dev.chain import DevChain
 from raclette.dev.clock import DevClock
-from raclette.dev.impersonation import stamp
 from raclette.dev.rpc_table import Plan, keys_of, make_genesis, methods_of
 from raclette.dev.view import DevView
 from raclette.ledgers.evm.abi import encode

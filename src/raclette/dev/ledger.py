@@ -7,13 +7,13 @@ from typing import Any, NamedTuple
 
 from raclette.chain.genesis import Genesis
 from raclette.chain.header import Header
+from raclette.chain.impersonation import read_stamped
 from raclette.chain.ledger import BlockContext, Execution, StateReader, StateWriter, Terms, Transaction
 from raclette.chain.state import Changes as Entries
 from raclette.chain.state import StateJournal
 from raclette.chain.transaction import EthereumTransaction
 from raclette.dev.blobs import BLOBS_MAX, without_blobs
 from raclette.dev.console import CONSOLE
-from raclette.dev.impersonation import read_stamped
 from raclette.ledgers.evm.admission import blob_gas
 from raclette.ledgers.evm.contract import (
     EMPTY_CODE_HASH,

@@ -4,10 +4,10 @@ import asyncio
 from collections.abc import Callable, Iterable
 from typing import Any
 
+from raclette.chain.impersonation import stamp
 from raclette.chain.ledger import Transaction
 from raclette.chain.transaction import ACCESS_LIST, DYNAMIC_FEE, LEGACY, SET_CODE, sign_transaction
 from raclette.dev.backend import DevBackend
-from raclette.dev.impersonation import stamp
 from raclette.dev.method_prefixes import publish
 from raclette.dev.parameter_types import ANYTHING
 from raclette.dev.typed_data import encode_typed

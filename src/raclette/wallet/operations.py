@@ -32,7 +32,7 @@ from raclette.wallet.pending_transactions import (
 )
 from raclette.wallet.rpc_errors import FalseAnswer
 from raclette.wallet.rpc_retries import SEND, is_refusal
-from raclette.wallet.verification import is_public_key, read_bytes
+from raclette.wallet.verification import is_impersonated, is_public_key, read_bytes
 
 # Signing attempts when other programs use the same account, and the refusals that call for another.
 NONCE_TRIES = 20
@@ -382,6 +382,8 @@ async def letters(client: RpcClient, key: AccountKey) -> list[DecryptedMemo]:
                     if memo["to"] is None:
                         continue  # the creation of a contract
                     raise FalseAnswer("raclette_memos", "it lists a memo without a transaction")
+                if is_impersonated(transaction):
+                    continue
                 if letter := _opened(transaction, int(memo["blockNumber"], 16), key, chain):
                     found[read_bytes(transaction["hash"])] = letter
         start = page["nextBlock"]

@@ -27,6 +27,7 @@ from raclette.wallet.download import Downloader, NotFetched, parse_link
 from raclette.wallet.folder import Wallet
 from raclette.wallet.received_files import Destination, Incoming
 from raclette.wallet.sending import Keeper
+from raclette.wallet.verification import is_impersonated
 
 # Transaction models that carry arbitrary data.
 _MODELS = ("accounts", "entries")
@@ -91,7 +92,7 @@ async def publish(client: RpcClient, key: AccountKey, record: SharedFile, fee: i
 async def find(client: RpcClient, entry: str) -> SignedRecord:
     """Return the record in a transaction, by hash or, on the ledger `data`, by entry number.
 
-    Raises Refused if there is no such transaction, DecodeError if it holds something else.
+    Raises Refused if there is no such signed transaction, DecodeError if it holds something else.
     """
     ledger, chain_id, text = await require_ledger(client), await operations.chain_id(client), bare(entry).lower()
     if traits_of(ledger).model == "entries" and _NUMBER.fullmatch(text):
@@ -108,6 +109,8 @@ async def find(client: RpcClient, entry: str) -> SignedRecord:
     transaction = await client.call("eth_getTransactionByHash", "0x" + digits[1])
     if transaction is None:
         raise Refused("no-entry", f"there is no transaction 0x{digits[1]} on this chain")
+    if is_impersonated(transaction):
+        raise Refused("unsigned", f"0x{digits[1]} is of an impersonated sender; expected a signed transaction")
     if "input" not in transaction:
         author, data = decode_entry(bytes.fromhex(transaction["raw"][2:]), chain_id)
     else:

@@ -6,6 +6,7 @@
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any
 
+from raclette.chain.impersonation import read_stamped
 from raclette.chain.transaction import (
     BLOB,
     DYNAMIC_FEE,
@@ -23,6 +24,8 @@ from raclette.primitives.keys import address_of, checksum_address, parse_address
 from raclette.wallet.rpc_errors import FalseAnswer
 
 _Json = Mapping[str, Any]
+# From this value on, a legacy transaction's `v` contains the chain id (EIP-155).
+_PROTECTED_V = 35
 
 
 def verify(method: str, parameters: Sequence[Any], result: Any) -> None:
@@ -41,6 +44,11 @@ def verify(method: str, parameters: Sequence[Any], result: Any) -> None:
 def read_bytes(text: str) -> bytes:
     """Parse 0x text. Raises ValueError."""
     return bytes.fromhex(text[2:])
+
+
+def is_impersonated(found: _Json) -> bool:
+    """Return whether a verified transaction is an unsigned one of a development chain: nothing proves its sender."""
+    return "input" in found and read_stamped(encode_transaction(_fields(found))) is not None
 
 
 class _Mismatch(Exception):
@@ -85,19 +93,29 @@ def _check_transaction(asked: str, found: _Json) -> None:
     fields = _fields(found)
     raw = encode_transaction(fields)
     _check_hash(asked, keccak256(raw))
-    types = (*ORDINARY, BLOB, SET_CODE)
-    signer = decode_authored(raw, fields.chain_id or 0, allow_unprotected=True, allow_high_s=True, types=types).sender
-    if (named := parse_address(found["from"])) != signer:
+    if (named := parse_address(found["from"])) != (signer := _sender(raw, fields.chain_id or 0)):
         raise _Mismatch(f"{checksum_address(signer)} has signed the transaction, not {checksum_address(named)}")
 
 
+def _sender(raw: bytes, chain_id: int) -> bytes:
+    if stamped := read_stamped(raw):
+        return stamped[0]
+    types = (*ORDINARY, BLOB, SET_CODE)
+    return decode_authored(raw, chain_id, allow_unprotected=True, allow_high_s=True, types=types).sender
+
+
 def _fields(found: _Json) -> EthereumTransaction:
+    """Read the signed fields. A fork forwards other clients' answers, in which optional fields are absent or null."""
+
     def number(name: str, source: _Json = found) -> int:
         return int(source[name], 16)
 
-    kind = number("type")
+    kind = number("type") if found.get("type") else LEGACY
     fees = ("maxPriorityFeePerGas", "maxFeePerGas") if kind >= DYNAMIC_FEE else ("gasPrice", "gasPrice")
-    chain_id = number("chainId") if "chainId" in found else None
+    chain_id = (number("chainId") or None) if found.get("chainId") else None
+    v = number("v" if kind == LEGACY or not found.get("yParity") else "yParity")
+    if kind == LEGACY and chain_id is None and v >= _PROTECTED_V:
+        chain_id = (v - _PROTECTED_V) // 2
     return EthereumTransaction(
         type=kind,
         chain_id=chain_id,
@@ -110,9 +128,9 @@ def _fields(found: _Json) -> EthereumTransaction:
         data=read_bytes(found["input"]),
         access_list=tuple(
             (read_bytes(one["address"]), tuple(map(read_bytes, one["storageKeys"])))
-            for one in found.get("accessList", ())
+            for one in found.get("accessList") or ()
         ),
-        y_parity=(number("v") + 1) % 2 if kind == LEGACY else number("v"),
+        y_parity=(v + 1) % 2 if kind == LEGACY else v,
         r=number("r"),
         s=number("s"),
         authorizations=tuple(
@@ -121,9 +139,9 @@ def _fields(found: _Json) -> EthereumTransaction:
                 read_bytes(one["address"]),
                 *(number(name, one) for name in ("nonce", "yParity", "r", "s")),
             )
-            for one in found.get("authorizationList", ())
+            for one in found.get("authorizationList") or ()
         ),
-        blobs=tuple(map(read_bytes, found.get("blobVersionedHashes", ()))),
+        blobs=tuple(map(read_bytes, found.get("blobVersionedHashes") or ())),
         max_blob_fee=number("maxFeePerBlobGas") if kind == BLOB else 0,
     )
 
