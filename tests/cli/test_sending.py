@@ -225,8 +225,21 @@ def test_record_of_a_success_is_deleted_after_the_pause(
         shell(*PAY, "--no-wait")
         assert [path.suffix for path in records(people) if path.suffix] == [".done"]
         monkeypatch.setattr(send_records, "RETRIES_S", -1)
-        shell("send", "bob", "1", "--no-wait")
+    with node(shell, kind=MiningBackend):  # it has lost the payment
+        assert (shell(*PAY).code, paid(shell)) == (0, 5)
     assert records(people) == []
+
+
+def test_failed_transaction_is_sent_anew_only_after_its_block_is_final(shell: Shell) -> None:
+    with node(shell, "evm") as world:
+        shell("deploy", "Token", "Brie", "BRI")
+        mine(world)
+        token = shell("deploy", "Token", "Brie", "BRI", "--json").json["address"]
+        first = shell("send", token, "1", "--json").json["hash"]
+        for is_final, count in ((False, 1), (True, 0)):
+            assert mine(world, final=is_final) == count
+            assert "That was an earlier attempt" in shell.refusal(REFUSED, "send", token, "1")
+        assert shell("send", token, "1", "--json").json["hash"] != first
 
 
 @pytest.mark.parametrize(("named", "code", "total"), [((), 0, 10), (("--id", "rent"), REFUSED, 5)])

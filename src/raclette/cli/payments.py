@@ -221,7 +221,9 @@ def tell(result: dict[str, Any], what: str, json: bool, notes: Iterable[str] = (
     if json:
         print_json(result)
     if not result.get("succeeded", True):
-        fail(f"block {result['block']} contains {result['hash']}, but there it failed: nothing was moved", REFUSED)
+        said = f"block {result['block']} contains {result['hash']}, but there it failed: nothing was moved"
+        before = ". That was an earlier attempt; once this is reported for a final block, the command sends a new one"
+        fail(said + before if "sent_before" in result else said, REFUSED)
     if "waits" in result:
         raise typer.Exit(WAITS)
 

@@ -83,6 +83,7 @@ class Record:
 
         Raises Refused if the name is in use or has another request, ConfigError if the record is unreadable.
         """
+        self._delete_expired()
         if self.name is not None:
             self.path = self._folder / "named" / _digest(self.request.genesis, self.name)
             if not self._lock(self.path):
@@ -156,6 +157,8 @@ class Record:
         with self._writing():
             if self.path.exists():
                 self.path.rename(self.path.with_suffix(".done"))
+
+    def _delete_expired(self) -> None:
         for path in self._listed("", ".done"):
             with suppress(OSError, ConfigError):  # another command deletes it, too
                 if _is_old(path):

@@ -39,7 +39,7 @@ class Keeper:
         if other := self.record.keep(self.step, sent):
             said = (
                 f"already known: another command has sent {sent['hash']}. If this node lacks it, let the node catch up "
-                f"or repeat that command first; if the chain was reset, delete {other}"
+                f"or finish that command first; if all nodes have lost it or the chain was reset, delete {other}"
             )
             raise RpcError(REFUSAL, said)
 
