@@ -2,7 +2,9 @@
 
 `sys.setrecursionlimit` applies to all threads of a program. CPython 3.11 to 3.14 enforce it with two adjacent integers
 in each thread's state, the calls that remain and the limit, and have no function that sets them for one thread. This
-module finds the pair by its values and writes it. An interpreter without such a pair gets the process-wide limit.
+module finds the pair by reading it at two depths, and only then writes it. Any other interpreter gets the process-wide
+limit. A trace function alone cannot allow more calls than the program's limit, and raising that limit for a while is
+unsafe: Python 3.11 can abort if it is lowered again while another thread is deeper.
 
 Python 3.11 extends a thread's limit to a higher shared one. A small difference is added to the thread's depth. With a
 large one the interpreter would abort as soon as the program lowered its limit, so a trace function checks the depth at
@@ -15,6 +17,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from contextvars import ContextVar
 from functools import cache
+from itertools import pairwise
 from types import FrameType
 from typing import Any
 
@@ -23,6 +26,10 @@ _DEPTH = re.compile(r"recursion depth (\d+)")
 _SEARCHED = 24
 # Calls by which two measurements of the depth in one function may differ.
 _DEPTH_ERROR_MAX = 4
+# Newest version whose thread state has been compared with this module.
+_VERSION_MAX = (3, 14)
+# Calls between the two depths at which the pair is read.
+_PROBED_CALLS = 16
 # Most that is added to a thread's depth: the difference between Python's default limit and that of a proposal.
 _ADDED_DEPTH_MAX = 200
 
@@ -91,7 +98,7 @@ def thread_counters() -> Any:
 @cache
 def _view_of_counters() -> Any:
     """Return a function that implements `thread_counters`, or None."""
-    if sys.implementation.name != "cpython":
+    if sys.implementation.name != "cpython" or sys.version_info[:2] > _VERSION_MAX:
         return None
     try:
         import ctypes
@@ -100,14 +107,21 @@ def _view_of_counters() -> Any:
     except (ImportError, AttributeError):
         return None
     sys.setrecursionlimit(sys.getrecursionlimit())  # Python 3.11 updates a thread's copy late
-    values = (ctypes.c_int * _SEARCHED).from_address(state())[:]
-    limit, depth = sys.getrecursionlimit(), stack_depth()
-    found = [
-        index
-        for index in range(_SEARCHED - 1)
-        if values[index + 1] == limit and abs(limit - values[index] - depth) <= _DEPTH_ERROR_MAX
-    ]
+    values = (ctypes.c_int * _SEARCHED).from_address(state())
+    found = _matching_pairs(values, 0) & _matching_pairs(values, _PROBED_CALLS)
     if len(found) != 1:
         return None
-    pair, offset = ctypes.c_int * 2, found[0] * ctypes.sizeof(ctypes.c_int)
+    pair, offset = ctypes.c_int * 2, found.pop() * ctypes.sizeof(ctypes.c_int)
     return lambda: pair.from_address(state() + offset)
+
+
+def _matching_pairs(values: Any, calls: int) -> set[int]:
+    """Return the indices at which `values` has the remaining calls and the limit, read `calls` calls deeper."""
+    if calls:
+        return _matching_pairs(values, calls - 1)
+    limit, depth = sys.getrecursionlimit(), stack_depth()
+    return {
+        index
+        for index, (remaining, own_limit) in enumerate(pairwise(values[:]))
+        if own_limit == limit and abs(limit - remaining - depth) <= _DEPTH_ERROR_MAX
+    }
