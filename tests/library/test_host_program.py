@@ -1,8 +1,10 @@
 """Tests that the library leaves the process-wide state of its program alone, and is safe beside its threads."""
 
+import ctypes
 import gc
 import logging
 import os
+import pickle
 import signal
 import sys
 import threading
@@ -21,6 +23,7 @@ from raclette.ledgers.steps import Steps
 from raclette.ledgers.user_code import CALLS_CHECKED, CALLS_PROPOSED, TooLarge, call_user_code
 from raclette.library.values import History
 from raclette.live.logs import Logger
+from raclette.primitives import recursion_limit
 from raclette.primitives.errors import StoreRefused
 from raclette.primitives.recursion_limit import thread_counters
 
@@ -85,6 +88,30 @@ def test_rule_has_the_same_depth_under_any_limit_of_the_program(limit: int, call
     assert call_user_code(nest, calls - 10, calls=calls, steps=Steps(10**6)) == 0
     assert thread_counters()[1] == limit
     assert nest(limit - 150) == 0
+
+
+@pytest.mark.parametrize("case", ["newer Python", "no ctypes", "constant pair"])
+def test_unknown_thread_state_is_not_written(case: str, monkeypatch: pytest.MonkeyPatch) -> None:
+    limit = sys.getrecursionlimit()
+    state = (ctypes.c_int * 24)()
+
+    def address_of_copy() -> int:
+        if not state[1]:
+            state[:2] = limit - recursion_limit.stack_depth(), limit
+        return ctypes.addressof(state)
+
+    if case == "newer Python":
+        monkeypatch.setattr(recursion_limit, "_VERSION_MAX", (3, 10))
+    elif case == "no ctypes":
+        monkeypatch.setitem(sys.modules, "ctypes", None)
+    else:
+        monkeypatch.setattr(ctypes, "PYFUNCTYPE", lambda _: lambda _: address_of_copy)
+    monkeypatch.setattr(recursion_limit, "_view_of_counters", recursion_limit._view_of_counters.__wrapped__)
+    assert thread_counters() is None
+    assert call_user_code(nest, CALLS_CHECKED - 10, calls=CALLS_CHECKED, steps=Steps(10**6)) == 0
+    with pytest.raises(TooLarge, match="nested calls"):
+        call_user_code(nest, CALLS_PROPOSED + 5, calls=CALLS_PROPOSED)
+    assert sys.getrecursionlimit() == limit
 
 
 def test_limit_that_the_program_sets_during_a_rule_is_kept(limit: int) -> None:
@@ -169,3 +196,29 @@ def test_every_member_of_blockchain_uses_the_node_under_the_lock() -> None:
         if callable(member):
             member(*arguments.get(name, ()))
         assert not unlocked, name
+
+
+def accepts_all(record: Record, past: History) -> bool:
+    return True
+
+
+def test_blocks_of_a_chain_with_a_rule_can_be_pickled() -> None:
+    local = Blockchain(valid=accepts_all)
+    local.add_data("kept")
+    local.mine_block()
+    copies = pickle.loads(pickle.dumps(local.blocks))
+    assert (copies, copies[1].data) == (local.blocks, "kept")
+
+
+@pytest.mark.slow
+def test_wait_until_resumes_mining_only_for_pending_values() -> None:
+    with Peer("ann") as ann:
+        ann.disconnect()
+        assert not ann.wait_until(lambda: False, timeout=0)
+        assert ann._is_stopped
+        ann._active = False
+        assert ann.add_data("pending")
+        ann.disconnect()
+        ann._active = True
+        assert ann.get_data() == []
+        assert ann.wait_until(lambda: bool(ann.get_data()), timeout=PATIENCE_S)

@@ -125,3 +125,18 @@ def test_member_rejoins_a_tracker_that_has_restarted_with_another_key(calls_conn
             eventually(lambda: not ann._transport.live_link(first._transport.node_id), "the old link is down")
             assert ann.connect() == "tracker"
         eventually(lambda: second.peer_list == ["ann"], "ann is listed again")
+
+
+@pytest.mark.slow
+def test_pinned_key_of_a_tracker_is_enforced() -> None:
+    with Tracker("127.0.0.1", 0) as first:
+        address, key = first.address, first._transport.node_id
+        ann = Peer("ann", tracker=address)
+        with pytest.raises(NotConnected, match=key.hex()):
+            ann.connect(node_id=bytes(32))
+        assert ann.connect(node_id=key) == "tracker"
+    with ann, Tracker(*address) as second:
+        eventually(lambda: not ann._transport.live_link(key), "the old link is down")
+        with pytest.raises(NotConnected, match="node id"):
+            ann.connect()
+        assert second.peer_list == []

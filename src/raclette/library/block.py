@@ -44,6 +44,11 @@ class Block(block.Block):
         detail = vars(self)["_decode"](raw).detail
         return read_record(detail).value if isinstance(detail, Entry) else raw
 
+    def __getstate__(self) -> dict[str, Any]:
+        """Replace the ledger, whose rule cannot be pickled, with the transactions that it decodes."""
+        decoded = {raw: vars(self)["_decode"](raw) for raw in self.transactions}
+        return {**vars(self), "_decode": decoded.__getitem__}
+
     def __eq__(self, other: object) -> bool:
         if not isinstance(other, block.Block):
             return NotImplemented

@@ -155,6 +155,8 @@ class Peer:
         self._tracker_at = _tracker_address(tracker)
         self._active = active
         self._tracker: TrackerClient | None = None
+        # The only key that is accepted of the tracker, if `connect` has named one.
+        self._tracker_key: bytes | None = None
         self._tracker_watch: asyncio.Task[None] | None = None
         # Peers that `disconnect` has banned.
         self._disconnected: set[bytes] = set()
@@ -309,8 +311,8 @@ class Peer:
 
         Without an address, join the tracker and link with the peers that it names; return the tracker's name. Peers
         tell each other their addresses, so one link is enough to find all. Without `node_id`, the key that answers at
-        the address is taken for the right one, and no other from then on. Raises NotConnected with the reason: no
-        answer, or a peer of another chain or rule.
+        the address is taken for the right one, and no other from then on; only a tracker may then change its key.
+        Raises NotConnected with the reason: no answer, another key, or a peer of another chain or rule.
 
         After `disconnect()` it also accepts links again; without address and tracker it does only that.
         """
@@ -323,6 +325,10 @@ class Peer:
             self._is_offline = self._transport.is_offline = False
             if host:
                 return await self._connect(host, port, node_id, timeout)
+            if node_id is not None:
+                self._tracker_key = node_id
+                if self._tracker is not None and self._tracker.tracker_id != node_id:
+                    self._leave_tracker()
             return await self._join(*self._tracker_at, timeout) if self._tracker_at else ""
 
         return self._on_node(lambda background: background.run(link(), timeout + CONNECT_SECONDS))
@@ -374,11 +380,14 @@ class Peer:
     async def _follow_tracker(self, host: str, port: int) -> None:
         """Start a client for the key that answers at the address, unless one has it. Raises OSError, PeerFault.
 
-        A tracker without a folder has a new key at each start. Any key will do: peers sign their own records.
+        A tracker without a folder has a new key at each start. Unless one is pinned, any key will do: peers sign
+        their own records.
         """
         if self._tracker is not None and self._transport.live_link(self._tracker.tracker_id) is not None:
             return
         node_id, own_host = await self._who_is(host, port)
+        if self._tracker_key not in (None, node_id):
+            raise PeerFault("wrong-key", f"its node id is {node_id.hex()}, not the one given to connect")
         if self._tracker is not None and self._tracker.tracker_id == node_id:
             return
         self._stop_tracker_client()
@@ -595,10 +604,7 @@ class Peer:
 
         def is_decided() -> bool:
             outcomes.append(self.outcome(answer))
-            if outcomes[-1].reason != _PENDING:
-                return True
-            self._on_node(lambda _: None)  # after `disconnect()`, resume mining
-            return False
+            return outcomes[-1].reason != _PENDING
 
         return self.wait_until(is_decided, timeout=timeout) and bool(outcomes[-1])
 
@@ -633,6 +639,8 @@ class Peer:
             try:
                 if condition():
                     return True
+                if self._is_stopped and self._read(lambda: len(self._node.mempool)):
+                    self._on_node(lambda _: None)  # after `disconnect()`, resume mining
             except NotRunning:
                 return False
             # The condition was asked without the lock: it may itself wait for the peer's thread, which needs the lock.
