@@ -52,7 +52,7 @@ def test_connections_leave_files_for_the_database(config: NodeConfigFile | Track
     less = fitted(config, files)
     connections = less.limits.inbound_max + less.limits.handshakes_max
     if isinstance(less, NodeConfigFile):
-        connections += less.rpc.max_connections + less.network.max_peers
+        connections += less.rpc.max_connections + less.network.max_peers + 2 * less.rpc.max_downloads * less.rpc.files
     assert files // 4 < connections <= files - OWN_FILES - open_files_max()
 
 

@@ -42,12 +42,16 @@ def check_threads(count: int = THREADS) -> None:
 
 
 def fitted(config: F, files: int) -> F:
-    """Return `config` with fewer connections if all together could need more than `files` open files."""
+    """Return `config` with fewer connections and downloads if all together could need more than `files` open files."""
     sections = {"limits": {name: getattr(config.limits, name) for name in ("inbound_max", "handshakes_max")}}
     if isinstance(config, NodeConfigFile):
         sections["rpc"] = {"max_connections": config.rpc.max_connections}
         sections["network"] = {"max_peers": config.network.max_peers}
+        if config.rpc.files:
+            sections["rpc"]["max_downloads"] = config.rpc.max_downloads
     wanted = sum(sum(values.values()) for values in sections.values())
+    # Each download has its file open, and up to twice `max_downloads` run while a client gives way.
+    wanted += sections.get("rpc", {}).get("max_downloads", 0)
     free = max(1, files - OWN_FILES - open_files_max())
     if wanted <= free:
         return config
