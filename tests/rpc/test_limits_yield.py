@@ -3,7 +3,7 @@
 import asyncio
 import json
 from contextlib import ExitStack, contextmanager
-from dataclasses import fields
+from dataclasses import fields, replace
 from functools import partial
 from typing import Any
 
@@ -18,9 +18,11 @@ from raclette.live.config import RpcSection
 from raclette.rpc.clients import Clients, MemoryBudget, Slots
 from raclette.rpc.config import RpcConfig, RpcLimits
 from raclette.rpc.dispatch import Dispatcher
+from raclette.rpc.errors import RpcError
 from raclette.rpc.files import Files
 from raclette.rpc.limit_keys import LIMIT_KEYS, limits_of
 from raclette.rpc.loop_time_budget import LoopTimeBudget
+from raclette.rpc.methods.transactions import SyncSender
 from raclette.rpc.reference import reference
 from raclette.rpc.site import SiteAdapter
 from raclette.rpc.table import MethodTable
@@ -91,6 +93,30 @@ def test_requests_wait_until_their_client_has_read() -> None:
             return "result" in json.loads(b"".join(pieces))
 
         assert await asyncio.gather(*(ask() for _ in range(40))) == [True] * 40
+
+    run_steadily(run())
+
+
+def test_client_that_fills_the_waits_for_receipts_leaves_others_their_share(monkeypatch: pytest.MonkeyPatch) -> None:
+    async def run() -> None:
+        context, sender, mined = (
+            replace(make_context()[0], limits=RpcLimits(waiting_max=32)),
+            SyncSender(),
+            asyncio.Event(),
+        )
+
+        async def submit(_: bytes) -> bytes:
+            return bytes(32)
+
+        monkeypatch.setattr(context.backend, "submit", submit, raising=False)
+        monkeypatch.setattr(sender, "_wait", lambda *_: mined.wait())
+        waits = [asyncio.create_task(sender.send(context, b"", 0)) for _ in range(32)]
+        waits.append(asyncio.create_task(sender.send(replace(context, client="other"), b"", 0)))
+        await asyncio.sleep(0)
+        with pytest.raises(RpcError, match="max_queued_requests"):
+            await sender.send(context, b"", 0)
+        mined.set()
+        assert await asyncio.gather(*waits) == [True] * 33
 
     run_steadily(run())
 

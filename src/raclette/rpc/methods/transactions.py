@@ -7,6 +7,7 @@ from raclette.node.host import NewHead
 from raclette.primitives.errors import Refused
 from raclette.rpc.admission import leave_place
 from raclette.rpc.backend import NoticeStream
+from raclette.rpc.clients import Slots, limit_exceeded
 from raclette.rpc.encoding import Json
 from raclette.rpc.errors import LIMIT_EXCEEDED, RpcError, refusal, server_error
 from raclette.rpc.logs import encode_receipt
@@ -34,18 +35,19 @@ class SyncSender:
     """Handler of `eth_sendRawTransactionSync`. Waiting requests hold no slot, and are limited as queued ones are."""
 
     def __init__(self) -> None:
-        self._waiting = 0
+        self._slots: Slots | None = None
 
     async def send(self, context: Context, raw: bytes, patience_ms: int) -> Json:
         """Submit a transaction and wait for its receipt.
 
         On timeout the error has code 4 and the hash as `data`. The transaction is still pending: do not resend it.
         """
-        if self._waiting >= (most := context.limits.waiting_max):
-            raise RpcError(LIMIT_EXCEEDED, f"limit exceeded: {most} wait for receipts (rpc.max_queued_requests)")
+        self._slots = self._slots or Slots(context.limits.waiting_max, context.limits.client_share)
+        if not self._slots.can_take(context.client):
+            raise RpcError(LIMIT_EXCEEDED, limit_exceeded(self._slots, "waits for receipts", "max_queued_requests"))
         patience = min(patience_ms / 1_000 or PATIENCE_S, context.limits.request_s * 0.9)
         blocks = context.backend.subscribe(NewHead)
-        self._waiting += 1
+        slot = self._slots.add(context.client, None)
         try:
             sent = await send_raw(context, raw)
             leave_place()
@@ -55,7 +57,7 @@ class SyncSender:
             said = f"The transaction was added to the transaction pool but wasn't processed in {patience:g}s"
             raise RpcError(NOT_MINED, said, sent) from None
         finally:
-            self._waiting -= 1
+            slot.close()
             blocks.close()
 
     async def _wait(self, context: Context, transaction_hash: bytes, blocks: NoticeStream) -> Json:
