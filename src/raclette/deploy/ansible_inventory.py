@@ -17,7 +17,7 @@ from raclette.primitives.text import TextError
 
 _SECTION = re.compile(r"\[([\w.-]+)(?::([a-z]+))?\]")
 _COMMENT = re.compile(r"(?:^|\s)[#;].*")
-_SSH_PORT = re.compile(r"(\[[0-9a-fA-F:.]+\]|(?:[^:\[]|\[[^\]]*\])+):(\d+)")
+_WITH_PORT = re.compile(r"(?:\[[0-9a-fA-F:.]+\]|(?:[^:\[]|\[[^\]]*\])+):(\d+)")
 _READ = ("ansible_host", "ansible_user", "ansible_port")
 
 
@@ -101,10 +101,10 @@ def _host_line(line: str) -> tuple[str, dict[str, str]]:
     name, *pairs = words[: next((place for place, word in enumerate(words) if word.startswith(";")), None)]
     if "=" in name or any("=" not in pair for pair in pairs):
         raise TextError(f"{quoted(line)}; accepted: one host a line, then NAME=VALUE pairs")
-    own = {_key(key): value for key, _, value in (pair.partition("=") for pair in pairs)}
-    if with_port := _SSH_PORT.fullmatch(name):
-        name, own = with_port[1], {"ansible_port": with_port[2]} | own
-    return name, own
+    if with_port := _WITH_PORT.fullmatch(name):  # Ansible means the SSH port, lists of hosts the peer port
+        accepted = f"ansible_port={with_port[1]} for SSH, or a list or table for a peer port"
+        raise TextError(f"the port of {quoted(name)} is ambiguous; accepted: {accepted}")
+    return name, {_key(key): value for key, _, value in (pair.partition("=") for pair in pairs)}
 
 
 def _add(host: _Host, name: str, group: str, own: dict[str, str]) -> None:

@@ -30,6 +30,12 @@ _QUOTED_OR_COMMENT = re.compile(rf"({_QUOTED})(?: +(?=[,;\t#]|$))?|{_COMMENT}", 
 _DECLARED_DELIMITER = re.compile(r'\A\s*"?sep=([^\n"])"?[,;\t ]*$', re.MULTILINE)
 # A cell that can be a column's name, unlike a value or the usual words for a missing one.
 _HEADING = re.compile(r"(?!(?:n/?a|no|none|null|tb[adc]|todo|pending|unknown|missing)$)[^\W\d][^\d@.:]*", re.IGNORECASE)
+# Words of usual column names. Without them, a first row such as "carol,later" cannot be told from a header.
+_LABEL = re.compile(
+    r"\w*(?:addr|adres|wallet)\w*|\w*name|e|mail|email|id|ip|ipv[46]|eth|ethereum|evm|public|key|pubkey|node|user|role"
+    r"|nom|nombre|nome|naam|namn|navn|nimi|имя|姓名|名前|이름|konto|compte|cuenta|conta"
+    r"|direcci[oó]n|indirizzo|endere[cç]o|osoite|адрес|地址|アドレス|주소"
+)
 
 
 class Row(NamedTuple):
@@ -190,11 +196,13 @@ def collect(
     return Reading(items, [line for line, _ in found.values()], summary)
 
 
-def parse_table(text: str, is_header: Callable[[list[str]], bool], is_item: Callable[[str], bool]) -> Table:
+def parse_table(
+    text: str, is_header: Callable[[list[str]], bool], is_item: Callable[[str], bool], *, needs_label: bool = False
+) -> Table:
     """Split text into header and rows. Raises TextError for unbalanced quotes.
 
     `is_header` recognises a header by its column names. A row with a cell for which `is_item` holds is data, and so
-    are all rows below it.
+    are all rows below it. With `needs_label`, any other header must have a usual column name.
     """
     rows, delimiter, notes = _split(text)
     start = next((place for place, row in enumerate(rows) if any(map(is_item, row.cells))), len(rows))
@@ -204,14 +212,16 @@ def parse_table(text: str, is_header: Callable[[list[str]], bool], is_item: Call
     if header is None and start < len(rows):  # a header with unknown names, such as in another language
         columns = [column for column, cell in enumerate(rows[start].cells) if is_item(cell)]
         headings = (row for row in head if all(_HEADING.fullmatch(row.at(column)) for column in columns))
-        header = next((row for row in headings if len(row.cells) >= len(rows[start].cells) > 1), None)
+        labelled = (row for row in headings if not needs_label or any(map(_is_label, row.cells)))
+        header = next((row for row in labelled if len(row.cells) >= len(rows[start].cells) > 1), None)
         notes += [f"line {header.line} is the header: {listing(map(quoted, header.cells))}"] if header else []
     # Above a single column, a single word may be an item.
     if header is None and named and all(_is_phrase(row) for row in head if row.line < named[0].line):
         header = named[0]
     titles = [row for row in head if row.line < header.line] if header else []
     if header is None and start < len(rows) and len(rows[start].cells) == 1 and all(map(_is_phrase, head)):
-        titles = head
+        are_names = delimiter != " " and any(all(re.fullmatch(r"[a-z][\w-]*", c) for c in row.cells) for row in head)
+        titles = [] if are_names else head
     notes += [f"line {row.line} is a title: {quoted(' '.join(row.cells))}" for row in titles]
     rows = rows[len(titles) + (header is not None) :]
     if header is None and any(len(row.cells) == 1 and _is_phrase(row) for row in rows):
@@ -220,6 +230,11 @@ def parse_table(text: str, is_header: Callable[[list[str]], bool], is_item: Call
         ]
         delimiter = " "
     return Table(header, rows, delimiter, notes)
+
+
+def _is_label(cell: str) -> bool:
+    words = column_name(cell).split()
+    return bool(words) and all(map(_LABEL.fullmatch, words))
 
 
 def _is_phrase(row: Row) -> bool:
@@ -289,7 +304,7 @@ class ItemColumn:
     def parse(self, text: str) -> Table:
         """Split text into header and rows. Raises TextError."""
         known = {*self.names, *self.vague_names}
-        table = parse_table(text, lambda names: not known.isdisjoint(names), self.is_item)
+        table = parse_table(text, lambda names: not known.isdisjoint(names), self.is_item, needs_label=True)
         header = table.header
         if header is None or table.delimiter != " " or len(header.cells) == 1:
             return table
