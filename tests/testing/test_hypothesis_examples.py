@@ -65,3 +65,12 @@ def test_each_run_of_a_state_machine_starts_from_the_same_chain(chain):
 
     run_state_machine_as_test(Payments, settings=FEW)
     assert chain.account(RECEIVER).balance == 0
+
+
+@pytest.mark.parametrize("name", ["currently_in_test_context", "current_build_context", "cleanup"])
+def test_chain_works_if_hypothesis_lacks_a_function(name, monkeypatch):
+    monkeypatch.setattr("hypothesis.control.currently_in_test_context", lambda: True)
+    monkeypatch.delattr(f"hypothesis.control.{name}")
+    with Chain() as chain:
+        chain.account(RECEIVER).balance = 5
+        assert chain.account(RECEIVER).balance == 5

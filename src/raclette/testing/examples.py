@@ -44,5 +44,8 @@ class ExampleIsolation:
 
 
 def _running_example() -> object | None:
-    control = sys.modules.get("hypothesis.control")
-    return control.current_build_context() if control and control.currently_in_test_context() else None
+    """Return Hypothesis's context of the running example; None also if its version lacks one of the functions."""
+    control: Any = sys.modules.get("hypothesis.control")
+    if not all(hasattr(control, name) for name in ("currently_in_test_context", "current_build_context", "cleanup")):
+        return None
+    return control.current_build_context() if control.currently_in_test_context() else None
