@@ -101,3 +101,10 @@ def test_blank_variables_are_refused_and_help_is_still_shown(shell: Shell) -> No
 @pytest.mark.parametrize("option", ["--chain-id", "--base-fee", "--gas-limit"])
 def test_dev_refuses_numbers_that_no_block_holds(shell: Shell, option: str) -> None:
     assert "accepted" in shell.refusal(2, "dev", "--port", "0", "--seconds", "0", option, str(2**256))
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("name", "option"), [("up", "--accounts"), ("demo", "--transfers")])
+def test_counts_that_no_memory_holds_are_refused(name: str, option: str) -> None:
+    command = next(command for path, command in commands() if path == (name,))
+    assert is_refused_by_typer(command, option, str(10**12))

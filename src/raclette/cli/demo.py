@@ -76,7 +76,7 @@ class Timeline:
 def demo(
     protocol: Annotated[str, typer.Option(help="Consensus protocol: see `raclette protocols`.")] = DEFAULT_PROTOCOL,
     ledger: Annotated[str, typer.Option(help="Ledger: see `raclette ledgers`. It decides what is sent.")] = "bank",
-    transfers: Annotated[int, typer.Option(min=100, help="Signed transactions to send.")] = 2_000,
+    transfers: Annotated[int, typer.Option(min=100, max=10_000_000, help="Signed transactions to send.")] = 2_000,
     keep: Annotated[Path | None, typer.Option(help="Keep the nodes' folders here (configs, logs, databases).")] = None,
     json: bool = Json,
 ) -> None:

@@ -83,7 +83,7 @@ def up(
             "unless you have made keys in its wallet)."
         ),
     ] = None,
-    accounts: Annotated[int, typer.Option(min=1, help="Sample accounts with 100 coins each.")] = 100,
+    accounts: Annotated[int, typer.Option(min=1, max=1_000_000, help="Sample accounts with 100 coins each.")] = 100,
     start: Annotated[
         str,
         typer.Option(
