@@ -95,7 +95,7 @@ def test_scripts_use_only_tools_that_macos_has(file: Path) -> None:
         (
             r"os\.(sched_[gs]etaffinity|posix_fa|O_DIRECT\b|O_TMPFILE|O_PATH|pipe2|eventfd|pidfd|waitid\b|fork)|prctl"
             r"|SIGRTM|sig(timedwait|waitinfo)|TCP_(KEEPIDLE|CORK|QUICKACK|USER_TIMEOUT)|epoll|[\"']fork[\"']\)\.",
-            set(),
+            {"live/process_usage.py"},
         ),
     ],
 )

@@ -71,9 +71,7 @@ def test_send_prints_the_nodes_refusal(shell: Shell, people: Wallet, node: World
     assert re.fullmatch(r"insufficient funds: 100 at hand, 10000000000[.\d]* needed", said)
 
 
-@pytest.mark.parametrize(
-    "amount", ["-1", "1e3", "nan", "1,5", "0x10", "1.0000000000000000001", "1_000", "٣", "9" * 61]
-)
+@pytest.mark.parametrize("amount", ["-1", "1e3", "nan", "1,5", "0x10", "1.0000000000000000001", "1_000", "٣", "9" * 61])
 def test_invalid_amount_is_refused_before_sending(shell: Shell, people: Wallet, amount: str) -> None:
     said = shell.refusal(2, "send", "bob", amount)
     assert "is not an amount; accepted: a number like 1.5, at most 18 decimals" in said

@@ -1,5 +1,6 @@
 """Tests that each command, option and function in the tables of docs/systems.md runs, here or in a named test."""
 
+import json
 import re
 import shlex
 from collections.abc import Iterator
@@ -99,8 +100,15 @@ class Author:
             return True
         if code in PROTOCOLS or code in LEDGERS or code in up.PRESETS:
             return True
-        if any(hasattr(one, name) for one in (Blockchain, Block, Peer, Tracker)) or name in ("Blockchain", "Peer"):
+        if any(hasattr(one, name) for one in (Blockchain, Block, Peer, Tracker)) or name in (
+            "Blockchain",
+            "Block",
+            "Peer",
+        ):
             return True  # test_functions_of_design_c_work_under_its_names
+        if code.startswith("parameters="):
+            parameters = json.loads(code.removeprefix("parameters="))
+            return Blockchain(parameters=parameters).genesis.protocol_parameters.items() >= parameters.items()
         if code in find_protocol("ballot").parameters.model_fields:
             return True
         if code.startswith("["):  # a table of node.toml

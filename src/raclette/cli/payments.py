@@ -248,7 +248,7 @@ def _told(result: dict[str, Any], what: str) -> list[str]:
     epilog=examples(
         "raclette send bob 2.5",
         'raclette send bob 1 --message "for the cheese" --from alice',
-        "raclette send bob 900 --id rent-2026-03",
+        "raclette send bob 9 --id rent-2026-03",
         "raclette send 0xd8dA6BF26964aF9D7eEd9e03E53415D37aA96045 0.1 --no-wait",
     ),
     rich_help_panel="Use",

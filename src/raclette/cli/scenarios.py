@@ -31,7 +31,6 @@ from raclette.cli.progress_bars import progress_bar
 from raclette.cli.results import SCENARIO, report_for, write_report
 from raclette.cli.summaries import tell_summary
 from raclette.cli.violations import show_blame, show_violations
-from raclette.live.process_usage import usable_cores
 from raclette.primitives.errors import ConfigError
 from raclette.primitives.spelling import parse_number
 from raclette.primitives.text import TextError, parse_toml
@@ -275,6 +274,7 @@ def tell_outcomes(
 def _run_seeds(order: ScenarioRequest, jobs: int, *, record: bool) -> "tuple[list[Outcome], bool]":
     """Return the finished outcomes in seed order, and whether all finished."""
     from raclette.lab.scenario import run_scenario
+    from raclette.live.process_usage import usable_cores
 
     scenario, ended = order.scenario, list["Outcome"]()
     with progress_bar(wanted=len(scenario.seeds) > 1) as progress:
