@@ -14,7 +14,7 @@ from raclette.engine.effects import Finalize
 from raclette.engine.events import BlockReceived, Event, Gathered, Pending, Received
 from raclette.engine.message import Message
 from raclette.ledgers.bank.samples import sample_transfers
-from raclette.node.engine_blame import STRANGERS, STRANGERS_MAX, TRIAL_MAX, Trials
+from raclette.node.engine_blame import NON_VALIDATORS, NON_VALIDATORS_MAX, TRIAL_MAX, Trials
 from raclette.node.engine_restart import REASON
 from raclette.node.host import ClockSet, Noted
 from raclette.primitives.errors import InvariantBroken, StoreDamaged
@@ -195,7 +195,7 @@ def test_trials_mute_each_validator_in_every_round_and_none_for_long() -> None:
         assert trials.until - now <= TRIAL_MAX
         muted += trials.group
         now = trials.until
-    assert Counter(muted) == dict.fromkeys((*others, STRANGERS), 8)
+    assert Counter(muted) == dict.fromkeys((*others, NON_VALIDATORS), 8)
 
 
 @pytest.mark.slow
@@ -217,7 +217,7 @@ def test_errors_of_many_node_ids_do_not_prevent_a_view_change(monkeypatch: pytes
             cluster._do(index, cluster.node(index).handle(ClockSet(cluster.now, 0)))
         cluster.run(200)
     assert cluster.node(1).chain.finalized.number == 1
-    assert STRANGERS_MAX <= len(restarts_of(cluster, 1)) <= 10
+    assert NON_VALIDATORS_MAX <= len(restarts_of(cluster, 1)) <= 10
 
 
 @pytest.mark.parametrize("has_message", [True, False])

@@ -25,7 +25,7 @@ MUTE_FIRST, MUTE_MAX = 1 * SECOND, 64 * SECOND
 CALM = 4
 AUTHORS_MAX = 1_024
 # Stands for all non-validators, which are muted together once so many have recently caused reproducible errors.
-STRANGERS, STRANGERS_MAX = b"strangers", 4
+NON_VALIDATORS, NON_VALIDATORS_MAX = b"non-validators", 4
 # A trial's length doubles with each repetition, and with each round in which the chain does not grow.
 TRIAL_FIRST, TRIAL_MAX = 1 * SECOND, 16 * SECOND
 REPETITIONS_MAX = 3
@@ -96,7 +96,7 @@ class Trials:
         rest = [validator for validator in others if validator != suspect]
         rest = Random(self._rounds).sample(rest, len(rest))
         groups = (set(rest[start : start + size]) for start in range(0, len(rest), size))
-        self._untried = [{suspect} if suspect else set(), {STRANGERS}, *groups]
+        self._untried = [{suspect} if suspect else set(), {NON_VALIDATORS}, *groups]
 
 
 class Muted:
@@ -118,8 +118,8 @@ class Muted:
             self._add(event.now, author)
             validators = set(self._validators())
             recent = [name for name in self._until if name not in validators and self._is_recent(event.now, name)]
-            if author not in validators and (STRANGERS in recent or len(recent) >= STRANGERS_MAX):
-                self._add(event.now, STRANGERS)
+            if author not in validators and (NON_VALIDATORS in recent or len(recent) >= NON_VALIDATORS_MAX):
+                self._add(event.now, NON_VALIDATORS)
 
     def suspected(self, now: int, suspect: bytes | None, height: int) -> None:
         """Start the next trial after an error that is not reproducible. `height` is that of the head."""
@@ -147,7 +147,7 @@ class Muted:
             return False
         if self._is_muted(event.now, author):
             return True
-        return self._is_muted(event.now, STRANGERS) and author not in self._validators()
+        return self._is_muted(event.now, NON_VALIDATORS) and author not in self._validators()
 
     def _is_muted(self, now: int, name: bytes) -> bool:
         return now < self._until.get(name, (0, 0))[0] or (now < self._trials.until and name in self._trials.group)

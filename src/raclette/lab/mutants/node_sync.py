@@ -166,7 +166,7 @@ MUTANTS: tuple[Mutant, ...] = (
     mutant(
         "R60",
         ON_COMMITTEE,
-        "gossip refuses all announcements while strangers fill its table with invented ids",
+        "gossip refuses all announcements while flooding peers fill its table with invented ids",
         source="Raclette, SECURITY.md: peers",
         invariants=("gossip",),
         swaps=(Swap(MissingItems, "_make_room", _room_for_the_first), Swap(MissingItems, "_share", _whole_share)),

@@ -37,7 +37,7 @@ _HEARD: Mapping[Verb, Callable[..., Event]] = {Verb.IHAVE: GotIHave, Verb.GRAFT:
 LATENCY_NS = (MILLISECOND, 40 * MILLISECOND)
 # Round trips and batches, beside the delays that the machine's own limits allow.
 SLACK_NS = 300 * MILLISECOND
-# Open announcements of one peer in a run with strangers.
+# Open announcements of one peer in a run with flooders.
 SHARE = 3 * ITEMS_MAX
 
 
@@ -53,10 +53,10 @@ class Mesh:
         limits = GossipLimits()
         self.limits = replace(limits.topics[self.topic], waste_max=schedule.waste)
         limits = GossipLimits(topics={self.topic: self.limits})
-        self._strangers = [sha256(b"stranger %d" % number) for number in range(schedule.strangers)]
-        if self._strangers:
-            # Small tables, which the strangers can fill; an equal part of one still holds all items.
-            links = schedule.nodes + schedule.strangers
+        self._flooders = [sha256(b"flooder %d" % number) for number in range(schedule.flooders)]
+        if self._flooders:
+            # Small tables, which the flooders can fill; an equal part of one still holds all items.
+            links = schedule.nodes + schedule.flooders
             limits = replace(limits, missing_max=links * ITEMS_MAX, missing_peer_max=SHARE, missing_peer_min=ITEMS_MAX)
         self._machines = [Gossip(name, limits) for name in self.names]
         self._sink = sink
@@ -73,8 +73,8 @@ class Mesh:
             for b in range(a):
                 self._connect(frozenset((a, b)))
         for node in schedule.honest:
-            for stranger in self._strangers:
-                self._tell(node, PeerUp(0, stranger))
+            for flooder in self._flooders:
+                self._tell(node, PeerUp(0, flooder))
 
     def later(self, delay: int, action: Callable[[], None]) -> None:
         """Schedule an action in `delay` ns."""
@@ -94,13 +94,13 @@ class Mesh:
         self._tell(node, Publish(self.now, self.topic, (item,)))
 
     def flood(self, real: tuple[bytes, ...]) -> None:
-        """Let the strangers announce the `real` items and invented ones, now and in each later period."""
+        """Let the flooders announce the `real` items and invented ones, now and in each later period."""
         self.later(self.schedule.flood_ms * MILLISECOND, partial(self.flood, real))
         self.happened["floods"] += 1
-        for stranger in self._strangers:
-            ids = (*real, *(stranger + bytes([number]) for number in range(SHARE)))
+        for flooder in self._flooders:
+            ids = (*real, *(flooder + bytes([number]) for number in range(SHARE)))
             for node in self.schedule.honest:
-                self._tell(node, GotIHave(self.now, stranger, self.topic, ids))
+                self._tell(node, GotIHave(self.now, flooder, self.topic, ids))
 
     # Links
 
@@ -169,7 +169,7 @@ class Mesh:
 
 
 def play(schedule: GossipSchedule, tactic: str, sink: Sink | None = None) -> Outcome:
-    """Run the schedule. The deadline for an item allows a request to each silent peer, and log2 of the strangers."""
+    """Run the schedule. The deadline for an item allows a request to each silent peer, and log2 of the flooders."""
     mesh, random = Mesh(schedule, sink), Random(schedule.seed, _STREAM + 1)
     for one in schedule.breaks:
         mesh.later(one.at * MILLISECOND, partial(mesh.cut, one))
@@ -177,10 +177,10 @@ def play(schedule: GossipSchedule, tactic: str, sink: Sink | None = None) -> Out
     for item in items:
         node, at = random.choice(schedule.honest), random.below(LASTING_MS) * MILLISECOND
         mesh.later(at, partial(mesh.publish, node, item))
-    if schedule.strangers:
+    if schedule.flooders:
         mesh.flood(tuple(items) if schedule.echo else ())
     limits = mesh.limits
-    rounds = schedule.silent + 1 + (schedule.strangers.bit_length() + 1) * schedule.echo
+    rounds = schedule.silent + 1 + (schedule.flooders.bit_length() + 1) * schedule.echo
     patience = limits.ihave_delay + limits.missing_delay + rounds * limits.graft_delay + SLACK_NS
     mesh.run_until(LASTING_MS * MILLISECOND + patience)
     breaches = []

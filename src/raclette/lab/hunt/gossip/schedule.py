@@ -1,4 +1,4 @@
-"""Schedule of the tactic `gossip`: published items, withholding peers, strangers and link failures."""
+"""Schedule of the tactic `gossip`: published items, withholding peers, flooders and link failures."""
 
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, replace
@@ -8,10 +8,10 @@ from raclette.lab.hunt.tactic import Schedule
 from raclette.primitives.errors import ConfigError
 from raclette.primitives.randomness import Random
 
-_STREAM, _STREAM_STRANGERS = 128, 142
+_STREAM, _STREAM_FLOODERS = 128, 142
 # All items are published and all links repaired by this time.
 LASTING_MS = 6_000
-ITEMS_MAX, BREAKS_MAX, STRANGERS_MAX = 60, 24, 12
+ITEMS_MAX, BREAKS_MAX, FLOODERS_MAX = 60, 24, 12
 
 
 @dataclass(frozen=True, slots=True)
@@ -29,8 +29,8 @@ class GossipSchedule(Schedule):
     """A full mesh of `nodes` machines, of which the last `silent` announce items but never send them.
 
     The others publish `items` items. A peer is pruned when its duplicates exceed its new items by `waste`.
-    Every `flood_ms`, each of the `strangers` announces a whole share of invented ids to all honest machines, and with
-    `echo` also the real items before they are published. Strangers send nothing else.
+    Every `flood_ms`, each of the `flooders` announces a whole share of invented ids to all honest machines, and with
+    `echo` also the real items before they are published. Flooders send nothing else.
     """
 
     protocol: str
@@ -41,7 +41,7 @@ class GossipSchedule(Schedule):
     topic: int = int(Topic.TRANSACTIONS)
     waste: int = 1
     breaks: tuple[Break, ...] = ()
-    strangers: int = 0
+    flooders: int = 0
     flood_ms: int = 1_000
     echo: bool = False
     parts_field = "breaks"
@@ -64,17 +64,15 @@ class GossipSchedule(Schedule):
             yield replace(self, items=self.items // 2)
         if self.silent:
             yield replace(self, nodes=self.nodes - 1, silent=self.silent - 1)
-        if self.strangers:
-            yield replace(self, strangers=self.strangers - 1)
+        if self.flooders:
+            yield replace(self, flooders=self.flooders - 1)
         if self.echo:
             yield replace(self, echo=False)
 
     def describe(self) -> list[str]:
         said = f"{self.nodes} gossip machines, {self.silent} of which only announce; {self.items} items"
-        if self.strangers:
-            said += (
-                f"; {self.strangers} strangers announce {'all and ' * self.echo}invented ids every {self.flood_ms} ms"
-            )
+        if self.flooders:
+            said += f"; {self.flooders} flooders announce {'all and ' * self.echo}invented ids every {self.flood_ms} ms"
         return [
             said,
             *(f"{one.at:>6} ms  n{one.a:02d} - n{one.b:02d} broken for {one.lasting} ms" for one in self.breaks),
@@ -83,8 +81,8 @@ class GossipSchedule(Schedule):
     def check(self, path: str) -> None:
         if not 0 <= self.silent <= self.nodes - 2:
             raise ConfigError(f"{path}.silent: {self.silent}; accepted are 0 to {self.nodes - 2}")
-        if not 0 <= self.strangers <= STRANGERS_MAX:
-            raise ConfigError(f"{path}.strangers: {self.strangers}; accepted are 0 to {STRANGERS_MAX}")
+        if not 0 <= self.flooders <= FLOODERS_MAX:
+            raise ConfigError(f"{path}.flooders: {self.flooders}; accepted are 0 to {FLOODERS_MAX}")
         if self.flood_ms < 1:
             raise ConfigError(f"{path}.flood_ms: {self.flood_ms}; accepted are 1 and more")
         if any(not 0 <= node < self.nodes for one in self.breaks for node in (one.a, one.b)):
@@ -110,8 +108,8 @@ def draw_gossip(protocol: str, seed: int) -> GossipSchedule:
         waste=random.choice((1, 1, 4, 32)),
         breaks=tuple(breaks),
     )
-    random = Random(seed, _STREAM_STRANGERS)
+    random = Random(seed, _STREAM_FLOODERS)
     if random.chance(1, 2):
         return schedule
-    strangers, flood_ms = random.between(4, STRANGERS_MAX), random.between(300, 1_400)
-    return replace(schedule, strangers=strangers, flood_ms=flood_ms, echo=random.chance(1, 2))
+    flooders, flood_ms = random.between(4, FLOODERS_MAX), random.between(300, 1_400)
+    return replace(schedule, flooders=flooders, flood_ms=flood_ms, echo=random.chance(1, 2))
