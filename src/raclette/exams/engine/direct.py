@@ -10,6 +10,7 @@ from typing import Any, TypeVar
 from raclette.chain.header import Header
 from raclette.engine.contract import Engine, EngineSetup
 from raclette.exams.engine import block_times, periods, timers
+from raclette.exams.engine.invariants import caution_about
 from raclette.exams.engine.outages import run_outages
 from raclette.exams.engine.promises import Remembers, check_promises
 from raclette.exams.engine.reorganisations import ForkedWorld, check_reorganisations
@@ -147,4 +148,4 @@ def _without_liar(protocol: Protocol, model: ProtocolParameters, chosen: Collect
         return "the protocol tolerates no Byzantine replica"
     if len(set(getattr(model, "weights", None) or ())) > 1:
         return "with unequal weights one replica may own more than f seats"
-    return next((line for line in model.cautions() if line.startswith(tuple(f"{name} " for name in chosen))), "")
+    return caution_about(model, chosen)

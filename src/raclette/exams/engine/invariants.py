@@ -11,7 +11,7 @@ from raclette.engine.message import Message
 from raclette.exams.engine.world import EXAM_ENGINES, ExamWorld, fail
 from raclette.primitives.question import Question, Skipped
 from raclette.protocols import Protocol
-from raclette.protocols.parameters import parse_parameters
+from raclette.protocols.parameters import ProtocolParameters, parse_parameters
 from raclette.sim.harness.adapter import Adapter, find_adapter
 from raclette.sim.harness.checker import Violation, is_omitted, omitting
 from raclette.sim.harness.quorum_rules import weights_of
@@ -54,15 +54,19 @@ def questions(
     given = _WithDefaults(protocol, world.parameters)
     yield from _check(protocol, world, given, _CRASH, without)
     # Weights are harmless: the liar is the lightest replica.
-    risky = tuple(f"{name} " for name in chosen if name != "weights")
-    cautions = parse_parameters(protocol.parameters, given).cautions()
-    caution = next((line for line in cautions if line.startswith(risky)), "")
+    caution = caution_about(parse_parameters(protocol.parameters, given), set(chosen) - {"weights"})
     fitted = find_adapter(protocol.name).with_one_liar(given, EXAM_ENGINES)
     if caution or fitted is None:
         yield Skipped(_ADVERSARY, caution or "the protocol does not claim to tolerate that")
     else:
         yield Question(_ADVERSARY, hint)
         yield from _check(protocol, make(), fitted, _ADVERSARY, without)
+
+
+def caution_about(parameters: ProtocolParameters, names: Collection[str]) -> str:
+    """Return the first caution that concerns one of these parameters; empty if there is none."""
+    risky = tuple(f"{name} " for name in names)
+    return next((line for line in parameters.cautions() if line.startswith(risky)), "")
 
 
 def _check(
