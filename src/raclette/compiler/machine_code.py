@@ -83,13 +83,12 @@ class MachineCode:
             raise CodeUnavailable(str(error)) from error
         self._engine = engine
 
-    def function(self, name: str, result: Any, *arguments: Any, keeps_lock: bool = False) -> Callable[..., Any]:
-        """Return a function with these ctypes types; `keeps_lock` holds the GIL. Raises CodeUnavailable."""
+    def function(self, name: str, result: Any, *arguments: Any) -> Callable[..., Any]:
+        """Return a function with these ctypes types; it releases the GIL. Raises CodeUnavailable."""
         address = self._engine.get_function_address(name)
         if not address:
             raise CodeUnavailable(f"the object code has no function {name}")
-        prototype = ctypes.PYFUNCTYPE if keeps_lock else ctypes.CFUNCTYPE
-        function: Any = prototype(result, *arguments)(address)
+        function: Any = ctypes.CFUNCTYPE(result, *arguments)(address)
         function.engine = self._engine  # owns the memory of the code, which must live as long as the function
         return function  # type: ignore[no-any-return]
 

@@ -11,6 +11,7 @@ statement. Its signers are encoded as a bit field, which cannot express a duplic
 
 from collections.abc import Collection, Iterable, Iterator, Sequence
 from fractions import Fraction
+from functools import lru_cache
 from operator import itemgetter
 from typing import Annotated, TypeAlias
 
@@ -259,6 +260,8 @@ def encode_votes(votes: Votes) -> tuple[bytes, bytes]:
     return int_to_bytes(signers), b"".join(map(_SIGNATURE, votes))
 
 
+# Cached: simulated replicas that count the same quorum share one encoding of several kilobytes.
+@lru_cache(maxsize=16)
 def encode_signed(before: bytes, votes: Votes, after: bytes = b"") -> bytes:
     """Return the RLP list of `before`, the votes and `after` (both already encoded), with few copies."""
     signers, signatures = encode_votes(votes)

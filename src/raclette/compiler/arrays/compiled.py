@@ -18,7 +18,7 @@ import ctypes
 import inspect
 import sys
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from functools import cache, update_wrapper
+from functools import cache, wraps
 from types import ModuleType
 from typing import Any, TypeAlias, TypeVar, cast
 
@@ -41,26 +41,23 @@ _ATTRIBUTES_MAX = 3
 
 def compiled(function: F) -> F:
     """Compile `function` when it is first called, for the kinds of arguments that it gets."""
-    return cast(F, _Compiled(function))
+    # Returns the arguments if their types differ from those it was compiled for; initially always.
+    enter: Callable[[Any, Any], Any] = lambda arguments, _: arguments  # noqa: E731
+    ndarray = np.ndarray
 
-
-class _Compiled:
-    def __init__(self, function: Callable[..., Any]) -> None:
-        update_wrapper(self, function)
-        self._function = function
-        # Returns the arguments if their types differ from those it was compiled for; initially always.
-        self._enter: Callable[[Any, Any], Any] = lambda arguments, _: arguments
-
-    def __call__(self, *arguments: Any) -> Any:
-        answer = self._enter(arguments, np.ndarray)
+    @wraps(function)
+    def call(*arguments: Any) -> Any:
+        nonlocal enter
+        answer = enter(arguments, ndarray)
         if answer is arguments:
-            self._enter = _make(self._function, tuple(map(kind_of, arguments)))
+            enter = _make(function, tuple(map(kind_of, arguments)))
             given = tuple(map(_plain, arguments))
-            answer = self._enter(given, np.ndarray)
+            answer = enter(given, ndarray)
             if answer is given:
-                name = self._function.__name__
-                raise Misuse(f"{name} writes to arrays, and one of them is read-only: give a copy")
+                raise Misuse(f"{function.__name__} writes to arrays, and one of them is read-only: give a copy")
         return answer
+
+    return cast(F, call)
 
 
 def _plain(value: Any) -> Any:
@@ -107,7 +104,7 @@ def _make(function: Callable[..., Any], kinds: tuple[Kind, ...]) -> Callable[[An
     for name, type_ in entry.TYPES.items():
         llvm.add_symbol(name, id(type_))
     code = MachineCode(f"sim-{function.__name__}", _identity(function, kinds), write_ir)
-    return code.function(entry.ENTRY, ctypes.py_object, ctypes.py_object, ctypes.py_object, keeps_lock=True)
+    return code.builtin(entry.ENTRY)
 
 
 def _numbers(known: Mapping[str, Any], names: Sequence[str], depth: int = 0) -> Iterator[tuple[str, str]]:

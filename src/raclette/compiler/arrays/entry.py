@@ -63,7 +63,7 @@ def check_layout() -> None:
 
 
 def whole_program(program: Program, made: Made, kinds: tuple[Kind, ...]) -> str:
-    """Return the IR of a program and its entry wrapper, which takes (arguments, numpy.ndarray)."""
+    """Return the IR of a program and its `METH_FASTCALL` wrapper, which takes (arguments, numpy.ndarray)."""
     declared = [f"@{name} = external global i8" for name in TYPES]
     for name, kind in DECLARED.items():
         result, _, parameters = kind.partition(" ")
@@ -82,6 +82,8 @@ class _Entry(Builder):
 
     def text(self, made: Made, kinds: tuple[Kind, ...]) -> str:
         """Return the wrapper's IR."""
+        self._do("%given = load ptr, ptr %both")
+        self._do(f"%ndarray = load ptr, ptr {self._named('getelementptr ptr, ptr %both, i64 1')}")
         parts = self._fields("%given", kinds)
         failed = self._named("call ptr @PyErr_Occurred()")
         self._demand(f"icmp eq ptr {failed}, null", "failed")
@@ -105,7 +107,7 @@ class _Entry(Builder):
         self._leave("ret ptr %given")
         self._begin("failed")
         self._leave("ret ptr null")
-        head = f"define ptr @{ENTRY}(ptr %given, ptr %ndarray) {{"
+        head = f"define ptr @{ENTRY}(ptr %self, ptr %both, i64 %count) {{"
         return "\n".join([head, "begin.0:", *self._places, *self._lines, "}"])
 
     def _demand(self, question: str, otherwise: str = "other") -> None:

@@ -378,6 +378,7 @@ def file_votes(
     row: Number,
     sender: Number,
     tag: Number,
+    content: Number,
     is_repeated: int,
     now: Number,
     own: Number,
@@ -390,6 +391,8 @@ def file_votes(
     Later copies go to `again` as (receiver, time, number, 1 if it is an overtaken earlier envelope). Returns the result
     of `insert_own`, the number of such copies, and the result of `next_wake`.
     """
+    if tag < ALONE:
+        b.contents[row, sender] = content
     reached = 0
     if own != SPENT:
         reached = insert_own(b, row, sender, now, own, sender | OWN, thresholds)
@@ -462,7 +465,7 @@ def take(b: Book, row: Number, node: Number, count: Number) -> tuple[Number, Num
 
 
 @compiled
-def wake(
+def wake_up(
     b: Book, row: Number, node: Number, is_closed: int, thresholds: Words
 ) -> tuple[Number, Number, Number, Number, Number]:
     """Advance past a reached threshold; return the results of `take` ((0, 0) if `is_closed`) and `next_wake`."""

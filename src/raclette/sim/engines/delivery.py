@@ -6,7 +6,7 @@ only block requests and their answers go directly to any node.
 """
 
 from abc import ABC, abstractmethod
-from collections import Counter
+from collections import Counter, defaultdict
 from collections.abc import Mapping, Sequence
 from typing import Protocol
 
@@ -33,6 +33,8 @@ from raclette.sim.network import FRAME_OVERHEAD_BYTES, content_of
 
 # Contents whose first receipts are remembered; far more than are ever on their way at once.
 SEEN_MAX = 4_096
+# Reading a member of an enumeration takes as long as a call.
+_EVERY, _FIRST, _QUORUM = Policy.EVERY, Policy.FIRST, Policy.QUORUM
 
 Told = tuple[Gathered, int]
 
@@ -85,9 +87,9 @@ class Delivery(ABC):
         default: Policy,
         neighbours: Sequence[Sequence[int]] | None,
     ) -> None:
-        self.sent: Counter[str] = Counter()
-        self.bytes: Counter[str] = Counter()
-        self.arriving: Counter[str] = Counter()
+        self.sent = defaultdict[str, int](int)
+        self.bytes = defaultdict[str, int](int)
+        self.arriving = defaultdict[str, int](int)
         self.lost: Counter[str] = Counter()
         self.latest = 0
         self._late: list[tuple[int, str]] = []
@@ -140,17 +142,15 @@ class Delivery(ABC):
         size = len(payload) + FRAME_OVERHEAD_BYTES
         if carries_block(message) and message.block is not None:
             size += self._world.register.work.bytes_of(message.block)
-        kind = message.kind
-        policy = self._policies.get(kind, Policy.FIRST if gossip else self._default)
-        envelope = Envelope(node.index, message, kind, size, content_of(payload) >> 1, (node.node_id, message), policy)
-        envelope.gossip = gossip
-        envelope.is_word = self._hops is not None and not gossip and author_of(message) == node.node_id
-        if policy is Policy.QUORUM and node.counts is not None:
-            ballot = node.counts(message)
-            # Count only votes that their author sends.
-            if ballot is not None and ballot.author == node.node_id:
-                envelope.ballot = ballot
-        return envelope
+        kind, author = message.kind, node.node_id
+        policy = self._policies.get(kind, _FIRST if gossip else self._default)
+        ballot = node.counts(message) if policy is _QUORUM and node.counts is not None else None
+        # Count only votes that their author sends.
+        if ballot is not None and ballot.author != author:
+            ballot = None
+        is_word = self._hops is not None and not gossip and author_of(message) == author
+        content = content_of(payload) >> 1
+        return Envelope(node.index, message, kind, size, content, (author, message), policy, ballot, gossip, is_word)
 
     def _mail(self, envelope: Envelope, node: Node, receivers: tuple[int, ...]) -> None:
         """Count and launch; a vote of our own counts from now on."""
@@ -172,7 +172,7 @@ class Delivery(ABC):
     def delivered(self) -> Counter[str]:
         """Count the copies that have arrived so far, by kind."""
         still = Counter(kind for arrival, kind in self._late if arrival > self._world.now)
-        return self.arriving - still
+        return Counter(self.arriving) - still
 
     # --- receiving ------------------------------------------------------------------------------------------------
 
@@ -194,7 +194,7 @@ class Delivery(ABC):
                 world.tell(world.nodes[receiver], *self._gather(verdict.gathered))
             for alone in verdict.alone:
                 world.deliver(receiver, alone)
-        elif envelope.policy is not Policy.FIRST or self._is_news(receiver, envelope):
+        elif envelope.policy is not _FIRST or self._is_news(receiver, envelope):
             world.deliver(receiver, envelope, sender)
 
     def _pass_on(self, hops: VoteForwarding, envelope: Envelope, sender: int, receiver: int) -> bool:
@@ -212,7 +212,7 @@ class Delivery(ABC):
         is_news = self._is_news(receiver, envelope)
         if is_news and self._hops is not None:
             self._launch(envelope, receiver, tuple(n for n in self._neighbours[receiver] if n != sender))
-        if is_news or envelope.policy is Policy.EVERY:
+        if is_news or envelope.policy is _EVERY:
             self._world.deliver(receiver, envelope)
 
     def _is_news(self, receiver: int, envelope: Envelope) -> bool:
@@ -299,7 +299,7 @@ class Delivery(ABC):
     ) -> None:
         stands_for = int.from_bytes(content.block_hash[:8], "big") >> 1
         pair = (node.node_id, content)
-        envelope = Envelope(node.index, content, kind, size + FRAME_OVERHEAD_BYTES, stands_for, pair, Policy.EVERY)
+        envelope = Envelope(node.index, content, kind, size + FRAME_OVERHEAD_BYTES, stands_for, pair)
         self._launch(envelope, node.index, (receiver,))
 
 
@@ -323,9 +323,9 @@ class ReferenceDelivery(Delivery):
         world = self._world
         fates = self.wires.launch(world.now, sender, receivers, envelope.size)
         world.trace.row(world.now, sender, envelope.size, envelope.content)
-        world.trace.row(*[arrival for arrival, _, _ in fates])
+        world.trace.integers([arrival for arrival, _, _ in fates])
         if any(second for _, second, _ in fates):
-            world.trace.row(*[second for _, second, _ in fates])
+            world.trace.integers([second for _, second, _ in fates])
         arriving = 0
         for receiver, (arrival, second, number) in zip(receivers, fates, strict=True):
             if arrival < 0:

@@ -16,7 +16,7 @@ import numpy.typing as npt
 
 from raclette.engine.events import Gathered
 from raclette.engine.vote_counting import VoteInfo
-from raclette.sim.engines.compiled import ALONE, KEY, KEY_SHIFT, SPENT, WHEN, WHO
+from raclette.sim.engines.compiled import ALONE, KEY, KEY_SHIFT, SPENT, WHEN, WHO, file_votes, wake_up
 from raclette.sim.engines.delivery import Delivery, Told
 from raclette.sim.engines.fast_links import FastLinkModel
 from raclette.sim.engines.fault_plan import NEVER
@@ -34,6 +34,8 @@ PACKED_MAX = 4_096
 _NODE_MASK = NODES_MAX - 1
 _NODE_BITS = _NODE_MASK.bit_length()
 _NUMBER_MASK = (1 << KEY_SHIFT) - 1
+# The place of an arrival is this | receiver << _NODE_BITS | sender (`kernel.place`).
+_ARRIVAL = place(Kind.ARRIVAL, 0)
 
 
 class FastDelivery(Delivery):
@@ -61,8 +63,8 @@ class FastDelivery(Delivery):
         self._slow: dict[Hashable, VoteInfo] = {}
         self._closed: dict[Hashable, VoteInfo] = {}
         self._listeners = np.zeros(len(world.nodes), dtype=np.bool_)
-        # Sets of receivers (by identity) that are known to listen.
-        self._heard: set[int] = set()
+        # Senders with sets of receivers (by identity) that are known to listen.
+        self._heard: set[tuple[int, int]] = set()
         self._gone = {down.node for down in world.plan.down if down.end >= NEVER}
 
     # --- sending --------------------------------------------------------------------------------------------------
@@ -73,14 +75,10 @@ class FastDelivery(Delivery):
             super()._mail(envelope, node, receivers)
             return
         row = self._row_of(ballot)
-        if row is None:
-            if ballot.place in self._closed:
-                self._launch(envelope, node.index, receivers)
-            else:
-                super()._mail(envelope, node, receivers)
-            return
-        self._listeners[node.index] = True
-        self._launch(envelope, node.index, receivers, row)
+        if row is not None or ballot.place in self._closed:
+            self._launch(envelope, node.index, receivers, row)
+        else:
+            super()._mail(envelope, node, receivers)
 
     def _row_of(self, ballot: VoteInfo) -> Row | None:
         """Return the row for a ballot, or None if its place is slow or closed."""
@@ -99,25 +97,26 @@ class FastDelivery(Delivery):
         return rows.open(ballot)
 
     def _launch(self, envelope: Envelope, sender: int, receivers: tuple[int, ...], row: Row | None = None) -> None:
-        world, wires = self._world, self._fast
+        world, fates = self._world, self._fast.fates
         packed = self._pack(receivers)
-        arriving, lost, shut, down, latest, seconds = wires.launch(world.now, sender, packed, envelope.size)
-        fates = wires.fates[:, : len(receivers)]
+        count, arriving, lost, shut, down, latest, seconds = self._fast.launch(world.now, sender, packed, envelope.size)
         world.trace.row(world.now, sender, envelope.size, envelope.content)
-        world.trace.words(fates[0])
-        if seconds:
-            world.trace.words(fates[1])
+        world.trace.words(fates[:2, :count] if seconds else fates[0, :count])
         if lost or shut or down:
             self._lose(lost, shut, down)
-        self._account(envelope, len(receivers), arriving)
-        self._note_arrivals(envelope.kind, fates, latest)
+        self._account(envelope, count, arriving)
+        if not world.undone:
+            self._late += [(arrival, envelope.kind) for arrival in fates[:2, :count].ravel().tolist() if arrival > 0]
+        elif latest > self.latest:
+            self.latest = latest
         if row is None:
             ballot = envelope.ballot
             if ballot is None or ballot.alone or envelope.is_word or ballot.place in self._slow:
-                self._queue_all(envelope, sender, receivers, fates)
+                self._queue_all(envelope, sender, receivers)
             return
-        row.latest = max(row.latest, latest)
-        self._file(envelope, sender, receivers, packed, fates, row)
+        if latest > row.latest:
+            row.latest = latest
+        self._file(envelope, sender, receivers, packed, row)
 
     def _pack(self, receivers: tuple[int, ...]) -> Words:
         if len(receivers) == 1:
@@ -134,52 +133,45 @@ class FastDelivery(Delivery):
             if count:
                 self.lost[WHY[-why]] += count
 
-    def _note_arrivals(self, kind: str, fates: Words, latest: int) -> None:
-        if self._world.undone:
-            self.latest = max(self.latest, latest)
-            return
-        for arrival in fates[:2].ravel().tolist():
-            if arrival > 0:
-                self._late.append((arrival, kind))
-
-    def _queue_all(self, envelope: Envelope, sender: int, receivers: tuple[int, ...], fates: Words) -> None:
-        for receiver, (arrival, second, number) in zip(receivers, fates.T.tolist(), strict=True):
+    def _queue_all(self, envelope: Envelope, sender: int, receivers: tuple[int, ...]) -> None:
+        """Queue every copy of the envelope that was launched last."""
+        for receiver, arrival, second, number in zip(receivers, *self._fast.fates.tolist(), strict=False):
             if arrival > 0:
                 self._queue_copy(envelope, sender, receiver, arrival, number)
             if second:
                 self._queue_copy(envelope, sender, receiver, second, number + 1)
 
     def _queue_copy(self, envelope: Envelope, sender: int, receiver: int, arrival: int, number: int) -> None:
-        where = place(Kind.ARRIVAL, receiver, sender)
+        where = _ARRIVAL | receiver << _NODE_BITS | sender
         self._world.schedule(arrival, where, number, 1, self._arrive, (envelope, sender, receiver, number))
 
-    def _file(
-        self, envelope: Envelope, sender: int, receivers: tuple[int, ...], packed: Words, fates: Words, row: Row
-    ) -> None:
-        """Write a vote into its row."""
-        rows = self._rows
+    def _file(self, envelope: Envelope, sender: int, receivers: tuple[int, ...], packed: Words, row: Row) -> None:
+        """Write the vote that was launched last into its row."""
+        book, now, fates = self._rows.book, self._world.now, self._fast.fates
         is_alone = envelope.ballot is not None and envelope.ballot.alone
-        if len(receivers) == 1 or id(receivers) not in self._heard:
-            self._heard.add(id(receivers))
-            self._listeners[packed] = True
-        before = row.envelopes.get(sender)
+        if len(receivers) == 1 or (sender, id(receivers)) not in self._heard:
+            self._heard.add((sender, id(receivers)))
+            self._listeners[packed] = self._listeners[sender] = True
+        before, is_repeated = row.envelopes.get(sender), int(sender in row.spoke)
+        row.spoke.add(sender)
         tag = sender | ALONE if is_alone else sender
         own = SPENT if self._is_closed(row, sender) else self._order_here(sender)
-        reached, repeats, wake = rows.file(row, sender, tag, self._world.now, own, packed, fates)
+        reached, repeats, time, node, key = file_votes(
+            book, row.index, sender, tag, envelope.content, is_repeated, now, own, packed, fates, row.thresholds
+        )
         if reached:
             self._complete(row, sender, reached)
         if is_alone:
-            self._queue_all(envelope, sender, receivers, fates)
+            self._queue_all(envelope, sender, receivers)
         else:
             row.envelopes[sender] = envelope
             row.messages[sender] = envelope.message
-            rows.book.contents[row.index, sender] = envelope.content
-        for receiver, time, number, is_overtaken in rows.book.again[:repeats].tolist() if repeats else ():
+        for receiver, arrival, number, is_overtaken in book.again[:repeats].tolist() if repeats else ():
             if is_overtaken and before is not None:
-                self._queue_copy(before, sender, receiver, time, number)
+                self._queue_copy(before, sender, receiver, arrival, number)
             elif not is_overtaken and not is_alone:
-                self._queue_copy(envelope, sender, receiver, time, number)
-        self._set_wake(row, wake)
+                self._queue_copy(envelope, sender, receiver, arrival, number)
+        self._set_wake(row, (time, node, key))
 
     # --- waking ---------------------------------------------------------------------------------------------------
 
@@ -189,7 +181,7 @@ class FastDelivery(Delivery):
     def _set_wake(self, row: Row, wake: Wake) -> None:
         if wake != row.wake and wake != NO_WAKE:
             time, node, key = wake
-            where = place(Kind.ARRIVAL, node, key >> KEY_SHIFT)
+            where = _ARRIVAL | node << _NODE_BITS | key >> KEY_SHIFT
             self._world.schedule(time, where, key & _NUMBER_MASK, 0, self._wake, (row, wake))
         row.wake = wake
 
@@ -198,25 +190,22 @@ class FastDelivery(Delivery):
         if row.wake != wake:
             return
         rows, node = self._rows, self._world.nodes[wake[1]]
-        is_closed = rows.is_closed(row, node.index, node.chain.finalized.number)
-        authors, content, following = rows.reach(row, node.index, is_closed=is_closed)
-        self._set_wake(row, following)
-        if authors:
-            self._world.tell(node, *self._told(row, authors, content))
+        is_closed = int(rows.is_closed(row, node.index, node.chain.finalized.number))
+        taken, content, time, following, key = wake_up(rows.book, row.index, node.index, is_closed, row.thresholds)
+        self._set_wake(row, (time, following, key))
+        if taken:
+            self._world.tell(node, Gathered(EPOCH + self._world.now, rows.votes(row, taken)), content)
 
     def _is_closed(self, row: Row, node: int) -> bool:
         return self._rows.is_closed(row, node, self._world.nodes[node].chain.finalized.number)
 
-    def _told(self, row: Row, authors: list[int], content: int) -> Told:
-        return Gathered(EPOCH + self._world.now, tuple(map(row.messages.__getitem__, authors))), content
-
     def _order_here(self, node: int) -> int:
         """Return the highest order among votes of this instant that have already reached `node`."""
         _, where, number = self._world.key
-        kind, receiver, sender = where >> 2 * _NODE_BITS, where >> _NODE_BITS & _NODE_MASK, where & _NODE_MASK
-        if kind != Kind.ARRIVAL or receiver != node:
-            reached = kind > Kind.ARRIVAL or (kind == Kind.ARRIVAL and receiver > node)
-            return LAST if reached else -1
+        sender = where - (_ARRIVAL | node << _NODE_BITS)
+        if not 0 <= sender <= _NODE_MASK:
+            # The current event comes before or after all arrivals at this node.
+            return LAST if sender > 0 else -1
         return sender << KEY_SHIFT | number
 
     def _count_now(self, row: Row, node: int, tag: int) -> None:
@@ -227,9 +216,9 @@ class FastDelivery(Delivery):
 
     def _complete(self, row: Row, node: int, reached: int) -> None:
         """Queue the first `reached` votes for delivery right after the current event."""
-        authors, content = self._rows.take(row, node, reached)
-        if authors:
-            self._world.due.append(self._told(row, authors, content))
+        taken, content = self._rows.take(row, node, reached)
+        if taken:
+            self._world.due.append((Gathered(EPOCH + self._world.now, self._rows.votes(row, taken)), content))
 
     # --- receiving ------------------------------------------------------------------------------------------------
 
@@ -240,7 +229,8 @@ class FastDelivery(Delivery):
         if ballot is None or envelope.is_word or ballot.place in self._slow:
             super()._arrive(argument)
             return
-        row = self._rows.rows.get(ballot.place)
+        # A vote that is delivered singly is counted already, unless a crash has erased it.
+        row = None if ballot.alone and not self._world.plan.down else self._rows.rows.get(ballot.place)
         if row is not None and not self._is_closed(row, receiver):
             self._arrive_counted(envelope, sender, receiver, row)
         elif ballot.alone:
@@ -249,9 +239,6 @@ class FastDelivery(Delivery):
     def _arrive_counted(self, envelope: Envelope, sender: int, receiver: int, row: Row) -> None:
         rows, world = self._rows, self._world
         is_alone = envelope.ballot is not None and envelope.ballot.alone
-        if is_alone and not world.plan.down:
-            world.deliver(receiver, envelope)
-            return
         index = rows.find(row, receiver, sender)
         if index < 0:
             # The receiver has forgotten the first copy: this is the first.

@@ -48,17 +48,18 @@ class FastLinkModel:
             edges=np.zeros((nodes, EDGES_AT_FIRST), dtype=np.int64),
         )
 
-    def launch(self, now: int, sender: int, receivers: Words, size: int) -> list[int]:
+    def launch(self, now: int, sender: int, receivers: Words, size: int) -> tuple[int, ...]:
         """Send `size` bytes to each receiver (int64 numbers) in order, and fill `fates`.
 
-        Returns [arrivals, lost to noise, to blocked links, to crashes, last arrival time, duplicates].
+        Returns (receivers, arrivals, lost to noise, to blocked links, to crashes, last arrival time, duplicates).
         """
         place = asked = 0
         while True:
-            place, *summary = compiled.launch(self._links, now, sender, place, asked, size * BITS_TO_NS, receivers)
+            summary = compiled.launch(self._links, now, sender, place, asked, size * BITS_TO_NS, receivers)
+            place = summary[0]
             if place == len(receivers):
                 return summary
-            if summary[0] == compiled.CALENDAR_FULL:
+            if summary[1] == compiled.CALENDAR_FULL:
                 edges = self._links.edges
                 self._links = self._links._replace(edges=np.concatenate((edges, np.zeros_like(edges)), axis=1))
                 asked = 0

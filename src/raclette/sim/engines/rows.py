@@ -17,7 +17,7 @@ Words = npt.NDArray[Any]
 ROWS_BYTES_MAX = 256 * 1024 * 1024
 ROWS_MIN, ROWS_MAX = 8, 512
 # Looking for rows that are not needed takes a few microseconds each; memory that is used again stays in the cache.
-COLLECT_LEAST = 12
+COLLECT_LEAST = 4
 _KEY_MAX = (1 << 62) - 1
 # When a count reaches its next threshold, at which node, and the order at that moment.
 Wake: TypeAlias = tuple[int, int, int]
@@ -34,7 +34,7 @@ class Row:
         self.ballot = ballot
         self.thresholds = thresholds
         self.envelopes: dict[int, Envelope] = {}
-        self.messages: list[Any] = [None] * nodes
+        self.messages = np.empty(nodes, dtype=object)
         self.spoke: set[int] = set()
         self.wake = NO_WAKE
         self.latest = 0
@@ -79,17 +79,6 @@ class Rows:
         self.free.append(row.index)
         row.wake = NO_WAKE
 
-    def file(
-        self, row: Row, sender: int, tag: int, now: int, own: int, receivers: Words, fates: Words
-    ) -> tuple[int, int, Wake]:
-        """Insert a vote, as `compiled.file_votes` does."""
-        is_repeated = sender in row.spoke
-        row.spoke.add(sender)
-        reached, repeats, *wake = compiled.file_votes(
-            self.book, row.index, sender, tag, int(is_repeated), now, own, receivers, fates, row.thresholds
-        )
-        return reached, repeats, tuple(wake)
-
     def next_wake(self, row: Row) -> Wake:
         """Return when and where the next threshold is reached."""
         return compiled.next_wake(self.book, row.index, row.thresholds)
@@ -104,15 +93,13 @@ class Rows:
         place: int = compiled.find(self.book, row.index, node, author)
         return place
 
-    def take(self, row: Row, node: int, count: int) -> tuple[list[int], int]:
-        """Hand over what waits among the first `count`: (authors in order of arrival, sum of contents)."""
-        taken, content = compiled.take(self.book, row.index, node, count)
-        return self.book.authors[:taken].tolist(), content
+    def take(self, row: Row, node: int, count: int) -> tuple[int, int]:
+        """Hand over what waits among the first `count`; return the number of `votes` and the sum of their contents."""
+        return compiled.take(self.book, row.index, node, count)
 
-    def reach(self, row: Row, node: int, *, is_closed: bool) -> tuple[list[int], int, Wake]:
-        """Advance past a reached threshold; return the results of `take` (empty if `is_closed`) and `next_wake`."""
-        taken, content, *wake = compiled.wake(self.book, row.index, node, int(is_closed), row.thresholds)
-        return self.book.authors[:taken].tolist(), content, tuple(wake)
+    def votes(self, row: Row, taken: int) -> tuple[Any, ...]:
+        """Return the messages that were last handed over, in order of arrival."""
+        return tuple(row.messages[self.book.authors[:taken]].tolist())
 
     def arrived(self, row: Row, node: int, time: int, order: int) -> int:
         """Count the votes that have arrived."""

@@ -4,39 +4,43 @@ Every envelope is folded in with its fate when it is sent, and every event when 
 when each copy arrives and what came of it, though a kernel need not look at each copy by itself.
 """
 
-from array import array
+from collections.abc import Sequence
 from hashlib import blake2b
+from struct import Struct, pack
 from sys import byteorder
 from typing import Any
 
-# Integers kept before they are hashed.
-_ROW_INTEGERS = 1 << 14
+_ROW = Struct("<4q").pack
+# Bytes kept before they are hashed.
+_KEPT_BYTES = 1 << 13
 
 
 class Trace:
     """A rolling hash over everything that happens: what is sent with its fate, and every event of every engine."""
 
-    __slots__ = ("_hash", "_rows")
+    __slots__ = ("_hash", "_kept")
 
     def __init__(self) -> None:
         self._hash = blake2b(digest_size=32)
-        self._rows = array("q")
+        self._kept = bytearray()
 
-    def row(self, *integers: int) -> None:
-        """Fold in signed 64-bit integers."""
-        self._rows.extend(integers)
-        if len(self._rows) >= _ROW_INTEGERS:
+    def row(self, time: int, node: int, what: int, content: int) -> None:
+        """Fold in an event or a message, as signed 64-bit integers."""
+        self._kept += _ROW(time, node, what, content)
+        if len(self._kept) >= _KEPT_BYTES:
             self._fold()
 
+    def integers(self, integers: Sequence[int]) -> None:
+        """Fold in signed 64-bit integers."""
+        self._kept += pack(f"<{len(integers)}q", *integers)
+
     def words(self, array: Any) -> None:
-        """Fold in a numpy array of signed 64-bit integers, as `row` would."""
-        self._rows.frombytes(array.tobytes())
+        """Fold in a numpy array, as `integers` would."""
+        self._kept += (array.byteswap() if byteorder == "big" else array).tobytes()
 
     def _fold(self) -> None:
-        if byteorder == "big":
-            self._rows.byteswap()
-        self._hash.update(self._rows)
-        del self._rows[:]
+        self._hash.update(self._kept)
+        self._kept.clear()
 
     def digest(self) -> str:
         """Return the hex digest so far."""

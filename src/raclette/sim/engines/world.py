@@ -4,7 +4,6 @@ Events are ordered by (time, place, number), never by insertion. Proofs of work 
 repair, mempool, ledger and store are not modelled: see `fault_plan`, `links` and `chain`. `delivery` routes messages.
 """
 
-from collections import Counter
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 from heapq import heappop, heappush
@@ -18,7 +17,6 @@ from raclette.engine.effects import (
     Broadcast,
     CancelTimer,
     Certify,
-    Effect,
     Fetch,
     Finalize,
     Persist,
@@ -122,7 +120,7 @@ class EngineLoop:
         self.trace = Trace()
         self.plan = plan
         self.delivery: Any = None
-        self.told: Counter[str] = Counter()
+        self._told = [0] * (len(_CODES) + 1)
         self.accusations: list[Accusation] = []
         # hash -> when each node settled on it (-1: not yet): final, or adopted where nothing is ever final.
         self.settled: dict[bytes, list[int]] = {}
@@ -158,6 +156,11 @@ class EngineLoop:
 
     # --- the loop -------------------------------------------------------------------------------------------------
 
+    @property
+    def told(self) -> dict[str, int]:
+        """The number of events that engines have handled, by name."""
+        return {kind.__name__: self._told[code] for kind, code in _CODES.items() if self._told[code]}
+
     def schedule(self, time: int, where: int, number: int, step: int, action: Action, argument: Any) -> None:
         """Schedule an event, identified by (time, where, number, step)."""
         heappush(self._heap, (time, where, number, step, action, argument))
@@ -179,9 +182,7 @@ class EngineLoop:
 
     def run_until(self, horizon: int) -> bool:
         """Let everything up to and including `horizon` happen, or until every node is done. True if all are."""
-        heap = self._heap
-        while heap and self.undone and heap[0][0] <= horizon:
-            self._step()
+        self._run(horizon, until_done=True)
         if self.undone:
             self._reach(horizon)
         return not self.undone
@@ -189,26 +190,30 @@ class EngineLoop:
     def drain(self) -> None:
         """Deliver the messages in flight."""
         horizon = self.delivery.latest
-        heap = self._heap
-        while heap and heap[0][0] <= horizon:
-            self._step()
+        self._run(horizon, until_done=False)
         self._reach(horizon)
 
     def _reach(self, horizon: int) -> None:
         """Move the clock to the end of a run; the fast kernel has no event for a vote that completes nothing."""
         self.now = self.register.now = max(self.now, horizon)
 
-    def _step(self) -> None:
-        time, where, number, _, action, argument = heappop(self._heap)
-        self.now = self.register.now = time
-        self.key = (time, where, number)
-        action(argument)
+    def _run(self, horizon: int, *, until_done: bool) -> None:
+        heap, register = self._heap, self.register
+        while heap and (self.undone or not until_done) and heap[0][0] <= horizon:
+            time, where, number, _, action, argument = heappop(heap)
+            self.now = register.now = time
+            self.key = (time, where, number)
+            action(argument)
 
     def tell(self, node: Node, event: Event, content: int = 0) -> None:
-        """Pass an event to the engine, followed by all events that it causes at once."""
-        turns = 0
+        """Pass an event to the engine and carry out its effects, followed by all events that it causes at once."""
+        turns, carry = 0, self._carry
         while True:
-            self._handle(node, event, content)
+            code = _CODES[type(event)]
+            self._told[code] += 1
+            self.trace.row(self.now, node.index, code, content & _MASK63)
+            for effect in node.engine.handle(event):
+                carry[type(effect)](node, effect)
             turns += 1
             if self.due:
                 event, content = self.due.pop(0)
@@ -221,15 +226,6 @@ class EngineLoop:
                 return
             if turns > EVENTS_PER_TURN_MAX:
                 raise InvariantBroken(f"the {node.engine.name} engine loops without advancing time at {self.now} ns")
-
-    def _handle(self, node: Node, event: Event, content: int) -> None:
-        kind = type(event)
-        self.told[kind.__name__] += 1
-        self.trace.row(self.now, node.index, _CODES[kind], content & _MASK63)
-        effects: tuple[Effect, ...] = node.engine.handle(event)
-        carry = self._carry
-        for effect in effects:
-            carry[type(effect)](node, effect)
 
     # --- life -----------------------------------------------------------------------------------------------------
 
@@ -274,10 +270,11 @@ class EngineLoop:
     # --- effects: disk, clocks, chain -----------------------------------------------------------------------------
 
     def _persist(self, node: Node, effect: Persist) -> None:
-        if effect.value is None:
-            node.records.pop(effect.key, None)
+        key, value = effect
+        if value is None:
+            node.records.pop(key, None)
         else:
-            node.records[effect.key] = effect.value
+            node.records[key] = value
 
     def _set_timer(self, node: Node, effect: SetTimer) -> None:
         node.counter += 1
@@ -376,8 +373,8 @@ class EngineLoop:
         self.delivery.publish(node, effect.message)
 
     def _note_proposal(self, message: Message) -> None:
-        for claim in message.claims()[:1] if carries_block(message) else ():
-            self.register.proposed.setdefault(claim.digest, self.now)
+        if carries_block(message) and (claims := message.claims()):
+            self.register.proposed.setdefault(claims[0].digest, self.now)
 
     def _send(self, node: Node, effect: Send) -> None:
         receiver = self.numbers.get(effect.peer)
