@@ -302,7 +302,7 @@ def assert_bounded(node: Node) -> None:
     assert sync["orphans"] == sync["held"] == 0
     assert len(node.blocks._assemblies) <= 2 * ASSEMBLIES_PER_PEER_MAX
     assert all(topic["missing"] <= GossipLimits().missing_peer_max for topic in gossip.values())
-    assert not node.blocks._judging
+    assert not node.blocks.judging
 
 
 def unsolicited_transactions(scene: Scene) -> bool:

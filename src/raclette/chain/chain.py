@@ -13,6 +13,7 @@ Moving the base writes state, trie and undo records; a reorganisation below the 
 from collections.abc import Callable, Container, Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from itertools import repeat
+from operator import attrgetter
 from typing import NamedTuple
 
 from raclette.chain import archive as records
@@ -39,6 +40,7 @@ from raclette.store.contract import Batch, Store, Table
 Candidates = Callable[[Container[bytes]], Iterable[Transaction]]
 # Candidates looked at to answer whether a block would contain a transaction.
 PENDING_LOOKS_MAX = 64
+_HASH, _HEADER = attrgetter("hash"), attrgetter("header")
 
 
 class Reorganisation(NamedTuple):
@@ -46,6 +48,11 @@ class Reorganisation(NamedTuple):
 
     removed: tuple[Executed, ...] = ()
     added: tuple[Executed, ...] = ()
+
+    @property
+    def headers(self) -> tuple[tuple[Header, ...], tuple[Header, ...]]:
+        """The headers of the removed and of the added blocks."""
+        return tuple(map(_HEADER, self.removed)), tuple(map(_HEADER, self.added))
 
     @property
     def returned(self) -> list[Transaction]:
@@ -402,16 +409,15 @@ class Chain(ChainReads):
                 f"adopting block {header.number} would revert the final block {self.finalized.number}"
             )
         joining.reverse()
-        leaving = [self._need_canonical(number) for number in range(self.head.number, fork.number, -1)]
-        moved = Reorganisation(
-            tuple(self.executed(old.hash) for old in leaving), tuple(self.executed(new.hash) for new in joining)
-        )
+        leaving = list(map(self._need_canonical, range(self.head.number, fork.number, -1)))
+        hashes = list(map(_HASH, joining))
+        moved = Reorganisation(tuple(map(self.executed, map(_HASH, leaving))), tuple(map(self.executed, hashes)))
         if leaving:
             self._counted = 0
         while self._base.number > fork.number:
             self._retreat(fork)
         self._write_head(header, moved)
-        self._line[fork.number - self._base.number :] = [new.hash for new in joining]
+        self._line[fork.number - self._base.number :] = hashes
         self.head = header
         self._forget_bodies(len(joining))
         self._settle()
@@ -433,7 +439,7 @@ class Chain(ChainReads):
             own = new.header.hash
             batch.put(Table.CANONICAL, number_key(new.header.number), own)
             batch.put(Table.RECEIPTS, own, records.encode_receipts(new.receipts))
-            places = ((item.hash, own + index.to_bytes(4, "big")) for index, item in enumerate(new.transactions))
+            places = [(item.hash, own + index.to_bytes(4, "big")) for index, item in enumerate(new.transactions)]
             batch.put_all(Table.INDEX, places)
         batch.put(Table.META, records.HEAD_KEY, header.hash)
         if not self._has_moves and any(receipt.moves for new in moved.added for receipt in new.receipts):

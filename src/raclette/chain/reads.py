@@ -109,6 +109,8 @@ class ChainReads:
 
     def header(self, block_hash: bytes) -> Header | None:
         """Return the header of a checked, locally built or recently deleted (`remove_idle`) block, or None."""
+        if (node := self._tree.get(block_hash)) is not None:
+            return node.header
         header = self.held_header(block_hash)
         if header is None and (deleted := self._deleted.block(block_hash)) is not None:
             return deleted.header
@@ -183,7 +185,7 @@ class ChainReads:
 
     def is_canonical(self, header: Header) -> bool:
         """Return whether the block is on the head's branch."""
-        return self._canonical_hash(header.number) == header.hash
+        return header is self.head or self._canonical_hash(header.number) == header.hash
 
     def is_ancestor(self, ancestor: bytes, descendant: bytes) -> bool:
         """Return whether `descendant` equals or builds on `ancestor`; False if either is unknown."""
@@ -273,7 +275,8 @@ class ChainReads:
 
     def state(self, block_hash: bytes) -> StateReader:
         """Return the state after a block, valid until the chain changes. Raises Misuse if unknown or pruned."""
-        layer = self.state_or_none(block_hash)
+        node = self._tree.get(block_hash)
+        layer = (node and node.layer) or self.state_or_none(block_hash)
         if layer is None:
             raise Misuse(f"the state of block {block_hash.hex()} is not kept")
         return layer
@@ -340,6 +343,8 @@ class ChainReads:
 
     def _layer(self, header: Header) -> StateLayer | None:
         """Return the state after a known block, including one built locally and not checked yet."""
+        if (node := self._tree.get(header.hash)) is not None and node.layer is not None:
+            return node.layer
         if (built := self._not_entered(header)) is not None:
             parent = self._layer(self._need_header(header.parent_hash))
             return None if parent is None else parent.child(header.number, built.changes)
@@ -363,13 +368,13 @@ class ChainReads:
 
     def _built_as(self, block_hash: bytes) -> Outcome | None:
         for outcome in self._built.values():
-            if outcome.block.hash == block_hash:
+            if outcome.block.header.hash == block_hash:
                 return outcome
         return None
 
     def _is_settled(self, header: Header) -> bool:
         """Return whether the block is the base or one of its ancestors."""
-        return header.number <= self._base.number and self.is_canonical(header)
+        return header.number <= self._base.header.number and self.is_canonical(header)
 
     def verify(self, reward_of: Callable[[Header], Reward] | None = None, *, sides: bool = True) -> Iterator[str]:
         """Check the whole database and yield one line per problem, with table and key.

@@ -1,6 +1,6 @@
 """The in-memory block tree: the canonical blocks above the base, and all side branches."""
 
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 
 from raclette.chain.block import Block
@@ -36,6 +36,8 @@ class BlockTree:
         self._nodes: dict[bytes, TreeNode] = {}
         # How many blocks of the tree build on a block.
         self._children: dict[bytes, int] = {}
+        # Returns the node with a hash, or None. Bound once: nearly every query of the chain begins with it.
+        self.get: Callable[[bytes], TreeNode | None] = self._nodes.get
 
     def __len__(self) -> int:
         return len(self._nodes)
@@ -45,9 +47,6 @@ class BlockTree:
 
     def __iter__(self) -> Iterator[TreeNode]:
         return iter(self._nodes.values())
-
-    def get(self, block_hash: bytes) -> TreeNode | None:
-        return self._nodes.get(block_hash)
 
     def add(self, node: TreeNode) -> None:
         """Add a block that is not in the tree yet."""
@@ -66,7 +65,9 @@ class BlockTree:
 
     def sort(self) -> None:
         """Restore the order after blocks from below were put back."""
-        self._nodes = dict(sorted(self._nodes.items(), key=lambda item: item[1].header.number))
+        ordered = sorted(self._nodes.items(), key=lambda item: item[1].header.number)
+        self._nodes.clear()
+        self._nodes.update(ordered)
 
     def is_leaf(self, block_hash: bytes) -> bool:
         """Return whether the block has no children in the tree."""

@@ -201,6 +201,11 @@ def optional_members(engine: Engine) -> OptionalMembers:
     return OptionalMembers._make(map(getattr, repeat(engine), defaults, defaults.values()))
 
 
+def payments_of(engine: Engine) -> Callable[[Header], Reward] | None:
+    """Return `optional_members(engine).payments` without looking up the other members: each block needs it."""
+    return getattr(engine, "payments", None)
+
+
 @runtime_checkable
 class VerifiesEvidence(Protocol):
     """An engine whose evidence of misbehaviour any node of the same chain can verify."""

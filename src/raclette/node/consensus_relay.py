@@ -73,7 +73,7 @@ class ConsensusRelay:
         self._statements: OrderedDict[bytes, tuple[bytes, str]] = OrderedDict()
         self._heard: OrderedDict[bytes, bytes] = OrderedDict()
         # Public messages that the engine is validating: block hash -> sender, frame, kind.
-        self._judging: dict[bytes, tuple[bytes, bytes, str]] = {}
+        self.judging: dict[bytes, tuple[bytes, bytes, str]] = {}
         # Answers that each peer may still send: one for each question, however late, over whatever link.
         self._owed: OrderedDict[bytes, int] = OrderedDict()
         gossip.serve(Topic.BLOCKS, self._payloads, lambda item: item in self._public or item in self._statements)
@@ -260,9 +260,7 @@ class ConsensusRelay:
 
     def judged(self) -> None:
         """Gossip the public blocks that the engine accepted. Call after it has handled all queued events."""
-        if not self._judging:
-            return
-        judged, self._judging = self._judging, {}
+        judged, self.judging = self.judging, {}
         for block_hash, (peer, frame, kind) in judged.items():
             if self._chain.header(block_hash) is not None:
                 self._keep_public(block_hash, frame, kind)
@@ -270,7 +268,7 @@ class ConsensusRelay:
 
     def drop(self, block_hash: bytes) -> None:
         """Do not gossip a public block that raised an error in the engine."""
-        self._judging.pop(block_hash, None)
+        self.judging.pop(block_hash, None)
 
     def gossiped(self, transactions: Sequence[Transaction]) -> None:
         """Offer gossiped transactions to the blocks that wait for them."""
@@ -294,7 +292,7 @@ class ConsensusRelay:
         for peer, message, public in waiting:
             whole = message.with_block(block)
             if public:
-                self._judging[block.hash] = (peer, self.frame(whole, public=True), whole.kind)
+                self.judging[block.hash] = (peer, self.frame(whole, public=True), whole.kind)
             self._port.enqueue(Received(self._out.now, peer, whole), straight=not public)
 
 

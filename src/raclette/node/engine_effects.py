@@ -114,8 +114,8 @@ class EngineDriver:
     def hear(self, event: Received) -> None:
         """Give a peer's direct message to the engine, and relay it to validators without a link to its author."""
         relay, votes, (_, peer, message) = self._vote_relay, self._votes, event
-        if votes is not None and relay.is_idle:  # as nearly always
-            self.carry(self.ask(votes.join(event)))
+        if not relay.reports or (votes is not None and relay.is_idle):  # as nearly always
+            self.carry(self.ask(event if votes is None else votes.join(event)))
             return
         heard = relay.hear(peer, message)
         if heard is RelayStatus.ECHO:

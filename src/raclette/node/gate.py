@@ -5,6 +5,7 @@ engine's codec and the ledger's decoder, and fills the cache of decoded transact
 """
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
+from functools import partial
 from typing import Any, NamedTuple
 
 from raclette.chain.block import BLOCK_TRANSACTIONS_MAX, Block
@@ -46,6 +47,7 @@ from raclette.node.wire import (
     bounded,
     hashes,
     parse,
+    short_payload,
 )
 from raclette.primitives.errors import DecodeError, PeerFault, Refused
 from raclette.primitives.signing import Claim, Verifier
@@ -74,8 +76,8 @@ class NodeGate:
         self.floor = 0
         self._openers: Mapping[str, Callable[[Any, Verifier], tuple[str, NamedTuple]]] = {
             "status": self._status,
-            "engine": self._engine_message,
-            "public_message": self._public_message,
+            "engine": partial(self._consensus, public=False),
+            "public_message": partial(self._consensus, public=True),
             "transactions": self._transactions,
             "announcement": self._announcement,
             "get_headers": self._get_headers,
@@ -101,6 +103,8 @@ class NodeGate:
 
     def open(self, frame: bytes, verifier: Verifier) -> Parcel:
         """Decode and verify. Raises PeerFault."""
+        if payload := short_payload(frame):
+            return Parcel(*self._message(payload, None, verifier, public=False), len(frame))
         parsed = parse(frame)
         name = parsed.WhichOneof("content")
         if name is None:
@@ -124,12 +128,6 @@ class NodeGate:
             neighbours = Neighbours(frozenset(hashes(said.neighbours.ids)), said.neighbours.all_but)
         return "status", Status(head, said.height, weight, said.finalized, neighbours, said.first)
 
-    def _engine_message(self, said: Any, verifier: Verifier) -> tuple[str, NamedTuple]:
-        return self._consensus(said, verifier, public=False)
-
-    def _public_message(self, said: Any, verifier: Verifier) -> tuple[str, NamedTuple]:
-        return self._consensus(said, verifier, public=True)
-
     def _consensus(self, said: Any, verifier: Verifier, *, public: bool) -> tuple[str, NamedTuple]:
         short_ids: bytes | None = None
         if said.HasField("body"):
@@ -137,8 +135,13 @@ class NodeGate:
             bounded("short-id", len(short_ids), BLOCK_TRANSACTIONS_MAX * SHORT_ID_BYTES)
             if len(short_ids) % SHORT_ID_BYTES:
                 raise DecodeError("short-id-size", f"{len(short_ids)} bytes are not whole ids")
-        message = self._engine.decode(said.payload)
-        if self._is_beyond(message):
+        return self._message(said.payload, short_ids, verifier, public=public)
+
+    def _message(
+        self, payload: bytes, short_ids: bytes | None, verifier: Verifier, *, public: bool
+    ) -> tuple[str, NamedTuple]:
+        message = self._engine.decode(payload)
+        if self.ceiling is not None and self._is_beyond(message):
             return message.kind, FarAhead(message.header.hash if public and carries_block(message) else b"")
         if self._is_stale(message):
             return message.kind, Stale()

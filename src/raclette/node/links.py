@@ -10,7 +10,8 @@ class Links:
 
     def __init__(self, node_id: bytes) -> None:
         self.node_id = node_id
-        self._status: dict[bytes, Status | None] = {}
+        # The last status of each; None before its first.
+        self.statuses: dict[bytes, Status | None] = {}
         self._sorted: tuple[bytes, ...] = ()
         # When each was last heard.
         self.heard: dict[bytes, int] = {}
@@ -20,13 +21,13 @@ class Links:
         self._parting: dict[bytes, Status] = {}
 
     def __contains__(self, peer: bytes) -> bool:
-        return peer in self._status
+        return peer in self.statuses
 
     def __iter__(self) -> Iterator[bytes]:
         return iter(self._sorted)
 
     def __len__(self) -> int:
-        return len(self._status)
+        return len(self.statuses)
 
     def all(self) -> tuple[bytes, ...]:
         """Return all linked peers."""
@@ -34,31 +35,31 @@ class Links:
 
     def among(self, members: tuple[bytes, ...]) -> tuple[bytes, ...]:
         """Return the linked ones of `members`, without this node."""
-        return tuple(member for member in members if member in self._status)
+        return tuple(filter(self.statuses.__contains__, members))
 
     def up(self, peer: bytes) -> None:
         """Add a link."""
-        self._status.setdefault(peer, None)
-        self._sorted = tuple(sorted(self._status))
+        self.statuses.setdefault(peer, None)
+        self._sorted = tuple(sorted(self.statuses))
 
     def down(self, peer: bytes) -> None:
         """Remove a link."""
         self.heard.pop(peer, None)
-        said = self._status.pop(peer, None)
+        said = self.statuses.pop(peer, None)
         if said is not None:
             self._parting[peer] = said
-        self._sorted = tuple(sorted(self._status))
+        self._sorted = tuple(sorted(self.statuses))
 
     def said(self, peer: bytes, status: Status) -> None:
         """Record a peer's status."""
-        if peer in self._status:
-            self._status[peer] = status
+        if peer in self.statuses:
+            self.statuses[peer] = status
             self._parting.clear()
 
     def status(self, peer: bytes) -> Status | None:
         """Return the peer's last status, if any."""
-        return self._status.get(peer)
+        return self.statuses.get(peer)
 
     def told(self) -> tuple[Status, ...]:
         """Return the statuses of linked peers; if there are none, those of former peers."""
-        return tuple(said for said in self._status.values() if said is not None) or tuple(self._parting.values())
+        return tuple(said for said in self.statuses.values() if said is not None) or tuple(self._parting.values())

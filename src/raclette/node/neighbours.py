@@ -14,7 +14,8 @@ class Neighbourhood:
 
     def __init__(self, links: Links) -> None:
         self._links = links
-        self._said: dict[bytes, Neighbours] = {}
+        # By peer; empty in a full mesh.
+        self.reports: dict[bytes, Neighbours] = {}
         self._validators: tuple[bytes, ...] = ()
         self._members: frozenset[bytes] = frozenset()
         # Cache: author -> the peers to which we relay its messages.
@@ -22,20 +23,13 @@ class Neighbourhood:
         # Cache of `is_whole`.
         self._whole: bool | None = None
 
-    def __bool__(self) -> bool:
-        """Return whether any peer has reported its links; in a full mesh none does."""
-        return bool(self._said)
-
-    def __contains__(self, peer: bytes) -> bool:
-        return peer in self._said
-
     def said(self, peer: bytes, neighbours: Neighbours | None) -> None:
         """Record a peer's link report; None removes it."""
         self.changed()
         if neighbours is None:
-            self._said.pop(peer, None)
+            self.reports.pop(peer, None)
         else:
-            self._said[peer] = neighbours
+            self.reports[peer] = neighbours
 
     def changed(self) -> None:
         """Invalidate the caches after a change of links."""
@@ -53,7 +47,7 @@ class Neighbourhood:
         """Return whether the validators form a full mesh, as far as reported."""
         members = self.members(validators)
         if self._whole is None:
-            said = ((peer, neighbours) for peer, neighbours in self._said.items() if peer in members)
+            said = ((peer, neighbours) for peer, neighbours in self.reports.items() if peer in members)
             self._whole = len(self._links.among(validators)) >= len(members) - 1 and all(
                 neighbours.include(other) for peer, neighbours in said for other in members if other != peer
             )
@@ -74,7 +68,7 @@ class Neighbourhood:
     def reach(self, validators: tuple[bytes, ...]) -> tuple[bytes, ...]:
         """Return the reachable validators: the linked ones, or all if a bridge leads to an unlinked one."""
         linked = self._links.among(validators)
-        bridges = [self._said[peer] for peer in linked if peer in self._said]
+        bridges = [self.reports[peer] for peer in linked if peer in self.reports]
         beyond = (peer for peer in self.members(validators).difference(linked) if peer != self._links.node_id)
         if any(neighbours.include(peer) for peer in beyond for neighbours in bridges):
             return tuple(peer for peer in validators if peer != self._links.node_id)
@@ -82,7 +76,7 @@ class Neighbourhood:
 
     def _lack(self, author: bytes, peer: bytes) -> bool:
         """Return whether the two lack a link, as far as reported."""
-        ours, theirs = self._said.get(peer), self._said.get(author)
+        ours, theirs = self.reports.get(peer), self.reports.get(author)
         if ours is None and theirs is None:
             # An older version does not report its links. If the author has no link to us, it may have none to this
             # peer.
@@ -94,7 +88,7 @@ class Neighbourhood:
         own = _rank(self._links.node_id, author, peer)
         is_bridge = author in self._links
         before = 0
-        for other, neighbours in self._said.items():
+        for other, neighbours in self.reports.items():
             if other in self._members and neighbours.include(author) and neighbours.include(peer):
                 before += other not in (author, peer) and (not is_bridge or _rank(other, author, peer) < own)
         return before <= (len(self._members) - 1) // 3

@@ -23,7 +23,7 @@ from raclette.chain.ledger import Ledger, Transaction
 from raclette.chain.limits import HISTORY_DEFAULT, ChainLimits
 from raclette.chain.mempool import Mempool, MempoolLimits
 from raclette.chain.trie.bulk import root_of_state
-from raclette.engine.contract import Engine, EngineSetup, SealCheck, optional_members, time_of_day
+from raclette.engine.contract import Engine, EngineSetup, SealCheck, optional_members, payments_of, time_of_day
 from raclette.engine.effects import Effect
 from raclette.engine.events import BlockReceived, Event, Gathered, Pending, Received, Sealed, Started, TimerFired
 from raclette.engine.nesting import Frame
@@ -332,7 +332,7 @@ class Node:
         # An engine's constructor may already use the chain.
         callbacks = ChainCallbacks(
             block_reward=lambda number: self.engine.reward(number) if self._is_wired else 0,
-            payments=lambda: optional_members(self.engine).payments if self._is_wired else None,
+            payments=lambda: payments_of(self.engine) if self._is_wired else None,
             candidates=self.mempool.candidates,
             sample_candidates=self.mempool.drawn,
             has_pending_from=self.mempool.has_pending_from,
@@ -372,9 +372,21 @@ class Node:
     def handle(self, event: NodeEvent) -> tuple[HostEffect, ...]:
         """Process one event and return its effects in order. A peer's violation only penalises that peer."""
         self.out.begin(event.now)
+        if type(event) is host.Delivered:
+            self._deliver(event.peer, event.parcel.content)
+        else:
+            self._route(event)
+        self._drain_inbox()
+        if self.awaited is not None:
+            self._activate_if_reached(self.awaited)
+        if self.config.keep_blocks:
+            self._pruning.look()
+        self.gate.ceiling = self.sync.ceiling()
+        self.gate.floor = self.chain.finalized.number - STALE_BLOCKS
+        return self.out.take()
+
+    def _route(self, event: NodeEvent) -> None:
         match event:
-            case host.Delivered(_, peer, parcel):
-                self._deliver(peer, parcel)
             case host.Fired(_, name, unheard):
                 self.links.unheard = unheard
                 owner, _, rest = name.partition("/")
@@ -391,14 +403,6 @@ class Node:
                 self.chain.set_clock_lead(ahead)
             case host.NodeStarted():
                 self._started()
-        self._drain_inbox()
-        if self.awaited is not None:
-            self._activate_if_reached(self.awaited)
-        if self.config.keep_blocks:
-            self._pruning.look()
-        self.gate.ceiling = self.sync.ceiling()
-        self.gate.floor = self.chain.finalized.number - STALE_BLOCKS
-        return self.out.take()
 
     def put_aside(self, peer: bytes, frame: bytes) -> str:
         """Keep a vote unverified and return its kind; return "" if the frame must pass the gate now."""
@@ -525,8 +529,7 @@ class Node:
         self.transactions.head_moved(moved.returned, moved.included)
         self._pending_told, self._pool_looked_at = False, -1
         self.idle.head_moved()
-        removed = tuple(block.header for block in moved.removed)
-        added = tuple(block.header for block in moved.added)
+        removed, added = moved.headers
         self.sync.head_moved(removed, added)
         self.out.emit(host.NewHead(removed, added))
 
@@ -536,26 +539,27 @@ class Node:
 
     def _drain_inbox(self) -> None:
         for _ in range(EVENTS_PER_TURN_MAX):
-            if not self._inbox:
+            if self._inbox:
+                event, straight = self._inbox.popleft()
+                if isinstance(event, bytes):
+                    self._look_at_kept(event)
+                elif self.out.now < self.muted.until and self.muted.covers(event):
+                    continue
+                elif straight and isinstance(event, Received):
+                    self._engine_driver.hear(event)
+                else:
+                    self._engine_driver.carry(self._engine_driver.ask(event))
+                continue
+            if self.blocks.judging or self.sync.importing:
                 self.blocks.judged()
                 self.sync.judged()
                 if self._inbox:
                     continue
-                if not self._has_news():
-                    if self.terms is not None:
-                        self.terms.look()
-                    return
-                self._tell_pending()
-                continue
-            event, straight = self._inbox.popleft()
-            if isinstance(event, bytes):
-                self._look_at_kept(event)
-            elif self.out.now < self.muted.until and self.muted.covers(event):
-                continue
-            elif straight and isinstance(event, Received):
-                self._engine_driver.hear(event)
-            else:
-                self._engine_driver.carry(self._engine_driver.ask(event))
+            if self._pending_told or not self._has_news():
+                if self.terms is not None:
+                    self.terms.look()
+                return
+            self._tell_pending()
         raise InvariantBroken(f"the {self.engine.name} engine raised {EVENTS_PER_TURN_MAX} events in one turn")
 
     def _look_at_kept(self, block_hash: bytes) -> None:
@@ -574,21 +578,21 @@ class Node:
         self._engine_driver.carry(asked)
 
     def _has_news(self) -> bool:
-        """Return whether executable transactions wait that the engine was not told of since the head moved."""
+        """Return whether the mempool has changed since the last look and has an executable transaction."""
         pool = self.mempool
-        if self._pending_told or not len(pool) or self._pool_looked_at == pool.version:
+        if not len(pool) or self._pool_looked_at == pool.version:
             return False
         self._pool_looked_at = pool.version
         return self.chain.has_pending(self.chain.head)
 
-    def _deliver(self, peer: bytes, parcel: host.Parcel) -> None:
-        if peer not in self.links:
+    def _deliver(self, peer: bytes, content: Any) -> None:
+        if peer not in self.links.statuses:
             return  # cut while the frame was at the gate
         self.links.heard[peer] = self.out.now
-        if self.awaited is not None and _bypasses_sync(parcel.content):
+        if self.awaited is not None and trusted_block.bypasses_sync(content):
             return
-        kind = type(parcel.content)
-        self._guarded(peer, self._served if kind in QUESTIONS else self._contents[kind], peer, parcel.content)
+        kind = type(content)
+        self._guarded(peer, self._served if kind in QUESTIONS else self._contents[kind], peer, content)
 
     def _served(self, peer: bytes, content: Any) -> None:
         """Answer a request now, or when the peer's budget allows.
@@ -684,11 +688,6 @@ class Node:
         self.sync.gone(peer)
         if self.terms is not None:
             self.terms.gone(peer)
-
-
-def _bypasses_sync(content: object) -> bool:
-    """Return whether a peer's message could bring or decide a block that the proof of the past has not seen."""
-    return isinstance(content, wire.ConsensusMessage) and not isinstance(content.message, Approvals)
 
 
 def open_node(config: NodeConfig, store: Store) -> Node:

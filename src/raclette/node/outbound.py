@@ -19,7 +19,8 @@ class Outbound:
 
     def begin(self, now: int) -> None:
         """Start a turn. The node's time is monotonic, whatever the host's clock does."""
-        self.now = max(self.now, now)
+        if now > self.now:
+            self.now = now
 
     def take(self) -> tuple[HostEffect, ...]:
         """Return and clear the turn's effects."""

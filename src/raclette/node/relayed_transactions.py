@@ -38,6 +38,9 @@ class RelayedTransactions:
     def __init__(self) -> None:
         self._accounts: dict[bytes, _Account] = {}
 
+    def __contains__(self, peer: bytes) -> bool:
+        return peer in self._accounts
+
     def count(self, now: int, peer: bytes, useful: int, rivals: int, impossible: Iterable[Transaction]) -> bool:
         """Count one frame's useful (new and gossiped on) and refused transactions; return whether to penalise."""
         refused = {transaction.hash: transaction for transaction in impossible}

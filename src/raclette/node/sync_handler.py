@@ -64,10 +64,10 @@ class SyncHandler:
         self.is_fetching_child = self._sync.awaits
         self.weight = self._kept_weight()
         # Blocks given to the engine and not yet accepted or refused: hash -> source peer.
-        self._importing: dict[bytes, bytes] = {}
+        self.importing: dict[bytes, bytes] = {}
         self._status_due = False
         self.proof = None if trusted is None else PastProof(trusted, chain, out, links, self._resume)
-        # Those of `_importing` that the proof has excluded.
+        # Those of `importing` that the proof has excluded.
         self._excluded: set[bytes] = set()
 
     @property
@@ -189,7 +189,7 @@ class SyncHandler:
         self.weight += sum(map(weigh, added)) - sum(map(weigh, removed))
         self._keep_weight(self.weight)
         # Blocks imported by sync are handled together, after the engine has seen all of them.
-        others = [header.hash for header in added if header.hash not in self._importing]
+        others = [header.hash for header in added if header.hash not in self.importing]
         if others:
             self._carry(self._sync.imported(self._out.now, *others))
         if not self._status_due:
@@ -198,9 +198,7 @@ class SyncHandler:
 
     def judged(self) -> None:
         """Report to sync which blocks the engine accepted. Call after it has handled all queued events."""
-        if not self._importing:
-            return
-        judged, self._importing = self._importing, {}
+        judged, self.importing = self.importing, {}
         excluded, self._excluded = self._excluded, set()
         taken = [block_hash for block_hash in judged if self._chain.header(block_hash) is not None]
         if taken:
@@ -229,7 +227,7 @@ class SyncHandler:
             if isinstance(effect, Ask):
                 self._ask(effect.peer, effect.request)
             elif isinstance(effect, Import):
-                self._importing[effect.block.hash] = effect.peer
+                self.importing[effect.block.hash] = effect.peer
                 if self.proof is not None and not self.proof.allows(effect.block.header):
                     self._excluded.add(effect.block.hash)
                     continue

@@ -184,7 +184,7 @@ class TransactionHandler:
         self._gossip.lacks(Topic.TRANSACTIONS, lacking + self._mempool.take_evicted())
         useful = self._accepted(taken, replaced, peer) if taken else 0
         self.useful += useful
-        if not self._is_behind():
+        if (refused or peer in self._relayed) and not self._is_behind():
             self._blame(peer, useful, refused)
 
     def _accepted(
@@ -233,9 +233,8 @@ class TransactionHandler:
             hashes.append(theirs.hash)
         return (state for block_hash in reversed(hashes) if (state := chain.state_or_none(block_hash)) is not None)
 
-    def _clear(self) -> None:
-        """Refund penalties that arose because this node lacked a block."""
-        state = self._state()
+    def _clear(self, state: StateReader) -> None:
+        """Refund penalties that arose because this node lacked a block; `state` is the head's."""
         for peer, faults in self._relayed.cleared(lambda transaction: self._is_possible(transaction, state)):
             self._penalties.take_back(peer, WORTHLESS, faults)
 
@@ -248,8 +247,9 @@ class TransactionHandler:
 
     def head_moved(self, returned: Sequence[Transaction], included: Sequence[Transaction]) -> None:
         """Return transactions of removed blocks to the pool and remove included ones."""
-        self._mempool.follow(self._chain.head, self._state(), returned, included, self._age)
-        self._clear()
+        state = self._state()
+        self._mempool.follow(self._chain.head, state, returned, included, self._age)
+        self._clear(state)
         self._relay.head_moved(returned, included)
         if returned:
             # Also what the pool cannot take now: the money for it may have been in the same blocks.

@@ -20,7 +20,7 @@ from raclette.primitives.errors import ConfigError, StoreRefused
 from raclette.primitives.hashing import HASH_BYTES
 from raclette.primitives.units import MILLISECOND, SECOND
 from raclette.protocols import find_protocol
-from raclette.protocols.terms import has_terms
+from raclette.protocols.terms import Approvals, has_terms
 
 OWNER = "trust"
 # Requests of the proof have numbers from here on; the gate ignores the certificates in their answers.
@@ -62,6 +62,11 @@ class TrustedBlock(NamedTuple):
                 f"is right, {past if self.number else 'the genesis file is of another chain'}"
             )
         return True
+
+
+def bypasses_sync(content: object) -> bool:
+    """Return whether a peer's message could bring or decide a block that the proof of the past has not seen."""
+    return isinstance(content, wire.ConsensusMessage) and not isinstance(content.message, Approvals)
 
 
 def check_applies(protocol: str) -> None:

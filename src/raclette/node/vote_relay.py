@@ -44,6 +44,8 @@ class VoteRelay:
     ) -> None:
         self._port, self._out, self._links, self._blocks, self._own_status = port, out, links, blocks, own_status
         self._neighbours = Neighbourhood(links)
+        # The peers' link reports. Without one, nothing is relayed.
+        self.reports = self._neighbours.reports
         self._told: dict[bytes, Neighbours] = {}
         # peer -> when we lost the link, oldest first.
         self._lost: OrderedDict[bytes, int] = OrderedDict()
@@ -73,7 +75,7 @@ class VoteRelay:
 
     def receivers(self, author: bytes) -> tuple[bytes, ...]:
         """Return the linked validators that rely on this node for messages of `author`."""
-        return self._neighbours.receivers(author, self._voters) if self._neighbours else ()
+        return self._neighbours.receivers(author, self._voters) if self.reports else ()
 
     @property
     def is_used(self) -> bool:
@@ -83,7 +85,7 @@ class VoteRelay:
     @property
     def is_idle(self) -> bool:
         """Whether the validators form a full mesh, as far as reported, so that nothing is relayed."""
-        return not self._neighbours or self._neighbours.is_whole(self._voters)
+        return not self.reports or self._neighbours.is_whole(self._voters)
 
     def up(self, peer: bytes) -> None:
         """Add a link."""
@@ -131,7 +133,7 @@ class VoteRelay:
         """Return the peers that need our link report; non-validators use it too (`live.validator_addresses`)."""
         if self._links.node_id not in self._neighbours.members(self._voters):
             return ()
-        if not (self._neighbours or self._told or any(self._is_missed(peer) for peer in self.missing())):
+        if not (self.reports or self._told or any(self._is_missed(peer) for peer in self.missing())):
             return ()
         own = self._own()
         return tuple(peer for peer in self._links.all() if self._told.get(peer) != own)
@@ -153,7 +155,7 @@ class VoteRelay:
 
     def hear(self, peer: bytes, message: Message) -> RelayStatus:
         """Classify a direct message from `peer`."""
-        author = author_of(message) if self._neighbours else None
+        author = author_of(message) if self.reports else None
         if author is None or (carries_block(message) and message.block is None):
             return RelayStatus.OURS  # the same message with its block is still to come, and must count as new then
         if peer not in self._neighbours.members(self._voters):
@@ -171,16 +173,16 @@ class VoteRelay:
 
     def hand_out(self, message: Message) -> None:
         """Send our own message for an unlinked validator to the bridges, once."""
-        if not self._neighbours or author_of(message) != self._links.node_id:
+        if not self.reports or author_of(message) != self._links.node_id:
             return
         word = keccak256(self._port.engine.encode(message))
         if self._words.add(self._out.now, self._links.node_id, word) is RelayStatus.NEWS:
             linked = self._links.among(self._voters)
-            self._send(tuple(peer for peer in linked if peer in self._neighbours), message)
+            self._send(tuple(peer for peer in linked if peer in self.reports), message)
 
     def excuses(self, peer: bytes, message: Message) -> bool:
         """Return whether `peer` only relayed another validator's message and must not be penalised for it."""
-        author = author_of(message) if self._neighbours else None
+        author = author_of(message) if self.reports else None
         return author not in (None, peer) and author in self._neighbours.members(self._voters)
 
     def _send(self, peers: tuple[bytes, ...], message: Message) -> None:

@@ -100,7 +100,7 @@ class Votes:
     def put_aside(self, peer: bytes, frame: bytes) -> str:
         """Defer the frame and return its vote kind; return "" if it must be verified now."""
         box = self._boxes.get(frame[:-OWN_BYTES])
-        if box is None or peer in box.heard or peer not in self._links or not self._vote_relay.is_idle:
+        if box is None or peer in box.heard or peer not in self._links.statuses or not self._vote_relay.is_idle:
             return ""
         known = box.waiting.get(peer)
         if known is None:
@@ -166,11 +166,11 @@ class Votes:
                 self._boxes[frame[:-OWN_BYTES]] = box
         box.heard.add(author)
         box.waiting.pop(author, None)
-        return self._read(box, tuple(box.waiting)) if box.is_due() else ()
+        return self._read(box, tuple(box.waiting)) if box.waiting and box.is_due() else ()
 
     def _may_open(self, author: bytes, place: Hashable) -> bool:
         """Return whether the author may open another place; forget obsolete ones if it is at its limit."""
-        if any(place in places for places in self._uncounted.values()):
+        if self._uncounted and any(place in places for places in self._uncounted.values()):
             return False
         final = self._chain.finalized.number
         if self._opened[author] >= PLACES_MAX and final > self._cleared:

@@ -35,6 +35,11 @@ ANSWERS = {
     for name in ("headers", "bodies", "block_transactions")
 }
 
+# Payload size -> the bytes before the payload in the frame of a vote. Most frames are votes, and protobuf allocates an
+# arena for each message that it encodes or parses.
+_PREFIXES = {size: Frame(engine={"payload": bytes(size)}).SerializeToString()[:-size] for size in range(64, 256)}
+_PREFIX_BY_FRAME_SIZE = {len(prefix) + size: prefix for size, prefix in _PREFIXES.items()}
+
 _VERBS = {Verb.IHAVE: PbAnnouncement.IHAVE, Verb.GRAFT: PbAnnouncement.GRAFT, Verb.PRUNE: PbAnnouncement.PRUNE}
 
 
@@ -125,6 +130,8 @@ def encode_status(status: Status) -> bytes:
 
 def encode_engine(payload: bytes, short_ids: bytes | None, *, public: bool) -> bytes:
     """Encode a consensus message as a frame."""
+    if short_ids is None and not public and (prefix := _PREFIXES.get(len(payload))):
+        return prefix + payload
     frame = Frame()
     said = frame.public_message if public else frame.engine
     said.payload = payload
@@ -132,6 +139,12 @@ def encode_engine(payload: bytes, short_ids: bytes | None, *, public: bool) -> b
         said.body.short_ids = short_ids
         said.body.SetInParent()
     return frame.SerializeToString()
+
+
+def short_payload(frame: bytes) -> bytes:
+    """Return the payload of a short, direct consensus message without a body; empty for any other frame."""
+    prefix = _PREFIX_BY_FRAME_SIZE.get(len(frame))
+    return frame[len(prefix) :] if prefix and frame.startswith(prefix) else b""
 
 
 def encode_transactions(raws: Iterable[bytes]) -> bytes:

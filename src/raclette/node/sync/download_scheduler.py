@@ -9,6 +9,7 @@ later. Fetches start at our head, so far behind they would repeat the main downl
 
 from collections import Counter
 from collections.abc import Callable
+from operator import attrgetter
 
 from raclette.engine.contract import ChainView, Engine, optional_members
 from raclette.engine.effects import SetTimer
@@ -23,6 +24,7 @@ from raclette.node.sync.serve import make_locator
 from raclette.primitives.randomness import Random
 
 PUT_OFF = "put-off"
+_DOUBTED = attrgetter("doubted")
 
 
 class DownloadScheduler:
@@ -56,6 +58,13 @@ class DownloadScheduler:
         self._limits = limits
         self._queue = queue
         self._requests = requests
+
+    def is_idle(self) -> bool:
+        """Return whether nothing is being downloaded, and no peer's claim, doubted or not, can start a download."""
+        if self.main or self.fetches or self.put_off or self.waiting or not self._queue.is_unused():
+            return False
+        peers = self._requests.peers.values()
+        return not (any(map(_DOUBTED, peers)) or any(map(self.is_better, peers)))
 
     # Fetches
 

@@ -325,6 +325,9 @@ class Sync:
     # End of the turn: use free capacity
 
     def _turn(self, now: int) -> Effects:
+        if self._downloads.is_idle():
+            self._starting = None
+            return self._requests.take_effects()
         for known in self._peers.values():
             known.reconsider(now)
         self._downloads.resume(now)

@@ -59,6 +59,10 @@ class BlockQueue:
     def __contains__(self, block_hash: bytes) -> bool:
         return block_hash in self._wanted
 
+    def is_unused(self) -> bool:
+        """Return whether no block is wanted, and no earlier one is still listed for a request."""
+        return not (self._wanted or self._todo)
+
     def get(self, block_hash: bytes) -> Wanted | None:
         """Return the wanted block with this hash."""
         return self._wanted.get(block_hash)

@@ -179,7 +179,10 @@ class Codec(Immutable):
         if isinstance(message, Vote) and sender == message.sender:
             if len(self._alike) >= ALIKE_MAX:
                 self._alike.clear()
-            self._alike[start] = (type(message), message.statement, message.claim.digest)
+            # The COMMITs follow the PREPAREs, and differ from them in the first byte.
+            statement, committee = message.statement, self.committee
+            self._alike[bytes((PREPARE,)) + start[1:]] = Prepare, statement, committee.prepare_digest(statement)
+            self._alike[bytes((COMMIT,)) + start[1:]] = Commit, statement, committee.commit_digest(statement)
         return message
 
     def decode_certificate(self, item: Item) -> Certificate | None:

@@ -87,11 +87,12 @@ class PbftEngine(DecidingEngine):
         core = self.core
         core.now = event.now
         core.progressed = core.entered_view = core.gave_up = False
-        self.finality.overtaken()
-        if isinstance(event, Gathered):
-            self._on_gathered(event.votes)
-        elif isinstance(event, Received):
+        if core.chain.finalized is not core.final:
+            self.finality.overtaken()
+        if isinstance(event, Received):
             self._on_message(event.peer, event.message)
+        elif isinstance(event, Gathered):
+            self._on_gathered(event.votes)
         elif isinstance(event, TimerFired):
             self._on_timer(event.name)
         elif isinstance(event, Pending) and not event.patient:
@@ -102,12 +103,17 @@ class PbftEngine(DecidingEngine):
             self.recovery.rejoin(self._restored)
         elif isinstance(event, Sealed):
             return ()
-        self.view_changing.try_new_view()
+        if not core.active:
+            self.view_changing.try_new_view()
         self.ordering.advance()
-        self.ordering.propose(self._batch_due)
+        # A backup stays one until the next event; a primary may follow a certificate to another view.
+        leads = core.is_primary
+        if leads:
+            self.ordering.propose(self._batch_due)
         self._batch_due = False
         # Synced blocks are exempt: they may have been rightly empty when they were made.
-        self._set_timers(left_out=core.progressed and type(event) is not BlockReceived and self._omits_transactions())
+        left_out = core.progressed and type(event) is not BlockReceived and self._omits_transactions()
+        self._set_timers(left_out=left_out, leads=leads and core.is_primary)
         return core.take_effects()
 
     def _on_message(self, peer: bytes, message: Message) -> None:
@@ -144,7 +150,8 @@ class PbftEngine(DecidingEngine):
         if message.header.number > self.core.high:
             self.recovery.note_beyond(message.sender, message.header.number)
         elif message.sender == self.core.committee.primary(message.view):
-            self.timers.on_vote(message.vote)
+            if message.view < self.core.view:
+                self.timers.on_vote(message.vote)
             self.ordering.on_pre_prepare(message)
 
     def _on_new_view(self, message: NewView) -> None:
@@ -152,7 +159,8 @@ class PbftEngine(DecidingEngine):
         self.view_changing.on_new_view(message)
 
     def _on_vote(self, message: Prepare | Commit) -> None:
-        self.timers.on_vote(message)
+        if message.view < self.core.view:
+            self.timers.on_vote(message)
         if message.height > self.core.high:
             self.recovery.note_beyond(message.sender, message.height)
         else:
@@ -215,7 +223,7 @@ class PbftEngine(DecidingEngine):
         final, frame = self.core.final, self.core.frame
         return frame.wanted(final) and (final.mix_hash, final.nonce) == UNMARKED != frame.mark(final, self.core.now)
 
-    def _set_timers(self, *, left_out: bool) -> None:
+    def _set_timers(self, *, left_out: bool, leads: bool) -> None:
         core = self.core
         if core.progressed:
             # The chain sends `Pending` again after adopting the block if transactions remain.
@@ -227,12 +235,12 @@ class PbftEngine(DecidingEngine):
             needed = False
         elif core.active:
             # PBFT-54: the view timer runs only while there is something to order.
-            needed = self._is_work_waiting() or self._is_waiting()
+            needed = self._pending or self._is_waiting() or self._is_work_waiting()
         else:
             needed = self.view_changing.is_quorum_waiting
         self.timers.update(
             view_needed=needed,
-            batch_needed=0 < self.ordering.in_flight < core.parameters.pipeline and core.is_primary,
+            batch_needed=leads and 0 < self.ordering.in_flight < core.parameters.pipeline,
             restart_view=(core.progressed and not left_out and not self._omits_mark()) or core.entered_view,
         )
 
@@ -259,27 +267,24 @@ class PbftEngine(DecidingEngine):
 
     def ballot(self, message: Message) -> VoteInfo | None:
         """Return how the host may count this vote (PBFT-8); None if weights are unequal."""
-        core = self.core
-        if not core.committee.equal:
+        core, committee = self.core, self.core.committee
+        if not committee.equal:
             return None
         if isinstance(message, Vote):
-            # PREPAREs of a final height may still make us send the COMMIT that another replica waits for.
             height = message.height
-            useless_from = height if isinstance(message, Commit) else height + core.parameters.window
-            return self._ballot(message.kind, message.view, height, message.claim.digest, message.sender, useless_from)
-        if isinstance(message, PrePrepare):
-            vote = message.vote
-            useless_from = vote.height + core.parameters.window
-            ballot = self._ballot(vote.kind, vote.view, vote.height, vote.claim.digest, vote.sender, useless_from)
-            return ballot._replace(alone=True)
-        if isinstance(message, CheckpointVote):
-            useless_from = message.height + core.parameters.window
-            return self._ballot(message.kind, 0, message.height, message.block_hash, message.sender, useless_from)
-        return None
-
-    def _ballot(self, phase: str, view: int, height: int, choice: bytes, sender: int, useless_from: int) -> VoteInfo:
-        committee = self.core.committee
-        return VoteInfo((phase, view, height), choice, committee.ids[sender], (committee.quorum,), useless_from, height)
+            place, choice = (message.kind, message.view, height), message.claim.digest
+        elif isinstance(message, PrePrepare):
+            height = message.header.number
+            place, choice = (Prepare.kind, message.view, height), message.claim.digest
+        elif isinstance(message, CheckpointVote):
+            height = message.height
+            place, choice = (message.kind, 0, height), message.block_hash
+        else:
+            return None
+        # PREPAREs of a final height may still make us send the COMMIT that another replica waits for.
+        useless_from = height if isinstance(message, Commit) else height + core.window
+        author, alone = committee.ids[message.sender], isinstance(message, PrePrepare)
+        return VoteInfo(place, choice, author, (committee.quorum,), useless_from, height, alone)
 
     def status(self) -> dict[str, Any]:
         """Return view, leader, log and timers for status output."""

@@ -3,7 +3,7 @@
 `sender` is the author's replica number, not the delivering peer.
 """
 
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, field
 from typing import ClassVar, TypeAlias
 
 from raclette.chain.block import Block
@@ -76,7 +76,7 @@ class PrePrepare:
 
     def with_block(self, block: Block) -> "PrePrepare":
         """Return a copy with the block body attached."""
-        return replace(self, block=block)
+        return type(self)(self.view, self.header, self.sender, self.claim, block)
 
     @property
     def vote(self) -> Prepare:

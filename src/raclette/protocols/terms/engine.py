@@ -58,6 +58,7 @@ TICK_NS = SECOND
 # TERM-15: a newcomer's approval shows that it runs, so it is short-lived and renewed.
 NEWCOMER_LIFETIME_S = 300
 _OWN_MESSAGES = frozenset({Approvals, Handover, Closed, Reset})
+_OWN_EVENTS = (BlockReceived, Started)
 
 
 def has_terms(protocol: Protocol) -> bool:
@@ -164,7 +165,9 @@ class TermsEngine:
         """Process one event and return the resulting effects."""
         self._now = event.now
         instance = self.instance
-        if self._is_plain and instance is not None and not _concerns_terms(event):
+        # Whether the outer engine must look at the event even in term 0.
+        is_own = type(event.message) in _OWN_MESSAGES if type(event) is Received else isinstance(event, _OWN_EVENTS)
+        if self._is_plain and instance is not None and not is_own:
             effects = instance.engine.handle(event)
             if not effects or instance.is_ordinary(effects):
                 return effects
@@ -520,13 +523,6 @@ class TermsEngine:
         if announces_end(inner):
             return Closed(payload, term.number)
         return inner if term.border is None else envelop(term, inner)
-
-
-def _concerns_terms(event: Event) -> bool:
-    """Return whether the outer engine must look at an event even in term 0."""
-    if type(event) is Received:
-        return type(event.message) in _OWN_MESSAGES
-    return isinstance(event, (BlockReceived, Started))
 
 
 def _is_of_members(term: Term, approvals: Approvals) -> bool:

@@ -59,7 +59,7 @@ class Term:
     domain: int
     border: Border | None = None
 
-    @property
+    @cached_property
     def number(self) -> int:
         """The term's number; 0 for the validators of genesis."""
         return self.record.number
@@ -290,6 +290,8 @@ class Terms:
 
     def at(self, height: int) -> Term:
         """Return the term of the block at `height`; a border belongs to the term that it ends (TERM-32)."""
+        if height > self.all[-1].base.number:
+            return self.all[-1]
         return self.all[max(0, bisect_left(self.all, height, key=lambda term: term.base.number) - 1)]
 
     def extended(self, border: Border) -> "Terms":

@@ -24,9 +24,9 @@ def left_over(node: Node, liars: Container[bytes] = ()) -> dict[str, int]:
         "orphans.bytes": orphans._bytes,
         "orphans.shares": len(orphans._shares),
         "ready": len(sync._ready),
-        "importing": len(node.sync._importing),
+        "importing": len(node.sync.importing),
         "assemblies": len(blocks._assemblies),
-        "judging": len(blocks._judging),
+        "judging": len(blocks.judging),
         "requests of peers": sum(abs(known.requests) for known in sync._peers.values()),
         "owed": sum(known.owed for peer, known in sync._peers.items() if peer not in liars),
     }
