@@ -7,6 +7,7 @@ coroutines itself and measures each step in thread CPU time:
 - RPC then pauses until the loop is idle or other work has had several times RPC's time.
 - Clients take turns. Requests are classed by CPU time used so far, and each class gets an equal share, so a small
   request does not queue behind hundreds of large ones.
+- Long requests get less while the node is under load and shares its processor (`load_throttle`).
 
 Parsing uses the same slice (`at_once`, `has_time`). Long handlers must yield with `await asyncio.sleep(0)`, which costs
 a microsecond while the slice lasts.
@@ -21,6 +22,7 @@ from types import coroutine
 from typing import Any, TypeVar
 
 from raclette.rpc.fair_queue import FairQueue
+from raclette.rpc.load_throttle import LONG_S, LoadThrottle
 
 T = TypeVar("T")
 
@@ -40,12 +42,21 @@ QUIET_ROUNDS = 2
 
 
 class LoopTimeBudget:
-    """The CPU budget of one event loop. `clock` returns CPU seconds; `watch` is a cheaper wall clock."""
+    """The CPU budget of one event loop.
+
+    `clock` returns CPU seconds; `watch` is a cheaper wall clock; `changes` counts the mempool's changes.
+    """
 
     def __init__(
-        self, clock: Callable[[], float] = time.thread_time, watch: Callable[[], float] = time.perf_counter
+        self,
+        clock: Callable[[], float] = time.thread_time,
+        watch: Callable[[], float] = time.perf_counter,
+        changes: Callable[[], int] = lambda: 0,
     ) -> None:
         self._clock, self._watch = clock, watch
+        self._throttle = LoadThrottle(changes, watch)
+        # Both clocks at the start of the last rest.
+        self._rest_began = 0.0, 0.0
         self._lines = tuple(FairQueue() for _ in KINDS_S)
         # Seconds used by each class. An idle class accumulates at most one slice of credit.
         self._had = [0.0] * len(KINDS_S)
@@ -86,6 +97,8 @@ class LoopTimeBudget:
             try:
                 if awaited is not None:
                     yield awaited
+                if used >= LONG_S and (turn := self._throttle.turn(caller)) is not None:
+                    yield from turn.__await__()
                 if self._is_resting or any(self._lines):
                     yield from self._lines[kind].join(caller).__await__()
             except GeneratorExit:
@@ -102,6 +115,8 @@ class LoopTimeBudget:
             finally:
                 spent = self._clock() - began
                 self._had[kind] += spent
+                if used + spent >= LONG_S:
+                    self._throttle.charge(spent if used >= LONG_S else used + spent)
                 used += spent
                 while used >= KINDS_S[kind]:
                     kind += 1
@@ -129,6 +144,7 @@ class LoopTimeBudget:
         """Pause RPC until `_look_round` resumes it."""
         self._is_resting = True
         self._others, self._quiet_rounds, self._seen = 0.0, 0, self._clock()
+        self._rest_began = self._watch(), self._seen
         asyncio.get_running_loop().call_soon(self._look_round)
 
     def _look_round(self) -> None:
@@ -140,6 +156,7 @@ class LoopTimeBudget:
         if self._quiet_rounds < QUIET_ROUNDS and self._others < OTHERS_SHARE * self._taken:
             asyncio.get_running_loop().call_soon(self._look_round)
             return
+        self._throttle.observe(self._watch() - self._rest_began[0], now - self._rest_began[1])
         self._is_resting = False
         self._left, self._taken = SLICE_S, 0.0
         self._at_once.clear()
