@@ -223,6 +223,9 @@ class FakeBackend:
     def past(self, block_hash: bytes) -> PastState | None:
         return self.chain.past(block_hash)
 
+    def in_memory(self, block_hash: bytes) -> None:
+        return None
+
     def frozen(self, block_hash: bytes) -> FrozenState | None:
         return self.chain.frozen(block_hash)
 

@@ -79,6 +79,8 @@ class ChainReads:
         self._versions = Versions(self._archive, self._tree, self._base, executor, limits)
         # Blocks built here, by what a seal does not change (`Header.prehash`).
         self._built: dict[bytes, Outcome] = {}
+        # The last blocks that left the tree for the base, oldest first: clients mostly ask for the newest blocks.
+        self._recent: dict[bytes, Executed] = {}
         executor.hash_before = self.hash_before
 
     def _read_line(self) -> list[bytes]:
@@ -243,6 +245,11 @@ class ChainReads:
         if kept is None and (built := self._built_as(block_hash)) is not None:
             return built.executed.receipts
         return self._deleted.receipts(block_hash) if kept is None else kept
+
+    def in_memory(self, block_hash: bytes) -> Executed | None:
+        """Return a recent block's receipts and decoded transactions; None if they would have to be read."""
+        node = self._tree.get(block_hash)
+        return self._recent.get(block_hash) if node is None else node.executed
 
     def executed(self, block_hash: bytes) -> Executed:
         """Return a block's header, receipts and decoded transactions. Raises Misuse (unknown), Pruned."""

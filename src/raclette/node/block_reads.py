@@ -5,7 +5,7 @@ from collections.abc import Callable, Sequence
 from raclette.chain.block import Block
 from raclette.chain.chain import Chain
 from raclette.chain.header import Header
-from raclette.chain.ledger import Transaction
+from raclette.chain.ledger import Executed, Transaction
 from raclette.chain.receipt import Receipt
 from raclette.node.view import Located
 from raclette.primitives.errors import Pruned
@@ -73,6 +73,10 @@ class BlockReads:
     def receipts(self, block_hash: bytes) -> tuple[Receipt, ...] | None:
         """Return the receipts of a block."""
         return None if self.first and self.header(block_hash) is None else self._chain.receipts(block_hash)
+
+    def in_memory(self, block_hash: bytes) -> Executed | None:
+        """Return a recent block's receipts and decoded transactions; None if they would have to be read."""
+        return self._chain.in_memory(block_hash)
 
     def signers(self, block_hash: bytes) -> tuple[bytes, ...]:
         """Return no signers: the default for chains without certificates."""

@@ -14,6 +14,8 @@ from raclette.rpc.errors import RESPONSE_TOO_LARGE, RpcError
 V = TypeVar("V")
 # Bytes of an answer that are handed to the system at once.
 PART_BYTES = 128 * KIBIBYTE
+# Bytes of JSON that are encoded between two yields: a fifth of a millisecond.
+TURN_BYTES = 16 * KIBIBYTE
 
 
 class Json(NamedTuple):
@@ -38,17 +40,25 @@ def in_parts(pieces: Iterable[bytes]) -> Iterator[bytes]:
     yield b"".join(part)
 
 
+def encode_to_keep(value: Any) -> bytes:
+    """Encode a value as JSON without spare memory. Each result of orjson holds at least 8 KiB, however short it is."""
+    text = orjson.dumps(value)
+    return bytes(memoryview(text)) if len(text) < PART_BYTES else text
+
+
 async def encode_each(items: Iterable[Any], bytes_max: int = sys.maxsize) -> list[orjson.Fragment]:
-    """Encode each item as JSON, yielding in between. Raises RpcError above `bytes_max` bytes in total."""
+    """Encode each item as JSON unless it is `Json`, yielding in between. Raises RpcError above `bytes_max` in all."""
     encoded = []
-    size = 0
+    size = yielded_at = 0
     for item in items:
-        text = orjson.dumps(item)
+        text = item.text if type(item) is Json else encode_to_keep(item)
         size += len(text)
         if size > bytes_max:
             raise RpcError(RESPONSE_TOO_LARGE, "response too large")
         encoded.append(orjson.Fragment(text))
-        await asyncio.sleep(0)
+        if size - yielded_at >= TURN_BYTES:
+            yielded_at = size
+            await asyncio.sleep(0)
     return encoded
 
 

@@ -14,6 +14,7 @@ from raclette.chain.receipt import TOPICS_MAX, Log, Receipt, may_have
 from raclette.ledgers.evm.ledger import Evm
 from raclette.node.block_reads import require_kept
 from raclette.node.view import SkimsHeaders
+from raclette.rpc.encoding import encode_to_keep
 from raclette.rpc.errors import LIMIT_EXCEEDED, RESPONSE_TOO_LARGE, RpcError, invalid_parameters, server_error
 from raclette.rpc.index_queries import blocks_mentioning, index_of
 from raclette.rpc.lookup import Lookup, movable_from, on_branch, require_header
@@ -129,7 +130,7 @@ class FoundLogs:
             return
         receipts = await self._context.lookup.receipts(view, block)
         for _, json in matches(block, receipts, self._wanted.has, removed=removed):
-            text = orjson.dumps(json)
+            text = encode_to_keep(json)
             self._room -= len(text) + len(",")
             if self._room < 0:
                 raise RpcError(RESPONSE_TOO_LARGE, "response too large")
@@ -230,8 +231,8 @@ async def encode_receipt(
 
     def encode() -> bytes:
         places = enumerate(receipt.logs, logs_before)
-        logs = [orjson.Fragment(orjson.dumps(log_json(log, place, block, index))) for place, log in places]
-        return orjson.dumps(receipt_json(transaction, receipt, block.header, index, gas_used(receipts, index), logs))
+        logs = [orjson.Fragment(encode_to_keep(log_json(log, place, block, index))) for place, log in places]
+        return encode_to_keep(receipt_json(transaction, receipt, block.header, index, gas_used(receipts, index), logs))
 
     if len(receipt.logs) > LOGS_IN_PLACE_MAX:
         return await lookup.elsewhere(encode)

@@ -7,11 +7,9 @@ from concurrent.futures import ThreadPoolExecutor
 from itertools import chain
 from typing import TYPE_CHECKING, Any, Protocol, TypeGuard, TypeVar, runtime_checkable
 
-import orjson
-
 from raclette.chain.block import Block
 from raclette.chain.header import Header
-from raclette.chain.ledger import BlockContext, StateReader, StateWriter, Transaction
+from raclette.chain.ledger import BlockContext, Executed, StateReader, StateWriter, Transaction
 from raclette.chain.receipt import Receipt
 from raclette.chain.state_snapshots import FrozenState, PastState
 from raclette.chain.transaction import AccessList, EthereumTransaction
@@ -23,12 +21,12 @@ from raclette.primitives.errors import Pruned
 from raclette.primitives.units import MEBIBYTE
 from raclette.rpc.admission import Admission, leave_place
 from raclette.rpc.config import RpcLimits
-from raclette.rpc.encoding import Json, ResultCache
+from raclette.rpc.encoding import Json, ResultCache, encode_to_keep
 from raclette.rpc.errors import server_error
 from raclette.rpc.loop_time_budget import OTHERS_SHARE
 from raclette.rpc.parameter_types import BlockRef
 from raclette.rpc.pending import NextBlock, Pending
-from raclette.rpc.render import transaction_json
+from raclette.rpc.render import included_texts, transaction_json
 from raclette.rpc.state_snapshots import SnapshotCache, StateSnapshot, fits, remembers
 
 if TYPE_CHECKING:
@@ -88,7 +86,7 @@ class Lookup:
         """Create worker threads unless `has_one_caller`, where long work delays no other request."""
         self._decoded: ResultCache[tuple[Transaction, ...]] = ResultCache(DECODED_BLOCKS_MAX)
         self._json: ResultCache[Json] = ResultCache(JSON_BYTES_KEPT_MAX, lambda json: len(json.text))
-        self._waiting: dict[bytes, bytes] = {}
+        self._waiting: dict[bytes, Json] = {}
         self._past: SnapshotCache[PastState] = SnapshotCache()
         self._frozen: SnapshotCache[FrozenState] = SnapshotCache()
         self._next = NextBlock()
@@ -160,6 +158,8 @@ class Lookup:
         """Return the block's decoded transactions with their senders."""
         if (pending := self._next.find(block.hash)) is not None:
             return pending.transactions
+        if (executed := in_memory(view, block)) is not None:
+            return executed.transactions
 
         def decode() -> tuple[Transaction, ...]:
             one = view.decode if remembers(view) else view.ledger.decode
@@ -176,6 +176,8 @@ class Lookup:
         """Return the block's receipts. Raises RpcError if they are not available."""
         if (pending := self._next.find(block.hash)) is not None:
             return pending.receipts
+        if (executed := in_memory(view, block)) is not None:
+            return executed.receipts
         receipts = None
         if block.header.gas_used > RECEIPTS_IN_PLACE_GAS:
             head = view.head.hash
@@ -187,14 +189,18 @@ class Lookup:
             raise server_error(f"the receipts of block {block.number} are not here")
         return receipts
 
-    def waiting_json(self, transaction: Transaction) -> orjson.Fragment:
+    def waiting_json(self, transaction: Transaction) -> Json:
         """Return a pending transaction's JSON, cached because clients poll the mempool."""
         text = self._waiting.get(transaction.hash)
         if text is None:
             if len(self._waiting) >= WAITING_KEPT_MAX:
                 self._waiting.clear()
-            text = self._waiting[transaction.hash] = orjson.dumps(transaction_json(transaction))
-        return orjson.Fragment(text)
+            text = self._waiting[transaction.hash] = Json(encode_to_keep(transaction_json(transaction)))
+        return text
+
+    def included_json(self, block: Block, transactions: Iterable[Transaction]) -> Iterator[Any]:
+        """Render a block's transactions for `encode_each`, from `waiting_json` where that has them."""
+        return included_texts(block, transactions, self._waiting)
 
     async def state(self, view: NodeView, header: Header) -> StateReader | None:
         """Return the state after a block, or None if it is no longer kept."""
@@ -241,9 +247,14 @@ class Lookup:
         """Return `make`'s result as JSON, cached by block and `what`. It must depend only on the block."""
 
         async def encode() -> Json:
-            return Json(orjson.dumps(await make()))
+            return Json(encode_to_keep(await make()))
 
         return await self._json.recall(what.encode() + block.hash, encode)
+
+
+def in_memory(view: NodeView, block: Block) -> Executed | None:
+    """Return the block's receipts and decoded transactions if the chain still holds them."""
+    return view.in_memory(block.hash) if remembers(view) else None
 
 
 def find_header(view: NodeView, ref: BlockRef) -> Header | None:

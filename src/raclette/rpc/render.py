@@ -1,11 +1,13 @@
 """JSON rendering of headers, blocks, transactions and receipts. Source: Ethereum's execution-apis."""
 
-from collections.abc import Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from itertools import islice
 from typing import Any
 
+import orjson
+
 from raclette.chain.block import Block
-from raclette.chain.header import LATER_FIELDS, Header
+from raclette.chain.header import LATER_FIELDS, ZERO_BLOOM, Header
 from raclette.chain.ledger import Transaction
 from raclette.chain.receipt import Log, Receipt, bloom_of
 from raclette.chain.transaction import BLOB, DYNAMIC_FEE, LEGACY, SET_CODE, AccessList, EthereumTransaction
@@ -14,6 +16,7 @@ from raclette.ledgers.evm.schedule import GAS_BLOB
 from raclette.node.view import SyncProgress
 from raclette.primitives.rlp import encode_length
 from raclette.primitives.text import sendable
+from raclette.rpc.encoding import Json
 
 # Integers beyond this are written as hex text: JavaScript would round them.
 EXACT_INTEGER_MAX = 2**53 - 1
@@ -21,6 +24,7 @@ EXACT_INTEGER_MAX = 2**53 - 1
 EXTRA_DATA_SHOWN_MAX = 32
 # Wei per blob gas: always the minimum, since the blob limit equals the target.
 BLOB_BASE_FEE = 1
+_NO_BLOOM = "0x" + ZERO_BLOOM.hex()
 # JSON names and values of `header.LATER_FIELDS`.
 _LATER = {
     "withdrawalsRoot": "0x" + LATER_FIELDS[0].hex(),
@@ -123,7 +127,7 @@ def transaction_json(transaction: Transaction, header: Header | None = None, ind
         out["chainId"] = hex(detail.chain_id)
     if detail.type != LEGACY:
         out["yParity"] = hex(detail.y_parity)
-        out["accessList"] = access_list_json(detail.access_list)
+        out["accessList"] = access_list_json(detail.access_list) if detail.access_list else []
     if detail.type >= DYNAMIC_FEE:
         out["maxFeePerGas"] = hex(detail.max_fee)
         out["maxPriorityFeePerGas"] = hex(detail.max_priority_fee)
@@ -145,6 +149,21 @@ def transaction_json(transaction: Transaction, header: Header | None = None, ind
     return out
 
 
+def included_texts(block: Block, transactions: Iterable[Transaction], pending: Mapping[bytes, Json]) -> Iterator[Any]:
+    """Render a block's transactions. The text that one had while `pending` is reused: only place and price differ."""
+    header = block.header
+    before_index = orjson.dumps(_place(header, 0)).removesuffix(b'0"}')
+    for index, transaction in enumerate(transactions):
+        known = pending.get(transaction.hash)
+        if known is None:
+            yield transaction_json(transaction, header, index)
+            continue
+        rest, detail = known.text[_NO_PLACE_BYTES:], transaction.detail
+        if isinstance(detail, EthereumTransaction) and (price := detail.price(header.base_fee)) != detail.max_fee:
+            rest = rest.replace(_PRICE % detail.max_fee, _PRICE % price)
+        yield Json(b'%b%x"%b' % (before_index, index, rest))
+
+
 def access_list_json(accesses: AccessList) -> list[dict[str, Any]]:
     """Render an access list (EIP-2930)."""
     return [{"address": hex_data(address), "storageKeys": list(map(hex_data, slots))} for address, slots in accesses]
@@ -158,6 +177,11 @@ def _place(header: Header | None, index: int) -> dict[str, str | None]:
         "blockTimestamp": None if header is None else hex(header.timestamp),
         "transactionIndex": None if header is None else hex(index),
     }
+
+
+# The start of a pending transaction's text, up to the comma after its place.
+_NO_PLACE_BYTES = len(orjson.dumps(_place(None, 0))) - 1
+_PRICE = b'"gasPrice":"0x%x"'
 
 
 def _foreign_json(transaction: Transaction, header: Header | None, index: int) -> dict[str, Any]:
@@ -195,7 +219,7 @@ def receipt_json(
         "effectiveGasPrice": hex(price_paid(transaction, header)),
         "contractAddress": hex_data(created_address(transaction.sender, detail.nonce)) if creates else None,
         "logs": logs,
-        "logsBloom": hex_data(bloom_of(receipt.logs)),
+        "logsBloom": hex_data(bloom_of(receipt.logs)) if receipt.logs else _NO_BLOOM,
         **({"blobGasUsed": hex(GAS_BLOB * len(blobs)), "blobGasPrice": hex(BLOB_BASE_FEE)} if blobs else {}),
     }
 

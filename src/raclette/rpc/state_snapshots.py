@@ -4,7 +4,7 @@ import asyncio
 from collections.abc import Callable
 from typing import Any, Generic, NamedTuple, Protocol, TypeGuard, TypeVar, runtime_checkable
 
-from raclette.chain.ledger import StateReader, Transaction
+from raclette.chain.ledger import Executed, StateReader, Transaction
 from raclette.chain.state_snapshots import FrozenState, PastState
 
 # Cached snapshots, and their lifetime in seconds: each pins the database contents of its time.
@@ -24,6 +24,10 @@ class SnapshotView(Protocol):
 
     def frozen(self, block_hash: bytes) -> FrozenState | None:
         """Return a recent state to read in another thread; None if it is no longer kept."""
+        ...
+
+    def in_memory(self, block_hash: bytes) -> Executed | None:
+        """Return a recent block's receipts and decoded transactions; None if they would have to be read."""
         ...
 
     def decode(self, raw: bytes) -> Transaction:

@@ -4,12 +4,23 @@ from typing import Any
 
 import orjson
 
-from raclette.rpc.encoding import Json, encode_each
+from raclette.rpc.encoding import Json, encode_each, encode_to_keep
 from raclette.rpc.logs import encode_receipt
 from raclette.rpc.lookup import find_block
 from raclette.rpc.parameter_types import BLOCK, BOOLEAN, HASH, INDEX, BlockRef
-from raclette.rpc.render import EXTRA_DATA_SHOWN_MAX, block_json, hex_data, transaction_json, without_author
+from raclette.rpc.render import (
+    EXTRA_DATA_SHOWN_MAX,
+    block_json,
+    gas_used,
+    hex_data,
+    receipt_json,
+    transaction_json,
+    without_author,
+)
 from raclette.rpc.table import Context, MethodTable, Parameter
+
+# Receipts without logs that are encoded between two yields: a fifth of a millisecond.
+RECEIPTS_PER_TURN = 32
 
 
 def block_number(context: Context) -> str:
@@ -30,7 +41,7 @@ async def block_by_ref(context: Context, ref: BlockRef, full: bool) -> Json | No
 
     async def with_transactions() -> dict[str, Any]:
         transactions = await context.lookup.transactions(context.view, block)
-        shown = (transaction_json(entry, block.header, i) for i, entry in enumerate(transactions))
+        shown = context.lookup.included_json(block, transactions)
         return block_json(block, await encode_each(shown), whole=whole)
 
     if ref.made is not None:
@@ -78,10 +89,13 @@ async def block_receipts(context: Context, ref: BlockRef) -> Json | None:
         receipts = await context.lookup.receipts(view, block)
         transactions = await context.lookup.transactions(view, block)
         found, logs_before = [], 0
-        for index, entry in enumerate(transactions):
-            text = await encode_receipt(context.lookup, entry, block, receipts, index, logs_before)
+        for index, (entry, receipt) in enumerate(zip(transactions, receipts, strict=True)):
+            if receipt.logs or not index % RECEIPTS_PER_TURN:  # `encode_receipt` yields
+                text = await encode_receipt(context.lookup, entry, block, receipts, index, logs_before)
+            else:
+                text = encode_to_keep(receipt_json(entry, receipt, block.header, index, gas_used(receipts, index), ()))
             found.append(orjson.Fragment(text))
-            logs_before += len(receipts[index].logs)
+            logs_before += len(receipt.logs)
         return found
 
     return await context.lookup.json("receipts", block, shown)

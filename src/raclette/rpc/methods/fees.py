@@ -1,6 +1,7 @@
 """RPC methods for fees: gas price, priority fee and fee history."""
 
 import asyncio
+from collections import defaultdict
 from collections.abc import Mapping
 from typing import Any
 
@@ -12,9 +13,10 @@ from raclette.node.view import NodeView
 from raclette.primitives import rlp
 from raclette.primitives.rlp import Item, as_bytes
 from raclette.rpc.encoding import ResultCache
-from raclette.rpc.lookup import AccountLedger, require_header
+from raclette.rpc.lookup import AccountLedger, in_memory, require_header
 from raclette.rpc.parameter_types import BLOCK, COUNT, PERCENTILES, BlockRef
-from raclette.rpc.render import BLOB_BASE_FEE, gas_used
+from raclette.rpc.render import BLOB_BASE_FEE, gas_used, price_paid
+from raclette.rpc.state_snapshots import fits
 from raclette.rpc.table import Context, MethodTable, Parameter
 
 # Above this mempool fill (percent), the suggested tip outbids the cheapest of the best transactions.
@@ -22,9 +24,10 @@ BUSY_PERCENT = 50
 BEST_LOOKED_AT = 200
 # Blocks whose tips stay in memory.
 TIPS_KEPT_MAX = 256
+# Transactions parsed between two yields: a third of a millisecond.
+TIPS_PER_TURN = 32
 
-
-# (priority fee in wei per gas, gas used), cheapest first.
+# (priority fee in wei per gas, gas used at it), cheapest first.
 _Tips = list[tuple[int, int]]
 
 
@@ -109,7 +112,7 @@ class FeeHistory:
     async def _tips_of(self, context: Context, header: Header) -> _Tips:
         async def make() -> _Tips:
             block = context.view.block(header.hash)
-            return [] if block is None else sorted(await _tips(context, block))
+            return [] if block is None else await _tips(context, block)
 
         return await self._tips.recall(header.hash, make)
 
@@ -130,13 +133,18 @@ async def _tips(context: Context, block: Block) -> _Tips:
     view = context.view
     receipts = await context.lookup.receipts(view, block)
     base_fee = block.header.base_fee
-    is_ethereum = isinstance(view.ledger, AccountLedger)
-    tips = []
+    is_ethereum = fits(view.ledger, AccountLedger)
+    executed = in_memory(view, block)
+    gas_by_tip: dict[int, int] = defaultdict(int)
     for i, raw in enumerate(block.transactions):
-        tip = tip_of(raw, base_fee) if is_ethereum else view.ledger.decode(raw).fee - base_fee
-        tips.append((tip, gas_used(receipts, i)))
-        await asyncio.sleep(0)  # yield: a full block takes about 15 ms to read
-    return tips
+        if executed is not None:
+            tip = price_paid(executed.transactions[i], block.header) - base_fee
+        else:
+            tip = tip_of(raw, base_fee) if is_ethereum else view.ledger.decode(raw).fee - base_fee
+        gas_by_tip[tip] += gas_used(receipts, i)
+        if not i % TIPS_PER_TURN or not (executed or is_ethereum):  # another ledger's `decode` may be slow
+            await asyncio.sleep(0)
+    return sorted(gas_by_tip.items())
 
 
 def tip_of(raw: bytes, base_fee: int) -> int:

@@ -1,6 +1,7 @@
 """RPC methods that list the mempool."""
 
 from collections.abc import Iterable, Iterator, Mapping
+from functools import lru_cache
 from itertools import islice
 from typing import Any, TypeAlias
 
@@ -14,6 +15,8 @@ from raclette.rpc.table import Context, MethodTable, Parameter
 
 # Transactions of each sort shown by one answer.
 SHOWN_MAX = 1_000
+# Senders recur in each answer while they wait, and a checksum costs more than the rest of a cached entry.
+_checksummed = lru_cache(4 * SHOWN_MAX)(checksum_address)
 
 # By place: the nonce, or the hash where there are no nonces.
 _Shown: TypeAlias = dict[str, Any]
@@ -66,7 +69,7 @@ def _by_sender(found: Iterable[Transaction], shown: Iterable[Any]) -> dict[str, 
     senders: dict[str, _Shown] = {}
     texts: Iterator[Any] = iter(shown)
     for transaction in found:
-        senders.setdefault(checksum_address(transaction.sender), {})[_place(transaction)] = next(texts)
+        senders.setdefault(_checksummed(transaction.sender), {})[_place(transaction)] = next(texts)
     return senders
 
 

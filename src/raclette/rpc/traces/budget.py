@@ -4,9 +4,8 @@ import time
 from collections.abc import Iterable, Iterator
 from typing import TYPE_CHECKING, Any, TypeVar
 
-import orjson
-
 from raclette.rpc.config import RpcLimits
+from raclette.rpc.encoding import encode_to_keep
 from raclette.rpc.errors import RESPONSE_TOO_LARGE, RpcError, server_error
 
 if TYPE_CHECKING:  # the Python EVM is imported only for tracing
@@ -61,7 +60,7 @@ class Budget:
 
     def encode(self, value: Any) -> bytes:
         """Encode `value` as JSON and count its bytes."""
-        text = orjson.dumps(value)
+        text = encode_to_keep(value)
         self.hold(len(text))
         return text
 
