@@ -7,7 +7,6 @@ import re
 from collections.abc import Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING, Any
 
-from raclette.explorer.film.texts import what_broke
 from raclette.lab.figures.amounts import digits, say, say_time
 from raclette.lab.report.fault_texts import say_troubles, them
 from raclette.lab.report.names import capital, counted, listed
@@ -306,10 +305,14 @@ def _broken(reports: Sequence[Report], *, several: bool) -> list[str]:
             first.setdefault(violation["checker"], violation["detail"])
         for checker in {violation["checker"] for violation in report["violations"]}:
             runs[checker] = runs.get(checker, 0) + 1
+    blame = next((report["verdict"] for report in reports if report.get("verdict")), "")
+    if not first and not blame:
+        return []
+    from raclette.explorer.film.texts import what_broke  # late, since it loads the explorer and its server
+
     how = {
         checker: f" ({runs[checker]} of {len(reports)} runs)" if several else f": {_LONG.sub('', detail)}"
         for checker, detail in first.items()
     }
     sentences = [f"{what_broke(checker)}{said}." for checker, said in how.items()]
-    blame = next((report["verdict"] for report in reports if report.get("verdict")), "")
     return [*sentences, *([f"Responsible: {blame}."] if blame else [])]
