@@ -6,6 +6,7 @@ requested meanwhile share the next one (group commit). A crash drops all held ef
 
 from collections import deque
 from collections.abc import Callable
+from functools import lru_cache
 from typing import TYPE_CHECKING, Any, TypeAlias
 
 from raclette.chain.ledger import Transaction
@@ -45,9 +46,17 @@ if TYPE_CHECKING:
 _STREAM_SEALING = 1 << 32
 MILLION = 1_000_000
 NO_PEERS: frozenset[bytes] = frozenset()
+_NOTICES = (NewHead, NewFinal, Accepted, Noted)
+# Looking a member up in its enumeration costs as much as a call.
+_CONSENSUS, _SYNCED, _TIMER = Lane.CONSENSUS, Kind.SYNCED, Kind.TIMER
 
 # (event class without `now`, its other fields), or (None, transaction) for a local client's submission.
 QueuedEvent: TypeAlias = tuple[Any, tuple[Any, ...]]
+
+
+@lru_cache(maxsize=1024)
+def _content_of_name(name: str) -> int:
+    return content_of(name.encode())
 
 
 class Host:
@@ -164,7 +173,7 @@ class Host:
 
     def _is_put_aside(self, frame: Frame) -> bool:
         node = self.node
-        if frame.lane != Lane.CONSENSUS or not isinstance(node, Node):
+        if frame.lane != _CONSENSUS or not isinstance(node, Node):
             return False
         return bool(node.put_aside(self._world.hosts[frame.sender].node_id, frame.payload))
 
@@ -199,9 +208,10 @@ class Host:
         if event is None:
             return self._submit(now, fields[0])
         if world.listeners and event is Delivered:
+            peer, parcel = fields
             for listener in world.listeners:
-                listener.heard(world, self, *fields)
-        if event is Fired:
+                listener.heard(world, self, peer, parcel)
+        elif event is Fired:
             fields = (*fields, self._unheard())
         try:
             effects = self.node.handle(event(now, *fields))
@@ -221,7 +231,8 @@ class Host:
     def _tell_time(self) -> int:
         """Return the monotonic time for the next event; as `live.clock.NodeClock`, it runs at half speed if ahead."""
         shown, half = self.now, (self._world.kernel.now - self._clock_at) // 2
-        now = self._clock = max(shown, self._clock + half)
+        now = self._clock + half
+        self._clock = now = now if now > shown else shown
         # An odd nanosecond is counted the next time: else timers of one nanosecond would follow each other for ever.
         self._clock_at += 2 * half
         if abs(now - shown - self._told_ahead) >= SECOND:
@@ -329,20 +340,14 @@ class Host:
                 self._set_timer(effect.name, when + self._delay(effect.delay))  # type: ignore[union-attr]
             elif kind is CancelTimer:
                 self._cancel_timer(effect.name)  # type: ignore[union-attr]
-            else:
-                self._run_rare(effect)
-
-    def _run_rare(self, effect: HostEffect) -> None:
-        world = self._world
-        match effect:
-            case Seal():
-                self._seal(effect)
-            case StopSealing():
-                self._stop_sealing()
-            case Drop():
-                world.drop(self, effect)
-            case NewHead() | NewFinal() | Accepted() | Noted():
+            elif isinstance(effect, _NOTICES):
                 world.notice(self, effect)
+            elif isinstance(effect, Seal):
+                self._seal(effect)
+            elif isinstance(effect, StopSealing):
+                self._stop_sealing()
+            elif isinstance(effect, Drop):
+                world.drop(self, effect)
 
     # Disk
 
@@ -355,7 +360,7 @@ class Host:
             return False
         covers = self._emitted
         time = self._world.kernel.now + fsync
-        self._syncing = self._plan(time, Kind.SYNCED, covers, self._finish_sync, covers)
+        self._syncing = self._plan(time, _SYNCED, covers, self._finish_sync, covers)
         return True
 
     def _finish_sync(self, covers: int) -> None:
@@ -386,8 +391,7 @@ class Host:
 
     def _set_timer(self, name: str, time: int) -> None:
         self._cancel_timer(name)
-        content = content_of(name.encode())
-        self._timers[name] = self._plan(time, Kind.TIMER, content, self._fire, name), time
+        self._timers[name] = self._plan(time, _TIMER, _content_of_name(name), self._fire, name), time
 
     def _cancel_timer(self, name: str) -> None:
         timer = self._timers.pop(name, None)

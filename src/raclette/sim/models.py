@@ -208,7 +208,8 @@ def transfer_times(size: int, link: int, upload: int, download: int) -> tuple[in
     path = bits // link if link else 0
     sending = bits // upload if upload else path
     receiving = (bits // download or 1) if download else 0
-    return sending, receiving, max(path, sending, receiving)
+    port = sending if sending > receiving else receiving
+    return sending, receiving, path if path > port else port
 
 
 def delay_period(model: NetworkModel) -> int:

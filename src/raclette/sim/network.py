@@ -10,7 +10,7 @@ Every draw is a function of (seed, link, number of the frame on that link, purpo
 never disturbs the draws of another. For delays the number is that of the period (`models.delay_period`).
 """
 
-from collections import Counter, deque
+from collections import Counter, defaultdict, deque
 from collections.abc import Callable
 from dataclasses import dataclass
 from hashlib import blake2b
@@ -20,7 +20,7 @@ from raclette.node.host import Lane
 from raclette.primitives.randomness import mix64
 from raclette.primitives.units import MEBIBYTE, MILLISECOND
 from raclette.sim.kernel import NODES_MAX, Kernel, Kind, place
-from raclette.sim.models import NetworkModel, delay_number, delay_period, port_rates, transfer_times
+from raclette.sim.models import Lan, NetworkModel, delay_number, delay_period, port_rates, transfer_times
 from raclette.sim.ports import FairPort, Transfer
 
 # Frames that wait in one lane of one node; beyond it new ones are dropped, as the live host does.
@@ -95,12 +95,26 @@ class Link:
     """One direction of a connection. `session` counts how often it came up.
 
     `last_begin` is when its latest frame reaches the receiving port, `unreceived` the bytes that the port owes it.
+    `where` is the place of its arrivals, `rates` the arguments of `transfer_times`, and `delay` that of draw `drawn`.
     """
 
-    __slots__ = ("counter", "key", "last_arrival", "last_begin", "session", "unreceived", "up")
+    __slots__ = (
+        "counter",
+        "delay",
+        "drawn",
+        "key",
+        "last_arrival",
+        "last_begin",
+        "rates",
+        "session",
+        "unreceived",
+        "up",
+        "where",
+    )
 
-    def __init__(self, key: int) -> None:
-        self.key = key
+    def __init__(self, key: int, where: int, rates: tuple[int, int, int]) -> None:
+        self.key, self.where, self.rates = key, where, rates
+        self.drawn, self.delay = -1, 0
         self.up = False
         self.session = 0
         self.counter = 0
@@ -115,8 +129,8 @@ class Traffic:
     __slots__ = ("bytes", "lost", "messages")
 
     def __init__(self) -> None:
-        self.messages: Counter[str] = Counter()
-        self.bytes: Counter[str] = Counter()
+        self.messages: defaultdict[str, int] = defaultdict(int)
+        self.bytes: defaultdict[str, int] = defaultdict(int)
         self.lost: Counter[str] = Counter()
 
 
@@ -167,6 +181,7 @@ class Network:
         self._downlinks = [_Downlink() for _ in range(nodes)]
         self._rates = [port_rates(model, node) for node in range(nodes)]
         self._period = delay_period(model)
+        self._is_steady = type(model) is Lan and not model.jitter
         self._blocked: Counter[tuple[int, int]] = Counter()
         self._slowness: dict[tuple[int, int], int] = {}
 
@@ -176,7 +191,9 @@ class Network:
         """Return the link in that direction, created on first use."""
         found = self._links.get((sender, receiver))
         if found is None:
-            found = self._links[sender, receiver] = Link(mix64(self._seed ^ (sender << 24 | receiver)))
+            key, where = mix64(self._seed ^ (sender << 24 | receiver)), place(Kind.ARRIVAL, receiver, sender)
+            rates = self.model.bandwidth(sender, receiver), self._rates[sender][0], self._rates[receiver][1]
+            found = self._links[sender, receiver] = Link(key, where, rates)
         return found
 
     def is_up(self, sender: int, receiver: int) -> bool:
@@ -301,27 +318,28 @@ class Network:
 
     def _start(self, uplink: _Uplink, link: Link, frame: Frame) -> None:
         """Transmit `frame` after the earlier frames of its uplink."""
-        sender, receiver = frame.sender, frame.receiver
-        start = max(self._kernel.now, uplink.free_at)
-        size = len(frame.payload) + FRAME_OVERHEAD_BYTES
+        sender, receiver, payload, kind, _, _, _, _ = frame
+        now = self._kernel.now
+        start = now if now > uplink.free_at else uplink.free_at
+        size = len(payload) + FRAME_OVERHEAD_BYTES
         if link.unreceived and link.unreceived + size > LANE_BYTES_MAX:
             self._lose(frame, "lane-full")
             return
-        sending, receiving, path = transfer_times(
-            size, self.model.bandwidth(sender, receiver), self._rates[sender][0], self._rates[receiver][1]
-        )
+        sending, receiving, path = transfer_times(size, *link.rates)
         uplink.free_at = start + sending
-        self.traffic.messages[frame.kind] += 1
-        self.traffic.bytes[frame.kind] += size
+        self.traffic.messages[kind] += 1
+        self.traffic.bytes[kind] += size
         if self.on_sent is not None:
             self.on_sent(frame)
         number = link.counter
         link.counter = number + 1
-        if self._blocked and self._blocked[sender, receiver] > 0:
+        if self._blocked and self._blocked.get((sender, receiver), 0) > 0:
             self._lose(frame, "partition")
             return
-        draw = self._draw(link, delay_number(link.key, self._period, start, number), 0)
-        arrival = start + path + self.model.delay(sender, receiver, draw)
+        drawn = 0 if self._is_steady else delay_number(link.key, self._period, start, number)
+        if drawn != link.drawn:
+            link.drawn, link.delay = drawn, self.model.delay(sender, receiver, self._draw(link, drawn, 0))
+        arrival = start + path + link.delay
         if self._slowness:
             arrival += self._slowness.get((sender, receiver), 0)
         if self._impairments:
@@ -350,20 +368,21 @@ class Network:
 
     def _arrive_in_order(self, link: Link, arrival: int, receiving: int, frame: Frame, number: int) -> int:
         """Schedule `frame` behind the earlier frames of its link; return its earliest arrival."""
-        begin = link.last_begin = max(arrival - receiving, link.last_begin)
-        arrival = link.last_arrival = max(arrival, link.last_arrival + 1)
-        self._arrive_at(link, begin, arrival, receiving, frame, number)
+        if arrival - receiving > link.last_begin:
+            link.last_begin = arrival - receiving
+        arrival = link.last_arrival = arrival if arrival > link.last_arrival else link.last_arrival + 1
+        self._arrive_at(link, link.last_begin, arrival, receiving, frame, number)
         return arrival
 
     def _arrive_at(self, link: Link, begin: int, due: int, receiving: int, frame: Frame, number: int) -> None:
         """Let `frame` reach the receiving port at `begin`, need it for `receiving` ns, and arrive at `due` or later."""
-        where = place(Kind.ARRIVAL, frame.receiver, frame.sender)
+        sender, receiver, payload, _, _, _, content, _ = frame
         if not receiving:
-            self._kernel.schedule(due, where, number, frame.content, self._arrive, frame)
+            self._kernel.schedule(due, link.where, number, content, self._arrive, frame)
             return
-        link.unreceived += len(frame.payload) + FRAME_OVERHEAD_BYTES
-        self._downlinks[frame.receiver].port.add(begin, Transfer(frame.sender, receiving, due, frame))
-        self._kernel.schedule(due, where, number, frame.content, self._receive, frame.receiver)
+        link.unreceived += len(payload) + FRAME_OVERHEAD_BYTES
+        self._downlinks[receiver].port.add(begin, Transfer(sender, receiving, due, frame))
+        self._kernel.schedule(due, link.where, number, content, self._receive, receiver)
 
     def _receive(self, node: int) -> None:
         """Deliver what the node's port has finished. Runs when a frame is due, and when a late frame may finish."""

@@ -56,26 +56,30 @@ class FairPort(Generic[T]):
 
     def advance(self, now: int) -> list[Transfer[T]]:
         """Serve transfers up to `now`; return those that finished, in order."""
-        coming, active, clock = self._coming, self._active, self._clock
+        coming, active, clock, virtual = self._coming, self._active, self._clock, self._virtual
         finished = []
         while True:
-            admits = bool(coming) and coming[0][0] <= now
+            admits = coming and coming[0][0] <= now
             until = coming[0][0] if admits else now
             while active and clock < until:
                 tag, _, transfer = active[0]
-                served = min(transfer.left, until - clock)
-                clock += served
-                transfer.left -= served
-                self._virtual = max(self._virtual, tag - transfer.left)
-                if not transfer.left:
+                clock += transfer.left
+                if clock <= until:
+                    transfer.left = 0
                     heappop(active)
                     finished.append(transfer)
-            clock = max(clock, until)
+                else:
+                    transfer.left, clock = clock - until, until
+                if tag - transfer.left > virtual:
+                    virtual = tag - transfer.left
+            if clock < until:
+                clock = until
             if not admits:
-                self._clock = clock
+                self._clock, self._virtual = clock, virtual
                 return finished
             _, count, transfer = heappop(coming)
-            tag = self._tags[transfer.sender] = max(self._virtual, self._tags.get(transfer.sender, 0)) + transfer.left
+            last = self._tags.get(transfer.sender, 0)
+            tag = self._tags[transfer.sender] = (last if last > virtual else virtual) + transfer.left
             heappush(active, (tag, count, transfer))
 
     def late_finish(self, now: int) -> int | None:

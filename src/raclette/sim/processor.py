@@ -8,9 +8,9 @@ As on the live host (`live.frame_checks`), local events (due timers, links, clie
 always of the lowest non-empty lane. A deadline can therefore pass while the answer waits at the gate.
 """
 
-from collections import deque
+from collections import defaultdict, deque
 from collections.abc import Hashable, Iterable, Iterator
-from itertools import chain, cycle
+from itertools import cycle
 from typing import TYPE_CHECKING
 
 from raclette.engine.message import Message
@@ -56,6 +56,7 @@ class Processor:
         "_known",
         "_own",
         "_own_turns",
+        "_queued",
         "_stopped",
         "_turns",
         "_wake",
@@ -74,6 +75,8 @@ class Processor:
         """Drop all queued work after a crash. The caller cancels the event from `take_wake`."""
         self._own: deque[QueuedEvent] = deque()
         self._frames: tuple[deque[Frame], ...] = tuple(deque() for _ in Lane)
+        # Number of those frames, by sender.
+        self._queued: defaultdict[int, int] = defaultdict(int)
         self._turns = cycle(TURNS)
         self._at_hand: tuple[Frame, Parcel | PeerFault] | None = None
         # How many of its own events still go before the next frame.
@@ -99,6 +102,7 @@ class Processor:
     def receive(self, frame: Frame) -> None:
         """Queue an arrived frame."""
         self._frames[frame.lane].append(frame)
+        self._queued[frame.sender] += 1
         self._go_on()
 
     def happen(self, queued: "QueuedEvent") -> None:
@@ -108,8 +112,10 @@ class Processor:
 
     def unheard(self) -> frozenset[bytes]:
         """Return the peers with queued frames, as the live host's gate reports them."""
-        waiting = chain(*self._frames, () if self._at_hand is None else (self._at_hand[0],))
-        return frozenset(self._world.hosts[frame.sender].node_id for frame in waiting)
+        senders = [sender for sender, count in self._queued.items() if count]
+        if self._at_hand is not None:
+            senders.append(self._at_hand[0].sender)
+        return frozenset([self._world.hosts[sender].node_id for sender in senders])
 
     def stop_until(self, time: int) -> None:
         """Do nothing until virtual `time`, then handle local events first."""
@@ -152,6 +158,7 @@ class Processor:
     def _open_next(self) -> int:
         """Pass a frame through the gate; the next step delivers it."""
         frame = next(self._frames[lane].popleft() for lane in next(self._turns) if self._frames[lane])
+        self._queued[frame.sender] -= 1
         opened = self._host.open(frame)
         if opened is None:
             return 0

@@ -290,7 +290,7 @@ class Recorder:
     def observe(self, world: World, host: Host, notice: Notice) -> None:
         """Record head changes and finality."""
         now = world.kernel.now
-        if host.honest and isinstance(notice, NewHead | NewFinal):
+        if host.honest and isinstance(notice, (NewHead, NewFinal)):
             self._sent_at_progress = self._sent
         if isinstance(notice, NewHead) and notice.added:
             for header in notice.added:
@@ -417,17 +417,17 @@ class Recorder:
         return None
 
     def _on_sent(self, frame: Frame) -> None:
-        record = self.record
-        counts = record.sent.get(frame.kind)
+        record, (sender, _, payload, kind, _, _, _, _) = self.record, frame
+        counts = record.sent.get(kind)
         if counts is None:
-            counts = record.sent[frame.kind] = [0] * record.nodes
-            record.sent_bytes[frame.kind] = [0] * record.nodes
-        counts[frame.sender] += 1
-        size = len(frame.payload) + FRAME_OVERHEAD_BYTES
-        record.sent_bytes[frame.kind][frame.sender] += size
+            counts = record.sent[kind] = [0] * record.nodes
+            record.sent_bytes[kind] = [0] * record.nodes
+        counts[sender] += 1
+        size = len(payload) + FRAME_OVERHEAD_BYTES
+        record.sent_bytes[kind][sender] += size
         if self._world.kernel.now >= self._warm_up.time:
             self._sent_before.setdefault(self._warm_up.time, self._sent)
-        if frame.kind not in self._blockless:
+        if kind not in self._blockless:
             self._hear(frame)
         self._sent = self._sent[0] + 1, self._sent[1] + size
 

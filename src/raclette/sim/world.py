@@ -181,6 +181,9 @@ class World:
         self.network.send(host.index, receivers, effect.lane, effect.frame, effect.kind)
 
     def _deliver(self, frame: Frame) -> None:
+        if self.tamper is None and self.watcher is None:
+            self.hosts[frame.receiver].receive(frame)
+            return
         for arrived in (frame,) if self.tamper is None else self.tamper(frame):
             self.hand_over(arrived)
 
@@ -204,9 +207,10 @@ class World:
 
     def open_frame(self, node: HostedNode, payload: bytes) -> Parcel | PeerFault:
         """Open `payload` at the node's gate; cache the result if it is the same for all receivers."""
-        if getattr(node.gate, "ceiling", None) is not None:
+        gate = node.gate
+        if getattr(gate, "ceiling", None) is not None:
             return self._open(node, payload)  # a node that is far behind skips what others need
-        opened = self._opened[getattr(node.gate, "term", 0)]
+        opened = self._opened[getattr(gate, "term", 0)]
         found = opened.get(payload)
         if found is None:
             found = self._open(node, payload)

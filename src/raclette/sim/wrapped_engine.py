@@ -22,6 +22,8 @@ from raclette.protocols.terms.frame import TermView
 from raclette.protocols.terms.history import unlabelled
 from raclette.protocols.terms.messages import Closed, Enveloped, Handover, envelop
 
+_OF_OUTER_ENGINE = (Approvals, Handover, Closed)
+
 
 class BareEngine(NamedTuple):
     """A protocol's own engine in a node, its chain, and its `term` if the protocol has terms."""
@@ -49,7 +51,7 @@ class BareEngine(NamedTuple):
             return message
         if isinstance(message, Enveloped):
             return message.inner if message.term.label == self.term.label else None
-        return None if self.term.number or isinstance(message, Approvals | Handover | Closed) else message
+        return None if self.term.number or isinstance(message, _OF_OUTER_ENGINE) else message
 
     def enveloped(self, message: Message) -> Message:
         """Invert `opened`."""
@@ -64,8 +66,10 @@ def bare_engine(node: Node) -> BareEngine | None:
     if outer.instance is None:
         return None
     term = outer.instance.term
-    view = TermView(node.chain, term.base, term.domain, outer.instance.frame, unlabelled)
-    return BareEngine(outer.instance.engine, view if term.number else node.chain, term)
+    chain = (
+        TermView(node.chain, term.base, term.domain, outer.instance.frame, unlabelled) if term.number else node.chain
+    )
+    return BareEngine(outer.instance.engine, chain, term)
 
 
 def follow_engines(node: Node, begin: Callable[[BareEngine], None]) -> None:

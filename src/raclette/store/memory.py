@@ -9,25 +9,27 @@ from collections.abc import Iterable, Iterator
 from heapq import merge
 from itertools import groupby
 from threading import Lock
-from weakref import WeakSet
+from weakref import ref
 
 from raclette.primitives.errors import Misuse, StoreRefused
 from raclette.primitives.randomness import Random
 from raclette.store.contract import Batch, Reader, Table
 
 _Undo = list[tuple[Table, bytes, bytes | None]]
+_TABLES = tuple(Table)
 
 
 class MemoryStore:
     """A store of dictionaries, sorted on the first scan. Snapshots are copy-on-write."""
 
     def __init__(self, *, crash_model: bool = False) -> None:
-        self._rows: dict[Table, dict[bytes, bytes]] = {table: {} for table in Table}
+        self._rows: dict[Table, dict[bytes, bytes]] = {table: {} for table in _TABLES}
         # Sorted keys of the tables that have been scanned, and the keys added since.
         self._order: dict[Table, list[bytes]] = {}
         self._added: dict[Table, list[bytes]] = {}
         self._lock = Lock()  # snapshots are read in other threads
-        self._snapshots: WeakSet[_Snapshot] = WeakSet()
+        # Not a WeakSet: asking one for its members costs more than a small write.
+        self._snapshots: set[ref[_Snapshot]] = set()
         self._unsynced: list[_Undo] = []
         self._crash_model = crash_model
         self._closed = False
@@ -51,12 +53,16 @@ class MemoryStore:
             raise Misuse("write to a closed store")
         if self.full:
             raise StoreRefused("the store in memory: the disk is full")
-        if self._crash_model or self._snapshots:
-            self._remember(batch)
-        tables, order = self._rows, self._order
-        every_rows = [tables[table] for table, _, _ in batch.operations]  # an unknown table fails before any change
+        tables, order, operations = self._rows, self._order, batch.operations
+        # What the batch overwrites, for a crash and for snapshots. An unknown table fails here, before any change.
+        undo: _Undo = [(table, key, tables[table].get(key)) for table, key, _ in operations]
+        if self._snapshots:
+            self._keep_for_snapshots(undo)
+        if self._crash_model:
+            self._unsynced.append(undo)
         with self._lock:
-            for rows, (table, key, value) in zip(every_rows, batch.operations, strict=True):
+            for table, key, value in operations:
+                rows = tables[table]
                 if value is not None:
                     if table in order and key not in rows:
                         self._added[table].append(key)
@@ -64,21 +70,18 @@ class MemoryStore:
                 elif rows.pop(key, None) is not None and table in order:
                     del order[table]
 
-    def _remember(self, batch: Batch) -> None:
-        """Keep what `batch` is about to overwrite: for a crash, and for snapshots that still show it."""
-        undo: _Undo = [(table, key, self._rows[table].get(key)) for table, key, _ in batch.operations]
-        for snapshot in self._snapshots:
-            for table, key, before in undo:
-                snapshot.before[table].setdefault(key, before)
-        if self._crash_model:
-            self._unsynced.append(undo)
+    def _keep_for_snapshots(self, undo: _Undo) -> None:
+        for reference in self._snapshots.copy():
+            if (snapshot := reference()) is not None:
+                for table, key, before in undo:
+                    snapshot.before[table].setdefault(key, before)
 
     def sync(self) -> None:
         self._unsynced = []
 
     def snapshot(self) -> Reader:
         snapshot = _Snapshot(self)
-        self._snapshots.add(snapshot)
+        self._snapshots.add(ref(snapshot, self._snapshots.discard))
         return snapshot
 
     def close(self) -> None:
@@ -126,7 +129,7 @@ class _Snapshot:
 
     def __init__(self, store: MemoryStore) -> None:
         self._store = store
-        self.before: dict[Table, dict[bytes, bytes | None]] = {table: {} for table in Table}
+        self.before: dict[Table, dict[bytes, bytes | None]] = {table: {} for table in _TABLES}
 
     def get(self, table: Table, key: bytes) -> bytes | None:
         before, now = self.before[table], self._store.get(table, key)  # saved before the store changes it

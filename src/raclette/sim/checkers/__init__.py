@@ -79,8 +79,8 @@ def _of_protocol(subject: Subject, judge: Forensics | None) -> list[Checker]:
 
 
 def watch(world: World, checkers: Sequence[Checker]) -> None:
-    """Register the checkers with `world` as observers, and as listeners where they listen."""
-    world.observers += checkers
+    """Register the checkers with `world` as observers and listeners, where they have these hooks."""
+    world.observers += [one for one in checkers if getattr(one.observe, "__func__", None) is not Base.observe]
     world.listeners += [checker for checker in checkers if isinstance(checker, Listener)]
     world.on_boot += [checker.booted for checker in checkers if isinstance(checker, OnReplicas)]
 

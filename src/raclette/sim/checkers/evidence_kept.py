@@ -16,7 +16,7 @@ from raclette.sim.checkers.contract import Base, Subject
 from raclette.sim.harness.invariants import VoteLog
 from raclette.sim.host import Host
 from raclette.sim.world import World
-from raclette.sim.wrapped_engine import bare_engine
+from raclette.sim.wrapped_engine import BareEngine, bare_engine
 from raclette.store.contract import Table
 
 
@@ -32,14 +32,23 @@ class EvidenceKept(Base):
         self._last: dict[tuple[int, int, int, str, int, int], tuple[int, bytes]] = {}
         # (node, its crashes, term) -> places of the evidence that it must hold.
         self._owed: dict[tuple[int, int, int], dict[tuple[str, int, int, int], None]] = {}
+        # Node -> what ran in it at the last message (a term's instance, or the engine), and its bare engine.
+        self._bare: dict[int, tuple[object, BareEngine | None]] = {}
 
     def heard(self, world: World, host: Host, peer: bytes, parcel: Parcel) -> None:
         """Compare a received vote with the same replica's previous one."""
         node, content = host.node, parcel.content
         if not host.honest or not isinstance(content, ConsensusMessage) or not isinstance(node, Node):
             return
-        outer, bare = node.engine, bare_engine(node)
-        if bare is None or (isinstance(outer, TermsEngine) and outer.instance and outer.instance.is_stopped):
+        running: object = node.engine
+        if isinstance(running, TermsEngine):
+            running = running.instance
+            if running is None or running.is_stopped:
+                return
+        known = self._bare.get(host.index)
+        if known is None or known[0] is not running:
+            known = self._bare[host.index] = running, bare_engine(node)
+        if (bare := known[1]) is None:
             return
         message = bare.opened(content.message)
         vote = None if message is None else self._vote_in(bare.engine, message)
