@@ -159,7 +159,7 @@ class LightChain:
         """Make a known block the head, whatever branch it is on."""
         block = self._blocks[block_hash]
         added: list[Block] = []
-        while self._canonical.get(block.number) != block.header:
+        while not self._is_canonical(block.header):
             added.append(block)
             block = self._blocks[block.parent_hash]
         for number in range(self.head.number, block.number, -1):
@@ -176,7 +176,7 @@ class LightChain:
     def finalize(self, block_hash: bytes, certificate: bytes) -> None:
         """Mark this adopted block as final and store its certificate. Raises Misuse if it is not canonical."""
         header = self._blocks[block_hash].header
-        if self._canonical.get(header.number) != header:
+        if not self._is_canonical(header):
             raise Misuse(f"finalising block {header.number}, which is not on the head's branch")
         self._certificates[block_hash] = certificate
         if header.number > self.finalized.number:
@@ -205,11 +205,15 @@ class LightChain:
         copy.finalized = final
         return copy
 
+    def _is_canonical(self, header: Header) -> bool:
+        found = self._canonical.get(header.number)
+        return found is not None and found.hash == header.hash
+
     def _executed_before(self, parent: Header) -> Callable[[bytes], bool]:
         """Return a test for whether a transaction is in `parent` or its ancestors."""
         beside: set[bytes] = set()
         step: Block | None = self._blocks[parent.hash]
-        while step is not None and self._canonical.get(step.number) != step.header:
+        while step is not None and not self._is_canonical(step.header):
             beside.update(step.transactions)
             step = self._blocks.get(step.parent_hash)
         fork = step.number if step is not None else 0
@@ -217,6 +221,8 @@ class LightChain:
         return lambda transaction: transaction in beside or included.get(transaction, fork + 1) <= fork
 
     def _candidates(self, parent: Header, count: int) -> list[bytes]:
+        if not self.pool and parent.number >= self.head.number:
+            return []
         reverted = (
             [item for item, number in self.included.items() if number > parent.number]
             if (parent.number < self.head.number)

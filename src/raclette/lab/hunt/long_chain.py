@@ -165,19 +165,18 @@ class Work:
 
             def see(frame: FrameType, what: str, argument: Any) -> None:
                 nonlocal calls
-                if what == "call":
-                    calls += 1
-                    if calls > limit:
-                        kind = getattr(getattr(event, "parcel", None), "kind", type(event).__name__)
-                        detail = f"one event ({kind}) costs more than {limit:,} calls"
-                        raise Violation("work-of-event", detail, place)
+                calls += 1
+                if calls > limit:
+                    kind = getattr(getattr(event, "parcel", None), "kind", type(event).__name__)
+                    raise Violation("work-of-event", f"one event ({kind}) costs more than {limit:,} calls", place)
 
-            before = sys.getprofile()
-            sys.setprofile(see)
+            # A trace function that returns None sees only calls; a profile function also sees returns and built-ins.
+            before = sys.gettrace()
+            sys.settrace(see)
             try:
                 return handle(event)
             finally:
-                sys.setprofile(before)
+                sys.settrace(before)
                 self.calls, self.longest = self.calls + calls, max(self.longest, calls)
                 if self.calls > self._calls_max:
                     detail = f"the nodes make more than {self._calls_max:,} calls and have not agreed yet"

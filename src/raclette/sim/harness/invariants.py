@@ -177,10 +177,10 @@ class Innocence(Checker):
     """Invariant: no honest replica accuses another honest one, which a node would then ban."""
 
     def after(self, replica: Replica, event: Event, effects: tuple[Effect, ...]) -> None:
-        if not replica.honest:
-            return
         for effect in effects:
-            if isinstance(effect, Accuse) and any(other.node_id == effect.peer for other in replica.world.replicas):
+            if not isinstance(effect, Accuse) or not replica.honest:
+                continue
+            if any(other.node_id == effect.peer for other in replica.world.replicas):
                 detail = f"{replica.name} accuses an honest replica: {effect.reason}"
                 raise Violation("no-false-accusation", detail, replica.number)
 

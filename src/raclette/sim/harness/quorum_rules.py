@@ -33,7 +33,7 @@ def weights_of(world: "EngineWorld") -> Sequence[int]:
 def weigh(world: "EngineWorld", numbers: Collection[int]) -> int:
     """Return the seats of these replicas, each counted once."""
     weights = weights_of(world)
-    return sum(weights[number] for number in set(numbers))
+    return sum(map(weights.__getitem__, set(numbers)))
 
 
 def is_quorum(world: "EngineWorld", numbers: Collection[int], *, lies: bool = True) -> bool:
@@ -116,34 +116,43 @@ class Patience(Checker, ABC):
     def after(self, replica: "Replica", event: Event, effects: tuple[Effect, ...]) -> None:
         if not replica.honest:
             return
+        finalizes, delay = False, None
+        for effect in effects:
+            if isinstance(effect, SetTimer):
+                delay = effect.delay if effect.name == self.timer else delay
+            elif isinstance(effect, Finalize):
+                finalizes = True
+        gave_up = self.gives_up(replica, event, effects)
+        if finalizes or gave_up or delay is not None:
+            self._follow(replica, delay, finalizes=finalizes, gave_up=gave_up)
+
+    def _follow(self, replica: "Replica", delay: int | None, *, finalizes: bool, gave_up: bool) -> None:
+        """Update the range of doublings after an event, and check the `delay` to which it set the timer."""
         parameters, weights = replica.world.parameters, weights_of(replica.world)
         base, cap = parameters[f"{self.unit}_ms"], parameters[f"{self.unit}_cap_ms"]
         boots, least, most, lost = self._known.get(replica.place, (0, 0, 0, 0))
         if boots != replica.boots:
             least = most = lost = 0
-        if any(isinstance(effect, Finalize) for effect in effects):
+        if finalizes:
             least = max(0, least - 1)
             lost = 0 if base << most <= cap else lost
-        gave_up = self.gives_up(replica, event, effects)
         lost += gave_up
         # A leader may own several seats, which count at once.
         caps = [cap << raised for raised in range(lost * max(weights) // (faults_of(sum(weights)) + 1) + 1)]
         if gave_up:
             least, most = least + (base << least < cap), most + (base << most < caps[-1])
-        delays = [effect.delay for effect in effects if isinstance(effect, SetTimer) and effect.name == self.timer]
-        if delays:
+        if delay is not None:
+            # The timeouts that can give this delay. One fits if it is the doubled base, or a cap below that.
+            turns = [delay // (span * MILLISECOND) for span in self.spans if not delay % (span * MILLISECOND)]
             fitting = [
                 doublings
                 for doublings in range(least, most + 1)
-                if any(
-                    delays[-1] == span * min(ceiling, base << doublings) * MILLISECOND
-                    for span in self.spans
-                    for ceiling in caps
-                )
+                for turn in turns
+                if (turn == base << doublings and turn <= caps[-1]) or (turn < base << doublings and turn in caps)
             ]
             if not fitting:
                 waits, known = (
-                    delays[-1] // MILLISECOND,
+                    delay // MILLISECOND,
                     f"{least} to {most} doublings of {base} ms, at most {caps[-1]}",
                 )
                 raise Violation("patience", f"{replica.name} waits {waits} ms for a leader: {known}", replica.number)

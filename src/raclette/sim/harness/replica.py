@@ -38,6 +38,7 @@ CHAIN_ID = 7
 # Critical crash points: after a send or a finalisation, with writes of the same event still pending.
 WORD, FINAL = "word", "final"
 _OF_CHAIN = (Adopt, Finalize, Certify)
+_SENDING = (Broadcast, Publish, Send)
 
 
 @dataclass
@@ -57,7 +58,7 @@ class Disk:
 
     def barrier(self) -> None:
         """Sync pending records, and the writes before them, ahead of a send, as a node does."""
-        if any(isinstance(entry, Persist) for entry in self.journal):
+        if self.journal and any(isinstance(entry, Persist) for entry in self.journal):
             self.sync()
 
     def store(self, entry: Persist | tuple[Block, bytes]) -> None:
@@ -78,7 +79,7 @@ class Disk:
 
 def is_boundary(kind: str, effects: Sequence[Effect], place: int) -> bool:
     """Return whether a crash point of this kind follows the effect at `place`."""
-    said = isinstance(effects[place], Finalize if kind == FINAL else (Broadcast, Publish, Send))
+    said = isinstance(effects[place], Finalize if kind == FINAL else _SENDING)
     return said and any(isinstance(effect, Persist | Finalize) for effect in effects[place + 1 :])
 
 
@@ -169,7 +170,8 @@ class Replica:
     def clock(self) -> int:
         """Local time (ns), including skew."""
         # A process's clock is monotonic, even if the skew is reduced.
-        self._shown = max(self._shown, self.world.now + self.skew)
+        if (now := self.world.now + self.skew) > self._shown:
+            self._shown = now
         return self._shown
 
     def new_chain(self) -> LightChain:
@@ -240,16 +242,21 @@ class Replica:
     def carry_out(self, effect: Effect) -> None:
         """Execute one effect."""
         world = self.world
+        if isinstance(effect, SetTimer):
+            world.timer(self, effect.name, effect.delay)
+        elif isinstance(effect, _SENDING):
+            self.disk.barrier()
+            world.say(self, effect)
+        elif isinstance(effect, Persist):
+            self.disk.write(effect)
+        elif isinstance(effect, CancelTimer):
+            self.timers.pop(effect.name, None)
+        else:
+            self._carry_out_rare(effect)
+
+    def _carry_out_rare(self, effect: Effect) -> None:
+        world = self.world
         match effect:
-            case Persist():
-                self.disk.write(effect)
-            case SetTimer(name, delay):
-                world.timer(self, name, delay)
-            case CancelTimer(name):
-                self.timers.pop(name, None)
-            case Broadcast() | Publish() | Send():
-                self.disk.barrier()
-                world.say(self, effect)
             case Adopt():
                 self._adopt(effect)
             case Finalize():

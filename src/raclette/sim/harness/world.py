@@ -336,10 +336,10 @@ class EngineWorld:
         passed = self.gate(sender, message)
         sender.sent.append(message)
         voters = self.audience(sender)
+        # None: all instances.
+        reached = (effect.peer,) if isinstance(effect, Send) else voters if isinstance(effect, Broadcast) else None
         for receiver in self.instances:
-            if receiver is sender or (isinstance(effect, Send) and receiver.node_id != effect.peer):
-                continue
-            if isinstance(effect, Broadcast) and receiver.node_id not in voters:
+            if receiver is sender or (reached is not None and receiver.node_id not in reached):
                 continue
             if twisted is not None and receiver.place in twisted:
                 for lie in twisted[receiver.place]:

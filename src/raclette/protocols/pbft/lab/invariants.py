@@ -24,14 +24,22 @@ from raclette.sim.harness.world import Checker, Replica, Violation
 class Certificates(invariants.Certificates):
     """Invariant: prepared and checkpoint certificates have a quorum, as those of final blocks do."""
 
+    def __init__(self, *, lies: bool = True) -> None:
+        super().__init__(lies=lies)
+        # By place and kind: the last certificate that passed. Certificates are immutable.
+        self._passed: dict[tuple[int, str], object] = {}
+
     def after(self, replica: Replica, event: Event, effects: tuple[Effect, ...]) -> None:
-        if not replica.honest or not effects:
+        if not effects or not replica.honest:
             return
         core = replica.engine.core
         for what, certificate in (("prepared", core.prepared), ("checkpoint", core.checkpoint)):
-            if certificate is not None and not is_quorum(replica.world, [number for number, _ in certificate.votes]):
+            if certificate is None or self._passed.get((replica.place, what)) is certificate:
+                continue
+            if not is_quorum(replica.world, [number for number, _ in certificate.votes]):
                 detail = f"{replica.name} holds block {certificate.height} {what} by {len(certificate.votes)} votes"
                 raise Violation("certificates", detail, replica.number)
+            self._passed[replica.place, what] = certificate
 
 
 class Honesty(Checker):
@@ -50,7 +58,7 @@ class Honesty(Checker):
     def said(self, replica: Replica, message: Message) -> None:
         if isinstance(message, PrePrepare):
             message = message.vote
-        if isinstance(message, Prepare | Commit):
+        if isinstance(message, (Prepare, Commit)):
             self._vote(replica, message)
         elif isinstance(message, ViewChange):
             self.left[replica.number] = max(message.view, self.left.get(replica.number, 0))
@@ -109,7 +117,7 @@ class Leaders(Checker):
     """Invariant: only a view's primary proposes in it or sends its NEW-VIEW (PBFT-2, PBFT-75)."""
 
     def said(self, replica: Replica, message: Message) -> None:
-        if isinstance(message, PrePrepare | NewView):
+        if isinstance(message, (PrePrepare, NewView)):
             require_turn(replica, message.sender, message.view)
 
 
@@ -124,10 +132,10 @@ class Patience(quorum_rules.Patience):
         self._left: dict[int, int] = {}
 
     def gives_up(self, replica: Replica, event: Event, effects: tuple[Effect, ...]) -> bool:
-        messages = [effect.message for effect in effects if isinstance(effect, Broadcast)]
-        left = max((message.view for message in messages if isinstance(message, ViewChange)), default=0)
-        before = self._left.get(replica.place, 0)
-        self._left[replica.place] = max(left, before)
+        left = before = self._left.get(replica.place, 0)
+        for effect in effects:
+            if isinstance(effect, Broadcast) and isinstance(effect.message, ViewChange):
+                left = self._left[replica.place] = max(left, effect.message.view)
         return left > before and not isinstance(event, Started)
 
 
@@ -142,10 +150,10 @@ class Company(Checker):
         if not replica.honest or core.me is None:
             return
         self._check_chain(replica)
-        world = replica.world
-        leaving = [sender for sender, change in core.view_changes.items() if change.view > core.view]
-        ahead = weigh(world, [sender for sender in leaving if sender != core.me])
-        if ahead > faults_of(sum(weights_of(world))):
+        if not core.view_changes:
+            return
+        leaving = [sender for sender, one in core.view_changes.items() if one.view > core.view and sender != core.me]
+        if leaving and (ahead := weigh(replica.world, leaving)) > faults_of(sum(weights_of(replica.world))):
             detail = f"{replica.name} stays in view {core.view}, which others with {ahead} seats have left"
             raise Violation("left-behind", detail, replica.number)
 
@@ -163,10 +171,12 @@ class Company(Checker):
 def sizes(engine: PbftEngine) -> Iterable[tuple[str, int, int]]:
     """Return the sizes and bounds of a replica's collections; its log holds one vote per replica and position."""
     core, checkpoints = engine.core, engine.checkpoints
-    n, window = len(core.committee.ids), core.parameters.window
+    n, window, votes = len(core.committee.ids), core.parameters.window, 0
+    for slot in core.slots.values():
+        votes += len(slot.prepares) + len(slot.commits)
     return (
         ("pbft.slots", len(core.slots), window),
-        ("pbft.votes", sum([len(slot.prepares) + len(slot.commits) for slot in core.slots.values()]), 2 * n * window),
+        ("pbft.votes", votes, 2 * n * window),
         ("pbft.voted", len(core.voted), window),
         ("pbft.view-changes", len(core.view_changes), n),
         ("pbft.wanted", len(core.wanted), WANTED_MAX),
@@ -186,7 +196,7 @@ def views_max(parameters: Parameters, seats: int, calm_ns: int) -> int:
 def logged_vote(engine: PbftEngine, message: Message) -> Vote | None:
     """Return the PREPARE or COMMIT in a message if a voter must log it: another replica's, between the watermarks."""
     vote, core = message.vote if isinstance(message, PrePrepare) else message, engine.core
-    if not isinstance(vote, Prepare | Commit) or core.me is None:
+    if not isinstance(vote, (Prepare, Commit)) or core.me is None:
         return None
     return vote if vote.sender != core.me and 0 < vote.height - core.low <= core.parameters.window else None
 

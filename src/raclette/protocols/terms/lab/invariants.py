@@ -88,6 +88,8 @@ class Changes(Checker):
         # Records whose approvals have been complete and unexpired at an honest replica.
         self._due: set[bytes] = set()
         self._heights: dict[int, int] = {}
+        # By place: the replica in the term of its latest instance.
+        self._members: dict[int, _Member] = {}
 
     def _suffice(self, record: TermRecord, signers: Collection[bytes]) -> bool:
         """Return whether these are quorums of both sets, with every newcomer (TERM-11)."""
@@ -98,18 +100,20 @@ class Changes(Checker):
     def _term_at(self, height: int) -> TermScope:
         return next(scope for scope in reversed(self.terms) if scope.base.number < height)
 
-    def _in_term(self, replica: Replica, call: Callable[[Checker, Replica], None]) -> None:
-        """Call each invariant of the term that the replica's instance runs."""
-        running = cast(TermReplica, replica).running
-        base = running.setup.chain.genesis
-        scope = next((scope for scope in self.terms if scope.base.hash == base.hash), None)
-        if scope is None:
-            detail = f"{replica.name} runs a term above block {base.number}, which is no final border"
-            raise Violation(BORDERS, detail, replica.number)
-        member = cast(Replica, _Member(cast(TermReplica, replica), scope))
+    def _in_term(self, replica: Replica, hook: str, *arguments: object) -> None:
+        """Call this hook of each invariant of the term that the replica's instance runs."""
+        running, member = cast(TermReplica, replica).running, self._members.get(replica.place)
+        if member is None or member.engine is not running.engine:
+            base = running.setup.chain.genesis
+            found = next((scope for scope in self.terms if scope.base.hash == base.hash), None)
+            if found is None:
+                detail = f"{replica.name} runs a term above block {base.number}, which is no final border"
+                raise Violation(BORDERS, detail, replica.number)
+            member = self._members[replica.place] = _Member(cast(TermReplica, replica), found)
+        scope = member.world
         for checker in scope.checkers:
             try:
-                call(checker, member)
+                getattr(checker, hook)(member, *arguments)
             except Violation as broken:
                 Violation(broken.checker, f"term {self.terms.index(scope)}: {broken.detail}", replica.number).report()
 
@@ -124,6 +128,8 @@ class Changes(Checker):
         elif not isinstance(event, Started):  # a restart may set the clock back
             return
         for key, (record, _) in self.proposed.items():
+            if key in self._due:
+                continue
             shown = self._shown.get((replica.place, key), {})
             if self._suffice(record, [signer for signer, expires in shown.items() if event.now < expires * SECOND]):
                 self._due.add(key)
@@ -134,7 +140,7 @@ class Changes(Checker):
         if any(getattr(effect, "message", None) is inner for effect in _inner_effects(replica)):
             if author_of(inner) == replica.node_id and (header := replica.chain.header(block_of(inner))) is not None:
                 self._check_signed(replica, header)
-            self._in_term(replica, lambda checker, member: checker.said(member, inner))
+            self._in_term(replica, "said", inner)
 
     def _check_signed(self, replica: Replica, header: Header) -> None:
         """Check that the blocks which a replica signs above a border are its fillers, and no others are (TERM-22)."""
@@ -168,7 +174,8 @@ class Changes(Checker):
             if is_passed or (isinstance(inner, TimerFired) and inner.name not in running.timers):
                 detail = f"the instance of {replica.name} handles a message or timer of another term"
                 raise Violation(BORDERS, detail, replica.number)
-            running.timers.update(effect.name for effect in effects if isinstance(effect, SetTimer))
+            if effects:
+                running.timers.update([effect.name for effect in effects if isinstance(effect, SetTimer)])
 
     def after(self, replica: Replica, event: Event, effects: tuple[Effect, ...]) -> None:
         if not replica.honest:
@@ -177,7 +184,7 @@ class Changes(Checker):
             checker.after(replica, event, effects)
         self._check_passed(replica, event)
         for inner in cast(TermReplica, replica).running.handled:
-            self._in_term(replica, lambda checker, member: checker.after(member, *inner))  # noqa: B023
+            self._in_term(replica, "after", *inner)
         for effect in effects:
             if isinstance(effect, Broadcast) and isinstance(effect.message, Approvals):
                 self._check_recorded(replica, effect.message)
@@ -209,7 +216,7 @@ class Changes(Checker):
         inner = unlabelled(certificate)
         if block.header.nonce == BORDER:
             inner = self._check_border(replica, block.header, certificate, scope)
-        self._in_term(replica, lambda checker, member: checker.finalized(member, block, inner))
+        self._in_term(replica, "finalized", block, inner)
 
     def _check_border(self, replica: Replica, header: Header, certificate: bytes, scope: TermScope) -> bytes:
         """Check a border (TERM-21, TERM-30) and begin its term; return the protocol's certificate of it, if any."""
