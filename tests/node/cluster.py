@@ -95,6 +95,11 @@ class Cluster:
             if peer is not None:
                 self._do(other, peer.handle(Disconnected(self.now, gone.node_id)))
 
+    def unlink(self, one: int, other: int) -> None:
+        """Tell two nodes that their link is down."""
+        for index, peer in ((one, other), (other, one)):
+            self._do(index, self.node(index).handle(Disconnected(self.now, self.signers[peer].public_key)))
+
     def node(self, index: int) -> Node:
         """Return a running node."""
         found = self.nodes[index]

@@ -1,4 +1,11 @@
-"""Adapter between the node and Plumtree gossip: turns gossip effects into frames and looks up payloads."""
+"""Adapter between the node and Plumtree gossip: turns gossip effects into frames and looks up payloads.
+
+Lean gossip omits two things, and works beside peers that do not:
+
+- Transactions that have left the pool are not announced, since a request for them could not be answered.
+- A validator whose peers all vote counts a block that it has decided as seen. The leader's announcement is then a
+  duplicate, and the link becomes lazy. It is grafted for a block that the validator misses or an observer needs.
+"""
 
 from collections.abc import Callable, Sequence
 from typing import TypeAlias
@@ -38,7 +45,8 @@ _LANES = {Topic.TRANSACTIONS: Lane.TRANSACTIONS, Topic.BLOCKS: Lane.BLOCKS}
 class GossipHandler:
     """The gossip machine with its frames and timers."""
 
-    def __init__(self, gossip: Gossip, out: Outbound) -> None:
+    def __init__(self, gossip: Gossip, out: Outbound, *, is_lean: bool = False) -> None:
+        self.is_lean = is_lean
         self._gossip = gossip
         self._out = out
         self._payloads: dict[Topic, Payloads] = {}
@@ -128,7 +136,12 @@ class GossipHandler:
             for frame, kind in self._payloads[effect.topic](effect.ids):
                 self._out.transmit(effect.peers, _LANES[effect.topic], frame, kind)
         elif isinstance(effect, SendControl):
-            frame = encode_announcement(effect.verb, effect.topic, effect.ids)
+            ids = effect.ids
+            if self.is_lean and effect.verb is Verb.IHAVE and effect.topic is Topic.TRANSACTIONS:
+                ids = tuple(filter(self._holds[effect.topic], ids))
+                if not ids:
+                    return
+            frame = encode_announcement(effect.verb, effect.topic, ids)
             self._out.transmit(effect.peers, _LANES[effect.topic], frame, effect.verb.name.lower())
         elif isinstance(effect, SetTimer):
             self._out.set_timer(OWNER, effect.name, effect.delay)

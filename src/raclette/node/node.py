@@ -28,7 +28,7 @@ from raclette.engine.effects import Effect
 from raclette.engine.events import BlockReceived, Event, Gathered, Pending, Received, Sealed, Started, TimerFired
 from raclette.engine.nesting import Frame
 from raclette.engine.vote_counting import CountsVotes
-from raclette.gossip.events import Verb
+from raclette.gossip.events import Topic, Verb
 from raclette.gossip.limits import GossipLimits
 from raclette.gossip.machine import Gossip
 from raclette.ledgers import ledger_of
@@ -101,6 +101,7 @@ class NodeConfig:
     - `restarts_engine`: survive engine errors caused by peers (`engine_restart`). Off in simulations, to find them.
     - `mines_on_request`: mine only from `Node.request_block` until the next head.
     - `trusted`: a block that the chain must have (`trusted_block`). Until it is final here, the node only syncs.
+    - `lean_gossip`: omit gossip that blocks have made useless (`gossip_handler`). Simulations leave it off by default.
     - `joined`: the node was not made as a validator, so it is healthy without a vote until the validators add it.
     """
 
@@ -124,6 +125,7 @@ class NodeConfig:
     trusted: TrustedBlock | None = None
     joined: bool = False
     keep_blocks: int = 0
+    lean_gossip: bool = False
 
 
 class Node:
@@ -167,7 +169,7 @@ class Node:
         self._service = AnswerRateLimit()
         self._awaits_due = False
         self.penalties = penalties = PeerPenalties(store, links, out, self.engine.validators)
-        self.gossip = gossip = GossipHandler(Gossip(self.node_id, GossipLimits()), out)
+        self.gossip = gossip = GossipHandler(Gossip(self.node_id, GossipLimits()), out, is_lean=config.lean_gossip)
         # The two relays and sync call each other, so the calls to sync are bound late.
         self.blocks = blocks = ConsensusRelay(
             self, chain, self.mempool, out, links, penalties, gossip, lambda peer, block: self.sync.want(peer, block)
@@ -531,6 +533,8 @@ class Node:
         self.idle.head_moved()
         removed, added = moved.headers
         self.sync.head_moved(removed, added)
+        if self.gossip.is_lean and self.terms is not None and self.vote_relay.has_only_voters():
+            self.gossip.learned(Topic.BLOCKS, tuple(header.hash for header in added))
         self.out.emit(host.NewHead(removed, added))
 
     def look_again(self) -> None:

@@ -87,6 +87,10 @@ class VoteRelay:
         """Whether the validators form a full mesh, as far as reported, so that nothing is relayed."""
         return not self.reports or self._neighbours.is_whole(self._voters)
 
+    def has_only_voters(self) -> bool:
+        """Return whether every linked peer is a validator that gets all votes directly."""
+        return self.is_idle and frozenset(self._voters).issuperset(self._links)
+
     def up(self, peer: bytes) -> None:
         """Add a link."""
         self._lost.pop(peer, None)
