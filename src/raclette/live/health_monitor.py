@@ -118,7 +118,8 @@ class HealthMonitor:
         if now - self._noted_at >= NOTE_INTERVAL:
             self.note()
             if isinstance(self._host.store, RocksStore):
-                self._host.store.save_counts()  # a sync does it, too, but a node that only reads has none
+                self._host.store.save_counts()
+                self._host.store.sync_saves_counts = False
             self._noted_at = now
 
     def _judge(self) -> None:

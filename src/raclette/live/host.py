@@ -19,7 +19,7 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 from functools import partial
 from pathlib import Path
-from typing import Any, Protocol, runtime_checkable
+from typing import Any, Protocol, TypeVar, TypeVarTuple, runtime_checkable
 
 from raclette.chain.chain import Chain
 from raclette.chain.header import Header
@@ -72,10 +72,13 @@ from raclette.primitives.errors import Misuse, PeerFault, Refused
 from raclette.primitives.signing import Ed25519Verifier, Verifier
 from raclette.primitives.units import SECOND
 from raclette.protocols.terms import Approvals
+from raclette.store.batched import BatchedStore
 from raclette.store.contract import Store
 from raclette.store.stats import describe_storage
 
 _log = Logger("host")
+_T = TypeVar("_T")
+_Given = TypeVarTuple("_Given")
 
 # Effects that may wait for the disk before the gate holds back frames: about a second's worth under full load.
 EFFECTS_WAITING_MAX = 20_000
@@ -103,6 +106,8 @@ class HostSettings:
     data_dir: Path | None = None
     peer_budget: BudgetLimits = field(default_factory=BudgetLimits)
     shared_genesis: Path | None = None
+    # Seconds below which a sync is quick (`effects`).
+    quick_sync: float = 0.0
 
 
 class TrackerHandler(Protocol):
@@ -183,8 +188,13 @@ class LiveHost:
         make_searcher: SearcherFactory | None = None,
         verifier: Verifier | None = None,
         clock: Callable[[], int] | None = None,
+        writes: BatchedStore | None = None,
     ) -> None:
-        """Host `node`; the caller closes the store. `view` serves RPC. Without `make_searcher` nothing is mined."""
+        """Host `node`; the caller closes the store. `view` serves RPC. Without `make_searcher` nothing is mined.
+
+        If the node uses the store through `writes`, each turn is one write, which precedes the turn's effects.
+        """
+        self._writes = writes or BatchedStore(store)
         self.node = node
         self.transport = transport
         self.store = store
@@ -222,7 +232,9 @@ class LiveHost:
         self._held = False
         self._has_stopped = False
         self._lag_task: asyncio.Task[None] | None = None
-        self.effects: EffectQueue[HostEffect] = EffectQueue(self._carry, store.sync, self._fail)
+        self.effects: EffectQueue[HostEffect] = EffectQueue(
+            self._carry, store.sync, self._fail, self.settings.quick_sync
+        )
         self._slow: SlowChecks | None = None
         if view is not None and isinstance(view.ledger, ChecksSlowly):
             self._slow = SlowChecks(view.ledger, view, decode)
@@ -236,6 +248,7 @@ class LiveHost:
             threads=self.settings.gate_threads,
             limits=self.settings.peer_budget,
             slow=self._slow,
+            deliver_exempt=self._deliver if self._rates is not None else None,
         )
         self._submissions = Submissions(
             decode,
@@ -459,12 +472,20 @@ class LiveHost:
         if not self._alive:
             return ()
         try:
-            effects = self.node.handle(event)
+            effects = self._turn(self.node.handle, event)
         except Exception as error:
             self._fail(error)
             return ()
         self.take(effects)
         return effects
+
+    def _turn(self, action: Callable[[*_Given], _T], *given: *_Given) -> _T:
+        """Call the node, and write what it has stored in one batch."""
+        self._writes.begin()
+        try:
+            return action(*given)
+        finally:
+            self._writes.commit()
 
     def take(self, effects: tuple[HostEffect, ...]) -> None:
         """Execute a node's effects: timers and nonce searches at once, the others through the queue."""
@@ -528,11 +549,14 @@ class LiveHost:
         self.received[kind] += 1
         self.received_bytes[kind] += size
 
+    def _deliver(self, peer: bytes, parcel: Parcel) -> tuple[HostEffect, ...]:
+        self._count(parcel.kind, parcel.size)
+        return self._happen(Delivered(self.now(), peer, parcel))
+
     def _on_parcel(self, peer: bytes, parcel: Parcel) -> float:
         """Deliver a parcel; return its worth in CPU seconds, infinite for a new head or an answer with news."""
-        self._count(parcel.kind, parcel.size)
         before = self._gains()
-        effects = self._happen(Delivered(self.now(), peer, parcel))
+        effects = self._deliver(peer, parcel)
         after = self._gains()
         if after.answers > before.answers:
             return math.inf
@@ -576,7 +600,7 @@ class LiveHost:
             return [Refused("node-stopping", "the node is stopping") for _ in transactions]
         give = self.node.submit_many if isinstance(self.node, AcceptsBatches) else self._submit_singly
         try:
-            effects, refusals = give(self.now(), transactions)
+            effects, refusals = self._turn(give, self.now(), transactions)
         except Exception as error:
             self._fail(error)
             return [Refused("node-failed", "the node has stopped") for _ in transactions]

@@ -48,5 +48,6 @@ class Indexing:
             except Exception as error:  # a custom ledger may fail in any way
                 _log.error("index-stopped", error=str(error) or repr(error), why="the node goes on without it")
                 return
+            has_more = has_worked and index.reached < host.view.head.number
             rest = REST_BUSY if len(host.view.pool) else REST
-            await asyncio.sleep(rest * (time.perf_counter() - began) if has_worked else IDLE_S)
+            await asyncio.sleep(rest * (time.perf_counter() - began) if has_more else IDLE_S)

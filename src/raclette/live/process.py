@@ -44,12 +44,15 @@ from raclette.primitives.randomness import Random
 from raclette.primitives.signing import Ed25519Signer, Ed25519Verifier, parse_node_id
 from raclette.primitives.units import MILLISECOND, SECOND
 from raclette.protocols import find_protocol
+from raclette.store.batched import BatchedStore
 from raclette.store.contract import Store
 
 _log = Logger("process")
 
 # Longest batching delay of a block under load: hardly noticeable to users.
 GATHER = 200 * MILLISECOND
+# After a shorter sync, the next one runs on the event loop: a pause as long as that of a few votes.
+QUICK_SYNC_SECONDS = 0.001
 # How long a miner that has peers to find waits for the first of them: a few attempts to reach one. The first node of a
 # network begins by itself after that.
 LISTEN_FIRST = 10 * SECOND
@@ -154,11 +157,13 @@ async def open_process(config: NodeConfigFile) -> AsyncIterator[NodeProcess]:
             verifier=Ed25519Verifier(),
             listen_first=LISTEN_FIRST if config.peers or config.network.tracker else 0,
             restarts_engine=True,
+            lean_gossip=True,
             mines_on_request=config.node.miner_threads == 0,
             trusted=TrustedBlock.parse(config.node.trust) if config.node.trust else None,
             joined=config.node.joined,
         )
-        node = open_node(node_config, store)
+        writes = BatchedStore(store)
+        node = open_node(node_config, writes)
         resets = follow_resets(node, config.node.data_dir)
         transport = TlsTransport(
             seed,
@@ -178,7 +183,12 @@ async def open_process(config: NodeConfigFile) -> AsyncIterator[NodeProcess]:
         )
         shared = config.node.genesis if config.network.share_genesis else None
         settings = HostSettings(
-            config.node.name, config.node.gate_threads, config.node.data_dir, config.limits.peer_budget(), shared
+            config.node.name,
+            config.node.gate_threads,
+            config.node.data_dir,
+            config.limits.peer_budget(),
+            shared,
+            QUICK_SYNC_SECONDS,
         )
         host = LiveHost(
             node,
@@ -187,6 +197,7 @@ async def open_process(config: NodeConfigFile) -> AsyncIterator[NodeProcess]:
             decode=node.decode,
             view=node.view,
             settings=settings,
+            writes=writes,
             make_searcher=_searcher_factory(config) if find_protocol(origin.genesis.protocol).seals else None,
         )
         ending.push_async_callback(stop_and_flush, host, node.chain)

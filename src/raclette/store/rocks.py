@@ -46,6 +46,8 @@ class RocksStore:
         self.is_read_only = read_only
         self.counts = {table: TableCounts() for table in Table}
         self.dropped_bytes = 0
+        # An owner that syncs for every vote turns this off, and calls `save_counts` itself.
+        self.sync_saves_counts = True
         self._view: View | None = None
         self._note: SyncedNote | None = None
         self._counts_file: CountsFile | None = None
@@ -149,7 +151,8 @@ class RocksStore:
                 self._note.advance(last)
         except Exception as error:
             raise self.wrong(error) from error
-        self.save_counts()
+        if self.sync_saves_counts:
+            self.save_counts()
 
     def save_counts(self) -> None:
         """Write the counters for `raclette db stats`, as `sync` and `close` do. Thread-safe."""

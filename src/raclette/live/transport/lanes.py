@@ -62,4 +62,4 @@ class Lanes:
         return len(self._control)
 
     def __len__(self) -> int:
-        return len(self._control) + sum(len(queue) for queue in self._queues)
+        return len(self._control) + sum(map(len, self._queues))
