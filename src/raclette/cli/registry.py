@@ -21,12 +21,12 @@ def parameters_of(model: Any) -> list[dict[str, Any]]:
     documented = {
         name: text for base in model.__mro__[::-1] for name, text in _attributes(inspect.getdoc(base) or "").items()
     }
-    rows = []
+    rows, new = [], {**model.deployed, **model.fresh}
     for name in model.names():
         field = model.model_fields[name]
         default = None if field.default is PydanticUndefined else field.default
         meaning = field.description or documented.get(name, "")
-        rows.append({"name": name, "default": default, "new": model.fresh.get(name, default), "meaning": meaning})
+        rows.append({"name": name, "default": default, "new": new.get(name, default), "meaning": meaning})
     return rows
 
 

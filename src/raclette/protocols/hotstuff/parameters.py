@@ -1,5 +1,9 @@
 """Genesis parameters of HotStuff-2, with units, defaults and ranges."""
 
+from collections.abc import Mapping
+from types import MappingProxyType
+from typing import Any, ClassVar
+
 from pydantic import Field, model_validator
 
 from raclette.protocols import kit
@@ -11,7 +15,10 @@ VIEW_DELTAS = 4
 class Parameters(kit.Parameters):
     """HS-60: `config.protocol` of a HotStuff chain. Times in milliseconds."""
 
-    # Well above the latency of a full block, yet tolerable for users: a crashed leader costs four Deltas.
+    # A crashed leader delays a block by up to six Deltas: its view, and one each for HS-22 and HS-20.
+    deployed: ClassVar[Mapping[str, Any]] = MappingProxyType({"delta_ms": 300})
+
+    # Well above the latency of a full block.
     delta_ms: int = Field(
         500, ge=5, le=200_000, description="Delta, the longest a message should take, in milliseconds."
     )

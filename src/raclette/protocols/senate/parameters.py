@@ -50,6 +50,8 @@ class Parameters(ProtocolParameters):
     fresh: ClassVar[Mapping[str, Any]] = MappingProxyType(
         {"seats": SEATS, "seat_draw": RESIDUAL, "stake_age": STAKE_AGE, "leader_order": BY_STAKE}
     )
+    # A crashed leader costs this and the window for entries. On a slow network the timer grows (SENATE-35).
+    deployed: ClassVar[Mapping[str, Any]] = MappingProxyType({"round_timeout_ms": 1_600})
 
     # spec/senate.md has the odds.
     seats: int = Field(100, ge=1, le=SEATS_MAX, description="Seats in the senate of each height (N).")
@@ -105,6 +107,11 @@ class Parameters(ProtocolParameters):
         if self.round_timeout_cap_ms < self.round_timeout_ms:
             raise ValueError(f"round_timeout_cap_ms {self.round_timeout_cap_ms} is less than round_timeout_ms")
         return self
+
+    @classmethod
+    def for_deployment(cls, chosen: Mapping[str, Any]) -> dict[str, Any]:
+        """Keep the long timeout if the window for entries is chosen, since the short one may not contain it."""
+        return cls.written_out(chosen) if "entry_window_ms" in chosen else super().for_deployment(chosen)
 
     def cautions(self) -> Iterator[str]:
         """Warn of values that do not tolerate a malicious sixth of the stake or an offline quarter (SENATE-61)."""
