@@ -147,6 +147,7 @@ SECTIONS: Mapping[str, Sequence[Entry]] = {
         Entry("lab bench sim", "Simulator events per second", "benchmarks.commands:sim"),
         Entry("lab bench votes", "Simulated PBFT votes per second", "benchmarks.votes:votes"),
         Entry("lab bench live", "Transfers per second of a real network", "benchmarks.commands:live"),
+        Entry("lab bench pause", "Longest pause after a validator is killed", "benchmarks.pause:pause"),
         Entry("lab bench hostile", "Latency of payments under hostile load", "benchmarks.hostile:hostile"),
         Entry("lab bench evm", "Contract calls per second", "benchmarks.evm:evm"),
         Entry("lab bench rpc", "Requests per second of the development chain", "benchmarks.rpc:rpc"),

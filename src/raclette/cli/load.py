@@ -28,8 +28,8 @@ from raclette.wallet.client import RpcClient, RpcSocket
 
 # Transactions handed over in one request.
 BATCH = 50
-# Requests measured one at a time, before the load.
-SINGLES = 40
+# Requests measured one at a time, before the load, and those sent before them to warm up.
+SINGLES, SINGLES_WARM_UP = 200, 30
 # Warm-up before the figures count: connections, caches, the gossip tree.
 WARM_UP_S = 2.0
 # How long after the last submission everything must be committed.
@@ -203,44 +203,58 @@ async def measure_live(
     with tempfile.TemporaryDirectory(prefix="raclette-bench-") as folder:
         plan = NetworkPlan(Path(folder), nodes=nodes, late=join, ledger=ledger, accounts=ACCOUNTS)
         plan = replace(plan, ledger_parameters=sample_parameters(ledger, ACCOUNTS, 0))
-        async with LocalNetwork(plan) as network, open_sockets([node.client for node in network.nodes]) as sockets:
-            clients = [node.client for node in network.nodes]
+        async with LocalNetwork(plan) as network:
             await network.linked()
-            chain, count = network.genesis.chain_id, int(RATE_MAX * (seconds + WARM_UP_S)) * (2 + join)
-            singles = sample_transfers(SINGLES, 2, chain, accounts=1, first_account=ACCOUNTS - 1)
-            single = await single_requests(clients[0], singles)
-            plain: dict[str, Any] = {}
-            if not traits_of(ledger).contracts:
-                senders = ACCOUNTS - 1
-                raws = sample_transfers(count, 1, chain, accounts=senders)
-            else:
-                senders = ACCOUNTS - 1 - PLAIN
-                plain = {"plain": await _measure_plain(network, sockets, seconds, outstanding)}
-                raws = sample_token_transfers(count, 1, chain, accounts=senders, first_account=PLAIN)
-            turns = sample_turns_of(ledger, len(raws), senders)
-            loop = ClosedLoop(sockets, raws, turns, outstanding)
-            run = asyncio.create_task(loop.run(clients[0]))
-            alone = await _measure_window(network, loop, seconds)
-            with Readers([node.rpc_url for node in network.nodes], readers) as asking:
-                answered, since = asking.answered, time.perf_counter()
-                beside = await _measure_window(network, loop, seconds)
-                calls_per_s = (asking.answered - answered) / (time.perf_counter() - since)
-            joined = {"with_newcomer": await _measure_joining(network, loop, seconds)} if join else {}
-            loop.stop()
-            await run
-    single_p50, single_p99 = percentiles(single)
+            single = await measure_singles(network)
+            return await measure_load(network, seconds, outstanding, readers, ledger=ledger, join=join) | single
+
+
+async def measure_load(
+    network: LocalNetwork, seconds: float, outstanding: int, readers: int, *, ledger: str = "bank", join: bool = False
+) -> dict[str, Any]:
+    """Load a new, linked network with ACCOUNTS sample accounts, as `measure_live` describes. Raises LoadFailed."""
+    clients = [node.client for node in network.nodes]
+    chain, count = network.genesis.chain_id, int(RATE_MAX * (seconds + WARM_UP_S)) * (2 + join)
+    async with open_sockets(clients) as sockets:
+        plain: dict[str, Any] = {}
+        if not traits_of(ledger).contracts:
+            senders = ACCOUNTS - 1
+            raws = sample_transfers(count, 1, chain, accounts=senders)
+        else:
+            senders = ACCOUNTS - 1 - PLAIN
+            plain = {"plain": await _measure_plain(network, sockets, seconds, outstanding)}
+            raws = sample_token_transfers(count, 1, chain, accounts=senders, first_account=PLAIN)
+        loop = ClosedLoop(sockets, raws, sample_turns_of(ledger, len(raws), senders), outstanding)
+        run = asyncio.create_task(loop.run(clients[0]))
+        alone = await _measure_window(network, loop, seconds)
+        with Readers([node.rpc_url for node in network.nodes], readers) as asking:
+            answered, since = asking.answered, time.perf_counter()
+            beside = await _measure_window(network, loop, seconds)
+            calls_per_s = (asking.answered - answered) / (time.perf_counter() - since)
+        joined = {"with_newcomer": await _measure_joining(network, loop, seconds)} if join else {}
+        loop.stop()
+        await run
     return {
-        "nodes": nodes,
+        "nodes": len(clients),
         **alone,
         **plain,
         "with_rpc_load": {**beside, "rpc_calls_per_s": calls_per_s, "readers": readers},
         **joined,
-        "single_p50_ms": single_p50,
-        "single_p99_ms": single_p99,
         "outstanding": outstanding,
         "seconds": seconds,
         "durable": True,
     }
+
+
+async def measure_singles(network: LocalNetwork) -> dict[str, Any]:
+    """Send transfers one at a time to the first node; return their latency, and the CPU time of all nodes for one."""
+    client, chain = network.nodes[0].client, network.genesis.chain_id
+    raws = sample_transfers(SINGLES_WARM_UP + SINGLES, 2, chain, accounts=1, first_account=ACCOUNTS - 1)
+    await single_requests(client, raws[:SINGLES_WARM_UP])
+    before = network.cpu_seconds()
+    p50, p99 = percentiles(await single_requests(client, raws[SINGLES_WARM_UP:]))
+    cpu = used_per(SINGLES / 1e3, before, network.cpu_seconds())
+    return {"single_p50_ms": p50, "single_p99_ms": p99, "single_cpu_ms": cpu}
 
 
 async def _measure_plain(

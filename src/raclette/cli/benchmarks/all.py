@@ -36,7 +36,7 @@ class Row(NamedTuple):
     at_most: bool = False
 
 
-LIVE = "lab bench live --join"
+LIVE = "lab bench live --join --no-etcd"
 MILLION = "lab bench sim --nodes 1000000 --blocks 20 --fidelity model"
 # Markers: measure the CPU time of the whole command; run with an empty compile cache.
 CPU_S, FRESH = "cpu seconds", "fresh:"
@@ -46,8 +46,10 @@ STARTS, AGAIN = 3, "again:"
 ROWS = {
     "live": Row("throughput of 4 live validators, as a share of the signature limit", LIVE, "share_of_limit", "", 0.55),
     "single": Row("latency of one transfer, 4 idle validators", LIVE, "single_p50_ms", "ms", 5, at_most=True),
-    "live7": Row("the same share with 7 validators", "lab bench live --nodes 7", "share_of_limit", "", 0.55),
-    "live16": Row("the same share with 16 validators", "lab bench live --nodes 16", "share_of_limit", "", 0.4),
+    "live7": Row("the same share with 7 validators", "lab bench live --nodes 7 --no-etcd", "share_of_limit", "", 0.55),
+    "live16": Row(
+        "the same share with 16 validators", "lab bench live --nodes 16 --no-etcd", "share_of_limit", "", 0.4
+    ),
     "votes": Row(
         "simulator: all-to-all votes of 100 validators", "lab bench votes", "messages_per_s", "/s", 2e6, "ratio"
     ),

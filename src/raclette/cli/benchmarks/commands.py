@@ -12,7 +12,7 @@ import typer
 from raclette.cli.benchmarks.readers import READERS
 from raclette.cli.commands import examples
 from raclette.cli.options import given, refuse
-from raclette.cli.output import Json, console, flattened, one_line_errors, print_json, print_pairs
+from raclette.cli.output import VERDICT_FAILED, Json, console, fail, flattened, one_line_errors, print_json, print_pairs
 from raclette.cli.progress_bars import progress_bar
 from raclette.live.process_usage import usable_cores
 from raclette.primitives.errors import ConfigError
@@ -37,6 +37,12 @@ OF_SIMULATOR = {
     "cpu_target_s": "processor time, at most (s)",
     "reference_over_heapq": "reference kernel's time over the bare loop's",
     "reference_over_heapq_target": "the same, at most",
+}
+
+OF_LIVE = {
+    "single_cpu_ms": "single, CPU time of all nodes (ms)",
+    "ratio_to_etcd": "Raclette / etcd",
+    "client_cpu_us_per_transaction": "client's CPU time for a put (us)",
 }
 
 # Block deliveries from which a run is long enough for a progress bar.
@@ -214,7 +220,7 @@ def sim(
 @examples(
     "raclette lab bench live",
     "raclette lab bench live --seconds 20 --json",
-    "raclette lab bench live --nodes 7 --join",
+    "raclette lab bench live --nodes 7 --join --no-etcd",
     "raclette lab bench live --ledger evm",
 )
 @one_line_errors
@@ -229,13 +235,16 @@ def live(
     join: Annotated[
         bool, typer.Option(help="Measure once more while one more node joins and fetches the chain.")
     ] = False,
+    etcd: Annotated[bool, typer.Option(help="Measure three members of etcd too, if it is on the PATH.")] = True,
     json: bool = Json,
 ) -> None:
     """Measure durably committed transfers per second and their latency on this machine.
 
     Runs without and then with RPC clients that read blocks at full speed. The reference is the rate that signature
-    checks alone allow.
+    checks alone allow. Then etcd gets the same load as gRPC puts at its leader; ratios are Raclette's figure divided
+    by etcd's. Exit code 1 if etcd is installed and fails.
     """
+    from raclette.cli.benchmarks.etcd import EtcdFailed, beside_etcd
     from raclette.cli.load import measure_live
     from raclette.ledgers import BUILT_IN, traits_of
 
@@ -254,4 +263,9 @@ def live(
     result |= {"verify_limit_per_s": limit, "share_of_limit": result["committed_per_s"] / limit}
     if "plain" in result:
         result["share_of_plain"] = result["committed_per_s"] / result["plain"]["committed_per_s"]
-    show(result, json, f"closed loop of signed {'token ' if 'plain' in result else ''}transfers")
+    try:
+        result |= beside_etcd(result) if etcd else {}
+    except EtcdFailed as error:
+        fail(f"{error}; --no-etcd leaves it out", VERDICT_FAILED)
+    finally:
+        show(result, json, f"closed loop of signed {'token ' if 'plain' in result else ''}transfers", OF_LIVE)

@@ -1,0 +1,195 @@
+"""Benchmark of three etcd members on loopback, the peer of `raclette lab bench live`.
+
+Members have etcd's defaults: each write is synced, and there is no TLS. The client sends gRPC puts to the leader over
+one HTTP/2 connection (RFC 9113). It sends prepared frames, because etcd's JSON gateway or an HTTP/2 library in Python
+would cost more CPU time than the put itself, on the cores that the members use.
+"""
+
+import os
+import re
+import shutil
+import socket
+import struct
+import subprocess
+import tempfile
+import time
+from collections.abc import Iterator, Mapping
+from contextlib import ExitStack, closing, contextmanager, suppress
+from http.client import HTTPConnection, HTTPException
+from pathlib import Path
+from typing import Any
+
+from raclette.cli.load import WARM_UP_S, percentiles
+from raclette.cli.output import errors
+from raclette.deploy.ports import free_port
+from raclette.live.process_usage import cpu_seconds_of, total, used_per
+from raclette.primitives.errors import RacletteError
+
+MEMBERS, HOST = 3, "127.0.0.1"
+START_S, ANSWER_S, LOOK_S = 60.0, 30.0, 0.05
+# Single puts are so cheap that this many are needed: systems count CPU time in hundredths of a second.
+SINGLES, SINGLES_WARM_UP = 1_000, 100
+COMPARED = ("committed_per_s", "cpu_us_per_transaction", "single_p50_ms", "single_cpu_ms")
+MISSING = "note: etcd is not on the PATH, so nothing is compared with it (Debian: etcd-server; conda-forge: etcd)"
+
+# HTTP/2: frame types and flags, and the first size of a flow-control window.
+DATA, HEADERS, RST_STREAM, SETTINGS, PING, GOAWAY, WINDOW_UPDATE = 0, 1, 3, 4, 6, 7, 8
+END_STREAM, ACK, END_HEADERS, WINDOW = 1, 1, 4, 65_535
+PREFACE = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"
+# A frame's header: 24 bits of length and 8 of type, the flags, the stream.
+FRAME = struct.Struct(">IBI")
+# HPACK (RFC 7541). The first request adds four fields to the server's table; later ones name them by index.
+FIRST_FIELDS = b"\x83\x86\x44\x14/etcdserverpb.KV/Put\x41\x09localhost\x5f\x10application/grpc\x40\x02te\x08trailers"
+LATER_FIELDS = b"\x83\x86\xc1\xc0\xbf\xbe"
+# A PutRequest with a value of a signed transfer's size, behind gRPC's five bytes of prefix.
+_REQUEST = b"\x0a\x03key\x12\x70" + bytes(range(112))
+PUT = struct.pack(">BI", 0, len(_REQUEST)) + _REQUEST
+
+
+class EtcdFailed(RacletteError):
+    """etcd did not start, or refused a put."""
+
+
+def beside_etcd(own: Mapping[str, Any]) -> dict[str, Any]:
+    """Measure etcd with the load of Raclette's result `own`; return its figures and the ratios. Raises EtcdFailed."""
+    program = shutil.which("etcd")
+    errors.print(f"measuring {program}" if program else MISSING, markup=False, highlight=False, soft_wrap=True)
+    if program is None:
+        return {}
+    try:
+        with cluster(program) as (port, pids), socket.create_connection((HOST, port), ANSWER_S) as connection:
+            found = _measure(PutClient(connection), pids, own["seconds"], own["outstanding"])
+    except OSError as error:
+        raise EtcdFailed(f"{program}: {error}") from error
+    ratios = {key: own[key] / found[key] if own[key] and found[key] else None for key in COMPARED}
+    return {"etcd": found, "ratio_to_etcd": ratios}
+
+
+def _measure(client: "PutClient", pids: list[int], seconds: float, outstanding: int) -> dict[str, Any]:
+    def cpu() -> float | None:
+        return total(*map(cpu_seconds_of, pids))
+
+    def load(lasting: float) -> list[float]:
+        latencies, end = [], time.perf_counter() + lasting
+        while time.perf_counter() < end:
+            latencies += client.exchange(outstanding)
+        return latencies
+
+    for count in (SINGLES_WARM_UP, SINGLES):
+        before, singles = cpu(), list[float]()
+        while len(singles) < count:
+            singles += client.exchange(1)
+    single_cpu = used_per(SINGLES / 1e3, before, cpu())
+    load(WARM_UP_S)
+    start, before, own = time.perf_counter(), cpu(), time.process_time()
+    latencies = load(seconds)
+    millions = max(1, len(latencies)) / 1e6
+    return {
+        "members": MEMBERS,
+        "api": "gRPC",
+        "committed_per_s": len(latencies) / (time.perf_counter() - start),
+        "cpu_us_per_transaction": used_per(millions, before, cpu()),
+        "client_cpu_us_per_transaction": used_per(millions, own, time.process_time()),
+        "p50_ms": percentiles(latencies)[0],
+        "single_p50_ms": percentiles(singles)[0],
+        "single_cpu_ms": single_cpu,
+    }
+
+
+@contextmanager
+def cluster(program: str) -> Iterator[tuple[int, list[int]]]:
+    """Run the members in a temporary folder; yield the leader's client port and all process ids. Raises EtcdFailed."""
+    ports = [free_port() for _ in range(MEMBERS)]
+    peers = {f"member-{number}": f"http://{HOST}:{free_port()}" for number in range(MEMBERS)}
+    # etcd reads every option from the environment too, where it may name a cluster of the user's.
+    environment = {key: value for key, value in os.environ.items() if not re.match("ETCD_(?!UNSUPPORTED_ARCH)", key)}
+    with tempfile.TemporaryDirectory(prefix="raclette-etcd-") as folder, ExitStack() as stack:
+        members = {}
+        for port, (name, peer) in zip(ports, peers.items(), strict=True):
+            url, log = f"http://{HOST}:{port}", Path(folder, f"{name}.log")
+            words = [program, "--name", name, "--data-dir", f"{folder}/{name}"]
+            words += ["--listen-client-urls", url, "--advertise-client-urls", url]
+            words += ["--listen-peer-urls", peer, "--initial-advertise-peer-urls", peer]
+            words += ["--initial-cluster", ",".join(map("=".join, peers.items()))]
+            with log.open("wb") as file:
+                process = members[log] = subprocess.Popen(words, stdout=file, stderr=file, env=environment)
+            stack.callback(process.wait)
+            stack.callback(process.kill)
+        end = time.monotonic() + START_S
+        while (leader := next(filter(_leads, ports), None)) is None:
+            for log, process in members.items():
+                if process.poll() is not None:
+                    said = log.read_text("utf-8", "replace").strip().rpartition("\n")[2][-300:]
+                    raise EtcdFailed(f"{program} ended with exit code {process.returncode}: {said}")
+            if time.monotonic() > end:
+                raise EtcdFailed(f"{program} elected no leader in {START_S:.0f} s")
+            time.sleep(LOOK_S)
+        yield leader, [process.pid for process in members.values()]
+
+
+def _leads(port: int) -> bool:
+    with suppress(OSError, HTTPException), closing(HTTPConnection(HOST, port, timeout=1)) as connection:
+        connection.request("GET", "/metrics")
+        return b"\netcd_server_is_leader 1" in connection.getresponse().read()
+    return False
+
+
+def frame(kind: int, flags: int, stream: int, payload: bytes = b"") -> bytes:
+    """Encode an HTTP/2 frame."""
+    return FRAME.pack(len(payload) << 8 | kind, flags, stream) + payload
+
+
+class PutClient:
+    """Client of etcd's gRPC method `KV.Put` on one connection."""
+
+    def __init__(self, connection: socket.socket) -> None:
+        connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+        self._connection = connection
+        self._output, self._input = [PREFACE, frame(SETTINGS, 0, 0)], b""
+        self._stream, self._window, self._unacknowledged = 1, WINDOW, 0
+        self._sent: dict[int, float] = {}
+        self._answered: set[int] = set()
+
+    def exchange(self, outstanding: int) -> list[float]:
+        """Send until `outstanding` puts are in flight and read once; return the seconds that each finished put took."""
+        now = time.perf_counter()
+        while len(self._sent) < outstanding and self._window >= len(PUT):
+            stream, fields = self._stream, LATER_FIELDS if self._stream > 1 else FIRST_FIELDS
+            self._output += frame(HEADERS, END_HEADERS, stream, fields), frame(DATA, END_STREAM, stream, PUT)
+            self._sent[stream] = now
+            self._stream += 2
+            self._window -= len(PUT)
+        if self._unacknowledged > WINDOW // 4:
+            self._output.append(frame(WINDOW_UPDATE, 0, 0, self._unacknowledged.to_bytes(4)))
+            self._unacknowledged = 0
+        if self._output:
+            self._connection.sendall(b"".join(self._output))
+            self._output.clear()
+        if not (received := self._connection.recv(1 << 18)):
+            raise EtcdFailed("etcd closed the connection")
+        return self._read(self._input + received, time.perf_counter())
+
+    def _read(self, data: bytes, now: float) -> list[float]:
+        latencies, at = [], 0
+        while at + FRAME.size <= len(data):
+            word, flags, stream = FRAME.unpack_from(data, at)
+            kind, end = word & 0xFF, at + FRAME.size + (word >> 8)
+            if end > len(data):
+                break
+            payload, at = data[at + FRAME.size : end], end
+            finished = kind == HEADERS and flags & END_STREAM
+            if kind == DATA:
+                self._answered.add(stream)
+                self._unacknowledged += len(payload)
+            elif finished and stream in self._answered:
+                self._answered.remove(stream)
+                latencies.append(now - self._sent.pop(stream))
+            elif finished or kind == GOAWAY or (kind == RST_STREAM and stream in self._sent):
+                # A call that fails has a status and no message.
+                raise EtcdFailed(f"etcd refused a put, with {len(self._sent):,} in flight")
+            elif kind == WINDOW_UPDATE and not stream:
+                self._window += int.from_bytes(payload)
+            elif kind in (SETTINGS, PING) and not flags & ACK:
+                self._output.append(frame(kind, ACK, 0, payload if kind == PING else b""))
+        self._input = data[at:]
+        return latencies
