@@ -13,6 +13,11 @@ SEEDS ?= 1000
 PROTOCOL ?= pbft
 # The oldest commit whose nodes and data folders the current code is compatible with.
 FROM ?= 9d743fe
+# The newest commit that raised the version and whose code differs from the present one.
+PREVIOUS_RELEASE = $(shell for commit in $$(git log --format=%h -G'^VERSION = ' -- src/raclette/version.py); do \
+	git diff --quiet $$commit -- src || { echo $$commit; break; }; done)
+# The commit that `make speed` compares with: FROM, but not its default.
+COMPARED = $(if $(filter file,$(origin FROM)),,$(FROM))
 # Tests, demo and testbed start hundreds of processes: without bytecode files each would recompile its imports.
 unexport PYTHONDONTWRITEBYTECODE
 # Install exactly the locked versions: without --no-deps pip would resolve again, and find releases newer than the lock.
@@ -21,9 +26,18 @@ PIP_INSTALL := install --quiet --disable-pip-version-check --no-deps --no-compil
 INSTALL := $(BIN)/pip $(PIP_INSTALL)
 COMPILE := uv pip compile -q --no-strip-markers --generate-hashes --no-emit-index-url --no-header --no-annotate --python-version 3.11
 
+# $(call install_commit,FOLDER,LOCKS): unpack commit FROM in FOLDER, and install it with these of its locks in FOLDER/venv, on the interpreter of .venv.
+define install_commit
+	rm -rf $(1) && mkdir -p $(1)
+	set -o pipefail && git archive $(FROM) | tar -xf - -C $(1)
+	$(BIN)/python -m venv $(1)/venv
+	$(1)/venv/bin/pip $(PIP_INSTALL) --require-hashes $(foreach lock,$(2),-r $(1)/requirements/$(lock).txt)
+	$(1)/venv/bin/pip $(PIP_INSTALL) ./$(1)
+endef
+
 .PHONY: help setup demo test test-slow test-all long check lint types imports pages ci format hunt mutants experiments matrix kill soak upgrade
 .PHONY: evm-tests rpc-tests evm-fuzz web3-tests contracts clients browser operations belenios newest speed bench nightly protobuf docs site pictures
-.PHONY: requirements clean nightly-clients nightly-evm nightly-hunts nightly-soak lowest unusable-venv
+.PHONY: requirements clean nightly-clients nightly-evm nightly-hunts nightly-soak nightly-speed lowest unusable-venv
 
 help: ## List the targets
 	@awk -F':.*## ' '/^[a-z0-9-]+:.*## / {printf "  make %-14s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -104,11 +118,7 @@ soak: setup ## Run faults and validator changes on real PROTOCOL (pbft) nodes un
 	PYTHONPATH=tools $(BIN)/python -m soak $(PROTOCOL) $(EVENTS) --minutes $(or $(MINUTES),0) --seed $(or $(SEED),0) --rate $(or $(RATE),20)
 
 upgrade: $(VENV)/dev.stamp ## Upgrade a running network of commit FROM node by node, with every protocol; then replace its founders (ONLY selects tests)
-	rm -rf build/from && mkdir -p build/from
-	set -o pipefail && git archive $(FROM) | tar -xf - -C build/from
-	$(BIN)/python -m venv build/from/venv
-	build/from/venv/bin/pip $(PIP_INSTALL) --require-hashes -r build/from/requirements/run.txt
-	build/from/venv/bin/pip $(PIP_INSTALL) ./build/from
+	$(call install_commit,build/from,run)
 	RACLETTE_FROM="$(CURDIR)/build/from" RACLETTE_RATE=$(RATE) $(BIN)/python -m pytest -q -s tests/live/test_rolling_upgrade.py -k "$(ONLY)"
 
 evm-tests: setup ## Run Ethereum's test fixtures in FOLDER on MACHINE (plain); EVERY=20 runs every 20th, ONLY=TEXT filters by name
@@ -145,18 +155,26 @@ newest: ## Install into a separate environment with the newest supported Python,
 lowest: ## Install the lower bounds of all requirements with the oldest supported Python; run the demo and tests
 	.ci/lowest
 
-speed: setup ## Run all benchmarks on this machine, which should be idle, and renew their table in docs/reference/performance.md
+speed: $(VENV)/$(if $(COMPARED),dev,run).stamp ## On an idle machine, renew the table of docs/reference/performance.md; with FROM, compare all benchmarks with that commit (ONLY, PAIRS)
+ifneq ($(COMPARED),)
+	$(call install_commit,build/speed-from,run lab dev)
+	PYTHONPATH=tools $(BIN)/python -m speed build/speed-from/venv --only "$(ONLY)" $(if $(PAIRS),--pairs $(PAIRS)) --json build/speed-from.json
+else
 	mkdir -p build
 	$(BIN)/raclette lab bench all --json > build/speed.json
 	$(BIN)/python -m raclette.cli.benchmarks.speed_page docs/reference/performance.md < build/speed.json
+endif
 
 bench: setup ## Benchmark this machine against the goals; then verification, the EVM and RPC
 	$(BIN)/raclette lab bench all
 	for name in verify evm rpc; do $(BIN)/raclette lab bench $$name || exit 1; done
 
-nightly: setup ## Run the checks that take hours, on an idle machine: hostile load, long tests, matrix, upgrades, clients, hunts, soaks
+nightly: setup ## Run the checks that take hours, on an idle machine: hostile load, speed, long tests, matrix, upgrades, clients, hunts, soaks
 	$(BIN)/raclette lab bench hostile --seconds 10
-	$(MAKE) --keep-going site long kill matrix upgrade browser operations belenios newest lowest nightly-clients nightly-evm nightly-hunts nightly-soak
+	$(MAKE) --keep-going nightly-speed site long kill matrix upgrade browser operations belenios newest lowest nightly-clients nightly-evm nightly-hunts nightly-soak
+
+nightly-speed:
+	$(MAKE) speed FROM=$(or $(COMPARED),$(PREVIOUS_RELEASE),$(error this clone has no earlier release: fetch its history, or set FROM=COMMIT))
 
 nightly-clients:
 	@if command -v npm > /dev/null; then $(MAKE) clients; else echo "SKIPPED clients: needs Node.js 22 and npm"; fi

@@ -1,0 +1,1 @@
+"""Comparison of all benchmarks with an earlier commit, for `make speed FROM=COMMIT`."""
