@@ -1,0 +1,89 @@
+"""Shortcuts past web3.py's default middleware, for requests on which it has no effect or needs no query.
+
+By default web3.py asks for the chain id twice per call, and for two blocks per transaction: more than half of a test
+suite's requests. Each shortcut handles the ordinary case and leaves all others, with their errors, to web3.py's own layer.
+"""
+
+import re
+from collections.abc import Callable, Iterable
+from functools import partial
+from typing import Any, NamedTuple
+
+from web3 import Web3, middleware
+from web3._utils.method_formatters import get_error_formatters
+from web3.middleware.gas_price_strategy import validate_transaction_params
+
+Request = Callable[[str, Any], Any]
+
+_SEND, _ESTIMATE = "eth_sendTransaction", "eth_estimateGas"
+# Methods whose first parameter is a transaction.
+_CALLS = frozenset({_SEND, _ESTIMATE, "eth_call", "eth_createAccessList"})
+_BLOCKS = frozenset({"eth_getBlockByHash", "eth_getBlockByNumber"})
+_PARTIES, _ADDRESS = ("from", "to"), re.compile(r"0x[0-9a-fA-F]{40}")
+# What web3.py adds to an estimate.
+_GAS_BUFFER = 100_000
+_ESTIMATE_ERRORS = get_error_formatters(_ESTIMATE)
+
+
+class _Layer(NamedTuple):
+    """A default middleware: `through` includes it, `past` skips it. `gas_limit` returns that of the head."""
+
+    web3: Web3
+    through: Request
+    past: Request
+    gas_limit: Callable[[], int]
+
+
+def _transaction_in(method: str, params: Any) -> dict[str, Any] | None:
+    return params[0] if method in _CALLS and params and type(params[0]) is dict else None
+
+
+def _validate(layer: _Layer, method: str, params: Any) -> Any:
+    """Ask for the chain id only if the transaction names one."""
+    fields = _transaction_in(method, params)
+    is_needed = method in _CALLS | _BLOCKS if fields is None else "chainId" in fields
+    return (layer.through if is_needed else layer.past)(method, params)
+
+
+def _resolve_names(layer: _Layer, method: str, params: Any) -> Any:
+    """Skip the search for ENS names in a transaction between addresses."""
+    fields = _transaction_in(method, params)
+    is_needed = fields is None or not all(_ADDRESS.fullmatch(str(fields[key])) for key in fields.keys() & _PARTIES)
+    return (layer.through if is_needed else layer.past)(method, params)
+
+
+def _price(layer: _Layer, method: str, params: Any) -> Any:
+    """Ask for the newest block only if the transaction has a tip, to which its base fee may be added."""
+    fields = _transaction_in(method, params)
+    if method != _SEND or fields is None or "maxPriorityFeePerGas" in fields:
+        return layer.through(method, params)
+    return layer.past(method, (validate_transaction_params(fields, {}, layer.web3.eth.generate_gas_price(fields)),))
+
+
+def _estimate(layer: _Layer, method: str, params: Any) -> Any:
+    """Estimate a formatted transaction without formatting it again, and take the gas limit from the chain."""
+    fields = _transaction_in(method, params)
+    if method != _SEND or fields is None or "gas" in fields:
+        return layer.through(method, params)
+    if layer.web3.eth.default_block == "latest" and all(isinstance(each, str) for each in fields.values()):
+        gas = int(layer.web3.manager.request_blocking(_ESTIMATE, (fields, "latest"), _ESTIMATE_ERRORS), 16)
+        if gas <= (limit := layer.gas_limit()):
+            return layer.past(method, ({**fields, "gas": hex(min(limit, gas + _GAS_BUFFER))},))
+    return layer.through(method, params)
+
+
+# By identity: users' middleware need not be hashable.
+_SHORTCUTS = {
+    id(middleware.ValidationMiddleware): _validate,
+    id(middleware.ENSNameToAddressMiddleware): _resolve_names,
+    id(middleware.GasPriceStrategyMiddleware): _price,
+    id(middleware.BufferedGasEstimateMiddleware): _estimate,
+}
+
+
+def with_shortcuts(layers: Iterable[Any], web3: Web3, request: Request, gas_limit: Callable[[], int]) -> Request:
+    """Wrap `request` in the middleware `layers`, outermost first, as web3.py's `combine_middleware` does."""
+    for layer in reversed(tuple(layers)):
+        through, shortcut = layer(web3).wrap_make_request(request), _SHORTCUTS.get(id(layer))
+        request = through if shortcut is None else partial(shortcut, _Layer(web3, through, request, gas_limit))
+    return request

@@ -1,0 +1,80 @@
+"""Tests of the in-process provider's shortcuts past web3.py's default middleware."""
+
+import pytest
+from ens import ENS
+from web3 import Web3
+from web3.middleware import Web3Middleware
+from web3.providers.base import JSONBaseProvider
+
+from raclette.testing import Chain, RacletteProvider
+
+BOB = "0x70997970C51812dc3A010C7d01b50e0d17dc79C8"
+GWEI = 10**9
+# Creation code that reverts with a reason of four bytes, and creation code with an invalid opcode.
+REVERTS, FAILS = "0x63deadbeef5f526004601cfd", "0xfe"
+TRANSACTIONS = [
+    {"to": BOB, "value": 5},
+    {"to": BOB, "gas": 30_000},
+    {"to": "bob.eth"},
+    {"to": "alice.eth"},
+    {"to": BOB, "value": 10**30},
+    {"to": BOB, "chainId": 31_337},
+    {"to": BOB, "chainId": 1},
+    {"to": BOB, "gasPrice": 3 * GWEI},
+    {"to": BOB, "maxPriorityFeePerGas": GWEI},
+    {"to": BOB, "maxFeePerGas": 3 * GWEI},
+    {"to": BOB, "gasPrice": 3 * GWEI, "maxFeePerGas": 3 * GWEI},
+    {"to": BOB, "accessList": [{"address": BOB, "storageKeys": []}]},
+    {"data": "0x00"},
+    {"data": REVERTS},
+    {"data": FAILS},
+]
+
+
+class Plain(RacletteProvider):
+    request_func = JSONBaseProvider.request_func
+
+
+class Names(ENS):
+    def address(self, name):
+        return {"bob.eth": BOB}.get(name)
+
+
+def outcome(web3, method, fields):
+    try:
+        return getattr(web3.eth, method)({"from": web3.eth.accounts[0], **fields})
+    except Exception as error:
+        return type(error), str(error), getattr(error, "data", None)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("strategy", [None, lambda web3, fields: 7 * GWEI])
+def test_shortcuts_give_the_results_and_errors_of_the_default_middleware(chain, strategy):
+    chain.request("evm_setBlockGasLimit", hex(150_000))  # less than some estimates with their buffer
+    chain.mine()
+    clients = [Web3(Plain(chain)), Web3(RacletteProvider(chain))]
+    for web3 in clients:
+        web3.ens = Names()
+        web3.eth.set_gas_price_strategy(strategy)
+    for fields in TRANSACTIONS:
+        for method in ("send_transaction", "call"):
+            found = []
+            for web3 in clients:
+                with chain.undoing():
+                    found.append(outcome(web3, method, fields))
+            assert found[0] == found[1], (method, fields)
+
+
+def test_a_transaction_takes_two_requests_and_added_middleware_sees_them():
+    heard = []
+
+    class Listener(Web3Middleware):
+        def request_processor(self, method, params):
+            heard.append(method)
+            return method, params
+
+    with Chain() as chain:
+        chain.web3.eth.send_transaction({"to": BOB})
+        chain.web3.middleware_onion.add(Listener)
+        chain.web3.eth.send_transaction({"to": BOB})
+    assert heard == ["eth_sendTransaction", "eth_estimateGas"]
