@@ -1,7 +1,5 @@
 """A local network that persists in a folder and resumes from it, without silently replacing any file."""
 
-import fcntl
-import os
 import socket
 from collections.abc import Collection, Iterator, Mapping
 from contextlib import contextmanager, suppress
@@ -30,7 +28,7 @@ from raclette.protocols import find_protocol
 from raclette.protocols.outage import Tolerance, tolerance_of
 from raclette.protocols.terms import Term, has_terms
 from raclette.store.files import create_file, make_folder
-from raclette.store.locks import lock_holder
+from raclette.store.locks import folder_locked, lock_holder
 from raclette.store.text_files import read_toml
 from raclette.wallet.client import RpcClient
 
@@ -49,16 +47,8 @@ def claimed(folder: Path) -> Iterator[None]:
             raise StoreRefused(
                 f"{folder}: {database.parent.name} runs already, as process {holder}; stop it, or name another --folder"
             )
-    handle = os.open(folder, os.O_RDONLY)
-    try:
-        fcntl.flock(handle, fcntl.LOCK_EX | fcntl.LOCK_NB)
-    except BlockingIOError:
-        os.close(handle)
-        raise StoreRefused(f"{folder}: another `raclette up` has it; stop that, or name another --folder") from None
-    try:
+    with folder_locked(folder, "another `raclette up` has it; stop that, or name another --folder"):
         yield
-    finally:
-        os.close(handle)
 
 
 def kept_genesis(folder: Path) -> Genesis | None:

@@ -4,8 +4,6 @@ Each step can be repeated after a kill: the download resumes, and the database i
 """
 
 import asyncio
-import fcntl
-import os
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import AbstractContextManager, closing, contextmanager
 from pathlib import Path
@@ -33,7 +31,7 @@ from raclette.primitives.errors import ConfigError, PeerFault, StoreRefused
 from raclette.primitives.units import MEBIBYTE
 from raclette.protocols.terms import TermsEngine
 from raclette.store.contract import Batch, Reader, Store, Table
-from raclette.store.locks import lock_holder
+from raclette.store.locks import folder_locked, lock_holder
 from raclette.store.row_file import RowReader
 
 # Default limit of a snapshot's file and of its rows in memory: about two million accounts.
@@ -98,7 +96,7 @@ def sync_state(
         return Synced("blocks", "--full-history")
     if options.file is None and lock_holder(data_dir / "db"):
         return Synced("blocks", "the node is running; stop it first if it needs one")
-    with explained(data_dir), _alone_in(data_dir):
+    with explained(data_dir), folder_locked(data_dir, "another join or restore is using this folder"):
         remove_leftovers(data_dir)
         if options.file is not None:
             known = _known(config)
@@ -231,17 +229,3 @@ def _naming(file: Path) -> Iterator[None]:
         yield
     except PeerFault as fault:
         raise StoreRefused(f"{file}: refused: {_cause(fault)}") from None
-
-
-@contextmanager
-def _alone_in(data_dir: Path) -> Iterator[None]:
-    """Hold the folder's lock, as a restore does."""
-    lock = os.open(data_dir, os.O_RDONLY | os.O_CLOEXEC)
-    try:
-        try:
-            fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
-        except BlockingIOError:
-            raise StoreRefused(f"{data_dir}: another join or restore is using this folder") from None
-        yield
-    finally:
-        os.close(lock)

@@ -4,8 +4,6 @@ A backup has no key and no record of what its node has signed: an old voting rec
 another node's would be wrong. A restore builds and verifies the database beside its place, then renames it.
 """
 
-import fcntl
-import os
 import re
 import shutil
 from collections.abc import Callable, Iterable, Iterator, Mapping
@@ -33,7 +31,7 @@ from raclette.store.contract import Batch, Table
 from raclette.store.database import open_existing
 from raclette.store.failures import refusal_in
 from raclette.store.files import follow_link, make_folder, move_file, private, sync_file, sync_folder, temporary_in
-from raclette.store.locks import lock_holder
+from raclette.store.locks import folder_locked, lock_holder
 from raclette.store.rocks import RocksStore
 from raclette.store.row_file import FRAME_BYTES, Row, RowReader, kind_of, write_rows
 from raclette.store.stats import table_stats
@@ -127,24 +125,18 @@ def restoring(data_dir: Path, options: StoreOptions) -> Iterator[RocksStore]:
     with explained(data_dir):
         _check_free(database)
         make_folder(data_dir)
-        lock = os.open(data_dir, os.O_RDONLY | os.O_CLOEXEC)
-        try:
-            fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
-        except BlockingIOError:
-            os.close(lock)
-            raise StoreRefused(f"{data_dir}: another restore or `raclette up` is using this folder") from None
-        try:
-            with suppress(FileNotFoundError):
-                shutil.rmtree(staging)  # of a restore that was killed
-            with closing(RocksStore(staging, options=options)) as store:
-                yield store
-                store.sync()
-            _check_free(database)
-            staging.rename(database)  # fails if a node has just put files there
-            sync_folder(data_dir)
-        finally:
-            shutil.rmtree(staging, ignore_errors=True)
-            os.close(lock)
+        with folder_locked(data_dir, "another restore or `raclette up` is using this folder"):
+            try:
+                with suppress(FileNotFoundError):
+                    shutil.rmtree(staging)  # of a restore that was killed
+                with closing(RocksStore(staging, options=options)) as store:
+                    yield store
+                    store.sync()
+                _check_free(database)
+                staging.rename(database)  # fails if a node has just put files there
+                sync_folder(data_dir)
+            finally:
+                shutil.rmtree(staging, ignore_errors=True)
 
 
 def _check_free(database: Path) -> None:
