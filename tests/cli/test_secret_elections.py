@@ -13,6 +13,7 @@ from typing import Any
 
 import httpx
 import pytest
+from voter_lists import WITH_SUMS, WITHOUT_SUMS
 
 from cli import pages
 from cli.shell import Shell, up_here
@@ -233,6 +234,14 @@ def test_open_refuses_bad_terms_before_it_saves_links(
 )
 def test_voter_list_is_read(text: str, members: list[Member]) -> None:
     assert [one._replace(more=()) for one in members_in(text).items] == members
+
+
+def test_voter_list_refuses_a_row_of_sums_in_any_place() -> None:
+    for text in WITH_SUMS:
+        with pytest.raises(TextError, match="looks like a row of sums"):
+            members_in(text)
+    for text, voters in WITHOUT_SUMS.items():
+        assert [list(member[:3]) for member in members_in(text).items] == voters
 
 
 def test_voter_list_refuses_two_addresses_in_a_row() -> None:

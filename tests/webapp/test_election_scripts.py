@@ -12,6 +12,7 @@ from pathlib import Path
 import pytest
 from chromium import CHROMIUM, INSECURE_HOST
 from members import Member
+from voter_lists import WITH_SUMS, WITHOUT_SUMS
 
 from raclette.ledgers.poll.belenios import ballots, group
 from raclette.ledgers.poll.belenios.proofs import proof_json, sign_message
@@ -197,8 +198,8 @@ def test_voter_list_is_read_in_each_encoding(page, encoding):
         ('name,email\n"Jo,j@x.ch\n', "Row 2 has a quotation mark"),
         ("PK\3\4", "choose Save As"),
         ("Name;Shares\nJo;2\nAl;3\nTotal;5\n", 'Row 4 ("Total") looks like a row of sums'),
-        ("Nr;Name;Stimmen\n1;Jo;2\nSumme:;;2\n", "looks like a row of sums"),
-        ("First name;Last name\nWai;Sum\n", [["Wai Sum", "", 1]]),
+        *((text, "looks like a row of sums") for text in WITH_SUMS),
+        *WITHOUT_SUMS.items(),
         ("Name;Town\nJo;Bern\nName;Town\n", "Row 3 looks like the names of columns"),
         ("Members 2027\nName;Email\nJo;j@x.ch\n", "Row 2 looks like the names of columns"),
         ("Name\nMeier, Ann\nMeier, Bo\n", [["Meier, Ann", "", 1], ["Meier, Bo", "", 1]]),

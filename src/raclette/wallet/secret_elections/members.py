@@ -17,7 +17,8 @@ _FIRST = ("first name", "firstname", "given name", "vorname", "prénom")
 _LAST = ("last name", "lastname", "surname", "family name", "nachname")
 _MAIL = ("email", "e mail", "mail", "email address", "e mail address", "e mail adresse", "courriel")
 _WEIGHT = ("weight", "weights", "votes", "shares", "gewicht", "stimmen", "poids", "voix")
-_TOTAL = ("total", "totals", "grand total", "sum", "summe", "gesamt", "somme", "totale")
+# As `TOTAL` in `webapp/static/booth/roster.js`.
+_TOTAL = re.compile(r"(grand |sub ?|sous )?totals?|sum|(zwischen|gesamt)?summe|gesamt|somme|totale")
 # The first columns of a mail-merge file.
 COLUMNS = ("name", "email", "weight", "link")
 
@@ -114,12 +115,22 @@ def _members(table: Table) -> Iterator[tuple[Row, Member]]:
         cells = [table.cell(row, column, optional=True) for column in names]
         name = " ".join(" ".join(cells).split())
         email = "" if mail is None else table.cell(row, mail, optional=True)
+        if label := _sum_label(row, name):
+            raise TextError(f"{quoted(label)} looks like a row of sums; accepted: only voters", row.line)
         if not name and not email:
             raise TextError("neither name nor mail address; accepted: one of them in each row", row.line)
-        if row is table.rows[-1] and column_name(name) in _TOTAL and not _is_mail(email):
-            raise TextError(f"{quoted(name)} looks like a row of sums; accepted: only voters", row.line)
         more = tuple((title, " ".join(row.at(column).split())) for title, column in others.items())
         yield row, Member(name, email, 1 if weight is None else _weight(table.cell(row, weight), row.line), more)
+
+
+def _sum_label(row: Row, name: str) -> str:
+    """Return the label of a row of sums: one without a mail address, whose name, or each word cell, means a sum."""
+    if any("@" in cell for cell in row.cells):
+        return ""
+    for words in ([name], [cell for cell in row.cells if any(map(str.isalpha, cell))]):
+        if words and all(_TOTAL.fullmatch(column_name(word)) for word in words):
+            return words[0]
+    return ""
 
 
 def _weight(cell: str, line: int) -> int:

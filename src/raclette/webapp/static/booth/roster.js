@@ -10,7 +10,7 @@ const WEIGHT_MAX = 10 ** 9, COLUMNS_MAX = 100;
 const WEIGHT = /^(weights?|votes|shares|gewicht|stimmen|poids|voix)$/i;
 const FIRST = /^(first|given|fore|vor)[ _-]?names?$|^pr[ée]nom$/i, LAST = /^(last|family|sur|nach)[ _-]?name$/i;
 const FULL = /^((full|member|voter)[ _-]?)?name$|^(nom|nombre|nome|naam)$/i;
-const TOTAL = /^((grand |sub)?totals?|sum|summe|gesamt|somme|totale):?$/i;
+const TOTAL = /^((grand |sub ?|sous )?totals?|sum|(zwischen|gesamt)?summe|gesamt|somme|totale)$/;
 const EMAIL = /^(e-?mail|mail|courriel)([ _-]?add?resse?)?$/i;
 
 const isTitle = cell => [WEIGHT, FIRST, LAST, FULL, EMAIL].some(pattern => pattern.test(cell));
@@ -56,12 +56,18 @@ function nameColumns(columns, others) {
   return found.length ? found : others;
 }
 
+/** Return the label of a row of sums, as `wallet/secret_elections/members.py` does. */
+function sumLabel(cells, name) {
+  if (cells.some(cell => cell.includes("@"))) return;
+  const isSum = word => TOTAL.test(word.toLowerCase().match(/[\p{L}\p{N}]+/gu)?.join(" ") ?? "");
+  return [[name], cells.filter(cell => /\p{L}/u.test(cell))].find(words => words.length && words.every(isSum))?.[0];
+}
+
 /** Return the rows of voters. Throws for a row of another kind, and for one that was split at a comma in a cell. */
 function bodyOf(rows, { hasHeader }) {
   const width = hasHeader ? rows[0].width : Infinity;
   return rows.slice(hasHeader ? 1 : 0).map(({ line, cells }) => {
-    const hasAddress = cells.some(cell => cell.includes("@")), words = cells.filter(cell => /\p{L}/u.test(cell));
-    if (words.length && words.every(cell => TOTAL.test(cell))) throw new Error(`Row ${line} ("${words[0]}") looks like a row of sums. Keep only voters.`);
+    const hasAddress = cells.some(cell => cell.includes("@"));
     if (cells.filter(isTitle).length >= 2 || (hasHeader && cells.join() === rows[0].cells.join())) {
       throw new Error(`Row ${line} looks like the names of columns. They must be in the first row only.`);
     }
@@ -96,6 +102,8 @@ export function readVoters(status, rows, layout) {
   for (const { line, cells } of body) {
     const cell = i => (cells[i] ?? "").replace(/(^|;)'(?=[\s"]*[-=+@\uff1d\uff0b\uff0d\uff20])/g, "$1"), email = cell(emailAt);
     const name = naming.map(cell).join(" ").replace(/\s+/g, " ").trim(), id = identity({ name, email });
+    const label = sumLabel(cells, name);
+    if (label) throw new Error(`Row ${line} ("${label}") looks like a row of sums. Keep only voters.`);
     if (!name && !email) throw new Error(`Row ${line} has neither a name nor an email address.`);
     if (lines.has(id)) throw new Error(`Rows ${lines.get(id)} and ${line} name the same voter. Delete one, or make their names differ.`);
     lines.set(id, line);
