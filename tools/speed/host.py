@@ -6,6 +6,8 @@ import sys
 import tempfile
 from pathlib import Path
 
+import psutil
+
 try:
     from raclette.deploy.local_network import LocalNetwork, NetworkPlan
 except ImportError:
@@ -17,6 +19,9 @@ async def main(nodes: int, protocol: str, accounts: int) -> None:
         async with LocalNetwork(NetworkPlan(Path(folder), nodes, protocol=protocol, accounts=accounts)) as network:
             if not await network.linked():
                 sys.exit("the nodes did not connect to each other")
+            # With an empty cache, nodes of some releases compile in a subprocess, and are slower until it ends.
+            while any(psutil.Process(node.pid).children() for node in network.nodes):
+                await asyncio.sleep(0.2)
             print(
                 json.dumps([network.genesis.chain_id, {node.rpc_url: node.pid for node in network.nodes}]), flush=True
             )

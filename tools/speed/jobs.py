@@ -62,9 +62,13 @@ def singles(installation: Installation) -> dict[str, Any]:
     return installation.network(measure_singles)
 
 
+def one_node(installation: Installation) -> dict[str, Any]:
+    return installation.network(measure_singles, 1)
+
+
 def load(nodes: int, readers: int, *rows: Row, pairs: int = 3) -> Job:
     measure = partial(measure_load, seconds=LOAD_S, outstanding=OUTSTANDING, readers=readers)
-    return Job(lambda installation: installation.network(measure, nodes), rows, pairs, singles)
+    return Job(lambda installation: installation.network(measure, nodes), rows, pairs, one_node)
 
 
 def pause(installation: Installation) -> dict[str, Any]:
@@ -81,7 +85,8 @@ def suite() -> Job:
     if shutil.which("anvil"):
         rows += [Row(f"{row.name}-anvil", row.key, "of Anvil's", "chains.anvil.cpu_s") for row in rows]
         more += " --only anvil"
-    return Job(command(words + more), rows, 2, command(words))
+    # `bench rpc` compiles the EVM, which `raclette dev` would otherwise do in the background of some runs.
+    return Job(command(words + more), rows, 2, lambda side: side.command("bench rpc --count 1") | side.command(words))
 
 
 BESIDE_READERS = "with_rpc_load.committed_per_s"
@@ -90,7 +95,7 @@ JOBS = [
         singles,
         [Row("single-cpu", "single_cpu_ms", "CPU ms"), Row("single-latency", "single_p50_ms", "ms")],
         3,
-        singles,
+        one_node,
     ),
     load(
         4,
@@ -105,7 +110,7 @@ JOBS = [
     whole("hunt", "hunt pbft --seeds 24 --jobs 1 --json"),
     fixed("bench votes --json", Row("votes", "messages_per_s", "votes/s")),
     suite(),
-    Job(pause, [Row("pause", "longest_s", "s")], 1, singles),
+    Job(pause, [Row("pause", "longest_s", "s")], 1, one_node),
     load(7, 0, Row("live7", "committed_per_s", "transfers/s"), pairs=2),
     load(16, 0, Row("live16", "committed_per_s", "transfers/s"), pairs=1),
     fixed("bench sim --nodes 10000 --blocks 100 --json", Row("sim", "cpu_s", "CPU s")),
