@@ -48,11 +48,10 @@ class Checkpoints:
     def on_checkpoints(self, votes: Iterable[CheckpointVote]) -> None:
         """Record the votes, then count each new (height, hash) once."""
         core = self.core
+        me, low, interval = core.me, core.low, self.interval
         news: dict[tuple[int, bytes], CheckpointVote] = {}
         for vote in votes:
-            if vote.sender == core.me or vote.height <= core.low or vote.height % self.interval:
-                continue
-            if self._file(vote):
+            if vote.sender != me and vote.height > low and not vote.height % interval and self._file(vote):
                 news[vote.height, vote.block_hash] = vote
         for vote in news.values():
             self._count(vote)
@@ -97,9 +96,9 @@ class Checkpoints:
         core.raise_low(certificate.height)
         if self.ahead is not None and self.ahead.height <= core.low:
             self.ahead = None
-        for votes in self.votes.values():
-            for old in [height for height in votes if height < core.low]:
-                del votes[old]
+        low = core.low
+        for votes, old in [(kept, height) for kept in self.votes.values() for height in kept if height < low]:
+            del votes[old]
 
     def _file(self, vote: CheckpointVote) -> bool:
         votes = self.votes.setdefault(vote.sender, {})

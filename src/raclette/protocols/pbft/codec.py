@@ -39,7 +39,7 @@ from raclette.protocols.pbft.messages import (
     Vote,
 )
 from raclette.protocols.pbft.quorum import Certificate, Committee
-from raclette.protocols.pbft.statement import ITEMS, SHORT_ITEMS, STATEMENT_BYTES_MAX, Statement
+from raclette.protocols.pbft.statement import ITEMS, SHORT_ITEMS, STATEMENT_BYTES_MAX, Statement, joined_items
 from raclette.protocols.wire import expect, frame, read, u64
 
 # A header with a node id in extra_data has about 620 bytes; the rest is room for large integers.
@@ -63,7 +63,7 @@ _signed_fields = attrgetter(*Statement._fields)
 @lru_cache(maxsize=256)
 def _around_sender(kind: int, fields: tuple[Any, ...], size: int) -> tuple[bytes, bytes]:
     """Return the bytes that all votes for a block share: before the one-byte sender, and before the signature."""
-    before = b"".join(map(encode_bytes, Statement(*fields).encode()))
+    before = joined_items(Statement(*fields))
     between = encode_length(size, 0x80)
     return bytes((kind,)) + list_prefix(len(before) + 1 + len(between) + size) + before, between
 
@@ -150,8 +150,8 @@ class Codec(Immutable):
         self, statement: Statement, votes: tuple[tuple[int, bytes], ...], descendants: tuple[Header, ...]
     ) -> bytes:
         """Encode a block's stored certificate: a quorum of COMMITs for it or for its last given descendant."""
-        after = rlp.encode([header.encoded for header in descendants])
-        return encode_signed(b"".join(map(encode_bytes, statement.encode_short())), votes, after)
+        after = rlp.encode([header.encoded for header in descendants]) if descendants else list_prefix(0)
+        return encode_signed(joined_items(statement, short=True), votes, after)
 
     def view_change_content(self, view: int, checkpoint: Certificate | None, prepared: Certificate | None) -> bytes:
         """Return the bytes that a VIEW-CHANGE signs."""

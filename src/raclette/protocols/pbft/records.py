@@ -12,11 +12,12 @@ from functools import lru_cache, partial
 from raclette.chain.block import Block
 from raclette.primitives import rlp
 from raclette.primitives.errors import DecodeError
-from raclette.primitives.rlp import as_bytes, bytes_to_int, encode_bytes, int_to_bytes
+from raclette.primitives.rlp import as_bytes, bytes_to_int, int_to_bytes
 from raclette.protocols.committee import encode_signed
 from raclette.protocols.pbft.codec import Codec
 from raclette.protocols.pbft.messages import NewView, ViewChange
 from raclette.protocols.pbft.quorum import Certificate
+from raclette.protocols.pbft.statement import joined_items
 from raclette.protocols.records import BODY, read_records
 
 VIEW = b"view"
@@ -60,7 +61,7 @@ def encode_view(codec: Codec, view: int, base_height: int, base_hash: bytes, new
 
 def encode_certificate(codec: Codec, certificate: Certificate) -> bytes:
     """Encode a prepared or stable-checkpoint certificate."""
-    return encode_signed(b"".join(map(encode_bytes, certificate.statement.encode())), certificate.votes)
+    return encode_signed(joined_items(certificate.statement), certificate.votes)
 
 
 def restore(codec: Codec, records: Mapping[bytes, bytes]) -> Restored:

@@ -6,10 +6,11 @@ a statement on whole. A new field changes the wire format and the databases.
 """
 
 from collections.abc import Sequence
+from functools import lru_cache
 from typing import NamedTuple
 
 from raclette.chain.header import Header
-from raclette.primitives.rlp import Item, as_bytes, int_to_bytes
+from raclette.primitives.rlp import Item, as_bytes, encode_bytes, int_to_bytes
 from raclette.protocols.wire import u64
 
 # The encoded fields with their RLP prefixes: two 8-byte integers and a hash.
@@ -47,6 +48,12 @@ class Statement(NamedTuple):
     def for_block(self, header: Header) -> "Statement":
         """Return a copy with the height and hash of `header`."""
         return self._replace(height=header.number, block_hash=header.hash)
+
+
+@lru_cache(maxsize=64)
+def joined_items(statement: Statement, short: bool = False) -> bytes:
+    """Return the RLP items of `encode` or `encode_short`, concatenated. Cached: simulated replicas share them."""
+    return b"".join(map(encode_bytes, statement.encode_short() if short else statement.encode()))
 
 
 ITEMS = len(Statement._fields)

@@ -55,6 +55,7 @@ class FastDelivery(Delivery):
     ) -> None:
         super().__init__(world, wires, policies, default, neighbours)
         self._fast = wires
+        self._arrivals, self._seconds = wires.fates[0].data, wires.fates[1].data
         # Receivers as arrays, by the identity of the tuple (which is kept, so that it stays the only one).
         self._packed: dict[int, tuple[tuple[int, ...], Words]] = {}
         self._singles = np.arange(len(world.nodes), dtype=np.int64)
@@ -97,16 +98,20 @@ class FastDelivery(Delivery):
         return rows.open(ballot)
 
     def _launch(self, envelope: Envelope, sender: int, receivers: tuple[int, ...], row: Row | None = None) -> None:
-        world, fates = self._world, self._fast.fates
+        world = self._world
         packed = self._pack(receivers)
         count, arriving, lost, shut, down, latest, seconds = self._fast.launch(world.now, sender, packed, envelope.size)
         world.trace.row(world.now, sender, envelope.size, envelope.content)
-        world.trace.words(fates[:2, :count] if seconds else fates[0, :count])
+        world.trace.words(self._arrivals[:count])
+        if seconds:
+            world.trace.words(self._seconds[:count])
         if lost or shut or down:
             self._lose(lost, shut, down)
         self._account(envelope, count, arriving)
         if not world.undone:
-            self._late += [(arrival, envelope.kind) for arrival in fates[:2, :count].ravel().tolist() if arrival > 0]
+            for arrival in (*self._arrivals[:count], *self._seconds[:count]):
+                if arrival > 0:
+                    self._late.append((arrival, envelope.kind))
         elif latest > self.latest:
             self.latest = latest
         if row is None:

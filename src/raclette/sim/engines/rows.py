@@ -1,6 +1,7 @@
 """Python interface to the compiled rows of votes in flight (see `compiled`)."""
 
 from collections.abc import Hashable
+from operator import itemgetter
 from typing import Any, TypeAlias
 
 import numpy as np
@@ -34,7 +35,7 @@ class Row:
         self.ballot = ballot
         self.thresholds = thresholds
         self.envelopes: dict[int, Envelope] = {}
-        self.messages = np.empty(nodes, dtype=object)
+        self.messages: list[Any] = [None] * nodes
         self.spoke: set[int] = set()
         self.wake = NO_WAKE
         self.latest = 0
@@ -54,6 +55,8 @@ class Rows:
             again=np.zeros((3 * nodes, 4), dtype=np.int64),
             authors=np.zeros(authors, dtype=np.int64),
         )
+        # Slicing a memoryview costs a fraction of slicing the array.
+        self._authors = self.book.authors.data
         self.nodes = nodes
         self.free = list(range(count - 1, -1, -1))
         # Rows in use by place, in order of their making.
@@ -99,7 +102,8 @@ class Rows:
 
     def votes(self, row: Row, taken: int) -> tuple[Any, ...]:
         """Return the messages that were last handed over, in order of arrival."""
-        return tuple(row.messages[self.book.authors[:taken]].tolist())
+        found = itemgetter(*self._authors[:taken].tolist())(row.messages)
+        return found if taken > 1 else (found,)
 
     def arrived(self, row: Row, node: int, time: int, order: int) -> int:
         """Count the votes that have arrived."""

@@ -8,7 +8,6 @@ from collections.abc import Sequence
 from hashlib import blake2b
 from struct import Struct, pack
 from sys import byteorder
-from typing import Any
 
 _ROW = Struct("<4q").pack
 # Bytes kept before they are hashed.
@@ -34,9 +33,12 @@ class Trace:
         """Fold in signed 64-bit integers."""
         self._kept += pack(f"<{len(integers)}q", *integers)
 
-    def words(self, array: Any) -> None:
-        """Fold in a numpy array, as `integers` would."""
-        self._kept += (array.byteswap() if byteorder == "big" else array).tobytes()
+    def words(self, words: memoryview) -> None:
+        """Fold in a buffer of signed 64-bit integers, as `integers` would."""
+        if byteorder == "little":
+            self._kept += words
+        else:
+            self.integers(words)
 
     def _fold(self) -> None:
         self._hash.update(self._kept)
