@@ -129,10 +129,11 @@ class Mempool:
 
     def is_executable(self, transaction_hash: bytes) -> bool:
         """Return whether a transaction is pending, and it and its lane's first one pay the base fee."""
-        entry = self._entry(transaction_hash)
-        if entry is None or entry.fee < self._base_fee or not is_pending(entry):
+        entry = self._entries.get(transaction_hash[:SHORT_ID_BYTES])
+        if entry is None or entry.transaction.hash != transaction_hash or entry.fee < self._base_fee:
             return False
-        return entry.lane.entries[entry.lane.next].fee >= self._base_fee
+        lane = entry.lane
+        return lane.next <= (entry.transaction.nonce or 0) < lane.end and lane.entries[lane.next].fee >= self._base_fee
 
     def pays_base_fee(self, transaction_hash: bytes) -> bool:
         """Return whether a pending or queued transaction pays the base fee."""
@@ -529,7 +530,11 @@ class Mempool:
                 reached[transaction.sender] = nonce + 1
         for sender, next_nonce in reached.items():
             lane = self._lanes.get(sender)
-            if lane is not None and lane.next < next_nonce:
+            if lane is None or lane.next >= next_nonce:
+                continue
+            if lane.nonces[-1] < next_nonce:
+                self._waiting.drop(lane)
+            else:
                 self._waiting.settle(lane, next_nonce)
                 self._recheck(lane, state)
         self._recount(transactions, state)

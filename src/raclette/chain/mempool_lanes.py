@@ -27,16 +27,17 @@ class Lanes:
     def insert(self, transaction: Transaction, standing: Standing, now: int, fee: int) -> None:
         """Add a transaction whose nonce and conflict keys are free. `fee` is its price in the next block."""
         key, nonce, size = lane_key(transaction), transaction.nonce or 0, len(transaction.raw)
+        ranking, cost = self.ranking, standing.cost
         lane = self.by_key.get(key)
         if lane is None:
             lane = self.by_key[key] = Lane(key, standing.next_nonce or 0)
         self._arrivals += 1
-        self.ranking.version += 1
-        entry = Entry(transaction, lane, self._arrivals, now, standing.cost, fee)
+        ranking.version += 1
+        entry = Entry(transaction, lane, self._arrivals, now, cost, fee)
         self.entries[transaction.hash[:SHORT_ID_BYTES]] = lane.entries[nonce] = entry
         self.bytes += size
         lane.bytes += size
-        lane.cost += standing.cost
+        lane.cost += cost
         if transaction.nonce is None:
             share = self.loose.setdefault(transaction.sender, [0, 0])
             share[0] += 1
@@ -45,13 +46,16 @@ class Lanes:
             self.claims[claim] = entry
         if not lane.nonces or nonce > lane.nonces[-1]:
             lane.nonces.append(nonce)
+            if nonce == lane.end:
+                lane.end += 1
+                self.pending += 1
         else:
             insort(lane.nonces, nonce)
-        if nonce == lane.end:
-            self._extend(lane)
+            if nonce == lane.end:
+                self._extend(lane)
         if nonce == lane.next:
-            self.ranking.list_head(entry)
-        self.ranking.list_tail(lane, nonce)
+            ranking.list_head(entry)
+        ranking.list_tail(lane, nonce)
 
     def remove(self, entry: Entry) -> None:
         """Remove an entry. The heaps drop it lazily."""
@@ -87,6 +91,20 @@ class Lanes:
         head = lane.entries.get(next_nonce)
         if head is not None:
             self.ranking.list_head(head)
+
+    def drop(self, lane: Lane) -> None:
+        """Remove a sender's whole lane: `settle` for a next nonce above all of its own, in half the time."""
+        del self.by_key[lane.key]
+        self.pending -= lane.end - lane.next
+        self.bytes -= lane.bytes
+        while lane.entries:
+            _, entry = lane.entries.popitem()
+            entry.gone = True
+            self.ranking.version += 1
+            del self.entries[entry.transaction.hash[:SHORT_ID_BYTES]]
+            for claim in entry.transaction.conflicts:
+                if self.claims.get(claim) is entry:
+                    del self.claims[claim]
 
     def _forget(self, entry: Entry, nonce: int) -> None:
         transaction, lane = entry.transaction, entry.lane

@@ -12,7 +12,7 @@ Source: Ethereum Yellow Paper, section 4.2 and appendix F; EIP-2, EIP-155, EIP-2
 EIP-1559, EIP-4844, EIP-7702. Error messages are geth's, since wallets display them.
 """
 
-from collections.abc import Callable, Collection, Sequence
+from collections.abc import Callable, Collection, Iterable, Sequence
 from functools import lru_cache
 from struct import Struct
 from typing import Any, NamedTuple
@@ -116,6 +116,8 @@ _ZERO_SCALAR = bytes(32)
 _PARITY_BYTES = (b"\x00", b"\x01")
 
 
+# For the path of every transfer: `_new` creates a named tuple from all its fields in a third of the constructor's time.
+_new, _number = tuple.__new__, int.from_bytes
 # Result format of `transfer_kernel`.
 _TRANSFER = Struct(">32s32s32sB32sQQQ32s32s32s20sHH")
 
@@ -131,6 +133,27 @@ def read_transfers_by(function: Callable[[bytes], bytes]) -> None:
     """Install the compiled decoder of `transfer_kernel` for this process."""
     global _read_transfer
     _read_transfer = function
+
+
+# Results of `recover_ahead` that `decode_authored` has not taken yet: raw -> (output of the kernel, sender). Each
+# access is one dictionary operation, atomic in CPython.
+_ahead: dict[bytes, tuple[bytes, bytes]] = {}
+AHEAD_MAX = 1_024
+
+
+def recover_ahead(raws: Iterable[bytes]) -> None:
+    """Recover the senders of those `raws` that the compiled decoder reads, for `decode_authored`. Never raises.
+
+    A recovery evicts the interpreter's code and data from the processor's caches, so recoveries in a row save time.
+    """
+    if len(_ahead) > AHEAD_MAX:
+        _ahead.clear()
+    for raw, transfer in [(raw, _read_transfer(raw)) for raw in raws]:
+        try:
+            if transfer:
+                _ahead[raw] = transfer, recover_compact(transfer[:32], transfer[32:97])
+        except DecodeError:
+            continue  # `decode_authored` raises the error of its first check that fails
 
 
 def decode_transaction(raw: bytes, chain_id: int, *, base_fee: int = 0, allow_unprotected: bool = False) -> Transaction:
@@ -156,9 +179,9 @@ def decode_authored(
     `allow_high_s` accepts malleable signatures, as before EIP-2.
     """
     s_max = _S_MAX_BYTES if allow_high_s else _LOW_S_MAX_BYTES
-    transfer = _read_transfer(raw)
+    transfer, sender = (_ahead.pop(raw, None) if _ahead else None) or (_read_transfer(raw), None)
     if transfer and DYNAMIC_FEE in types:
-        return _interpret_transfer(raw, transfer, chain_id, s_max)
+        return _interpret_transfer(raw, transfer, sender, chain_id, s_max)
     size = len(raw)
     if size > TRANSACTION_BYTES_MAX:
         raise Refused("oversized", f"oversized data: transaction size {size}, limit {TRANSACTION_BYTES_MAX}")
@@ -177,16 +200,17 @@ def decode_authored(
     return Authored(keccak256(raw), recover_compact(digest, signature), detail)
 
 
-def _interpret_transfer(raw: bytes, transfer: bytes, chain_id: int, s_max: bytes) -> Authored:
-    """Validate the output of `transfer_kernel` as `_interpret` does, and recover the sender."""
+def _interpret_transfer(raw: bytes, transfer: bytes, sender: bytes | None, chain_id: int, s_max: bytes) -> Authored:
+    """Validate the output of `transfer_kernel` as `_interpret` does, and recover the sender if it is None."""
     digest, r, s, parity, name, chain, nonce, gas, tip, fee, value, to, data, end = _TRANSFER.unpack(transfer)
     _require_chain(chain, chain_id)
     _check_signature(r, s, parity, s_max)
     _check_nonce(nonce)
-    number = int.from_bytes
-    amounts = number(tip), number(fee), gas, to, number(value), raw[data:end]
-    detail = EthereumTransaction(DYNAMIC_FEE, chain_id, nonce, *amounts, (), parity, number(r), number(s))
-    return Authored(name, recover_compact(digest, transfer[32:97]), detail)
+    fields = (
+        DYNAMIC_FEE, chain_id, nonce, _number(tip), _number(fee), gas, to, _number(value), raw[data:end], (),
+        parity, _number(r), _number(s), (), (), 0,
+    )  # fmt: skip
+    return _new(Authored, (name, sender or recover_compact(digest, transfer[32:97]), _new(EthereumTransaction, fields)))
 
 
 def _check_signature(r: bytes, s: bytes, parity: int, s_max: bytes) -> None:

@@ -10,6 +10,7 @@ from raclette.chain.ledger import Transaction
 from raclette.live.effects import EffectQueue
 from raclette.live.logs import Logger
 from raclette.live.slow_checks import SlowChecks
+from raclette.node.decode_cache import DecodeMemo
 from raclette.node.host import HostEffect
 from raclette.primitives.errors import Refused
 
@@ -107,7 +108,8 @@ class Submissions:
         return results
 
     async def _take_in(self, raws: Sequence[bytes]) -> list[bytes | Refused]:
-        decoded: Iterable[Transaction | Refused] = map(self._decode_any, raws)
+        in_turn = self._decode.ahead(raws) if isinstance(self._decode, DecodeMemo) else raws
+        decoded: Iterable[Transaction | Refused] = map(self._decode_any, in_turn)
         if self._decoder is not None:
             decoded = await asyncio.get_running_loop().run_in_executor(self._decoder, list, decoded)
         elif self._slow is not None:

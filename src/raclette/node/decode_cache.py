@@ -4,15 +4,18 @@ Gate threads fill it and the chain reads it. It has two generations: a full youn
 promotes the entry. Every step is a single dictionary operation, atomic in CPython.
 """
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterator, Sequence
 
 from raclette.chain.ledger import Transaction
+from raclette.chain.transaction import recover_ahead
 from raclette.primitives.units import MEBIBYTE
 
 # Two generations of this many: enough for every transaction of the blocks in flight and of a full mempool's busy part.
 GENERATION = 32_768
 # ... and of about this many bytes: a transaction may be a thousand times as large as a payment.
 GENERATION_BYTES = 32 * MEBIBYTE
+# Senders that are recovered in a row: 3 ms.
+TOGETHER = 64
 
 
 class DecodeMemo:
@@ -34,6 +37,14 @@ class DecodeMemo:
         found = self._old.get(raw) or self._decode(raw)
         self.remember(found)
         return found
+
+    def ahead(self, raws: Sequence[bytes]) -> Iterator[bytes]:
+        """Yield `raws`, which the caller decodes in turn, and recover the senders of each few together beforehand."""
+        for start in range(0, len(raws), TOGETHER):
+            part = raws[start : start + TOGETHER]
+            if len(part) > 1:
+                recover_ahead([raw for raw in part if raw not in self._young and raw not in self._old])
+            yield from part
 
     def known(self, raw: bytes) -> Transaction | None:
         """Return a cached transaction without promoting it."""

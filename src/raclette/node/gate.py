@@ -227,7 +227,7 @@ class NodeGate:
         return "block-transactions", BlockTransactions(block_hash, items)
 
     def _decoded(self, raws: Sequence[bytes]) -> Iterable[Transaction]:
-        for raw in raws:
+        for raw in self._decode_transaction.ahead(raws):
             try:
                 yield self._decode_transaction(raw)
             except Refused as error:

@@ -10,7 +10,7 @@ releases the GIL.
 
 import re
 from string import hexdigits
-from typing import NamedTuple
+from typing import Any, NamedTuple
 
 from btclib_secp256k1 import ecdh, ffi, lib, recovery
 from btclib_secp256k1 import keys as points
@@ -39,6 +39,8 @@ _SIGNATURE = ffi.typeof("secp256k1_ecdsa_recoverable_signature *")
 _PUBLIC_KEY = ffi.typeof("secp256k1_pubkey *")
 _POINT = ffi.typeof(f"unsigned char[{UNCOMPRESSED_KEY_BYTES}]")
 _SIZE = ffi.typeof("size_t *")
+# Unused sets of buffers for `_signer`, at most one per thread: allocating a set costs a twentieth of a recovery.
+_spare_buffers: list[tuple[Any, ...]] = []
 
 
 class Signature(NamedTuple):
@@ -121,7 +123,7 @@ def _signer(digest: bytes, signature: bytes) -> bytes:
     """Recover the 65-byte public key that signed `digest`; every recovery goes through here. Raises DecodeError.
 
     Calls the C functions without the binding's wrappers. They read fixed sizes and require a recovery id in range, so
-    both are checked first. Thread-safe: the context is only read, and buffers are per call.
+    both are checked first. Thread-safe: the context is only read, and each call has its own buffers.
     """
     if len(signature) != SIGNATURE_BYTES:
         raise DecodeError("bad-signature", f"{len(signature)} bytes, not {SIGNATURE_BYTES}")
@@ -130,14 +132,20 @@ def _signer(digest: bytes, signature: bytes) -> bytes:
     recovery_id = signature[-1]
     if recovery_id > _RECOVERY_ID_MAX:
         raise DecodeError("bad-signature", f"recovery id {recovery_id}; expected 0 to {_RECOVERY_ID_MAX}")
-    parsed, key = ffi.new(_SIGNATURE), ffi.new(_PUBLIC_KEY)
+    try:
+        buffers = _spare_buffers.pop()
+    except IndexError:
+        point = ffi.new(_POINT)
+        buffers = ffi.new(_SIGNATURE), ffi.new(_PUBLIC_KEY), point, ffi.new(_SIZE, len(point)), ffi.buffer(point)
+    parsed, key, point, size, point_bytes = buffers
     if not lib.secp256k1_ecdsa_recoverable_signature_parse_compact(ctx, parsed, bytes(signature), recovery_id):
         raise DecodeError("bad-signature", "r or s is not below the curve's order")
     if not lib.secp256k1_ecdsa_recover(ctx, key, parsed, bytes(digest)):
         raise DecodeError("bad-signature", "public key recovery failed")
-    point = ffi.new(_POINT)
-    lib.secp256k1_ec_pubkey_serialize(ctx, point, ffi.new(_SIZE, UNCOMPRESSED_KEY_BYTES), key, _UNCOMPRESSED)
-    return bytes(ffi.buffer(point))
+    lib.secp256k1_ec_pubkey_serialize(ctx, point, size, key, _UNCOMPRESSED)  # `size` keeps its value
+    signer: bytes = point_bytes[:]
+    _spare_buffers.append(buffers)
+    return signer
 
 
 def _compact(r: int, s: int, y_parity: int) -> bytes:

@@ -111,7 +111,7 @@ class Bank:
                 f"max priority fee per gas higher than max fee per gas: address {checksum_address(sender)}, "
                 f"maxPriorityFeePerGas: {tip}, maxFeePerGas: {cap}",
             )
-        gas = gas_needed(detail)
+        gas = gas_for(detail.to, detail.data, detail.access_list)
         if detail.gas < gas:
             raise Refused("intrinsic-gas", f"intrinsic gas too low: gas {detail.gas}, minimum needed {gas}")
         if detail.gas > self.gas_limit:
@@ -157,7 +157,7 @@ class Bank:
                 f"insufficient funds for gas * price + value: balance {balance}, tx cost {cost}, "
                 f"overshot {cost - balance}",
             )
-        return Standing(next_nonce, balance, cost)
+        return tuple.__new__(Standing, (next_nonce, balance, cost, None))  # faster than the constructor
 
     @enforces_permissions
     def execute(
@@ -212,11 +212,6 @@ class Bank:
         if len(arguments) != 1:
             raise Misuse(f"query {path!r} takes one argument, not {len(arguments)}")
         return QUERIES[path](arguments[0], state)
-
-
-def gas_needed(detail: EthereumTransaction) -> int:
-    """Return the gas that the transaction uses; it does not depend on the state."""
-    return gas_for(detail.to, detail.data, detail.access_list)
 
 
 def gas_for(to: bytes | None, data: bytes, access_list: AccessList = ()) -> int:

@@ -81,7 +81,7 @@ class Execute:
         elif value and to is not None:
             sender.balance -= value
             self._account(to).balance += value
-        return Receipt(succeeded, self.gas_used, detail.type)
+        return tuple.__new__(Receipt, (succeeded, self.gas_used, detail.type, (), ()))  # faster than the constructor
 
     def finish(self) -> None:
         """Pay the reward and write what changed; an account with nothing left is removed (EIP-161)."""
