@@ -12,7 +12,7 @@ from raclette.exams.ledgers import examine
 from raclette.lab.hunt.nodes import draw_config
 from raclette.lab.hunt.tactics import find_tactic
 from raclette.lab.mutants import find_mutant
-from raclette.lab.scenario.tolerance import too_many
+from raclette.lab.tolerance import too_many
 from raclette.ledgers import find_ledger, ledger_names
 from raclette.primitives.errors import ConfigError, InvariantBroken
 from raclette.primitives.units import SECOND

@@ -60,3 +60,12 @@ def test_dev_imports_neither_protobuf_nor_structlog(tmp_path: Path) -> None:
     modules = set(done.stdout.splitlines()[-1].split())
     assert "raclette.rpc.server" in modules
     assert not {"google.protobuf", "structlog"} & modules
+
+
+@pytest.mark.slow
+def test_sim_and_hunt_import_no_web_server_and_no_figures(tmp_path: Path) -> None:
+    program = "import sys, raclette.lab.hunt.hunter, raclette.lab.scenario; print(*sys.modules)"
+    done = subprocess.run([sys.executable, "-c", program], capture_output=True, text=True, check=True, cwd=tmp_path)
+    modules = set(done.stdout.split())
+    assert "raclette.lab.report.run_summary" in modules
+    assert not {"jinja2", "raclette.explorer", "raclette.lab.report.run", "uvicorn"} & modules

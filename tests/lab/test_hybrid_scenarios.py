@@ -3,7 +3,7 @@
 import pytest
 
 from raclette.lab.scenario import open_scenario, read_scenario, resolve, to_config
-from raclette.lab.scenario.tolerance import too_many
+from raclette.lab.tolerance import too_many
 from raclette.node.node import Node
 from raclette.protocols.hybrid import HybridEngine
 from raclette.protocols.hybrid.committee_schedule import Past

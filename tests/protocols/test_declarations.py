@@ -9,7 +9,7 @@ import pytest
 from raclette import protocols
 from raclette.exams.protocols import exam_runs
 from raclette.lab.compare.timeouts import timeout_of
-from raclette.lab.scenario.tolerance import too_many
+from raclette.lab.tolerance import too_many
 from raclette.primitives.errors import ConfigError
 from raclette.protocols import PROTOCOLS, Declaration, Protocol, declaration_of, find_protocol
 from raclette.protocols.parameters import parse_parameters

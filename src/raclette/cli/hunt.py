@@ -26,6 +26,7 @@ from raclette.cli.progress_bars import progress_bar
 from raclette.cli.results import file_for, folder_for
 from raclette.primitives.defaults import DEFAULT_PROTOCOL
 from raclette.primitives.errors import ConfigError
+from raclette.primitives.gc_tuning import importing
 from raclette.protocols import PROTOCOLS
 from raclette.store.paths import parse_path
 
@@ -98,7 +99,8 @@ def hunt(
     Exit code 0 if nothing was found, else 1. With a mutant planted: 0 if it was caught, 1 if not. Findings made before
     an interruption are reported.
     """
-    from raclette.lab.hunt import HuntConfig
+    with importing():
+        from raclette.lab.hunt import HuntConfig
 
     said = given(context)
     if replay:

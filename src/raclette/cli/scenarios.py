@@ -32,6 +32,7 @@ from raclette.cli.results import SCENARIO, report_for, write_report
 from raclette.cli.summaries import tell_summary
 from raclette.cli.violations import show_blame, show_violations
 from raclette.primitives.errors import ConfigError
+from raclette.primitives.gc_tuning import importing
 from raclette.primitives.spelling import parse_number
 from raclette.primitives.text import TextError, parse_toml
 
@@ -159,7 +160,8 @@ class ScenarioRequest:
 
     def __init__(self, source: str, *, put: Sequence[str], beyond: bool, seed: int | None, seeds: int) -> None:
         """Read the scenario. `seeds` 0 means the file's count, or one if `seed` is given. Raises ConfigError."""
-        from raclette.lab.scenario import open_scenario, read_scenario
+        with importing():
+            from raclette.lab.scenario import open_scenario, read_scenario
 
         self.source, self.put, self.wants_beyond = source, list(put), beyond
         values = read_values(put)

@@ -6,7 +6,7 @@ on it exactly if they include the same transactions in the same order.
 
 from collections.abc import Callable, Container, Mapping, Sequence
 from dataclasses import replace
-from itertools import islice
+from itertools import chain, islice
 
 from raclette.chain.block import Block
 from raclette.chain.header import ADDRESS_BYTES, Header
@@ -228,9 +228,11 @@ class LightChain:
             if (parent.number < self.head.number)
             else []
         )
+        if parent.hash == self.head.hash:
+            return list(islice(self.pool, count))  # `adopt` has removed what the head's branch includes
         before = self._executed_before(parent)
         found: list[bytes] = []
-        for transaction in (*self.pool, *reverted):
+        for transaction in chain(self.pool, reverted):
             if not before(transaction):
                 found.append(transaction)
                 if len(found) == count:

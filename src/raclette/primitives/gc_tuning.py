@@ -6,6 +6,7 @@ allocations (Python's default) costs a third of the time of large blocks and up 
 
 import atexit
 import gc
+import sys
 from collections.abc import Iterator
 from contextlib import contextmanager
 
@@ -37,6 +38,16 @@ def imported() -> None:
     if not gc.isenabled():
         gc.freeze()
         gc.enable()
+
+
+@contextmanager
+def importing() -> Iterator[None]:
+    """Exclude a command's late imports from collection, like its first ones. Only for Raclette's own processes."""
+    count = len(sys.modules)
+    with collector_paused():
+        yield
+        if len(sys.modules) > count:
+            gc.freeze()
 
 
 @contextmanager

@@ -8,7 +8,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any
 
-from raclette.lab.scenario.tolerance import too_many
+from raclette.lab.tolerance import too_many
 from raclette.ledgers import unknown_ledger
 from raclette.primitives.errors import ConfigError
 from raclette.primitives.spelling import did_you_mean

@@ -12,7 +12,7 @@ from statistics import median
 from typing import Any
 
 from raclette.lab.compare.plan import DEPTH_DEFAULT
-from raclette.lab.scenario.tolerance import too_many
+from raclette.lab.tolerance import too_many
 from raclette.lab.workers import Died, each
 from raclette.primitives.errors import ConfigError, RacletteError
 from raclette.primitives.signing import NODE_ID_BYTES

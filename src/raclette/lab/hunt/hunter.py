@@ -70,7 +70,8 @@ class HuntConfig:
         if self.mutant:
             find_mutant(self.protocol, self.mutant)
         check_tactics(self.protocol, self.tactics)
-        check_invariants(self.without, invariant_names())
+        if self.without:  # listing the names imports every protocol
+            check_invariants(self.without, invariant_names())
         if self.seeds < 0 or self.seconds < 0 or not (self.seeds or self.seconds):
             raise ConfigError("seeds, minutes: one of them must be above 0")
         if self.first < 0:

@@ -126,6 +126,7 @@ class Grown:
 def grown(protocol: str, height: int) -> Grown:
     """Grow the chain of both nodes, apart if the protocol lets a part of the network go on."""
     world = Simulation(_config(protocol)).world
+    world.observers.clear()  # this run has no verdict
     if _mined(protocol):
         world.block(WAYS)
     copies: dict[int, MemoryStore] = {}

@@ -1,6 +1,17 @@
 """Offline HTML reports of runs and sweeps, with each figure's picture and data."""
 
-from raclette.lab.report.document import Document
-from raclette.lab.report.run import Run, write_run_report
+from importlib import import_module
+from typing import TYPE_CHECKING, Any
+
+if TYPE_CHECKING:
+    from raclette.lab.report.document import Document
+    from raclette.lab.report.run import Run, write_run_report
 
 __all__ = ["Document", "Run", "write_run_report"]
+
+
+def __getattr__(name: str) -> Any:
+    """Load a public name on first use (PEP 562), so that a run without a report loads no figures."""
+    if name not in __all__:
+        raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
+    return getattr(import_module(f"{__name__}.run"), name)

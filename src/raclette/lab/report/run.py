@@ -6,6 +6,7 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any
 
+from raclette.explorer.film.texts import what_broke
 from raclette.lab.figures import Figure
 from raclette.lab.figures.amounts import say, say_time
 from raclette.lab.report.chain_figures import block_tree, growth, waiting, waits
@@ -150,8 +151,6 @@ def _rows(numbers: Mapping[str, Mapping[str, Any]]) -> Iterator[tuple[str, ...]]
 
 
 def _violations(document: Document, runs: Sequence[Run]) -> None:
-    from raclette.explorer.film.texts import what_broke  # late, since it loads the explorer and its server
-
     broken = [run for run in runs if not run.report["agreed"]]
     rows = [
         (

@@ -8,8 +8,8 @@ from raclette.lab.scenario.faults import FaultPlan, plan_faults
 from raclette.lab.scenario.model import Liars, Scenario
 from raclette.lab.scenario.nodes import STREAM_LIARS, STREAM_POWER, STREAM_STAKE, choose, divide, set_shares
 from raclette.lab.scenario.section import ScenarioError
-from raclette.lab.scenario.tolerance import too_many, too_many_in_terms
 from raclette.lab.scenario.values import parse_duration, parse_share
+from raclette.lab.tolerance import too_many, too_many_in_terms
 from raclette.primitives.errors import ConfigError
 from raclette.primitives.randomness import Random
 from raclette.primitives.units import MILLISECOND, SECOND

@@ -5,7 +5,7 @@ from dataclasses import replace
 
 from raclette.lab.hunt.nodes.draw import draw_config
 from raclette.lab.hunt.nodes.schedule import NodeSchedule
-from raclette.lab.scenario.tolerance import too_many_in_terms
+from raclette.lab.tolerance import too_many_in_terms
 from raclette.primitives.randomness import Random
 from raclette.sim.config import SimConfig
 from raclette.sim.validator_changes import ValidatorChange

@@ -15,7 +15,7 @@ from raclette.lab.hunt.nodes.faults import MAKERS, SKEW_MAX_S, FaultPeriod
 from raclette.lab.hunt.nodes.machines import with_machines
 from raclette.lab.hunt.nodes.schedule import NodeSchedule
 from raclette.lab.hunt.parameters import varied
-from raclette.lab.scenario.tolerance import too_many
+from raclette.lab.tolerance import too_many
 from raclette.ledgers import BUILT_IN, DEFAULT_LEDGER, traits_of
 from raclette.ledgers.samples import SAMPLES
 from raclette.primitives.errors import ConfigError
