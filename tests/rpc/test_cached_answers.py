@@ -45,7 +45,7 @@ async def answers(node: Node, lookup: Lookup) -> list[bytes]:
 
 
 @pytest.mark.slow
-def test_answers_from_memory_and_from_pending_texts_equal_those_from_the_store() -> None:
+def test_answers_from_memory_equal_those_from_the_store() -> None:
     signer, store = Ed25519Signer(bytes(32)), MemoryStore()
     validators = {"validators": ["0x" + signer.public_key.hex()]}
     genesis = Genesis("pbft", "bank", protocol_parameters=validators, alloc=even_alloc(SENDERS, 10**18), base_fee=7)
@@ -62,8 +62,6 @@ def test_answers_from_memory_and_from_pending_texts_equal_those_from_the_store()
         node.handle(NodeStarted(SECOND))
         for nonce in range(BLOCKS):
             transactions = [node.decode(transfer(sender, nonce)) for sender in range(SENDERS)]
-            for transaction in transactions[1:]:
-                lookup.waiting_json(transaction)
             node.submit_many((nonce + 2) * SECOND, transactions)
         held = [node.view.in_memory(header.hash) is not None for header in node.chain.headers_from(1, BLOCKS)]
         assert held == [False, True, True, True]

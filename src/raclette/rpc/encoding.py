@@ -47,11 +47,11 @@ def encode_to_keep(value: Any) -> bytes:
 
 
 async def encode_each(items: Iterable[Any], bytes_max: int = sys.maxsize) -> list[orjson.Fragment]:
-    """Encode each item as JSON unless it is `Json`, yielding in between. Raises RpcError above `bytes_max` in all."""
+    """Encode each item as JSON (bytes are JSON already), yielding in between. Raises RpcError above `bytes_max`."""
     encoded = []
     size = yielded_at = 0
     for item in items:
-        text = item.text if type(item) is Json else encode_to_keep(item)
+        text = item if type(item) is bytes else encode_to_keep(item)
         size += len(text)
         if size > bytes_max:
             raise RpcError(RESPONSE_TOO_LARGE, "response too large")

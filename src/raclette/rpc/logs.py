@@ -19,7 +19,7 @@ from raclette.rpc.errors import LIMIT_EXCEEDED, RESPONSE_TOO_LARGE, RpcError, in
 from raclette.rpc.index_queries import blocks_mentioning, index_of
 from raclette.rpc.lookup import Lookup, movable_from, on_branch, require_header
 from raclette.rpc.parameter_types import LATEST, BlockRef, Kind, read_address, read_block, read_hash, read_list
-from raclette.rpc.render import gas_used, log_json, receipt_json
+from raclette.rpc.render import gas_used, log_json, receipt_text
 from raclette.rpc.table import Context
 
 # Logs of a receipt that are encoded in place: half a millisecond's work.
@@ -231,8 +231,8 @@ async def encode_receipt(
 
     def encode() -> bytes:
         places = enumerate(receipt.logs, logs_before)
-        logs = [orjson.Fragment(encode_to_keep(log_json(log, place, block, index))) for place, log in places]
-        return encode_to_keep(receipt_json(transaction, receipt, block.header, index, gas_used(receipts, index), logs))
+        logs = ",".join([orjson.dumps(log_json(log, place, block, index)).decode() for place, log in places])
+        return receipt_text(transaction, receipt, block.header, index, gas_used(receipts, index), logs)
 
     if len(receipt.logs) > LOGS_IN_PLACE_MAX:
         return await lookup.elsewhere(encode)

@@ -26,7 +26,7 @@ from raclette.rpc.errors import server_error
 from raclette.rpc.loop_time_budget import OTHERS_SHARE
 from raclette.rpc.parameter_types import BlockRef
 from raclette.rpc.pending import NextBlock, Pending
-from raclette.rpc.render import included_texts, transaction_json
+from raclette.rpc.render import transaction_text
 from raclette.rpc.state_snapshots import SnapshotCache, StateSnapshot, fits, remembers
 
 if TYPE_CHECKING:
@@ -86,7 +86,7 @@ class Lookup:
         """Create worker threads unless `has_one_caller`, where long work delays no other request."""
         self._decoded: ResultCache[tuple[Transaction, ...]] = ResultCache(DECODED_BLOCKS_MAX)
         self._json: ResultCache[Json] = ResultCache(JSON_BYTES_KEPT_MAX, lambda json: len(json.text))
-        self._waiting: dict[bytes, Json] = {}
+        self._waiting: dict[bytes, bytes] = {}
         self._past: SnapshotCache[PastState] = SnapshotCache()
         self._frozen: SnapshotCache[FrozenState] = SnapshotCache()
         self._next = NextBlock()
@@ -189,18 +189,14 @@ class Lookup:
             raise server_error(f"the receipts of block {block.number} are not here")
         return receipts
 
-    def waiting_json(self, transaction: Transaction) -> Json:
+    def waiting_json(self, transaction: Transaction) -> bytes:
         """Return a pending transaction's JSON, cached because clients poll the mempool."""
         text = self._waiting.get(transaction.hash)
         if text is None:
             if len(self._waiting) >= WAITING_KEPT_MAX:
                 self._waiting.clear()
-            text = self._waiting[transaction.hash] = Json(encode_to_keep(transaction_json(transaction)))
+            text = self._waiting[transaction.hash] = transaction_text(transaction)
         return text
-
-    def included_json(self, block: Block, transactions: Iterable[Transaction]) -> Iterator[Any]:
-        """Render a block's transactions for `encode_each`, from `waiting_json` where that has them."""
-        return included_texts(block, transactions, self._waiting)
 
     async def state(self, view: NodeView, header: Header) -> StateReader | None:
         """Return the state after a block, or None if it is no longer kept."""

@@ -1,6 +1,7 @@
 """JSON rendering of headers, blocks, transactions and receipts. Source: Ethereum's execution-apis."""
 
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Sequence
+from functools import lru_cache
 from itertools import islice
 from typing import Any
 
@@ -16,7 +17,6 @@ from raclette.ledgers.evm.schedule import GAS_BLOB
 from raclette.node.view import SyncProgress
 from raclette.primitives.rlp import encode_length
 from raclette.primitives.text import sendable
-from raclette.rpc.encoding import Json
 
 # Integers beyond this are written as hex text: JavaScript would round them.
 EXACT_INTEGER_MAX = 2**53 - 1
@@ -24,7 +24,9 @@ EXACT_INTEGER_MAX = 2**53 - 1
 EXTRA_DATA_SHOWN_MAX = 32
 # Wei per blob gas: always the minimum, since the blob limit equals the target.
 BLOB_BASE_FEE = 1
-_NO_BLOOM = "0x" + ZERO_BLOOM.hex()
+_NO_BLOOM = ZERO_BLOOM.hex()
+# The position of a transaction that is in no block.
+_PENDING = '"blockHash":null,"blockNumber":null,"blockTimestamp":null,"transactionIndex":null'
 # JSON names and values of `header.LATER_FIELDS`.
 _LATER = {
     "withdrawalsRoot": "0x" + LATER_FIELDS[0].hex(),
@@ -100,42 +102,62 @@ def block_size(block: Block) -> int:
 
 
 def transaction_json(transaction: Transaction, header: Header | None = None, index: int = 0) -> dict[str, Any]:
-    """Render the transaction at `index` of a block, or a pending one.
+    """Return `transaction_text` as a dictionary."""
+    shown: dict[str, Any] = orjson.loads(transaction_text(transaction, header, index))
+    return shown
+
+
+def transaction_text(transaction: Transaction, header: Header | None = None, index: int = 0) -> bytes:
+    """Render the transaction at `index` of a block, or a pending one. All values are hex, so none needs escaping.
 
     Non-Ethereum transactions have the common fields, their bytes in `raw` and their exclusive claims in `conflicts`.
     """
-    if not isinstance(transaction.detail, EthereumTransaction):
-        return _foreign_json(transaction, header, index)
+    place = _PENDING if header is None else f'{_in_block(header.hash, header.number, header.timestamp)}"{hex(index)}"'
+    start = f'{{{place},"hash":"0x{transaction.hash.hex()}","from":"0x{transaction.sender.hex()}"'
     detail = transaction.detail
-    price = detail.max_fee if header is None else detail.price(header.base_fee)
-    out: dict[str, Any] = {
-        **_place(header, index),
-        "hash": hex_data(transaction.hash),
-        "from": hex_data(transaction.sender),
-        "to": None if detail.to is None else hex_data(detail.to),
-        "nonce": hex(detail.nonce),
-        "value": hex(detail.value),
-        "input": hex_data(detail.data),
-        "gas": hex(detail.gas),
-        "gasPrice": hex(price),
-        "type": hex(detail.type),
-        "v": hex(detail.v),
-        "r": hex(detail.r),
-        "s": hex(detail.s),
-    }
-    if detail.chain_id is not None:
-        out["chainId"] = hex(detail.chain_id)
-    if detail.type != LEGACY:
-        out["yParity"] = hex(detail.y_parity)
-        out["accessList"] = access_list_json(detail.access_list) if detail.access_list else []
-    if detail.type >= DYNAMIC_FEE:
-        out["maxFeePerGas"] = hex(detail.max_fee)
-        out["maxPriorityFeePerGas"] = hex(detail.max_priority_fee)
+    if not isinstance(detail, EthereumTransaction):
+        return (start + _members(_foreign_fields(transaction)) + "}").encode()
+    kind, chain_id, nonce, tip, max_fee, gas, to, value, data, access_list, parity, r, s, _, _, _ = detail
+    price = max_fee if header is None else detail.price(header.base_fee)
+    more = "" if chain_id is None else f',"chainId":"{hex(chain_id)}"'
+    if kind != LEGACY:
+        accesses = orjson.dumps(access_list_json(access_list)).decode() if access_list else "[]"
+        more += f',"yParity":"{hex(parity)}","accessList":{accesses}'
+    if kind >= DYNAMIC_FEE:
+        more += f',"maxFeePerGas":"{hex(max_fee)}","maxPriorityFeePerGas":"{hex(tip)}"'
+    if kind in (BLOB, SET_CODE):
+        more += _members(_later_fields(detail))
+    return (
+        f'{start},"to":{_address(to)},"nonce":"{hex(nonce)}","value":"{hex(value)}","input":"0x{data.hex()}",'
+        f'"gas":"{hex(gas)}","gasPrice":"{hex(price)}","type":"{hex(kind)}","v":"{hex(detail.v)}","r":"{hex(r)}",'
+        f'"s":"{hex(s)}"{more}}}'
+    ).encode()
+
+
+def _members(fields: dict[str, Any]) -> str:
+    """Return the text that adds `fields`, at least one, to an open object."""
+    return "," + orjson.dumps(fields)[1:-1].decode()
+
+
+def _address(address: bytes | None) -> str:
+    return "null" if address is None else f'"0x{address.hex()}"'
+
+
+@lru_cache(maxsize=1)
+def _in_block(block_hash: bytes, number: int, timestamp: int) -> str:
+    """Return a transaction's position, up to the value of its index."""
+    return (
+        f'"blockHash":"0x{block_hash.hex()}","blockNumber":"{hex(number)}","blockTimestamp":"{hex(timestamp)}",'
+        '"transactionIndex":'
+    )
+
+
+def _later_fields(detail: EthereumTransaction) -> dict[str, Any]:
+    """Render the fields that only the types `BLOB` and `SET_CODE` have."""
     if detail.type == BLOB:
-        out["maxFeePerBlobGas"] = hex(detail.max_blob_fee)
-        out["blobVersionedHashes"] = list(map(hex_data, detail.blobs))
-    if detail.type == SET_CODE:
-        out["authorizationList"] = [
+        return {"maxFeePerBlobGas": hex(detail.max_blob_fee), "blobVersionedHashes": list(map(hex_data, detail.blobs))}
+    return {
+        "authorizationList": [
             {
                 "chainId": hex(signed.chain_id),
                 "address": hex_data(signed.address),
@@ -146,22 +168,7 @@ def transaction_json(transaction: Transaction, header: Header | None = None, ind
             }
             for signed in detail.authorizations
         ]
-    return out
-
-
-def included_texts(block: Block, transactions: Iterable[Transaction], pending: Mapping[bytes, Json]) -> Iterator[Any]:
-    """Render a block's transactions. The text that one had while `pending` is reused: only place and price differ."""
-    header = block.header
-    before_index = orjson.dumps(_place(header, 0)).removesuffix(b'0"}')
-    for index, transaction in enumerate(transactions):
-        known = pending.get(transaction.hash)
-        if known is None:
-            yield transaction_json(transaction, header, index)
-            continue
-        rest, detail = known.text[_NO_PLACE_BYTES:], transaction.detail
-        if isinstance(detail, EthereumTransaction) and (price := detail.price(header.base_fee)) != detail.max_fee:
-            rest = rest.replace(_PRICE % detail.max_fee, _PRICE % price)
-        yield Json(b'%b%x"%b' % (before_index, index, rest))
+    }
 
 
 def access_list_json(accesses: AccessList) -> list[dict[str, Any]]:
@@ -169,26 +176,8 @@ def access_list_json(accesses: AccessList) -> list[dict[str, Any]]:
     return [{"address": hex_data(address), "storageKeys": list(map(hex_data, slots))} for address, slots in accesses]
 
 
-def _place(header: Header | None, index: int) -> dict[str, str | None]:
-    """Render a transaction's position; null fields if it is pending."""
+def _foreign_fields(transaction: Transaction) -> dict[str, Any]:
     return {
-        "blockHash": None if header is None else hex_data(header.hash),
-        "blockNumber": None if header is None else hex(header.number),
-        "blockTimestamp": None if header is None else hex(header.timestamp),
-        "transactionIndex": None if header is None else hex(index),
-    }
-
-
-# The start of a pending transaction's text, up to the comma after its place.
-_NO_PLACE_BYTES = len(orjson.dumps(_place(None, 0))) - 1
-_PRICE = b'"gasPrice":"0x%x"'
-
-
-def _foreign_json(transaction: Transaction, header: Header | None, index: int) -> dict[str, Any]:
-    return {
-        **_place(header, index),
-        "hash": hex_data(transaction.hash),
-        "from": hex_data(transaction.sender),
         "nonce": None if transaction.nonce is None else hex(transaction.nonce),
         "gas": hex(transaction.gas),
         "gasPrice": hex(transaction.fee),
@@ -200,28 +189,31 @@ def _foreign_json(transaction: Transaction, header: Header | None, index: int) -
 def receipt_json(
     transaction: Transaction, receipt: Receipt, header: Header, index: int, gas: int, logs: Any
 ) -> dict[str, Any]:
-    """Render the receipt at `index`; `gas` is the transaction's own gas used, `logs` the JSON of its logs."""
+    """Return `receipt_text` as a dictionary, with the value `logs`."""
+    return {**orjson.loads(receipt_text(transaction, receipt, header, index, gas)), "logs": logs}
+
+
+def receipt_text(
+    transaction: Transaction, receipt: Receipt, header: Header, index: int, gas: int, logs: str = ""
+) -> bytes:
+    """Render the receipt at `index`; `gas` is the transaction's own gas used, `logs` its logs' JSON with commas."""
     detail = transaction.detail
-    is_ethereum = isinstance(detail, EthereumTransaction)
-    creates = is_ethereum and detail.to is None
-    blobs = detail.blobs if is_ethereum else ()
-    return {
-        "transactionHash": hex_data(transaction.hash),
-        "transactionIndex": hex(index),
-        "blockHash": hex_data(header.hash),
-        "blockNumber": hex(header.number),
-        "from": hex_data(transaction.sender),
-        "to": hex_data(detail.to) if is_ethereum and detail.to is not None else None,
-        "type": hex(receipt.type),
-        "status": "0x1" if receipt.succeeded else "0x0",
-        "gasUsed": hex(gas),
-        "cumulativeGasUsed": hex(receipt.cumulative_gas),
-        "effectiveGasPrice": hex(price_paid(transaction, header)),
-        "contractAddress": hex_data(created_address(transaction.sender, detail.nonce)) if creates else None,
-        "logs": logs,
-        "logsBloom": hex_data(bloom_of(receipt.logs)) if receipt.logs else _NO_BLOOM,
-        **({"blobGasUsed": hex(GAS_BLOB * len(blobs)), "blobGasPrice": hex(BLOB_BASE_FEE)} if blobs else {}),
-    }
+    to, created, price, more = None, None, transaction.fee, ""
+    if isinstance(detail, EthereumTransaction):
+        to, price = detail.to, detail.price(header.base_fee)
+        if to is None:
+            created = created_address(transaction.sender, detail.nonce)
+        if detail.blobs:
+            more = _members({"blobGasUsed": hex(GAS_BLOB * len(detail.blobs)), "blobGasPrice": hex(BLOB_BASE_FEE)})
+    return (
+        f'{{"transactionHash":"0x{transaction.hash.hex()}","transactionIndex":"{hex(index)}",'
+        f'"blockHash":"0x{header.hash.hex()}","blockNumber":"{hex(header.number)}",'
+        f'"from":"0x{transaction.sender.hex()}","to":{_address(to)},"type":"{hex(receipt.type)}",'
+        f'"status":"{"0x1" if receipt.succeeded else "0x0"}","gasUsed":"{hex(gas)}",'
+        f'"cumulativeGasUsed":"{hex(receipt.cumulative_gas)}","effectiveGasPrice":"{hex(price)}",'
+        f'"contractAddress":{_address(created)},"logs":[{logs}],'
+        f'"logsBloom":"0x{bloom_of(receipt.logs).hex() if receipt.logs else _NO_BLOOM}"{more}}}'
+    ).encode()
 
 
 def log_json(log: Log, place: int, block: Block, index: int, *, removed: bool = False) -> dict[str, Any]:

@@ -4,7 +4,7 @@ from typing import Any
 
 import orjson
 
-from raclette.rpc.encoding import Json, encode_each, encode_to_keep
+from raclette.rpc.encoding import Json, encode_each
 from raclette.rpc.logs import encode_receipt
 from raclette.rpc.lookup import find_block
 from raclette.rpc.parameter_types import BLOCK, BOOLEAN, HASH, INDEX, BlockRef
@@ -13,8 +13,9 @@ from raclette.rpc.render import (
     block_json,
     gas_used,
     hex_data,
-    receipt_json,
+    receipt_text,
     transaction_json,
+    transaction_text,
     without_author,
 )
 from raclette.rpc.table import Context, MethodTable, Parameter
@@ -41,7 +42,7 @@ async def block_by_ref(context: Context, ref: BlockRef, full: bool) -> Json | No
 
     async def with_transactions() -> dict[str, Any]:
         transactions = await context.lookup.transactions(context.view, block)
-        shown = context.lookup.included_json(block, transactions)
+        shown = (transaction_text(entry, block.header, i) for i, entry in enumerate(transactions))
         return block_json(block, await encode_each(shown), whole=whole)
 
     if ref.made is not None:
@@ -93,7 +94,7 @@ async def block_receipts(context: Context, ref: BlockRef) -> Json | None:
             if receipt.logs or not index % RECEIPTS_PER_TURN:  # `encode_receipt` yields
                 text = await encode_receipt(context.lookup, entry, block, receipts, index, logs_before)
             else:
-                text = encode_to_keep(receipt_json(entry, receipt, block.header, index, gas_used(receipts, index), ()))
+                text = receipt_text(entry, receipt, block.header, index, gas_used(receipts, index))
             found.append(orjson.Fragment(text))
             logs_before += len(receipt.logs)
         return found
