@@ -3,6 +3,7 @@
 import pytest
 
 from raclette.chain.ledger import Transaction
+from raclette.node import wire
 from raclette.node.decode_cache import GENERATION, DecodeMemo
 from raclette.node.host import Flush, Lane, Transmit
 from raclette.node.outbound import Outbound
@@ -124,3 +125,13 @@ def test_large_transactions_are_forgotten_sooner(monkeypatch: pytest.MonkeyPatch
     for raw in large:
         memo(raw)
     assert 10 <= sum(memo.known(raw) is not None for raw in large) <= 20
+
+
+def test_vote_frames_by_prefix_equal_those_of_protobuf() -> None:
+    for size in range(1, 300):
+        payload = bytes(byte % 256 for byte in range(size))
+        frame = wire.encode_engine(payload, None, public=False)
+        assert frame == wire.Frame(engine={"payload": payload}).SerializeToString()
+        assert wire.short_payload(frame) == (payload if 64 <= size < 256 else b"")
+        others = [wire.encode_engine(payload, None, public=True), wire.encode_engine(payload, b"", public=False)]
+        assert not any(map(wire.short_payload, [*others, frame[:-1], frame + b"\0"]))

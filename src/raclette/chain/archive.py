@@ -217,9 +217,10 @@ class Archive:
 
 def put_block(batch: Batch, block: Block, reward: Reward) -> None:
     """Keep a checked block: header, body, and that it is in the tree."""
-    batch.put(Table.HEADERS, block.hash, block.header.encoded)
-    batch.put(Table.BODIES, block.hash, block.encoded_body)
-    put_tree(batch, block.header, reward)
+    header = block.header
+    batch.put(Table.HEADERS, header.hash, header.encoded)
+    batch.put(Table.BODIES, header.hash, block.encoded_body)
+    put_tree(batch, header, reward)
 
 
 def put_tree(batch: Batch, header: Header, reward: Reward) -> None:

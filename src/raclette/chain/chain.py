@@ -524,16 +524,15 @@ class Chain(ChainReads):
         self._archive.store.write(batch)
         if is_news:
             self.finalized = header
-            self._forget_built()
+            if self._built:
+                self._forget_built()
             self._settle()
         return is_news
 
     def keep_certificate(self, block_hash: bytes, certificate: bytes) -> None:
         """Keep a certificate with a known block. Raises Misuse."""
         header = self._entered(self._need_header(block_hash))  # so that both are forgotten together
-        batch = Batch()
-        batch.put(Table.CERTIFICATES, header.hash, certificate)
-        self._archive.store.write(batch)
+        self._archive.store.write(Batch((Table.CERTIFICATES, header.hash, certificate)))
 
     def flush(self) -> None:
         """Advance the base as far as allowed, so that the next start re-executes little. Call at shutdown."""

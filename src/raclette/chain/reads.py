@@ -180,7 +180,7 @@ class ChainReads:
     def _canonical_hash(self, number: int) -> bytes | None:
         if number == self.head.number:
             return self.head.hash
-        above = number - self._base.number - 1
+        above = number - self._base.header.number - 1
         if above >= 0:
             return self._line[above] if above < len(self._line) else None
         return self._archive.canonical(number) if number >= 0 else None

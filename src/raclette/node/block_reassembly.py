@@ -232,6 +232,8 @@ class Assemblies:
         return tuple(pending.waiting) if pending is not None else ()
 
     def _make_room(self, peer: bytes) -> None:
+        if len(self._pending) <= ASSEMBLIES_PER_PEER_MAX:
+            return
         counts = Counter(pending.owner for pending in self._pending.values())
         if counts[peer] <= ASSEMBLIES_PER_PEER_MAX:
             if len(self._pending) <= ASSEMBLIES_MAX:

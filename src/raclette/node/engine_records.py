@@ -12,11 +12,7 @@ def load_records(store: Reader) -> dict[bytes, bytes]:
 
 def write_record(store: Store, effect: Persist) -> None:
     """Write or delete a record. The first one of the archive, or of terms, raises the database's format with it."""
-    batch = Batch()
-    if effect.value is None:
-        batch.delete(Table.CONSENSUS, effect.key)
-    else:
-        batch.put(Table.CONSENSUS, effect.key, effect.value)
+    batch = Batch((Table.CONSENSUS, effect.key, effect.value))
     if effect.key.startswith((ARCHIVE, TERMS)):
         needed = (FORMAT_WITH_TERMS if effect.key.startswith(TERMS) else FORMAT_WITH_ARCHIVE).to_bytes(4, "big")
         if (store.get(Table.META, FORMAT_KEY) or needed) < needed:

@@ -383,7 +383,7 @@ class Node:
             self._activate_if_reached(self.awaited)
         if self.config.keep_blocks:
             self._pruning.look()
-        self.gate.ceiling = self.sync.ceiling()
+        self.gate.ceiling = self.sync.ceiling() if self.sync.has_ceiling else None
         self.gate.floor = self.chain.finalized.number - STALE_BLOCKS
         return self.out.take()
 

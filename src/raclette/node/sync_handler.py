@@ -66,6 +66,8 @@ class SyncHandler:
         # Blocks given to the engine and not yet accepted or refused: hash -> source peer.
         self.importing: dict[bytes, bytes] = {}
         self._status_due = False
+        # False while `ceiling` returns None, until sync acts again.
+        self.has_ceiling = False
         self.proof = None if trusted is None else PastProof(trusted, chain, out, links, self._resume)
         # Those of `importing` that the proof has excluded.
         self._excluded: set[bytes] = set()
@@ -223,6 +225,7 @@ class SyncHandler:
         return Status(head.hash, head.number, self.weight, self._chain.finalized.number, first=self._chain.first)
 
     def _carry(self, asked: tuple[SyncEffect, ...]) -> None:
+        self.has_ceiling = self._sync.ceiling() is not None
         for effect in asked:
             if isinstance(effect, Ask):
                 self._ask(effect.peer, effect.request)
@@ -268,8 +271,5 @@ class SyncHandler:
         return weight
 
     def _keep_weight(self, weight: int) -> None:
-        batch = Batch()
-        batch.put(
-            Table.META, WEIGHT_KEY, self._chain.head.hash + weight.to_bytes((weight.bit_length() + 7) // 8, "big")
-        )
-        self._store.write(batch)
+        row = self._chain.head.hash + weight.to_bytes((weight.bit_length() + 7) // 8, "big")
+        self._store.write(Batch((Table.META, WEIGHT_KEY, row)))

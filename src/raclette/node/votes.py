@@ -100,7 +100,9 @@ class Votes:
     def put_aside(self, peer: bytes, frame: bytes) -> str:
         """Defer the frame and return its vote kind; return "" if it must be verified now."""
         box = self._boxes.get(frame[:-OWN_BYTES])
-        if box is None or peer in box.heard or peer not in self._links.statuses or not self._vote_relay.is_idle:
+        if box is None or peer in box.heard or peer not in self._links.statuses:
+            return ""
+        if self._vote_relay.reports and not self._vote_relay.is_idle:
             return ""
         known = box.waiting.get(peer)
         if known is None:
@@ -200,6 +202,6 @@ class Votes:
                 self._penalties.fault(peer, fault.reason, fault.detail)
                 continue
             if isinstance(said, ConsensusMessage):
-                box.heard.update(claim.author for claim in said.message.claims())
+                box.heard.update([claim.author for claim in said.message.claims()])
                 votes.append(said.message)
         return tuple(votes)

@@ -165,6 +165,9 @@ def _decode_at(data: bytes, start: int, end: int, depth: int) -> tuple[Item, int
         elif prefix < 0xB8 and prefix != 0x81 and body + prefix - 0x7F <= stop:
             items.append(data[body + 1 : body + prefix - 0x7F])
             body += prefix - 0x7F
+        elif prefix == 0xB8 and body + 1 < stop and 56 <= (length := data[body + 1]) <= stop - body - 2:
+            body += 2 + length  # a signature, for example
+            items.append(data[body - length : body])
         else:
             item, body = _decode_at(data, body, stop, depth - 1)
             items.append(item)

@@ -42,8 +42,9 @@ class Batch:
 
     __slots__ = ("operations",)
 
-    def __init__(self) -> None:
-        self.operations: list[tuple[Table, bytes, bytes | None]] = []
+    def __init__(self, *operations: tuple[Table, bytes, bytes | None]) -> None:
+        """Begin with these (table, key, value); a value of None deletes."""
+        self.operations = list(operations)
 
     def put(self, table: Table, key: bytes, value: bytes) -> None:
         """Set `key` to `value`."""

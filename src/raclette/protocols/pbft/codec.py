@@ -61,11 +61,11 @@ _signed_fields = attrgetter(*Statement._fields)
 
 
 @lru_cache(maxsize=256)
-def _around_sender(kind: int, fields: tuple[Any, ...], size: int) -> tuple[bytes, bytes]:
-    """Return the bytes that all votes for a block share: before the one-byte sender, and before the signature."""
+def _around_sender(fields: tuple[Any, ...], size: int) -> tuple[bytes, bytes]:
+    """Return the bytes that all votes for a block share: from the kind to the one-byte sender, and after that."""
     before = joined_items(Statement(*fields))
     between = encode_length(size, 0x80)
-    return bytes((kind,)) + list_prefix(len(before) + 1 + len(between) + size) + before, between
+    return list_prefix(len(before) + 1 + len(between) + size) + before, between
 
 
 class FinalityProof(NamedTuple):
@@ -113,8 +113,8 @@ class Codec(Immutable):
         if isinstance(message, Vote):
             kind = PREPARE if isinstance(message, Prepare) else COMMIT
             number, signature = message.signed
-            start, between = _around_sender(kind, _signed_fields(message), len(signature))
-            return start + encode_bytes(int_to_bytes(number)) + between + signature
+            start, between = _around_sender(_signed_fields(message), len(signature))
+            return bytes((kind,)) + start + encode_bytes(int_to_bytes(number)) + between + signature
         if isinstance(message, PrePrepare):
             short = message.vote.statement.encode_short()
             return frame(PRE_PREPARE, [*short, message.header.encoded, message.claim.signature])

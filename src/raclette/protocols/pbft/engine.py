@@ -71,8 +71,6 @@ class PbftEngine(DecidingEngine):
         self._batch_due = False
         self._handlers: dict[type, Handler] = {
             PrePrepare: IgnorePeer(self._on_proposal),
-            Prepare: IgnorePeer(self._on_vote),
-            Commit: IgnorePeer(self._on_vote),
             CheckpointVote: IgnorePeer(self._on_checkpoint),
             ViewChange: IgnorePeer(self.view_changing.on_view_change),
             NewView: IgnorePeer(self._on_new_view),
@@ -106,20 +104,22 @@ class PbftEngine(DecidingEngine):
         if not core.active:
             self.view_changing.try_new_view()
         self.ordering.advance()
-        # A backup stays one until the next event; a primary may follow a certificate to another view.
         leads = core.is_primary
         if leads:
             self.ordering.propose(self._batch_due)
         self._batch_due = False
         # Synced blocks are exempt: they may have been rightly empty when they were made.
         left_out = core.progressed and type(event) is not BlockReceived and self._omits_transactions()
-        self._set_timers(left_out=left_out, leads=leads and core.is_primary)
+        self._set_timers(left_out=left_out, leads=leads)
         return core.take_effects()
 
     def _on_message(self, peer: bytes, message: Message) -> None:
-        handler = self._handlers.get(type(message))
         # PBFT-7: an observer listens to certificates only.
-        if handler is not None and (self.core.me is not None or isinstance(message, Committed)):
+        if self.core.me is None and not isinstance(message, Committed):
+            return
+        if isinstance(message, (Prepare, Commit)):
+            self._on_vote(message)
+        elif (handler := self._handlers.get(type(message))) is not None:
             handler(peer, message)
 
     def _on_gathered(self, votes: tuple[Message, ...]) -> None:
@@ -205,9 +205,9 @@ class PbftEngine(DecidingEngine):
         return (
             core.base_height > final
             or (core.tip is not None and core.tip.number > final)
-            or max(core.voted, default=final) > final
+            or max(core.voted or (0,)) > final
             or (
-                max(core.slots, default=final) > final
+                max(core.slots or (0,)) > final
                 and any(slot.proposal is not None and height > final for height, slot in core.slots.items())
             )
         )
@@ -240,7 +240,7 @@ class PbftEngine(DecidingEngine):
             needed = self.view_changing.is_quorum_waiting
         self.timers.update(
             view_needed=needed,
-            batch_needed=leads and 0 < self.ordering.in_flight < core.parameters.pipeline,
+            batch_needed=leads and 0 < self.ordering.in_flight < core.parameters.pipeline and core.is_primary,
             restart_view=(core.progressed and not left_out and not self._omits_mark()) or core.entered_view,
         )
 

@@ -142,4 +142,4 @@ class Finality:
 
     def _tip_is_stale(self) -> bool:
         tip = self.core.tip
-        return tip is None or self.core.path_from_final(tip) is None
+        return tip is None or (tip is not self.core.final and self.core.path_from_final(tip) is None)

@@ -115,7 +115,7 @@ class Ordering:
         while True:
             if core.tip is None:
                 self._find_base(core.me)
-            while self._accept_next(core.me):
+            while core.tip is not None and core.tip.number + 1 in core.slots and self._accept_next(core.me):
                 pass
             if not core.touched:
                 return

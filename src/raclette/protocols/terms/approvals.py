@@ -45,6 +45,8 @@ class ApprovalBook:
         # Record hash -> approvals of its newcomers, for records that are in `_latest`.
         self._joining: dict[bytes, dict[bytes, Approval]] = {}
         self._unusable: deque[bytes] = deque(maxlen=UNUSABLE_MAX)
+        # The last answer of `approved`, after its version and time: an instance asks at every event.
+        self._approved: tuple[int, int, list[bytes]] = 0, 0, []
 
     def check(self, approvals: Approvals, now: int) -> None:
         """Raise Refused, with the reason, unless `add` would keep each of these approvals. Ignores signatures."""
@@ -144,7 +146,10 @@ class ApprovalBook:
 
     def approved(self, now: int) -> list[bytes]:
         """Return the hashes of the records whose unexpired approvals suffice, ascending (TERM-20)."""
-        return sorted(key for key, approvals in self.complete.items() if self._suffice(approvals.unexpired(now)))
+        if self._approved[:2] != (self.version, now):
+            found = [key for key, approvals in self.complete.items() if self._suffice(approvals.unexpired(now))]
+            self._approved = self.version, now, sorted(found)
+        return list(self._approved[2])
 
     def proposals(self, now: int) -> list[Proposal]:
         """Return the records that have an unexpired approval of a validator, ordered by hash."""

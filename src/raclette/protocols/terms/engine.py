@@ -173,8 +173,10 @@ class TermsEngine:
                 return effects
             self._is_plain = False
             self._effects += instance.translate(effects)
-        else:
+        elif is_own or self._resets or self._is_due or isinstance(event, TimerFired):
             self._route(event)
+        else:
+            self._feed(event)
         self._end_if_decided()
         self._is_plain = self._is_plain and not (self.book.version or self.terms.current.number or self._resets)
         effects, self._effects = tuple(self._effects), []

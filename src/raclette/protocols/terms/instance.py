@@ -79,7 +79,8 @@ class Instance:
     def handle(self, event: Event) -> list[Effect]:
         """Pass an event of this term to the engine, and return the effects for the host."""
         opened = None if self.is_stopped else self._open(event)
-        return [] if opened is None else self.translate(self.engine.handle(opened))
+        effects = () if opened is None else self.engine.handle(opened)
+        return self.translate(effects) if effects else []
 
     def _open(self, event: Event) -> Event | None:
         if isinstance(event, Received):

@@ -3,7 +3,7 @@
 import json
 from collections.abc import Mapping
 from dataclasses import dataclass
-from functools import cached_property
+from functools import cached_property, lru_cache
 from typing import Any, ClassVar, NamedTuple, NoReturn
 
 from raclette.chain.header import Header
@@ -120,6 +120,10 @@ class TermRecord:
             raise DecodeError("term-record", str(error)) from None
 
 
+# Cached: each approval, and each certificate of a border, repeats the record.
+_read_record = lru_cache(maxsize=8)(TermRecord.decode)
+
+
 class Approval(NamedTuple):
     """TERM-2: a node key's signature for a record. `issued` and `expires` are seconds since 1970."""
 
@@ -167,7 +171,7 @@ class Approvals:
         if len(data) > APPROVALS_BYTES_MAX:
             raise DecodeError("approvals-size", f"{len(data)} bytes, at most {APPROVALS_BYTES_MAX}")
         record, rows = rlp.decode_list(data, 2)
-        approvals = cls(TermRecord.decode(as_bytes(record)), tuple(map(_read_approval, as_list(rows))))
+        approvals = cls(_read_record(as_bytes(record)), tuple(map(_read_approval, as_list(rows))))
         if not 0 < len(approvals.signers) == len(approvals.signed) <= 2 * VALIDATORS_MAX:
             raise DecodeError("approvals-count", f"expected 1 to {2 * VALIDATORS_MAX} approvals of distinct signers")
         return approvals
