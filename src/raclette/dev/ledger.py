@@ -1,5 +1,6 @@
 """The development chain's EVM ledger, with direct state edits and impersonated senders."""
 
+from collections import OrderedDict
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from copy import copy
@@ -34,6 +35,9 @@ from raclette.ledgers.evm.schedule import prices_of
 from raclette.ledgers.evm.simulated_calls import HISTORY_ADDRESS
 from raclette.primitives.errors import Refused
 from raclette.primitives.hashing import keccak256
+
+# Decoded transactions that are kept: more than most tests send between a snapshot and its revert.
+DECODED_MAX = 64
 
 
 class LazyMachineFactory:
@@ -99,9 +103,19 @@ class DevLedger(Evm):
         self.has_said = False
         # The last read-only call that did, with its context and state.
         self.asked: tuple[Message, BlockContext, StateReader] | None = None
+        # By their bytes, oldest first: a transaction is decoded again for its receipt, its block and its revert.
+        self._decoded: OrderedDict[bytes, Transaction] = OrderedDict()
 
     def decode(self, raw: bytes) -> Transaction:
         """Decode a transaction of a block, signed or impersonated."""
+        found = self._decoded.get(raw)
+        if found is None:
+            found = self._decoded[raw] = self._decode(raw)
+            if len(self._decoded) > DECODED_MAX:
+                self._decoded.popitem(last=False)
+        return found
+
+    def _decode(self, raw: bytes) -> Transaction:
         stamped = read_stamped(raw)
         if stamped is None:
             try:
@@ -145,6 +159,10 @@ class DevLedger(Evm):
         if isinstance(state, StateJournal) and state.has_read(CONSOLE):
             self.asked = message, context, state
         return result
+
+    def call_at_once(self, message: Message, context: BlockContext, state: StateReader) -> Result | None:
+        """Execute every call on the native EVM at once, as transactions are: no consensus waits for this event loop."""
+        return self.call(message, context, state) if self.is_quick else None
 
     def blob_gas_of(self, transactions: Sequence[Transaction]) -> int:
         """Return the total blob gas of the transactions."""

@@ -7,7 +7,6 @@ threads. Invalid requests get error responses and never stop the server.
 import asyncio
 import json
 import logging
-from collections.abc import Awaitable
 from contextlib import suppress
 from dataclasses import dataclass
 from inspect import isawaitable
@@ -176,9 +175,10 @@ class Dispatcher:
     async def _fill(self, draft: "_Draft", context: Context, waiting: Reservation | None) -> None:
         items = draft.items
         while draft.answered < len(items):
-            await asyncio.sleep(0)  # yield if the time slice is used up
-            position = draft.answered
-            raws = _run_of_sends(items, position) if SEND in self._methods else []
+            position, raws = draft.answered, []
+            if len(items) > 1:
+                await asyncio.sleep(0)  # yield if the time slice is used up
+                raws = _run_of_sends(items, position) if SEND in self._methods else []
             if len(raws) > 1:
                 answers = await self._send_many(items[position : position + len(raws)], raws, context)
             else:
@@ -210,7 +210,7 @@ class Dispatcher:
             arguments = method.read(request.params)
             result = await method.begin(context, arguments) if method.blocks else method.handler(context, *arguments)
             if isawaitable(result):
-                result = await _typed(result)
+                result = await result
             answer = success(request.id, result)
         except RpcError as error:
             answer = (failure(request.id, error),)
@@ -315,7 +315,3 @@ def _plain_send(item: Any) -> bytes | None:
         return read_data(params[0])
     except ValueError:
         return None
-
-
-async def _typed(result: Awaitable[Any]) -> Any:
-    return await result

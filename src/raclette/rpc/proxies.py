@@ -5,8 +5,6 @@ from functools import lru_cache
 from ipaddress import IPv4Network, ip_network
 from typing import Any, cast
 
-from uvicorn.middleware.proxy_headers import ProxyHeadersMiddleware
-
 from raclette.live.addresses import is_local, network_of
 
 # The client that holds all connections of trusted proxies, which carry requests of many clients.
@@ -22,6 +20,8 @@ class Proxies:
     """Trusted proxies by IP address or network, such as "10.0.0.5" and "10.0.1.0/24"."""
 
     def __init__(self, trusted: Iterable[str] = ()) -> None:
+        from uvicorn.middleware.proxy_headers import ProxyHeadersMiddleware  # in-process chains never load uvicorn
+
         # uvicorn's own rule: the last address in the header that is no trusted proxy's.
         self._rule = ProxyHeadersMiddleware(cast(Any, None), _with_mapped(trusted)).trusted_hosts
 

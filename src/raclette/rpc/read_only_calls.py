@@ -3,6 +3,7 @@
 Source: go-ethereum's internal/ethapi and eth/gasestimator (error messages and search algorithm).
 """
 
+import asyncio
 from collections.abc import Mapping
 from dataclasses import dataclass, replace
 from typing import Any
@@ -228,6 +229,7 @@ async def estimate(question: ReadOnlyCall, high: int) -> int:
             break
         low = guess
     while low + 1 < high and high - low > high * ESTIMATE_ERROR:
+        await asyncio.sleep(0)  # attempts may run on the event loop
         middle = min((low + high) // 2, 2 * low)
         if await _suffices(question, middle):
             high = middle

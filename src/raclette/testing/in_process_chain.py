@@ -37,7 +37,7 @@ T = TypeVar("T")
 
 # Contracts start on the Python EVM. After LOAD_S CPU seconds the native EVM is loaded if it is compiled; after
 # COMPILE_S it is compiled, once per machine.
-LOAD_S, COMPILE_S = 1.0, 10.0
+LOAD_S, COMPILE_S = 0.2, 10.0
 
 
 class Outcome(NamedTuple):

@@ -1,7 +1,7 @@
 """Shortcuts past web3.py's default middleware, for requests on which it has no effect or needs no query.
 
 By default web3.py asks for the chain id twice per call, and for two blocks per transaction: more than half of a test
-suite's requests. Each shortcut handles the ordinary case and leaves all others, with their errors, to web3.py's own layer.
+suite's requests. Each shortcut handles the ordinary case and leaves all others, with their errors, to web3.py.
 """
 
 import re
