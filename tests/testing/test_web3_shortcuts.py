@@ -1,4 +1,4 @@
-"""Tests of the in-process provider's shortcuts past web3.py's default middleware."""
+"""Tests of the in-process provider's shortcuts past web3.py's default middleware and formatters."""
 
 import pytest
 from ens import ENS
@@ -7,6 +7,7 @@ from web3.middleware import Web3Middleware
 from web3.providers.base import JSONBaseProvider
 
 from raclette.testing import Chain, RacletteProvider
+from raclette.testing.shortcuts import client_of
 
 BOB = "0x70997970C51812dc3A010C7d01b50e0d17dc79C8"
 GWEI = 10**9
@@ -25,6 +26,15 @@ TRANSACTIONS = [
     {"to": BOB, "maxFeePerGas": 3 * GWEI},
     {"to": BOB, "gasPrice": 3 * GWEI, "maxFeePerGas": 3 * GWEI},
     {"to": BOB, "accessList": [{"address": BOB, "storageKeys": []}]},
+    {"to": BOB.lower()},
+    {"to": bytes.fromhex(BOB[2:])},
+    {"to": BOB, "value": -1},
+    {"to": BOB, "value": True},
+    {"to": BOB, "value": 2**256},
+    {"to": BOB, "gas": "0x7530", "nonce": 0},
+    {"to": BOB, "data": "0xABC"},
+    {"to": BOB, "data": "0xzz"},
+    {"to": "", "data": b"\0"},
     {"data": "0x00"},
     {"data": REVERTS},
     {"data": FAILS},
@@ -52,12 +62,12 @@ def outcome(web3, method, fields):
 def test_shortcuts_give_the_results_and_errors_of_the_default_middleware(chain, strategy):
     chain.request("evm_setBlockGasLimit", hex(150_000))  # less than some estimates with their buffer
     chain.mine()
-    clients = [Web3(Plain(chain)), Web3(RacletteProvider(chain))]
+    clients = [Web3(Plain(chain)), client_of(RacletteProvider(chain))]
     for web3 in clients:
         web3.ens = Names()
         web3.eth.set_gas_price_strategy(strategy)
     for fields in TRANSACTIONS:
-        for method in ("send_transaction", "call"):
+        for method in ("send_transaction",) if strategy else ("send_transaction", "call", "estimate_gas"):
             found = []
             for web3 in clients:
                 with chain.undoing():

@@ -1,4 +1,4 @@
-"""Shortcuts past web3.py's default middleware, for requests on which it has no effect or needs no query.
+"""Shortcuts past web3.py's default middleware and formatters, for requests on which they have little effect.
 
 By default web3.py asks for the chain id twice per call, and for two blocks per transaction: more than half of a test
 suite's requests. Each shortcut handles the ordinary case and leaves all others, with their errors, to web3.py.
@@ -6,11 +6,14 @@ suite's requests. Each shortcut handles the ordinary case and leaves all others,
 
 import re
 from collections.abc import Callable, Iterable
-from functools import partial
+from functools import lru_cache, partial
 from typing import Any, NamedTuple
 
 from web3 import Web3, middleware
-from web3._utils.method_formatters import get_error_formatters
+from web3._utils.method_formatters import get_error_formatters, get_request_formatters
+from web3.eth import Eth
+from web3.main import get_default_modules
+from web3.method import Method
 from web3.middleware.gas_price_strategy import validate_transaction_params
 
 Request = Callable[[str, Any], Any]
@@ -20,6 +23,8 @@ _SEND, _ESTIMATE = "eth_sendTransaction", "eth_estimateGas"
 _CALLS = frozenset({_SEND, _ESTIMATE, "eth_call", "eth_createAccessList"})
 _BLOCKS = frozenset({"eth_getBlockByHash", "eth_getBlockByNumber"})
 _PARTIES, _ADDRESS = ("from", "to"), re.compile(r"0x[0-9a-fA-F]{40}")
+_HEX, _BYTES = re.compile(r"0x[0-9a-fA-F]*"), re.compile(r"0x(?:[0-9a-f]{2})*+")
+_is_checksummed = lru_cache(1_024)(Web3.is_checksum_address)
 # What web3.py adds to an estimate.
 _GAS_BUFFER = 100_000
 _ESTIMATE_ERRORS = get_error_formatters(_ESTIMATE)
@@ -65,7 +70,7 @@ def _estimate(layer: _Layer, method: str, params: Any) -> Any:
     fields = _transaction_in(method, params)
     if method != _SEND or fields is None or "gas" in fields:
         return layer.through(method, params)
-    if layer.web3.eth.default_block == "latest" and all(isinstance(each, str) for each in fields.values()):
+    if layer.web3.eth.default_block == "latest" and all(_HEX.fullmatch(str(each)) for each in fields.values()):
         gas = int(layer.web3.manager.request_blocking(_ESTIMATE, (fields, "latest"), _ESTIMATE_ERRORS), 16)
         if gas <= (limit := layer.gas_limit()):
             return layer.past(method, ({**fields, "gas": hex(min(limit, gas + _GAS_BUFFER))},))
@@ -87,3 +92,35 @@ def with_shortcuts(layers: Iterable[Any], web3: Web3, request: Request, gas_limi
         through, shortcut = layer(web3).wrap_make_request(request), _SHORTCUTS.get(id(layer))
         request = through if shortcut is None else partial(shortcut, _Layer(web3, through, request, gas_limit))
     return request
+
+
+def _is_ordinary(name: str, value: Any) -> bool:
+    """Return whether web3.py accepts the field, and changes it at most from an integer to hexadecimal."""
+    if type(value) is int:
+        return name in ("value", "gas") and value >= 0
+    if type(value) is not str:
+        return False
+    return bool(_BYTES.fullmatch(value) if name == "data" else name in _PARTIES and _is_checksummed(value))
+
+
+def _format(method: str, params: Any) -> Any:
+    """Format an ordinary transaction directly: web3.py computes each address's checksum three times."""
+    fields, rest = _transaction_in(method, params), tuple(params[1:])
+    if fields is None or rest not in ((), ("latest",)) or not all(map(_is_ordinary, fields, fields.values())):
+        return get_request_formatters(method)(params)
+    return {name: hex(value) if type(value) is int else value for name, value in fields.items()}, *rest
+
+
+def _method(name: str, munger: Callable[..., Any]) -> Any:
+    return Method(name, mungers=[munger], request_formatters=lambda method: partial(_format, method))
+
+
+class _Eth(Eth):  # type: ignore[misc]
+    _call = _method("eth_call", Eth.call_munger)
+    _estimate_gas = _method(_ESTIMATE, Eth.estimate_gas_munger)
+    _send_transaction = _method(_SEND, Eth.send_transaction_munger)
+
+
+def client_of(provider: Any) -> Web3:
+    """Return `Web3(provider)` with the shortcut past the formatters."""
+    return Web3(provider, modules={**get_default_modules(), "eth": _Eth})
