@@ -241,8 +241,11 @@ def live(
     """Measure durably committed transfers per second and their latency on this machine.
 
     Runs without and then with RPC clients that read blocks at full speed. The reference is the rate that signature
-    checks alone allow. Then etcd gets the same load as gRPC puts at its leader; ratios are Raclette's figure divided
-    by etcd's. Exit code 1 if etcd is installed and fails.
+    checks alone allow. Single transfers are measured first: 200, one at a time, after a warm-up.
+
+    Then etcd gets the same load, as gRPC puts of 112 bytes at its leader. It syncs every write, and has no TLS,
+    signatures or Byzantine fault tolerance. The output includes its client's CPU time. Ratios are Raclette's figure
+    divided by etcd's. Exit code 1 if etcd is installed and fails.
     """
     from raclette.cli.benchmarks.etcd import EtcdFailed, beside_etcd
     from raclette.cli.load import measure_live
