@@ -30,6 +30,7 @@ def test_a_file_that_cannot_be_read_is_named_with_the_line(tmp_path: Path) -> No
 _OWN = {
     "cli/app.py",
     "cli/benchmarks/all.py",
+    "cli/benchmarks/etcd.py",
     "cli/dev.py",
     "cli/manual.py",
     "deploy/local_network.py",
