@@ -12,8 +12,8 @@ from raclette.rpc.fair_queue import FairQueue
 
 # CPU seconds after which a request is long.
 LONG_S = 0.002
-# Long requests get one part in this many of the elapsed time: a sixth of a node that has half a core.
-PARTS = 12
+# Long requests get one part in this many of the elapsed time: about a fifth of a node with half a core.
+PARTS = 9
 # Mempool changes per second that mean load, and the seconds over which they are counted. A transaction makes two.
 CHANGES_PER_S = 500
 WINDOW_S = 0.5
