@@ -74,7 +74,7 @@ class FinalisingCore(EngineCore):
     def persist(self, key: bytes, value: bytes) -> None:
         """Write a record and flush pending deletions. Call before sending the message that depends on it."""
         for old in self._forgotten:
-            self.emit(Persist(old, None))
+            self._effects.append(Persist(old, None))
         self._forgotten.clear()
         self._effects.append(Persist(key, value))
 
@@ -84,9 +84,10 @@ class FinalisingCore(EngineCore):
 
     def persist_body(self, block: Block, place: int) -> None:
         """Store a block body unless it is stored already."""
-        if block.hash not in self.bodies:
-            self.bodies[block.hash] = place
-            self.persist(BODY + block.hash, block.encoded)
+        block_hash = block.header.hash
+        if block_hash not in self.bodies:
+            self.bodies[block_hash] = place
+            self.persist(BODY + block_hash, block.encoded)
 
     def forget_body(self, block_hash: bytes) -> None:
         """Delete a stored body that is final or no longer needed."""

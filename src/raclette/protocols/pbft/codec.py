@@ -68,6 +68,11 @@ def _around_sender(fields: tuple[Any, ...], size: int) -> tuple[bytes, bytes]:
     return list_prefix(len(before) + 1 + len(between) + size) + before, between
 
 
+@lru_cache(maxsize=256)
+def _encode_number(number: int) -> bytes:
+    return encode_bytes(int_to_bytes(number))
+
+
 class FinalityProof(NamedTuple):
     """Parsed commit certificate. The COMMITs are for `top`: the last of `descendants`, or the block itself."""
 
@@ -114,7 +119,7 @@ class Codec(Immutable):
             kind = PREPARE if isinstance(message, Prepare) else COMMIT
             number, signature = message.signed
             start, between = _around_sender(_signed_fields(message), len(signature))
-            return bytes((kind,)) + start + encode_bytes(int_to_bytes(number)) + between + signature
+            return bytes((kind,)) + start + _encode_number(number) + between + signature
         if isinstance(message, PrePrepare):
             short = message.vote.statement.encode_short()
             return frame(PRE_PREPARE, [*short, message.header.encoded, message.claim.signature])

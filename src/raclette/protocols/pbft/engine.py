@@ -142,8 +142,9 @@ class PbftEngine(DecidingEngine):
         self.checkpoints.on_checkpoints(marks)
 
     def _note_beyond(self, votes: Iterable[Vote | CheckpointVote]) -> None:
+        high = self.core.high
         for vote in votes:
-            if vote.height > self.core.high:
+            if vote.height > high:
                 self.recovery.note_beyond(vote.sender, vote.height)
 
     def _on_proposal(self, message: PrePrepare) -> None:

@@ -207,20 +207,20 @@ class Ordering:
     def _check_prepared(self, height: int, me: int) -> None:
         """Send COMMIT if a quorum has prepared the accepted block (PBFT-20)."""
         core = self.core
+        committee = core.committee
         slot, block_hash = core.slots.get(height), core.voted.get(height)
         if slot is None or block_hash is None or not core.active or slot.committed_view == core.view:
             return
-        if core.committee.weigh(slot.prepares) < core.committee.quorum:
+        if committee.weigh(slot.prepares) < committee.quorum:
             return
         statement = core.statement(core.view, height, block_hash)
-        votes = signatures_for(slot.prepares, core.committee.prepare_digest(statement))
-        if core.committee.weigh_votes(votes) < core.committee.quorum:
+        votes = signatures_for(slot.prepares, committee.prepare_digest(statement))
+        if committee.weigh_votes(votes) < committee.quorum:
             return
-        certificate = Certificate(statement, core.committee.fewest_votes(votes))
-        if core.prepared is None or certificate.rank > core.prepared.rank:
+        if core.prepared is None or (core.view, height) > core.prepared.rank:
             # PBFT-21: what we will show in a VIEW-CHANGE must not be lost once we have committed to it.
-            core.prepared = certificate
-            core.persist(records.PREPARED, records.encode_certificate(core.codec, certificate))
+            core.prepared = Certificate(statement, committee.fewest_votes(votes))
+            core.persist(records.PREPARED, records.encode_certificate(core.codec, core.prepared))
         slot.committed_view = core.view
         commit = core.own_commit(core.view, height, block_hash, me)
         slot.commits[me] = commit

@@ -55,9 +55,7 @@ class Work:
         """Return the number of items that have arrived by virtual time `now`."""
         if now < self.start:
             return 0
-        if not self.pace:
-            return self.total
-        return min(self.blocks, (now - self.start) // self.pace + 1) * self.items
+        return self.items * (min(self.blocks, (now - self.start) // self.pace + 1) if self.pace else self.blocks)
 
     @property
     def grain(self) -> int:
@@ -112,8 +110,9 @@ class BlockRegistry:
 
     def add(self, block: Block) -> None:
         """Validate and add a block with a known parent, once. Raises InvalidBlock."""
-        if block.hash in self.blocks:
-            if self.blocks[block.hash].transactions != block.transactions:
+        known = self.blocks.get(block.header.hash)
+        if known is not None:
+            if known.transactions != block.transactions:
                 raise FalseBody("block-root", "the header does not match the body")
             return
         parent = self.blocks[block.parent_hash].header
@@ -229,19 +228,15 @@ class WorkChain(NoAccounts):
         if block is self._assembled:
             # Not in `build`: an engine also builds trial blocks, whose grains must keep waiting.
             self.register.grains.update(dict.fromkeys(block.transactions, block.number))
-        if block.hash in self._held:
+        header = block.header
+        if header.hash in self._held:
             return
-        if block.parent_hash not in self._held:
-            raise UnknownParent("unknown-parent", block.parent_hash.hex())
+        if header.parent_hash not in self._held:
+            raise UnknownParent("unknown-parent", header.parent_hash.hex())
         self.register.add(block)
-        self._held[block.hash] = self.register.blocks[block.hash].header
+        self._held[header.hash] = self.register.blocks[header.hash].header
 
     # --- the host's side ------------------------------------------------------------------------------------------
-
-    @property
-    def has_work(self) -> bool:
-        """Whether items are pending on the head."""
-        return self.has_pending(self.head)
 
     def adopt(self, block_hash: bytes) -> None:
         """Make a known block the head. Raises Misuse for one that this node does not have."""
@@ -250,6 +245,9 @@ class WorkChain(NoAccounts):
             raise Misuse(f"Adopt names block {block_hash.hex()[:12]}, which this node does not have")
         self.head = header
         canonical = self._canonical
+        if header.number == len(canonical) and header.parent_hash == canonical[-1].hash:
+            canonical.append(header)
+            return
         branch: list[Header] = []
         while header.number >= len(canonical) or canonical[header.number].hash != header.hash:
             branch.append(header)

@@ -23,7 +23,6 @@ KEY_SHIFT = 40
 ALONE, OWN = 1 << 20, 1 << 21
 WHEN, KEY, WHO = 0, 1, 2
 AUTHOR_MASK = ALONE - 1
-SPENT = -2
 CONSTANT, QUANTILES, ASKED = 0, 1, 2
 # Why `launch` returned early.
 DELAY_WANTED, CALENDAR_FULL = 0, 1
@@ -315,8 +314,9 @@ class Book(NamedTuple):
 
     A vote is (WHEN in ns, KEY, WHO). KEY = sender << KEY_SHIFT | number breaks ties; WHO is the author, with ALONE set
     if it is delivered singly and OWN for the receiver's own vote. `filled` counts the votes, `handed` those given to
-    the engine; `stage` is the next threshold. `contents[row, author]` is for the trace; `again` and `authors` are
-    output.
+    the engine; `stage` is the next threshold. By row and author, `contents` is for the trace and `spoke` tells whether
+    a vote was sent. `limits[row]` is (`useless_from`, `spent_from`). `listeners` marks the nodes that any vote was sent
+    by or to. `again` and `authors` are output.
     """
 
     votes: Words
@@ -324,6 +324,9 @@ class Book(NamedTuple):
     handed: Words
     stage: Words
     contents: Words
+    spoke: Words
+    limits: Words
+    listeners: Words
     again: Words
     authors: Words
 
@@ -358,6 +361,12 @@ def find(b: Book, row: Number, node: Number, author: Number) -> Number:
 
 
 @compiled
+def is_closed(b: Book, row: Number, node: Number, final: Number, thresholds: Words) -> Number:
+    """Return whether the row's votes can no longer affect `node`, whose last final block is `final`."""
+    return b.limits[row, 0] <= final or (b.limits[row, 1] <= final and b.stage[row, node] == len(thresholds))
+
+
+@compiled
 def next_wake(b: Book, row: Number, thresholds: Words) -> tuple[Number, Number, Number]:
     """Return (time, node, key) of the first count that reaches its next threshold; time is NEVER if none does."""
     first, whose, key = NEVER, 0, 0
@@ -379,29 +388,32 @@ def file_votes(
     sender: Number,
     tag: Number,
     content: Number,
-    is_repeated: int,
+    final: Number,
     now: Number,
     own: Number,
     receivers: Words,
     fates: Words,
     thresholds: Words,
 ) -> tuple[Number, Number, Number, Number, Number]:
-    """Insert a vote at its sender with the order `own` (SPENT: skip), and at every receiver that it reaches.
+    """Insert a vote at its sender with the order `own` unless `is_closed`, and at every receiver that it reaches.
 
     Later copies go to `again` as (receiver, time, number, 1 if it is an overtaken earlier envelope). Returns the result
     of `insert_own`, the number of such copies, and the result of `next_wake`.
     """
+    is_repeated = b.spoke[row, sender]
+    b.spoke[row, sender], b.listeners[sender] = 1, 1
     if tag < ALONE:
         b.contents[row, sender] = content
     reached = 0
-    if own != SPENT:
+    if not is_closed(b, row, sender, final, thresholds):
         reached = insert_own(b, row, sender, now, own, sender | OWN, thresholds)
     repeats = 0
     for place in range(len(receivers)):
         arrival, second, number = fates[0, place], fates[1, place], fates[2, place]
+        node = receivers[place]
+        b.listeners[node] = 1
         if arrival < 0:
             continue
-        node = receivers[place]
         known = find(b, row, node, sender) if is_repeated else -1
         if known >= 0 and b.votes[row, node, known, WHEN] < arrival:
             repeats = _repeat(b, repeats, node, arrival, number, 0)
@@ -466,14 +478,14 @@ def take(b: Book, row: Number, node: Number, count: Number) -> tuple[Number, Num
 
 @compiled
 def wake_up(
-    b: Book, row: Number, node: Number, is_closed: int, thresholds: Words
+    b: Book, row: Number, node: Number, final: Number, thresholds: Words
 ) -> tuple[Number, Number, Number, Number, Number]:
     """Advance past a reached threshold; return the results of `take` ((0, 0) if `is_closed`) and `next_wake`."""
     reached = thresholds[b.stage[row, node]]
-    b.stage[row, node] += 1
     taken, total = 0, 0
-    if not is_closed:
+    if not is_closed(b, row, node, final, thresholds):
         taken, total = take(b, row, node, reached)
+    b.stage[row, node] += 1
     time, following, key = next_wake(b, row, thresholds)
     return taken, total, time, following, key
 

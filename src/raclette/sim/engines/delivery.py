@@ -17,6 +17,7 @@ from raclette.node.links import Links
 from raclette.node.neighbours import Neighbourhood
 from raclette.node.relayed_votes import RelayedHashes, RelayStatus
 from raclette.node.wire import Neighbours
+from raclette.sim.engines import trace
 from raclette.sim.engines.links import WHY, Fate, LinkModel
 from raclette.sim.engines.messages import (
     ANSWER_BLOCKS_MAX,
@@ -129,7 +130,7 @@ class Delivery(ABC):
 
     def send(self, node: Node, receiver: int, message: Message) -> None:
         """Send to one node; without a link, send to all neighbours for relaying."""
-        envelope = self._envelope(node, message)
+        envelope = self._envelope(node, message, to_all=False)
         if self._hops is None or receiver in self._neighbours[node.index]:
             self._mail(envelope, node, (receiver,))
         elif not envelope.is_word:
@@ -137,11 +138,15 @@ class Delivery(ABC):
         elif self._hops.hear(self._world.now, node.index, node.index, node.index, envelope.content) is RelayStatus.NEWS:
             self._mail(envelope, node, self._neighbours[node.index])
 
-    def _envelope(self, node: Node, message: Message, *, gossip: bool = False) -> Envelope:
+    def _envelope(self, node: Node, message: Message, *, gossip: bool = False, to_all: bool = True) -> Envelope:
         payload = node.engine.encode(message)
         size = len(payload) + FRAME_OVERHEAD_BYTES
-        if carries_block(message) and message.block is not None:
-            size += self._world.register.work.bytes_of(message.block)
+        if carries_block(message):
+            register = self._world.register
+            for claim in message.claims()[:1] if to_all else ():
+                register.proposed.setdefault(claim.digest, self._world.now)
+            if message.block is not None:
+                size += register.work.bytes_of(message.block)
         kind, author = message.kind, node.node_id
         policy = self._policies.get(kind, _FIRST if gossip else self._default)
         ballot = node.counts(message) if policy is _QUORUM and node.counts is not None else None
@@ -179,14 +184,14 @@ class Delivery(ABC):
     def _arrive(self, argument: tuple[Envelope, int, int, int]) -> None:
         envelope, sender, receiver, number = argument
         world = self._world
-        if isinstance(envelope.message, BlockRequest):
+        if envelope.gossip:
+            self._take_gossip(envelope, sender, receiver)
+        elif isinstance(envelope.message, BlockRequest):
             self._answer(receiver, sender, envelope.message)
         elif isinstance(envelope.message, BlockResponse):
             self._take(receiver, sender, envelope.message)
         elif envelope.is_word and self._hops is not None and not self._pass_on(self._hops, envelope, sender, receiver):
             return
-        elif envelope.gossip:
-            self._take_gossip(envelope, sender, receiver)
         elif envelope.ballot is not None:
             final = world.nodes[receiver].chain.finalized.number
             verdict = self._tallies[receiver].arrive(world.now, number, envelope, envelope.ballot, final)
@@ -322,10 +327,10 @@ class ReferenceDelivery(Delivery):
     def _launch(self, envelope: Envelope, sender: int, receivers: tuple[int, ...]) -> None:
         world = self._world
         fates = self.wires.launch(world.now, sender, receivers, envelope.size)
-        world.trace.row(world.now, sender, envelope.size, envelope.content)
-        world.trace.integers([arrival for arrival, _, _ in fates])
+        world.trace.update(trace.row(world.now, sender, envelope.size, envelope.content))
+        world.trace.update(trace.integers([arrival for arrival, _, _ in fates]))
         if any(second for _, second, _ in fates):
-            world.trace.integers([second for _, second, _ in fates])
+            world.trace.update(trace.integers([second for _, second, _ in fates]))
         arriving = 0
         for receiver, (arrival, second, number) in zip(receivers, fates, strict=True):
             if arrival < 0:

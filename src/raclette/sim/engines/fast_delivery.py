@@ -16,7 +16,8 @@ import numpy.typing as npt
 
 from raclette.engine.events import Gathered
 from raclette.engine.vote_counting import VoteInfo
-from raclette.sim.engines.compiled import ALONE, KEY, KEY_SHIFT, SPENT, WHEN, WHO, file_votes, wake_up
+from raclette.sim.engines import trace
+from raclette.sim.engines.compiled import ALONE, KEY, KEY_SHIFT, WHEN, WHO, file_votes, wake_up
 from raclette.sim.engines.delivery import Delivery, Told
 from raclette.sim.engines.fast_links import FastLinkModel
 from raclette.sim.engines.fault_plan import NEVER
@@ -63,9 +64,6 @@ class FastDelivery(Delivery):
         # Places whose votes go through the tallies, and places that are closed everywhere, with a ballot of each.
         self._slow: dict[Hashable, VoteInfo] = {}
         self._closed: dict[Hashable, VoteInfo] = {}
-        self._listeners = np.zeros(len(world.nodes), dtype=np.bool_)
-        # Senders with sets of receivers (by identity) that are known to listen.
-        self._heard: set[tuple[int, int]] = set()
         self._gone = {down.node for down in world.plan.down if down.end >= NEVER}
 
     # --- sending --------------------------------------------------------------------------------------------------
@@ -101,10 +99,10 @@ class FastDelivery(Delivery):
         world = self._world
         packed = self._pack(receivers)
         count, arriving, lost, shut, down, latest, seconds = self._fast.launch(world.now, sender, packed, envelope.size)
-        world.trace.row(world.now, sender, envelope.size, envelope.content)
-        world.trace.words(self._arrivals[:count])
+        world.trace.update(trace.row(world.now, sender, envelope.size, envelope.content))
+        world.trace.update(trace.words(self._arrivals[:count]))
         if seconds:
-            world.trace.words(self._seconds[:count])
+            world.trace.update(trace.words(self._seconds[:count]))
         if lost or shut or down:
             self._lose(lost, shut, down)
         self._account(envelope, count, arriving)
@@ -152,31 +150,31 @@ class FastDelivery(Delivery):
 
     def _file(self, envelope: Envelope, sender: int, receivers: tuple[int, ...], packed: Words, row: Row) -> None:
         """Write the vote that was launched last into its row."""
-        book, now, fates = self._rows.book, self._world.now, self._fast.fates
+        world, book = self._world, self._rows.book
         is_alone = envelope.ballot is not None and envelope.ballot.alone
-        if len(receivers) == 1 or (sender, id(receivers)) not in self._heard:
-            self._heard.add((sender, id(receivers)))
-            self._listeners[packed] = self._listeners[sender] = True
-        before, is_repeated = row.envelopes.get(sender), int(sender in row.spoke)
-        row.spoke.add(sender)
-        tag = sender | ALONE if is_alone else sender
-        own = SPENT if self._is_closed(row, sender) else self._order_here(sender)
+        tag, own = sender | ALONE if is_alone else sender, self._order_here(sender)
+        final, fates = world.nodes[sender].chain.finalized.number, self._fast.fates
         reached, repeats, time, node, key = file_votes(
-            book, row.index, sender, tag, envelope.content, is_repeated, now, own, packed, fates, row.thresholds
+            book, row.index, sender, tag, envelope.content, final, world.now, own, packed, fates, row.thresholds
         )
         if reached:
             self._complete(row, sender, reached)
+        if repeats:
+            self._queue_repeats(None if is_alone else envelope, row.envelopes.get(sender), sender, repeats)
         if is_alone:
             self._queue_all(envelope, sender, receivers)
         else:
             row.envelopes[sender] = envelope
             row.messages[sender] = envelope.message
-        for receiver, arrival, number, is_overtaken in book.again[:repeats].tolist() if repeats else ():
-            if is_overtaken and before is not None:
-                self._queue_copy(before, sender, receiver, arrival, number)
-            elif not is_overtaken and not is_alone:
+        if (time, node, key) != row.wake:
+            self._set_wake(row, (time, node, key))
+
+    def _queue_repeats(self, later: Envelope | None, before: Envelope | None, sender: int, repeats: int) -> None:
+        """Queue the copies that `file_votes` left out: of the vote just filed, or of one that it overtakes."""
+        for receiver, arrival, number, is_overtaken in self._rows.book.again[:repeats].tolist():
+            envelope = before if is_overtaken else later
+            if envelope is not None:
                 self._queue_copy(envelope, sender, receiver, arrival, number)
-        self._set_wake(row, (time, node, key))
 
     # --- waking ---------------------------------------------------------------------------------------------------
 
@@ -195,14 +193,11 @@ class FastDelivery(Delivery):
         if row.wake != wake:
             return
         rows, node = self._rows, self._world.nodes[wake[1]]
-        is_closed = int(rows.is_closed(row, node.index, node.chain.finalized.number))
-        taken, content, time, following, key = wake_up(rows.book, row.index, node.index, is_closed, row.thresholds)
+        final = node.chain.finalized.number
+        taken, content, time, following, key = wake_up(rows.book, row.index, node.index, final, row.thresholds)
         self._set_wake(row, (time, following, key))
         if taken:
             self._world.tell(node, Gathered(EPOCH + self._world.now, rows.votes(row, taken)), content)
-
-    def _is_closed(self, row: Row, node: int) -> bool:
-        return self._rows.is_closed(row, node, self._world.nodes[node].chain.finalized.number)
 
     def _order_here(self, node: int) -> int:
         """Return the highest order among votes of this instant that have already reached `node`."""
@@ -236,7 +231,9 @@ class FastDelivery(Delivery):
             return
         # A vote that is delivered singly is counted already, unless a crash has erased it.
         row = None if ballot.alone and not self._world.plan.down else self._rows.rows.get(ballot.place)
-        if row is not None and not self._is_closed(row, receiver):
+        if row is not None and not self._rows.is_closed(
+            row, receiver, self._world.nodes[receiver].chain.finalized.number
+        ):
             self._arrive_counted(envelope, sender, receiver, row)
         elif ballot.alone:
             self._world.deliver(receiver, envelope)
@@ -311,7 +308,7 @@ class FastDelivery(Delivery):
     def _collect(self, rows: Rows) -> None:
         """Close unneeded rows; if none is free then, move the oldest to the tallies."""
         world = self._world
-        listening = [index for index in np.flatnonzero(self._listeners).tolist() if index not in self._gone]
+        listening = [index for index in np.flatnonzero(rows.book.listeners).tolist() if index not in self._gone]
         lowest = min((world.nodes[index].chain.finalized.number for index in listening), default=0)
         listeners = np.array(listening, dtype=np.int64)
         for row in list(rows.rows.values()):

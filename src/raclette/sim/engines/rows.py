@@ -18,7 +18,7 @@ Words = npt.NDArray[Any]
 ROWS_BYTES_MAX = 256 * 1024 * 1024
 ROWS_MIN, ROWS_MAX = 8, 512
 # Looking for rows that are not needed takes a few microseconds each; memory that is used again stays in the cache.
-COLLECT_LEAST = 4
+COLLECT_LEAST = 12
 _KEY_MAX = (1 << 62) - 1
 # When a count reaches its next threshold, at which node, and the order at that moment.
 Wake: TypeAlias = tuple[int, int, int]
@@ -28,7 +28,7 @@ NO_WAKE: Wake = (NEVER, 0, 0)
 class Row:
     """Votes for one statement at one place, by author. `wake` is queued; nothing arrives after `latest`."""
 
-    __slots__ = ("ballot", "envelopes", "index", "latest", "messages", "spoke", "thresholds", "wake")
+    __slots__ = ("ballot", "envelopes", "index", "latest", "messages", "thresholds", "wake")
 
     def __init__(self, index: int, ballot: VoteInfo, thresholds: Words, nodes: int) -> None:
         self.index = index
@@ -36,7 +36,6 @@ class Row:
         self.thresholds = thresholds
         self.envelopes: dict[int, Envelope] = {}
         self.messages: list[Any] = [None] * nodes
-        self.spoke: set[int] = set()
         self.wake = NO_WAKE
         self.latest = 0
 
@@ -52,6 +51,9 @@ class Rows:
             handed=np.zeros((count, nodes), dtype=np.int64),
             stage=np.zeros((count, nodes), dtype=np.int64),
             contents=np.zeros((count, nodes), dtype=np.int64),
+            spoke=np.zeros((count, nodes), dtype=np.int64),
+            limits=np.zeros((count, 2), dtype=np.int64),
+            listeners=np.zeros(nodes, dtype=np.int64),
             again=np.zeros((3 * nodes, 4), dtype=np.int64),
             authors=np.zeros(authors, dtype=np.int64),
         )
@@ -68,8 +70,9 @@ class Rows:
     def open(self, ballot: VoteInfo) -> Row:
         """Allocate a row; one must be free."""
         index = self.free.pop()
-        for table in (self.book.filled, self.book.handed, self.book.stage):
+        for table in (self.book.filled, self.book.handed, self.book.stage, self.book.spoke):
             table[index] = 0
+        self.book.limits[index] = min(ballot.useless_from, NEVER), min(ballot.spent_from, NEVER)
         thresholds = self._thresholds.get(ballot.acts_at)
         if thresholds is None:
             thresholds = self._thresholds[ballot.acts_at] = np.array(ballot.acts_at, dtype=np.int64)
@@ -116,10 +119,7 @@ class Rows:
 
     def is_closed(self, row: Row, node: int, final: int) -> bool:
         """Return whether the row's votes can no longer affect `node`."""
-        ballot = row.ballot
-        if ballot.useless_from <= final:
-            return True
-        return ballot.spent_from <= final and bool(self.book.stage[row.index, node] == len(row.thresholds))
+        return bool(compiled.is_closed(self.book, row.index, node, final, row.thresholds))
 
     def is_closed_everywhere(self, row: Row, lowest_final: int, listeners: Words) -> bool:
         """Return whether the row is closed at all `listeners`, given their lowest final height."""

@@ -22,7 +22,7 @@ from raclette.sim.engines.delivery import Delivery, ReferenceDelivery
 from raclette.sim.engines.fault_plan import FaultPlan, make_plan
 from raclette.sim.engines.links import LinkModel
 from raclette.sim.engines.messages import Policy
-from raclette.sim.engines.world import EngineLoop, Node
+from raclette.sim.engines.world import EngineLoop
 from raclette.sim.fast import choose_kernel
 from raclette.sim.faults import Fault
 from raclette.sim.hash_rates import Rate, split_power
@@ -295,7 +295,7 @@ class EnginesRun:
             told=dict(sorted(world.told.items())),
             accusations=dict(sorted(accusations.items())),
             views=tuple(int(node.engine.status().get("view", 0)) for node in world.nodes),
-            digest=world.trace.digest(),
+            digest=world.trace.hexdigest(),
         )
 
     def _decisions(self) -> list[Decision]:
@@ -303,23 +303,16 @@ class EnginesRun:
         world = self.world
         alive = [node for node in world.nodes if node.alive]
         decisions: list[Decision] = []
-        number = 1
-        while alive:
-            headers = {_decided(node, number) for node in alive}
-            header = headers.pop()
-            if headers or header is None:
+        tops = [node.chain.finalized if node.engine.needs_certificate else node.chain.head for node in alive]
+        for number in range(1, min((top.number for top in tops), default=0) + 1):
+            header, *others = [node.chain.canonical(number) for node in alive]
+            if header is None or others.count(header) < len(others):
                 break
             block = world.register.blocks[header.hash]
             items = world.register.taken[header.hash] - world.register.taken[header.parent_hash]
             settled = sorted(time for time in world.settled.get(header.hash, ()) if time >= 0)
             decisions.append(Decision(number, block.hash, items, world.register.made[block.hash], tuple(settled)))
-            number += 1
         return decisions
-
-
-def _decided(node: Node, number: int) -> Header | None:
-    top = node.chain.finalized if node.engine.needs_certificate else node.chain.head
-    return node.chain.canonical(number) if number <= top.number else None
 
 
 def read_policy(policy: str | Mapping[str, str]) -> tuple[Policy, dict[str, Policy]]:

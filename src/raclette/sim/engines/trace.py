@@ -4,47 +4,24 @@ Every envelope is folded in with its fate when it is sent, and every event when 
 when each copy arrives and what came of it, though a kernel need not look at each copy by itself.
 """
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from hashlib import blake2b
 from struct import Struct, pack
 from sys import byteorder
 
-_ROW = Struct("<4q").pack
-# Bytes kept before they are hashed.
-_KEPT_BYTES = 1 << 13
+# Encodes (time, node, kind or size, content) of an event or a message.
+row = Struct("<4q").pack
 
 
-class Trace:
-    """A rolling hash over everything that happens: what is sent with its fate, and every event of every engine."""
+def integers(values: Sequence[int]) -> bytes:
+    """Encode signed 64-bit integers."""
+    return pack(f"<{len(values)}q", *values)
 
-    __slots__ = ("_hash", "_kept")
 
-    def __init__(self) -> None:
-        self._hash = blake2b(digest_size=32)
-        self._kept = bytearray()
+# Does what `integers` does, for a buffer of them.
+words: Callable[[memoryview], bytes] = memoryview.tobytes if byteorder == "little" else integers
 
-    def row(self, time: int, node: int, what: int, content: int) -> None:
-        """Fold in an event or a message, as signed 64-bit integers."""
-        self._kept += _ROW(time, node, what, content)
-        if len(self._kept) >= _KEPT_BYTES:
-            self._fold()
 
-    def integers(self, integers: Sequence[int]) -> None:
-        """Fold in signed 64-bit integers."""
-        self._kept += pack(f"<{len(integers)}q", *integers)
-
-    def words(self, words: memoryview) -> None:
-        """Fold in a buffer of signed 64-bit integers, as `integers` would."""
-        if byteorder == "little":
-            self._kept += words
-        else:
-            self.integers(words)
-
-    def _fold(self) -> None:
-        self._hash.update(self._kept)
-        self._kept.clear()
-
-    def digest(self) -> str:
-        """Return the hex digest so far."""
-        self._fold()
-        return self._hash.copy().hexdigest()
+def new_trace() -> blake2b:
+    """Return an empty trace, to be updated with the results of `row`, `integers` and `words`."""
+    return blake2b(digest_size=32)

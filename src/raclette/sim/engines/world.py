@@ -27,7 +27,7 @@ from raclette.engine.effects import (
     StopSealing,
 )
 from raclette.engine.events import BlockReceived, Event, Gathered, Pending, Received, Sealed, Started, TimerFired
-from raclette.engine.message import Message, carries_block
+from raclette.engine.message import Message
 from raclette.engine.vote_counting import VoteInfo
 from raclette.primitives.errors import InvariantBroken
 from raclette.primitives.randomness import draw64
@@ -35,10 +35,10 @@ from raclette.primitives.units import SECOND
 from raclette.protocols.nakamoto.seal import IdealSeal
 from raclette.sim import fixed_point
 from raclette.sim.config import EPOCH_S
+from raclette.sim.engines import trace
 from raclette.sim.engines.chain import BlockRegistry, WorkChain
 from raclette.sim.engines.fault_plan import NEVER, Downtime, FaultPlan
 from raclette.sim.engines.messages import Envelope
-from raclette.sim.engines.trace import Trace
 from raclette.sim.hash_rates import Rate
 from raclette.sim.kernel import Kind, place
 from raclette.sim.runaway_timers import RunawayTimerCheck
@@ -117,13 +117,14 @@ class EngineLoop:
         # The key of what happens now: nothing with a smaller one is still to come.
         self.key = (0, 0, 0)
         self.register = register
-        self.trace = Trace()
+        self.trace = trace.new_trace()
         self.plan = plan
         self.delivery: Any = None
         self._told = [0] * (len(_CODES) + 1)
         self.accusations: list[Accusation] = []
         # hash -> when each node settled on it (-1: not yet): final, or adopted where nothing is ever final.
         self.settled: dict[bytes, list[int]] = {}
+        self._total = register.work.total
         self._make = make
         self._seal = seal
         self._seed = seed
@@ -211,7 +212,7 @@ class EngineLoop:
         while True:
             code = _CODES[type(event)]
             self._told[code] += 1
-            self.trace.row(self.now, node.index, code, content & _MASK63)
+            self.trace.update(trace.row(self.now, node.index, code, content & _MASK63))
             for effect in node.engine.handle(event):
                 carry[type(effect)](node, effect)
             turns += 1
@@ -219,7 +220,7 @@ class EngineLoop:
                 event, content = self.due.pop(0)
             elif self._adopted:
                 self._adopted = False
-                if not node.chain.has_work:
+                if not node.chain.has_pending(node.chain.head):
                     return
                 event, content = Pending(EPOCH + self.now), 0
             else:
@@ -244,7 +245,7 @@ class EngineLoop:
 
     def _crash(self, down: Downtime) -> None:
         node = self.nodes[down.node]
-        self.trace.row(self.now, node.index, -1, 0)
+        self.trace.update(trace.row(self.now, node.index, -1, 0))
         node.alive = False
         node.crashes += 1
         node.timers.clear()
@@ -254,7 +255,7 @@ class EngineLoop:
 
     def _restart(self, down: Downtime) -> None:
         node = self.nodes[down.node]
-        self.trace.row(self.now, node.index, -2, 0)
+        self.trace.update(trace.row(self.now, node.index, -2, 0))
         if down.wipe:
             node.records.clear()
             node.chain = WorkChain(self.register, node.chain.chain_id)
@@ -264,7 +265,7 @@ class EngineLoop:
         node.alive = True
         self.delivery.revive(node.index)
         self.tell(node, Started(EPOCH + self.now))
-        if node.chain.has_work:
+        if node.chain.has_pending(node.chain.head):
             self.tell(node, Pending(EPOCH + self.now))
 
     # --- effects: disk, clocks, chain -----------------------------------------------------------------------------
@@ -331,7 +332,7 @@ class EngineLoop:
             times = self.settled[header.hash] = [-1] * len(self.nodes)
         if times[node.index] < 0:
             times[node.index] = self.now
-        if not node.is_done and self.register.taken[header.hash] >= self.register.work.total:
+        if not node.is_done and self.register.taken[header.hash] >= self._total:
             node.is_done = True
             self.undone -= 1
 
@@ -365,16 +366,10 @@ class EngineLoop:
     # --- effects: messages ----------------------------------------------------------------------------------------
 
     def _broadcast(self, node: Node, effect: Broadcast) -> None:
-        self._note_proposal(effect.message)
         self.delivery.broadcast(node, effect.message)
 
     def _publish(self, node: Node, effect: Publish) -> None:
-        self._note_proposal(effect.message)
         self.delivery.publish(node, effect.message)
-
-    def _note_proposal(self, message: Message) -> None:
-        if carries_block(message) and (claims := message.claims()):
-            self.register.proposed.setdefault(claims[0].digest, self.now)
 
     def _send(self, node: Node, effect: Send) -> None:
         receiver = self.numbers.get(effect.peer)
