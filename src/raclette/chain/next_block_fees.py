@@ -41,6 +41,8 @@ def next_context(ledger: object, parent: Header) -> BlockContext:
 
 def fee_falls(ledger: object, parent: Header) -> bool:
     """Return whether an empty block on `parent` would lower the base fee."""
+    if not hasattr(ledger, "terms_after"):
+        return False
     fee, limit = terms_after(ledger, parent)
     return terms_after(ledger, replace(parent, base_fee=fee, gas_limit=limit, gas_used=0)).base_fee < fee
 

@@ -70,8 +70,10 @@ def is_awaited(chain: ChainView, ledger: Ledger, parent: Header | None) -> bool:
     """Return whether the ledger needs a block on `parent`, even an empty one."""
     if parent is None:
         return False
-    waits = isinstance(ledger, HeightAwaitingLedger) and ledger.awaits_block(chain.state(parent.hash))
-    return waits or fee_falls(ledger, parent)
+    # `hasattr` first: `isinstance` with a protocol takes ten microseconds.
+    if hasattr(ledger, "awaits_block") and isinstance(ledger, HeightAwaitingLedger):
+        return ledger.awaits_block(chain.state(parent.hash)) or fee_falls(ledger, parent)
+    return fee_falls(ledger, parent)
 
 
 class IdleFrame(StandaloneFrame):

@@ -99,8 +99,8 @@ class Pace:
 
     def _keeps_recent_pace(self, head: Header, now: int) -> bool:
         """Return whether the last blocks above the final ones came fast enough (NAK-35)."""
-        oldest, gained = head, 0
-        while oldest.number > max(self._last, head.number - PACE_BLOCKS):
+        oldest, gained, lowest = head, 0, max(self._last, head.number - PACE_BLOCKS)
+        while oldest.number > lowest:
             parent = self._chain.header(oldest.parent_hash)
             if parent is None:
                 break

@@ -61,6 +61,11 @@ def share_seats(members: Sequence[Member], seed: bytes, count: int) -> tuple[byt
 
     `members` must be in canonical order, with a total stake above 0.
     """
+    return _shared(tuple(members), seed, count)
+
+
+@lru_cache(maxsize=SENATES_REMEMBERED)
+def _shared(members: tuple[Member, ...], seed: bytes, count: int) -> tuple[bytes, ...]:
     total = sum(member.stake for member in members)
     certain: list[bytes] = []
     rests: list[Member] = []
