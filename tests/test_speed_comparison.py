@@ -56,6 +56,10 @@ def test_comparison_repeats_a_row_with_a_noisy_pair() -> None:
     assert (row["verdict"], len(row["new"])) == (OK, 5)
 
 
+def test_one_lucky_pair_hides_no_loss() -> None:
+    assert compared(Side([1.0]), Side([1.15, *[1.5] * 8]), pairs=1)["verdict"] == LOSS
+
+
 @pytest.mark.parametrize(("calls", "verdict"), [(100, OK), (140, LOSS)])
 def test_function_calls_decide_where_times_disagree(calls: int, verdict: str) -> None:
     row = compared(Side([1.0]), Side([1.4, 1.0], calls), counted="sim")

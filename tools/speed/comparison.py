@@ -16,6 +16,8 @@ from speed.jobs import Job, Row, Run
 LIMIT = 0.8
 # Pairs without which no loss is declared, and up to which a doubtful row is repeated.
 PAIRS_OF_LOSS, PAIRS_MAX = 5, 9
+# With fewer pairs than this, a row passes only above CLEAR: one lucky pair must not hide a loss.
+PAIRS_OF_PASS, CLEAR = 3, 0.92
 OK, DOUBTFUL, LOSS, SHOWN, LACKING, ERROR = "ok", "doubtful", "LOSS", "not judged", "not in FROM", "ERROR"
 FAILURES = (RacletteError, OSError, ValueError, subprocess.TimeoutExpired)
 
@@ -35,7 +37,8 @@ def judge(ratios: Sequence[float], best: float, by_calls: float | None) -> str:
     """
     outliers, more_calls = (len(ratios) - 1) // 4, by_calls is not None and by_calls < LIMIT
     confirmed = len(ratios) >= PAIRS_OF_LOSS
-    if ratios[outliers] >= LIMIT and (len(ratios) >= PAIRS_MAX or not more_calls):
+    least = LIMIT if len(ratios) >= PAIRS_OF_PASS else CLEAR
+    if ratios[outliers] >= least and (len(ratios) >= PAIRS_MAX or not more_calls):
         return OK
     if confirmed and ratios[-1 - outliers] < LIMIT and (more_calls or best < LIMIT):
         return LOSS

@@ -114,7 +114,7 @@ JOBS = [
     load(7, 0, Row("live7", "committed_per_s", "transfers/s"), pairs=2),
     load(16, 0, Row("live16", "committed_per_s", "transfers/s"), pairs=1),
     fixed("bench sim --nodes 10000 --blocks 100 --json", Row("sim", "cpu_s", "CPU s")),
-    bench("sim --nodes 1000000 --blocks 2 --fidelity model", Row("million", "rss_mb", "MiB"), pairs=1),
+    bench("sim --nodes 250000 --blocks 2 --fidelity model", Row("model-memory", "rss_mb", "MiB"), pairs=1),
     bench("trie --seconds 1", Row("trie", "updates_per_s", "updates/s")),
     bench("mine --seconds 1", Row("mine", "hashes_per_s", "hashes/s")),
     bench("verify --seconds 1", Row("verify", "senders_per_s", "senders/s")),
