@@ -12,8 +12,10 @@ from raclette.rpc.fair_queue import FairQueue
 
 # CPU seconds after which a request is long.
 LONG_S = 0.002
-# Long requests get one part in this many of the elapsed time: about a fifth of a node with half a core.
-PARTS = 9
+# Long requests get one part in this many of the elapsed time: a sixth of a node that has half a core.
+PARTS = 12
+# Seconds of lateness that long requests may make up: a loop under load runs its timers tens of milliseconds late.
+CREDIT_S = 0.1
 # Mempool changes per second that mean load, and the seconds over which they are counted. A transaction makes two.
 CHANGES_PER_S = 500
 WINDOW_S = 0.5
@@ -48,7 +50,7 @@ class LoadThrottle:
             self._is_loaded = count - self._counted > CHANGES_PER_S * (now - self._since)
             self._since, self._counted = now, count
         if self._is_loaded and self._elapsed > SLOWDOWN * self._computed:
-            self._due = max(self._due, now - seconds) + PARTS * seconds
+            self._due = max(self._due, now - CREDIT_S) + PARTS * seconds
 
     def turn(self, caller: str) -> "asyncio.Future[None] | None":
         """Return what a long request must await before it continues, or None. Callers take turns."""
