@@ -4,13 +4,15 @@ A slot keeps one PREPARE and one COMMIT per replica, of its highest view, which 
 only grows; a Byzantine one that names an absurd view displaces only its own vote.
 """
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterable, Mapping
 from enum import Enum
+from operator import itemgetter
 from typing import TypeVar
 
 from raclette.protocols.pbft.messages import Commit, Prepare, PrePrepare, Vote
 
 AnyVote = TypeVar("AnyVote", bound=Vote)
+_NUMBER = itemgetter(0)
 
 
 class Filing(Enum):
@@ -47,17 +49,13 @@ def file_vote(votes: dict[int, AnyVote], vote: AnyVote) -> Filing:
     return Filing.NEW
 
 
-def distinct_votes(votes: dict[int, AnyVote]) -> Iterator[AnyVote]:
-    """Yield one vote for each statement: first the newest voter's, the likely quorum, then in insertion order."""
-    latest = votes[next(reversed(votes))]
-    yield latest
-    for digest, vote in {vote.claim.digest: vote for vote in votes.values()}.items():
-        if digest != latest.claim.digest:
-            yield vote
+def distinct_votes(votes: dict[int, AnyVote]) -> Iterable[AnyVote]:
+    """Return one vote for each statement, in insertion order."""
+    return {vote.claim.digest: vote for vote in votes.values()}.values()
 
 
 def signatures_for(votes: Mapping[int, Vote], digest: bytes) -> tuple[tuple[int, bytes], ...]:
     """Return (replica number, signature) of the votes that sign exactly this digest, ascending."""
     # PBFT-6: votes of different views or for different blocks are never added together.
-    # Numbers are put in order before they are paired with signatures: pairs take several times as long to sort.
-    return tuple([vote.signed for number in sorted(votes) if (vote := votes[number]).claim.digest == digest])
+    # Sorted by a key: comparing the pairs takes several times as long.
+    return tuple(sorted([vote.signed for vote in votes.values() if vote.claim.digest == digest], key=_NUMBER))

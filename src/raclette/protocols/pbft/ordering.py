@@ -18,7 +18,7 @@ from raclette.protocols.pbft.core import Core
 from raclette.protocols.pbft.evidence import encode_evidence
 from raclette.protocols.pbft.finality import Finality
 from raclette.protocols.pbft.log import Filing, distinct_votes, file_vote, signatures_for
-from raclette.protocols.pbft.messages import Prepare, PrePrepare, Vote
+from raclette.protocols.pbft.messages import Commit, Prepare, PrePrepare, Vote
 from raclette.protocols.pbft.quorum import Certificate
 
 # Proposals kept above the last final block, in pipelines: one in flight, one that overtook its NEW-VIEW or base, one
@@ -64,7 +64,8 @@ class Ordering:
         core = self.core
         if vote.sender == core.me or not core.in_window(vote.height):
             return Filing.OLD
-        filed = self._filed(type(vote), vote.height)
+        slot = core.slot(vote.height)
+        filed: dict[int, Any] = slot.prepares if isinstance(vote, Prepare) else slot.commits
         filing = file_vote(filed, vote)
         if filing is Filing.NEW:
             core.touched.add(vote.height)
@@ -82,18 +83,21 @@ class Ordering:
         if not isinstance(first, Vote) or not core.in_window(first.height):
             return False
         phase, height = type(first), first.height
-        said = {vote.sender: vote for vote in votes if type(vote) is phase and vote.height == height}
-        filed = self._filed(phase, height)
-        if len(said) < len(votes) or core.me in said or not said.keys().isdisjoint(filed):
+        slot, is_prepare = core.slot(height), isinstance(first, Prepare)
+        before: dict[int, Any] = slot.prepares if is_prepare else slot.commits
+        filed = before.copy()
+        for vote in votes:
+            if type(vote) is not phase or vote.height != height:
+                return False
+            filed[vote.sender] = vote
+        if len(filed) < len(before) + len(votes) or (core.me in filed and core.me not in before):
             return False
-        filed.update(said)
+        if is_prepare:
+            slot.prepares = filed
+        else:
+            slot.commits = filed
         core.touched.add(height)
         return True
-
-    def _filed(self, phase: type[Vote], height: int) -> dict[int, Any]:
-        """Return the votes of a phase and height, by replica."""
-        slot = self.core.slot(height)
-        return slot.prepares if issubclass(phase, Prepare) else slot.commits
 
     def _accuse(self, earlier: Vote, later: Vote) -> None:
         place = (later.kind, later.view, later.height, later.sender)
@@ -233,11 +237,20 @@ class Ordering:
         slot = core.slots.get(height)
         if slot is None or height <= core.final.number or committee.weigh(slot.commits) < committee.quorum:
             return
-        for commit in distinct_votes(slot.commits):
-            votes = signatures_for(slot.commits, commit.claim.digest)
-            if committee.weigh_votes(votes) >= committee.quorum:
-                self.finality.on_quorum(Certificate(commit.statement, committee.fewest_votes(votes)))
-                return
+        # The newest voter's statement is the likely quorum.
+        if not self._decides(slot.commits, slot.commits[next(reversed(slot.commits))]):
+            for commit in distinct_votes(slot.commits):
+                if self._decides(slot.commits, commit):
+                    return
+
+    def _decides(self, commits: dict[int, Commit], commit: Commit) -> bool:
+        """Finalise the block of `commit` if a quorum of `commits` has its statement; return whether one has."""
+        committee = self.core.committee
+        votes = signatures_for(commits, commit.claim.digest)
+        if committee.weigh_votes(votes) < committee.quorum:
+            return False
+        self.finality.on_quorum(Certificate(commit.statement, committee.fewest_votes(votes)))
+        return True
 
     # --- proposing ------------------------------------------------------------------------------------------------
 
