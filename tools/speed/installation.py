@@ -61,8 +61,10 @@ class Installation:
         """Run a command; return its output if `words` ask for JSON, and `process_cpu_s`. Raises Failed."""
         before = resource.getrusage(resource.RUSAGE_CHILDREN)
         with tempfile.TemporaryDirectory() as folder:
-            cache = {"XDG_CACHE_HOME": folder} if empty_cache else {}
-            output = self._run("-m", "raclette", *self._split(words), **cache)
+            settings = {"XDG_CACHE_HOME": folder} if empty_cache else {}
+            if words.startswith("bench rpc"):  # it would measure an Anvil on the PATH too, which no row needs
+                settings["PATH"] = folder
+            output = self._run("-m", "raclette", *self._split(words), **settings)
         cpu = sum(resource.getrusage(resource.RUSAGE_CHILDREN)[:2]) - sum(before[:2])
         return (json.loads(output) if "--json" in words else {}) | {"process_cpu_s": cpu}
 
