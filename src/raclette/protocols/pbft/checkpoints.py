@@ -73,8 +73,8 @@ class Checkpoints:
 
     def own_votes_above(self, height: int) -> list[CheckpointVote]:
         """Return own CHECKPOINTs above `height`, oldest first."""
-        mine = self.votes.get(self.core.me, {}) if self.core.me is not None else {}
-        return [mine[known] for known in sorted(mine) if known > height]
+        mine = self.votes.get(self.core.me) if self.core.me is not None else None
+        return [mine[known] for known in sorted(mine) if known > height] if mine else []
 
     def learn(self, certificate: Certificate) -> None:
         """Apply a verified stable checkpoint: truncate the log, or fetch the missing blocks."""

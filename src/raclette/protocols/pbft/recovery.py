@@ -88,7 +88,7 @@ class Recovery(Helping[Status]):
             committed = self.decided(Committed, core.codec.finality_claims)
             if committed is not None:
                 answers.append(committed)
-        if status.view <= core.view and core.active:
+        if status.view <= core.view and core.active and core.voted:
             answers += self._votes_above(status, me)
         answers += self.checkpoints.own_votes_above(status.low)[:HELP_CHECKPOINTS]
         if status.view > core.view or status.final > core.final.number:

@@ -138,9 +138,11 @@ class FastDelivery(Delivery):
 
     def _queue_all(self, envelope: Envelope, sender: int, receivers: tuple[int, ...]) -> None:
         """Queue every copy of the envelope that was launched last."""
+        schedule, arrive = self._world.schedule, self._arrive
         for receiver, arrival, second, number in zip(receivers, *self._fast.fates.tolist(), strict=False):
             if arrival > 0:
-                self._queue_copy(envelope, sender, receiver, arrival, number)
+                where = _ARRIVAL | receiver << _NODE_BITS | sender
+                schedule(arrival, where, number, 1, arrive, (envelope, sender, receiver, number))
             if second:
                 self._queue_copy(envelope, sender, receiver, second, number + 1)
 
