@@ -1,13 +1,14 @@
 """Tests of the in-process provider's shortcuts past web3.py's default middleware and formatters."""
 
+import sys
+
 import pytest
 from ens import ENS
 from web3 import Web3
 from web3.middleware import Web3Middleware
-from web3.providers.base import JSONBaseProvider
 
-from raclette.testing import Chain, RacletteProvider
-from raclette.testing.shortcuts import client_of
+from raclette.testing import RacletteProvider, provider
+from raclette.testing.provider import client_of
 
 BOB = "0x70997970C51812dc3A010C7d01b50e0d17dc79C8"
 GWEI = 10**9
@@ -42,7 +43,7 @@ TRANSACTIONS = [
 
 
 class Plain(RacletteProvider):
-    request_func = JSONBaseProvider.request_func
+    """A subclass takes no shortcuts."""
 
 
 class Names(ENS):
@@ -75,16 +76,46 @@ def test_shortcuts_give_the_results_and_errors_of_the_default_middleware(chain, 
             assert found[0] == found[1], (method, fields)
 
 
-def test_a_transaction_takes_two_requests_and_added_middleware_sees_them():
-    heard = []
+@pytest.fixture
+def heard(monkeypatch):
+    """The methods that reach a provider."""
+    methods, make_request = [], RacletteProvider.make_request
 
-    class Listener(Web3Middleware):
-        def request_processor(self, method, params):
-            heard.append(method)
-            return method, params
+    def record(self, method, params):
+        methods.append(method)
+        return make_request(self, method, params)
 
-    with Chain() as chain:
-        chain.web3.eth.send_transaction({"to": BOB})
-        chain.web3.middleware_onion.add(Listener)
-        chain.web3.eth.send_transaction({"to": BOB})
-    assert heard == ["eth_sendTransaction", "eth_estimateGas"]
+    monkeypatch.setattr(RacletteProvider, "make_request", record)
+    provider._shortcuts.cache_clear()
+    yield methods
+    provider._shortcuts.cache_clear()
+
+
+def send(web3):
+    return web3.eth.send_transaction({"from": BOB, "to": BOB})
+
+
+def test_a_transaction_takes_two_requests(chain, heard):
+    send(client_of(RacletteProvider(chain)))
+    assert heard == ["eth_estimateGas", "eth_sendTransaction"]
+
+
+@pytest.mark.parametrize("change", ["middleware", "subclass", "release", "private name"])
+def test_a_changed_client_sends_all_requests_of_web3(chain, heard, monkeypatch, change):
+    if change == "release":
+        monkeypatch.setattr("web3.__version__", "8.1.0")
+    if change == "private name":
+        monkeypatch.delitem(sys.modules, "raclette.testing.shortcuts", raising=False)
+        monkeypatch.delattr("web3._utils.method_formatters.get_request_formatters")
+    web3 = client_of((Plain if change == "subclass" else RacletteProvider)(chain))
+    if change == "middleware":
+        assert web3.eth.block_number == 0
+        web3.middleware_onion.add(Web3Middleware)
+    send(web3)
+    assert (heard.count("eth_chainId"), heard.count("eth_getBlockByNumber")) == (4, 2)
+
+
+def test_a_transaction_takes_its_gas_from_the_clients_estimate(chain):
+    web3 = client_of(RacletteProvider(chain))
+    web3.eth.estimate_gas = lambda fields: 77
+    assert web3.eth.get_transaction(send(web3)).gas == 100_077

@@ -252,7 +252,7 @@ class Chain:
     def web3(self) -> "Web3":
         """A web3.py client of this chain."""
         provider = import_module("raclette.testing").RacletteProvider(self)  # gives an install hint
-        from raclette.testing.shortcuts import client_of
+        from raclette.testing.provider import client_of
 
         web3 = client_of(provider)
         web3.eth.default_account = str(self.accounts[0])

@@ -1,13 +1,35 @@
 """Providers for web3.py that reach a chain in this process, without a socket."""
 
+from contextlib import suppress
+from functools import cache
+from importlib import import_module
+from types import ModuleType
 from typing import Any
 
 import orjson
+import web3
 from web3.providers.async_base import AsyncJSONBaseProvider
 from web3.providers.base import JSONBaseProvider
 
 from raclette.testing.chain import Chain
-from raclette.testing.shortcuts import Request, with_shortcuts
+
+# The releases of web3.py whose rules `shortcuts` repeats. Compare those rules before changing this.
+_KNOWN_RELEASES = "8.0."
+
+
+@cache
+def _shortcuts() -> ModuleType | None:
+    """Return the module `shortcuts`, or None if it does not fit the installed web3.py."""
+    if web3.__version__.startswith(_KNOWN_RELEASES):
+        with suppress(ImportError, AttributeError):
+            return import_module("raclette.testing.shortcuts")
+    return None
+
+
+def client_of(provider: "RacletteProvider") -> web3.Web3:
+    """Return `Web3(provider)`, with the shortcut past the formatters if possible."""
+    shortcuts = _shortcuts()
+    return web3.Web3(provider, modules=None if shortcuts is None else shortcuts.modules())
 
 
 class RacletteProvider(JSONBaseProvider):  # type: ignore[misc]
@@ -16,14 +38,19 @@ class RacletteProvider(JSONBaseProvider):  # type: ignore[misc]
     def __init__(self, chain: Chain | None = None, **options: Any) -> None:
         super().__init__(**options)
         self.chain = chain or Chain()
+        self._short_request: Any = None
 
-    def request_func(self, w3: Any, middleware_onion: Any) -> Request:
+    def request_func(self, w3: Any, middleware_onion: Any) -> Any:
         """Return `make_request` within the client's middleware."""
-        layers = middleware_onion.as_tuple_of_middleware()
-        if self._request_func_cache[0] != layers:
-            request = with_shortcuts(layers, w3, self.make_request, lambda: self.chain.silent.dev.head.gas_limit)
-            self._request_func_cache: tuple[Any, Request] = layers, request
-        return self._request_func_cache[1]
+        shortcuts = _shortcuts() if type(self) is RacletteProvider else None  # a subclass may change responses
+        if shortcuts is None or middleware_onion.as_tuple_of_middleware() != shortcuts.DEFAULT_LAYERS:
+            return super().request_func(w3, middleware_onion)
+        if self._short_request is None:
+            self._short_request = shortcuts.with_shortcuts(w3, self.make_request, self._gas_limit)
+        return self._short_request
+
+    def _gas_limit(self) -> int:
+        return self.chain.silent.dev.head.gas_limit
 
     def make_request(self, method: str, params: Any) -> Any:
         return orjson.loads(self.chain.silent.answer(self.encode_rpc_request(method, params)))

@@ -2,17 +2,19 @@
 
 By default web3.py asks for the chain id twice per call, and for two blocks per transaction: more than half of a test
 suite's requests. Each shortcut handles the ordinary case and leaves all others, with their errors, to web3.py.
+This module uses private names of web3.py: import it only through `provider`, which works without it.
 """
 
 import re
-from collections.abc import Callable, Iterable
+from collections.abc import Callable
 from functools import lru_cache, partial
 from typing import Any, NamedTuple
 
 from web3 import Web3, middleware
-from web3._utils.method_formatters import get_error_formatters, get_request_formatters
+from web3._utils.method_formatters import get_request_formatters
 from web3.eth import Eth
 from web3.main import get_default_modules
+from web3.manager import RequestManager
 from web3.method import Method
 from web3.middleware.gas_price_strategy import validate_transaction_params
 
@@ -23,11 +25,10 @@ _SEND, _ESTIMATE = "eth_sendTransaction", "eth_estimateGas"
 _CALLS = frozenset({_SEND, _ESTIMATE, "eth_call", "eth_createAccessList"})
 _BLOCKS = frozenset({"eth_getBlockByHash", "eth_getBlockByNumber"})
 _PARTIES, _ADDRESS = ("from", "to"), re.compile(r"0x[0-9a-fA-F]{40}")
-_HEX, _BYTES = re.compile(r"0x[0-9a-fA-F]*"), re.compile(r"0x(?:[0-9a-f]{2})*+")
+_BYTES = re.compile(r"0x(?:[0-9a-f]{2})*+")
 _is_checksummed = lru_cache(1_024)(Web3.is_checksum_address)
 # What web3.py adds to an estimate.
 _GAS_BUFFER = 100_000
-_ESTIMATE_ERRORS = get_error_formatters(_ESTIMATE)
 
 
 class _Layer(NamedTuple):
@@ -66,30 +67,30 @@ def _price(layer: _Layer, method: str, params: Any) -> Any:
 
 
 def _estimate(layer: _Layer, method: str, params: Any) -> Any:
-    """Estimate a formatted transaction without formatting it again, and take the gas limit from the chain."""
+    """Take the gas limit from the chain instead of asking for the newest block."""
     fields = _transaction_in(method, params)
     if method != _SEND or fields is None or "gas" in fields:
         return layer.through(method, params)
-    if layer.web3.eth.default_block == "latest" and all(_HEX.fullmatch(str(each)) for each in fields.values()):
-        gas = int(layer.web3.manager.request_blocking(_ESTIMATE, (fields, "latest"), _ESTIMATE_ERRORS), 16)
-        if gas <= (limit := layer.gas_limit()):
-            return layer.past(method, ({**fields, "gas": hex(min(limit, gas + _GAS_BUFFER))},))
-    return layer.through(method, params)
+    gas, limit = layer.web3.eth.estimate_gas(dict(fields)), layer.gas_limit()
+    if gas > limit:
+        return layer.through(method, params)
+    return layer.past(method, ({**fields, "gas": hex(min(limit, gas + _GAS_BUFFER))},))
 
 
-# By identity: users' middleware need not be hashable.
 _SHORTCUTS = {
-    id(middleware.ValidationMiddleware): _validate,
-    id(middleware.ENSNameToAddressMiddleware): _resolve_names,
-    id(middleware.GasPriceStrategyMiddleware): _price,
-    id(middleware.BufferedGasEstimateMiddleware): _estimate,
+    middleware.ValidationMiddleware: _validate,
+    middleware.ENSNameToAddressMiddleware: _resolve_names,
+    middleware.GasPriceStrategyMiddleware: _price,
+    middleware.BufferedGasEstimateMiddleware: _estimate,
 }
+# Outermost first. Any other middleware may depend on the requests that the shortcuts omit.
+DEFAULT_LAYERS = tuple(layer for layer, _ in RequestManager.get_default_middleware())
 
 
-def with_shortcuts(layers: Iterable[Any], web3: Web3, request: Request, gas_limit: Callable[[], int]) -> Request:
-    """Wrap `request` in the middleware `layers`, outermost first, as web3.py's `combine_middleware` does."""
-    for layer in reversed(tuple(layers)):
-        through, shortcut = layer(web3).wrap_make_request(request), _SHORTCUTS.get(id(layer))
+def with_shortcuts(web3: Web3, request: Request, gas_limit: Callable[[], int]) -> Request:
+    """Wrap `request` in the default middleware, as web3.py's `combine_middleware` does."""
+    for layer in reversed(DEFAULT_LAYERS):
+        through, shortcut = layer(web3).wrap_make_request(request), _SHORTCUTS.get(layer)
         request = through if shortcut is None else partial(shortcut, _Layer(web3, through, request, gas_limit))
     return request
 
@@ -121,6 +122,6 @@ class _Eth(Eth):  # type: ignore[misc]
     _send_transaction = _method(_SEND, Eth.send_transaction_munger)
 
 
-def client_of(provider: Any) -> Web3:
-    """Return `Web3(provider)` with the shortcut past the formatters."""
-    return Web3(provider, modules={**get_default_modules(), "eth": _Eth})
+def modules() -> dict[str, Any]:
+    """Return web3.py's default modules, with the shortcut past the formatters."""
+    return {**get_default_modules(), "eth": _Eth}
