@@ -66,6 +66,40 @@ def test_validator_that_misses_the_votes_gets_the_block() -> None:
     assert cluster.node(3).chain.finalized.number == SETTLED + 1
 
 
+def test_validator_that_keeps_missing_the_votes_soon_gets_each_block_at_once() -> None:
+    cluster, raws = settled()
+    cluster.run(1_000)
+    cluster.keep = lambda sender, receiver, sent: receiver != 3 or sent.kind not in ("pre-prepare", "prepare", "commit")
+    frames_for(cluster, raws[:2], 620)
+    frames_for(cluster, raws[2:3])
+    assert len(cluster.heads()) == 1
+
+
+def test_observer_that_loses_its_eager_link_grafts_another() -> None:
+    cluster, cut = Cluster(observers=1, patient=True), {0, 1}
+    cluster.more = {"lean_gossip": True}
+    cluster.keep = lambda sender, receiver, sent: 4 not in (sender, receiver) or cut.isdisjoint((sender, receiver))
+    raws = transfers(cluster.start(), SETTLED + 3)
+    for index in cut:
+        cluster.unlink(index, 4)
+    frames_for(cluster, raws[:SETTLED])
+    cut.add(2)
+    cluster.unlink(2, 4)
+    assert frames_for(cluster, raws[SETTLED:-1], 1_000)["graft"]
+    frames_for(cluster, raws[-1:])
+    assert len(cluster.heads()) == 1
+
+
+def test_validator_that_misses_the_seals_takes_the_certificate_from_the_announcement() -> None:
+    cluster = Cluster(patient=True, protocol="mysticeti")
+    cluster.more = {"lean_gossip": True}
+    cluster.keep = lambda sender, receiver, sent: receiver != 3 or sent.kind != "seal"
+    frames_for(cluster, transfers(cluster.start(), 1), 100)
+    chain = cluster.node(3).chain
+    assert chain.head.number == 1
+    assert chain.certificate(chain.head.hash)
+
+
 def test_included_transactions_are_not_announced() -> None:
     counts = []
     for is_lean in (False, True):

@@ -44,6 +44,7 @@ class EngineDriver:
         *,
         fetch: Callable[[bytes, bytes], None],
         head_moved: Callable[[Reorganisation], None],
+        certified: Callable[[bytes], None],
         recover: Callable[[Event, Exception], tuple[Effect, ...] | None],
         listen_first: int,
         mines_on_request: bool,
@@ -51,7 +52,7 @@ class EngineDriver:
         """Set up the driver. `recover` restarts the engine after an error, or returns None if it may not."""
         self._port, self._chain, self._store, self._out, self._links = port, chain, store, out, links
         self._penalties, self._blocks, self._vote_relay, self._votes = penalties, blocks, vote_relay, votes
-        self._want, self._head_moved, self._recover = fetch, head_moved, recover
+        self._want, self._head_moved, self._certified, self._recover = fetch, head_moved, certified, recover
         self._listen_first, self._mines_on_request = listen_first, mines_on_request
         # Votes that the engine has sent since the start.
         self.votes_cast = 0
@@ -193,9 +194,12 @@ class EngineDriver:
     def _finalize(self, effect: effects.Finalize) -> None:
         if self._chain.finalize(effect.block_hash, effect.certificate):
             self._out.emit(NewFinal(self._chain.finalized))
+        if effect.certificate:
+            self._certified(effect.block_hash)
 
     def _certify(self, effect: effects.Certify) -> None:
         self._chain.keep_certificate(effect.block_hash, effect.certificate)
+        self._certified(effect.block_hash)
 
     def _fetch(self, effect: effects.Fetch) -> None:
         self._want(effect.peer, effect.block_hash)

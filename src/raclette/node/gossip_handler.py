@@ -3,8 +3,8 @@
 Lean gossip omits two things, and works beside peers that do not:
 
 - Transactions that have left the pool are not announced, since a request for them could not be answered.
-- A validator whose peers all vote counts a block that it has decided as seen. The leader's announcement is then a
-  duplicate, and the link becomes lazy. It is grafted for a block that the validator misses or an observer needs.
+- A validator whose peers all vote counts a block as seen once votes have certified it. The leader's announcement is
+  then a duplicate, and the link becomes lazy. It is grafted for a block that the validator misses or an observer needs.
 """
 
 from collections.abc import Callable, Sequence

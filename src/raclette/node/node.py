@@ -201,6 +201,7 @@ class Node:
             self.votes,
             fetch=self.sync.want,
             head_moved=self._head_moved,
+            certified=self._certified,
             recover=self._recover,
             listen_first=config.listen_first,
             mines_on_request=config.mines_on_request,
@@ -533,9 +534,13 @@ class Node:
         self.idle.head_moved()
         removed, added = moved.headers
         self.sync.head_moved(removed, added)
-        if self.gossip.is_lean and self.terms is not None and self.vote_relay.has_only_voters():
-            self.gossip.learned(Topic.BLOCKS, tuple(header.hash for header in added))
         self.out.emit(host.NewHead(removed, added))
+
+    def _certified(self, block_hash: bytes) -> None:
+        """Let lean gossip count a block as seen if votes have certified it. One from sync must still cause a graft."""
+        is_decided_here = self.gossip.is_lean and self.terms is not None and block_hash not in self.sync.importing
+        if is_decided_here and self.vote_relay.is_among_voters():
+            self.gossip.learned(Topic.BLOCKS, (block_hash,))
 
     def look_again(self) -> None:
         """Recheck the mempool for pending work although it has not changed."""

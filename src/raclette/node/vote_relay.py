@@ -87,9 +87,10 @@ class VoteRelay:
         """Whether the validators form a full mesh, as far as reported, so that nothing is relayed."""
         return not self.reports or self._neighbours.is_whole(self._voters)
 
-    def has_only_voters(self) -> bool:
-        """Return whether every linked peer is a validator that gets all votes directly."""
-        return self.is_idle and frozenset(self._voters).issuperset(self._links)
+    def is_among_voters(self) -> bool:
+        """Return whether this node and every linked peer are validators that get all votes directly."""
+        voters = frozenset(self._voters)
+        return self._links.node_id in voters and voters.issuperset(self._links) and self.is_idle
 
     def up(self, peer: bytes) -> None:
         """Add a link."""
