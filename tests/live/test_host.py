@@ -234,6 +234,26 @@ def test_sync_runs_on_the_loop_only_after_a_quick_one(monkeypatch: pytest.Monkey
     assert " ".join(steps) == "thread vote loop vote loop vote thread vote loop prepare commit"
 
 
+def test_disk_that_stalls_repeatedly_blocks_the_loop_once(monkeypatch: pytest.MonkeyPatch) -> None:
+    durations, clock, on_loop = [0.0, 2.0] * 5 + [0.0, 0.0], [0.0], []
+    monkeypatch.setattr("raclette.live.effects.time", SimpleNamespace(perf_counter=lambda: clock[0]))
+
+    def sync() -> None:
+        clock[0] += durations.pop(0)
+        on_loop.append(threading.current_thread().name != "disk")
+
+    async def story() -> None:
+        queue = EffectQueue[str](pytest.fail, sync, pytest.fail, quick_seconds=0.001)
+        while durations:
+            clock[0] += 3_600 if len(durations) == 2 else 10
+            queue.add((Flush(),))
+            await queue.mark()
+        queue.close()
+
+    uvloop.run(story())
+    assert on_loop == [False, True, *[False] * 9, True]
+
+
 def test_failed_sync_on_the_loop_holds_back_the_vote() -> None:
     carried, failures, results = [], [], [None, StoreDamaged("no disk")]
 

@@ -4,10 +4,12 @@ Nothing behind a `Flush` happens before `sync` has returned; the loop keeps hand
 every `Flush` that is queued when it begins, so the busier a node is, the more votes share one fsync.
 
 A sync normally runs in a thread. The hand-over costs more CPU time than a quick disk's fsync, so after a quick sync the
-next one runs on the loop, once the frames that have arrived are handled. A disk that stalls then blocks the loop once.
+next one runs on the loop, once the frames that have arrived are handled. A disk that stalls then blocks the loop once;
+the following syncs stay in the thread for a multiple of the stall.
 """
 
 import asyncio
+import math
 import time
 from collections import deque
 from collections.abc import Callable, Iterable
@@ -19,6 +21,11 @@ from typing import Generic, TypeAlias, TypeVar
 from raclette.node.host import Flush
 
 E = TypeVar("E")
+
+# A sync that takes so many times the limit of a quick one is a stall.
+STALL_FACTOR = 50
+# Time in the thread after a stall, as a multiple of it: stalls block the loop for a hundredth of the time at most.
+BACKOFF_FACTOR = 100
 
 _Entry: TypeAlias = "E | Flush | asyncio.Future[None]"
 
@@ -39,6 +46,7 @@ class EffectQueue(Generic[E]):
         """
         self._quick_seconds = quick_seconds
         self._is_quick = False
+        self._backoff_until = -math.inf
         self._carry = carry
         self._sync = sync
         self._on_failure = on_failure
@@ -130,7 +138,11 @@ class EffectQueue(Generic[E]):
             self._sync()
         except BaseException as raised:
             return raised
-        self._is_quick = time.perf_counter() - started < self._quick_seconds
+        ended = time.perf_counter()
+        seconds = ended - started
+        if seconds >= STALL_FACTOR * self._quick_seconds:
+            self._backoff_until = max(self._backoff_until, ended + BACKOFF_FACTOR * seconds)
+        self._is_quick = seconds < self._quick_seconds and ended >= self._backoff_until
         return None
 
     def close(self) -> None:

@@ -44,10 +44,9 @@ class Indexing:
         while index is not None and host.failure is None:
             began = time.perf_counter()
             try:
-                has_worked = host.loop_lag_seconds < LAG_S_MAX and index.turn()
+                has_more = host.loop_lag_seconds < LAG_S_MAX and index.turn() and index.reached < host.view.head.number
             except Exception as error:  # a custom ledger may fail in any way
                 _log.error("index-stopped", error=str(error) or repr(error), why="the node goes on without it")
                 return
-            has_more = has_worked and index.reached < host.view.head.number
             rest = REST_BUSY if len(host.view.pool) else REST
             await asyncio.sleep(rest * (time.perf_counter() - began) if has_more else IDLE_S)

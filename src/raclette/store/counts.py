@@ -74,7 +74,7 @@ class TableCounts:
 
 
 _COLUMNS = tuple(field.name for field in fields(TableCounts))
-# Every sync saves them, so this has to be quick: `asdict` takes thirty times as long.
+# A sync may save them, so this has to be quick: `asdict` takes thirty times as long.
 _VALUES = attrgetter(*_COLUMNS)
 
 
