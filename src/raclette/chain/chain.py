@@ -621,9 +621,7 @@ class Chain(ChainReads):
         for node in nodes:
             self._tree.remove(node.header.hash)
             if node.executed is not None and node.executed.transactions:
-                self._recent[node.header.hash] = node.executed
-        while len(self._recent) > self._limits.bodies_kept:
-            del self._recent[next(iter(self._recent))]
+                self._recent.add(node.executed)
         del self._line[:count]
         self._base_moved(before, settled)
 

@@ -40,7 +40,7 @@ class ChainLimits:
     side_bytes_max: int = 256 * MEBIBYTE
     # Side blocks that keep their state in memory; the others are re-executed when they get a child.
     side_layers_max: int = 64
-    # Blocks below the head whose decoded transactions stay in memory; as many again below the base.
+    # Blocks below the head whose decoded transactions stay in memory; at most as many again below the base.
     bodies_kept: int = 32
     # Blocks built here and not yet seen again (sealed, or proposed and checked).
     built_max: int = 16

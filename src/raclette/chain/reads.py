@@ -14,6 +14,7 @@ from raclette.chain.ledger import Executed, StateReader
 from raclette.chain.limits import ChainLimits
 from raclette.chain.opening import reopen
 from raclette.chain.receipt import Receipt
+from raclette.chain.recent_blocks import RecentBlocks
 from raclette.chain.rewards import Reward
 from raclette.chain.state import StateLayer
 from raclette.chain.state_snapshots import FrozenState, PastState
@@ -79,8 +80,7 @@ class ChainReads:
         self._versions = Versions(self._archive, self._tree, self._base, executor, limits)
         # Blocks built here, by what a seal does not change (`Header.prehash`).
         self._built: dict[bytes, Outcome] = {}
-        # The last blocks that left the tree for the base, oldest first: clients mostly ask for the newest blocks.
-        self._recent: dict[bytes, Executed] = {}
+        self._recent = RecentBlocks(limits.bodies_kept)
         executor.hash_before = self.hash_before
 
     def _read_line(self) -> list[bytes]:
