@@ -55,7 +55,9 @@ class RpcApp:
         self._limits, self._extra_data = config.limits, config.extra_data
         self._guard = Guard(config.origins, config.vhosts)
         self._dispatcher = Dispatcher(methods, config.limits)
-        self.clients, self.loop_budget = Clients(config), LoopTimeBudget(changes=lambda: backend.view.pool.version)
+        self.clients = Clients(config)
+        # Without peers, as on a development chain, no other node needs the processor.
+        self.loop_budget = LoopTimeBudget(changes=lambda: backend.view.pool.version if backend.view.peers() else 0)
         self._feed = Feed(backend, self.loop_budget)
         filters = Filters(self._feed, config.limits.filters_max)
         self._context = Context(backend, config.limits, Lookup(), filters, withheld=methods.withheld)

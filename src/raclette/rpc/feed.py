@@ -128,7 +128,8 @@ class Feed:
     async def _run(self, stream: NoticeStream) -> None:
         async for notice in stream:
             try:
-                await self._loop_budget.run(FEED, self._tell(notice))
+                # Not throttled: the stream drops notices if it falls behind.
+                await self._loop_budget.run(FEED, self._tell(notice), is_throttled=False)
             except Exception:  # e.g. from a custom ledger; continue with the next notice
                 log.exception("failed to notify subscribers of %s", type(notice).__name__)
 

@@ -2,7 +2,9 @@
 
 An idle event loop does not mean an idle machine: a node that waits for votes would give its time to RPC, and take it
 from the processes that make those votes. The limit applies only while both hold: transactions pass through the mempool,
-and the loop's thread waits for a processor. Short requests, such as submissions, are never limited.
+and the loop's thread waits for a processor. Short requests are never limited.
+
+Only requests that have taken a turn are charged. Others could add debt faster than it expires, and stop the queue.
 """
 
 import asyncio
@@ -10,12 +12,14 @@ from collections.abc import Callable
 
 from raclette.rpc.fair_queue import FairQueue
 
-# CPU seconds after which a request is long.
+# CPU seconds after which a request is long, and between two of its turns.
 LONG_S = 0.002
 # Long requests get one part in this many of the elapsed time: a sixth of a node that has half a core.
 PARTS = 12
 # Seconds of lateness that long requests may make up: a loop under load runs its timers tens of milliseconds late.
 CREDIT_S = 0.1
+# Seconds that the queue stops at most: a step may include a long garbage collection.
+PAUSE_MAX_S = 1.0
 # Mempool changes per second that mean load, and the seconds over which they are counted. A transaction makes two.
 CHANGES_PER_S = 500
 WINDOW_S = 0.5
@@ -43,20 +47,22 @@ class LoadThrottle:
         self._computed = DECAY * self._computed + computed
 
     def charge(self, seconds: float) -> None:
-        """Count CPU seconds of a long request, which has just used them."""
+        """Count CPU seconds of a long request, which has taken a turn."""
         now = self._watch()
         if now - self._since >= WINDOW_S:
             count = self._changes()
             self._is_loaded = count - self._counted > CHANGES_PER_S * (now - self._since)
             self._since, self._counted = now, count
         if self._is_loaded and self._elapsed > SLOWDOWN * self._computed:
-            self._due = max(self._due, now - CREDIT_S) + PARTS * seconds
+            self._due = min(max(self._due, now - CREDIT_S) + PARTS * seconds, now + PAUSE_MAX_S)
 
-    def turn(self, caller: str) -> "asyncio.Future[None] | None":
-        """Return what a long request must await before it continues, or None. Callers take turns."""
+    async def take_turn(self, caller: str, seconds: float) -> None:
+        """Wait until a long request may continue, and charge the CPU `seconds` since its last turn."""
         if not self._is_timed:
             self._release()
-        return self._line.join(caller) if self._is_timed else None
+        if self._is_timed:
+            await self._line.join(caller)
+        self.charge(seconds)
 
     def _release(self) -> None:
         """Let one request continue, and look again once it has had time to run."""

@@ -89,16 +89,20 @@ class LoopTimeBudget:
                 self._rest()
 
     @coroutine
-    def run(self, caller: str, work: Coroutine[Any, Any, T], *, is_large: bool = False) -> Generator[Any, Any, T]:
+    def run(
+        self, caller: str, work: Coroutine[Any, Any, T], *, is_large: bool = False, is_throttled: bool = True
+    ) -> Generator[Any, Any, T]:
         """Run `work` within the budget; waiting costs nothing. `is_large` starts it in the last class."""
         used, kind, awaited = 0.0, len(KINDS_S) - 1 if is_large else 0, None
+        charged = 0.0  # `used` at the last turn in the throttle
         while True:
             thrown: BaseException | None = None
             try:
                 if awaited is not None:
                     yield awaited
-                if used >= LONG_S and (turn := self._throttle.turn(caller)) is not None:
-                    yield from turn.__await__()
+                if used - charged >= LONG_S and is_throttled:
+                    yield from self._throttle.take_turn(caller, used - charged).__await__()
+                    charged = used
                 if self._is_resting or any(self._lines):
                     yield from self._lines[kind].join(caller).__await__()
             except GeneratorExit:
@@ -106,17 +110,19 @@ class LoopTimeBudget:
                 raise
             except BaseException as error:  # the task was cancelled, or what it waited for has failed
                 thrown = error
+                if isinstance(error, asyncio.CancelledError):
+                    is_throttled = False  # the response to a timeout must not queue again
             began = self._clock()
             try:
                 awaited = self._move(work, thrown, began, KINDS_S[kind] - used)
             except StopIteration as done:
+                if charged:
+                    self._throttle.charge(used - charged + self._clock() - began)
                 result: T = done.value
                 return result
             finally:
                 spent = self._clock() - began
                 self._had[kind] += spent
-                if used + spent >= LONG_S:
-                    self._throttle.charge(spent if used >= LONG_S else used + spent)
                 used += spent
                 while used >= KINDS_S[kind]:
                     kind += 1

@@ -20,6 +20,7 @@ from raclette.rpc.errors import (
     SERVER_ERROR,
     TIMED_OUT,
 )
+from raclette.rpc.load_throttle import CHANGES_PER_S, LONG_S, PARTS
 from raclette.rpc.methods import method_table
 from raclette.rpc.parameter_types import ADDRESS, NEXT, BlockRef, Kind
 from raclette.rpc.table import REQUIRED, Method, Parameter
@@ -115,6 +116,11 @@ One client (an IPv4 /24 or IPv6 /64) may use all slots and memory that are free.
 {limits.client_share:.0%} (`client_share`): its newest WebSockets (code 1013) and live pages are closed for other
 clients. Its downloads are finished, so up to twice `max_downloads` can run for a while. `raclette file get` waits
 30 seconds for a download to start.
+
+While a node with peers handles more than {CHANGES_PER_S // 2} transactions a second and has to wait for a processor,
+requests above {LONG_S * 1000:.0f} ms of CPU time together get 1/{PARTS} of the elapsed time, so they can time out. \
+Notifications
+are exempt. No setting changes this: give the node its own core, or send such requests to a node on another machine.
 
 A node keeps all blocks, transactions and receipts. Balances, calls, traces and proofs need a block's state, which is
 kept for the newest {HISTORY_DEFAULT} blocks or as `history` in [node.toml](../reference/settings.md#node) says \
