@@ -6,6 +6,8 @@ from pathlib import Path
 
 import pytest
 
+from raclette.version import VERSION
+
 # Modules that the command list and the help of common commands must not import.
 HEAVY = {
     *("gmpy2", "httpx", "llvmlite", "numpy", "pydantic", "raclette.lab", "raclette.ledgers.evm"),
@@ -50,6 +52,15 @@ def test_help_and_tracker_import_no_heavy_modules(tmp_path: Path) -> None:
     assert not FOREIGN & set(for_tracker.split())
     assert "raclette.cli.up" in for_all_help.split()
     assert not HEAVIEST & set(for_all_help.split())
+
+
+@pytest.mark.slow
+def test_version_imports_no_argument_parser(tmp_path: Path) -> None:
+    program = "import sys; from raclette.cli import main; main(); print(*sys.modules)"
+    command = [sys.executable, "-c", program, "--version"]
+    version, modules = subprocess.check_output(command, text=True, cwd=tmp_path).splitlines()
+    assert version.startswith(f"raclette {VERSION}+")
+    assert "typer" not in modules.split()
 
 
 @pytest.mark.slow

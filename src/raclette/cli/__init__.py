@@ -9,6 +9,9 @@ def main() -> None:
     if sys.platform == "win32":
         print("error: Raclette needs Linux or macOS; on Windows, install and run it in WSL", file=sys.stderr)
         raise SystemExit(2)
+    if sys.argv[1:] == ["--version"]:  # importing Typer would take longer than the answer
+        print_version()
+        return
     os.environ.setdefault("PYTHONUNBUFFERED", "1")
     from raclette.cli.streams import prepare_streams
     from raclette.primitives.gc_tuning import collect_after_imports
@@ -20,3 +23,10 @@ def main() -> None:
     from raclette.cli.app import app
 
     app()
+
+
+def print_version() -> None:
+    """Print the answer to `--version`."""
+    from raclette.version import software
+
+    sys.stdout.write(f"raclette {software()}\n")

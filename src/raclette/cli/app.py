@@ -1,7 +1,6 @@
 """The Typer application over the table in `commands`. It imports only the invoked command's module."""
 
 import re
-import sys
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from functools import cache
@@ -12,6 +11,7 @@ import typer
 from typer.core import TyperCommand, TyperGroup
 from typer.main import get_command
 
+from raclette.cli import print_version
 from raclette.cli.argument_checks import check_arguments
 from raclette.cli.commands import ENTRIES, LISTING, OLD, Words, below, examples, find
 from raclette.cli.help_text import help_of
@@ -152,9 +152,7 @@ app = typer.Typer(
 
 def _version(wanted: bool) -> None:
     if wanted:
-        from raclette.version import software
-
-        sys.stdout.write(f"raclette {software()}\n")
+        print_version()
         raise typer.Exit
 
 
