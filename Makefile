@@ -13,8 +13,8 @@ SEEDS ?= 1000
 PROTOCOL ?= pbft
 # The oldest commit whose nodes and data folders the current code is compatible with.
 FROM ?= 9d743fe
-# The newest commit that raised the version and whose code differs from the present one.
-PREVIOUS_RELEASE = $(shell for commit in $$(git log --format=%h -G'^VERSION = ' -- src/raclette/version.py); do \
+# The newest commit that raised the version and whose code differs from the present one. A shallow clone's first commit only seems to.
+PREVIOUS_RELEASE = $(shell for commit in $$(git log --min-parents=1 --format=%h -G'^VERSION = ' -- src/raclette/version.py); do \
 	git diff --quiet $$commit -- src || { echo $$commit; break; }; done)
 # The commit that `make speed` compares with: FROM, but not its default.
 COMPARED = $(if $(filter file,$(origin FROM)),,$(FROM))
@@ -159,6 +159,8 @@ speed: $(VENV)/$(if $(COMPARED),dev,run).stamp ## On an idle machine, renew the 
 ifneq ($(COMPARED),)
 	$(call install_commit,build/speed-from,run lab dev)
 	PYTHONPATH=tools $(BIN)/python -m speed build/speed-from/venv --only "$(ONLY)" $(if $(PAIRS),--pairs $(PAIRS)) --json build/speed-from.json
+else ifeq ($(origin FROM),command line)
+	$(error FROM is empty; expected is a commit)
 else
 	mkdir -p build
 	$(BIN)/raclette lab bench all --json > build/speed.json

@@ -1,8 +1,10 @@
 """Tests of `make speed FROM=COMMIT`: it finds planted losses, and takes no noise for one."""
 
 import json
+import os
 import random
 import shutil
+import subprocess
 import sys
 from collections.abc import Iterable
 from itertools import count, cycle
@@ -107,6 +109,31 @@ def test_rows_are_selected_by_name_or_first_word() -> None:
 
 def test_pause_row_covers_all_fixed_committees() -> None:
     assert set(COMMITTEES) == {name for name, protocol in PROTOCOLS.items() if protocol.has_fixed_committee}
+
+
+@pytest.mark.slow
+def test_make_compares_only_with_a_named_commit_or_a_release(tmp_path: Path) -> None:
+    def run(folder: str, *words: str) -> str:
+        done = subprocess.run(words, cwd=tmp_path / folder, capture_output=True, text=True, env=environment)
+        return done.stdout + done.stderr
+
+    def make(folder: str, *words: str) -> str:
+        shutil.copy(Path(__file__).parents[1] / "Makefile", tmp_path / folder)
+        return run(folder, "make", "-n", "-o", ".venv/run.stamp", "-o", ".venv/dev.stamp", *words)
+
+    environment = {"PATH": os.environ["PATH"]}
+    (version := tmp_path / "full/src/raclette/version.py").parent.mkdir(parents=True)
+    run("full", "git", "init")
+    for number, release in enumerate((1, 2, 2, 3)):
+        version.write_text(f"VERSION = {release}\n# {number}\n")
+        run("full", "git", "add", "src")
+        run("full", "git", "-c", "user.name=a", "-c", "user.email=a@example.org", "commit", "-m", str(number))
+    run("", "git", "clone", "--depth", "2", (tmp_path / "full").as_uri(), "shallow")
+    release = run("full", "git", "rev-parse", "--short", "HEAD~2").strip()
+    assert f"speed FROM={release}\n" in make("full", "nightly-speed")
+    assert "this clone has no earlier release" in make("shallow", "nightly-speed")
+    assert "FROM is empty" in make("full", "speed", "FROM=")
+    assert "lab bench all" in make("full", "speed")
 
 
 @pytest.mark.long
