@@ -97,5 +97,15 @@ def test_bench_pause_includes_the_timeout_of_a_killed_primary(shell: Shell) -> N
     assert case["idle_s"] >= 2
 
 
+@pytest.mark.long
+@pytest.mark.live
+def test_bench_live_measures_again_if_its_transfers_run_out(shell: Shell, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(load, "SIGNED_PER_S", 1)
+    monkeypatch.setattr(load, "MORE", 10_000)
+    outcome = shell("bench", "live", "--nodes", "1", "--seconds", "1", "--readers", "0", "--no-etcd", "--json")
+    assert "ran out after 6;" in outcome.err
+    assert outcome.json["with_rpc_load"]["committed_per_s"] > 0
+
+
 def test_bench_pause_refuses_an_unknown_protocol_before_starting(shell: Shell) -> None:
     assert "pbtf" in shell.refusal(2, "lab", "bench", "pause", "--protocol", "pbft", "--protocol", "pbtf")

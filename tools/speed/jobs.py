@@ -7,7 +7,7 @@ from typing import Any, NamedTuple
 
 from raclette.cli.benchmarks.pause import measure_pause
 from raclette.cli.benchmarks.readers import READERS
-from raclette.cli.load import measure_load, measure_singles
+from raclette.cli.load import measure_load, measure_singles, with_enough_signed
 from raclette.lab.ethereum.speed import GOALS
 from speed.installation import Installation
 
@@ -68,7 +68,11 @@ def one_node(installation: Installation) -> dict[str, Any]:
 
 def load(nodes: int, readers: int, *rows: Row, pairs: int = 3) -> Job:
     measure = partial(measure_load, seconds=LOAD_S, outstanding=OUTSTANDING, readers=readers)
-    return Job(lambda installation: installation.network(measure, nodes), rows, pairs, one_node)
+
+    def run(installation: Installation) -> dict[str, Any]:
+        return with_enough_signed(lambda count: installation.network(partial(measure, signed_per_s=count), nodes))
+
+    return Job(run, rows, pairs, one_node)
 
 
 def pause(installation: Installation) -> dict[str, Any]:

@@ -16,6 +16,7 @@ from statistics import quantiles
 from typing import Any
 
 from raclette.cli.benchmarks.readers import READERS, Readers
+from raclette.cli.output import errors
 from raclette.deploy.local_network import LOOK_INTERVAL_S, LocalNetwork, LocalNode, NetworkPlan
 from raclette.ledgers import traits_of
 from raclette.ledgers.bank.samples import sample_transfers
@@ -34,12 +35,16 @@ SINGLES, SINGLES_WARM_UP = 200, 30
 WARM_UP_S = 2.0
 # How long after the last submission everything must be committed.
 DRAIN_S = 30.0
-# More than any machine of today commits in a second; only bounds what is signed beforehand.
-RATE_MAX = 6_000
+# Transactions signed beforehand for each second of load, and the factor on that after they have run out.
+SIGNED_PER_S, MORE = 6_000, 3
 
 
 class LoadFailed(RacletteError):
     """Submitted transactions were refused or never committed."""
+
+
+class RanOut(LoadFailed):
+    """The signed transactions ended before the measurement did, so its figures would be too low."""
 
 
 class ClosedLoop:
@@ -88,6 +93,11 @@ class ClosedLoop:
         self._stopping = True
         for event in self._room:
             event.set()
+
+    @property
+    def has_run_out(self) -> bool:
+        """Whether a node has been sent all its transactions."""
+        return not all(self._queues)
 
     def retire(self, index: int) -> None:
         """Redirect the queued transactions of a node that is about to stop."""
@@ -192,8 +202,26 @@ def percentiles(latencies: Sequence[float]) -> tuple[float, float]:
 ACCOUNTS, PLAIN = 1_000, 499
 
 
+def with_enough_signed(measure: Callable[[int], dict[str, Any]]) -> dict[str, Any]:
+    """Return `measure(signed_per_s)`, repeated with more transactions while it raises RanOut."""
+    signed_per_s = SIGNED_PER_S
+    while True:
+        try:
+            return measure(signed_per_s)
+        except RanOut as error:
+            signed_per_s *= MORE
+            errors.print(f"note: {error}; measuring again with {MORE} times as many", highlight=False)
+
+
 async def measure_live(
-    *, nodes: int, seconds: float, outstanding: int, readers: int = READERS, ledger: str = "bank", join: bool = False
+    *,
+    nodes: int,
+    seconds: float,
+    outstanding: int,
+    readers: int = READERS,
+    ledger: str = "bank",
+    join: bool = False,
+    signed_per_s: int = SIGNED_PER_S,
 ) -> dict[str, Any]:
     """Start a local network and measure it under load: alone, with `readers`, and while a node joins if `join`.
 
@@ -206,15 +234,24 @@ async def measure_live(
         async with LocalNetwork(plan) as network:
             await network.linked()
             single = await measure_singles(network)
-            return await measure_load(network, seconds, outstanding, readers, ledger=ledger, join=join) | single
+            found = await measure_load(network, seconds, outstanding, readers, signed_per_s, ledger=ledger, join=join)
+            return found | single
 
 
 async def measure_load(
-    network: LocalNetwork, seconds: float, outstanding: int, readers: int, *, ledger: str = "bank", join: bool = False
+    network: LocalNetwork,
+    seconds: float,
+    outstanding: int,
+    readers: int,
+    signed_per_s: int,
+    *,
+    ledger: str = "bank",
+    join: bool = False,
 ) -> dict[str, Any]:
     """Load a new, linked network with ACCOUNTS sample accounts, as `measure_live` describes. Raises LoadFailed."""
     clients = [node.client for node in network.nodes]
-    chain, count = network.genesis.chain_id, int(RATE_MAX * (seconds + WARM_UP_S)) * (2 + join)
+    chain, per_window = network.genesis.chain_id, int(signed_per_s * (seconds + WARM_UP_S))
+    count = per_window * (2 + join)
     async with open_sockets(clients) as sockets:
         plain: dict[str, Any] = {}
         if not traits_of(ledger).contracts:
@@ -222,7 +259,7 @@ async def measure_load(
             raws = sample_transfers(count, 1, chain, accounts=senders)
         else:
             senders = ACCOUNTS - 1 - PLAIN
-            plain = {"plain": await _measure_plain(network, sockets, seconds, outstanding)}
+            plain = {"plain": await _measure_plain(network, sockets, seconds, outstanding, per_window)}
             raws = sample_token_transfers(count, 1, chain, accounts=senders, first_account=PLAIN)
         loop = ClosedLoop(sockets, raws, sample_turns_of(ledger, len(raws), senders), outstanding)
         run = asyncio.create_task(loop.run(clients[0]))
@@ -232,8 +269,7 @@ async def measure_load(
             beside = await _measure_window(network, loop, seconds)
             calls_per_s = (asking.answered - answered) / (time.perf_counter() - since)
         joined = {"with_newcomer": await _measure_joining(network, loop, seconds)} if join else {}
-        loop.stop()
-        await run
+        await _finish(loop, run)
     return {
         "nodes": len(clients),
         **alone,
@@ -258,16 +294,23 @@ async def measure_singles(network: LocalNetwork) -> dict[str, Any]:
 
 
 async def _measure_plain(
-    network: LocalNetwork, sockets: Sequence[RpcSocket], seconds: float, outstanding: int
+    network: LocalNetwork, sockets: Sequence[RpcSocket], seconds: float, outstanding: int, count: int
 ) -> dict[str, Any]:
     """Measure plain transfers, sent by separate accounts."""
-    raws = sample_transfers(int(RATE_MAX * (seconds + WARM_UP_S)), 1, network.genesis.chain_id, accounts=PLAIN)
+    raws = sample_transfers(count, 1, network.genesis.chain_id, accounts=PLAIN)
     loop = ClosedLoop(sockets, raws, sample_turns_of("bank", len(raws), PLAIN), outstanding)
     run = asyncio.create_task(loop.run(network.nodes[0].client))
     found = await _measure_window(network, loop, seconds)
+    await _finish(loop, run)
+    return found
+
+
+async def _finish(loop: ClosedLoop, run: asyncio.Task[None]) -> None:
+    """Stop the load and wait for its commits. Raises LoadFailed."""
     loop.stop()
     await run
-    return found
+    if loop.has_run_out:
+        raise RanOut(f"the signed transactions ran out after {loop.submitted:,}")
 
 
 async def _measure_joining(network: LocalNetwork, loop: ClosedLoop, seconds: float) -> dict[str, Any]:

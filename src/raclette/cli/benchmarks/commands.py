@@ -3,6 +3,7 @@
 import asyncio
 import time
 from collections.abc import Callable, Mapping
+from functools import partial
 from itertools import cycle
 from types import MappingProxyType
 from typing import Annotated, Any
@@ -248,7 +249,7 @@ def live(
     divided by etcd's. Exit code 1 if etcd is installed and fails.
     """
     from raclette.cli.benchmarks.etcd import EtcdFailed, beside_etcd
-    from raclette.cli.load import measure_live
+    from raclette.cli.load import measure_live, with_enough_signed
     from raclette.ledgers import BUILT_IN, traits_of
 
     measured = [name for name in BUILT_IN if traits_of(name).has_transfers]
@@ -260,9 +261,10 @@ def live(
         console.print(
             f"{nodes} replicas on {cores} cores; signature checks alone allow {limit:,.0f} transfers a second"
         )
-    result = asyncio.run(
-        measure_live(nodes=nodes, seconds=seconds, outstanding=outstanding, readers=readers, ledger=ledger, join=join)
+    measure = partial(
+        measure_live, nodes=nodes, seconds=seconds, outstanding=outstanding, readers=readers, ledger=ledger, join=join
     )
+    result = with_enough_signed(lambda signed_per_s: asyncio.run(measure(signed_per_s=signed_per_s)))
     result |= {"verify_limit_per_s": limit, "share_of_limit": result["committed_per_s"] / limit}
     if "plain" in result:
         result["share_of_plain"] = result["committed_per_s"] / result["plain"]["committed_per_s"]
