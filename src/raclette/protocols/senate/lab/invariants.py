@@ -49,7 +49,6 @@ def true_seed(chain: LightChain, parent: Header) -> bytes:
 
 # The replicas of a world are judged by the same few senates.
 @lru_cache(maxsize=16)
-@lru_cache(maxsize=64)
 def true_seats(members: tuple[Member, ...], seed: bytes, seats: int, draw: str = "multinomial") -> tuple[bytes, ...]:
     """Return the owner of each seat, in the order of the draw."""
     stakes = {member.node_id: member.stake for member in members}
