@@ -138,8 +138,8 @@ class FastDelivery(Delivery):
 
     def _queue_all(self, envelope: Envelope, sender: int, receivers: tuple[int, ...]) -> None:
         """Queue every copy of the envelope that was launched last."""
-        schedule, arrive = self._world.schedule, self._arrive
-        for receiver, arrival, second, number in zip(receivers, *self._fast.fates.tolist(), strict=False):
+        schedule, arrive, fates = self._world.schedule, self._arrive, self._fast.fates[:, : len(receivers)]
+        for receiver, arrival, second, number in zip(receivers, *fates.tolist(), strict=True):
             if arrival > 0:
                 where = _ARRIVAL | receiver << _NODE_BITS | sender
                 schedule(arrival, where, number, 1, arrive, (envelope, sender, receiver, number))
