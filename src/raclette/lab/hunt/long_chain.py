@@ -166,18 +166,19 @@ class Work:
 
             def see(frame: FrameType, what: str, argument: Any) -> None:
                 nonlocal calls
-                calls += 1
+                calls += what == "call"
                 if calls > limit:
                     kind = getattr(getattr(event, "parcel", None), "kind", type(event).__name__)
                     raise Violation("work-of-event", f"one event ({kind}) costs more than {limit:,} calls", place)
 
-            # A trace function that returns None sees only calls; a profile function also sees returns and built-ins.
-            before = sys.gettrace()
-            sys.settrace(see)
+            # A trace function is cheaper, since it sees no returns, but it would suspend a debugger's.
+            install: Any
+            install, before = (sys.settrace, None) if sys.gettrace() is None else (sys.setprofile, sys.getprofile())
+            install(see)
             try:
                 return handle(event)
             finally:
-                sys.settrace(before)
+                install(before)
                 self.calls, self.longest = self.calls + calls, max(self.longest, calls)
                 if self.calls > self._calls_max:
                     detail = f"the nodes make more than {self._calls_max:,} calls and have not agreed yet"
