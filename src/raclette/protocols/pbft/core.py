@@ -17,6 +17,11 @@ from raclette.protocols.pbft.statement import Statement
 class Core(CommitteeCore):
     """Shared replica state and signing helpers. Heights are block numbers."""
 
+    # CPython reads the attributes of an object more slowly if more than 30 are outside slots.
+    __slots__ = (
+        *("active", "base_hash", "base_height", "checkpoint", "codec", "entered_view", "gave_up", "low", "new_view"),
+        *("parameters", "prepared", "progressed", "slots", "tip", "touched", "view", "view_changes", "voted", "window"),
+    )
     committee: Committee
 
     def __init__(self, setup: EngineSetup, parameters: Parameters) -> None:
