@@ -9,6 +9,7 @@ branch gains per second with that of its final part. The miners of that branch c
 it in advance, so NAK-36 measures from a final block to the local clock, and reads no timestamp in between.
 """
 
+from bisect import bisect_right
 from collections import deque
 from fractions import Fraction
 
@@ -113,9 +114,11 @@ class Pace:
 
     def _usual(self) -> Fraction:
         """Return the work per second of the latest final blocks, without their pauses (NAK-38)."""
-        seconds = sorted(step for step, _ in self._steps)
+        steps, works = zip(*self._steps, strict=True)
+        seconds = sorted(steps)
         longest = PAUSE_DECILES * seconds[9 * len(seconds) // 10] if self._is_steady else seconds[-1]
-        return Fraction(sum(work for _, work in self._steps), max(sum(min(step, longest) for step in seconds), 1))
+        usual = bisect_right(seconds, longest)
+        return Fraction(sum(works), max(sum(seconds[:usual]) + longest * (len(seconds) - usual), 1))
 
     def _advance(self) -> bool:
         """Count the next block as final; return False if the chain lacks it."""
