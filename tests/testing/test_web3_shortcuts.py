@@ -109,7 +109,7 @@ def test_a_changed_client_sends_all_requests_of_web3(chain, heard, monkeypatch, 
         monkeypatch.delattr("web3._utils.method_formatters.get_request_formatters")
     web3 = client_of((Plain if change == "subclass" else RacletteProvider)(chain))
     if change == "middleware":
-        assert web3.eth.block_number == 0
+        assert web3.eth.block_number == chain.height  # the shortcuts are in use by now
         web3.middleware_onion.add(Web3Middleware)
     send(web3)
     assert (heard.count("eth_chainId"), heard.count("eth_getBlockByNumber")) == (4, 2)
