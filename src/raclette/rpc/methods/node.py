@@ -64,7 +64,7 @@ def register(table: MethodTable) -> None:
         """List the server's namespaces."""
         return dict.fromkeys(sorted({name.partition("_")[0] for name in table.methods}), "1.0")
 
-    table.add("web3_clientVersion", returns="text", example="Raclette/v0.10.0/linux-x86_64/python3.11.7")(
+    table.add("web3_clientVersion", returns="text", example="Raclette/v0.11.0/linux-x86_64/python3.11.7")(
         client_version
     )
     table.add("web3_sha3", Parameter("data", DATA), returns="hash", example="0x" + keccak256(b"hello").hex())(sha3)
