@@ -51,7 +51,7 @@ for line in ("new protocol agora", "new ledger visitors", "bench sim --kernel fa
     said = run(line, 2)
     assert ".py files" in said and said.count("\\n") == 1, said
 try:
-    next(one for one in vars(counting).values() if hasattr(one, "_enter"))()
+    next(one for one in vars(counting).values() if hasattr(one, "__wrapped__"))()
 except CodeUnavailable as error:
     assert ".py files" in str(error)
 else:

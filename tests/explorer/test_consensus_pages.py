@@ -117,6 +117,7 @@ def test_explorer_shows_a_failed_receipt_of_any_ledger_as_failed(ledger, verb, m
     view = visitor._context.view
     receipts = view.receipts
     monkeypatch.setattr(view, "receipts", lambda block: [one._replace(succeeded=False) for one in receipts(block)])
+    monkeypatch.setattr(view, "in_memory", lambda block: None)
     visitor.read("txs")
     digests = re.findall(r'href="/explorer/tx/(\w+)"', visitor.page)
     assert visitor.page.count(">failed<") == len(digests) > 0

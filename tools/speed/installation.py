@@ -26,6 +26,9 @@ COMMAND_S = 1_200
 COUNTING = """
 import cProfile, runpy, sys
 file, profile = open(sys.argv.pop(1), "w"), cProfile.Profile()
+# The hunt of a release before 0.11.0 sets its own profile function for a few events, and then restores ours.
+set_profile = sys.setprofile
+sys.setprofile = lambda function: profile.enable() if function is profile else set_profile(function)
 try:
     profile.runcall(runpy.run_module, "raclette", run_name="__main__")
 finally:
