@@ -15,7 +15,6 @@ from raclette.primitives.errors import PeerFault, Refused
 from raclette.primitives.hashing import sha256
 from raclette.primitives.signing import Verifier
 from raclette.primitives.units import SECOND
-from raclette.store.batched import BatchedStore
 from raclette.store.contract import Batch, Table
 from raclette.store.memory import MemoryStore
 
@@ -94,14 +93,12 @@ class StubHost:
         self.transport = transport_for(number, limits=limits)
         self.node = StubNode(self.transport.node_id)
         self.store = store or MemoryStore()
-        self.writes = BatchedStore(self.store)
         self.host = LiveHost(
             self.node,
             self.transport,
             self.store,
             decode=decode,
             settings=HostSettings(name=f"node {number}", gate_threads=gate_threads),
-            writes=self.writes,
         )
 
     @property

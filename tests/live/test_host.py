@@ -6,7 +6,7 @@ from types import SimpleNamespace
 
 import pytest
 import uvloop
-from live_stubs import StubHost, linked, record, stopped, until
+from live_stubs import StubHost, linked, stopped, until
 
 from raclette.engine.effects import CancelTimer, SetTimer
 from raclette.live.addresses import network_of
@@ -28,9 +28,8 @@ from raclette.node.host import (
     Noted,
     Transmit,
 )
-from raclette.primitives.errors import InvariantBroken, Refused, StoreDamaged, StoreRefused
+from raclette.primitives.errors import InvariantBroken, Refused, StoreDamaged
 from raclette.primitives.units import MILLISECOND, SECOND
-from raclette.store.contract import Batch, Table
 from raclette.store.memory import MemoryStore
 
 
@@ -206,114 +205,6 @@ def test_a_closed_queue_waits_for_its_sync_and_begins_no_other() -> None:
         queue.close()
         await asyncio.sleep(0)
         assert (carried, disk.syncs, len(queue)) == (["first"], 1, 0)
-
-    uvloop.run(story())
-
-
-def test_sync_runs_on_the_loop_only_after_a_quick_one(monkeypatch: pytest.MonkeyPatch) -> None:
-    durations, clock, steps = [0.0, 0.0, 2.0, 0.0, 0.0], [0.0], []
-    monkeypatch.setattr("raclette.live.effects.time", SimpleNamespace(perf_counter=lambda: clock[0]))
-
-    def sync() -> None:
-        clock[0] += durations.pop(0)
-        steps.append("thread" if threading.current_thread().name == "disk" else "loop")
-
-    async def story() -> None:
-        queue = EffectQueue[str](steps.append, sync, pytest.fail, quick_seconds=1.0)
-        for _ in range(4):
-            queue.add((Flush(), "vote"))
-            await queue.mark()
-        queue.add((Flush(), "prepare"))
-        queue.add((Flush(), "commit"))
-        await queue.mark()
-        queue.add((Flush(), "late"))
-        queue.close()
-        await asyncio.sleep(0)
-
-    uvloop.run(story())
-    assert " ".join(steps) == "thread vote loop vote loop vote thread vote loop prepare commit"
-
-
-def test_disk_that_stalls_repeatedly_blocks_the_loop_once(monkeypatch: pytest.MonkeyPatch) -> None:
-    durations, clock, on_loop = [0.0, 2.0] * 5 + [0.0, 0.0], [0.0], []
-    monkeypatch.setattr("raclette.live.effects.time", SimpleNamespace(perf_counter=lambda: clock[0]))
-
-    def sync() -> None:
-        clock[0] += durations.pop(0)
-        on_loop.append(threading.current_thread().name != "disk")
-
-    async def story() -> None:
-        queue = EffectQueue[str](pytest.fail, sync, pytest.fail, quick_seconds=0.001)
-        while durations:
-            clock[0] += 3_600 if len(durations) == 2 else 10
-            queue.add((Flush(),))
-            await queue.mark()
-        queue.close()
-
-    uvloop.run(story())
-    assert on_loop == [False, True, *[False] * 9, True]
-
-
-def test_failed_sync_on_the_loop_holds_back_the_vote() -> None:
-    carried, failures, results = [], [], [None, StoreDamaged("no disk")]
-
-    def sync() -> None:
-        if error := results.pop(0):
-            raise error
-
-    async def story() -> None:
-        queue = EffectQueue[str](carried.append, sync, failures.append, quick_seconds=1e9)
-        queue.add((Flush(), "first"))
-        await queue.mark()
-        queue.add((Flush(), "second"))
-        await until(lambda: bool(failures), "the failure")
-        queue.close()
-
-    uvloop.run(story())
-    assert carried == ["first"]
-
-
-class WatchedDisk(MemoryStore):
-    """A store that lists its writes and syncs, and refuses writes while it is full."""
-
-    def __init__(self) -> None:
-        super().__init__()
-        self.steps: list[object] = []
-        self.is_full = False
-
-    def write(self, batch: Batch) -> None:
-        if self.is_full:
-            raise StoreRefused("the disk is full")
-        self.steps.append([key for _, key, _ in batch.operations])
-        super().write(batch)
-
-    def sync(self) -> None:
-        self.steps.append("sync")
-
-
-@pytest.mark.parametrize("is_full", [False, True])
-def test_turn_is_one_write_before_its_sync_and_effects(is_full: bool) -> None:
-    async def story() -> None:
-        disk = WatchedDisk()
-        alice = StubHost(1, store=disk)
-
-        def store_twice(_: object) -> tuple[HostEffect, ...]:
-            alice.writes.write(record(b"body"))
-            alice.writes.write(record(b"vote"))
-            assert alice.writes.get(Table.CONSENSUS, b"body") == b"1"
-            return Flush(), Noted("voted", {})
-
-        await alice.host.start()
-        alice.node.react = alice.node.on_submit = store_twice
-        disk.is_full = is_full
-        alice.host.on_fault(b"peer", "any")
-        await alice.host.effects.mark()
-        if not is_full:
-            await alice.host.submit(b"transaction")
-        assert disk.steps == ([] if is_full else [[b"body", b"vote"], "sync"] * 2)
-        assert alice.host.noted["voted"] == (0 if is_full else 2)
-        assert isinstance(alice.host.failure, StoreRefused) == is_full
-        await alice.host.stop()
 
     uvloop.run(story())
 

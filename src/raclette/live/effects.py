@@ -2,14 +2,9 @@
 
 Nothing behind a `Flush` happens before `sync` has returned; the loop keeps handling events meanwhile. One sync covers
 every `Flush` that is queued when it begins, so the busier a node is, the more votes share one fsync.
-
-A sync normally runs in a thread. The hand-over costs more CPU time than a quick disk's fsync, so after a quick sync the
-next one runs on the loop, once the frames that have arrived are handled. A disk that stalls then blocks the loop once;
-the following syncs stay in the thread for a multiple of the stall.
 """
 
 import asyncio
-import math
 import time
 from collections import deque
 from collections.abc import Callable, Iterable
@@ -22,31 +17,19 @@ from raclette.node.host import Flush
 
 E = TypeVar("E")
 
-# A sync that takes so many times the limit of a quick one is a stall.
-STALL_FACTOR = 50
-# Time in the thread after a stall, as a multiple of it: stalls block the loop for a hundredth of the time at most.
-BACKOFF_FACTOR = 100
-
 _Entry: TypeAlias = "E | Flush | asyncio.Future[None]"
 
 
 class EffectQueue(Generic[E]):
-    """Ordered queue of effects. Used from the event loop; `sync` may run in another thread."""
+    """Ordered queue of effects. Used from the event loop; `sync` runs in another thread."""
 
     def __init__(
         self,
         carry: Callable[[E], None],
         sync: Callable[[], None],
         on_failure: Callable[[BaseException], None],
-        quick_seconds: float = 0.0,
     ) -> None:
-        """Execute each effect with `carry`, which may queue more. An error goes to `on_failure` and stops the queue.
-
-        A sync is quick if it takes less than `quick_seconds`.
-        """
-        self._quick_seconds = quick_seconds
-        self._is_quick = False
-        self._backoff_until = -math.inf
+        """Execute each effect with `carry`, which may queue more. An error goes to `on_failure` and stops the queue."""
         self._carry = carry
         self._sync = sync
         self._on_failure = on_failure
@@ -112,9 +95,6 @@ class EffectQueue(Generic[E]):
 
     def _begin_sync(self) -> None:
         self._syncing = True
-        if self._is_quick:
-            asyncio.get_running_loop().call_soon(self._sync_on_loop)
-            return
         self._covered = self._flushes_waiting
         if self._thread is None:
             self._thread = Thread(target=self._work, args=(asyncio.get_running_loop(),), name="disk", daemon=True)
@@ -123,27 +103,13 @@ class EffectQueue(Generic[E]):
 
     def _work(self, loop: asyncio.AbstractEventLoop) -> None:
         while (started := self._wanted.get()) is not None:
-            error = self._try_sync()
+            error: BaseException | None = None
+            try:
+                self._sync()
+            except BaseException as raised:
+                error = raised
             with suppress(RuntimeError):  # the loop is closed
                 loop.call_soon_threadsafe(self._on_synced, error, started)
-
-    def _sync_on_loop(self) -> None:
-        if not self._failed:
-            self._covered, started = self._flushes_waiting, time.perf_counter()
-            self._on_synced(self._try_sync(), started)
-
-    def _try_sync(self) -> BaseException | None:
-        started = time.perf_counter()
-        try:
-            self._sync()
-        except BaseException as raised:
-            return raised
-        ended = time.perf_counter()
-        seconds = ended - started
-        if seconds >= STALL_FACTOR * self._quick_seconds:
-            self._backoff_until = max(self._backoff_until, ended + BACKOFF_FACTOR * seconds)
-        self._is_quick = seconds < self._quick_seconds and ended >= self._backoff_until
-        return None
 
     def close(self) -> None:
         """Stop the queue and wait for a running sync. Idempotent."""

@@ -19,7 +19,7 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 from functools import partial
 from pathlib import Path
-from typing import Any, Protocol, TypeVar, TypeVarTuple, runtime_checkable
+from typing import Any, Protocol, runtime_checkable
 
 from raclette.chain.chain import Chain
 from raclette.chain.header import Header
@@ -72,13 +72,10 @@ from raclette.primitives.errors import Misuse, PeerFault, Refused
 from raclette.primitives.signing import Ed25519Verifier, Verifier
 from raclette.primitives.units import SECOND
 from raclette.protocols.terms import Approvals
-from raclette.store.batched import BatchedStore
 from raclette.store.contract import Store
 from raclette.store.stats import describe_storage
 
 _log = Logger("host")
-_T = TypeVar("_T")
-_Given = TypeVarTuple("_Given")
 
 # Effects that may wait for the disk before the gate holds back frames: about a second's worth under full load.
 EFFECTS_WAITING_MAX = 20_000
@@ -106,8 +103,6 @@ class HostSettings:
     data_dir: Path | None = None
     peer_budget: BudgetLimits = field(default_factory=BudgetLimits)
     shared_genesis: Path | None = None
-    # Seconds below which a sync is quick (`effects`).
-    quick_sync: float = 0.0
 
 
 class TrackerHandler(Protocol):
@@ -188,13 +183,8 @@ class LiveHost:
         make_searcher: SearcherFactory | None = None,
         verifier: Verifier | None = None,
         clock: Callable[[], int] | None = None,
-        writes: BatchedStore | None = None,
     ) -> None:
-        """Host `node`; the caller closes the store. `view` serves RPC. Without `make_searcher` nothing is mined.
-
-        If the node uses the store through `writes`, each turn is one write, which precedes the turn's effects.
-        """
-        self._writes = writes or BatchedStore(store)
+        """Host `node`; the caller closes the store. `view` serves RPC. Without `make_searcher` nothing is mined."""
         self.node = node
         self.transport = transport
         self.store = store
@@ -232,9 +222,7 @@ class LiveHost:
         self._held = False
         self._has_stopped = False
         self._lag_task: asyncio.Task[None] | None = None
-        self.effects: EffectQueue[HostEffect] = EffectQueue(
-            self._carry, store.sync, self._fail, self.settings.quick_sync
-        )
+        self.effects: EffectQueue[HostEffect] = EffectQueue(self._carry, store.sync, self._fail)
         self._slow: SlowChecks | None = None
         if view is not None and isinstance(view.ledger, ChecksSlowly):
             self._slow = SlowChecks(view.ledger, view, decode)
@@ -472,20 +460,12 @@ class LiveHost:
         if not self._alive:
             return ()
         try:
-            effects = self._turn(self.node.handle, event)
+            effects = self.node.handle(event)
         except Exception as error:
             self._fail(error)
             return ()
         self.take(effects)
         return effects
-
-    def _turn(self, action: Callable[[*_Given], _T], *given: *_Given) -> _T:
-        """Call the node, and write what it has stored in one batch."""
-        self._writes.begin()
-        try:
-            return action(*given)
-        finally:
-            self._writes.commit()
 
     def take(self, effects: tuple[HostEffect, ...]) -> None:
         """Execute a node's effects: timers and nonce searches at once, the others through the queue."""
@@ -600,7 +580,7 @@ class LiveHost:
             return [Refused("node-stopping", "the node is stopping") for _ in transactions]
         give = self.node.submit_many if isinstance(self.node, AcceptsBatches) else self._submit_singly
         try:
-            effects, refusals = self._turn(give, self.now(), transactions)
+            effects, refusals = give(self.now(), transactions)
         except Exception as error:
             self._fail(error)
             return [Refused("node-failed", "the node has stopped") for _ in transactions]

@@ -44,15 +44,12 @@ from raclette.primitives.randomness import Random
 from raclette.primitives.signing import Ed25519Signer, Ed25519Verifier, parse_node_id
 from raclette.primitives.units import MILLISECOND, SECOND
 from raclette.protocols import find_protocol
-from raclette.store.batched import BatchedStore
 from raclette.store.contract import Store
 
 _log = Logger("process")
 
 # Longest batching delay of a block under load: hardly noticeable to users.
 GATHER = 200 * MILLISECOND
-# After a shorter sync, the next one runs on the event loop: a pause as long as that of a few votes.
-QUICK_SYNC_SECONDS = 0.001
 # How long a miner that has peers to find waits for the first of them: a few attempts to reach one. The first node of a
 # network begins by itself after that.
 LISTEN_FIRST = 10 * SECOND
@@ -162,8 +159,7 @@ async def open_process(config: NodeConfigFile) -> AsyncIterator[NodeProcess]:
             trusted=TrustedBlock.parse(config.node.trust) if config.node.trust else None,
             joined=config.node.joined,
         )
-        writes = BatchedStore(store)
-        node = open_node(node_config, writes)
+        node = open_node(node_config, store)
         resets = follow_resets(node, config.node.data_dir)
         transport = TlsTransport(
             seed,
@@ -183,12 +179,7 @@ async def open_process(config: NodeConfigFile) -> AsyncIterator[NodeProcess]:
         )
         shared = config.node.genesis if config.network.share_genesis else None
         settings = HostSettings(
-            config.node.name,
-            config.node.gate_threads,
-            config.node.data_dir,
-            config.limits.peer_budget(),
-            shared,
-            QUICK_SYNC_SECONDS,
+            config.node.name, config.node.gate_threads, config.node.data_dir, config.limits.peer_budget(), shared
         )
         host = LiveHost(
             node,
@@ -197,7 +188,6 @@ async def open_process(config: NodeConfigFile) -> AsyncIterator[NodeProcess]:
             decode=node.decode,
             view=node.view,
             settings=settings,
-            writes=writes,
             make_searcher=_searcher_factory(config) if find_protocol(origin.genesis.protocol).seals else None,
         )
         ending.push_async_callback(stop_and_flush, host, node.chain)

@@ -1,0 +1,68 @@
+"""Store wrapper that defers writes into one atomic batch."""
+
+from collections.abc import Iterator
+from contextlib import contextmanager
+from heapq import merge
+from operator import itemgetter
+
+from raclette.store.contract import Batch, Reader, Store, Table
+
+
+class BatchedStore:
+    """A `store.contract.Store` over another one. Reads see deferred writes; snapshots do not."""
+
+    def __init__(self, store: Store) -> None:
+        self._store = store
+        self._batch: Batch | None = None
+        self._changes: dict[Table, dict[bytes, bytes | None]] = {table: {} for table in Table}
+
+    @contextmanager
+    def as_one(self) -> Iterator[None]:
+        """Defer writes and commit them atomically at the end, also after an error, since memory reflects them."""
+        if self._batch is not None:
+            yield
+            return
+        self._batch = Batch()
+        try:
+            yield
+        finally:
+            batch, self._batch = self._batch, None
+            self._changes = {table: {} for table in Table}
+            if batch.operations:
+                self._store.write(batch)
+
+    def get(self, table: Table, key: bytes) -> bytes | None:
+        changes = self._changes[table]
+        return changes[key] if key in changes else self._store.get(table, key)
+
+    def get_many(self, table: Table, keys: list[bytes]) -> list[bytes | None]:
+        changes, found = self._changes[table], self._store.get_many(table, keys)
+        return [changes.get(key, value) for key, value in zip(keys, found, strict=True)] if changes else found
+
+    def scan(
+        self, table: Table, start: bytes = b"", stop: bytes | None = None, *, reverse: bool = False
+    ) -> Iterator[tuple[bytes, bytes]]:
+        rows = self._store.scan(table, start, stop, reverse=reverse)
+        if not self._changes[table]:
+            return rows
+        changes = self._changes[table].copy()
+        chosen = sorted((key for key in changes if start <= key and (stop is None or key < stop)), reverse=reverse)
+        new = ((key, value) for key in chosen if (value := changes[key]) is not None)
+        return merge((row for row in rows if row[0] not in changes), new, key=itemgetter(0), reverse=reverse)
+
+    def write(self, batch: Batch) -> None:
+        if self._batch is None:
+            self._store.write(batch)
+            return
+        self._batch.operations += batch.operations
+        for table, key, value in batch.operations:
+            self._changes[table][key] = value
+
+    def sync(self) -> None:
+        self._store.sync()
+
+    def snapshot(self) -> Reader:
+        return self._store.snapshot()
+
+    def close(self) -> None:
+        self._store.close()
