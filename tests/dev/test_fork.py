@@ -322,7 +322,7 @@ def test_fork_reports_pruned_upstream_state(other, between, fork):
 @pytest.mark.slow
 def test_a_chain_in_a_folder_goes_on_without_the_other_node(other, between, tmp_path):
     """Fetched state is kept in the folder; other state needs the URL of a node of the same chain."""
-    secret = between.url + "/v3/KEY"
+    secret = between.url + "/v3/secret-api-key"
     first = reopened(tmp_path, url=secret, folder=tmp_path / "mine", plan=Plan(accounts=1))
     mint(first, other, 5)
     first.close()
@@ -337,7 +337,7 @@ def test_a_chain_in_a_folder_goes_on_without_the_other_node(other, between, tmp_
     with pytest.raises(ConfigError, match="continues chain 31337 after block 2, not 1"):
         reopened(tmp_path, url=secret, folder=tmp_path / "mine", block=1)
     kept = b"".join(file.read_bytes() for file in tmp_path.rglob("*") if file.is_file())
-    assert b"KEY" not in kept
+    assert b"secret-api-key" not in kept
 
 
 @pytest.mark.slow
