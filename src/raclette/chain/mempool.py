@@ -129,11 +129,10 @@ class Mempool:
 
     def is_executable(self, transaction_hash: bytes) -> bool:
         """Return whether a transaction is pending, and it and its lane's first one pay the base fee."""
-        entry = self._entries.get(transaction_hash[:SHORT_ID_BYTES])
-        if entry is None or entry.transaction.hash != transaction_hash or entry.fee < self._base_fee:
+        entry = self._entry(transaction_hash)
+        if entry is None or entry.fee < self._base_fee or not is_pending(entry):
             return False
-        lane = entry.lane
-        return lane.next <= (entry.transaction.nonce or 0) < lane.end and lane.entries[lane.next].fee >= self._base_fee
+        return entry.lane.entries[entry.lane.next].fee >= self._base_fee
 
     def pays_base_fee(self, transaction_hash: bytes) -> bool:
         """Return whether a pending or queued transaction pays the base fee."""
