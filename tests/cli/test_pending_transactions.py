@@ -11,8 +11,8 @@ from cli.shell import PASSPHRASE, Shell, World, serve
 from raclette.chain.genesis import Genesis
 from raclette.chain.presets import even_alloc, sample_key
 from raclette.cli import prompts
+from raclette.cli.connection import at_node
 from raclette.cli.output import REFUSED, UNREACHABLE, WAITS
-from raclette.cli.payments import at_node
 from raclette.primitives.errors import Refused
 from raclette.primitives.hashing import keccak256
 from raclette.wallet import coins, operations, pending_transactions, send_records

@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from cli.shell import Shell
-from raclette.cli.scenarios import read_values
+from raclette.cli.values import read_values
 from raclette.lab.experiments.selfish import revenue
 
 FAST = 'title = "Small"\n[variables]\ncount = 4\n[workload]\ncount = "$count"\n[stop]\nseconds = 1.5\n'

@@ -16,8 +16,9 @@ from raclette.chain.genesis import Genesis
 from raclette.chain.presets import even_alloc, sample_key
 from raclette.cli.app import load
 from raclette.cli.commands import ENTRIES
+from raclette.cli.connection import at_node
 from raclette.cli.output import REFUSED, USAGE, WAITS
-from raclette.cli.payments import Sender, at_node
+from raclette.cli.sending import Sender
 from raclette.ledgers import written_out
 from raclette.primitives.errors import Refused
 from raclette.wallet import coins, operations, pending_transactions, send_records

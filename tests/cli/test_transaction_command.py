@@ -7,7 +7,7 @@ from rpc_world import FakeBackend
 
 from cli.shell import Shell, World, serve, up_here
 from cli.test_false_answers import BY_HASH, falsify, having
-from raclette.cli.payments import at_node
+from raclette.cli.connection import at_node
 from raclette.primitives.amounts import format_amount
 from raclette.primitives.keys import checksum_address
 from raclette.wallet.client import RpcClient

@@ -12,7 +12,7 @@ from dev_world import World as DevWorld
 from waiting import eventually
 
 from cli.consortium import Consortium, founded
-from raclette.cli.payments import at_node
+from raclette.cli.connection import at_node
 from raclette.deploy.kept_network import PersistentNetwork, as_kept
 from raclette.deploy.local_network import NetworkPlan
 from raclette.node.conditions import LEVEL

@@ -6,11 +6,12 @@ from typing import Annotated, Any
 import typer
 
 from raclette.cli.commands import examples
+from raclette.cli.keystores import unlocked
 from raclette.cli.output import Json, console, one_line_errors, readable
-from raclette.cli.payments import DEFAULT_RPC, Again, From, Id, Rpc, Sender, Wait, tell, unlocked
+from raclette.cli.sending import Sender, tell
+from raclette.cli.shared_options import DEFAULT_RPC, Again, Folder, From, Id, Rpc, Wait
 from raclette.cli.values import argument_of, text_of
 from raclette.cli.verified import Fingerprint, Reader, Verify
-from raclette.cli.wallet import Folder
 from raclette.ledgers import LEDGERS
 from raclette.ledgers.kit import sign_action
 from raclette.primitives.errors import Refused

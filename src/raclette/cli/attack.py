@@ -13,7 +13,7 @@ from raclette.cli.extras import need
 from raclette.cli.output import Json, console, one_line_errors, print_json, print_table
 from raclette.cli.progress_bars import progress_bar
 from raclette.cli.results import file_for
-from raclette.cli.scenarios import read_values
+from raclette.cli.values import read_values
 from raclette.primitives.errors import ConfigError
 from raclette.store.files import follow_link, write_file
 from raclette.store.paths import parse_path

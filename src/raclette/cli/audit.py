@@ -21,7 +21,7 @@ from raclette.cli.output import (
 )
 from raclette.cli.progress_bars import progress_bar
 from raclette.cli.results import PAGE, report_for, write_report
-from raclette.cli.scenarios import read_values
+from raclette.cli.values import read_values
 from raclette.cli.violations import show_violations
 from raclette.primitives.defaults import DEFAULT_PROTOCOL
 

@@ -15,7 +15,7 @@ from raclette.cli.output import USAGE, Json, console, fail, interrupted, one_lin
 from raclette.cli.progress_bars import progress_bar
 from raclette.cli.recommendations import choose, only_here, places_of
 from raclette.cli.results import PAGE, report_for, write_report
-from raclette.cli.scenarios import read_value
+from raclette.cli.values import read_value
 from raclette.ledgers import DEFAULT_LEDGER
 from raclette.live.process_usage import usable_cores
 from raclette.primitives.defaults import DEFAULT_PROTOCOL

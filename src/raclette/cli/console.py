@@ -27,8 +27,7 @@ from raclette.cli.output import (
     print_json,
     print_table,
 )
-from raclette.cli.payments import DEFAULT_RPC, Rpc
-from raclette.cli.wallet import Folder
+from raclette.cli.shared_options import DEFAULT_RPC, Folder, Rpc
 from raclette.primitives.text import BOM_BYTES_MAX, TextError, check_typed, encoding_of, with_plain_signs
 from raclette.wallet import folder as user_wallet
 

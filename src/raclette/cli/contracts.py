@@ -7,22 +7,11 @@ import typer
 
 from raclette.chain.transaction import sign_transaction
 from raclette.cli.commands import examples, takes_numbers
+from raclette.cli.keystores import unlocked
 from raclette.cli.output import Json, console, errors, one_line_errors, readable
-from raclette.cli.payments import (
-    DEFAULT_RPC,
-    Again,
-    Fee,
-    From,
-    Id,
-    Rpc,
-    Sender,
-    Wait,
-    bidding,
-    tell,
-    unlocked,
-)
+from raclette.cli.sending import Sender, bidding, tell
+from raclette.cli.shared_options import DEFAULT_RPC, Again, Fee, Folder, From, Id, Rpc, Wait
 from raclette.cli.verified import Fingerprint, Reader, Verify
-from raclette.cli.wallet import Folder
 from raclette.ledgers.evm.abi import Entry, Interface, decode, encode
 from raclette.ledgers.evm.abi.typed import Find, function_of, plain_value, shown_value, values_of
 from raclette.ledgers.evm.addresses import created_address

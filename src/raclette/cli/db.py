@@ -16,8 +16,8 @@ from raclette.cli.commands import examples
 from raclette.cli.formatting import moment
 from raclette.cli.inspection import ask
 from raclette.cli.output import STORE, Json, console, one_line_errors, print_json, print_table
-from raclette.cli.payments import DEFAULT_RPC, Rpc
 from raclette.cli.progress_bars import progress_bar
+from raclette.cli.shared_options import DEFAULT_RPC, Rpc
 from raclette.compiler.machine_code import disable_compiled_code
 from raclette.ledgers import ledger_of
 from raclette.live.config import NodeConfigFile, load_config

@@ -7,9 +7,11 @@ from typing import Annotated, Any
 import typer
 
 from raclette.cli.commands import examples
+from raclette.cli.connection import at_node
+from raclette.cli.keystores import unlocked
 from raclette.cli.output import Json, one_line_errors
-from raclette.cli.payments import DEFAULT_RPC, Again, Fee, From, Id, Rpc, Sender, Wait, at_node, bidding, tell, unlocked
-from raclette.cli.wallet import Folder
+from raclette.cli.sending import Sender, bidding, tell
+from raclette.cli.shared_options import DEFAULT_RPC, Again, Fee, Folder, From, Id, Rpc, Wait
 from raclette.live.keyfile import load_key
 from raclette.primitives.errors import ConfigError, Refused
 from raclette.primitives.signing import Ed25519Signer

@@ -6,11 +6,12 @@ import orjson
 import typer
 
 from raclette.cli.commands import examples
+from raclette.cli.keystores import unlocked
 from raclette.cli.output import Json, console, one_line_errors, print_table, readable, short
-from raclette.cli.payments import DEFAULT_RPC, Again, From, Id, Rpc, Sender, Wait, tell, unlocked
+from raclette.cli.sending import Sender, tell
+from raclette.cli.shared_options import DEFAULT_RPC, Again, Folder, From, Id, Rpc, Wait
 from raclette.cli.values import data_of, text_of
 from raclette.cli.verified import Fingerprint, Reader, Verify
-from raclette.cli.wallet import Folder
 from raclette.ledgers.traits import ENTRIES
 from raclette.primitives.errors import DecodeError
 from raclette.primitives.keys import checksum_address

@@ -13,7 +13,7 @@ import typer
 from raclette.cli.commands import examples
 from raclette.cli.output import VERDICT_FAILED, Json, console, errors, one_line_errors, print_json, print_table, remark
 from raclette.cli.portability_checks import questions
-from raclette.cli.scenarios import read_values
+from raclette.cli.values import read_values
 from raclette.ledgers import LEDGERS, ledger_names, unknown_ledger
 from raclette.primitives.defaults import DEFAULT_PROTOCOL
 from raclette.primitives.errors import ConfigError, InvariantBroken, RacletteError

@@ -6,6 +6,8 @@ from typing import Any
 
 from raclette.cli.output import short
 
+# Hexadecimal digits of the hash of a block or transaction.
+HASH_DIGITS = 64
 _UNITS = (("day", 86_400), ("h", 3_600), ("min", 60), ("s", 1))
 
 

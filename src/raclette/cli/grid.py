@@ -10,8 +10,8 @@ import typer
 
 from raclette.cli.output import USAGE, VERDICT_FAILED, errors, fail, interrupted, print_json, print_pairs, remark
 from raclette.cli.results import PAGE, report_for, write_report
-from raclette.cli.scenarios import read_values
 from raclette.cli.summaries import tell_summary
+from raclette.cli.values import read_values
 from raclette.primitives.errors import ConfigError
 
 if TYPE_CHECKING:

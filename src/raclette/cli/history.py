@@ -1,16 +1,15 @@
 """Command `raclette wallet history`: an account's payments, fees and token transfers."""
 
-from pathlib import Path
 from typing import Annotated, Any
 
 import typer
 
 from raclette.cli.commands import examples
+from raclette.cli.connection import at_node
 from raclette.cli.formatting import moment
 from raclette.cli.output import Json, console, errors, one_line_errors, print_json, print_table, readable
-from raclette.cli.payments import DEFAULT_RPC, Rpc, at_node
 from raclette.cli.progress_bars import progress_bar
-from raclette.cli.wallet import Folder
+from raclette.cli.shared_options import DEFAULT_RPC, Csv, Folder, Rpc
 from raclette.primitives.amounts import format_amount
 from raclette.primitives.errors import RacletteError, Refused
 from raclette.store.files import write_file
@@ -23,7 +22,6 @@ from raclette.wallet.rpc_errors import FalseAnswer
 _METHOD, _PAGE = "raclette_history", 100
 # About the rows of a spreadsheet; it also ends the pages of a node that lies.
 ROWS_MAX = 1_000_000
-Csv = Annotated[Path | None, typer.Option("--csv", metavar="FILE", help="Write a CSV file for a spreadsheet.")]
 
 
 @examples("raclette wallet history alice", "raclette wallet history alice --csv alice.csv")

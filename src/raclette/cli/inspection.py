@@ -8,7 +8,8 @@ import typer
 from rich.text import Text
 
 from raclette.cli.commands import examples, takes_numbers
-from raclette.cli.formatting import lasting, moment, term_in_figures, whose_turn
+from raclette.cli.connection import at_node
+from raclette.cli.formatting import HASH_DIGITS, lasting, moment, term_in_figures, whose_turn
 from raclette.cli.output import (
     REFUSED,
     Json,
@@ -22,7 +23,7 @@ from raclette.cli.output import (
     remark,
     short,
 )
-from raclette.cli.payments import DEFAULT_RPC, Rpc, at_node
+from raclette.cli.shared_options import DEFAULT_RPC, Rpc
 from raclette.node.conditions import HEALTHY, LEVEL, ROLES
 from raclette.primitives.errors import ConfigError
 from raclette.primitives.spelling import bare, parse_number, text_in
@@ -37,8 +38,6 @@ from raclette.wallet.rpc_errors import RpcError
 # The rate is that of so many seconds, or of so many blocks if they are more.
 RATE_S, RATE_BLOCKS_MAX = 60, 32
 
-# Hexadecimal digits of a block's hash.
-HASH_DIGITS = 64
 _TAGS = ("latest", "safe", "finalized", "pending", "earliest")
 # Fields of a block that are hexadecimal numbers in JSON, and that no transfer ever sets.
 _NUMBERS = ("number", "timestamp", "gasLimit", "gasUsed", "baseFeePerGas", "difficulty", "totalDifficulty", "size")

@@ -182,7 +182,7 @@ class _Terminal:
             yield lambda done, total=total: bar.update(task, completed=done, total=total)
 
     def new_passphrase(self) -> str:
-        from raclette.cli.wallet import new_passphrase
+        from raclette.cli.keystores import new_passphrase
 
         return new_passphrase()
 

@@ -4,9 +4,10 @@ import asyncio
 from typing import Any
 
 from raclette.cli.commands import examples
+from raclette.cli.connection import at_node
 from raclette.cli.inspection import block_for_people
 from raclette.cli.output import Json, console, one_line_errors, print_json, print_pairs, readable
-from raclette.cli.payments import DEFAULT_RPC, Rpc, at_node
+from raclette.cli.shared_options import DEFAULT_RPC, Rpc
 from raclette.wallet.client import RpcClient
 from raclette.wallet.pending_transactions import POLL_S
 

@@ -16,12 +16,12 @@ from raclette.chain.transaction import CHAIN_ID_MAX
 from raclette.cli import manual
 from raclette.cli.alloc import read_alloc
 from raclette.cli.commands import examples
+from raclette.cli.keystores import new_passphrase
 from raclette.cli.output import Json, console, errors, one_line_errors, print_json
-from raclette.cli.scenarios import read_values
 from raclette.cli.summaries import tell_summary
 from raclette.cli.testbed.inventory import read_inventory
 from raclette.cli.tolerance import described_tolerance, told_tolerance
-from raclette.cli.wallet import new_passphrase
+from raclette.cli.values import read_values
 from raclette.deploy.compose import check_compose, containers, write_compose
 from raclette.deploy.genesis_defaults import free_gas_notes, parse_restricted, with_contracts, with_free_gas
 from raclette.deploy.host_lists import ListedHost, has_inventory, hosts_in

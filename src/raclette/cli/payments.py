@@ -1,211 +1,37 @@
-"""Commands `raclette send`, `inbox`, `balance` and `register`, and helpers for submitting transactions."""
+"""Commands `raclette send`, `inbox`, `balance` and `register`."""
 
-import asyncio
-from collections.abc import Awaitable, Callable, Iterable, Sequence
-from dataclasses import dataclass
-from pathlib import Path
-from typing import Annotated, Any, TypeVar
+from typing import Annotated, Any
 
 import typer
 
 from raclette.cli import prompts
 from raclette.cli.commands import examples, takes_numbers
-from raclette.cli.connection import at_node as at_node
+from raclette.cli.connection import at_node
+from raclette.cli.keystores import accounts_of, acting_account, unlocked
 from raclette.cli.output import (
-    REFUSED,
-    WAITS,
     Json,
     console,
     errors,
-    fail,
     one_line_errors,
     print_json,
     print_table,
     readable,
     short,
 )
-from raclette.cli.verified import Fingerprint, Reader, Verify, warn
-from raclette.cli.wallet import Folder, accounts_of, ask_passphrase
+from raclette.cli.sending import Sender, awaited, bidding, tell
+from raclette.cli.shared_options import DEFAULT_RPC, Again, Fee, Folder, From, Id, Rpc, Wait
+from raclette.cli.verified import Fingerprint, Reader, Verify
 from raclette.ledgers.bank.directory import check_name
 from raclette.primitives.amounts import format_amount, parse_amount
 from raclette.primitives.errors import ConfigError, Refused
-from raclette.primitives.keys import AccountKey, checksum_address
+from raclette.primitives.keys import checksum_address
 from raclette.primitives.spelling import bare, same_text
 from raclette.wallet import operations, recipients
 from raclette.wallet.client import RpcClient
-from raclette.wallet.folder import Account, Wallet
-from raclette.wallet.pending_transactions import LOOK_FIRST, AlreadyPending, NotIncluded, Sent, included
+from raclette.wallet.folder import Wallet
+from raclette.wallet.pending_transactions import Sent
 from raclette.wallet.pruned_nodes import unless_pruned
-from raclette.wallet.rpc_errors import RpcError, Unreachable
-from raclette.wallet.send_records import Record
-from raclette.wallet.sending import Keeper, Step, request_of, send_once
-
-R = TypeVar("R")
-
-Rpc = Annotated[str, typer.Option("--rpc", envvar="RACLETTE_RPC", help="URL of a node's JSON-RPC.")]
-From = Annotated[
-    str | None,
-    typer.Option(
-        "--from", help="Account to use (default: the one set by `raclette wallet use`, or the wallet's only one)."
-    ),
-]
-Fee = Annotated[
-    str | None, typer.Option("--fee", help="Gas price in wei, or such as 2gwei (default: the node's gas price).")
-]
-Wait = Annotated[bool, typer.Option(help="Wait until a block contains the transaction.")]
-Again = Annotated[
-    bool, typer.Option("--again", help="Send another transaction, even if an equal one is still pending.")
-]
-Id = Annotated[
-    str | None,
-    typer.Option(
-        "--id",
-        metavar="KEY",
-        help="Idempotency key, such as invoice-17: commands with the same KEY send only one transaction, even "
-        "after it has succeeded.",
-    ),
-]
-DEFAULT_RPC = "http://127.0.0.1:8545"
-
-
-@dataclass
-class Sender:
-    """The options of a command that signs, and its only way to send: see `wallet.sending`. Raises ConfigError."""
-
-    command: str
-    wallet: Path | None
-    wait: bool
-    again: bool
-    payment_id: str | None
-
-    def __post_init__(self) -> None:
-        if self.payment_id is not None and self.again:
-            raise ConfigError("--id sends once and --again sends a second one; accepted: one of them")
-
-    def run(self, rpc: str, work: Callable[[RpcClient], Awaitable[R]]) -> R:
-        """Do `work` as `at_node` does. If an equal transaction is pending, ask; without a terminal raise Refused."""
-        try:
-            return at_node(rpc, work, Wallet(self.wallet).folder)
-        except AlreadyPending as earlier:
-            if not prompts.is_terminal():
-                raise Refused("waits-already", f"{earlier}; accepted: --again, which sends a second one") from None
-            errors.print(str(earlier), markup=False, soft_wrap=True)
-            if not typer.confirm("Send a second one?", err=True):
-                raise typer.Exit(WAITS) from None
-        self.again = True
-        return at_node(rpc, work)
-
-    async def send(
-        self, client: RpcClient, key: AccountKey, contents: Sequence[object], *steps: Step, asks: bool = False
-    ) -> dict[str, Any]:
-        """Run the steps that earlier attempts have left, and wait for their blocks.
-
-        `contents` is what makes two commands equal; it must not depend on the time, the chain's state or chance.
-        If an earlier attempt is pending, the command waits for it, or with `asks` leaves the choice to `run`.
-        Returns the outcome of the first transaction that failed or is pending, else of the first; {} without any.
-        """
-        request = await request_of(client, key.address, self.command, contents)
-        with Record(Wallet(self.wallet).folder, request, self.payment_id, warn) as record:
-            try:
-                results = await send_once(
-                    client,
-                    record,
-                    steps,
-                    lambda sent: self._outcome(client, sent),
-                    again=self.again,
-                    may_be_new=not prompts.is_terminal(),
-                    refuses_pending=asks,
-                )
-            except (RpcError, Refused, Unreachable):
-                if len(steps) > 1 and (count := len(record.transactions)):
-                    warn(f"{count} of {len(steps)} transactions are sent; the same command continues")
-                raise
-        unfinished = (one for one in results if "waits" in one or not one.get("succeeded", True))
-        result = next(unfinished, results[0] if results else {})
-        if not all("sent_before" in one for one in results):
-            result.pop("sent_before", None)
-        return result if self.payment_id is None else result | {"id": self.payment_id}
-
-    async def _outcome(self, client: RpcClient, sent: dict[str, Any]) -> dict[str, Any]:
-        """Return `sent` plus its result, unless with --no-wait or the node mines on request."""
-        return await _awaited(client, sent) if self.wait else sent
-
-
-def _acting(user_wallet: Wallet, name: str | None) -> Account:
-    if name:
-        return user_wallet.find(name)
-    if not user_wallet.has_choice:
-        accounts_of(user_wallet)  # names what is skipped, which may be the account that was meant
-    return user_wallet.default()
-
-
-def unlocked(user_wallet: Wallet, name: str | None) -> AccountKey:
-    """Return the key of the sending account. Raises as `Wallet.opened`."""
-    return user_wallet.opened(_acting(user_wallet, name), ask_passphrase)
-
-
-def bidding(fee: str | None) -> Callable[[RpcClient], Awaitable[int]]:
-    """Return a function for the bid in wei per gas: `fee`, or the node's gas price. Raises ConfigError at once."""
-    said = None if fee is None else parse_amount(fee, unit="wei")
-
-    async def bid(client: RpcClient) -> int:
-        return await operations.gas_price(client) if said is None else said
-
-    return bid
-
-
-async def _awaited(client: RpcClient, sent: dict[str, Any], *, is_funding: bool = False) -> dict[str, Any]:
-    try:
-        if not is_funding and await _mines_on_request(client):
-            return sent
-        receipt = await included(client, sent["hash"], raw=sent.raw if isinstance(sent, Sent) else b"")
-    except NotIncluded as waits:
-        return sent | {"waits": str(waits)} | ({"unanswered": True} if waits.is_unanswered else {})
-    except asyncio.CancelledError:  # by Ctrl-C
-        errors.print(f"sent as {sent['hash']}, and waits for a block: do not send it again", soft_wrap=True)
-        raise
-    return sent | {"block": int(receipt["blockNumber"], 16), "succeeded": receipt["status"] == "0x1"}
-
-
-async def _mines_on_request(client: RpcClient) -> bool:
-    """Return whether blocks come only after `raclette chain mine`, and print a note if so. False if the call fails."""
-    try:
-        if not (await client.call("raclette_consensusState")).get("mines_on_request"):
-            return False
-    except (RpcError, Unreachable):
-        return False
-    errors.print("this node mines on request: `raclette chain mine` makes the next block", markup=False, soft_wrap=True)
-    return True
-
-
-def tell(result: dict[str, Any], what: str, json: bool, notes: Iterable[str] = ()) -> None:
-    """Print a result, with `notes` unless JSON. Exits with REFUSED if it failed, with WAITS if it is pending."""
-    if result.get("succeeded", True):
-        for line in () if json else (*_told(result, what), *notes):
-            console.print(line, soft_wrap=True, markup=False)
-    if json:
-        print_json(result)
-    if not result.get("succeeded", True):
-        said = f"block {result['block']} contains {result['hash']}, but there it failed: nothing was moved"
-        before = ". That was an earlier attempt; once this is reported for a final block, the command sends a new one"
-        fail(said + before if "sent_before" in result else said, REFUSED)
-    if "waits" in result:
-        raise typer.Exit(WAITS)
-
-
-def _told(result: dict[str, Any], what: str) -> list[str]:
-    if "waits" not in result:
-        where = f"in block {result['block']}" if "block" in result else "pending"
-        second = "another --id" if "id" in result else "--again"
-        before = [f"It was sent before; nothing was sent now. Accepted: {second}, which sends a second one."]
-        return [f"{what}: {where}", result["hash"], *(before if "sent_before" in result else ())]
-    if "unanswered" in result:
-        return [f"{what}: {result['waits']}", result["hash"], f"{LOOK_FIRST[0].upper()}{LOOK_FIRST[1:]}."]
-    return [
-        f"{what}: sent, and waits for a block: {result['waits']}",
-        result["hash"],
-        "A block will contain it when the chain goes on: do not send it again.",
-    ]
+from raclette.wallet.sending import Keeper
 
 
 @examples(
@@ -244,7 +70,7 @@ def send(
     user_wallet, sending = Wallet(wallet), Sender("send", wallet, wait, again, payment_id)
     if name is None:
         prompts.require_terminal()
-        _acting(user_wallet, sender)  # fail on an ambiguous sender before prompting
+        acting_account(user_wallet, sender)  # fail on an ambiguous sender before prompting
         name = prompts.choose(at_node(rpc, lambda client: recipients.payable(client, user_wallet)))
         amount, message = [prompts.ask_amount()], message or prompts.ask_message()
     elif not amount:
@@ -348,7 +174,7 @@ def _refuse_two_candidates(user_wallet: Wallet, name: str, rpc: str) -> None:
 
 async def _funded(client: RpcClient, address: bytes, wei: int, name: str) -> dict[str, Any]:
     """Request faucet funds and wait for their block: a registration may have to pay its fee from them."""
-    return await _awaited(client, await operations.fund(client, address, wei, name), is_funding=True)
+    return await awaited(client, await operations.fund(client, address, wei, name), is_funding=True)
 
 
 @examples("raclette inbox", "raclette inbox --from bob --json")

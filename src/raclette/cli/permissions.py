@@ -7,9 +7,11 @@ import typer
 
 from raclette.chain.transaction import intrinsic_gas, sign_transaction
 from raclette.cli.commands import examples
+from raclette.cli.connection import at_node
+from raclette.cli.keystores import unlocked
 from raclette.cli.output import Json, console, one_line_errors, print_json, readable
-from raclette.cli.payments import DEFAULT_RPC, Again, Fee, From, Id, Rpc, Sender, Wait, at_node, bidding, tell, unlocked
-from raclette.cli.wallet import Folder
+from raclette.cli.sending import Sender, bidding, tell
+from raclette.cli.shared_options import DEFAULT_RPC, Again, Fee, Folder, From, Id, Rpc, Wait
 from raclette.ledgers.data.entry import SALT_BYTES, sign_entry
 from raclette.ledgers.permissions import (
     ADMIN,

@@ -7,7 +7,7 @@ import typer
 
 from raclette.cli.commands import examples
 from raclette.cli.output import Json, console, one_line_errors, print_json, print_pairs
-from raclette.cli.wallet import Folder
+from raclette.cli.shared_options import Folder
 from raclette.primitives.errors import ConfigError
 from raclette.wallet.folder import Wallet
 from raclette.wallet.pins import Pins, parse_fingerprint

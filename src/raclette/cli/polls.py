@@ -13,6 +13,7 @@ from typing import Annotated, Any
 import typer
 
 from raclette.cli.commands import examples
+from raclette.cli.connection import at_node
 from raclette.cli.election_deadline import (
     ENDLESS,
     VOTING_CLOSES,
@@ -23,16 +24,16 @@ from raclette.cli.election_deadline import (
     parse_duration,
     schedule_of,
 )
-from raclette.cli.history import Csv
+from raclette.cli.keystores import unlocked
 from raclette.cli.options import given, refuse
 from raclette.cli.output import Json, console, errors, one_line_errors, print_pairs, print_table
-from raclette.cli.payments import DEFAULT_RPC, Again, From, Id, Rpc, Sender, Wait, at_node, tell, unlocked
 from raclette.cli.secret_elections import organiser, results, terms
 from raclette.cli.secret_elections.secret_input import read_link
 from raclette.cli.secret_elections.voter import vote_secret
+from raclette.cli.sending import Sender, tell
+from raclette.cli.shared_options import DEFAULT_RPC, Again, Csv, Folder, From, Id, Rpc, Wait
 from raclette.cli.verified import Fingerprint, Reader, Verify
 from raclette.cli.voters import Voters, VotersFile, addresses_of, listed_voters
-from raclette.cli.wallet import Folder
 from raclette.ledgers.poll.actions import Action, Commit, Open, Reveal, Vote
 from raclette.ledgers.poll.election import Election, commitment
 from raclette.ledgers.poll.limits import VOTERS_PER_ACTION_MAX

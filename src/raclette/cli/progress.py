@@ -11,7 +11,7 @@ from raclette.cli.options import typed
 from raclette.cli.output import USAGE, VERDICT_FAILED, Json, console, fail, one_line_errors, print_json, print_table
 from raclette.cli.progress_bars import progress_bar
 from raclette.cli.results import PAGE, report_for, write_report
-from raclette.cli.scenarios import read_values
+from raclette.cli.values import read_values
 from raclette.live.process_usage import usable_cores
 from raclette.primitives.defaults import DEFAULT_PROTOCOL
 from raclette.primitives.errors import ConfigError

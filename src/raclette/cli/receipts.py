@@ -12,11 +12,10 @@ from raclette.cli.commands import examples
 from raclette.cli.connection import with_client
 from raclette.cli.formatting import moment
 from raclette.cli.output import WAITS, Json, fail, one_line_errors, print_json, print_pairs
-from raclette.cli.payments import DEFAULT_RPC, Rpc
 from raclette.cli.pins import Resets, read_resets
+from raclette.cli.shared_options import DEFAULT_RPC, Folder, Rpc
 from raclette.cli.transaction import EXAMPLE_HASH, of_outputs, read_hash
 from raclette.cli.verified import Fingerprint, proven_client, warn
-from raclette.cli.wallet import Folder
 from raclette.ledgers import ledger_of, traits_of
 from raclette.ledgers.traits import OUTPUTS
 from raclette.primitives.amounts import format_amount

@@ -30,11 +30,9 @@ from raclette.cli.playback import PlaybackFile
 from raclette.cli.progress_bars import progress_bar
 from raclette.cli.results import SCENARIO, report_for, write_report
 from raclette.cli.summaries import tell_summary
+from raclette.cli.values import read_values
 from raclette.cli.violations import show_blame, show_violations
-from raclette.primitives.errors import ConfigError
 from raclette.primitives.gc_tuning import importing
-from raclette.primitives.spelling import parse_number
-from raclette.primitives.text import TextError, parse_toml
 
 if TYPE_CHECKING:
     from raclette.lab.scenario import Outcome, Scenario, ScenarioFile
@@ -129,30 +127,6 @@ def _tell_tables(file: "ScenarioFile", put: Sequence[str]) -> None:
     from raclette.lab.scenario.load import table_summaries
 
     tell_summary(table_summaries(with_values(file.raw, read_values(put)), file.folder))
-
-
-def read_values(pairs: Sequence[str]) -> dict[str, Any]:
-    """Parse KEY=VALUE pairs with `read_value`. Raises ConfigError."""
-    values: dict[str, Any] = {}
-    for pair in pairs:
-        key, equals, text = pair.partition("=")
-        if not (key.strip() and equals):
-            raise ConfigError(f"--set {pair}: accepted is KEY=VALUE")
-        if key.strip() in values:
-            raise ConfigError(f"--set {key.strip()}: is given twice")
-        values[key.strip()] = read_value(text)
-    return values
-
-
-def read_value(text: str) -> Any:
-    """Parse a value as a number, else as TOML, else as plain text."""
-    number = parse_number(text)
-    if number is not None:
-        return number
-    try:
-        return parse_toml(f"x = {text}")["x"]
-    except TextError:
-        return text.strip()
 
 
 class ScenarioRequest:

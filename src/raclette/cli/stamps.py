@@ -15,6 +15,7 @@ import typer
 from raclette.cli.commands import examples
 from raclette.cli.connection import with_client
 from raclette.cli.formatting import moment
+from raclette.cli.keystores import unlocked
 from raclette.cli.output import (
     USAGE,
     WAITS,
@@ -27,11 +28,11 @@ from raclette.cli.output import (
     readable,
     said_by,
 )
-from raclette.cli.payments import DEFAULT_RPC, Again, From, Id, Rpc, Sender, Wait, tell, unlocked
 from raclette.cli.pins import Resets, read_resets
 from raclette.cli.progress_bars import progress_bar
+from raclette.cli.sending import Sender, tell
+from raclette.cli.shared_options import DEFAULT_RPC, Again, Folder, From, Id, Rpc, Wait
 from raclette.cli.verified import Fingerprint, Reader, Verify, proven_client, warn
-from raclette.cli.wallet import Folder
 from raclette.ledgers.traits import NAMES
 from raclette.primitives.errors import ConfigError, RacletteError, Refused
 from raclette.primitives.keys import checksum_address

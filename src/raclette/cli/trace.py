@@ -8,10 +8,10 @@ import typer
 
 from raclette.cli.call_tree import TracePrinter, walk
 from raclette.cli.commands import examples
+from raclette.cli.connection import at_node
 from raclette.cli.output import Json, console, one_line_errors, print_json
-from raclette.cli.payments import DEFAULT_RPC, Rpc, at_node
+from raclette.cli.shared_options import DEFAULT_RPC, Folder, Rpc
 from raclette.cli.transaction import EXAMPLE_HASH, Hash, read_hash
-from raclette.cli.wallet import Folder
 from raclette.ledgers.evm.compiled import compiled_in, interface_in
 from raclette.ledgers.evm.contracts import NAMES
 from raclette.wallet.client import RpcClient

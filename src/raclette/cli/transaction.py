@@ -8,10 +8,10 @@ from typing import Annotated, Any
 import typer
 
 from raclette.cli.commands import examples
-from raclette.cli.inspection import HASH_DIGITS
+from raclette.cli.connection import at_node
+from raclette.cli.formatting import HASH_DIGITS
 from raclette.cli.output import REFUSED, VERDICT_FAILED, WAITS, Json, fail, one_line_errors, print_json, print_pairs
-from raclette.cli.payments import DEFAULT_RPC, Rpc, at_node
-from raclette.cli.wallet import Folder
+from raclette.cli.shared_options import DEFAULT_RPC, Folder, Rpc
 from raclette.ledgers import BUILT_IN
 from raclette.ledgers.traits import CONTRACTS, OUTPUTS, PAYMENTS
 from raclette.primitives.amounts import format_amount

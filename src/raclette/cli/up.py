@@ -19,9 +19,9 @@ from raclette.chain.presets import preset_alloc, sample_key
 from raclette.chain.transaction import CHAIN_ID_MAX
 from raclette.cli.commands import examples
 from raclette.cli.output import Json, console, errors, one_line_errors, print_json
-from raclette.cli.scenarios import read_values
 from raclette.cli.screen import NodeSample, Rates, draw, sample
 from raclette.cli.tolerance import described_tolerance, told_tolerance
+from raclette.cli.values import read_values
 from raclette.deploy.genesis_defaults import free_gas_notes, parse_restricted, with_contracts, with_free_gas
 from raclette.deploy.kept_network import FAUCET_COINS, PersistentNetwork, as_kept, claimed, with_wallet_page
 from raclette.deploy.lan import lan_address

@@ -1,4 +1,4 @@
-"""Parsing of typed values (JSON or text) so that exactly the typed digits and characters are signed."""
+"""Parsing of typed values: settings as KEY=VALUE, and data that is signed with exactly the typed characters."""
 
 import re
 from collections.abc import Sequence
@@ -9,8 +9,8 @@ from typing import Any
 import orjson
 
 from raclette.primitives.errors import ConfigError
-from raclette.primitives.spelling import bare
-from raclette.primitives.text import TextError, parse_json, repeated_key
+from raclette.primitives.spelling import bare, parse_number
+from raclette.primitives.text import TextError, parse_json, parse_toml, repeated_key
 
 # First characters of JSON values other than numbers and literals, which could also be plain text.
 _STARTS = ("{", "[", '"')
@@ -89,3 +89,27 @@ def _number(digits: str) -> int | float:
 
 def _constant(name: str) -> Any:
     raise ConfigError(f"{name} is not a JSON number")
+
+
+def read_values(pairs: Sequence[str]) -> dict[str, Any]:
+    """Parse KEY=VALUE pairs with `read_value`. Raises ConfigError."""
+    values: dict[str, Any] = {}
+    for pair in pairs:
+        key, equals, text = pair.partition("=")
+        if not (key.strip() and equals):
+            raise ConfigError(f"--set {pair}: accepted is KEY=VALUE")
+        if key.strip() in values:
+            raise ConfigError(f"--set {key.strip()}: is given twice")
+        values[key.strip()] = read_value(text)
+    return values
+
+
+def read_value(text: str) -> Any:
+    """Parse a value as a number, else as TOML, else as plain text."""
+    number = parse_number(text)
+    if number is not None:
+        return number
+    try:
+        return parse_toml(f"x = {text}")["x"]
+    except TextError:
+        return text.strip()

@@ -8,7 +8,9 @@ from typing import Annotated
 import typer
 
 from raclette.cli.commands import examples
-from raclette.cli.output import Json, console, errors, one_line_errors, print_json, print_table, readable
+from raclette.cli.keystores import accounts_of, ask_passphrase, new_passphrase
+from raclette.cli.output import Json, console, errors, one_line_errors, print_json, print_table
+from raclette.cli.shared_options import Folder
 from raclette.primitives.errors import ConfigError, Misuse
 from raclette.primitives.key_import import read_key
 from raclette.primitives.keys import AccountKey, is_like_address
@@ -18,36 +20,6 @@ from raclette.store.text_files import read_text
 from raclette.wallet.folder import KEYSTORE_BYTES_MAX, Account, Wallet, keystores_in, passphrase_from, shown
 
 Name = Annotated[str, typer.Argument(help="A name for the account: a-z, 0-9 and -.")]
-Folder = Annotated[
-    Path | None,
-    typer.Option("--wallet", help="Folder of the keystores (default: $RACLETTE_WALLET or ~/.raclette/wallet)."),
-]
-
-
-def ask_new_passphrase() -> str:
-    """Prompt twice for a passphrase, without echo."""
-    return str(typer.prompt("Passphrase", "", hide_input=True, confirmation_prompt=True, show_default=False))
-
-
-def new_passphrase() -> str:
-    """Get the passphrase for a new keystore; an empty one is allowed with a warning."""
-    passphrase = passphrase_from(ask_new_passphrase)
-    if not passphrase:
-        errors.print("without a passphrase, read access to the file is enough to use the key")
-    return passphrase
-
-
-def ask_passphrase() -> str:
-    """Prompt once for a passphrase, without echo. It may be empty."""
-    return str(typer.prompt("Passphrase", "", hide_input=True, show_default=False))
-
-
-def accounts_of(user_wallet: Wallet) -> list[Account]:
-    """Return the usable accounts, and report unusable keystore files on standard error."""
-    accounts, others = user_wallet.look()
-    for why in others:
-        errors.print(f"skipped: {readable(why)}", markup=False, soft_wrap=True)
-    return accounts
 
 
 def _tell(accounts: list[Account], json: bool) -> None:

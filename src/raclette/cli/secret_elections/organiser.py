@@ -11,15 +11,14 @@ import typer
 
 from raclette.cli.commands import examples
 from raclette.cli.connection import at_node
-from raclette.cli.history import Csv
+from raclette.cli.keystores import unlocked
 from raclette.cli.output import Json, one_line_errors, print_json, print_table
-from raclette.cli.payments import DEFAULT_RPC, From, Rpc, unlocked
 from raclette.cli.progress_bars import progress_bar
 from raclette.cli.secret_elections.results import Named, next_step, report, turnout_of
 from raclette.cli.secret_elections.terms import Links, Threshold, Trustees
+from raclette.cli.shared_options import DEFAULT_RPC, Csv, Folder, From, Rpc
 from raclette.cli.summaries import tell_summary
 from raclette.cli.verified import warn
-from raclette.cli.wallet import Folder
 from raclette.ledgers.poll.belenios.ballots import VERSION, Question
 from raclette.ledgers.poll.limits import WEIGHT_MAX
 from raclette.ledgers.poll.secret.actions import Announce, Restart, check_secret

@@ -10,10 +10,9 @@ import typer
 from raclette.cli.commands import examples
 from raclette.cli.election_deadline import format_time
 from raclette.cli.output import Json, console, fail, one_line_errors, print_json, print_pairs, print_table, readable
-from raclette.cli.payments import DEFAULT_RPC, Rpc
 from raclette.cli.progress_bars import progress_bar
+from raclette.cli.shared_options import DEFAULT_RPC, Folder, Rpc
 from raclette.cli.verified import Fingerprint, Reader, Verify, warn
-from raclette.cli.wallet import Folder
 from raclette.ledgers.poll.secret.records import CEREMONY, CLOSED, VOID, VOTING
 from raclette.primitives.errors import Refused
 from raclette.store.files import write_file

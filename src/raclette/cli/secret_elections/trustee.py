@@ -9,9 +9,9 @@ from raclette.cli import prompts
 from raclette.cli.commands import examples
 from raclette.cli.connection import at_node
 from raclette.cli.output import Json, errors, one_line_errors, readable
-from raclette.cli.payments import DEFAULT_RPC, Rpc
 from raclette.cli.secret_elections.results import Named, audited, print_status, print_trustees, report, turnout_of
 from raclette.cli.secret_elections.secret_input import read_link, secret_in
+from raclette.cli.shared_options import DEFAULT_RPC, Rpc
 from raclette.primitives.errors import ConfigError, Refused
 from raclette.primitives.keys import checksum_address
 from raclette.store.files import create_file

@@ -31,7 +31,8 @@ def validators(config: Config = None, rpc: Rpc = None, json: bool = Json) -> Non
     With --config, terms and approvals are verified from the genesis file. Without, the node at --rpc or $RACLETTE_RPC
     is believed. See `raclette docs change-validators`.
     """
-    from raclette.cli.payments import DEFAULT_RPC, at_node
+    from raclette.cli.connection import at_node
+    from raclette.cli.shared_options import DEFAULT_RPC
     from raclette.cli.validators.display import INACTIVE, say, term_lines
     from raclette.cli.validators.signing import is_inactive_member, load_settings, reader_of, rpc_of
     from raclette.wallet.terms import ask_terms, reading_terms

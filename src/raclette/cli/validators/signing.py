@@ -8,8 +8,8 @@ from pathlib import Path
 
 import typer
 
+from raclette.cli.connection import at_node
 from raclette.cli.output import errors, fail, print_json
-from raclette.cli.payments import at_node
 from raclette.cli.validators.changes import Change, is_in_effect
 from raclette.cli.validators.display import (
     ID_DIGITS,
