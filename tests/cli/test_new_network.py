@@ -23,7 +23,7 @@ from raclette.live.addresses import host_and_port
 from raclette.live.config import NodeConfigFile, load_config
 from raclette.live.keyfile import load_key
 from raclette.live.open_database import load_genesis
-from raclette.node.conditions import JOINING
+from raclette.node.health.conditions import JOINING
 from raclette.primitives.signing import Ed25519Signer
 from raclette.primitives.units import ETHER
 from raclette.protocols import PROTOCOLS

@@ -12,7 +12,7 @@ from cli.consortium import founded
 from raclette.cli.screen import NodeSample, Rates, draw
 from raclette.deploy.ports import free_port
 from raclette.live.metrics import HostCollector
-from raclette.node.conditions import ROLES
+from raclette.node.health.conditions import ROLES
 
 
 def page(net, index, path):

@@ -10,7 +10,7 @@ import pytest
 
 from cli.pages import ROOT
 from cli.shell import Shell, up_here
-from raclette.node.condition_rules import RULES
+from raclette.node.health.condition_rules import RULES
 
 PAGE = (ROOT / "docs/operate/troubleshooting.md").read_text("utf-8")
 

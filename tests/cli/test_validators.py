@@ -15,7 +15,7 @@ from cli.consortium import Consortium, founded
 from raclette.cli.connection import at_node
 from raclette.deploy.kept_network import PersistentNetwork, as_kept
 from raclette.deploy.local_network import NetworkPlan
-from raclette.node.conditions import LEVEL
+from raclette.node.health.conditions import LEVEL
 from raclette.primitives.errors import ConfigError
 from raclette.primitives.signing import Ed25519Signer
 from raclette.protocols.terms import Approvals, Term, approve

@@ -10,8 +10,8 @@ from raclette.lab.hunt.catching_up.draw import RETURNS, SEEDS_PER_TURN, TABLE
 from raclette.lab.hunt.catching_up.faulty_responses import FaultyResponse, ways_of
 from raclette.lab.hunt.catching_up.schedule import ALONE, DOWN, FRESH, KINDS, LateSchedule, Return
 from raclette.lab.hunt.tactics import TURNS, tactic_of
-from raclette.node import scores
 from raclette.node.gate import _TrueClaims
+from raclette.node.peers import scores
 from raclette.node.sync import download_scheduler
 from raclette.node.sync.machine import Sync
 from raclette.node.sync.queue import BlockQueue

@@ -12,7 +12,7 @@ from raclette.lab.hunt import run_seed
 from raclette.lab.hunt.reorganisations.world import NodeSubject, builder_of, fixture_of
 from raclette.lab.hunt.tactics import TACTICS, tactic_of
 from raclette.lab.hunt.trial import run_schedule
-from raclette.node.transactions import TransactionHandler
+from raclette.node.pool.transactions import TransactionHandler
 from raclette.primitives.errors import ConfigError
 from raclette.protocols import PROTOCOLS
 

@@ -20,7 +20,7 @@ from raclette.ledgers.community.notary import NOTARY_ADDRESS, sign_stamp
 from raclette.ledgers.community.sender_limit import DAY_S
 from raclette.ledgers.poll import POLL_ADDRESS, Election, Open, Poll, Vote, sign_action
 from raclette.ledgers.poll.queries import QUERIES
-from raclette.node.idle import HeightAwaitingLedger, idle_seconds
+from raclette.node.consensus.idle import HeightAwaitingLedger, idle_seconds
 from raclette.primitives.errors import ConfigError, InvalidBlock, Misuse, Refused
 from raclette.primitives.keys import AccountKey, checksum_address
 

@@ -17,7 +17,7 @@ import test_secret_clients as clients
 from raclette.ledgers.poll import Poll
 from raclette.ledgers.poll.belenios import ballots, ceremony, group, proofs, tally
 from raclette.ledgers.poll.secret import claims, execution, records, rules
-from raclette.node.transaction_relay import TransactionRelay
+from raclette.node.pool.transaction_relay import TransactionRelay
 from raclette.primitives.errors import Refused
 from raclette.wallet.rpc_errors import RpcError
 from raclette.wallet.secret_elections import board, session, trustee, verification

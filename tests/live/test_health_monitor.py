@@ -14,8 +14,8 @@ from raclette.chain.genesis import Genesis, even_alloc
 from raclette.live import health_monitor
 from raclette.live.host import LiveHost
 from raclette.live.metrics import HostCollector
-from raclette.node.condition_rules import RULES
-from raclette.node.conditions import Facts
+from raclette.node.health.condition_rules import RULES
+from raclette.node.health.conditions import Facts
 from raclette.node.node import Node, NodeConfig
 from raclette.node.view import NodeView
 from raclette.primitives.errors import StoreDamaged

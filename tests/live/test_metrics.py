@@ -26,7 +26,7 @@ from system_features import needs_full_device
 from raclette.exams.store import batch_of
 from raclette.live.logs import PlainText, set_up_logs
 from raclette.live.metrics import CONNECTIONS_MAX, MetricsServer, make_registry
-from raclette.node.conditions import Facts
+from raclette.node.health.conditions import Facts
 from raclette.node.host import Flush, Lane, Noted, Transmit
 from raclette.primitives.errors import ConfigError
 from raclette.primitives.units import SECOND

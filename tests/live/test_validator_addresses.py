@@ -78,7 +78,7 @@ def test_newcomers_that_know_only_the_founder_link_before_their_term(
 ) -> None:
     monkeypatch.setattr(whereabouts, "LOOK_SECONDS", 0.05)
     # Only a link lets a newcomer approve.
-    monkeypatch.setattr("raclette.node.term_handler.LINK_PATIENCE", 10**18)
+    monkeypatch.setattr("raclette.node.consensus.term_handler.LINK_PATIENCE", 10**18)
 
     async def story() -> None:
         ids = make_network(tmp_path, founders=1)

@@ -5,8 +5,8 @@ from cluster import Cluster
 
 from raclette.gossip.events import Topic, Verb
 from raclette.ledgers.bank.samples import sample_transfers
-from raclette.node import answer_rate_limit
-from raclette.node.answer_rate_limit import (
+from raclette.node.peers import answer_rate_limit
+from raclette.node.peers.answer_rate_limit import (
     ANSWERS_PER_TICK,
     QUESTION_BYTES,
     SERVED_BYTES_BURST,

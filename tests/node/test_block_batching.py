@@ -4,7 +4,7 @@ import pytest
 from cluster import Cluster
 
 from raclette.ledgers.bank.samples import sample_transfers
-from raclette.node.block_batching import LOOK_INTERVAL, MANY
+from raclette.node.consensus.block_batching import LOOK_INTERVAL, MANY
 from raclette.primitives.units import MILLISECOND
 
 GATHER = 50 * MILLISECOND

@@ -10,7 +10,7 @@ from raclette.chain.compact import Reassembly, encode_short_ids
 from raclette.chain.header import Header
 from raclette.chain.ledger import Transaction
 from raclette.chain.roots import ordered_root
-from raclette.node.block_reassembly import (
+from raclette.node.consensus.block_reassembly import (
     ASSEMBLIES_MAX,
     ASSEMBLIES_PER_PEER_MAX,
     ATTEMPTS_MAX,

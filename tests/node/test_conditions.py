@@ -4,8 +4,8 @@ from dataclasses import replace
 
 import pytest
 
-from raclette.node.condition_rules import RULES
-from raclette.node.conditions import Conditions, Facts
+from raclette.node.health.condition_rules import RULES
+from raclette.node.health.conditions import Conditions, Facts
 from raclette.primitives.units import MEBIBYTE, SECOND
 
 GIBIBYTE = 1024 * MEBIBYTE

@@ -14,8 +14,8 @@ from raclette.engine.effects import Finalize
 from raclette.engine.events import BlockReceived, Event, Gathered, Pending, Received
 from raclette.engine.message import Message
 from raclette.ledgers.bank.samples import sample_transfers
-from raclette.node.engine_blame import NON_VALIDATORS, NON_VALIDATORS_MAX, TRIAL_MAX, Trials
-from raclette.node.engine_restart import REASON
+from raclette.node.consensus.engine_blame import NON_VALIDATORS, NON_VALIDATORS_MAX, TRIAL_MAX, Trials
+from raclette.node.consensus.engine_restart import REASON
 from raclette.node.host import ClockSet, Noted
 from raclette.primitives.errors import InvariantBroken, StoreDamaged
 from raclette.primitives.hashing import sha256

@@ -21,7 +21,7 @@ from raclette.gossip.events import Topic, Verb
 from raclette.gossip.limits import GossipLimits
 from raclette.ledgers.bank.samples import sample_transfers
 from raclette.node import wire
-from raclette.node.block_reassembly import ASSEMBLIES_PER_PEER_MAX
+from raclette.node.consensus.block_reassembly import ASSEMBLIES_PER_PEER_MAX
 from raclette.node.gate import NodeGate
 from raclette.node.host import FRAME_BYTES_MAX, Connected, Delivered, Drop, NodeStarted, Transmit
 from raclette.node.node import Node, NodeConfig

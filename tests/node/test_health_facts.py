@@ -9,8 +9,8 @@ from raclette.chain.genesis import Genesis, even_alloc
 from raclette.chain.presets import SAMPLE_BALANCE
 from raclette.chain.validator_registry import with_nodes
 from raclette.ledgers.bank.samples import sample_transfers
-from raclette.node.condition_rules import RULES
-from raclette.node.conditions import Conditions
+from raclette.node.health.condition_rules import RULES
+from raclette.node.health.conditions import Conditions
 from raclette.node.host import Disconnected, NodeStarted
 from raclette.node.node import Node, NodeConfig
 from raclette.node.wire import Status, encode_status

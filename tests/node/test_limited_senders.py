@@ -9,8 +9,8 @@ from raclette.chain.presets import sample_key
 from raclette.chain.transaction import sign_transaction
 from raclette.ledgers.community.sender_limit import DAY_S, GAS_PER_DAY
 from raclette.node.host import Noted
-from raclette.node.relayed_transactions import WORTHLESS_MAX
-from raclette.node.transactions import OLDER_STATES
+from raclette.node.pool.relayed_transactions import WORTHLESS_MAX
+from raclette.node.pool.transactions import OLDER_STATES
 from raclette.node.wire import encode_transactions
 from raclette.primitives.units import SECOND
 

@@ -3,10 +3,10 @@
 from cluster import Cluster
 
 from raclette.ledgers.bank.samples import sample_transfers
+from raclette.node.consensus.neighbours import Neighbourhood
+from raclette.node.consensus.vote_relay import PATIENCE
 from raclette.node.host import Disconnected, Transmit
-from raclette.node.links import Links
-from raclette.node.neighbours import Neighbourhood
-from raclette.node.vote_relay import PATIENCE
+from raclette.node.peers.links import Links
 from raclette.node.wire import Frame, Neighbours
 from raclette.primitives.units import MILLISECOND
 

@@ -7,7 +7,7 @@ from raclette.node import wire
 from raclette.node.decode_cache import GENERATION, DecodeMemo
 from raclette.node.host import Flush, Lane, Transmit
 from raclette.node.outbound import Outbound
-from raclette.node.promised_transactions import AGE_MAX, FIRST_WAIT, PREFIX, WAIT_MAX, PromisedTransactions
+from raclette.node.pool.promised_transactions import AGE_MAX, FIRST_WAIT, PREFIX, WAIT_MAX, PromisedTransactions
 from raclette.primitives.errors import Refused, StoreDamaged
 from raclette.primitives.hashing import keccak256
 from raclette.store.contract import Batch, Table

@@ -14,8 +14,8 @@ from raclette.chain.transaction import sign_transfer
 from raclette.engine.contract import Draft
 from raclette.ledgers.bank.samples import sample_transfers
 from raclette.node.host import Connected, Drop, Fired, Noted
-from raclette.node.promised_transactions import TIME_BYTES
-from raclette.node.transactions import SWEEP_INTERVAL
+from raclette.node.pool.promised_transactions import TIME_BYTES
+from raclette.node.pool.transactions import SWEEP_INTERVAL
 from raclette.node.wire import encode_transactions
 from raclette.primitives.hashing import keccak256
 from raclette.primitives.units import HOUR, MILLISECOND, MINUTE, SECOND
@@ -88,7 +88,7 @@ def test_node_bans_at_most_f_validators_without_proof() -> None:
 
 
 def test_expired_promise_is_dropped_and_reported(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("raclette.node.promised_transactions.AGE_MAX", MINUTE)
+    monkeypatch.setattr("raclette.node.pool.promised_transactions.AGE_MAX", MINUTE)
     cluster = Cluster(accounts=3).start(0, 1)
     (early,) = sample_transfers(1, 1, cluster.genesis.chain_id, accounts=3, first_nonce=1)
     cluster.submit(0, early)

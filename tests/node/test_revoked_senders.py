@@ -10,8 +10,8 @@ from raclette.chain.transaction import sign_transaction
 from raclette.chain.validator_registry import with_nodes
 from raclette.ledgers.permissions import PERMISSIONS_ADDRESS, Change, format_subject
 from raclette.node.host import Noted
-from raclette.node.relayed_transactions import WORTHLESS_MAX
-from raclette.node.transactions import OLDER_STATES, PERMISSION_GRACE
+from raclette.node.pool.relayed_transactions import WORTHLESS_MAX
+from raclette.node.pool.transactions import OLDER_STATES, PERMISSION_GRACE
 from raclette.node.wire import encode_transactions
 from raclette.primitives.errors import Refused
 from raclette.protocols import find_protocol

@@ -2,7 +2,7 @@
 
 import pytest
 
-from raclette.node.scores import DEFAULT_POINTS, PENALTIES, ScoreLimits, Scores, price_of
+from raclette.node.peers.scores import DEFAULT_POINTS, PENALTIES, ScoreLimits, Scores, price_of
 from raclette.primitives import rlp
 from raclette.primitives.errors import StoreDamaged
 from raclette.primitives.randomness import Random

@@ -14,14 +14,15 @@ from raclette.chain.mempool import SHORT_ID_BYTES
 from raclette.chain.presets import SAMPLE_BALANCE
 from raclette.chain.transaction import sign_transfer
 from raclette.engine.contract import Draft
-from raclette.node import answer_rate_limit, host
+from raclette.node import host
 from raclette.node import node as nodes
-from raclette.node import relayed_transactions as relayed
-from raclette.node.answer_rate_limit import QUESTION_BYTES, SERVED_BYTES_BURST, WAITING_MAX
-from raclette.node.consensus_relay import PUBLIC_FRAMES_MAX
+from raclette.node.consensus.consensus_relay import PUBLIC_FRAMES_MAX
 from raclette.node.gate import NodeGate
 from raclette.node.node import Node, NodeConfig
-from raclette.node.relayed_transactions import WORTHLESS_MAX
+from raclette.node.peers import answer_rate_limit
+from raclette.node.peers.answer_rate_limit import QUESTION_BYTES, SERVED_BYTES_BURST, WAITING_MAX
+from raclette.node.pool import relayed_transactions as relayed
+from raclette.node.pool.relayed_transactions import WORTHLESS_MAX
 from raclette.node.sync import Bodies, GetHeaders, Headers
 from raclette.node.wire import (
     Frame,

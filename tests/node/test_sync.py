@@ -19,7 +19,7 @@ from sync_world import (
 )
 
 from raclette.chain.header import Header
-from raclette.node.scores import price_of
+from raclette.node.peers.scores import price_of
 from raclette.node.sync import (
     BODIES_PER_REQUEST_MAX,
     HEADERS_PER_REQUEST_MAX,

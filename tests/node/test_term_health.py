@@ -5,8 +5,8 @@ from dataclasses import replace
 import pytest
 from term_cluster import TermCluster
 
-from raclette.node.condition_rules import RULES
-from raclette.node.conditions import Conditions, Facts
+from raclette.node.health.condition_rules import RULES
+from raclette.node.health.conditions import Conditions, Facts
 from raclette.primitives.units import SECOND
 from raclette.protocols.terms import Border
 

@@ -11,7 +11,7 @@ from term_cluster import PowerCutError, TermCluster
 from raclette.engine.nesting import Mark
 from raclette.library import validation
 from raclette.node.host import Delivered
-from raclette.node.scores import price_of
+from raclette.node.peers.scores import price_of
 from raclette.node.wire import encode_engine, parse
 from raclette.primitives.errors import DecodeError, InvalidCertificate, PeerFault, Refused
 from raclette.primitives.signing import Ed25519Verifier

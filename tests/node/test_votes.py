@@ -6,7 +6,7 @@ import pytest
 from cluster import Cluster
 from test_node import transfers
 
-from raclette.node import votes
+from raclette.node.consensus import votes
 from raclette.node.node import Node
 from raclette.node.wire import encode_engine
 from raclette.primitives.units import SECOND

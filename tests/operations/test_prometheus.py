@@ -13,7 +13,7 @@ from raclette.chain.presets import sample_key
 from raclette.chain.transaction import sign_transfer
 from raclette.deploy.local_network import LocalNetwork, NetworkPlan
 from raclette.deploy.ports import free_port
-from raclette.node.condition_rules import RULES
+from raclette.node.health.condition_rules import RULES
 
 ALERTS = (ROOT / "examples/raclette-alerts.yml").read_text("utf-8")
 DASHBOARD = (ROOT / "examples/raclette-dashboard.json").read_text("utf-8")

@@ -9,7 +9,7 @@ import pytest
 
 from raclette import PROTOCOLS, SimConfig
 from raclette.gossip.seen import SeenSet
-from raclette.node.engine_records import load_records
+from raclette.node.consensus.engine_records import load_records
 from raclette.node.node import Node
 from raclette.primitives.units import SECOND
 from raclette.protocols.nakamoto.forkchoice import BlockTree
@@ -23,7 +23,7 @@ BLOCKS_PER_ITEM = 3
 # Limits of caches that take thousands of blocks to fill, and the limit that they get here.
 LIMITS = (
     "chain.archive.HEADERS_CACHED_MAX",
-    "node.consensus_relay.STATEMENTS_MAX",
+    "node.consensus.consensus_relay.STATEMENTS_MAX",
     "node.decode_cache.GENERATION",
     "node.gate.CLAIMS_REMEMBERED",
     "protocols.hybrid.snail_archive.CACHED_MAX",

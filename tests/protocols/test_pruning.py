@@ -9,7 +9,7 @@ import pytest
 
 from raclette import PROTOCOLS, SimConfig
 from raclette.node.database_check import CheckedChain, examine
-from raclette.node.health_facts import facts_of
+from raclette.node.health.health_facts import facts_of
 from raclette.node.node import Node, NodeConfig
 from raclette.primitives.units import SECOND
 from raclette.sim.config import Workload

@@ -7,9 +7,9 @@ from typing import Any
 
 import pytest
 
-from raclette.node import answer_rate_limit
 from raclette.node.host import FRAME_BYTES_MAX
 from raclette.node.node import Node
+from raclette.node.peers import answer_rate_limit
 from raclette.primitives.units import KIBIBYTE, MEBIBYTE, MILLISECOND, SECOND
 from raclette.protocols import PROTOCOLS
 from raclette.sim.config import SimConfig, Workload

@@ -14,7 +14,7 @@ from raclette.chain.header import Header
 from raclette.node.gate import _TrueClaims
 from raclette.node.host import Accepted, NewFinal
 from raclette.node.node import Node
-from raclette.node.transactions import TransactionHandler
+from raclette.node.pool.transactions import TransactionHandler
 from raclette.node.view import NodeView
 from raclette.primitives.errors import PeerFault
 from raclette.primitives.signing import Claim, Verifier

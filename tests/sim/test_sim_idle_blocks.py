@@ -10,7 +10,7 @@ from raclette.chain.block import Block
 from raclette.chain.genesis import Genesis
 from raclette.chain.mempool import Mempool
 from raclette.engine.nesting import StandaloneFrame
-from raclette.node.idle import IdleHandler
+from raclette.node.consensus.idle import IdleHandler
 from raclette.node.node import Node
 from raclette.primitives.units import HOUR, SECOND
 from raclette.sim import config, simulate

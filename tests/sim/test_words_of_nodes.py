@@ -4,8 +4,8 @@ from dataclasses import replace
 
 import pytest
 
-from raclette.node.condition_rules import RULES
-from raclette.node.conditions import Conditions
+from raclette.node.health.condition_rules import RULES
+from raclette.node.health.conditions import Conditions
 from raclette.node.node import Node
 from raclette.primitives.units import SECOND
 from raclette.protocols import PROTOCOLS

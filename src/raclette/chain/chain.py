@@ -84,7 +84,7 @@ class ChainCallbacks:
     has_pending_from: Callable[[bytes], bool] = lambda account: False
     # Receives the candidates that a locally built block left out or would leave out, each with the reason.
     on_refused: Callable[[Sequence[tuple[Transaction, str]]], None] = lambda refused: None
-    # Whether a block on this parent should wait for more transactions (`node.block_batching`).
+    # Whether a block on this parent should wait for more transactions (`node.consensus.block_batching`).
     delays_proposal: Callable[[ChainReads, Header], bool] = lambda chain, parent: False
     # Whether sync is fetching a child of this block, so that it must not be evicted.
     is_fetching_child: Callable[[bytes], bool] = lambda block_hash: False
@@ -114,7 +114,7 @@ class Chain(ChainReads):
         self._callbacks = callbacks
         # How far (ns) the time of events is ahead of the machine's clock: see `engine.contract.time_of_day`.
         self.ahead = 0
-        # Hash of a block on which the next one is due though no transaction waits; see `node.idle`.
+        # Hash of a block on which the next one is due though no transaction waits; see `node.consensus.idle`.
         self.due = b""
         # Hash of a block for which a pending transaction has just been reported.
         self._known_pending = b""

@@ -24,7 +24,7 @@ from raclette.cli.output import (
     short,
 )
 from raclette.cli.shared_options import DEFAULT_RPC, Rpc
-from raclette.node.conditions import HEALTHY, LEVEL, ROLES
+from raclette.node.health.conditions import HEALTHY, LEVEL, ROLES
 from raclette.primitives.errors import ConfigError
 from raclette.primitives.spelling import bare, parse_number, text_in
 from raclette.rpc.errors import METHOD_NOT_FOUND

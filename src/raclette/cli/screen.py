@@ -16,7 +16,7 @@ from rich.text import Text
 from raclette.cli.formatting import term_in_figures, whose_turn
 from raclette.cli.output import EXIT_CODES, readable, short
 from raclette.deploy.local_network import LocalNetwork, LocalNode
-from raclette.node.conditions import LEVEL, ROLES
+from raclette.node.health.conditions import LEVEL, ROLES
 from raclette.primitives.units import KIBIBYTE
 from raclette.wallet.client import RpcError, Unreachable
 

@@ -12,7 +12,7 @@ from raclette.chain.state_snapshots import FrozenState, PastState
 from raclette.dev.chain import DevChain
 from raclette.dev.ledger import DevLedger
 from raclette.node.block_reads import BlockReads
-from raclette.node.conditions import Facts
+from raclette.node.health.conditions import Facts
 from raclette.node.view import PeerInfo, SyncProgress
 
 

@@ -176,7 +176,7 @@ class OptionalMembers(NamedTuple):
     carried: Callable[[bytes], Block | None] | None = None
     # Checks a header's work without its parent. Raises InvalidHeader.
     check_orphan: Callable[[Header], None] | None = None
-    # Whether a short wait for larger blocks pays (`node.block_batching`).
+    # Whether a short wait for larger blocks pays (`node.consensus.block_batching`).
     gathers: bool = False
     # For fork choice by `weight`: a branch that forks more than this many blocks below the head is fetched only if its
     # headers outweigh ours. None: every announced block is fetched.

@@ -1,6 +1,6 @@
 """Health monitor of a live node: collects facts once a second and logs each problem that starts or ends.
 
-`node/conditions.py` evaluates the facts; this module adds those that only the host knows.
+`node/health/conditions.py` evaluates the facts; this module adds those that only the host knows.
 """
 
 import shutil
@@ -14,8 +14,8 @@ from raclette.live.folder_metadata import FolderMetadata, read_past, write_past
 from raclette.live.logs import Logger
 from raclette.live.transport.controls import DETAIL_CHARS_MAX, printable
 from raclette.live.transport.tls_transport import TlsTransport
-from raclette.node.condition_rules import RULES
-from raclette.node.conditions import JOINING, Conditions, Facts, LeaderChanges
+from raclette.node.health.condition_rules import RULES
+from raclette.node.health.conditions import JOINING, Conditions, Facts, LeaderChanges
 from raclette.node.view import NodeView
 from raclette.primitives.errors import StoreDamaged
 from raclette.primitives.units import SECOND

@@ -9,7 +9,7 @@ effect at once, a few milliseconds early: otherwise a cancelled timer could fire
 look like a dead leader.
 
 After any exception in the node other than a refusal, its state cannot be trusted: the host stops and sets `failure`.
-Engine errors caused by a peer's message are handled by the node (`node.engine_restart`).
+Engine errors caused by a peer's message are handled by the node (`node.consensus.engine_restart`).
 """
 
 import asyncio

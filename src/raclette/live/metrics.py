@@ -21,7 +21,7 @@ from raclette.live.host import LiveHost
 from raclette.live.sockets import bind
 from raclette.live.tracker.service import TrackerHost
 from raclette.live.transport.tls_transport import TlsTransport
-from raclette.node.conditions import LEVEL, ROLES
+from raclette.node.health.conditions import LEVEL, ROLES
 from raclette.node.host import Lane
 from raclette.node.view import NodeView
 from raclette.primitives.units import SECOND

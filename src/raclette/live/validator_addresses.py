@@ -1,8 +1,8 @@
 """Address discovery among validators, so that a boot node or one common neighbour yields a full mesh.
 
 A validator that lacks links sends its peers a signed record of its address. Bridges relay it like a vote
-(`node.vote_relay`), and validators without that link dial it, in turn with the configured address. Records are stored,
-since the boot node may be gone after a restart. They use the tracker's frames, which older versions ignore.
+(`node.consensus.vote_relay`), and validators without that link dial it, in turn with the configured address. Records
+are stored, since the boot node may be gone after a restart. They use the tracker's frames, which older versions ignore.
 
 Once validators change, configured addresses go out of date. From the first proposal on, all nodes therefore pass on the
 records of validators and newcomers. These dial each other before the border. Another node dials them if it was a

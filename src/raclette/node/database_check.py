@@ -17,7 +17,7 @@ from raclette.chain.indexing import Index
 from raclette.chain.verify import problem
 from raclette.engine.contract import Engine, optional_members
 from raclette.node.node import Node, NodeConfig
-from raclette.node.promised_transactions import PromisedTransactions
+from raclette.node.pool.promised_transactions import PromisedTransactions
 from raclette.primitives.errors import InvalidCertificate, Refused, StoreDamaged
 from raclette.primitives.hashing import HASH_BYTES
 from raclette.primitives.signing import Ed25519Signer, Ed25519Verifier, Verifier

@@ -32,43 +32,31 @@ from raclette.gossip.events import Topic, Verb
 from raclette.gossip.limits import GossipLimits
 from raclette.gossip.machine import Gossip
 from raclette.ledgers import ledger_of
-from raclette.node import (
-    answer_rate_limit,
-    block_batching,
-    block_reassembly,
-    engine_effects,
-    gossip_handler,
-    host,
-    idle,
-    pruning_handler,
-    sync_handler,
-    term_handler,
-    transactions,
-    trusted_block,
-    vote_relay,
-    wire,
-)
-from raclette.node.answer_rate_limit import LOOKUP_BYTES, AnswerRateLimit
-from raclette.node.block_batching import BlockBatching
-from raclette.node.consensus_relay import ConsensusRelay
+from raclette.node import host, pruning_handler, sync_handler, trusted_block, wire
+from raclette.node.consensus import block_batching, block_reassembly, engine_effects, idle, term_handler, vote_relay
+from raclette.node.consensus.block_batching import BlockBatching
+from raclette.node.consensus.consensus_relay import ConsensusRelay
+from raclette.node.consensus.engine_blame import Muted, sender_of, suspect_of
+from raclette.node.consensus.engine_effects import EngineDriver
+from raclette.node.consensus.engine_records import load_records
+from raclette.node.consensus.engine_restart import can_take_over, is_from_peers, is_reproducible, report, take_over
+from raclette.node.consensus.term_handler import TermHandler
+from raclette.node.consensus.vote_relay import VoteRelay
+from raclette.node.consensus.votes import Votes
 from raclette.node.decode_cache import DecodeMemo
-from raclette.node.engine_blame import Muted, sender_of, suspect_of
-from raclette.node.engine_effects import EngineDriver
-from raclette.node.engine_records import load_records
-from raclette.node.engine_restart import can_take_over, is_from_peers, is_reproducible, report, take_over
 from raclette.node.gate import NodeGate
-from raclette.node.gossip_handler import GossipHandler
 from raclette.node.host import HostEffect, NodeEvent
-from raclette.node.links import Links
 from raclette.node.outbound import Outbound
-from raclette.node.peer_penalties import PeerPenalties
+from raclette.node.peers import answer_rate_limit, gossip_handler
+from raclette.node.peers.answer_rate_limit import LOOKUP_BYTES, AnswerRateLimit
+from raclette.node.peers.gossip_handler import GossipHandler
+from raclette.node.peers.links import Links
+from raclette.node.peers.peer_penalties import PeerPenalties
+from raclette.node.pool import transactions
+from raclette.node.pool.transactions import TransactionHandler
 from raclette.node.reads import NodeReads
 from raclette.node.sync_handler import SyncHandler
-from raclette.node.term_handler import TermHandler
-from raclette.node.transactions import TransactionHandler
 from raclette.node.trusted_block import TrustedBlock
-from raclette.node.vote_relay import VoteRelay
-from raclette.node.votes import Votes
 from raclette.primitives.errors import InvariantBroken, PeerFault, Refused
 from raclette.primitives.randomness import Random
 from raclette.primitives.signing import Ed25519Verifier, Signer, Verifier

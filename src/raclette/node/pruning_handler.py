@@ -3,7 +3,7 @@
 from raclette.chain.chain import Chain
 from raclette.chain.pruning import BLOCKS_PER_STEP, sweep_mentions
 from raclette.engine.contract import optional_members
-from raclette.node.engine_port import EnginePort
+from raclette.node.consensus.engine_port import EnginePort
 from raclette.node.outbound import Outbound
 from raclette.primitives.errors import ConfigError
 from raclette.primitives.units import MILLISECOND

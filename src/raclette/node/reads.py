@@ -13,9 +13,9 @@ from raclette.chain.state_snapshots import FrozenState, PastState
 from raclette.engine.contract import optional_members
 from raclette.ledgers import cautions_of
 from raclette.node.block_reads import BlockReads
-from raclette.node.condition_rules import BEHIND_BLOCKS
-from raclette.node.conditions import Facts
-from raclette.node.health_facts import facts_of, highest_told
+from raclette.node.health.condition_rules import BEHIND_BLOCKS
+from raclette.node.health.conditions import Facts
+from raclette.node.health.health_facts import facts_of, highest_told
 from raclette.node.view import PeerInfo, SyncProgress
 from raclette.primitives.errors import InvalidCertificate, NotYet
 from raclette.primitives.units import SECOND

@@ -5,12 +5,13 @@ from raclette.chain.header import Header
 from raclette.engine.effects import CancelTimer, SetTimer
 from raclette.engine.events import AncestorReceived, BlockReceived
 from raclette.node import wire
-from raclette.node.consensus_relay import ConsensusRelay
-from raclette.node.engine_port import EnginePort
+from raclette.node.consensus.consensus_relay import ConsensusRelay
+from raclette.node.consensus.engine_port import EnginePort
+from raclette.node.consensus.vote_relay import VoteRelay
 from raclette.node.host import Lane
-from raclette.node.links import Links
 from raclette.node.outbound import Outbound
-from raclette.node.peer_penalties import PeerPenalties
+from raclette.node.peers.links import Links
+from raclette.node.peers.peer_penalties import PeerPenalties
 from raclette.node.sync import (
     Ask,
     Bodies,
@@ -26,7 +27,6 @@ from raclette.node.sync import (
 from raclette.node.sync.serve import SIDE_BRANCH_MAX, encoded_bodies
 from raclette.node.trusted_block import FIRST_REQUEST, PastProof, TrustedBlock
 from raclette.node.view import SyncProgress
-from raclette.node.vote_relay import VoteRelay
 from raclette.node.wire import Status
 from raclette.primitives.randomness import Random
 from raclette.primitives.units import MILLISECOND

@@ -13,8 +13,8 @@ from raclette.chain.chain import Chain
 from raclette.chain.header import Header
 from raclette.node import wire
 from raclette.node.host import Lane
-from raclette.node.links import Links
 from raclette.node.outbound import Outbound
+from raclette.node.peers.links import Links
 from raclette.node.sync.messages import HEADERS_PER_REQUEST_MAX, GetHeaders, Headers
 from raclette.primitives.errors import ConfigError, StoreRefused
 from raclette.primitives.hashing import HASH_BYTES

@@ -10,7 +10,7 @@ from raclette.chain.ledger import BlockContext, Ledger, StateReader, Transaction
 from raclette.chain.mempool import Mempool
 from raclette.chain.receipt import Receipt
 from raclette.chain.rewards import Reward
-from raclette.node.conditions import Facts
+from raclette.node.health.conditions import Facts
 from raclette.protocols.terms import Proposal, Terms
 
 

@@ -30,7 +30,7 @@ class ProtocolParameters(BaseModel):
     # False: tolerates crash faults only; hunts and scenarios then use no Byzantine nodes.
     bears_liars: ClassVar[bool] = True
 
-    # Common to all protocols: see `node.idle`.
+    # Common to all protocols: see `node.consensus.idle`.
     idle_interval_ms: int = Field(
         0,
         ge=0,

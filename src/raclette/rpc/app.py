@@ -7,7 +7,7 @@ from contextlib import closing, suppress
 from dataclasses import replace
 from typing import Any, TypeAlias
 
-from raclette.node.conditions import LEVEL
+from raclette.node.health.conditions import LEVEL
 from raclette.primitives.units import MEBIBYTE
 from raclette.rpc.admission import SMALL_BODY_BYTES
 from raclette.rpc.backend import Backend

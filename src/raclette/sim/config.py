@@ -107,7 +107,7 @@ class SimConfig:
     The run lasts at least `duration` ns. With `blocks` (or `final_blocks`) it continues until every honest head (or
     final block) has that height, for at most `limit` ns, and then until it has settled, for at most `settle` ns.
     `real_keys` signs with Ed25519. `patient` nodes read votes only when they decide something, as live nodes do
-    (`node.votes`). `beyond` declares more liars than the protocol tolerates; it does not change the run.
+    (`node.consensus.votes`). `beyond` declares more liars than the protocol tolerates; it does not change the run.
     """
 
     protocol: str = DEFAULT_PROTOCOL

@@ -10,7 +10,7 @@ from raclette.engine.effects import Accuse, Broadcast, Persist
 from raclette.engine.events import Received, Started
 from raclette.engine.lightchain import LightChain
 from raclette.lab.hunt.engines.run_schedule import replica_id
-from raclette.node.peer_penalties import convicts
+from raclette.node.peers.peer_penalties import convicts
 from raclette.primitives.errors import DecodeError, Misuse
 from raclette.primitives.signing import IdealSignatures
 from raclette.primitives.units import SECOND

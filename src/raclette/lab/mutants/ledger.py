@@ -21,7 +21,7 @@ from raclette.lab.mutants.planting import PROGRESS, RULES, SAFETY, Swap, mutant
 from raclette.ledgers.bank.account import decode_account
 from raclette.ledgers.bank.bank import Bank
 from raclette.ledgers.bank.execution import Execute
-from raclette.node import transactions
+from raclette.node.pool import transactions
 from raclette.node.sync.machine import Sync
 from raclette.primitives.hashing import sha256d
 

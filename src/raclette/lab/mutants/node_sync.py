@@ -12,9 +12,9 @@ from raclette.gossip.missing import MissingItems
 from raclette.lab.mutants.contract import ON_COMMITTEE, ON_WORK, Mutant
 from raclette.lab.mutants.planting import PROGRESS, Swap, mutant
 from raclette.node import node as node_module
-from raclette.node import scores
-from raclette.node.consensus_relay import ConsensusRelay
+from raclette.node.consensus.consensus_relay import ConsensusRelay
 from raclette.node.node import Node
+from raclette.node.peers import scores
 from raclette.node.sync.header_download import HeaderCheck, HeaderDownload
 from raclette.node.sync_handler import SyncHandler
 from raclette.node.wire import ConsensusMessage, Status

@@ -137,7 +137,7 @@ class Evm(SimulatedCalls, Bank):
         self._forks = timetable_of(given.pop("fork", NEWEST.name))
         self._has_fork_fields = _switch(given, "forkFields")
         self._moves, self._burns = _switch(given, "movingBaseFee"), _switch(given, "burnBaseFee")
-        # On an idle chain the fee still falls: see `node.idle`.
+        # On an idle chain the fee still falls: see `node.consensus.idle`.
         self.idle_seconds = int(self._moves)
         self._traders = quantity(given.pop("market", 0), "config.ledger.market", high=market.TRADERS_MAX)
         newest, oldest = self._forks.forks[0], self._forks.forks[-1]

@@ -16,8 +16,8 @@ added. New chains also have these parameters (`FRESH`):
 
 - "keepFailed": true. A failed action is included and uses its nonce. Otherwise a duplicate vote leaves its nonce unused
   and blocks the sender's later transactions.
-- "idleSeconds": 1. While an election waits for a height or time, blocks come at least this often (`node.idle`).
-  Otherwise an idle chain never reaches it.
+- "idleSeconds": 1. While an election waits for a height or time, blocks come at least this often
+  (`node.consensus.idle`). Otherwise an idle chain never reaches it.
 - "everyScript": true. Texts may contain any character except terminal controls. Otherwise validity depends on Python's
   Unicode version, and nodes may disagree.
 - "rules": 3. From 2, the election limit counts unclosed elections per organiser, look-alike choices are refused, and a

@@ -13,7 +13,7 @@ from raclette.chain.transaction import EthereumTransaction
 from raclette.ledgers import capabilities_of
 from raclette.ledgers.permissions import PERMISSIONS, permissions_of
 from raclette.live.addresses import is_local
-from raclette.node.conditions import LEVEL
+from raclette.node.health.conditions import LEVEL
 from raclette.primitives.defaults import DEFAULT_PROTOCOL
 from raclette.primitives.errors import DecodeError, Refused
 from raclette.primitives.sealed_memos import MEMO_MAGIC, is_sealed

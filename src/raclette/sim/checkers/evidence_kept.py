@@ -8,7 +8,7 @@ has crashed since. `accountability` covers equivocations that only two nodes tog
 from raclette.engine.message import carries_block
 from raclette.node.host import Parcel
 from raclette.node.node import Node
-from raclette.node.peer_penalties import EVIDENCE_COUNT_MAX
+from raclette.node.peers.peer_penalties import EVIDENCE_COUNT_MAX
 from raclette.node.wire import ConsensusMessage
 from raclette.protocols.terms import TermsEngine
 from raclette.protocols.terms.history import label_of, unlabelled

@@ -6,13 +6,13 @@ It reads private attributes, so that nodes need no instrumentation.
 from collections.abc import Callable, Iterable
 from typing import NamedTuple
 
-from raclette.node import answer_rate_limit
-from raclette.node.block_reassembly import ASSEMBLIES_MAX
-from raclette.node.consensus_relay import PUBLIC_FRAMES_MAX
+from raclette.node.consensus.block_reassembly import ASSEMBLIES_MAX
+from raclette.node.consensus.consensus_relay import PUBLIC_FRAMES_MAX
 from raclette.node.gate import CLAIMS_REMEMBERED, NodeGate
 from raclette.node.host import FRAME_BYTES_MAX
 from raclette.node.node import Node
-from raclette.node.peer_penalties import EVIDENCE_COUNT_MAX
+from raclette.node.peers import answer_rate_limit
+from raclette.node.peers.peer_penalties import EVIDENCE_COUNT_MAX
 from raclette.primitives.units import SECOND
 from raclette.sim.checkers.contract import Base, Subject, declared, on_nodes
 from raclette.sim.world import World

@@ -13,9 +13,9 @@ from typing import Protocol
 from raclette.chain.block import Block
 from raclette.engine.events import BlockReceived, Gathered
 from raclette.engine.message import Message, author_of, carries_block
-from raclette.node.links import Links
-from raclette.node.neighbours import Neighbourhood
-from raclette.node.relayed_votes import RelayedHashes, RelayStatus
+from raclette.node.consensus.neighbours import Neighbourhood
+from raclette.node.consensus.relayed_votes import RelayedHashes, RelayStatus
+from raclette.node.peers.links import Links
 from raclette.node.wire import Neighbours
 from raclette.sim.engines import trace
 from raclette.sim.engines.links import WHY, Fate, LinkModel
@@ -41,7 +41,7 @@ Told = tuple[Gathered, int]
 
 
 class VoteForwarding:
-    """Vote relay as in `node.vote_relay`. Links never break here, so each node knows its neighbours' links at once."""
+    """Vote relay as in `node.consensus.vote_relay`. Links never break here, so nodes know all links at once."""
 
     def __init__(self, ids: Sequence[bytes], graph: Sequence[Sequence[int]]) -> None:
         self._ids = ids

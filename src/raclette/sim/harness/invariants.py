@@ -12,8 +12,8 @@ from raclette.engine.contract import ChainView
 from raclette.engine.effects import Accuse, Adopt, Effect
 from raclette.engine.events import Event
 from raclette.engine.message import Message, block_of
-from raclette.node import peer_penalties
-from raclette.node.scores import Scores
+from raclette.node.peers import peer_penalties
+from raclette.node.peers.scores import Scores
 from raclette.primitives.errors import DecodeError, InvalidCertificate
 from raclette.primitives.signing import SIGNATURE_BYTES
 from raclette.primitives.spelling import quoted

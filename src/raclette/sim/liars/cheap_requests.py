@@ -1,7 +1,7 @@
 """Cheap requests: questions of a hundred bytes whose answers cost the node that gives them reading and bandwidth.
 
 Each is about blocks that exist, so that none is refused as false: all headers from genesis on, the bodies of several
-blocks, all transactions of one. An honest node limits what it sends to one peer (`node.answer_rate_limit`).
+blocks, all transactions of one. An honest node limits what it sends to one peer (`node.peers.answer_rate_limit`).
 """
 
 from raclette.node.host import Delivered, HostedNode, HostEffect, Lane, NodeEvent, Transmit

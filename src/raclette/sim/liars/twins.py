@@ -7,7 +7,7 @@ but cannot send what no honest node would sign. A peer of both twins receives th
 from collections.abc import Collection
 
 from raclette.chain.ledger import Transaction
-from raclette.node import vote_relay
+from raclette.node.consensus import vote_relay
 from raclette.node.host import (
     CancelTimer,
     Connected,

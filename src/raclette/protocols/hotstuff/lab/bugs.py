@@ -6,7 +6,7 @@ from typing import Any
 from raclette.chain.header import Header
 from raclette.lab.mutants.contract import Mutant
 from raclette.lab.mutants.planting import PROGRESS, SAFETY, Swap, mutant
-from raclette.node import peer_penalties
+from raclette.node.peers import peer_penalties
 from raclette.primitives.rlp import Item, as_bytes, bytes_to_int
 from raclette.primitives.signing import SIGNATURE_BYTES
 from raclette.protocols.committee import Committee, Votes

@@ -8,7 +8,7 @@ from raclette.chain.ledger import Transaction
 from raclette.engine.contract import Lookup
 from raclette.lab.mutants.contract import ON_ANY_CHAIN, ON_WORK, Mutant
 from raclette.lab.mutants.planting import Swap, mutant
-from raclette.node.transactions import TransactionHandler
+from raclette.node.pool.transactions import TransactionHandler
 from raclette.protocols.nakamoto import rules
 from raclette.protocols.nakamoto.difficulty import Asert, Ema
 from raclette.protocols.nakamoto.finality import Pace

@@ -18,14 +18,14 @@ from raclette.engine.contract import optional_members
 from raclette.engine.events import Received
 from raclette.engine.message import Message, author_of, carries_block
 from raclette.gossip.events import Topic
-from raclette.node.block_reassembly import OWNER as ASSEMBLY
-from raclette.node.block_reassembly import Ask, Assemblies, Ready, Step, Wait, Waiting
-from raclette.node.engine_port import EnginePort
-from raclette.node.gossip_handler import GossipHandler
+from raclette.node.consensus.block_reassembly import OWNER as ASSEMBLY
+from raclette.node.consensus.block_reassembly import Ask, Assemblies, Ready, Step, Wait, Waiting
+from raclette.node.consensus.engine_port import EnginePort
 from raclette.node.host import Lane
-from raclette.node.links import Links
 from raclette.node.outbound import Outbound
-from raclette.node.peer_penalties import PeerPenalties
+from raclette.node.peers.gossip_handler import GossipHandler
+from raclette.node.peers.links import Links
+from raclette.node.peers.peer_penalties import PeerPenalties
 from raclette.node.wire import (
     BlockTransactions,
     ConsensusMessage,

@@ -1,6 +1,6 @@
 """Health rules of a node, one per health state, most severe first. `conditions.py` evaluates them."""
 
-from raclette.node.conditions import LEVEL_BLOCKS, MEMORY, FactHistory, Facts, Rule
+from raclette.node.health.conditions import LEVEL_BLOCKS, MEMORY, FactHistory, Facts, Rule
 from raclette.primitives.errors import StoreDamaged
 from raclette.primitives.units import HOUR, MEBIBYTE, MINUTE, SECOND
 

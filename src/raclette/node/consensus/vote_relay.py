@@ -17,13 +17,13 @@ from collections import OrderedDict
 from collections.abc import Callable
 
 from raclette.engine.message import Message, author_of, carries_block
-from raclette.node.consensus_relay import ConsensusRelay
-from raclette.node.engine_port import EnginePort
+from raclette.node.consensus.consensus_relay import ConsensusRelay
+from raclette.node.consensus.engine_port import EnginePort
+from raclette.node.consensus.neighbours import Neighbourhood
+from raclette.node.consensus.relayed_votes import RelayedHashes, RelayStatus
 from raclette.node.host import Lane
-from raclette.node.links import Links
-from raclette.node.neighbours import Neighbourhood
 from raclette.node.outbound import Outbound
-from raclette.node.relayed_votes import RelayedHashes, RelayStatus
+from raclette.node.peers.links import Links
 from raclette.node.wire import Neighbours, Status, encode_status
 from raclette.primitives.hashing import keccak256
 from raclette.primitives.units import MILLISECOND, SECOND

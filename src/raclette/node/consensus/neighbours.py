@@ -5,7 +5,7 @@ relay, in an order specific to the pair, so one of them is honest; otherwise two
 other's votes 98 times. A node that knows too few bridges errs towards relaying.
 """
 
-from raclette.node.links import Links
+from raclette.node.peers.links import Links
 from raclette.node.wire import Neighbours
 
 

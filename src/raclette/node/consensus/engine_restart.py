@@ -14,8 +14,8 @@ from raclette.engine.contract import Engine
 from raclette.engine.effects import Accuse, Effect
 from raclette.engine.events import Event, Gathered, Received, Started
 from raclette.engine.message import carries_block
-from raclette.node.consensus_relay import ConsensusRelay
-from raclette.node.engine_blame import sender_of, suspect_of
+from raclette.node.consensus.consensus_relay import ConsensusRelay
+from raclette.node.consensus.engine_blame import sender_of, suspect_of
 from raclette.node.outbound import Outbound
 from raclette.primitives.errors import ConfigError, PeerFault
 

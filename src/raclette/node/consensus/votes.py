@@ -14,12 +14,12 @@ from raclette.chain.chain import Chain
 from raclette.engine.events import Gathered, Received
 from raclette.engine.message import Message
 from raclette.engine.vote_counting import CountsVotes, VoteInfo
-from raclette.node.consensus_relay import ConsensusRelay
+from raclette.node.consensus.consensus_relay import ConsensusRelay
+from raclette.node.consensus.vote_relay import VoteRelay
 from raclette.node.gate import NodeGate
-from raclette.node.links import Links
 from raclette.node.outbound import Outbound
-from raclette.node.peer_penalties import PeerPenalties
-from raclette.node.vote_relay import VoteRelay
+from raclette.node.peers.links import Links
+from raclette.node.peers.peer_penalties import PeerPenalties
 from raclette.node.wire import ConsensusMessage
 from raclette.primitives.errors import PeerFault
 from raclette.primitives.signing import Verifier

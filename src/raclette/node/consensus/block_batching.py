@@ -14,8 +14,8 @@ from collections.abc import Callable
 from raclette.chain.header import Header
 from raclette.chain.mempool import Mempool
 from raclette.chain.reads import ChainReads
-from raclette.node.links import Links
 from raclette.node.outbound import Outbound
+from raclette.node.peers.links import Links
 from raclette.primitives.units import MILLISECOND
 
 OWNER = "gathering"

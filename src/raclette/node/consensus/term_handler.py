@@ -8,11 +8,11 @@ its approval causes at most one message per link and `RELAY_DELAY`.
 from collections.abc import Callable
 
 from raclette.engine.events import Received
-from raclette.node.consensus_relay import ConsensusRelay
-from raclette.node.engine_port import EnginePort
+from raclette.node.consensus.consensus_relay import ConsensusRelay
+from raclette.node.consensus.engine_port import EnginePort
 from raclette.node.host import Lane
-from raclette.node.links import Links
 from raclette.node.outbound import Outbound
+from raclette.node.peers.links import Links
 from raclette.primitives.errors import Refused
 from raclette.primitives.signing import Verifier
 from raclette.primitives.units import MILLISECOND, SECOND

@@ -8,18 +8,18 @@ from raclette.engine import effects
 from raclette.engine.effects import Accuse, Effect
 from raclette.engine.events import Event, Received
 from raclette.engine.message import Message, counts_as_vote
-from raclette.node import peer_penalties
-from raclette.node.consensus_relay import ConsensusRelay
-from raclette.node.engine_port import EnginePort
-from raclette.node.engine_records import write_record
-from raclette.node.engine_restart import CAUSED_BY_INPUT, can_recover
+from raclette.node.consensus.consensus_relay import ConsensusRelay
+from raclette.node.consensus.engine_port import EnginePort
+from raclette.node.consensus.engine_records import write_record
+from raclette.node.consensus.engine_restart import CAUSED_BY_INPUT, can_recover
+from raclette.node.consensus.relayed_votes import RelayStatus
+from raclette.node.consensus.vote_relay import VoteRelay
+from raclette.node.consensus.votes import Votes
 from raclette.node.host import Lane, NewFinal
-from raclette.node.links import Links
 from raclette.node.outbound import Outbound
-from raclette.node.peer_penalties import PeerPenalties
-from raclette.node.relayed_votes import RelayStatus
-from raclette.node.vote_relay import VoteRelay
-from raclette.node.votes import Votes
+from raclette.node.peers import peer_penalties
+from raclette.node.peers.links import Links
+from raclette.node.peers.peer_penalties import PeerPenalties
 from raclette.store.contract import Store
 
 OWNER = "engine"

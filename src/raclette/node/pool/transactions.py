@@ -14,16 +14,16 @@ from raclette.chain.mempool import Mempool
 from raclette.chain.roots import ordered_root
 from raclette.gossip.events import Topic
 from raclette.ledgers.permissions import NOT_PERMITTED, permissions_of
-from raclette.node import transaction_relay
-from raclette.node.consensus_relay import ConsensusRelay
+from raclette.node.consensus.consensus_relay import ConsensusRelay
 from raclette.node.decode_cache import DecodeMemo
-from raclette.node.gossip_handler import GossipHandler
 from raclette.node.host import Accepted, Lane
-from raclette.node.links import Links
 from raclette.node.outbound import Outbound
-from raclette.node.peer_penalties import PeerPenalties
-from raclette.node.promised_transactions import PROMISES_MAX, PromisedTransactions
-from raclette.node.relayed_transactions import RelayedTransactions
+from raclette.node.peers.gossip_handler import GossipHandler
+from raclette.node.peers.links import Links
+from raclette.node.peers.peer_penalties import PeerPenalties
+from raclette.node.pool import transaction_relay
+from raclette.node.pool.promised_transactions import PROMISES_MAX, PromisedTransactions
+from raclette.node.pool.relayed_transactions import RelayedTransactions
 from raclette.node.wire import TRANSACTIONS_PER_FRAME_MAX, encode_transactions
 from raclette.primitives.errors import PeerFault, Refused
 from raclette.primitives.units import MINUTE, SECOND

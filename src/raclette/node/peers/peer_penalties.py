@@ -7,9 +7,9 @@ drop its last link on suspicion.
 from collections.abc import Callable
 
 from raclette.engine.contract import Engine, VerifiesEvidence
-from raclette.node.links import Links
 from raclette.node.outbound import Outbound
-from raclette.node.scores import SUSPICIONS, Scores, price_of
+from raclette.node.peers.links import Links
+from raclette.node.peers.scores import SUSPICIONS, Scores, price_of
 from raclette.primitives.errors import DecodeError
 from raclette.primitives.hashing import sha256
 from raclette.store.contract import Batch, Store, Table

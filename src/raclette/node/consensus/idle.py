@@ -23,9 +23,9 @@ from raclette.chain.next_block_fees import fee_falls
 from raclette.engine.contract import ChainView, time_of_day
 from raclette.engine.events import Pending
 from raclette.engine.nesting import ALONE, Frame, StandaloneFrame
-from raclette.node.engine_port import EnginePort
-from raclette.node.links import Links
+from raclette.node.consensus.engine_port import EnginePort
 from raclette.node.outbound import Outbound
+from raclette.node.peers.links import Links
 from raclette.primitives.errors import NotYet
 from raclette.primitives.units import MILLISECOND, SECOND
 from raclette.protocols import find_protocol

@@ -17,8 +17,8 @@ from raclette.chain.ledger import Transaction
 from raclette.chain.mempool import Mempool
 from raclette.chain.mempool_lanes import lane_key
 from raclette.gossip.events import Topic
-from raclette.node.gossip_handler import GossipHandler
 from raclette.node.outbound import Outbound
+from raclette.node.peers.gossip_handler import GossipHandler
 from raclette.primitives.units import SECOND
 
 # The timer belongs to the transaction handler.

@@ -3,7 +3,7 @@
 from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any
 
-from raclette.node.conditions import Facts, LeaderChanges
+from raclette.node.health.conditions import Facts, LeaderChanges
 from raclette.protocols import find_protocol
 from raclette.protocols.terms import TermsEngine
 

@@ -1,0 +1,1 @@
+"""Health checks of a node: the facts, the rules, and their evaluation."""

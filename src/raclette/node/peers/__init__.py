@@ -1,0 +1,1 @@
+"""The node's connected peers: links, scores, penalties, rate limits and gossip."""
