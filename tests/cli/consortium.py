@@ -23,7 +23,7 @@ from raclette.live.process import NodeProcess, open_process
 from raclette.live.transport import tls_transport
 from raclette.primitives.signing import Ed25519Signer
 from raclette.protocols.terms import approve
-from raclette.rpc.server import RpcServer
+from raclette.rpc.http.server import RpcServer
 
 
 class Consortium(Meeting):

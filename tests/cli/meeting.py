@@ -12,7 +12,7 @@ from waiting import eventually
 from raclette.live.config import NodeConfigFile, TrackerConfigFile, load_config
 from raclette.live.process import NodeProcess, open_process, open_tracker
 from raclette.rpc.config import RpcConfig
-from raclette.rpc.server import RpcServer
+from raclette.rpc.http.server import RpcServer
 
 START_S = 60
 

@@ -69,7 +69,7 @@ def test_dev_imports_neither_protobuf_nor_structlog(tmp_path: Path) -> None:
     command = [sys.executable, "-c", program, "dev", "--port", "0", "--seconds", "0.1"]
     done = subprocess.run(command, capture_output=True, text=True, check=True, cwd=tmp_path)
     modules = set(done.stdout.splitlines()[-1].split())
-    assert "raclette.rpc.server" in modules
+    assert "raclette.rpc.http.server" in modules
     assert not {"google.protobuf", "structlog"} & modules
 
 

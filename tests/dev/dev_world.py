@@ -13,7 +13,7 @@ from raclette.dev.rpc_table import Plan, keys_of, make_genesis, methods_of
 from raclette.explorer import Explorer
 from raclette.ledgers.evm.contracts import contract_called
 from raclette.rpc.config import RpcConfig
-from raclette.rpc.server import RpcServer
+from raclette.rpc.http.server import RpcServer
 
 NOW = 1_800_000_000
 

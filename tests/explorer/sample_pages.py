@@ -18,8 +18,8 @@ from raclette.explorer import Explorer
 from raclette.ledgers.permissions import PERMISSIONS_ADDRESS, Change, format_subject
 from raclette.primitives.units import SECOND
 from raclette.rpc.config import RpcLimits
+from raclette.rpc.http.site import PageRequest
 from raclette.rpc.lookup import Lookup
-from raclette.rpc.site import PageRequest
 from raclette.rpc.table import Context
 from raclette.sim.config import SimConfig, Workload
 from raclette.sim.simulate import Simulation, view_of

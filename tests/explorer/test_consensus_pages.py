@@ -14,8 +14,8 @@ from raclette.explorer.stopwatch import Stopwatch
 from raclette.node.host import Accepted, NewFinal
 from raclette.primitives.units import SECOND
 from raclette.rpc.config import RpcLimits
+from raclette.rpc.http.site import PageRequest
 from raclette.rpc.lookup import Lookup
-from raclette.rpc.site import PageRequest
 from raclette.rpc.table import Context
 from raclette.sim.config import SimConfig, Workload
 from raclette.sim.liars import LiarSpec

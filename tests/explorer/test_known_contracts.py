@@ -18,7 +18,7 @@ from raclette.explorer.visitors import CLIENT_BYTES_MAX, Visitors
 from raclette.ledgers.evm.contracts import contract_called, is_made_by
 from raclette.ledgers.evm.metadata import digest_of_file, notes_digest
 from raclette.primitives.errors import ConfigError
-from raclette.rpc.site import Page, PageRequest
+from raclette.rpc.http.site import Page, PageRequest
 
 FORGED_ABI = [{"type": "function", "name": "claim", "inputs": [], "outputs": [], "stateMutability": "nonpayable"}]
 

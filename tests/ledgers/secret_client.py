@@ -8,7 +8,7 @@ from typing import Any, TypeVar
 from secret_world import Hall
 
 from raclette.rpc.config import RpcConfig
-from raclette.rpc.server import RpcServer
+from raclette.rpc.http.server import RpcServer
 from raclette.wallet.client import RpcClient
 from raclette.wallet.secret_elections.export import write_archive
 from raclette.wallet.secret_elections.session import Session

@@ -21,7 +21,7 @@ from raclette.live.process import open_process
 from raclette.primitives.keys import checksum_address
 from raclette.primitives.signing import Ed25519Signer
 from raclette.rpc.config import RpcConfig
-from raclette.rpc.server import RpcServer
+from raclette.rpc.http.server import RpcServer
 from raclette.wallet.client import RpcClient
 from raclette.wallet.pins import Pins
 from raclette.wallet.proven_client import ProvenClient

@@ -34,7 +34,7 @@ from raclette.node.view import Located, PeerInfo, SyncProgress
 from raclette.primitives.errors import Refused
 from raclette.primitives.units import ETHER
 from raclette.rpc.config import RpcConfig
-from raclette.rpc.server import RpcServer
+from raclette.rpc.http.server import RpcServer
 from raclette.store.contract import Table
 from raclette.store.memory import MemoryStore
 from raclette.store.stats import describe_storage

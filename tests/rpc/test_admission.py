@@ -5,8 +5,8 @@ import asyncio
 import pytest
 from waiting import PATIENCE_S
 
-from raclette.rpc.admission import Admission, QueueFull, leave_place
 from raclette.rpc.config import RpcLimits
+from raclette.rpc.http.admission import Admission, QueueFull, leave_place
 
 
 async def hold(admission, caller, until, *, is_slow=False):

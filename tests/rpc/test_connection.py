@@ -5,13 +5,13 @@ import asyncio
 import pytest
 from rpc_world import FakeBackend
 
-from raclette.rpc.clients import Clients, Connections, MemoryBudget, Quota
 from raclette.rpc.config import RpcConfig, RpcLimits
-from raclette.rpc.connection import LINES_MAX, PIECE_BYTES, Connection
+from raclette.rpc.http.clients import Clients, Connections, MemoryBudget, Quota
+from raclette.rpc.http.connection import LINES_MAX, PIECE_BYTES, Connection
+from raclette.rpc.http.loop_time_budget import LoopTimeBudget
+from raclette.rpc.http.proxies import client_of
 from raclette.rpc.lookup import Lookup
-from raclette.rpc.loop_time_budget import LoopTimeBudget
 from raclette.rpc.methods.raclette import node_info, status
-from raclette.rpc.proxies import client_of
 from raclette.rpc.table import Context
 
 PING = b"\x89\x80\0\0\0\0"

@@ -28,8 +28,8 @@ from raclette.rpc.config import RpcLimits
 from raclette.rpc.dispatch import Dispatcher
 from raclette.rpc.feed import Feed
 from raclette.rpc.filters import Filters
+from raclette.rpc.http.loop_time_budget import LoopTimeBudget
 from raclette.rpc.lookup import Lookup
-from raclette.rpc.loop_time_budget import LoopTimeBudget
 from raclette.rpc.methods import method_table
 from raclette.rpc.table import Context
 

@@ -2,7 +2,7 @@
 
 import pytest
 
-from raclette.rpc.guard import Guard
+from raclette.rpc.http.guard import Guard
 
 
 @pytest.mark.parametrize("origin", ["Titanoboa", "my-indexer/1.2", "Some Tool (v3)", "nullable"])

@@ -15,16 +15,16 @@ from websockets.exceptions import ConnectionClosed, InvalidStatus
 from websockets.sync.client import connect
 
 from raclette.live.config import RpcSection
-from raclette.rpc.clients import Clients, MemoryBudget, Slots
 from raclette.rpc.config import RpcConfig, RpcLimits
 from raclette.rpc.dispatch import Dispatcher
 from raclette.rpc.errors import RpcError
-from raclette.rpc.files import Files
+from raclette.rpc.http.clients import Clients, MemoryBudget, Slots
+from raclette.rpc.http.files import Files
+from raclette.rpc.http.loop_time_budget import LoopTimeBudget
+from raclette.rpc.http.site import SiteAdapter
 from raclette.rpc.limit_keys import LIMIT_KEYS, limits_of
-from raclette.rpc.loop_time_budget import LoopTimeBudget
 from raclette.rpc.methods.transactions import SyncSender
 from raclette.rpc.reference import reference
-from raclette.rpc.site import SiteAdapter
 from raclette.rpc.table import MethodTable
 from raclette.store.shared_folder import SharedFolder
 

@@ -10,11 +10,11 @@ import pytest
 
 from raclette.live.notices import NoticeHub
 from raclette.node.host import Accepted
-from raclette.rpc import app
 from raclette.rpc.config import RpcConfig
 from raclette.rpc.feed import PENDING_HASHES, Feed
-from raclette.rpc.load_throttle import CHANGES_PER_S, PARTS, PAUSE_MAX_S, WINDOW_S
-from raclette.rpc.loop_time_budget import LoopTimeBudget
+from raclette.rpc.http import app
+from raclette.rpc.http.load_throttle import CHANGES_PER_S, PARTS, PAUSE_MAX_S, WINDOW_S
+from raclette.rpc.http.loop_time_budget import LoopTimeBudget
 from raclette.rpc.methods import method_table
 
 MS = 0.001

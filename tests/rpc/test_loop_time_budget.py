@@ -5,7 +5,7 @@ from collections.abc import Awaitable, Callable
 
 import pytest
 
-from raclette.rpc.loop_time_budget import KINDS_S, OTHERS_SHARE, SLICE_S, LoopTimeBudget
+from raclette.rpc.http.loop_time_budget import KINDS_S, OTHERS_SHARE, SLICE_S, LoopTimeBudget
 
 MS = 0.001
 

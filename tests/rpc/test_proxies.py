@@ -10,9 +10,9 @@ from rpc_world import FakeBackend, serve
 
 from raclette.live.addresses import is_local, parse_proxy
 from raclette.primitives.errors import ConfigError
-from raclette.rpc.clients import Clients, Quota
 from raclette.rpc.config import RpcConfig, RpcLimits
-from raclette.rpc.proxies import PROXIES, Proxies
+from raclette.rpc.http.clients import Clients, Quota
+from raclette.rpc.http.proxies import PROXIES, Proxies
 
 FUND = {"jsonrpc": "2.0", "id": 1, "method": "raclette_faucet", "params": ["0x" + "11" * 20, "0x1"]}
 

@@ -7,8 +7,8 @@ import time
 import pytest
 from rpc_world import CHAIN_ID, serve
 
-from raclette.rpc.app import RpcApp
 from raclette.rpc.config import RpcConfig, RpcLimits
+from raclette.rpc.http.app import RpcApp
 
 HEAD = "POST / HTTP/1.1\r\nHost: {host}\r\nContent-Type: application/json\r\nContent-Length: {size}\r\n\r\n"
 

@@ -16,16 +16,16 @@ from waiting import PATIENCE_S, elapse, run_steadily, stand_still, until
 from raclette.chain.header import Header
 from raclette.primitives.errors import ConfigError
 from raclette.rpc import logs
-from raclette.rpc.app import Upload
-from raclette.rpc.clients import Clients
 from raclette.rpc.config import RpcConfig, RpcLimits
 from raclette.rpc.errors import RpcError
 from raclette.rpc.feed import NEW_HEADS, Feed
 from raclette.rpc.filters import BlockFilter, Filters, LogFilter
-from raclette.rpc.guard import Guard
+from raclette.rpc.http.app import Upload
+from raclette.rpc.http.clients import Clients
+from raclette.rpc.http.guard import Guard
+from raclette.rpc.http.loop_time_budget import LoopTimeBudget
+from raclette.rpc.http.server import RpcServer
 from raclette.rpc.logs import LogCriteria, Search
-from raclette.rpc.loop_time_budget import LoopTimeBudget
-from raclette.rpc.server import RpcServer
 from raclette.rpc.table import Context, MethodTable
 
 JSON = {"content-type": "application/json"}

@@ -6,14 +6,14 @@ import json
 from rpc_world import FakeBackend
 from waiting import run_steadily
 
-from raclette.rpc.clients import MemoryBudget, Slots
 from raclette.rpc.config import RpcLimits
 from raclette.rpc.dispatch import Dispatcher
 from raclette.rpc.feed import Feed
 from raclette.rpc.filters import Filters
+from raclette.rpc.http.clients import MemoryBudget, Slots
+from raclette.rpc.http.loop_time_budget import LoopTimeBudget
+from raclette.rpc.http.session import Session
 from raclette.rpc.lookup import Lookup
-from raclette.rpc.loop_time_budget import LoopTimeBudget
-from raclette.rpc.session import Session
 from raclette.rpc.table import Context, MethodTable
 
 LIMITS = RpcLimits(request_s=0.05)

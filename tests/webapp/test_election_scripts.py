@@ -19,7 +19,7 @@ from raclette.ledgers.poll.belenios.proofs import proof_json, sign_message
 from raclette.ledgers.poll.secret.claims import binding_text
 from raclette.primitives import rlp
 from raclette.primitives.keys import parse_address
-from raclette.rpc.site import PageRequest
+from raclette.rpc.http.site import PageRequest
 from raclette.store.spreadsheets import as_cell
 from raclette.webapp.site import StaticSite
 

@@ -22,7 +22,7 @@ if TYPE_CHECKING:  # help needs none of it
     from raclette.dev.backend import DevBackend
     from raclette.dev.chain import DevChain
     from raclette.dev.start import StartOptions
-    from raclette.rpc.server import RpcServer
+    from raclette.rpc.http.server import RpcServer
 
 PORT = 8545
 _COMPILE = (
@@ -225,7 +225,7 @@ def dev(
     from raclette.dev.state_files import fingerprint
     from raclette.explorer import Explorer
     from raclette.rpc.config import RpcConfig
-    from raclette.rpc.server import RpcServer
+    from raclette.rpc.http.server import RpcServer
     from raclette.store.shared_folder import served_folder
 
     for secret in (fork, mnemonic):

@@ -129,8 +129,8 @@ async def run_node(settings: "NodeConfigFile", end_with_input: bool = False) -> 
     from raclette.live.shutdown import end_when_told
     from raclette.live.systemd import report_ready
     from raclette.primitives.keys import parse_address
+    from raclette.rpc.http.server import RpcServer
     from raclette.rpc.methods import method_table
-    from raclette.rpc.server import RpcServer
 
     called = (one.rpartition("=") for one in settings.rpc.names)
     names = {parse_address(address): name for name, _, address in called}

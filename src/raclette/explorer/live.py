@@ -14,7 +14,7 @@ from raclette.explorer.reader import Reader, ReaderCaches
 from raclette.explorer.rendering import PageContent, Renderer
 from raclette.node.host import Accepted, NewFinal, NewHead
 from raclette.rpc.backend import NoticeStream
-from raclette.rpc.site import Page, PageRequest
+from raclette.rpc.http.site import Page, PageRequest
 from raclette.rpc.table import Context
 
 log = logging.getLogger("raclette.explorer")

@@ -34,9 +34,9 @@ from raclette.primitives.spelling import parse_hex, same_text
 from raclette.protocols import Declaration
 from raclette.rpc.encoding import ResultCache
 from raclette.rpc.errors import RpcError
+from raclette.rpc.http.site import PageRequest
 from raclette.rpc.lookup import DECODE_IN_PLACE_MAX, ContractLedger
 from raclette.rpc.render import block_size, gas_used
-from raclette.rpc.site import PageRequest
 from raclette.rpc.state_snapshots import remembers
 
 # Most block sizes cached, about 200 bytes each.

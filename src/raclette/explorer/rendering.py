@@ -32,7 +32,7 @@ _DIRECTIONS = re.compile("[\u202a-\u202e\u2066-\u2069]")
 
 @dataclass(frozen=True, slots=True)
 class PageContent:
-    """A page to render: template, title and values. `moved` is a redirect target; `visitor`: see `rpc.site.Page`."""
+    """A page to render: template, title, values, a redirect target, and `rpc.http.site.Page.visitor`."""
 
     template: str
     title: str = ""

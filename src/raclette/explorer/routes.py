@@ -27,7 +27,7 @@ from raclette.explorer.reader import NotFound, Reader, ReaderCaches
 from raclette.explorer.rendering import FILES, PageContent, Renderer
 from raclette.primitives.errors import Pruned
 from raclette.rpc.errors import RpcError
-from raclette.rpc.site import Page, PageRequest
+from raclette.rpc.http.site import Page, PageRequest
 
 log = logging.getLogger("raclette.explorer")
 

@@ -6,7 +6,7 @@ from collections.abc import Awaitable, Callable, Mapping, Sequence
 from pathlib import Path
 from typing import TypeAlias
 
-from raclette.rpc.site import Page, PageRequest
+from raclette.rpc.http.site import Page, PageRequest
 
 log = logging.getLogger("raclette.explorer")
 
@@ -14,7 +14,7 @@ Answer: TypeAlias = Callable[[PageRequest], Awaitable[Page]]
 
 
 class Explorer:
-    """Implementation of `raclette.rpc.site.Site` that loads the explorer on the first request, to save memory."""
+    """Implementation of `raclette.rpc.http.site.Site` that loads the explorer on the first request, to save memory."""
 
     def __init__(
         self,

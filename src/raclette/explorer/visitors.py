@@ -1,6 +1,6 @@
 """Unverified contract uploads, kept in memory under a token that the uploader's browser holds.
 
-Other visitors never see these names and functions. Memory is bounded in total and per client (`rpc.clients`); the
+Other visitors never see these names and functions. Memory is bounded in total and per client (`rpc.http.clients`); the
 oldest uploads are evicted first.
 """
 

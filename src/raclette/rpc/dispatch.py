@@ -17,8 +17,6 @@ import orjson
 from raclette.primitives.errors import Pruned, Refused
 from raclette.primitives.text import TextError, decode
 from raclette.primitives.units import KIBIBYTE
-from raclette.rpc.admission import Admission, QueueFull
-from raclette.rpc.clients import UNCOUNTED_BYTES_MAX, Reservation
 from raclette.rpc.config import RpcLimits
 from raclette.rpc.encoding import Json
 from raclette.rpc.errors import (
@@ -33,6 +31,8 @@ from raclette.rpc.errors import (
     pruned,
     refusal,
 )
+from raclette.rpc.http.admission import Admission, QueueFull
+from raclette.rpc.http.clients import UNCOUNTED_BYTES_MAX, Reservation
 from raclette.rpc.parameter_types import read_data
 from raclette.rpc.table import Context, MethodTable
 

@@ -10,9 +10,9 @@ import orjson
 from raclette.chain.header import ZERO_BLOOM, Header
 from raclette.node.host import Accepted, NewHead, Notice
 from raclette.rpc.backend import Backend, NoticeStream
+from raclette.rpc.http.loop_time_budget import LoopTimeBudget
 from raclette.rpc.log_index import LogIndex
 from raclette.rpc.logs import LogCriteria
-from raclette.rpc.loop_time_budget import LoopTimeBudget
 from raclette.rpc.render import header_json, hex_data, log_json, progress_json, transaction_json
 
 log = logging.getLogger("raclette.rpc")

@@ -19,11 +19,11 @@ from raclette.ledgers.evm.forks import Fork
 from raclette.node.view import NodeView
 from raclette.primitives.errors import Pruned
 from raclette.primitives.units import MEBIBYTE
-from raclette.rpc.admission import Admission, leave_place
 from raclette.rpc.config import RpcLimits
 from raclette.rpc.encoding import Json, ResultCache, encode_to_keep
 from raclette.rpc.errors import server_error
-from raclette.rpc.loop_time_budget import OTHERS_SHARE
+from raclette.rpc.http.admission import Admission, leave_place
+from raclette.rpc.http.loop_time_budget import OTHERS_SHARE
 from raclette.rpc.parameter_types import BlockRef
 from raclette.rpc.pending import NextBlock, Pending
 from raclette.rpc.render import transaction_text

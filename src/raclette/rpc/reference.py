@@ -20,7 +20,7 @@ from raclette.rpc.errors import (
     SERVER_ERROR,
     TIMED_OUT,
 )
-from raclette.rpc.load_throttle import CHANGES_PER_S, LONG_S, PARTS
+from raclette.rpc.http.load_throttle import CHANGES_PER_S, LONG_S, PARTS
 from raclette.rpc.methods import method_table
 from raclette.rpc.parameter_types import ADDRESS, NEXT, BlockRef, Kind
 from raclette.rpc.table import REQUIRED, Method, Parameter

@@ -27,8 +27,8 @@ from raclette.rpc.dispatch import Dispatcher
 from raclette.rpc.errors import RpcError
 from raclette.rpc.feed import Feed
 from raclette.rpc.filters import Filters
+from raclette.rpc.http.loop_time_budget import LoopTimeBudget
 from raclette.rpc.lookup import Lookup
-from raclette.rpc.loop_time_budget import LoopTimeBudget
 from raclette.rpc.read_only_calls import unsigned_transaction
 from raclette.rpc.state_snapshots import StateSnapshot
 from raclette.rpc.table import Context

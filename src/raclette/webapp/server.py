@@ -9,7 +9,7 @@ from raclette.live.addresses import host_and_port, parse_host_port
 from raclette.live.process import NodeProcess
 from raclette.primitives.errors import ConfigError
 from raclette.rpc.config import RpcConfig
-from raclette.rpc.server import RpcServer
+from raclette.rpc.http.server import RpcServer
 from raclette.webapp.methods import page_methods
 from raclette.webapp.site import StaticSite
 

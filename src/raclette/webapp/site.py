@@ -10,7 +10,7 @@ import re
 from pathlib import Path
 
 from raclette.primitives.hashing import sha256
-from raclette.rpc.site import HTML, Page, PageRequest
+from raclette.rpc.http.site import HTML, Page, PageRequest
 
 STATIC = Path(__file__).parent / "static"
 # Folder in `static/vendor` by the name of its npm package.
@@ -47,7 +47,7 @@ _TEXT = "text/plain; charset=utf-8"
 
 
 class StaticSite:
-    """Implementation of `raclette.rpc.site.Site` for the root path. It reads all files (1 MiB) at its creation."""
+    """Implementation of `raclette.rpc.http.site.Site` for the root path. It reads all files (1 MiB) at its creation."""
 
     path = ""
 

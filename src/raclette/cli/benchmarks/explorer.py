@@ -14,7 +14,7 @@ from raclette.cli.output import Json, console, one_line_errors
 if TYPE_CHECKING:
     from raclette.dev.backend import DevBackend
     from raclette.explorer import Explorer
-    from raclette.rpc.site import PageRequest
+    from raclette.rpc.http.site import PageRequest
 
 # Design targets, on one core.
 PAGE_MS_TARGET, FIRST_MS_TARGET, LIVE_SHARE_TARGET = 50, 1_000, 0.05
@@ -93,9 +93,9 @@ async def _pages(backend: "DevBackend", paid: tuple[str, str]) -> tuple[dict[str
     from raclette.rpc.config import RpcLimits
     from raclette.rpc.feed import Feed
     from raclette.rpc.filters import Filters
+    from raclette.rpc.http.loop_time_budget import LoopTimeBudget
+    from raclette.rpc.http.site import PageRequest
     from raclette.rpc.lookup import Lookup
-    from raclette.rpc.loop_time_budget import LoopTimeBudget
-    from raclette.rpc.site import PageRequest
     from raclette.rpc.table import Context
 
     context = Context(backend, RpcLimits(), Lookup(), Filters(Feed(backend, LoopTimeBudget())))
@@ -125,7 +125,7 @@ async def _live(backend: "DevBackend", viewers: int) -> float:
     """Return the share of a core that the server needs for the viewers at one block per second."""
     from raclette.explorer import Explorer
     from raclette.rpc.config import RpcConfig
-    from raclette.rpc.server import RpcServer
+    from raclette.rpc.http.server import RpcServer
 
     server = RpcServer(backend, RpcConfig(port=0), site=Explorer())
     host, port = await server.start()

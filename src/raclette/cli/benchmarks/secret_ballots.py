@@ -32,7 +32,7 @@ from raclette.live.process import open_process
 from raclette.primitives.signing import Ed25519Signer
 from raclette.protocols import DEFAULT_PROTOCOL
 from raclette.rpc.config import RpcConfig, RpcLimits
-from raclette.rpc.server import RpcServer
+from raclette.rpc.http.server import RpcServer
 from raclette.store.files import write_file
 from raclette.wallet.client import RpcClient
 from raclette.wallet.rpc_errors import RpcError

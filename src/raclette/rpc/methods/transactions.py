@@ -5,11 +5,11 @@ from typing import Any
 
 from raclette.node.host import NewHead
 from raclette.primitives.errors import Refused
-from raclette.rpc.admission import leave_place
 from raclette.rpc.backend import NoticeStream
-from raclette.rpc.clients import Slots, limit_exceeded
 from raclette.rpc.encoding import Json
 from raclette.rpc.errors import LIMIT_EXCEEDED, RpcError, refusal, server_error
+from raclette.rpc.http.admission import leave_place
+from raclette.rpc.http.clients import Slots, limit_exceeded
 from raclette.rpc.logs import encode_receipt
 from raclette.rpc.parameter_types import COUNT, DATA, HASH, Kind, read_data, read_list
 from raclette.rpc.render import hex_data, transaction_json

@@ -35,7 +35,7 @@ class Caller(NamedTuple):
 
 
 class Responder(Protocol):
-    """The application's side of the fast path, implemented by `raclette.rpc.app.RpcApp`."""
+    """The application's side of the fast path, implemented by `raclette.rpc.http.app.RpcApp`."""
 
     def recognise(self, scope: dict[str, Any]) -> Caller | None:
         """Return the caller if this is an acceptable JSON-RPC request, else None."""

@@ -5,10 +5,10 @@ from contextvars import ContextVar
 from functools import partial
 
 from raclette.primitives.units import KIBIBYTE
-from raclette.rpc.clients import Quota
 from raclette.rpc.config import RpcLimits
 from raclette.rpc.errors import LIMIT_EXCEEDED, RpcError
-from raclette.rpc.fair_queue import FairQueue
+from raclette.rpc.http.clients import Quota
+from raclette.rpc.http.fair_queue import FairQueue
 
 # Bytes of a small body. One slot in four is reserved for these, so that a wallet does not wait for an indexer's
 # batches.

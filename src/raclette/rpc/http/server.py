@@ -10,13 +10,13 @@ import uvicorn
 from raclette.live.sockets import bind
 from raclette.primitives.errors import ConfigError
 from raclette.primitives.units import KIBIBYTE
-from raclette.rpc.app import RpcApp
 from raclette.rpc.backend import Backend
-from raclette.rpc.bounded_protocols import bounded_http, bounded_websocket
 from raclette.rpc.config import RpcConfig, RpcLimits
-from raclette.rpc.connection import paced
+from raclette.rpc.http.app import RpcApp
+from raclette.rpc.http.bounded_protocols import bounded_http, bounded_websocket
+from raclette.rpc.http.connection import paced
+from raclette.rpc.http.site import Site
 from raclette.rpc.methods import method_table
-from raclette.rpc.site import Site
 from raclette.rpc.table import MethodTable
 
 # Seconds that requests in progress get when the server stops.

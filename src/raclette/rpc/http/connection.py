@@ -12,8 +12,8 @@ from functools import partial
 from typing import Any, cast
 
 from raclette.primitives.units import KIBIBYTE
-from raclette.rpc.clients import Clients
-from raclette.rpc.loop_time_budget import LoopTimeBudget
+from raclette.rpc.http.clients import Clients
+from raclette.rpc.http.loop_time_budget import LoopTimeBudget
 
 log = logging.getLogger("raclette.rpc")
 

@@ -21,8 +21,8 @@ from operator import itemgetter
 from types import coroutine
 from typing import Any, TypeVar
 
-from raclette.rpc.fair_queue import FairQueue
-from raclette.rpc.load_throttle import LONG_S, LoadThrottle
+from raclette.rpc.http.fair_queue import FairQueue
+from raclette.rpc.http.load_throttle import LONG_S, LoadThrottle
 
 T = TypeVar("T")
 

@@ -7,12 +7,12 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, Protocol
 from urllib.parse import parse_qsl
 
-from raclette.rpc.clients import Reservation, Slot, Slots, limit_exceeded
-from raclette.rpc.fair_queue import FairQueue
-from raclette.rpc.loop_time_budget import LoopTimeBudget
+from raclette.rpc.http.clients import Reservation, Slot, Slots, limit_exceeded
+from raclette.rpc.http.fair_queue import FairQueue
+from raclette.rpc.http.loop_time_budget import LoopTimeBudget
 
 if TYPE_CHECKING:
-    from raclette.rpc.session import Receive, Send
+    from raclette.rpc.http.session import Receive, Send
     from raclette.rpc.table import Context
 
 HTML = "text/html; charset=utf-8"

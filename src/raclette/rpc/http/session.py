@@ -8,14 +8,14 @@ from collections.abc import Awaitable, Callable, Iterable, Iterator, MutableMapp
 from dataclasses import replace
 from typing import Any, Protocol, TypeAlias
 
-from raclette.rpc.admission import SMALL_BODY_BYTES
-from raclette.rpc.clients import MemoryBudget, Slot, Slots, limit_exceeded
 from raclette.rpc.dispatch import Dispatcher, Pieces
 from raclette.rpc.encoding import in_parts
 from raclette.rpc.errors import LIMIT_EXCEEDED, METHOD_NOT_FOUND, RpcError, invalid_parameters, server_error
 from raclette.rpc.feed import LOGS, NEW_HEADS, PENDING_FULL, PENDING_HASHES, SYNCING, WHOLE_HEADS, Feed
+from raclette.rpc.http.admission import SMALL_BODY_BYTES
+from raclette.rpc.http.clients import MemoryBudget, Slot, Slots, limit_exceeded
+from raclette.rpc.http.loop_time_budget import LoopTimeBudget
 from raclette.rpc.logs import LogCriteria, read_wanted
-from raclette.rpc.loop_time_budget import LoopTimeBudget
 from raclette.rpc.table import Context, Subscriber
 
 log = logging.getLogger("raclette.rpc")

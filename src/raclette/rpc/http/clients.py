@@ -13,7 +13,7 @@ from typing import Protocol
 
 from raclette.primitives.units import KIBIBYTE
 from raclette.rpc.config import RpcConfig
-from raclette.rpc.proxies import PROXIES, Proxies
+from raclette.rpc.http.proxies import PROXIES, Proxies
 
 # Bytes of one request or answer that are not counted: most have fewer.
 UNCOUNTED_BYTES_MAX = 16 * KIBIBYTE

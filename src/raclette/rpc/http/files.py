@@ -5,7 +5,7 @@ from collections.abc import AsyncGenerator
 from pathlib import Path
 
 from raclette.primitives.units import KIBIBYTE
-from raclette.rpc.site import Page, PageRequest
+from raclette.rpc.http.site import Page, PageRequest
 from raclette.store.shared_folder import SharedFolder
 
 # Bytes read and sent at a time: the event loop is busy with a piece for half a millisecond, and with smaller ones for
@@ -17,7 +17,7 @@ _SAVED = (b"content-disposition", b"attachment")
 
 
 class Files:
-    """Implements `raclette.rpc.site.Site` for one folder. There is no list of the files."""
+    """Implements `raclette.rpc.http.site.Site` for one folder. There is no list of the files."""
 
     path = "/files"
 

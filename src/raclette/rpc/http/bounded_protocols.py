@@ -15,8 +15,8 @@ from uvicorn.protocols.websockets.websockets_sansio_impl import WebSocketsSansIO
 from websockets.frames import Frame
 
 from raclette.rpc.config import RpcLimits
-from raclette.rpc.connection import Connection
-from raclette.rpc.repeated_requests import FastPath, Responder
+from raclette.rpc.http.connection import Connection
+from raclette.rpc.http.repeated_requests import FastPath, Responder
 
 # Keys in a scope's `state`: the connection (for a WebSocket) and its abort callback.
 WIRE = "raclette.wire"

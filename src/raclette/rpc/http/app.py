@@ -9,23 +9,23 @@ from typing import Any, TypeAlias
 
 from raclette.node.health.conditions import LEVEL
 from raclette.primitives.units import MEBIBYTE
-from raclette.rpc.admission import SMALL_BODY_BYTES
 from raclette.rpc.backend import Backend
-from raclette.rpc.bounded_protocols import CUT, WIRE, was_paused
-from raclette.rpc.clients import Clients, Reservation, limit_exceeded
 from raclette.rpc.config import RpcConfig, RpcLimits
 from raclette.rpc.dispatch import Dispatcher, Pieces, size_of
 from raclette.rpc.encoding import in_parts
 from raclette.rpc.extra_data import is_whole_for
 from raclette.rpc.feed import Feed
-from raclette.rpc.files import Files
 from raclette.rpc.filters import Filters
-from raclette.rpc.guard import Guard
+from raclette.rpc.http.admission import SMALL_BODY_BYTES
+from raclette.rpc.http.bounded_protocols import CUT, WIRE, was_paused
+from raclette.rpc.http.clients import Clients, Reservation, limit_exceeded
+from raclette.rpc.http.files import Files
+from raclette.rpc.http.guard import Guard
+from raclette.rpc.http.loop_time_budget import LoopTimeBudget
+from raclette.rpc.http.repeated_requests import Caller
+from raclette.rpc.http.session import Receive, Send, Session
+from raclette.rpc.http.site import METHODS, RETRY_AFTER, Site, SiteAdapter
 from raclette.rpc.lookup import Lookup
-from raclette.rpc.loop_time_budget import LoopTimeBudget
-from raclette.rpc.repeated_requests import Caller
-from raclette.rpc.session import Receive, Send, Session
-from raclette.rpc.site import METHODS, RETRY_AFTER, Site, SiteAdapter
 from raclette.rpc.table import Context, MethodTable
 
 Scope: TypeAlias = dict[str, Any]

@@ -10,7 +10,7 @@ Only requests that have taken a turn are charged. Others could add debt faster t
 import asyncio
 from collections.abc import Callable
 
-from raclette.rpc.fair_queue import FairQueue
+from raclette.rpc.http.fair_queue import FairQueue
 
 # CPU seconds after which a request is long, and between two of its turns.
 LONG_S = 0.002
