@@ -13,7 +13,7 @@ from waiting import eventually
 
 from cli.meeting import Meeting
 from cli.shell import PASSPHRASE, Outcome, Shell
-from raclette.cli.node import _rpc_config
+from raclette.cli.nodes.node import _rpc_config
 from raclette.deploy.network_folders import Machine, Plan, create_network
 from raclette.deploy.ports import free_port
 from raclette.explorer import Explorer

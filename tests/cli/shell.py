@@ -11,8 +11,8 @@ from typing import Any
 from rpc_world import BALANCE, CHAIN_ID, FakeBackend, World, serve
 from typer import testing
 
-from raclette.cli import up
 from raclette.cli.app import app
+from raclette.cli.nodes import up
 from raclette.deploy.genesis_defaults import parse_restricted
 from raclette.deploy.kept_network import FAUCET_COINS, PersistentNetwork
 from raclette.deploy.local_network import NetworkPlan

@@ -9,7 +9,7 @@ from cli.shell import Shell
 from raclette.chain.genesis import Genesis, make_genesis_block
 from raclette.chain.presets import even_alloc
 from raclette.chain.trie.bulk import root_of_state
-from raclette.cli.alloc import accounts_in
+from raclette.cli.nodes.alloc import accounts_in
 from raclette.ledgers import LEDGERS, ledger_of
 from raclette.live.open_database import load_genesis
 from raclette.primitives.units import ETHER

@@ -11,8 +11,8 @@ import psutil
 import pytest
 
 from cli.shell import Shell
-from raclette.cli import load
 from raclette.cli.benchmarks import commands, etcd
+from raclette.cli.laboratory import load
 
 OWN = {"committed_per_s": 3_000.0, "cpu_us_per_transaction": None, "single_p50_ms": 9.0, "single_cpu_ms": 15.0}
 

@@ -3,7 +3,7 @@
 import pytest
 
 from cli.shell import BALANCE, Shell, World
-from raclette.cli.console import SHORTCUTS, completion
+from raclette.cli.accounts.console import SHORTCUTS, completion
 from raclette.primitives.units import ETHER
 from raclette.wallet.folder import Wallet
 

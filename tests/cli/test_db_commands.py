@@ -10,7 +10,7 @@ from cli.shell import Shell
 from raclette.chain.chain import Chain, ChainCallbacks, no_reward
 from raclette.chain.genesis import Genesis, even_alloc, make_genesis_block
 from raclette.chain.trie.bulk import root_of_state
-from raclette.cli.db import in_bytes
+from raclette.cli.nodes.db import in_bytes
 from raclette.engine.contract import Draft
 from raclette.exams.store import batch_of
 from raclette.ledgers import ledger_of

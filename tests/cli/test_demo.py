@@ -10,9 +10,9 @@ from rich.console import Console
 from waiting import eventually
 
 from cli.shell import Shell
-from raclette.cli import timeline
-from raclette.cli.demo import WRITERS, kept_if_it_fails
-from raclette.cli.load import LoadFailed
+from raclette.cli.laboratory.load import LoadFailed
+from raclette.cli.nodes import timeline
+from raclette.cli.nodes.demo import WRITERS, kept_if_it_fails
 from raclette.primitives.errors import ConfigError, RacletteError
 from raclette.wallet.folder import Wallet
 

@@ -12,7 +12,7 @@ import pytest
 from system_features import needs_proc
 
 from cli.shell import Shell
-from raclette.cli.dev_screen import Screen
+from raclette.cli.ethereum.dev_screen import Screen
 from raclette.dev.accounts import derive_keys
 from raclette.dev.chain import Mined
 
@@ -46,7 +46,7 @@ def test_secrets_come_from_variables(shell: Shell) -> None:
 @needs_proc
 def test_dev_hides_a_secret_argument_from_the_process_list() -> None:
     code = (
-        "from raclette.cli.dev import hide_argument; hide_argument('a b'); hide_argument('none'); "
+        "from raclette.cli.ethereum.dev import hide_argument; hide_argument('a b'); hide_argument('none'); "
         "print(open('/proc/self/cmdline').read().split(chr(0))[3:])"
     )
     shown = subprocess.run([sys.executable, "-c", code, "--fork=a b", "c", "a b"], capture_output=True, check=True)
@@ -91,7 +91,7 @@ def test_dev_mines_on_an_interval_or_on_request(shell: Shell) -> None:
 def test_dev_prints_every_block_up_to_the_last(shell: Shell, monkeypatch: pytest.MonkeyPatch) -> None:
     """Blocks are printed in batches, a few times a second."""
     for print_s in (0.05, 3_600):  # the second leaves all blocks to the last batch
-        monkeypatch.setattr("raclette.cli.dev_screen.PRINT_S", print_s)
+        monkeypatch.setattr("raclette.cli.ethereum.dev_screen.PRINT_S", print_s)
         lines, last = run_for_blocks(shell, 5, "--block-time", "0.02")
         numbers = [int(line.split()[1]) for line in lines if line.startswith("block ")]
         assert numbers == list(range(1, last + 1))

@@ -9,7 +9,7 @@ from cli.shell import BALANCE, MiningBackend, Shell, serve
 from raclette.chain.genesis import Genesis, even_alloc
 from raclette.chain.presets import sample_key
 from raclette.chain.validator_registry import read_roll
-from raclette.cli import enroll
+from raclette.cli.nodes import enroll
 from raclette.wallet.folder import Wallet
 
 

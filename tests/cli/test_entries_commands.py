@@ -4,7 +4,7 @@ import pytest
 
 from cli.shell import MiningBackend, Shell, World, serve
 from raclette.chain.genesis import Genesis, even_alloc
-from raclette.cli.entries import _read, _shown
+from raclette.cli.accounts.entries import _read, _shown
 from raclette.wallet.folder import Wallet
 
 

@@ -17,7 +17,7 @@ from dev_world import World as DevWorld
 
 from cli.shell import BALANCE, MiningBackend, Shell, serve
 from raclette.chain.genesis import Genesis, even_alloc
-from raclette.cli import history
+from raclette.cli.accounts import history
 from raclette.explorer.pages import exports
 from raclette.explorer.site import Explorer
 from raclette.ledgers import written_out

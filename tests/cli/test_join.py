@@ -17,8 +17,8 @@ import pytest
 
 from cli.shell import PASSPHRASE, Shell
 from raclette.chain.presets import sample_key
-from raclette.cli import up
-from raclette.cli.join import _CAUSES
+from raclette.cli.nodes import up
+from raclette.cli.nodes.join import _CAUSES
 from raclette.deploy import join_folder
 from raclette.deploy.local_network import LocalNetwork, NetworkPlan, write_toml
 from raclette.deploy.network_folders import Machine, Plan, create_network

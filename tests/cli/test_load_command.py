@@ -7,7 +7,7 @@ import pytest
 
 from cli.shell import Shell
 from raclette import LEDGERS
-from raclette.cli import load
+from raclette.cli.laboratory import load
 
 
 def test_load_rejects_an_unknown_ledger(shell: Shell) -> None:

@@ -15,7 +15,7 @@ from system_features import needs_gnu_tar
 from cli.machines import install, stand_ins
 from cli.pages import typed, unmarked
 from cli.shell import Shell
-from raclette.cli.new import _machines
+from raclette.cli.nodes.new import _machines
 from raclette.deploy.network_folders import PEER_PORT, Machine, Plan, create_network, listen_host, listen_host_like
 from raclette.deploy.ports import free_port
 from raclette.ledgers import LEDGERS

@@ -11,7 +11,7 @@ import pytest
 from cli.shell import MiningBackend, Shell, World, serve
 from raclette.chain.genesis import Genesis, even_alloc
 from raclette.chain.presets import sample_key
-from raclette.cli.election_deadline import Duration, _has_timed_elections, ending_of, format_time, schedule_of
+from raclette.cli.elections.election_deadline import Duration, _has_timed_elections, ending_of, format_time, schedule_of
 from raclette.ledgers import written_out
 from raclette.ledgers.poll import commitment
 from raclette.primitives.errors import ConfigError

@@ -7,8 +7,8 @@ import socket
 import pytest
 import typer
 
+from raclette.cli.nodes.restarts import restartable
 from raclette.cli.output import STORE, TRY_LATER, USAGE, one_line_errors
-from raclette.cli.restarts import restartable
 from raclette.primitives.errors import ConfigError, MachineRefuses, RacletteError, StoreDamaged
 from raclette.store.failures import store_failure
 

@@ -17,10 +17,10 @@ from voter_lists import WITH_SUMS, WITHOUT_SUMS
 
 from cli import pages
 from cli.shell import Shell, up_here
-from raclette.cli import up
+from raclette.cli.elections.secret.secret_input import secret_in
+from raclette.cli.elections.secret.voter import selection_of
+from raclette.cli.nodes import up
 from raclette.cli.output import REFUSED, USAGE, VERDICT_FAILED
-from raclette.cli.secret_elections.secret_input import secret_in
-from raclette.cli.secret_elections.voter import selection_of
 from raclette.explorer import Explorer
 from raclette.explorer.transaction_summaries import _SECRET_VERBS, as_attempt
 from raclette.ledgers.poll.belenios.ballots import Question

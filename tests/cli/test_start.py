@@ -50,7 +50,7 @@ def test_help_and_tracker_import_no_heavy_modules(tmp_path: Path) -> None:
     assert "genesis" in "".join(refusal), "it came as far as its database"
     assert "raclette.live.process" in for_tracker.split()
     assert not FOREIGN & set(for_tracker.split())
-    assert "raclette.cli.up" in for_all_help.split()
+    assert "raclette.cli.nodes.up" in for_all_help.split()
     assert not HEAVIEST & set(for_all_help.split())
 
 

@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 
 from cli.shell import Shell
-from raclette.cli.grid import read_grid
+from raclette.cli.laboratory.grid import read_grid
 from raclette.lab.sweep import read_rows
 from raclette.lab.sweep.plan import has_current_model
 

@@ -15,7 +15,8 @@ from cli.pages import ROOT, Line, parse
 from cli.reader import Reader
 from cli.shell import Shell
 from raclette import Block, Blockchain, Peer, Tracker
-from raclette.cli import prompts, up
+from raclette.cli import prompts
+from raclette.cli.nodes import up
 from raclette.deploy.kept_network import PersistentNetwork
 from raclette.deploy.local_network import NetworkPlan
 from raclette.lab.experiments import find

@@ -8,7 +8,7 @@ import pytest
 
 from cli.shell import PASSPHRASE, Shell
 from raclette.chain.presets import sample_key
-from raclette.cli import up
+from raclette.cli.nodes import up
 from raclette.deploy.local_network import NetworkPlan
 from raclette.primitives.keystore import SCRYPT_WORK_FAST
 from raclette.wallet.folder import Wallet

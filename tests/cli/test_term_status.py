@@ -9,7 +9,7 @@ from prometheus_client import generate_latest
 from waiting import eventually
 
 from cli.consortium import founded
-from raclette.cli.screen import NodeSample, Rates, draw
+from raclette.cli.nodes.screen import NodeSample, Rates, draw
 from raclette.deploy.ports import free_port
 from raclette.live.metrics import HostCollector
 from raclette.node.health.conditions import ROLES

@@ -18,10 +18,10 @@ from cli.shell import Shell, up_here
 from raclette.chain.header import Header
 from raclette.chain.presets import preset_alloc, sample_key
 from raclette.cli.commands import find
-from raclette.cli.new import CHANGING_MEMBERS, _notes_on
+from raclette.cli.nodes.new import CHANGING_MEMBERS, _notes_on
+from raclette.cli.nodes.screen import NodeSample, Rates, draw, sparkline, why_ended
+from raclette.cli.nodes.up import PASSPHRASE, PEOPLE, PersistentNetwork, crowding, how_to_use, make_wallet, on_exit
 from raclette.cli.reference import commands
-from raclette.cli.screen import NodeSample, Rates, draw, sparkline, why_ended
-from raclette.cli.up import PASSPHRASE, PEOPLE, PersistentNetwork, crowding, how_to_use, make_wallet, on_exit
 from raclette.deploy.local_network import NetworkPlan
 from raclette.deploy.temporary import TemporaryNetwork
 from raclette.ledgers import LEDGERS

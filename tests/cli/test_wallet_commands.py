@@ -30,7 +30,7 @@ def test_wallet_export_shows_the_key_only_after_confirmation(
     assert shell("wallet", "export", "alice", "--yes").out == key + "\n"
     told = shell("wallet", "export", checksum_address(sample_key(0).address), "--yes", "--json").json
     assert (told["name"], told["key"]) == ("alice", key)
-    monkeypatch.setattr("raclette.cli.wallet.is_interactive", lambda: True)
+    monkeypatch.setattr("raclette.cli.accounts.wallet.is_interactive", lambda: True)
     asked = shell("wallet", "export", "alice", typed="y\n")
     assert asked.out.endswith(key + "\n")
     assert "all current and future funds of alice" in asked.err

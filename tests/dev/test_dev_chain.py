@@ -13,7 +13,7 @@ from eth_account import Account
 from eth_account.messages import encode_defunct
 
 from raclette.chain.impersonation import stamp
-from raclette.cli.dev_screen import Screen, shown, told
+from raclette.cli.ethereum.dev_screen import Screen, shown, told
 from raclette.dev.chain import DevChain
 from raclette.dev.clock import DevClock
 from raclette.dev.rpc_table import Plan, keys_of, make_genesis, methods_of

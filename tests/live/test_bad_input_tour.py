@@ -28,7 +28,7 @@ from raclette.primitives.hashing import keccak256
 pytestmark = pytest.mark.live
 
 # What a node and `db` import when they run: here once, instead of once in every process that is forked.
-for _name in ("cli.node", "cli.db", "live.process", "rpc.server", "node.node"):
+for _name in ("cli.nodes.node", "cli.nodes.db", "live.process", "rpc.http.server", "node.node"):
     import_module(f"raclette.{_name}")
 
 ENDS_WITHIN_S = 20

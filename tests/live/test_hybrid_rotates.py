@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 from waiting import until
 
-from raclette.cli.load import ClosedLoop
+from raclette.cli.laboratory.load import ClosedLoop
 from raclette.deploy.local_network import LocalNetwork, LocalNode, NetworkPlan
 from raclette.ledgers.bank.samples import sample_transfers
 from raclette.ledgers.samples import sample_turns_of

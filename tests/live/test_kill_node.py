@@ -14,7 +14,7 @@ from raclette.chain.genesis import sample_key
 from raclette.chain.presets import SAMPLE_BALANCE
 from raclette.chain.transaction import sign_transfer
 from raclette.cli.app import app
-from raclette.cli.load import watch_blocks
+from raclette.cli.laboratory.load import watch_blocks
 from raclette.deploy.local_network import LocalNetwork, LocalNode, NetworkPlan
 from raclette.primitives.hashing import keccak256
 from raclette.primitives.randomness import Random

@@ -9,7 +9,7 @@ from types import SimpleNamespace
 import pytest
 from system_features import needs_proc
 
-from raclette.cli.load_command import show
+from raclette.cli.laboratory.load_command import show
 from raclette.live import process_usage
 from raclette.live.process_usage import cpu_seconds_of, peak_memory, total, used_per
 

@@ -9,7 +9,7 @@ import pytest
 
 from raclette import Peer, Record
 from raclette.chain.genesis import Genesis
-from raclette.cli.up import PersistentNetwork
+from raclette.cli.nodes.up import PersistentNetwork
 from raclette.deploy.local_network import NetworkPlan
 from raclette.library.genesis import identity_of, make_genesis, make_ledger, recall_genesis
 from raclette.primitives.errors import ConfigError

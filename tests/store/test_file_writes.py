@@ -19,7 +19,13 @@ from raclette.wallet.folder import Wallet
 from raclette.wallet.received_files import Destination
 
 # Pictures, tables and reports of a command, which can be made again; logs; copies of a view; files within a draft.
-_OUTPUTS = {"cli/playback.py", "cli/scenarios.py", "cli/sim.py", "cli/testbed/remote.py", "store/view.py"}
+_OUTPUTS = {
+    "cli/laboratory/playback.py",
+    "cli/laboratory/scenarios.py",
+    "cli/laboratory/sim.py",
+    "cli/testbed/remote.py",
+    "store/view.py",
+}
 
 
 class PowerCut(BaseException):

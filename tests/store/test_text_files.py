@@ -31,7 +31,7 @@ _OWN = {
     "cli/app.py",
     "cli/benchmarks/all.py",
     "cli/benchmarks/etcd.py",
-    "cli/dev.py",
+    "cli/ethereum/dev.py",
     "cli/manual.py",
     "deploy/local_network.py",
     "lab/compare/docs_page.py",

@@ -10,7 +10,7 @@ from typing import Any
 from raclette.chain.genesis import CHAIN_ID_DEFAULT, EXTRA_DATA_DEFAULT, GAS_LIMIT_DEFAULT, GAS_LIMIT_MIN, Genesis
 from raclette.chain.header import EXTRA_DATA_BYTES_MAX
 from raclette.chain.validator_registry import MEMBERS_MAX
-from raclette.cli.registry import parameters_of
+from raclette.cli.laboratory.registry import parameters_of
 from raclette.ledgers import BUILT_IN, make_ledger, traits_of, written_out
 from raclette.ledgers.community.community import ASSUMED
 from raclette.ledgers.community.sender_limit import GAS_PER_DAY_DEFAULT

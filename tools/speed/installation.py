@@ -15,7 +15,7 @@ from pathlib import Path
 from types import SimpleNamespace
 from typing import Any
 
-from raclette.cli.load import ACCOUNTS
+from raclette.cli.laboratory.load import ACCOUNTS
 from raclette.cli.output import USAGE
 from raclette.live.process_usage import cpu_seconds_of, total
 from raclette.primitives.errors import RacletteError

@@ -7,7 +7,7 @@ from typing import Any, NamedTuple
 
 from raclette.cli.benchmarks.pause import measure_pause
 from raclette.cli.benchmarks.readers import READERS
-from raclette.cli.load import measure_load, measure_singles, with_enough_signed
+from raclette.cli.laboratory.load import measure_load, measure_singles, with_enough_signed
 from raclette.lab.ethereum.speed import GOALS
 from speed.installation import Installation
 

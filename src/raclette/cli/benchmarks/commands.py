@@ -249,7 +249,7 @@ def live(
     divided by etcd's. Exit code 1 if etcd is installed and fails.
     """
     from raclette.cli.benchmarks.etcd import EtcdFailed, beside_etcd
-    from raclette.cli.load import measure_live, with_enough_signed
+    from raclette.cli.laboratory.load import measure_live, with_enough_signed
     from raclette.ledgers import BUILT_IN, traits_of
 
     measured = [name for name in BUILT_IN if traits_of(name).has_transfers]

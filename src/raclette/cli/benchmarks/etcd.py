@@ -19,7 +19,7 @@ from http.client import HTTPConnection, HTTPException
 from pathlib import Path
 from typing import Any
 
-from raclette.cli.load import WARM_UP_S, percentiles
+from raclette.cli.laboratory.load import WARM_UP_S, percentiles
 from raclette.cli.output import errors
 from raclette.deploy.ports import free_port
 from raclette.live.process_usage import cpu_seconds_of, total, used_per

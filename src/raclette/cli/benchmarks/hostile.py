@@ -74,7 +74,7 @@ def _loads() -> dict[str, Any]:
 
 async def _measure(names: Sequence[str], seconds: float, nodes: int, history: int) -> dict[str, Any]:
     from raclette.cli.benchmarks.hostile_peers import Target
-    from raclette.cli.load import percentiles, single_requests
+    from raclette.cli.laboratory.load import percentiles, single_requests
     from raclette.deploy.local_network import LocalNetwork, NetworkPlan
     from raclette.ledgers.bank.samples import sample_transfers
     from raclette.live.transport.contract import ChainIdentity

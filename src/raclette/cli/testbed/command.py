@@ -14,7 +14,9 @@ from rich.console import Console
 
 from raclette.cli.commands import examples
 from raclette.cli.extras import DRAWING, need
-from raclette.cli.grid import read_grid, run_grid
+from raclette.cli.laboratory.grid import read_grid, run_grid
+from raclette.cli.laboratory.scenarios import Beyond, ScenarioRequest, Set, place_for_report
+from raclette.cli.laboratory.violations import show_violations
 from raclette.cli.options import given, refuse
 from raclette.cli.output import (
     USAGE,
@@ -30,8 +32,6 @@ from raclette.cli.output import (
     remark,
 )
 from raclette.cli.results import PAGE, folder_for, write_report
-from raclette.cli.scenarios import Beyond, ScenarioRequest, Set, place_for_report
-from raclette.cli.violations import show_violations
 from raclette.primitives.errors import ConfigError
 
 if TYPE_CHECKING:

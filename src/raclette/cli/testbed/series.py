@@ -13,7 +13,7 @@ from raclette.primitives.errors import RacletteError
 from raclette.primitives.units import SECOND
 
 if TYPE_CHECKING:
-    from raclette.cli.grid import Grid
+    from raclette.cli.laboratory.grid import Grid
     from raclette.cli.testbed.run import RunResult
     from raclette.lab.sweep import Cell, Journal, Plan
     from raclette.lab.sweep.results import Row

@@ -1,0 +1,1 @@
+"""Commands of an account's owner: wallet, payments, files, ledger actions and receipts."""

@@ -1,0 +1,283 @@
+"""Commands `raclette file stamp` and `verify`: proof that an account had a file at a time."""
+
+import glob
+import os
+from collections.abc import Callable, Sequence
+from dataclasses import replace
+from functools import partial
+from hashlib import sha256
+from itertools import count
+from pathlib import Path
+from typing import Annotated, Any
+
+import typer
+
+from raclette.cli.accounts.pins import Resets, read_resets
+from raclette.cli.commands import examples
+from raclette.cli.connection import with_client
+from raclette.cli.formatting import moment
+from raclette.cli.keystores import unlocked
+from raclette.cli.output import (
+    USAGE,
+    WAITS,
+    Json,
+    console,
+    exit_code,
+    fail,
+    one_line_errors,
+    print_json,
+    readable,
+    said_by,
+)
+from raclette.cli.progress_bars import progress_bar
+from raclette.cli.sending import Sender, tell
+from raclette.cli.shared_options import DEFAULT_RPC, Again, Folder, From, Id, Rpc, Wait
+from raclette.cli.verified import Fingerprint, Reader, Verify, proven_client, warn
+from raclette.ledgers.traits import NAMES
+from raclette.primitives.errors import ConfigError, RacletteError, Refused
+from raclette.primitives.keys import checksum_address
+from raclette.wallet import operations, sharing
+from raclette.wallet.client import RpcClient, RpcError, Unreachable
+from raclette.wallet.folder import Wallet
+from raclette.wallet.pins import OtherChain, Pin, Pins, parse_fingerprint
+from raclette.wallet.rpc_errors import FalseAnswer
+from raclette.wallet.sending import Keeper
+
+File = Annotated[Path, typer.Argument(help="The file, of any size.")]
+# Authors whose names are asked from the node.
+_NAMED_MAX = 50
+
+
+@examples("raclette file stamp contract.pdf", "raclette file stamp photo.jpg --from bob --out proof.json")
+@one_line_errors
+def stamp(
+    file: File,
+    out: Annotated[
+        Path | None, typer.Option("--out", "-o", metavar="FILE", help="The receipt (default: FILE.receipt.json).")
+    ] = None,
+    sender: From = None,
+    wait: Wait = True,
+    again: Again = False,
+    payment_id: Id = None,
+    fingerprint: Fingerprint = None,
+    reset: Resets = None,
+    rpc: Rpc = DEFAULT_RPC,
+    wallet: Folder = None,
+    json: bool = Json,
+) -> None:
+    """Record a file's SHA-256 on the chain, and write a receipt that proves author and time offline.
+
+    Only the hash leaves this machine. An account stamps a file once: repeated, the command writes the receipt of that
+    stamp. It needs the ledger community or data; see `raclette docs community`.
+    """
+    from raclette.wallet import stamps
+    from raclette.wallet.proven_client import fetch_receipt
+    from raclette.wallet.receipts import write_receipt
+
+    sending, prover = Sender("stamp", wallet, wait, again, payment_id), proven_client(rpc, wallet, fingerprint)
+    digest, folder = _hash_of(file), (out or file).parent
+    if wait and not (folder.is_dir() and os.access(folder, os.W_OK)):
+        raise ConfigError(f"the receipt cannot be written to {folder}; accepted: --out FILE in a writable folder")
+    key = unlocked(Wallet(wallet), sender)
+
+    async def work(client: RpcClient) -> dict[str, Any]:
+        earlier = await stamps.own_stamp(client, key, digest)
+        if out is not None and not _is_free(out, earlier["hash"] if earlier else None):
+            raise ConfigError(f"{out} exists and is not this stamp's receipt; accepted: another --out")
+
+        async def submit(keep: Keeper) -> dict[str, Any] | None:
+            return None if earlier else await stamps.submit(client, key, digest, keep)
+
+        sent = await sending.send(client, key, (digest,), submit)
+        return sent | {"succeeded": True, "sent_before": True, **earlier} if earlier else sent
+
+    result = sending.run(rpc, work) | {"sha256": digest.hex(), "author": checksum_address(key.address), "receipt": None}
+    if "block" not in result or not result["succeeded"]:
+        tell(result, f"stamp of {readable(file.name)}", json, ["Repeat the command later for the receipt."])
+        return
+    try:
+        fetch = partial(fetch_receipt, wanted=result["hash"], resets=partial(read_resets, reset))
+        document, proven = with_client(prover, fetch)
+        stamps.check_own(proven, digest, result["author"])
+        write_receipt(path := out or _receipt_path(file, result["hash"]), document)
+        result |= {"receipt": str(path), "block": proven.header.number, "time": proven.header.timestamp}
+    except FalseAnswer:
+        raise
+    except (RacletteError, OSError) as error:
+        _report_missing_receipt(error, result)
+    if json:
+        print_json(result)
+        return
+    when = f" of {moment(result['time'])}" if result["receipt"] else ""
+    lines = [f"{readable(file.name)}: stamped{' before,' * ('sent_before' in result)} in block {result['block']}{when}"]
+    lines += [result["hash"], *([f"receipt: {readable(result['receipt'])}"] if result["receipt"] else [])]
+    console.print("\n".join(lines), markup=False, soft_wrap=True)
+
+
+def _report_missing_receipt(error: RacletteError | OSError, result: dict[str, Any]) -> None:
+    """Warn if the chain's protocol has no receipts; for any other cause, exit with an error."""
+    from raclette.rpc.errors import PRUNED  # not where a command only prints its help
+
+    reason = error.reason if isinstance(error, Refused) else ""
+    if reason == "no-terms":
+        warn(f"there is no receipt, but `raclette file verify` finds the stamp at a node; {error}")
+        return
+    if isinstance(error, RpcError) and error.code == PRUNED:
+        fail(f"block {result['block']} has the stamp {result['hash']}, but no receipt: {error}", exit_code(error))
+    cause, code = (said_by(error), USAGE) if isinstance(error, OSError) else (str(error), exit_code(error))
+    said = f"block {result['block']} has the stamp {result['hash']}, but there is no receipt yet: {cause}"
+    fail(f"{said}. The same command writes it, without a second stamp", WAITS if reason == "not-final" else code)
+
+
+def _hash_of(file: Path) -> bytes:
+    """Return a file's SHA-256, with a progress bar. Raises ConfigError, OSError."""
+    if not file.is_file():
+        raise ConfigError(f"{file}: {'a folder' if file.is_dir() else 'no such file'}; accepted: a file")
+    digest = sha256()
+    with progress_bar() as progress:
+        bar = progress.add_task("hashing, in MiB", total=-(-file.stat().st_size // sharing.READ_BYTES))
+        for piece in sharing.read(file):
+            digest.update(piece)
+            progress.advance(bar)
+    return digest.digest()
+
+
+def _is_free(path: Path, transaction: str | None) -> bool:
+    """Return whether the receipt of `transaction` may be written to `path`: nothing else is there."""
+    from raclette.wallet.receipts import read_receipt
+
+    if not os.path.lexists(path):
+        return True
+    try:
+        found = read_receipt(path) if transaction and path.is_file() else None
+    except (RacletteError, OSError):
+        return False
+    return isinstance(found, dict) and found.get("transactionHash") == transaction
+
+
+def _receipt_path(file: Path, transaction: str) -> Path:
+    """Return the first of FILE.receipt.json, FILE.receipt-2.json and so on that holds no other receipt."""
+    names = (f"{file.name}.receipt{f'-{number}' * (number > 1)}.json" for number in count(1))
+    return next(path for path in map(file.with_name, names) if _is_free(path, transaction))
+
+
+@examples("raclette file verify contract.pdf", "raclette file verify photo.jpg --receipt proof.json --json")
+@one_line_errors
+def verify(
+    file: File,
+    receipt: Annotated[
+        Path | None,
+        typer.Option(metavar="FILE", help="Check only this receipt, without a node (default: those beside the file)."),
+    ] = None,
+    proves: Verify = False,
+    fingerprint: Fingerprint = None,
+    reset: Resets = None,
+    rpc: Rpc = DEFAULT_RPC,
+    wallet: Folder = None,
+    json: bool = Json,
+) -> None:
+    """Check a file's receipts offline, and list all its stamps on the chain, earliest first.
+
+    One of the two is enough. Exit code 0 if the file is stamped, 1 if it is not or its receipt is invalid.
+    """
+    digest, user_wallet = _hash_of(file), Wallet(wallet)
+    given = None if fingerprint is None else parse_fingerprint(fingerprint)
+
+    def expect(shown: bytes) -> Pin:
+        pin = Pins(user_wallet.folder).expect(shown, given)
+        return replace(pin, resets=(*pin.resets, *read_resets(reset, shown)))
+
+    beside = sorted(file.parent.glob(f"{glob.escape(file.name)}.receipt*.json"))
+    proven, others = _check_receipts([receipt] if receipt else beside, digest, expect)
+    reader, found = Reader(rpc, wallet, proves, fingerprint), None
+    # Without --verify, a node's list says nothing about the chain of --fingerprint.
+    if receipt is None and (proves or given is None or not beside):
+        try:
+            found = reader.run(lambda client: _find(client, digest))
+        except (Unreachable, RpcError, Refused, FalseAnswer) as error:
+            if not (proven or others) or proves:
+                raise
+            warn(f"the chain was not searched for other stamps: {error}")
+    is_stamped = bool(proven or found)
+    if json:
+        reader.print_json({"stamped": is_stamped, "sha256": digest.hex(), "receipts": proven, "stamps": found})
+    elif is_stamped:
+        _show(file, digest, proven, found, user_wallet, is_verified=proves)
+        reader.print_block()
+    changed = [f"{path} is the receipt of another file, or this one has changed" for path in others]
+    if not is_stamped:
+        absent = [] if found is None else [f"the chain has no stamp of {file} (SHA-256 {digest.hex()})"]
+        fail("; ".join((*changed, *absent)))
+    for line in () if proven else changed:
+        warn(line)
+
+
+def _check_receipts(
+    paths: Sequence[Path], digest: bytes, expect: Callable[[bytes], Pin]
+) -> tuple[list[dict[str, Any]], list[Path]]:
+    """Return the stamps of this file that the receipts prove, earliest first, and the receipts of other files.
+
+    An invalid receipt ends the command, unless another proves a stamp.
+    """
+    from raclette.wallet.receipts import FalseReceipt, check_receipt, read_receipt
+    from raclette.wallet.stamps import stamp_in
+
+    proven, others, faults = [], [], []
+    for path in paths:
+        try:
+            checked = check_receipt(read_receipt(path), expect)
+            found = stamp_in(checked, digest)
+        except (FalseReceipt, OtherChain) as error:
+            faults.append(f"{path}: {error}")
+            continue
+        if found is None:
+            others.append(path)
+        else:
+            proven.append(found | {"receipt": str(path), "fingerprint": f"0x{checked.fingerprint.hex()}"})
+    if faults and not proven:
+        fail(faults[0])
+    for fault in faults:
+        warn(fault)
+    return sorted(proven, key=lambda one: (one["time"], one["block"])), others
+
+
+async def _find(client: RpcClient, digest: bytes) -> list[dict[str, Any]]:
+    """Return the file's stamps at the node, the first ones with their authors' registered names."""
+    from raclette.wallet.stamps import FOUND_MAX, find
+
+    with progress_bar() as progress:
+        bar = progress.add_task("searching")
+        found = await find(client, digest, lambda done, total: progress.update(bar, completed=done, total=total))
+    if len(found) == FOUND_MAX:
+        warn(f"only the first {FOUND_MAX:,} stamps are listed")
+    named = _NAMED_MAX if NAMES in await operations.capabilities_of(client) else 0
+    for place, one in enumerate(found):
+        one["name"] = await operations.name_of(client, one["author"]) if place < named else None
+    return found
+
+
+def _show(
+    file: Path,
+    digest: bytes,
+    proven: list[dict[str, Any]],
+    found: list[dict[str, Any]] | None,
+    wallet: Wallet,
+    *,
+    is_verified: bool,
+) -> None:
+    """Print the stamps. A receipt proves no name, so its author has only the name in this wallet."""
+    own = {checksum_address(account.address): account.name for account in wallet.accounts()}
+
+    def told(one: dict[str, Any]) -> str:
+        when = f"entry {one['entry']}" if "entry" in one else f"{moment(one['time'])}, block {one['block']}"
+        name = own.get(one["author"]) or (one.get("name") and f"registered as {one['name']}")
+        return f"  {when}, by {one['author']}" + (f" ({name})" if name else "")
+
+    lines = [f"{file.name} is stamped", f"SHA-256 {digest.hex()}"]
+    for one in proven:
+        lines += [f"{one['receipt']} proves, on chain {one['fingerprint'][:18]}…:", told(one)]
+    if found is not None:
+        lines += ["the node lists, earliest first:" if found else "the node lists no stamp", *map(told, found)]
+    if found and not is_verified:
+        lines.append("this list is unverified; --verify checks it")
+    console.print("\n".join(map(readable, lines)), markup=False, soft_wrap=True)

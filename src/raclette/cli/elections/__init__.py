@@ -1,0 +1,1 @@
+"""Commands of organisers, voters and trustees."""

@@ -1,0 +1,550 @@
+"""Command group `raclette election`, for the ledgers `poll` and `community`. `secret` has secret ballots.
+
+In a sealed election `vote` commits to a choice, and `reveal` opens the commitment once voting has closed. Each vote's
+salt is derived from the voter's key and a random seed that is stored in the wallet's folder (`kept_ballots`).
+"""
+
+import re
+from collections.abc import Awaitable, Callable, Sequence
+from contextlib import suppress
+from pathlib import Path
+from typing import Annotated, Any
+
+import typer
+
+from raclette.cli.commands import examples
+from raclette.cli.connection import at_node
+from raclette.cli.elections.election_deadline import (
+    ENDLESS,
+    VOTING_CLOSES,
+    Deadline,
+    Schedule,
+    ending_of,
+    is_unknown_query,
+    parse_duration,
+    schedule_of,
+)
+from raclette.cli.elections.secret import organiser, results, terms
+from raclette.cli.elections.secret.secret_input import read_link
+from raclette.cli.elections.secret.voter import vote_secret
+from raclette.cli.elections.voters import Voters, VotersFile, addresses_of, listed_voters
+from raclette.cli.keystores import unlocked
+from raclette.cli.options import given, refuse
+from raclette.cli.output import Json, console, errors, one_line_errors, print_pairs, print_table
+from raclette.cli.sending import Sender, tell
+from raclette.cli.shared_options import DEFAULT_RPC, Again, Csv, Folder, From, Id, Rpc, Wait
+from raclette.cli.verified import Fingerprint, Reader, Verify
+from raclette.ledgers.poll.actions import Action, Commit, Open, Reveal, Vote
+from raclette.ledgers.poll.election import Election, commitment
+from raclette.ledgers.poll.limits import VOTERS_PER_ACTION_MAX
+from raclette.ledgers.traits import ELECTIONS
+from raclette.primitives.errors import ConfigError, Refused
+from raclette.primitives.keys import AccountKey, checksum_address
+from raclette.primitives.spelling import did_you_mean, same_text
+from raclette.store.files import write_file
+from raclette.store.spreadsheets import secret_tally_csv, tally_csv
+from raclette.wallet import operations
+from raclette.wallet.client import RpcClient, RpcError
+from raclette.wallet.elections import action_step, enrolment_steps, not_enrolled
+from raclette.wallet.folder import Wallet
+from raclette.wallet.kept_ballots import keep_seed, make_salt, new_seed, read_salts
+from raclette.wallet.rpc_errors import Unreachable
+from raclette.wallet.secret_elections.links import VOTER
+from raclette.wallet.sending import Keeper
+
+# Of voters that have nothing to reveal.
+_STANDINGS = {"enrolled": "it has not voted", "cast": "its vote counts", "revealed": "its vote counts"}
+# Options that only one kind of election has. Commands for secret ballots always wait, and can always be repeated.
+_SENDING = {"wait": "--no-wait", "again": "--again", "payment_id": "--id"}
+_OF_SECRET = {"threshold", "minimum", "until", "up_to", "blank", "questions", "page", "links"}
+Named = Annotated[str, typer.Argument(metavar="ELECTION", help="Name of the election: see `raclette election list`.")]
+
+
+async def _ask(client: RpcClient, path: str, *arguments: Any) -> Any:
+    """Query the ledger. Raises Refused if it has no elections."""
+    await operations.require_capability(client, ELECTIONS, "elections are held")
+    return await client.call("raclette_query", path, list(arguments))
+
+
+async def _ask_secret(client: RpcClient, path: str, *arguments: Any) -> Any:
+    """Run a query of secret ballots; None if the chain or the node has none."""
+    try:
+        return await _ask(client, f"secret_{path}", *arguments)
+    except RpcError as error:
+        if not is_unknown_query(error):
+            raise
+        return None
+
+
+async def _secret_names(client: RpcClient) -> list[str]:
+    names: list[str] = []
+    while page := await _ask_secret(client, "elections", len(names)):
+        names += page["entries"]
+        if page["next"] is None or not page["entries"]:
+            break
+    return names
+
+
+def _refuse_sending(context: typer.Context) -> None:
+    for name in sorted(given(context) & set(_SENDING)):
+        if name != "wait" or not context.params[name]:
+            raise ConfigError(f"{_SENDING[name]} is not for secret ballots: the command waits, and can be repeated")
+
+
+async def _election(client: RpcClient, name: str, path: str = "election") -> dict[str, Any]:
+    found: dict[str, Any] | None = await _ask(client, path, name)
+    if found is None:
+        if name in (with_links := await _secret_names(client)):
+            raise Refused(
+                "secret-ballots", f"{name} has secret ballots; vote with your link: raclette election vote LINK"
+            )
+        known = [*await _ask(client, "elections"), *with_links]
+        there_are = f"{did_you_mean(name, known)}there are: {', '.join(known) or 'none'}"
+        raise Refused("unknown-election", f"there is no election {name!r}; {there_are}")
+    return found
+
+
+async def _ending(client: RpcClient, name: str) -> Deadline | None:
+    return await ending_of(client, await _election(client, name))
+
+
+def _shown(ending: Deadline | None) -> dict[str, Any]:
+    return ENDLESS if ending is None else ending.to_json()
+
+
+def _number_of(choice: str, election: dict[str, Any]) -> int:
+    """Return the index of a choice: matched exactly, else after normalisation, else ignoring case."""
+    choices: list[str] = election["choices"]
+    for form in (str, same_text, lambda text: same_text(text).casefold()):
+        alike = [number for number, one in enumerate(choices) if form(one) == form(choice)]
+        if len(alike) == 1:
+            return alike[0]
+    accepted = f"{did_you_mean(choice, choices)}accepted: {', '.join(choices)}"
+    raise Refused("unknown-choice", f"{election['id']} has no choice {choice!r}; {accepted}")
+
+
+def _act(
+    sending: Sender, account: str | None, rpc: str, work: Callable[[RpcClient, AccountKey], Awaitable[dict[str, Any]]]
+) -> dict[str, Any]:
+    """Unlock the key and do `work` with it. The node's errors use the account's name."""
+    user_wallet = Wallet(sending.wallet)
+    key = unlocked(user_wallet, account)
+    try:
+        return sending.run(rpc, lambda client: work(client, key))
+    except RpcError as error:
+        name = user_wallet.find(checksum_address(key.address)).name
+        said = re.sub(checksum_address(key.address), name, str(error), flags=re.IGNORECASE)
+        raise RpcError(error.code, said, error.data) from None
+
+
+@examples(
+    "raclette election vote sample-0 raclette",
+    "raclette election vote sample-0 fondue --from bob",
+    "raclette election vote -",
+)
+@one_line_errors
+def vote(
+    context: typer.Context,
+    election: Annotated[
+        str,
+        typer.Argument(metavar="ELECTION", help="Name of the election, or your link; - asks for the link."),
+    ],
+    choice: Annotated[
+        list[str] | None,
+        typer.Argument(
+            metavar="CHOICE", help="One of the choices. With a link: one argument a question, as Ann,Bo; none asks."
+        ),
+    ] = None,
+    credential: Annotated[
+        Path | None,
+        typer.Option(metavar="FILE", help="With a link: the credential of an earlier ballot from another device."),
+    ] = None,
+    sender: From = None,
+    wait: Wait = True,
+    again: Again = False,
+    payment_id: Id = None,
+    rpc: Rpc = DEFAULT_RPC,
+    wallet: Folder = None,
+    json: bool = Json,
+) -> None:
+    """Vote in an election, with a link or with an account.
+
+    With a link, the ballot stays secret, and the last one counts. It goes to the link's node, unless --rpc or
+    RACLETTE_RPC names another. Other users of this machine can see arguments; `-` alone asks for link and choices.
+
+    An account votes once, and its vote is permanently public; with --revealing, once `raclette election reveal` has
+    made it count. `raclette election list` lists elections; `raclette up --ledger poll` has sample-0.
+    """
+    if election == "-" or re.search("[/#]", election):
+        _refuse_sending(context)
+        if "sender" in given(context):
+            raise ConfigError("--from is not for a link, which has an account of its own")
+        vote_secret(*read_link(context, election, VOTER, rpc), choice or (), credential, wallet, json)
+        return
+    refuse(given(context) & {"credential"}, "needs a link in place of the election's name")
+    if choice is None or len(choice) != 1:
+        raise ConfigError(f"{len(choice or ())} choices; accepted: ELECTION CHOICE, or a link")
+    typed = choice[0]
+    sending = Sender("vote", wallet, wait, again, payment_id)
+    secret, meant = False, typed
+
+    async def work(client: RpcClient, key: AccountKey) -> dict[str, Any]:
+        nonlocal secret, meant
+        asked = await _election(client, election)
+        number, name = _number_of(typed, asked), election.encode()
+        secret, meant = asked["secret"], asked["choices"][number]
+        chain = await operations.chain_id(client)
+
+        async def choose(_: Keeper) -> Action:
+            if not secret:
+                return Vote(name, number)
+            seed = new_seed()
+            hidden = commitment(chain, name, key.address, number, make_salt(key, chain, name, seed))
+            keep_seed(Wallet(wallet).folder, hidden, seed)
+            return Commit(name, hidden)
+
+        # The record's name is a hash of the contents; without the key, it must not show the choice.
+        contents = (election, make_salt(key, chain, name, b"choice %d" % number))
+        return await sending.send(client, key, contents, action_step(client, key, choose))
+
+    result = _act(sending, sender, rpc, work)
+    ending = at_node(rpc, lambda client: _ending(client, election))
+    notes = [note] if (note := _after_voting(election, secret, ending)) else []
+    tell(result | _shown(ending), f"{'sealed vote' if secret else meant} in {election}", json, notes)
+
+
+def _after_voting(election: str, secret: bool, ending: Deadline | None) -> str:
+    if secret and (ending is None or ending.what != VOTING_CLOSES):
+        return f"voting has closed; now: raclette election reveal {election}"
+    then = f"; then: raclette election reveal {election}" if secret else ""
+    return "" if ending is None else f"{ending}{then}"
+
+
+@examples("raclette election reveal board", "raclette election reveal board --from bob")
+@one_line_errors
+def reveal(
+    election: Named,
+    sender: From = None,
+    wait: Wait = True,
+    again: Again = False,
+    payment_id: Id = None,
+    rpc: Rpc = DEFAULT_RPC,
+    wallet: Folder = None,
+    json: bool = Json,
+) -> None:
+    """Reveal a sealed vote after voting has closed. Unrevealed votes are not counted.
+
+    `raclette election open board … --lasting 1h --revealing 1h` opens such an election.
+    """
+    sending = Sender("reveal", wallet, wait, again, payment_id)
+
+    async def choose(client: RpcClient, key: AccountKey) -> Action:
+        asked = await _election(client, election)
+        ballot = await _ask(client, "ballot", election, checksum_address(key.address))
+        held = None if ballot is None else ballot["commitment"]
+        if held is None:
+            state = "it is no voter" if ballot is None else _STANDINGS[ballot["standing"]]
+            raise Refused("nothing-to-reveal", f"{checksum_address(key.address)} has nothing to reveal: {state}")
+        if asked["phase"] == "voting":
+            ending = await ending_of(client, asked)
+            until = "" if "closes_at" in asked else f" until height {asked['closes']}"
+            raise Refused("election-open", f"voting in {election} goes on{until}: {ending}")
+        chain, name = await operations.chain_id(client), election.encode()
+        folder = Wallet(wallet).folder
+        for salt in read_salts(folder, key, chain, name, bytes.fromhex(held[2:])):
+            for number in range(len(asked["choices"])):
+                if "0x" + commitment(chain, name, key.address, number, salt).hex() == held:
+                    return Reveal(name, number, salt)
+        raise Refused(
+            "wrong-reveal",
+            f"{folder} has no salt for this vote; accepted: the --wallet that `raclette election vote` used",
+        )
+
+    async def work(client: RpcClient, key: AccountKey) -> dict[str, Any]:
+        return await sending.send(client, key, (election,), action_step(client, key, lambda _: choose(client, key)))
+
+    result = _act(sending, sender, rpc, work)
+    ending = at_node(rpc, lambda client: _ending(client, election))
+    notes = [] if ending is None else [f"{ending}; then: raclette election tally {election}"]
+    tell(result | _shown(ending), f"vote in {election} revealed", json, notes)
+
+
+@examples("raclette election tally sample-0", "raclette election tally sample-0 --csv tally.csv")
+@one_line_errors
+def tally(
+    election: Named,
+    verify: Verify = False,
+    fingerprint: Fingerprint = None,
+    rpc: Rpc = DEFAULT_RPC,
+    wallet: Folder = None,
+    json: bool = Json,
+    csv: Csv = None,
+) -> None:
+    """Count an election's votes so far. With secret ballots: turnout and trustees, and the result once it exists."""
+
+    async def work(client: RpcClient) -> tuple[dict[str, Any], Deadline | None]:
+        if (status := await _ask_secret(client, "election", election)) is not None:
+            return status, None
+        return await _election(client, election, "tally"), await _ending(client, election)
+
+    reader = Reader(rpc, wallet, verify, fingerprint)
+    found, ending = reader.run(work)
+    has_trustees = "trustees" in found
+    if csv is not None:
+        write_file(csv, secret_tally_csv(found) if has_trustees else tally_csv(found))
+    if json:
+        reader.print_json(found if has_trustees else found | _shown(ending))
+        return
+    if has_trustees:
+        results.print_status(found)
+        reader.print_block()
+        return
+    print_table(
+        found["question"], ("choice", "votes"), ((choice, found["counts"][choice]) for choice in found["choices"])
+    )
+    shown = ("phase", "height", "enrolled", "cast", "unrevealed", "final")
+    print_pairs("", {key: found[key] for key in shown} | {"winners": ", ".join(found["winners"]) or None})
+    if ending is not None:
+        console.print(str(ending), markup=False, soft_wrap=True)
+    reader.print_block()
+
+
+@examples("raclette election list", "raclette election list --json")
+@one_line_errors
+def elections(
+    verify: Verify = False,
+    fingerprint: Fingerprint = None,
+    rpc: Rpc = DEFAULT_RPC,
+    wallet: Folder = None,
+    json: bool = Json,
+) -> None:
+    """List the elections of a chain."""
+
+    async def work(client: RpcClient) -> tuple[list[dict[str, Any]], list[tuple[str, ...]]]:
+        found = [await _election(client, name) for name in await _ask(client, "elections")]
+        rows: list[tuple[str, ...]] = []
+        for one in () if json else found:
+            ending = _shown_ending(one, await ending_of(client, one))
+            rows.append((one["id"], one["question"], ", ".join(one["choices"]), one["phase"], ending))
+        for name in await _secret_names(client):
+            one = await _ask_secret(client, "election", name)
+            choices = [answer for question in one["questions"] for answer in question["answers"]]
+            found.append(one | {"question": one["title"], "choices": choices, "secret_ballots": True})
+            asked = ", ".join(choices) if len(one["questions"]) == 1 else f"{len(one['questions'])} questions"
+            rows.append((name, one["title"], f"{asked} (secret ballots)", one["phase"], results.next_step(one)))
+        return found, rows
+
+    reader = Reader(rpc, wallet, verify, fingerprint)
+    found, rows = reader.run(work)
+    if json:
+        reader.print_json(found)
+        return
+    if found:
+        print_table("", ("election", "question", "choices", "phase", "then"), rows)
+    else:
+        console.print("no elections")
+    reader.print_block()
+
+
+def _shown_ending(election: dict[str, Any], ending: Deadline | None) -> str:
+    return str(ending) if ending is not None else "" if election["phase"] == "closed" else "it never closes"
+
+
+@examples(
+    'raclette election open lunch "What for lunch?" -c soup -c salad -v alice -v bob',
+    'raclette election open council "Who?" -c Ann -c Bo --voters members.csv --lasting 2days --revealing 1d',
+    'raclette election open committee "Who?" -c Ann -c Bo -c Cy --up-to 2 --voters members.csv --lasting 7days '
+    "--trustee Dora --trustee Emil --trustee Fay --page https://vote.example.org",
+)
+@one_line_errors
+def open_election(
+    context: typer.Context,
+    election: Annotated[
+        str, typer.Argument(metavar="ELECTION", help="Name of the election: 1 to 32 characters of a-z, 0-9 and -.")
+    ],
+    question: Annotated[str, typer.Argument(help="The question; with --questions, the title.")],
+    choices: Annotated[
+        list[str] | None,
+        typer.Option("--choice", "-c", help="A choice; repeat it for at least two (with trustees: Yes, No, Abstain)."),
+    ] = None,
+    voter: Voters = None,
+    voters: VotersFile = None,
+    lasting: Annotated[
+        str,
+        typer.Option(
+            help="Voting period: 30min, 1h, 2days, or a number of blocks, which a busy chain reaches sooner "
+            "(default: no end).",
+        ),
+    ] = "0",
+    revealing: Annotated[
+        str,
+        typer.Option(
+            help="Seal the votes until voting ends, with this period for revealing them; written as for --lasting."
+        ),
+    ] = "0",
+    trustee: terms.Trustees = None,
+    threshold: terms.Threshold = None,
+    page: terms.Page = None,
+    links: terms.Links = None,
+    until: Annotated[str | None, typer.Option(help='With trustees: the end, such as "2031-05-17 18:00".')] = None,
+    up_to: Annotated[int, typer.Option(min=1, help="With trustees: the most choices of one voter.")] = 1,
+    blank: Annotated[bool, typer.Option("--blank", help="With trustees: allow a blank vote.")] = False,
+    questions: Annotated[
+        Path | None, typer.Option(metavar="FILE", help="With trustees: a TOML file of several questions.")
+    ] = None,
+    minimum: Annotated[
+        int | None, typer.Option(min=1, help="With trustees: the fewest ballots that are counted (default: 3).")
+    ] = None,
+    sender: From = None,
+    wait: Wait = True,
+    again: Again = False,
+    payment_id: Id = None,
+    rpc: Rpc = DEFAULT_RPC,
+    wallet: Folder = None,
+    json: bool = Json,
+) -> None:
+    """Open an election, as one of the chain's organisers.
+
+    With --trustee, ballots stay secret and each voter gets a link: see `raclette docs secret-elections`. Otherwise
+    each account's vote is permanently public; with --revealing, once it is revealed.
+    """
+    if trustee:
+        _refuse_sending(context)
+        refuse(given(context) & {"revealing"}, "makes votes public, and --trustee keeps them secret; accepted: one")
+        if questions is not None and given(context) & {"choices", "up_to", "blank"}:
+            raise ConfigError("with --questions, the file has the choices; accepted: no --choice, --up-to or --blank")
+        asked = (
+            terms.read_questions(questions) if questions else [terms.question_of(question, choices, up_to, 1, blank)]
+        )
+        closes, address = terms.end_of(lasting, until), terms.page_of(page)
+        organiser.open_secret(
+            organiser.Desk(election, links, sender, rpc, wallet),
+            question,
+            asked,
+            organiser.listed_members(voter, voters),
+            closes=closes,
+            names=trustee,
+            threshold=threshold,
+            minimum=minimum,
+            page=address,
+            json=json,
+        )
+        return
+    refuse([name.replace("_", "-") for name in given(context) & _OF_SECRET], "is for secret ballots: add --trustee")
+    if not choices:
+        raise ConfigError("no choices; accepted: --choice, at least twice")
+    voting, revealed = parse_duration(lasting, "--lasting"), parse_duration(revealing, "--revealing")
+    if revealed.number and not voting.number:
+        raise Refused("no-end", "a secret election has to close before votes are revealed: add --lasting")
+
+    listed = listed_voters(voter, voters)
+    sending = Sender("open-election", wallet, wait, again, payment_id)
+
+    async def work(client: RpcClient, key: AccountKey) -> dict[str, Any]:
+        await _ask(client, "elections")
+        addresses = await addresses_of(client, Wallet(wallet), listed)
+
+        async def choose(keep: Keeper) -> Action:
+            if await _ask(client, "election", election) is not None:
+                said = f"there is an election {election} already; to add voters: raclette election add-voters"
+                raise Refused("election-exists", f"{said} {election} …")
+            schedule = await schedule_of(client, voting, revealed, len(addresses))
+            keep.details["warnings"] = list(schedule.notes)
+            return _opening(election, question, choices, schedule, key, addresses[:VOTERS_PER_ACTION_MAX])
+
+        contents = (election, question, choices, *voting, *revealed, addresses)
+        others = enrolment_steps(client, key, election, addresses[VOTERS_PER_ACTION_MAX:])
+        steps = (action_step(client, key, choose), *others)
+        return await _enrol(client, election, addresses, sending.send(client, key, contents, *steps))
+
+    result = _act(sending, sender, rpc, work)
+    shown, endings = (ENDLESS, []) if "waits" in result else at_node(rpc, lambda client: _opened(client, election))
+    what = f"election {election} with {result['voters']} voter{'s' * (result['voters'] > 1)}"
+    tell(result | shown, what, json, [*endings, *result.get("warnings", ())])
+
+
+@examples("raclette election add-voters lunch -v carol", "raclette election add-voters board --voters members.csv")
+@one_line_errors
+def add_voters(
+    context: typer.Context,
+    election: Named,
+    voter: Voters = None,
+    voters: VotersFile = None,
+    links: terms.Links = None,
+    sender: From = None,
+    wait: Wait = True,
+    again: Again = False,
+    payment_id: Id = None,
+    rpc: Rpc = DEFAULT_RPC,
+    wallet: Folder = None,
+    json: bool = Json,
+) -> None:
+    """Enrol more voters in an election that you have opened.
+
+    Enrolled voters are skipped. A transaction takes 500 voters; if one fails, the same command continues.
+    With secret ballots, the new voters' links go into a new file.
+    """
+    if at_node(rpc, lambda client: _ask_secret(client, "election", election)) is not None:
+        _refuse_sending(context)
+        members = organiser.listed_members(voter, voters)
+        organiser.add_secret(organiser.Desk(election, links, sender, rpc, wallet), members, json)
+        return
+    refuse(given(context) & {"links"}, f"is for secret ballots, which {election} does not have")
+    listed = listed_voters(voter, voters)
+    sending = Sender("add-voters", wallet, wait, again, payment_id)
+
+    async def work(client: RpcClient, key: AccountKey) -> dict[str, Any]:
+        await _ask(client, "elections")
+        addresses = await addresses_of(client, Wallet(wallet), listed)
+        new = len(await not_enrolled(client, election, addresses))
+        steps = enrolment_steps(client, key, election, addresses)
+        result = await _enrol(client, election, addresses, sending.send(client, key, (election, addresses), *steps))
+        return result | {"new": new}
+
+    result = _act(sending, sender, rpc, work)
+    new, known = result["new"], result["voters"] - result["new"]
+    what = f"{new} more voter{'s' * (new != 1)} in {election}" + f" ({known} enrolled already)" * bool(known)
+    if "hash" in result or json:
+        tell(result, what, json)
+    else:
+        console.print(f"{what}: nothing was sent", markup=False, soft_wrap=True)
+
+
+async def _enrol(
+    client: RpcClient, election: str, voters: Sequence[bytes], sending: Awaitable[dict[str, Any]]
+) -> dict[str, Any]:
+    """Await `sending` and add the number of listed `voters`. If it does not finish, print how many are enrolled."""
+
+    async def count() -> dict[str, int]:
+        with suppress(RpcError, Unreachable):  # the outcome is still worth printing
+            if enrolled := len(voters) - len(await not_enrolled(client, election, voters)):
+                errors.print(f"warning: {enrolled} of {len(voters)} listed voters are enrolled", soft_wrap=True)
+            return {"enrolled": enrolled}
+        return {}
+
+    try:
+        result = await sending | {"voters": len(voters)}
+    except (RpcError, Refused):
+        if len(voters) > VOTERS_PER_ACTION_MAX:
+            await count()
+        raise
+    return result | await count() if "waits" in result or not result.get("succeeded", True) else result
+
+
+async def _opened(client: RpcClient, name: str) -> tuple[dict[str, Any], list[str]]:
+    """Return the end of a new election's voting as JSON, and a line for each end."""
+    found = await _ask(client, "election", name)
+    if found is None:
+        return ENDLESS, [f"once it is in a block, this shows its end: raclette election tally {name}"]
+    endings = [await ending_of(client, found, phase) for phase in ("voting", "revealing")]
+    return _shown(endings[0]), [str(ending) for ending in endings if ending is not None] or ["it never closes"]
+
+
+def _opening(
+    name: str, question: str, choices: Sequence[str], schedule: Schedule, key: AccountKey, voters: Sequence[bytes]
+) -> Open:
+    opens, closes, reveals, is_timed, _ = schedule
+    asked, *texts = (same_text(text).encode() for text in (question, *choices))  # no two choices may look the same
+    return Open(
+        Election(name.encode(), asked, tuple(texts), opens, closes, reveals, key.address, is_timed), tuple(voters)
+    )

@@ -1,0 +1,388 @@
+"""The organiser's commands. Each saves new links before it sends, and can be repeated after an interruption."""
+
+import asyncio
+from collections.abc import Awaitable, Callable, Sequence
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Annotated, Any, TypeVar
+from urllib.parse import urlsplit
+
+import typer
+
+from raclette.cli.commands import examples
+from raclette.cli.connection import at_node
+from raclette.cli.elections.secret.results import Named, next_step, report, turnout_of
+from raclette.cli.elections.secret.terms import Links, Threshold, Trustees
+from raclette.cli.keystores import unlocked
+from raclette.cli.output import Json, one_line_errors, print_json, print_table
+from raclette.cli.progress_bars import progress_bar
+from raclette.cli.shared_options import DEFAULT_RPC, Csv, Folder, From, Rpc
+from raclette.cli.summaries import tell_summary
+from raclette.cli.verified import warn
+from raclette.ledgers.poll.belenios.ballots import VERSION, Question
+from raclette.ledgers.poll.limits import WEIGHT_MAX
+from raclette.ledgers.poll.secret.actions import Announce, Restart, check_secret
+from raclette.ledgers.poll.secret.records import CEREMONY, VOTING
+from raclette.primitives.errors import ConfigError, Refused
+from raclette.primitives.keys import AccountKey, checksum_address
+from raclette.primitives.spelling import did_you_mean, same_text
+from raclette.primitives.tables import listing
+from raclette.store.files import write_file
+from raclette.store.spreadsheets import to_csv
+from raclette.store.table_files import read_table
+from raclette.wallet import operations
+from raclette.wallet.client import RpcClient
+from raclette.wallet.folder import Wallet
+from raclette.wallet.secret_elections import organiser
+from raclette.wallet.secret_elections.link_files import Invitation, LinkFiles
+from raclette.wallet.secret_elections.links import TRUSTEE, VOTER, Link
+from raclette.wallet.secret_elections.members import Member, member_of, members_in, members_of, plain
+from raclette.wallet.secret_elections.session import Session
+
+R = TypeVar("R")
+# With fewer ballots, a voter can compute the others' choices from the result.
+MINIMUM = 3
+
+
+@dataclass
+class Desk:
+    """The options that the organiser's commands share."""
+
+    name: str
+    links: Path | None
+    sender: str | None
+    rpc: str
+    wallet: Path | None
+
+    def files(self, role: str, *, must_exist: bool = True) -> LinkFiles:
+        """Read the saved links. Raises ConfigError."""
+        found = LinkFiles(self.links or Path(f"{self.name}-links"), self.name, role)
+        if must_exist and not found.batches:
+            said = "accepted: --links with the folder that `raclette election open` wrote"
+            raise ConfigError(f"{found.path(1)} does not exist; {said}")
+        return found
+
+    def run(self, work: Callable[[Session, AccountKey], Awaitable[R]]) -> R:
+        """Do `work` with the organiser's key, once the transactions of an interrupted run are in blocks."""
+        wallet = Wallet(self.wallet)
+        key = unlocked(wallet, self.sender)
+        account = checksum_address(key.address)
+
+        async def settled(client: RpcClient) -> R:
+            session, nonce = Session(client, self.name), await operations.next_nonce(client, key.address)
+            for _ in range(int(session.patience / session.interval)):
+                if int(await client.call("eth_getTransactionCount", account, "latest"), 16) >= nonce:
+                    return await work(session, key)
+                await asyncio.sleep(session.interval)
+            raise Refused("waits-already", f"earlier transactions of {account} are pending: see `raclette status`")
+
+        return at_node(self.rpc, settled, wallet.folder)
+
+
+def listed_members(typed: Sequence[str] | None, file: Path | None) -> list[Member]:
+    """Return the people of `--voter` and `--voters`. Raises ConfigError."""
+    members = [member for several in typed or () for member in members_of(several)]
+    if file is not None:
+        found = read_table(file, members_in)
+        tell_summary(found.summary)
+        members += found.items
+    if not members:
+        raise ConfigError("no voters; accepted: --voter NAME, or --voters FILE")
+    if len({member.identity for member in members}) < len(members):
+        raise ConfigError("--voter names a person twice; accepted: each voter once")
+    if (weight := sum(member.weight for member in members)) > WEIGHT_MAX:
+        raise ConfigError(f"the weights add up to {weight}; accepted: at most {WEIGHT_MAX}")
+    return members
+
+
+def _account(invitation: Invitation) -> str:
+    return checksum_address(invitation.link.key.address)
+
+
+def _committee(names: Sequence[str], threshold: int | None) -> tuple[int, tuple[tuple[str, bytes], ...]]:
+    """Return the threshold, and the trustees with placeholders for their links, to check them before any is saved."""
+    return threshold or len(names) // 2 + 1, tuple((same_text(name), b"%d" % at) for at, name in enumerate(names))
+
+
+def _named_links(trustees: Sequence[tuple[str, bytes]], batch: Sequence[Invitation]) -> list[tuple[str, Link]]:
+    return [(name, one.link) for (name, _), one in zip(trustees, batch, strict=True)]
+
+
+def _are_for(batch: Sequence[Invitation], members: Sequence[Member], page: str) -> bool:
+    saved = [(one.member.identity, one.member.weight, one.page) for one in batch]
+    return saved == [(member.identity, member.weight, page) for member in members]
+
+
+async def _require_phase(session: Session, key: AccountKey, *phases: str) -> dict[str, Any]:
+    """Return the status, or raise Refused if the chain would refuse a change: no link is then saved in vain."""
+    status = await session.status()
+    if status["organiser"] != checksum_address(key.address):
+        raise Refused("no-organiser", f"the organiser of {session.name} is {status['organiser']}; choose it by --from")
+    if status["phase"] not in phases:
+        said = f"{session.name} is in the phase {status['phase']}; accepted: {' or '.join(phases)}"
+        raise Refused("wrong-phase", said)
+    return status
+
+
+async def _enrol(session: Session, key: AccountKey, invitations: Sequence[Invitation]) -> int:
+    voters = [(one.link, one.member.weight) for one in invitations]
+    with progress_bar() as bar:
+        task = bar.add_task("enrolling", total=len(voters))
+        return await organiser.invite(session, key, voters, lambda count: bar.advance(task, count))
+
+
+def open_secret(
+    desk: Desk,
+    title: str,
+    questions: Sequence[Question],
+    members: Sequence[Member],
+    *,
+    closes: int,
+    names: Sequence[str],
+    threshold: int | None,
+    minimum: int | None,
+    page: str,
+    json: bool,
+) -> None:
+    """Save the links, announce the election and enrol its voters."""
+    threshold, trustees = _committee(names, threshold)
+    title, least = same_text(title), minimum or min(MINIMUM, len(members))
+    check_secret(Announce(desk.name.encode(), VERSION, title, "", tuple(questions), closes, least, threshold, trustees))
+    lists = {TRUSTEE: [Member(name) for name, _ in trustees], VOTER: members}
+    files = {role: desk.files(role, must_exist=False) for role in lists}
+    for role, saved in files.items():
+        if saved.batches and not _are_for(saved.batches.get(1, []), lists[role], page):
+            said = f"{saved.path(1)} has links for other people, weights or another --page"
+            raise ConfigError(f"{said}; accepted: the same as before, another --links, or `election add-voters`")
+
+    async def work(session: Session, key: AccountKey) -> tuple[dict[str, Any], int]:
+        known = await session.ask("election")
+        own = {_account(one) for batch in files[TRUSTEE].batches.values() for one in batch}
+        if known is not None and known["trustees"][0]["link"] in own and files[VOTER].batches:
+            announced = known["title"], [*map(Question.of, known["questions"])]
+            if announced != (title, list(questions)):
+                raise Refused("election-exists", f"{desk.name} exists with other questions; accepted: another name")
+            warn(f"{desk.name} is announced already and keeps its end, threshold and minimum")
+        elif known is not None or await session.client.call("raclette_query", "election", [desk.name]):
+            said = f"there is an election {desk.name} already; to add voters: raclette election add-voters"
+            raise Refused("election-exists", f"{said} {desk.name} …")
+        elif any(saved.is_finished(1) or len(saved.batches) > 1 for saved in files.values()):
+            said = f"{files[VOTER].folder} has the links of an election {desk.name} that this chain does not have"
+            raise ConfigError(f"{said}; accepted: another --links for new links, or that election's --rpc")
+        for role, saved in files.items():
+            if not saved.batches:
+                saved.add(lists[role], page)
+        if known is None:
+            terms: dict[str, Any] = {"closes": closes, "threshold": threshold, "minimum": least}
+            links = _named_links(trustees, files[TRUSTEE].batches[1])
+            await organiser.announce(session, key, title=title, questions=questions, trustees=links, **terms)
+        history = files[VOTER].by_person()
+        new = await _enrol(session, key, [history[m.identity][0] for m in members if len(history[m.identity]) == 1])
+        return await session.status(), new
+
+    status, new = desk.run(work)
+    if urlsplit(page).hostname in ("localhost", "127.0.0.1", "::1"):
+        warn(f"links to {page} work only on this machine")
+    if status["threshold"] == 1:
+        warn("one trustee alone can read every ballot")
+    if least > status["voters"]:
+        warn(f"the minimum of {least} ballots exceeds the {status['voters']} voters; without more, there is no count")
+    current = {one["link"] for one in status["trustees"]}  # a restart changes them
+    held = [one for batch in files[TRUSTEE].batches.values() for one in batch if _account(one) in current]
+    paths = [*files[TRUSTEE].files_of(held, title), *files[VOTER].files_of(files[VOTER].batches[1], title)]
+    _report(status, f"election {desk.name} with secret ballots; voters: {status['voters']}", paths, json, new=new)
+
+
+def _report(status: dict[str, Any], done: str, paths: Sequence[Path], json: bool, **fields: Any) -> None:
+    lines = [done, *(f"{'mail merge' if path.suffix == '.csv' else 'QR slips'}: {path}" for path in paths)]
+    report(status | fields | {"files": list(map(str, paths))}, [*lines, next_step(status)], json)
+
+
+async def _files_to_send(session: Session, files: LinkFiles, invitations: Sequence[Invitation]) -> list[Path]:
+    """Return the files with these enrolled invitations, and warn of other links in them that do not work."""
+    paths, enrolled = files.files_of(invitations, (await session.status())["title"]), set(invitations)
+    for number, batch in files.batches.items():
+        others = [one for one in batch if one not in enrolled] if files.path(number) in paths else []
+        voters = [(one.member, await session.ask("voter", _account(one))) for one in others]
+        if void := [member for member, voter in voters if voter is None or voter["replaced"]]:
+            warn(f"{files.path(number)} also has links that are not valid; do not send them to {listing(void)}")
+    return paths
+
+
+def _refuse_second_links(invited: Sequence[Member], members: Sequence[Member]) -> None:
+    """Raise ConfigError if a new member may be an invited one, under a corrected or incomplete name or address."""
+    listed, known = ({one.identity for one in people} for people in (members, invited))
+    absent = {text: one for one in invited if one.identity not in listed for text in one.identity if text}
+    for member in members:
+        alike = next((absent[text] for text in member.identity if text in absent), None)
+        if alike is not None and member.identity not in known:
+            said = f"{member} may be {alike}, who has a link, and would get a second vote"
+            raise ConfigError(f"{said}; accepted: the name and address as before, or both if they are two people")
+
+
+def add_secret(desk: Desk, members: Sequence[Member], json: bool) -> None:
+    """Invite the members that have no link yet."""
+    files = desk.files(VOTER)
+    history = files.by_person()
+    for member in members:
+        if member.identity in history and (saved := history[member.identity][0].member).weight != member.weight:
+            raise ConfigError(f"{member} has a link of weight {saved.weight}; a weight cannot change")
+    _refuse_second_links([links[0].member for links in history.values()], members)
+    unfinished = {one for number, batch in files.batches.items() if not files.is_finished(number) for one in batch}
+
+    async def work(session: Session, key: AccountKey) -> tuple[dict[str, Any], int, list[Path]]:
+        status = await _require_phase(session, key, CEREMONY, VOTING)
+        roll = await _roll(session, files)
+        earlier = [history[member.identity] for member in members if member.identity in history]
+        waiting = [links[0] for links in earlier if len(links) == 1 and _account(links[0]) not in roll]
+        waiting = [one for one in waiting if not status["replaced"] or not await session.ask("voter", _account(one))]
+        if new := [member for member in members if member.identity not in history]:
+            if (weight := status["weight"] + sum(member.weight for member in new)) > WEIGHT_MAX:
+                raise ConfigError(f"all weights would add up to {weight}; accepted: at most {WEIGHT_MAX}")
+            waiting += files.add(new, next(iter(history.values()))[0].page)
+        added = await _enrol(session, key, waiting)
+        waiting += [links[0] for links in earlier if links[0] in unfinished and _account(links[0]) in roll]
+        return await session.status(), added, await _files_to_send(session, files, waiting)
+
+    status, added, paths = desk.run(work)
+    done = f"{added} more voter{'s' * (added != 1)} in {desk.name}"
+    done += f" ({len(members) - added} invited already)" * (len(members) > added)
+    _report(status, done, paths, json, new=added)
+
+
+async def _roll(session: Session, files: LinkFiles) -> dict[str, dict[str, Any]]:
+    """Return the election's current links by account. Raises ConfigError if the folder is another election's."""
+    block = hex((await session.status())["height"])
+    roll = {voter["account"]: voter for voter in await session.pages("voters", block)}
+    if roll and not any(_account(one) in roll for batch in files.batches.values() for one in batch):
+        raise ConfigError(f"no link in {files.folder} is enrolled in {session.name} on this chain; check --links")
+    return roll
+
+
+def _person(files: LinkFiles, who: str) -> list[Invitation]:
+    """Return the invitations of the one person with this name, mail address or both. Raises ConfigError."""
+    history = files.by_person()
+    found = [links for key, links in history.items() if key == member_of(who).identity or plain(who) in key]
+    if len(found) == 1 and who.strip():
+        return found[0]
+    if found:
+        said = f"{who!r} could be {listing(links[0].member for links in found)}"
+        raise ConfigError(f'{said}; accepted: one person, as "Name <address>"')
+    known = [text for links in history.values() for text in links[0].member[:2] if text]
+    raise ConfigError(f"{files.folder} has no voter {who!r}; {did_you_mean(who, known)}accepted: a name or address")
+
+
+@examples('raclette election replace board "Ann Meier" bo@example.org')
+@one_line_errors
+def replace(
+    election: Named,
+    voters: Annotated[list[str], typer.Argument(help="Names or mail addresses, as in the list of voters.")],
+    again: Annotated[bool, typer.Option("--again", help="Also replace a link that is itself a replacement.")] = False,
+    links: Links = None,
+    sender: From = None,
+    rpc: Rpc = DEFAULT_RPC,
+    wallet: Folder = None,
+    json: bool = Json,
+) -> None:
+    """Replace voters' unused links by new ones, in an election with secret ballots. The chain records how many."""
+    desk = Desk(election, links, sender, rpc, wallet)
+    files = desk.files(VOTER)
+    people = {found[0].link: found for found in (_person(files, who) for who in voters)}.values()
+
+    async def work(session: Session, key: AccountKey) -> tuple[dict[str, Any], list[Invitation], list[Path]]:
+        await _require_phase(session, key, CEREMONY, VOTING)
+        roll, old = await _roll(session, files), []
+        for history in people:
+            current = next((one for one in history if _account(one) in roll), None)
+            if current is None:
+                raise Refused("not-enrolled", f"no saved link of {history[0].member} is enrolled in {election}")
+            if roll[_account(current)]["ballots"]:
+                raise Refused("link-used", f"the link of {current.member} has voted, so it cannot be replaced")
+            if current != history[0] and current == history[-1] and not again:
+                path, _ = await _files_to_send(session, files, [current])
+                said = f"{current.member} has a new link already, in {path}"
+                raise Refused("replaced-already", f"{said}; to cancel that one too, add --again")
+            old.append(current)
+        # A later link than the enrolled one is from an interrupted run.
+        if lacking := [one for one, history in zip(old, people, strict=True) if one == history[-1]]:
+            files.add([one.member for one in lacking], lacking[0].page)
+        saved = files.by_person()
+        new = [saved[one.member.identity][-1] for one in old]
+        await organiser.replace(session, key, [(one.link, other.link) for one, other in zip(old, new, strict=True)])
+        return await session.status(), new, await _files_to_send(session, files, new)
+
+    status, new, paths = desk.run(work)
+    done = f"new links for {listing(one.member for one in new)}; the old ones no longer work"
+    _report(status, done, paths, json, new=len(new))
+
+
+@examples("raclette election restart board", "raclette election restart board --trustee Ann --trustee Dora")
+@one_line_errors
+def restart(
+    election: Named,
+    trustee: Trustees = None,
+    threshold: Threshold = None,
+    links: Links = None,
+    sender: From = None,
+    rpc: Rpc = DEFAULT_RPC,
+    wallet: Folder = None,
+    json: bool = Json,
+) -> None:
+    """Begin an unfinished key ceremony again, with new links. Without --trustee, trustees and threshold stay."""
+    desk = Desk(election, links, sender, rpc, wallet)
+    files = desk.files(TRUSTEE)
+
+    async def work(session: Session, key: AccountKey) -> tuple[dict[str, Any], list[Invitation]]:
+        status = await _require_phase(session, key, CEREMONY)
+        names = trustee or [one["name"] for one in status["trustees"]]
+        needed, trustees = _committee(names, threshold or (None if trustee else status["threshold"]))
+        check_secret(Restart(election.encode(), needed, trustees))
+        batch = files.add([Member(name) for name, _ in trustees], files.batches[max(files.batches)][0].page)
+        await organiser.restart(session, key, _named_links(trustees, batch), needed)
+        return await session.status(), batch
+
+    status, batch = desk.run(work)
+    _report(
+        status, f"attempt {status['attempt']} at the key of {election}", files.files_of(batch, status["title"]), json
+    )
+
+
+@examples("raclette election close board")
+@one_line_errors
+def close(
+    election: Named, sender: From = None, rpc: Rpc = DEFAULT_RPC, wallet: Folder = None, json: bool = Json
+) -> None:
+    """End the voting with secret ballots now, for good. It needs the election's minimum of ballots."""
+
+    async def work(session: Session, key: AccountKey) -> dict[str, Any]:
+        if (await session.status())["phase"] in (CEREMONY, VOTING):
+            await organiser.close(session, key)
+        return await session.status()
+
+    status = Desk(election, None, sender, rpc, wallet).run(work)
+    report(status, [f"{election} is closed: {turnout_of(status)}", next_step(status)], json)
+
+
+@examples("raclette election turnout board", "raclette election turnout board --csv turnout.csv")
+@one_line_errors
+def turnout(election: Named, links: Links = None, rpc: Rpc = DEFAULT_RPC, json: bool = Json, csv: Csv = None) -> None:
+    """List who has voted, from the organiser's links. `raclette election tally` shows the numbers without them."""
+    files = Desk(election, links, None, rpc, None).files(VOTER)
+
+    async def work(client: RpcClient) -> tuple[dict[str, dict[str, Any]], dict[str, Any]]:
+        session = Session(client, election)
+        return await _roll(session, files), await session.status()
+
+    roll, status = at_node(rpc, work)
+    columns, rows = ("name", "email", "weight", "voted"), []
+    for history in files.by_person().values():
+        voter = next((roll[account] for account in map(_account, history) if account in roll), None)
+        rows.append((*history[0].member[:3], voter and voter["ballots"] > 0))
+    if unknown := len(roll) - sum(row[-1] is not None for row in rows):
+        warn(f"enrolled links that are not in {files.folder}: {unknown}")
+    if csv is not None:
+        write_file(csv, to_csv([columns, *rows]), 0o600)
+    if json:
+        print_json(status | {"people": [dict(zip(columns, row, strict=True)) for row in rows]})
+    else:
+        print_table(turnout_of(status), columns, rows, numbers=("weight",))

@@ -1,0 +1,140 @@
+"""The state and result of an election with secret ballots, and the commands that verify and export it."""
+
+import io
+from collections.abc import Awaitable, Callable, Iterable
+from pathlib import Path
+from typing import Annotated, Any
+
+import typer
+
+from raclette.cli.commands import examples
+from raclette.cli.elections.election_deadline import format_time
+from raclette.cli.output import Json, console, fail, one_line_errors, print_json, print_pairs, print_table, readable
+from raclette.cli.progress_bars import progress_bar
+from raclette.cli.shared_options import DEFAULT_RPC, Folder, Rpc
+from raclette.cli.verified import Fingerprint, Reader, Verify, warn
+from raclette.ledgers.poll.secret.records import CEREMONY, CLOSED, VOID, VOTING
+from raclette.primitives.errors import Refused
+from raclette.store.files import write_file
+from raclette.store.spreadsheets import secret_counts
+from raclette.wallet.secret_elections import verification
+from raclette.wallet.secret_elections.export import write_archive
+from raclette.wallet.secret_elections.session import Session
+from raclette.wallet.secret_elections.verification import Audit
+
+Named = Annotated[str, typer.Argument(metavar="ELECTION", help="Name of an election with secret ballots.")]
+Check = Callable[[Session, Callable[[int, int], None]], Awaitable[Audit]]
+
+
+def report(result: dict[str, Any], lines: Iterable[str], json: bool) -> None:
+    """Print the result as JSON, or else the lines that are not empty."""
+    if json:
+        print_json(result)
+        return
+    for line in filter(None, lines):
+        console.print(readable(line), markup=False, soft_wrap=True)
+
+
+def turnout_of(status: dict[str, Any]) -> str:
+    """Describe how many have voted."""
+    weights = f", with weight {status['voted_weight']} of {status['weight']}" * (status["weight"] != status["voters"])
+    return f"{status['voted']} of {status['voters']} voters have voted{weights}"
+
+
+def next_step(status: dict[str, Any]) -> str:
+    """Describe what the election waits for; empty once it is counted."""
+    lacking = status["threshold"] - sum(one["decrypted"] for one in status["trustees"])
+    closes = f"closes at {format_time(status['closes_at'])}"
+    return {
+        CEREMONY: f"voting begins when the trustees have made the key, and {closes}",
+        VOTING: f"voting {closes}",
+        CLOSED: f"{max(1, lacking)} more of the trustees must run: raclette election decrypt {status['id']}",
+        VOID: f"there is no count: the minimum was {status['minimum']} ballots",
+    }.get(status["phase"], "")
+
+
+def print_trustees(status: dict[str, Any]) -> None:
+    """Print the trustees with their fingerprints and progress."""
+    rows = (
+        (one["name"], one["fingerprint"], f"{one['rounds']} of {status['rounds']}", one["decrypted"])
+        for one in status["trustees"]
+    )
+    title = f"{status['threshold']} of {len(status['trustees'])} trustees can decrypt"
+    print_table(title, ("trustee", "fingerprint", "rounds", "decrypted"), rows)
+
+
+def print_status(status: dict[str, Any]) -> None:
+    """Print questions, counts, trustees, turnout and the organiser's changes."""
+    for text, rows in secret_counts(status):
+        print_table(text, ("choice", "votes"), rows, numbers=("votes",))
+    print_trustees(status)
+    pairs = {"phase": status["phase"], "turnout": turnout_of(status), "minimum": status["minimum"]}
+    pairs |= {"late voters": status["late"], "replaced links": status["replaced"]}
+    print_pairs("", pairs | {"closed early": status["closed_early"], "fingerprint": status["fingerprint"]})
+    report(status, [next_step(status)], json=False)
+
+
+async def audited(session: Session, check: Check = verification.verify) -> Audit:
+    """Run a verification with a progress bar, and warn of what it could not check. Raises Refused."""
+    with progress_bar() as bar:
+        task = bar.add_task("verifying ballots", total=None)
+        audit = await check(session, lambda done, count: bar.update(task, completed=done, total=count))
+    if audit.lacks:
+        warn(audit.lacks)
+    return audit
+
+
+def _verified(reader: Reader, name: str) -> tuple[Audit, dict[str, Any], str]:
+    """Return the audit with its JSON and its line. Exits with code 1 if the election is false."""
+    try:
+        audit = reader.run(lambda client: audited(Session(client, name)))
+    except Refused as refused:
+        if refused.reason == "verification-failed":
+            fail(str(refused))
+        raise
+    status = audit.board.status
+    parts = ["the ceremony", f"{status['voted'] if audit.lacks else status['ballots']} ballots", "their sum"]
+    parts += [f"{len(audit.board.decryptions)} decryptions", "the result" if status["result"] else "no result yet"]
+    line = f"{name} is verified{' in part' * bool(audit.lacks)} at block {status['height']}: {', '.join(parts)}"
+    return audit, status | {"complete": audit.lacks is None, "lacks": audit.lacks}, line
+
+
+@examples("raclette election verify board")
+@one_line_errors
+def verify(
+    election: Named,
+    verify: Verify = False,
+    fingerprint: Fingerprint = None,
+    rpc: Rpc = DEFAULT_RPC,
+    wallet: Folder = None,
+    json: bool = Json,
+) -> None:
+    """Check an election with secret ballots from the chain: key, every ballot, sum, decryptions and result.
+
+    The exit code is 1 if any of them is false. It needs no account and no secret. With --verify, the validators'
+    signatures also prove that the node shows the real chain.
+    """
+    reader = Reader(rpc, wallet, verify, fingerprint)
+    _, result, line = _verified(reader, election)
+    if json:
+        reader.print_json(result)
+        return
+    print_status(result)
+    report(result, [line], json)
+    reader.print_block()
+
+
+@examples("raclette election export board --out board.bel")
+@one_line_errors
+def export(
+    election: Named,
+    out: Annotated[Path, typer.Option("--out", metavar="FILE", help="The archive to write, named *.bel.")],
+    rpc: Rpc = DEFAULT_RPC,
+    json: bool = Json,
+) -> None:
+    """Verify an election with secret ballots, and write it as an archive that belenios-tool checks."""
+    audit, result, line = _verified(Reader(rpc, None, verify=False, fingerprint=None), election)
+    archive = io.BytesIO()
+    write_archive(audit, archive)
+    write_file(out, archive.getvalue())
+    report(result | {"file": str(out), "bytes": archive.tell()}, [line, f"wrote {out}: {archive.tell():,} bytes"], json)

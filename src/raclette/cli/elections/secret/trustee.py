@@ -1,0 +1,103 @@
+"""A trustee's commands: the key ceremony and the decryption."""
+
+from pathlib import Path
+from typing import Annotated, Any
+
+import typer
+
+from raclette.cli import prompts
+from raclette.cli.commands import examples
+from raclette.cli.connection import at_node
+from raclette.cli.elections.secret.results import Named, audited, print_status, print_trustees, report, turnout_of
+from raclette.cli.elections.secret.secret_input import read_link, secret_in
+from raclette.cli.output import Json, errors, one_line_errors, readable
+from raclette.cli.shared_options import DEFAULT_RPC, Rpc
+from raclette.primitives.errors import ConfigError, Refused
+from raclette.primitives.keys import checksum_address
+from raclette.store.files import create_file
+from raclette.store.text_files import read_text
+from raclette.wallet.client import RpcClient
+from raclette.wallet.secret_elections import trustee
+from raclette.wallet.secret_elections.links import TRUSTEE, new_secret
+from raclette.wallet.secret_elections.session import Session
+
+
+def _say(line: str) -> None:
+    errors.print(readable(line), markup=False, soft_wrap=True)
+
+
+@examples("raclette election ceremony - --secret board.secret")
+@one_line_errors
+def ceremony(
+    context: typer.Context,
+    link: Annotated[str, typer.Argument(help="The trustee's link; - asks for it, unseen by other users.")],
+    secret: Annotated[Path, typer.Option(metavar="FILE", help="File to create for your secret. Keep it to decrypt.")],
+    rpc: Rpc = DEFAULT_RPC,
+    json: bool = Json,
+) -> None:
+    """Make an election's key together with the other trustees, and wait for them. The same command continues.
+
+    It uses the link's node, unless --rpc or RACLETTE_RPC names another.
+    """
+    if str(secret) == "-":
+        raise ConfigError("--secret is -; accepted: a file, in which the command saves your secret")
+    node, invitation = read_link(context, link, TRUSTEE, rpc)
+    account, shown = checksum_address(invitation.key.address), set()
+
+    def progress(status: dict[str, Any]) -> None:
+        done = min(one["rounds"] for one in status["trustees"])
+        slow = ", ".join(one["name"] for one in status["trustees"] if one["rounds"] == done)
+        if (line := f"round {done + 1} of {status['rounds']}: waiting for {slow}") not in shown:
+            shown.add(line)
+            _say(line)
+
+    async def work(client: RpcClient) -> dict[str, Any]:
+        session = Session(client, invitation.name)
+        status = await session.status()
+        own = next((one for one in status["trustees"] if one["link"] == account), None)
+        if own is None:
+            raise Refused("no-trustee", f"this link is no trustee's in attempt {status['attempt']} of {session.name}")
+        if not own["rounds"] and not secret.exists():
+            create_file(secret, f"Secret of a trustee of {session.name}, for the link {account}:\n{new_secret()}\n")
+            _say(f"your secret is in {secret}: keep it, private, until the result is published")
+        elif not own["rounds"] and account not in read_text(secret):
+            raise ConfigError(f"{secret} exists and is not for this link; accepted: a new file for each ceremony")
+        status = await trustee.hold_ceremony(session, invitation, secret_in(secret, "trustee's secret"), progress)
+        return status | {"trustee": next(one for one in status["trustees"] if one["link"] == account)}
+
+    result = at_node(node, work)
+    if not json:
+        print_trustees(result)
+    aloud = f"confirm to the others, aloud, that {result['trustee']['name']} has {result['trustee']['fingerprint']}"
+    report(result, [f"the key of {invitation.name} is made; {aloud}"], json)
+
+
+@examples("raclette election decrypt board --secret board.secret")
+@one_line_errors
+def decrypt(
+    election: Named,
+    secret: Annotated[Path, typer.Option(metavar="FILE", help="File with your secret; - asks for it.")] = Path("-"),
+    rpc: Rpc = DEFAULT_RPC,
+    json: bool = Json,
+) -> None:
+    """As a trustee, verify all ballots of a closed election, and decrypt their sum.
+
+    On a terminal, it first shows the turnout and the organiser's changes, and asks. The last trustee that is needed
+    publishes the result.
+    """
+    own = secret_in(secret, "trustee's secret")
+
+    async def work(client: RpcClient) -> dict[str, Any]:
+        session = Session(client, election)
+        audit = await audited(session, trustee.review)
+        status = audit.board.status
+        changes = f"late voters: {status['late']}; replaced links: {status['replaced']}"
+        _say(f"{turnout_of(status)}; {changes}; closed early: {readable(status['closed_early'])}")
+        if status["result"] is None and prompts.is_terminal():
+            typer.confirm("Decrypt the sum of these ballots?", err=True, abort=True)
+        return await trustee.decrypt(session, own, audit)
+
+    status = at_node(rpc, work)
+    if not json:
+        print_status(status)
+    report(status, ["the result is published: delete your secret" * bool(status["result"])], json)

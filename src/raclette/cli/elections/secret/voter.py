@@ -1,0 +1,117 @@
+"""`raclette election vote LINK`: a secret ballot. The credential for voting again is kept in the wallet's folder."""
+
+import re
+from collections.abc import Sequence
+from pathlib import Path
+from typing import Any
+
+from raclette.cli.connection import at_node
+from raclette.cli.elections.secret.results import next_step, report
+from raclette.cli.elections.secret.secret_input import ask, secret_in
+from raclette.cli.output import errors, readable
+from raclette.ledgers.poll.belenios.ballots import Question
+from raclette.primitives.errors import Refused
+from raclette.primitives.spelling import did_you_mean, same_text
+from raclette.store.files import create_file, make_folder
+from raclette.wallet.folder import Wallet
+from raclette.wallet.secret_elections import voter
+from raclette.wallet.secret_elections.links import Link
+from raclette.wallet.secret_elections.session import Session
+
+
+def who_could_learn(status: dict[str, Any]) -> str:
+    """Return the text that a voter reads before choosing."""
+    names, needed = ", ".join(one["name"] for one in status["trustees"]), status["threshold"]
+    who = f"Any {needed} of the trustees ({names}) together" if needed > 1 else f"Any one trustee ({names}) alone"
+    return (
+        f"Your choice is encrypted on this device. {who} could read it; they are to open only the total. The encrypted "
+        "ballot stays public for ever: leaked trustee secrets or future computers could reveal it. The organiser sees "
+        "whether you voted, and could use links that their owners leave unused. "
+        'If yours says "already used", report it.'
+    )
+
+
+def _blank_words(question: Question) -> list[str]:
+    """Return the words for a blank vote, except those that are answers."""
+    return [word for word in ("blank", "(blank)") if word not in map(str.casefold, question.answers)]
+
+
+def _rule(question: Question) -> str:
+    count = str(question.most) if question.least == question.most else f"{question.least} to {question.most}"
+    blank = _blank_words(question)[:1] if question.blank or not question.least else []
+    return ", or ".join([f"choose {count}" + ", separated by commas" * (question.most > 1), *blank])
+
+
+def _has_numbers(question: Question) -> bool:
+    """Return whether a typed number can stand for an answer without being mistaken for one, as 2 for "2 years"."""
+    places = range(1, len(question.answers) + 1)
+    return not any(
+        answer.isdecimal() or any(int(digits) in places and int(digits) != at for digits in re.findall(r"\d+", answer))
+        for at, answer in enumerate(question.answers, 1)
+    )
+
+
+def _numbers_of(typed: str, question: Question) -> list[int]:
+    """Return the answers that a text names: as written, ignoring case, by number from 1, or several with commas."""
+    for form in (str, lambda text: same_text(text).casefold()):
+        if len(alike := [at for at, one in enumerate(question.answers) if form(one) == form(typed.strip())]) == 1:
+            return alike
+    if _has_numbers(question) and typed.strip() in map(str, range(1, len(question.answers) + 1)):
+        return [int(typed) - 1]
+    if "," in typed:
+        return [number for part in typed.split(",") for number in _numbers_of(part, question)]
+    accepted = f"{did_you_mean(typed, question.answers)}accepted: {', '.join(question.answers)}"
+    raise Refused("unknown-choice", f"{question.text!r} has no choice {typed.strip()!r}; {accepted}")
+
+
+def selection_of(typed: Sequence[str], question: Question) -> list[int]:
+    """Return the numbers, from 0, of the answers to one question. Raises Refused."""
+    if len(typed) == 1 and typed[0].strip().casefold() in _blank_words(question):
+        numbers = []
+    else:
+        numbers = [number for one in typed for number in _numbers_of(one, question)]
+    if len(set(numbers)) < len(numbers):
+        raise Refused("bad-choice", f"{question.text!r}: a choice is named twice; accepted: each once")
+    if not question.least <= len(numbers) <= question.most and (numbers or not question.blank):
+        raise Refused("bad-choice", f"{question.text!r}: {len(numbers)} chosen; {_rule(question)}")
+    return sorted(numbers)
+
+
+def _choose(questions: Sequence[Question], choices: Sequence[str]) -> list[list[int]]:
+    if choices and len(questions) == 1:
+        return [selection_of(choices, questions[0])]
+    if choices and len(choices) != len(questions):
+        said = f"{len(choices)} arguments for {len(questions)} questions"
+        raise Refused("bad-choice", f"{said}; accepted: one for each, with commas between its choices; or none")
+    if choices:
+        return [selection_of([typed], question) for typed, question in zip(choices, questions, strict=True)]
+    selected = []
+    for question in questions:
+        has_numbers = _has_numbers(question)
+        answers = (f"  {f'{at}.' if has_numbers else '-'} {one}" for at, one in enumerate(question.answers, 1))
+        errors.print("\n".join(map(readable, (question.text, *answers))), markup=False, soft_wrap=True)
+        selected.append(selection_of([ask(_rule(question).capitalize())], question))
+    return selected
+
+
+def vote_secret(
+    node: str, link: Link, choices: Sequence[str], given: Path | None, wallet: Path | None, json: bool
+) -> None:
+    """Check the link, ask for the choices unless they are given, and cast the ballot."""
+    path = given or Wallet(wallet).folder / "ballots" / f"credential-{link.key.address.hex()}"
+    credential = voter.read_credential(secret_in(path, "credential")) if given or path.exists() else None
+    status = at_node(node, lambda client: voter.check_link(Session(client, link.name), link, credential))
+    for line in (f"{status['title']} (fingerprint {status['fingerprint']})", who_could_learn(status)):
+        errors.print(readable(line), markup=False, soft_wrap=not errors.is_terminal)
+    selected = _choose([*map(Question.of, status["questions"])], choices)
+    if credential is None:
+        make_folder(path.parent)
+        create_file(path, (credential := voter.new_credential()) + "\n")
+    own = credential
+    counted = at_node(node, lambda client: voter.vote(Session(client, link.name), link, own, selected))
+    kept = None if str(path) == "-" else str(path)
+    lines = [f"your vote is counted, in block {counted.block}", f"receipt: {counted.receipt}"]
+    lines.append(f"{next_step(status)}; until then you can vote again, and the last ballot counts")
+    lines.append(f"voting again needs the secret credential in {kept}" * bool(kept))
+    about = {"election": link.name, "fingerprint": status["fingerprint"], "credential_file": kept}
+    report(about | counted._asdict(), lines, json)

@@ -1,0 +1,347 @@
+"""Command `raclette dev`: an in-process chain for contract development."""
+
+import asyncio
+import ctypes
+import os
+import signal
+import time
+from contextlib import suppress
+from pathlib import Path
+from typing import TYPE_CHECKING, Annotated, Any
+
+import typer
+
+from raclette.cli.commands import examples
+from raclette.cli.options import given
+from raclette.cli.output import Json, console, errors, one_line_errors
+from raclette.primitives.errors import ConfigError
+from raclette.wallet.rpc_errors import Unreachable
+
+if TYPE_CHECKING:  # help needs none of it
+    from raclette.cli.ethereum.dev_screen import Screen
+    from raclette.dev.backend import DevBackend
+    from raclette.dev.chain import DevChain
+    from raclette.dev.start import StartOptions
+    from raclette.rpc.http.server import RpcServer
+
+PORT = 8545
+_COMPILE = (
+    "from raclette.ledgers.evm.native.machine import kernels; "
+    "from raclette.chain.compiled_functions import enable_compiled_functions; "
+    "kernels(); enable_compiled_functions()"
+)
+# CPU seconds after which an uncached EVM is compiled: as long as compiling takes. Short test suites on CI machines
+# without a cache finish before that.
+_COMPILE_AFTER_S = 10.0
+# Options that apply only to a new chain.
+_BEGINNING = {
+    "accounts",
+    "balance",
+    "base_fee",
+    "chain_id",
+    "derivation_path",
+    "gas_limit",
+    "hardfork",
+    "mnemonic",
+    "timestamp",
+}
+# Panels of the help.
+_BLOCKS, _ACCOUNTS, _OTHER, _KEPT, _ASKERS = "Blocks", "Accounts", "Forking", "Save and restore", "Access"
+# The fields arg_start and arg_end of /proc/self/stat, counted after the process name.
+_ARGUMENTS = slice(45, 47)
+
+
+def hide_argument(secret: str) -> None:
+    """Overwrite `secret` with asterisks in this process's arguments; does nothing outside Linux.
+
+    The secret was visible until now, unlike an environment variable.
+    """
+    data = os.fsencode(secret)
+    if not data:
+        return
+    with suppress(OSError, ValueError):
+        state = Path("/proc/self/stat").read_text("utf-8", "replace").rpartition(")")[2].split()
+        begin, end = map(int, state[_ARGUMENTS])
+        arguments = Path("/proc/self/cmdline").read_bytes()
+        if not begin or len(arguments) != end - begin:
+            return
+        place = arguments.find(data)
+        while place >= 0:
+            ctypes.memset(begin + place, ord("*"), len(data))
+            place = arguments.find(data, place + len(data))
+
+
+@examples(
+    "raclette dev",
+    "raclette dev --port 8546 --block-time 12",
+    "raclette dev --accounts 3 --balance 1000 --hardfork cancun",
+    "raclette dev --fork https://mainnet.example/key --fork-block 23000000",
+    "raclette dev --folder my-chain",
+    "raclette dev --state state.json",
+    "raclette dev --json --seconds 30",
+)
+@one_line_errors
+def dev(
+    context: typer.Context,
+    port: Annotated[int, typer.Option(min=0, max=65_535, help="Port of the JSON-RPC. 0: any free one.")] = PORT,
+    quiet: Annotated[bool, typer.Option("--quiet", help="Do not print a line for each block.")] = False,
+    seconds: Annotated[float | None, typer.Option(min=0, help="Stop after this many seconds.")] = None,
+    json: bool = Json,
+    block_time: Annotated[
+        float | None,
+        typer.Option(
+            min=0.01, help="Seconds between blocks, instead of one for each transaction.", rich_help_panel=_BLOCKS
+        ),
+    ] = None,
+    no_mining: Annotated[
+        bool,
+        typer.Option(
+            "--no-mining",
+            help="Mine blocks only on request (`raclette chain mine`, evm_mine).",
+            rich_help_panel=_BLOCKS,
+        ),
+    ] = False,
+    timestamp: Annotated[
+        int | None,
+        typer.Option(
+            min=1,
+            max=2**40,
+            help="Begin at this time, in seconds since 1970 (default: now).",
+            rich_help_panel=_BLOCKS,
+        ),
+    ] = None,
+    hardfork: Annotated[
+        str,
+        typer.Option(help="EVM version, such as cancun (default: the newest).", rich_help_panel=_BLOCKS),
+    ] = "",
+    gas_limit: Annotated[
+        int | None,
+        typer.Option(min=21_000, help="Gas limit of a block (default: 30,000,000).", rich_help_panel=_BLOCKS),
+    ] = None,
+    base_fee: Annotated[
+        int | None,
+        typer.Option(
+            min=0,
+            help="Initial base fee in wei per gas (default: 1 gwei). 0 keeps gas free.",
+            metavar="WEI",
+            rich_help_panel=_BLOCKS,
+        ),
+    ] = None,
+    chain_id: Annotated[
+        int | None, typer.Option(min=1, help="Chain id (default: 31337).", rich_help_panel=_BLOCKS)
+    ] = None,
+    accounts: Annotated[
+        int, typer.Option(min=1, max=1_000, help="Number of funded accounts.", rich_help_panel=_ACCOUNTS)
+    ] = 10,
+    balance: Annotated[
+        int, typer.Option(min=0, max=10**12, help="Initial balance of each account, in ETH.", rich_help_panel=_ACCOUNTS)
+    ] = 10_000,
+    mnemonic: Annotated[
+        str,
+        typer.Option(
+            envvar="RACLETTE_MNEMONIC",
+            help="Recovery phrase of the accounts (default: test test … junk, as in Anvil and Hardhat). Pass a "
+            "secret phrase in the environment variable: other users of this machine can see arguments.",
+            metavar="PHRASE",
+            rich_help_panel=_ACCOUNTS,
+        ),
+    ] = "",
+    derivation_path: Annotated[
+        str,
+        typer.Option(
+            help="Derivation path of the accounts (default: m/44'/60'/0'/0).", metavar="PATH", rich_help_panel=_ACCOUNTS
+        ),
+    ] = "",
+    fork: Annotated[
+        str,
+        typer.Option(
+            metavar="URL",
+            envvar="RACLETTE_FORK",
+            help="Fork the chain of this node; accounts and contracts are fetched on demand. Pass a URL with an API "
+            "key in the environment variable.",
+            rich_help_panel=_OTHER,
+        ),
+    ] = "",
+    fork_block: Annotated[
+        str,
+        typer.Option(
+            metavar="BLOCK",
+            help="Block to fork from: a number, safe or finalized (default: the latest).",
+            rich_help_panel=_OTHER,
+        ),
+    ] = "",
+    folder: Annotated[
+        Path | None, typer.Option(help="Store the chain here and resume it next time.", rich_help_panel=_KEPT)
+    ] = None,
+    state: Annotated[
+        Path | None,
+        typer.Option(
+            help="Load the state from this file if it exists, and save it there on exit. For the state files of "
+            "other programs, use --init.",
+            rich_help_panel=_KEPT,
+        ),
+    ] = None,
+    init: Annotated[
+        Path | None,
+        typer.Option(
+            help="Load accounts from this file without changing it: a genesis, or a state that this command, "
+            "Anvil or `geth dump` saved.",
+            rich_help_panel=_KEPT,
+        ),
+    ] = None,
+    host: Annotated[
+        str,
+        typer.Option(
+            help="Address to listen on. With any other than loopback, other machines can spend from the accounts.",
+            rich_help_panel=_ASKERS,
+        ),
+    ] = "127.0.0.1",
+    name: Annotated[
+        list[str] | None,
+        typer.Option(
+            help="Additional host name to accept, such as a container's.", metavar="HOST", rich_help_panel=_ASKERS
+        ),
+    ] = None,
+    origin: Annotated[
+        list[str] | None,
+        typer.Option(
+            help="Allowed web origin, such as https://remix.ethereum.org. Local origins are always allowed.",
+            rich_help_panel=_ASKERS,
+        ),
+    ] = None,
+) -> None:
+    """Start a development chain for contracts: ten funded accounts and an instant block for each transaction.
+
+    Replaces Anvil or Hardhat's node for Foundry, Hardhat, viem, ethers, web3.py and MetaMask. The methods
+    evm_*, anvil_* and hardhat_* change time and state. With --json: a line when ready, then one per block.
+    """
+    import uvloop
+
+    from raclette.cli.ethereum.dev_functions import FunctionNames
+    from raclette.cli.ethereum.dev_screen import Screen
+    from raclette.dev.backend import DevBackend
+    from raclette.dev.rpc_table import LIMITS, Plan, methods_of
+    from raclette.dev.start import StartOptions
+    from raclette.dev.state_files import fingerprint
+    from raclette.explorer import Explorer
+    from raclette.rpc.config import RpcConfig
+    from raclette.rpc.http.server import RpcServer
+    from raclette.store.shared_folder import served_folder
+
+    for secret in (fork, mnemonic):
+        hide_argument(secret)
+    if no_mining and block_time is not None:
+        raise ConfigError("--no-mining and --block-time exclude each other")
+    if folder is not None and state is not None:
+        raise ConfigError("--state is for chains without a --folder, which keeps everything")
+    if folder is not None and init is not None:
+        raise ConfigError("--init is for chains without a --folder, which goes on with its own accounts")
+    chosen: dict[str, Any] = {"chain_id": chain_id, "accounts": accounts, "ether": balance, "timestamp": timestamp}
+    chosen |= {"gas_limit": gas_limit, "base_fee": base_fee, "hardfork": hardfork.strip().lower() or None}
+    chosen |= {"phrase": mnemonic} if mnemonic else {}
+    chosen |= {"path": derivation_path} if derivation_path else {}
+    is_chosen = bool(_BEGINNING & given(context))
+    options = StartOptions(Plan(**chosen), is_chosen, folder, state, init, fork or None, _read_block(fork_block))
+    config = RpcConfig(host, port, tuple(origin or ()), tuple(name or ()), LIMITS, served_folder())
+    # Foundry's and Hardhat's artifacts in the current folder, and the sources that the explorer has verified.
+    artifacts, verified = (Path("out"), Path("artifacts")), folder and folder / "contracts"
+    screen = Screen(json, quiet, FunctionNames(artifacts, verified))
+    began = "" if state is None else fingerprint(state)
+    backend = DevBackend(_open(options, screen), screen.block)
+    backend.on_words = screen.words
+    screen.code_at = lambda address: backend.dev.ledger.code(address, backend.dev.state)
+    explorer = Explorer(contracts=artifacts, keep_in=verified)
+    server = RpcServer(backend, config, methods_of(backend, options.plan, screen.trouble), explorer)
+    try:
+        # Ctrl-C, SIGTERM and closing the terminal are how it is meant to end.
+        with suppress(KeyboardInterrupt, asyncio.CancelledError):
+            uvloop.run(_run(backend, server, 0 if no_mining else block_time, seconds, screen))
+        if state is not None:
+            state = _write(state, backend.dev, began)
+    finally:
+        backend.dev.store.close()
+    if not json:
+        kept = folder or state
+        console.print("stopped" + (f"; kept in {kept}" if kept else ""), markup=False)
+
+
+def _read_block(text: str) -> int | str | None:
+    from raclette.chain.genesis import UINT64_MAX, quantity
+    from raclette.dev.fork.genesis import TAGS
+
+    word = text.strip().lower().replace("_", "").replace(",", "")
+    if word in TAGS or not word:
+        return word or None
+    return quantity(word, "--fork-block", high=UINT64_MAX)
+
+
+def _open(options: "StartOptions", screen: "Screen") -> "DevChain":
+    """Open the chain. Raises Unreachable if the forked chain's node does not answer."""
+    from raclette.dev.fork.node import Elsewhere
+    from raclette.dev.start import start
+
+    try:
+        return asyncio.run(start(options, screen.trouble))
+    except Elsewhere as wrong:
+        if wrong.reason in ("fork-unreachable", "fork-slow"):
+            raise Unreachable(str(wrong)) from None
+        raise
+
+
+def _write(state: Path, chain: "DevChain", began: str) -> Path:
+    """Save the state and return the file, which has another name if another program changed `state` since `began`."""
+    from raclette.dev.state_files import place_for, write
+    from raclette.store.files import write_file
+
+    place = place_for(state, began)
+    if place != state:
+        errors.print(f"{state} has changed meanwhile; this state is in {place}", markup=False, soft_wrap=True)
+    write_file(place, write(chain))
+    return place
+
+
+async def _run(
+    backend: "DevBackend", server: "RpcServer", block_time: float | None, seconds: float | None, screen: "Screen"
+) -> None:
+    from raclette.live.addresses import host_and_port
+
+    task = asyncio.current_task()
+    if task is not None:
+        for number in (signal.SIGTERM, signal.SIGHUP):
+            asyncio.get_running_loop().add_signal_handler(number, task.cancel)
+    try:
+        host, taken = await server.start()
+    except ConfigError as wrong:
+        raise ConfigError(f"{wrong}; --port names another, and 0 any free one") from None
+    quicken = asyncio.create_task(_quicken())
+    try:
+        if block_time is not None:
+            backend.mine_every(block_time)
+        screen.begin(backend.dev, f"http://{host_and_port(host, taken)}", block_time)
+        await (asyncio.Event().wait() if seconds is None else asyncio.sleep(seconds))
+    finally:
+        quicken.cancel()
+        backend.close()
+        screen.catch_up()
+        await asyncio.gather(server.stop(), quicken, return_exceptions=True)
+        if backend.dev.origin is not None:
+            await backend.dev.origin.close()
+
+
+async def _quicken() -> None:
+    """Load the native EVM, compiling it if needed. Until then contracts run in plain Python."""
+    from raclette.chain.compiled_functions import enable_compiled_functions
+    from raclette.compiler.machine_code import why_unavailable
+    from raclette.ledgers.evm.ledger import best_machine
+    from raclette.ledgers.evm.native.machine import is_compiled
+    from raclette.live.compiler_process import run_in_subprocess
+
+    if why_unavailable():
+        return
+    if not is_compiled():
+        while time.process_time() < _COMPILE_AFTER_S:
+            await asyncio.sleep(1)
+        await run_in_subprocess(_COMPILE)
+    if is_compiled():
+        best_machine()
+        enable_compiled_functions()

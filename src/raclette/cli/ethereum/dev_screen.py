@@ -1,0 +1,226 @@
+"""Output of `raclette dev`: the funded accounts, then a line for each block and transaction."""
+
+import asyncio
+import time
+from collections.abc import Callable, Iterator, Sequence
+from ipaddress import ip_address
+from typing import Any
+from urllib.parse import urlsplit
+
+from rich.segment import Segment, Segments
+from rich.style import Style
+from rich.text import Text
+
+from raclette.chain.ledger import Transaction
+from raclette.cli.ethereum.dev_functions import FunctionNames
+from raclette.cli.output import console, print_json, readable
+from raclette.dev.chain import DevChain, Mined
+from raclette.dev.fork.remote_state import Origin
+from raclette.dev.plan import keys_of
+from raclette.ledgers.evm.contract import Result
+from raclette.primitives.amounts import format_amount
+from raclette.primitives.keys import checksum_address
+from raclette.rpc.read_only_calls import failure_of
+from raclette.rpc.render import hex_data
+
+# Accounts that are shown with their keys, in two lines each.
+SHOWN_MAX = 10
+# Seconds for which block output is buffered: printing a block costs more than making one.
+PRINT_S = 0.05
+# Characters shown of a function's name.
+FUNCTION_NAME_MAX = 28
+_NUMBER, _SAID, _WRONG = Style.parse("bold"), Style.parse("cyan"), Style.parse("red")
+_INDENT = " " * 15
+
+
+class Screen:
+    """Printer of the chain's events as text or JSON. `quiet` omits blocks."""
+
+    def __init__(self, json: bool = False, quiet: bool = False, functions: FunctionNames | None = None) -> None:
+        self._json, self._quiet = json, quiet
+        self._functions = functions or FunctionNames()
+        # Returns the contract code at an address, on the head's state.
+        self.code_at: Callable[[bytes], bytes] = lambda address: b""
+        # Blocks to print, with the contract code and call data of each transaction.
+        self._waiting: list[tuple[Mined, list[tuple[bytes, bytes]]]] = []
+        self._trouble = ""
+
+    def begin(self, chain: DevChain, url: str, block_time: float | None) -> None:
+        """Announce that the chain is ready."""
+        if self._json:
+            print_json(described(chain, url))
+        else:
+            how_to_use(chain, url, block_time)
+
+    def block(self, mined: Mined) -> None:
+        """Report a new block."""
+        if self._quiet:
+            return
+        if self._json:
+            print_json(told(mined))
+            return
+        if not self._waiting:
+            asyncio.get_running_loop().call_later(PRINT_S, self._print_soon)
+        details = [transaction.detail for transaction in mined.executed.transactions]
+        calls = [(self.code_at(one.to) if one.to and one.data else b"", one.data) for one in details]
+        self._waiting.append((mined, calls))
+
+    def _print_soon(self) -> None:
+        """Search the contracts' artifacts in a thread, so that RPC goes on meanwhile; then print."""
+        contracts = {code: data for _, calls in self._waiting for code, data in calls if code}
+        search = asyncio.get_running_loop().run_in_executor(None, self._functions.of, contracts.items())
+        search.add_done_callback(lambda _: self.catch_up())
+
+    def catch_up(self) -> None:
+        """Print the buffered lines."""
+        if self._waiting:
+            blocks, self._waiting = self._waiting, []
+            lines = [part for mined, calls in blocks for part in shown(mined, self._functions.of(calls))]
+            console.print(Segments(lines), soft_wrap=True, end="")
+
+    def words(self, lines: Sequence[str]) -> None:
+        """Print the console.log output of a contract call."""
+        self.catch_up()
+        if self._json:
+            print_json({"event": "console", "lines": lines})
+        elif not self._quiet:
+            for line in lines:
+                console.print(Text(_INDENT + readable(line), style=_SAID), soft_wrap=True)
+
+    def trouble(self, line: str) -> None:
+        """Print a warning, unless it repeats the previous one; clients retry often."""
+        if line == self._trouble:
+            return
+        self._trouble = line
+        self.catch_up()
+        if self._json:
+            print_json({"event": "trouble", "message": line})
+        else:
+            console.print(Text(readable(line), style="yellow"), soft_wrap=True)
+
+
+def described(chain: DevChain, url: str) -> dict[str, Any]:
+    """Return the first line of --json."""
+    keys = [{"address": checksum_address(key.address), "key": hex_data(key.secret)} for key in keys_of(chain.genesis)]
+    place = {} if chain.origin is None else {"continues": chain.origin.place.to_json()}
+    return {
+        "event": "ready",
+        "rpc": url,
+        "explorer": f"{url}/explorer",
+        "chain_id": chain.genesis.chain_id,
+        "accounts": keys,
+    } | place
+
+
+def how_to_use(chain: DevChain, url: str, block_time: float | None) -> None:
+    """Print the endpoint, the accounts and the warnings."""
+    keys = keys_of(chain.genesis)
+    if block_time is None:
+        blocks = "a block for each transaction"
+    else:
+        blocks = f"a block every {block_time:g} s" if block_time else "blocks when asked for"
+    lines = [f"Chain {chain.genesis.chain_id} on {url}, {blocks}.", f"See it: {url}/explorer"]
+    if chain.origin is not None:
+        lines += _about_origin(chain.origin)
+    lines.append("")
+    for index, key in enumerate(keys[:SHOWN_MAX]):
+        money = format_amount(chain.ledger.query("balance", [key.address], chain.state))
+        lines += [f"{index:2}  {checksum_address(key.address)}  {money} ETH", f"    {hex_data(key.secret)}"]
+    if len(keys) > SHOWN_MAX:
+        lines.append(f"    and {len(keys) - SHOWN_MAX} more: --json lists them")
+    for line in lines:
+        console.print(line, markup=False, highlight=False, soft_wrap=True)
+    console.print()
+    console.print(Text("These keys are public. Real funds sent to these accounts will be lost.", style="bold red"))
+    if not is_for_this_machine(url):
+        warning = "Any client that reaches this port can use them, change the chain and make it request any URL."
+        console.print(Text(warning, style="bold red"), soft_wrap=True)
+    console.print("Ctrl-C ends it.")
+    console.print()
+
+
+def _about_origin(origin: Origin) -> list[str]:
+    node = "what is already here" if origin.node is None else origin.node.name
+    return [
+        f"It continues {origin.place.said}, from {node}.",
+        "Its state roots are its own: they hold what changes here, not that chain's state.",
+    ]
+
+
+def is_for_this_machine(url: str) -> bool:
+    """Return whether the URL's host is a loopback address."""
+    name = urlsplit(url).hostname or ""
+    return name == "localhost" or ip_address(name).is_loopback
+
+
+# Blocks
+
+
+def told(mined: Mined) -> dict[str, Any]:
+    """Return a block's line of --json."""
+    header, transactions = mined.executed.header, mined.executed.transactions
+    said = mined.said or [()] * len(transactions)
+    return {
+        "event": "block",
+        "number": header.number,
+        "hash": hex_data(header.hash),
+        "timestamp": header.timestamp,
+        "gas_used": header.gas_used,
+        "transactions": [
+            {
+                "hash": hex_data(transaction.hash),
+                "from": checksum_address(transaction.sender),
+                "to": None if transaction.detail.to is None else checksum_address(transaction.detail.to),
+                "created": None if result.created is None else checksum_address(result.created),
+                "gas_used": result.gas_used,
+                "failure": why_failed(result),
+                "console": list(lines),
+            }
+            for transaction, result, lines in zip(transactions, mined.results, said, strict=True)
+        ],
+    }
+
+
+def shown(mined: Mined, functions: Sequence[str] = ()) -> Iterator[Segment]:
+    """Yield a block's text lines. `functions` has the name of what each transaction calls, or ""."""
+    header = mined.executed.header
+    count = len(mined.executed.transactions)
+    what = f"{count} transaction{'' if count == 1 else 's'}, {header.gas_used:,} gas" if count else "empty"
+    clock = time.strftime("%Y-%m-%d %H:%M:%S", time.localtime(header.timestamp))
+    yield Segment(f"block {header.number}", _NUMBER)
+    yield Segment(f"  {clock}  {what}\n")
+    said = mined.said or [()] * count
+    rows = zip(mined.executed.transactions, mined.results, said, functions or [""] * count, strict=True)
+    for transaction, result, lines, function in rows:
+        yield Segment(f"  {hex_data(transaction.hash[:4])}…  {what_it_does(transaction, result, function)}\n")
+        for text in lines:
+            yield Segment(f"{_INDENT}{readable(text)}\n", _SAID)
+        if (failure := why_failed(result)) is not None:
+            yield Segment(f"{_INDENT}{readable(failure)}\n", _WRONG)
+
+
+def what_it_does(transaction: Transaction, result: Result, function: str = "") -> str:
+    """Describe a transaction in one line; without the name of its `function`, by the selector."""
+    detail, gas = transaction.detail, f"{result.gas_used:,} gas"
+    if detail.to is None:
+        return f"creates {'nothing' if result.created is None else checksum_address(result.created)}, {gas}"
+    value = f"{format_amount(detail.value)} ETH" if detail.value else ""
+    if not detail.data:
+        return f"sends {value or 'nothing'} to {_short(detail.to)}, {gas}"
+    cut = function if len(function) <= FUNCTION_NAME_MAX else function[: FUNCTION_NAME_MAX - 1] + "…"
+    called = readable(cut) or hex_data(detail.data[:4])
+    return f"calls {called} of {_short(detail.to)}{value and ' with ' + value}, {gas}"
+
+
+def why_failed(result: Result) -> str | None:
+    """Return the failure reason, or the selector of a custom error; None on success."""
+    if result.error is None:
+        return None
+    said = str(failure_of(result))
+    is_silent = result.error == "revert" and ":" not in said and result.output
+    return f"{said}: error {hex_data(result.output[:4])}" if is_silent else said
+
+
+def _short(address: bytes) -> str:
+    text = checksum_address(address)
+    return f"{text[:6]}…{text[-4:]}"

@@ -1,0 +1,1 @@
+"""Commands that simulate, hunt, examine and compare protocols and ledgers."""

@@ -1,0 +1,195 @@
+"""Command `raclette lab compare`: all protocols on one workload and network, with and without faults."""
+
+import shlex
+from collections.abc import Sequence
+from functools import partial
+from pathlib import Path
+from typing import TYPE_CHECKING, Annotated, Any
+
+import typer
+
+from raclette.cli.commands import examples
+from raclette.cli.extras import DRAWING, need
+from raclette.cli.laboratory.recommendations import choose, only_here, places_of
+from raclette.cli.options import given, refuse, typed
+from raclette.cli.output import USAGE, Json, console, fail, interrupted, one_line_errors, print_json, print_table
+from raclette.cli.progress_bars import progress_bar
+from raclette.cli.results import PAGE, report_for, write_report
+from raclette.cli.values import read_value
+from raclette.ledgers import DEFAULT_LEDGER
+from raclette.live.process_usage import usable_cores
+from raclette.primitives.defaults import DEFAULT_PROTOCOL
+from raclette.primitives.errors import ConfigError
+
+if TYPE_CHECKING:
+    from raclette.lab.compare import Comparison, Row
+
+
+@examples(
+    "raclette lab compare",
+    "raclette lab compare --which --out chosen",
+    "raclette lab compare --which --nodes 7 --distance 30 --uplink 20 --rate 500",
+    f"raclette lab compare --protocols {DEFAULT_PROTOCOL},simplex --nodes 7 --network internet-2019 --seeds 10",
+    "raclette lab compare --protocols hotstuff,simplex,nakamoto --set simplex.delta_ms=500 --out compared",
+)
+@one_line_errors
+def compare(
+    context: typer.Context,
+    protocols: Annotated[str, typer.Option(help="Comma-separated names (default: all).")] = "",
+    nodes: Annotated[int, typer.Option("--nodes", "-n", min=4, help="Number of nodes.")] = 10,
+    network: Annotated[str, typer.Option(help="Network model: lan, wan, internet-2019.")] = "wan",
+    seeds: Annotated[int, typer.Option(min=1, help="Runs of each protocol in each case.")] = 3,
+    seed: Annotated[int, typer.Option(min=0, help="The first seed.")] = 1,
+    seconds: Annotated[int, typer.Option(min=3, help="Virtual seconds of load; faults fill the middle third.")] = 60,
+    warm_up: Annotated[
+        int | None,
+        typer.Option(
+            min=0, help="Initial seconds of load that latency, throughput and traffic exclude (default: a tenth)."
+        ),
+    ] = None,
+    rate: Annotated[int, typer.Option(min=1, help="Transactions per virtual second.")] = 2,
+    ledger: Annotated[str, typer.Option(help="Ledger: see `raclette ledger list`. It decides what is sent.")] = "bank",
+    depth: Annotated[
+        int, typer.Option(min=1, help="Blocks below the head at which proof of work counts as final.")
+    ] = 6,
+    put: Annotated[
+        list[str] | None,
+        typer.Option("--set", metavar="PROTOCOL.KEY=VALUE", help="A parameter of one protocol; repeatable."),
+    ] = None,
+    out: Annotated[Path | None, typer.Option(help="Write report, figures and numbers into this folder.")] = None,
+    which: Annotated[
+        bool,
+        typer.Option("--which", help="Recommend a protocol: latency against load in several networks, and faults."),
+    ] = False,
+    full: Annotated[
+        bool, typer.Option("--full", help="With --which: also 50 and 100 replicas; prints a time estimate first.")
+    ] = False,
+    distance: Annotated[
+        int, typer.Option(min=1, max=10_000, help="With --which: one-way latency of your network in ms.")
+    ] = 20,
+    uplink: Annotated[int, typer.Option(min=1, max=100_000, help="With --which: Mbit/s of each of your nodes.")] = 100,
+    jobs: Annotated[int, typer.Option(min=0, help="Processes; 0: one for each core.")] = 0,
+    json: bool = Json,
+) -> None:
+    """Compare protocols on one workload and network: latency to finality, throughput, messages and bytes.
+
+    Also measures the effect of a crashed leader, an equivocator and a partition. The findings do not affect the exit
+    code.
+    """
+    from raclette.lab.compare import Comparison, is_by_depth, jobs_of, run_comparison
+    from raclette.lab.compare.page import to_json, write_numbers, write_page
+    from raclette.protocols import PROTOCOLS
+
+    folder = report_for(out)
+    if folder is not None:
+        need(*DRAWING)
+    comparison = Comparison(
+        protocols=tuple(name.strip() for name in protocols.split(",")) if protocols else tuple(PROTOCOLS),
+        nodes=nodes,
+        network=network,
+        seeds=seeds,
+        first_seed=seed,
+        seconds=seconds,
+        rate=rate,
+        depth=depth,
+        parameters=_parameters(put or []),
+        ledger=ledger,
+        warm_up=warm_up,
+    )
+    if which:
+        if warm_up is not None:
+            raise ConfigError("--warm-up has no effect with --which, which extends each run until latency is steady")
+        choose(
+            comparison,
+            places_of(given(context), nodes, distance, uplink, full=full),
+            folder,
+            command=typed(context),
+            rate=rate if "rate" in given(context) else 0,
+            jobs=jobs or usable_cores(),
+            json=json,
+        )
+        return
+    only_here(given(context))
+    if "depth" in given(context) and not is_by_depth(comparison):
+        refuse({"depth"}, "has no effect here: certificates make final what these protocols decide")
+    rows, whole = _run(comparison, run_comparison, jobs or usable_cores())
+    unwritten = ""
+    if folder is not None and rows:
+        words = _command(comparison, put or [], has_depth=any("depth" in row.finality for row in rows))
+        write = partial(write_page, command=words) if whole else write_numbers
+        unwritten = write_report(folder, lambda: write(comparison, rows, folder))
+        if whole and not unwritten and not json:
+            console.print(f"report: {folder / PAGE}", markup=False, soft_wrap=True)
+    if json and rows:
+        print_json(to_json(comparison, rows))
+    elif rows:
+        _show(comparison, rows)
+    if unwritten:
+        fail(unwritten, USAGE)
+    if not whole:
+        interrupted(f"{len(rows)} of {len(list(jobs_of(comparison)))} runs had ended")
+
+
+def _run(comparison: "Comparison", carry_out: Any, jobs: int) -> tuple[list["Row"], bool]:
+    """Return the finished rows and whether all runs finished."""
+    from raclette.lab.compare import jobs_of
+
+    wanted, ended = list(jobs_of(comparison)), list["Row"]()
+    with progress_bar() as progress:
+        bar = progress.add_task("runs", total=len(wanted))
+
+        def heard(row: "Row") -> None:
+            ended.append(row)
+            progress.advance(bar)
+
+        try:
+            return carry_out(comparison, jobs=jobs, progress=heard), True
+        except KeyboardInterrupt:
+            places = {(job.protocol, job.case, job.seed): place for place, job in enumerate(wanted)}
+            return sorted(ended, key=lambda row: places[row.protocol, row.case, row.seed]), False
+
+
+def _show(comparison: "Comparison", rows: Sequence["Row"]) -> None:
+    from raclette.lab.compare import summarise
+    from raclette.lab.compare.page import COSTS_HEAD, TROUBLE_HEAD, answer, costs, method, trouble
+
+    found = summarise(rows)
+    print_table("while nothing goes wrong", COSTS_HEAD, costs(found), numbers=COSTS_HEAD[2:])
+    print_table("in trouble", TROUBLE_HEAD, trouble(found), numbers=TROUBLE_HEAD[3:-1])
+    for line in (*answer(found), method(comparison)):
+        console.print(line, markup=False)
+
+
+def _parameters(put: Sequence[str]) -> dict[str, dict[str, Any]]:
+    """Parse `PROTOCOL.KEY=VALUE` pairs. Raises ConfigError."""
+    found: dict[str, dict[str, Any]] = {}
+    for text in put:
+        path, equals, value = text.partition("=")
+        protocol, dot, key = path.partition(".")
+        if not equals or not dot or not key:
+            raise ConfigError(f"--set {text!r}: accepted is PROTOCOL.KEY=VALUE, as simplex.delta_ms=500")
+        if key in found.get(protocol, {}):
+            raise ConfigError(f"--set {path}: is given twice")
+        found.setdefault(protocol, {})[key] = read_value(value)
+    return found
+
+
+def _command(comparison: "Comparison", put: Sequence[str], *, has_depth: bool) -> str:
+    """Return the command that reproduces the rows."""
+    words = [
+        "raclette",
+        "lab",
+        "compare",
+        "--protocols",
+        ",".join(comparison.protocols),
+        "--nodes",
+        str(comparison.nodes),
+    ]
+    words += ["--network", comparison.network, "--seeds", str(comparison.seeds), "--seed", str(comparison.first_seed)]
+    words += ["--seconds", str(comparison.seconds), "--rate", str(comparison.rate)]
+    words += ["--warm-up", str(comparison.warm_up_s)]
+    words += ["--ledger", comparison.ledger] if comparison.ledger != DEFAULT_LEDGER else []
+    words += ["--depth", str(comparison.depth)] if has_depth else []
+    for text in put:
+        words += ["--set", text]
+    return shlex.join(words)

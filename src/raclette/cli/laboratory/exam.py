@@ -1,0 +1,206 @@
+"""Command `raclette exam`: conformance tests of a built-in or custom protocol or ledger."""
+
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import replace
+from itertools import chain
+from pathlib import Path
+from traceback import extract_tb
+from types import ModuleType
+from typing import TYPE_CHECKING, Annotated, Any, NamedTuple
+
+import typer
+
+from raclette.cli.commands import examples
+from raclette.cli.laboratory.portability_checks import questions
+from raclette.cli.output import VERDICT_FAILED, Json, console, errors, one_line_errors, print_json, print_table, remark
+from raclette.cli.values import read_values
+from raclette.ledgers import LEDGERS, ledger_names, unknown_ledger
+from raclette.primitives.defaults import DEFAULT_PROTOCOL
+from raclette.primitives.errors import ConfigError, InvariantBroken, RacletteError
+from raclette.primitives.question import FailedWithHint, Question, Skipped
+from raclette.protocols import find_protocol, protocol_names, unknown_protocol
+from raclette.store import extensions
+
+if TYPE_CHECKING:
+    from raclette.lab.compare.progress import Latency
+
+
+# Latency measurement of a custom protocol: members, message delay in ms, and payments.
+PROGRESS_NODES, PROGRESS_HOPS_MS, PROGRESS_PAYMENTS = (4,), (5, 300, 1_000), 6
+
+
+class Part(NamedTuple):
+    """One exam that is about to be held. `home` is the module that is examined."""
+
+    kind: str
+    parameters: Mapping[str, Any]
+    questions: Iterator[Question]
+    home: ModuleType | None
+    # Whether a failure ends the exam: further parts would not return if a mining rule does not.
+    is_decisive: bool = False
+
+    @property
+    def place(self) -> str:
+        """The file of a custom module, since several may have the same name."""
+        if self.home is None or self.home.__name__.startswith("raclette."):
+            return ""
+        return f" in {self.home.__file__}"
+
+
+@examples(f"raclette exam {DEFAULT_PROTOCOL}", "raclette exam bank --json", "raclette exam simplex --set delta_ms=50")
+@one_line_errors
+def exam(
+    name: Annotated[str, typer.Argument(help="A protocol or a ledger: built in, installed, or NAME.py here.")],
+    put: Annotated[
+        list[str] | None, typer.Option("--set", metavar="KEY=VALUE", help="A parameter of the protocol; repeatable.")
+    ] = None,
+    seed: Annotated[int, typer.Option(min=0, help="Random seed.")] = 1,
+    without: Annotated[
+        list[str] | None, typer.Option(metavar="INVARIANT", help="Leave out this invariant (may be repeated).")
+    ] = None,
+    json: bool = Json,
+) -> None:
+    """Test that a protocol or ledger keeps the contract that nodes and the simulator rely on.
+
+    A custom protocol must also finalise payments with slow messages and offline members. A mining rule must be
+    deterministic, converge, and pay at most what it declares. Exit code 0 if it passes; otherwise 1, with the failure,
+    its location and a hint.
+    """
+    rows: list[dict[str, Any]] = []
+    chosen = read_values(put or [])
+    for part in _parts(name, chosen, seed, without or ()):
+        if not json:
+            said = "".join(f" {key}={value}" for key, value in part.parameters.items())
+            console.print(f"{name}, a {part.kind}{part.place}{',' if said else ''}{said}", markup=False, soft_wrap=True)
+        rows.append({"kind": part.kind, "parameters": part.parameters, **_hold(part, quiet=json)})
+        if rows[-1]["wrong"] and part.is_decisive:
+            break
+    passed = all(row["wrong"] is None for row in rows)
+    measured = _progress(name, chosen) if passed and _is_own_protocol(name) else []
+    passed = passed and all(latency.median_ms is not None for latency in measured)
+    if json:
+        found = {"name": name, "passed": passed, "exams": rows}
+        print_json(found | {"progress": [latency.to_json() for latency in measured]} if measured else found)
+    elif measured:
+        _tell_progress(name, measured)
+    if not passed:
+        raise typer.Exit(VERDICT_FAILED)
+
+
+def _is_own_protocol(name: str) -> bool:
+    """Return whether it is a custom protocol with an engine of its own."""
+    protocol = None if unknown_protocol(name) else find_protocol(name)
+    return protocol is not None and protocol.own is not None and not protocol.has_mining_rule
+
+
+def _progress(name: str, chosen: Mapping[str, Any]) -> list["Latency"]:
+    """Measure payment latency in a small committee with increasing delays, until a payment fails to finalise."""
+    from raclette.lab.compare.progress import cases_of, measure
+
+    found: list[Latency] = []
+    for case in cases_of([name], PROGRESS_NODES, PROGRESS_HOPS_MS, {name: chosen}):
+        found.append(measure(replace(case, payments=PROGRESS_PAYMENTS)))
+        if found[-1].median_ms is None:
+            break
+    return found
+
+
+def _tell_progress(name: str, latencies: Sequence["Latency"]) -> None:
+    from raclette.lab.compare.progress_page import head_of, rows_of
+
+    head = head_of(latencies)
+    print_table("latency of a payment, median / longest, by the time that a message takes", head, rows_of(latencies))
+    if any(latency.median_ms is None for latency in latencies):
+        remark("failed:", "payments become final however long messages take", "red")
+        console.print(
+            f"      look: timeouts must grow until blocks are final; raclette lab progress {name}", markup=False
+        )
+
+
+def _parts(name: str, chosen: Mapping[str, Any], seed: int, without: Sequence[str]) -> Iterator[Part]:
+    """Yield the exams for this name. Raises ConfigError if it is unknown."""
+    is_protocol, is_ledger = not unknown_protocol(name), not unknown_ledger(name)
+    if (chosen or without) and not is_protocol:
+        raise ConfigError(f"{'--set' if chosen else '--without'}: accepted with a protocol, and {name} is none")
+    if without:
+        from raclette.lab.hunt.invariant_names import check_invariants, invariant_names
+
+        check_invariants(without, invariant_names())
+    if is_protocol:
+        from raclette.exams.protocols import exam_runs
+
+        protocol = find_protocol(name)
+        elsewhere = iter(() if protocol.own is None else questions("protocol", name))
+        for exam_run in exam_runs(name, chosen, seed=seed, without=without):
+            order = (exam_run.questions, elsewhere) if protocol.has_mining_rule else (elsewhere, exam_run.questions)
+            yield Part("protocol", exam_run.parameters, chain(*order), protocol.module, protocol.has_mining_rule)
+    if is_ledger:
+        from raclette.exams.ledgers import exam_of, variants_of
+
+        own = None if name in LEDGERS else extensions.find(extensions.LEDGER, name)
+        elsewhere = iter(() if own is None else questions("ledger", name))
+        yield Part("ledger", {}, chain(elsewhere, exam_of(name).questions()), own)
+        for parameters, variant in variants_of(name):
+            yield Part("ledger", parameters, variant.questions(), own)
+    if not (is_protocol or is_ledger):
+        known = [*protocol_names(), *ledger_names()]
+        raise ConfigError(f"no protocol and no ledger: {extensions.unknown(extensions.PROTOCOL, name, known)}")
+
+
+def _hold(part: Part, *, quiet: bool) -> dict[str, Any]:
+    """Run the questions until one fails."""
+    asked: list[Question] = []
+    wrong = running = None
+    try:
+        for question in part.questions:
+            _tell(running, question, quiet)
+            running = None if isinstance(question, Skipped) else question
+            asked += [running] if running else []
+        _tell(running, None, quiet)
+    except ConfigError:
+        raise
+    except Exception as error:
+        asks, helps = asked[-1]
+        if isinstance(error, FailedWithHint):
+            helps = error.helps
+        where = _where(error, part.home)
+        # The question's hint does not apply to an exception from the examined module.
+        look = helps if isinstance(error, InvariantBroken) or not where else ""
+        wrong = {"question": asks, "what": _what(error), "where": where, "look": look}
+        if not quiet:
+            remark("failed:", asks, "red")
+            for word in ("what", "where", "look"):
+                if wrong[word]:
+                    console.print(f"      {word}: {wrong[word]}", markup=False, soft_wrap=True)
+    return {"asked": [question.asks for question in asked], "wrong": wrong}
+
+
+def _tell(finished: Question | None, following: Question | None, quiet: bool) -> None:
+    """Print the finished question as passed, and a skipped one with its reason: with `quiet`, on standard error."""
+    skipped = following if isinstance(following, Skipped) else None
+    if finished and not quiet and not (skipped and skipped.asks == finished.asks):
+        remark("ok:", finished.asks, "green")
+    if skipped and quiet:
+        errors.print(f"skipped: {skipped.asks} ({skipped.helps})", markup=False, soft_wrap=True)
+    elif skipped:
+        remark("skipped:", f"{skipped.asks} ({skipped.helps})", "yellow")
+
+
+def _what(error: Exception) -> str:
+    if isinstance(error, InvariantBroken):
+        return str(error).partition(" exam: ")[2] or str(error)
+    return str(error) if isinstance(error, RacletteError) else f"{type(error).__name__}: {error}"
+
+
+def _where(error: Exception, home: ModuleType | None) -> str:
+    """Return the last traceback line inside the examined module or package, or an empty string."""
+    if home is None or home.__file__ is None:
+        return ""
+    file = Path(home.__file__)
+    inside = file.parent if file.name == "__init__.py" else file
+    lines = [frame for frame in extract_tb((error.__cause__ or error).__traceback__) if _is_in(frame.filename, inside)]
+    return f"{lines[-1].filename}:{lines[-1].lineno} in {lines[-1].name}" if lines else ""
+
+
+def _is_in(file: str, place: Path) -> bool:
+    return Path(file) == place or place in Path(file).parents

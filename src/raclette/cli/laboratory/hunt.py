@@ -1,0 +1,363 @@
+"""Commands `raclette hunt` and `lab mutants`: randomised search for invariant violations."""
+
+from collections.abc import Mapping, Sequence
+from dataclasses import replace
+from pathlib import Path
+from typing import TYPE_CHECKING, Annotated, Any
+
+import typer
+
+from raclette.cli.commands import examples
+from raclette.cli.laboratory.playback import Explore, Page, PlaybackFile, filming, screen_for
+from raclette.cli.options import given, refuse, typed
+from raclette.cli.output import (
+    VERDICT_FAILED,
+    Json,
+    console,
+    fail,
+    interrupted,
+    one_line_errors,
+    print_json,
+    print_pairs,
+    print_table,
+    remark,
+)
+from raclette.cli.progress_bars import progress_bar
+from raclette.cli.results import file_for, folder_for
+from raclette.primitives.defaults import DEFAULT_PROTOCOL
+from raclette.primitives.errors import ConfigError
+from raclette.primitives.gc_tuning import importing
+from raclette.protocols import PROTOCOLS
+from raclette.store.paths import parse_path
+
+if TYPE_CHECKING:
+    from raclette.lab.hunt import HuntConfig, HuntReport, Outcome
+    from raclette.lab.hunt.coverage import Coverage
+    from raclette.sim.log import Entry
+
+SHOWN_FINDINGS_MAX = 10
+SHOWN_LINES_MAX = 20
+# What the table of coverage shows first; the rest follows by frequency.
+COVERAGE_ROWS_MAX = 24
+
+Protocol = Annotated[str, typer.Argument(help="Consensus protocol: see `raclette protocols`.")]
+Mutant = Annotated[str, typer.Option("--mutant", help="Plant this known bug first: see `raclette lab mutants`.")]
+Jobs = Annotated[int, typer.Option(min=0, help="Processes (0: one for each core).")]
+Without = Annotated[
+    list[str] | None,
+    typer.Option(
+        "--without", metavar="INVARIANT", help="Leave out this invariant, such as livelock (may be repeated)."
+    ),
+]
+
+
+@examples(
+    f"raclette hunt {DEFAULT_PROTOCOL} --seeds 1000",
+    "raclette hunt nakamoto --minutes 10 --json",
+    f"raclette hunt {DEFAULT_PROTOCOL} --replay 4711",
+    f"raclette hunt {DEFAULT_PROTOCOL} --replay 4711 --explore",
+    f"raclette hunt {DEFAULT_PROTOCOL} --replay hunt-{DEFAULT_PROTOCOL}-4711/replay.json",
+    "raclette hunt simplex --mutant X3",
+    "raclette hunt simplex --ledger community --seeds 40",
+    f"raclette hunt {DEFAULT_PROTOCOL} --tactic twins --tactic phases --seeds 200",
+    f"raclette hunt {DEFAULT_PROTOCOL} --without liveness --without pace",
+)
+@one_line_errors
+def hunt(
+    context: typer.Context,
+    protocol: Protocol,
+    minutes: Annotated[
+        float, typer.Option(min=0, help="Time limit (default: one minute, unless --seeds is given).")
+    ] = 0.0,
+    seeds: Annotated[int, typer.Option(min=0, help="Number of seeds to try.")] = 0,
+    first: Annotated[int, typer.Option(min=0, help="The first seed (default: 0).")] = 0,
+    ledger: Annotated[
+        str, typer.Option(help="Use only this built-in ledger, in seeds of its own. Other seeds do not use community.")
+    ] = "",
+    mutant: Mutant = "",
+    tactic: Annotated[
+        list[str] | None,
+        typer.Option(
+            "--tactic", metavar="NAME", help="Use only this tactic, such as engines or nodes (may be repeated)."
+        ),
+    ] = None,
+    without: Without = None,
+    jobs: Jobs = 0,
+    replay: Annotated[
+        str, typer.Option(help="Run only this seed or replay file and report the result.", metavar="SEED|FILE")
+    ] = "",
+    out: Annotated[
+        Path | None, typer.Option(help="Folder for replay, transcript and diagram of what is found or replayed.")
+    ] = None,
+    explore: Explore = False,
+    page: Page = None,
+    shrink: Annotated[float, typer.Option(min=0, help="Seconds to spend on shrinking a failing schedule.")] = 30.0,
+    json: bool = Json,
+) -> None:
+    """Search seeds, schedules, topologies, Byzantine nodes and faults for a violation; shrink and draw it.
+
+    Exit code 0 if nothing was found, else 1. With a mutant planted: 0 if it was caught, 1 if not. Findings made before
+    an interruption are reported.
+    """
+    with importing():
+        from raclette.lab.hunt import HuntConfig
+
+    said = given(context)
+    if replay:
+        refuse(
+            said & {"minutes", "seeds", "first", "ledger", "jobs", "shrink"},
+            "has no effect with --replay, which is one run",
+        )
+    else:
+        refuse(said & {"explore", "page"}, "needs one run; accepted with it is --replay, of a seed or a replay file")
+    if not replay and mutant and out is None:
+        refuse(said & {"shrink"}, "has no effect with --mutant; accepted with it is --out, for what is made small")
+    out = folder_for(out)
+
+    config = HuntConfig(
+        protocol=protocol,
+        seeds=seeds,
+        seconds=60 * minutes if minutes or seeds else 60.0,
+        first=first,
+        mutant=mutant,
+        jobs=jobs,
+        out=out,
+        dissect=out is not None or not mutant,
+        shrink_seconds=shrink,
+        tactics=distinct(tactic),
+        without=distinct(without),
+        ledger=ledger,
+    )
+    config.validate()
+    if replay:
+        name = f"hunt-{protocol}-{replay if replay.isdecimal() else parse_path(replay).parent.name or 'replay'}"
+        run_again(config, replay, screen_for(name, page, explore=explore), typed(context), json)
+    else:
+        _hunt(config, json)
+
+
+def distinct(names: Sequence[str] | None) -> tuple[str, ...]:
+    """Return the values of a repeated option, sorted and each once."""
+    return tuple(sorted(set(names or ())))
+
+
+def show_choices(tactics: Sequence[str], without: Sequence[str]) -> None:
+    """Print the chosen tactics and the invariants left out, if there are any."""
+    if tactics:
+        remark("tactics chosen:", ", ".join(tactics), "yellow")
+    if without:
+        remark("invariants left out:", ", ".join(without), "yellow")
+
+
+def _hunt(config: "HuntConfig", json: bool) -> None:
+    from raclette.lab.hunt.hunter import hunt as run_hunt
+
+    with progress_bar(elapsed=True) as progress:
+        bar = progress.add_task(config.protocol, total=config.seeds or None)
+
+        def heard(outcome: "Outcome", coverage: "Coverage") -> None:
+            seconds = max(progress.tasks[0].elapsed or 0.0, 1e-3)
+            progress.update(bar, advance=1, description=_caption(config, coverage, coverage.seeds / seconds))
+            if outcome.failed and not json:
+                remark(f"seed {outcome.seed}", f"({outcome.tactic}) {outcome.breaches[0]}", "red")
+
+        report = run_hunt(config, heard)
+    if json:
+        print_json(report.to_json())
+    elif report.coverage.seeds:
+        _show(report)
+    if report.interrupted:
+        interrupted(f"{report.coverage.seeds:,} seeds had ended")
+    if not report.coverage.seeds:
+        fail("no seed ended in this time, so nothing was tested; raise --minutes or give --seeds")
+    if report.caught != bool(config.mutant):
+        raise typer.Exit(VERDICT_FAILED)
+
+
+def _caption(config: "HuntConfig", coverage: "Coverage", rate: float) -> str:
+    seen = coverage.runs
+    words = [f"{config.protocol}{' ' + config.mutant if config.mutant else ''}: {rate:.1f} seeds/s"]
+    for name, label in (
+        ("view-changes", "view changes"),
+        ("forks", "forks"),
+        ("evidence", "evidence"),
+        ("crashes", "crashes"),
+    ):
+        if seen[name]:
+            words.append(f"{label} {seen[name]:,}")
+    return ", ".join((*words, f"liars {seen['liars']:,}"))
+
+
+def _show(report: "HuntReport") -> None:
+    from raclette.lab.hunt.catching_up.faulty_responses import WRONG
+    from raclette.lab.report.names import counted
+
+    coverage, mutant = report.coverage, report.config.mutant
+    tried = f"{counted(coverage.seeds, 'seed')} ({report.seconds:,.0f} s)"
+    if not report.caught:
+        got_away = bool(mutant) and not report.interrupted
+        remark("nothing found", f"in {tried}" + f": {mutant} was not caught" * got_away, "red" if got_away else "green")
+    else:
+        remark("found", f"{counted(report.failures, 'failing run')} in {tried}", "green" if mutant else "red")
+    show_choices(report.config.tactics, report.config.without)
+    common = [row for row in coverage.runs.most_common() if not row[0].startswith(WRONG)][:COVERAGE_ROWS_MAX]
+    rows = [(what, f"{count:,}", f"{coverage.totals[what]:,}") for what, count in common]
+    title = f"what happened in {counted(coverage.seeds, 'run')}"
+    print_table(title, ("what", "runs", "in all"), rows, numbers=("runs", "in all"))
+    if coverage.excused:
+        excused = [(reason, f"{count:,}") for reason, count in coverage.excused.most_common()]
+        print_table("questions left out or made easier", ("question and reason", "runs"), excused, numbers=("runs",))
+    if coverage.wrong_answers:
+        remark("catching up", f"with {counted(coverage.wrong_answers, 'kind')} of wrong answers", "dim")
+    if coverage.missing:
+        remark("a weak hunt:", f"this never happened: {', '.join(coverage.missing)}", "yellow")
+    never = coverage.never
+    reached = len(coverage.situations) - len(never)
+    remark("situations:", f"{reached:,} of {len(coverage.situations):,} reached; --json names the others", "dim")
+    for finding in report.findings[:SHOWN_FINDINGS_MAX]:
+        remark(f"seed {finding.seed}", f"({finding.tactic}) {finding.breach}", "red")
+        console.print(f"  replay: {finding.replay}", markup=False, soft_wrap=True)
+        if finding.unwritten:
+            console.print(f"  not written: {finding.unwritten}", markup=False, soft_wrap=True)
+        if finding.folder:
+            console.print(
+                f"  shrunk in {finding.tries} runs, in {finding.folder}: replay.json, transcript.txt, diagram.svg",
+                markup=False,
+            )
+            for line in finding.shrunk[:SHOWN_LINES_MAX]:
+                console.print(f"    {line}", markup=False)
+    if report.findings:
+        console.print("see it happen: the replay with --explore", markup=False)
+
+
+def run_again(config: "HuntConfig", replay: str, screen: PlaybackFile | None, command: str, json: bool) -> None:
+    """Replay one run from its seed or file. Raises ConfigError, and Exit if the verdict is a failure."""
+    from raclette.lab.hunt import Replay, keep_finding, read_replay, run_schedule
+    from raclette.lab.hunt.trial import tactic_to_replay
+
+    if replay.isdecimal():
+        tactic = tactic_to_replay(config.protocol, int(replay), config.mutant, config.tactics, config.without)
+        schedule = tactic.draw(config.protocol, int(replay))
+        content = Replay(tactic, schedule, config.mutant, without=config.without, tactics=config.tactics)
+    elif parse_path(replay).is_file():
+        content = read_replay(parse_path(replay), config.protocol)
+        if config.mutant and config.mutant != content.mutant:
+            raise ConfigError(f"mutant: the file is about {content.mutant or 'none'}; leave the option out")
+        if config.tactics and content.tactic.name not in config.tactics:
+            raise ConfigError(f"--tactic: the file is a run of {content.tactic.name!r}; leave the option out")
+        content = replace(content, without=distinct((*content.without, *config.without)))
+    else:
+        raise ConfigError(f"--replay {replay}: no such file; accepted are a seed and a replay file")
+    entries: list[Entry] = []
+    listen = entries.append if config.out is not None else None
+    if screen is None:
+        outcome = run_schedule(content.tactic, content.schedule, content.mutant, listen, without=content.without)
+    else:
+        from raclette.lab.hunt.film import film_finding
+
+        with filming(listen) as recorder:
+            outcome = run_schedule(content.tactic, content.schedule, content.mutant, recorder, without=content.without)
+        screen.show(film_finding(content, outcome, recorder, command))
+    _show_replay(config, content, outcome, screen, json)
+    if config.out is not None:
+        keep_finding(config.out, content, outcome, entries, [f"{config.protocol}, seed {content.schedule.seed}"])
+    if outcome.failed != bool(content.mutant):
+        raise typer.Exit(VERDICT_FAILED)
+
+
+def _show_replay(
+    config: "HuntConfig", content: Any, outcome: "Outcome", screen: PlaybackFile | None, json: bool
+) -> None:
+    if json:
+        first = outcome.breaches[0] if outcome.breaches else None
+        print_json(
+            {
+                "protocol": config.protocol,
+                "mutant": content.mutant or None,
+                "seed": outcome.seed,
+                "tactic": outcome.tactic,
+                "tactics": list(content.tactics),
+                "without": list(content.without),
+                "caught": outcome.failed,
+                "invariant": first.checker if first else None,
+                "breaches": [breach.to_json() for breach in outcome.breaches],
+                "happened": dict(outcome.happened),
+                "digest": outcome.digest,
+                "schedule": content.schedule.to_json(),
+                **({"page": str(screen.path)} if screen is not None else {}),
+            }
+        )
+        return
+    for line in content.schedule.describe():
+        console.print(line, markup=False)
+    show_choices(content.tactics, content.without)
+    print_pairs("what happened", dict(outcome.happened) | {"digest": outcome.digest})
+    for breach in outcome.breaches:
+        remark("broken", breach, "red")
+        if breach.traceback:
+            console.print(breach.traceback, markup=False)
+    if not outcome.breaches:
+        console.print("[green]everything held[/green]")
+    if screen is not None:
+        screen.tell()
+
+
+@examples(
+    "raclette lab mutants simplex",
+    "raclette lab mutants --seeds 400 --json",
+    "raclette lab mutants --page results.md",
+)
+@one_line_errors
+def mutants(
+    protocol: Annotated[str, typer.Argument(help="Plant only the bugs of this protocol.")] = "",
+    seeds: Annotated[int, typer.Option(min=1, help="Maximum number of seeds for each bug.")] = 2_000,
+    minutes: Annotated[float, typer.Option(min=0.01, help="Time limit for each bug; most need seconds.")] = 5.0,
+    first: Annotated[int, typer.Option(min=0, help="The first seed (default: 0).")] = 0,
+    jobs: Jobs = 0,
+    only: Annotated[list[str] | None, typer.Option("--only", help="Only this mutant (may be repeated).")] = None,
+    page: Annotated[
+        Path | None,
+        typer.Option(help="Update the results in this Markdown page, keeping those of other bugs."),
+    ] = None,
+    json: bool = Json,
+) -> None:
+    """Plant each known published bug and hunt for it; report the invariant that fires and the seeds needed.
+
+    Exit code 0 if all were caught, else 1.
+    """
+    from raclette.lab.hunt.mutants import hunt_all
+    from raclette.lab.mutants.page import update as update_page
+
+    names = [protocol] if protocol else list(PROTOCOLS)
+    wanted = [name.lower() for name in only or ()]
+    page = file_for(page, "--page")
+    rows, whole = list[dict[str, Any]](), True
+    try:
+        for row in hunt_all(names, wanted, seeds=seeds, seconds=60 * minutes, first=first, jobs=jobs):
+            rows.append(row)
+            if not json:
+                _tell(row)
+    except KeyboardInterrupt:
+        whole = False
+    if json:
+        print_json(rows)
+    elif rows:
+        columns = ("protocol", "id", "title", "source", "invariant", "seeds", "seconds")
+        print_table("", columns, ([row[key] for key in columns] for row in rows), numbers=("seeds", "seconds"))
+    if page is not None and rows:
+        update_page(page, rows)
+    if not whole:
+        interrupted(f"{len(rows)} mutants had been hunted")
+    if not all(row["caught"] for row in rows):
+        raise typer.Exit(VERDICT_FAILED)
+
+
+def _tell(row: Mapping[str, Any]) -> None:
+    """Print the result for one mutant."""
+    from raclette.lab.report.names import counted
+
+    said = "no seed ended in this time"
+    if row["seeds"]:
+        said = f"caught by {row['invariant']}" if row["caught"] else "not caught"
+        said += f" in {counted(row['seeds'], 'seed')}"
+    remark(f"{row['protocol']} {row['id']}", said, "green" if row["caught"] else "red")

@@ -1,0 +1,1 @@
+"""Commands of an operator: creating, running, inspecting and maintaining nodes."""

@@ -1,0 +1,212 @@
+"""Commands `raclette db backup`, `raclette db restore` and `raclette db snapshot`."""
+
+from collections.abc import Mapping
+from contextlib import closing
+from itertools import product
+from pathlib import Path
+from typing import Annotated, Any
+
+import typer
+
+from raclette.chain.archive import GENESIS_KEY
+from raclette.chain.genesis import Genesis
+from raclette.chain.state import end_of
+from raclette.cli.commands import examples
+from raclette.cli.nodes.db import (
+    Database,
+    GenesisFile,
+    database_folder,
+    in_bytes,
+    matching_genesis,
+    open_checked,
+    settings_nearby,
+)
+from raclette.cli.output import Json, console, errors, one_line_errors, print_json
+from raclette.cli.progress_bars import progress_bar
+from raclette.ledgers import capabilities_of
+from raclette.ledgers.traits import CONTRACTS
+from raclette.live.backup import KIND, explained, load_rows, restoring, write_backup, write_row_file
+from raclette.live.resets import stored_resets, write_reset
+from raclette.node.database_check import CheckedChain, examine
+from raclette.node.snapshot import Moment
+from raclette.primitives.errors import ConfigError, RacletteError, StoreDamaged, StoreRefused
+from raclette.protocols.terms import Border
+from raclette.protocols.terms.engine import RESETS, TermsEngine
+from raclette.store.contract import Table
+from raclette.store.database import FORMAT_VERSION, open_existing, read_identity
+from raclette.store.rocks import RocksStore
+from raclette.store.row_file import RowReader
+
+FORGOTTEN = (
+    "A backup has no votes, peers or pending transactions. A validator that has voted with this key has forgotten how, "
+    "as with an empty disk, and counts as one of the tolerated faults: set active = false in node.toml until blocks "
+    "made after its last vote are final, or replace its key. See `raclette docs backup-and-upgrade`."
+)
+
+
+@examples("raclette db backup ~/.raclette/alice alice.backup", "raclette db backup data chain.backup --json")
+@one_line_errors
+def backup(
+    path: Database,
+    file: Annotated[Path, typer.Argument(help="The file to write; an earlier backup there is replaced.")],
+    json: bool = Json,
+) -> None:
+    """Write a node's chain and state into one file. The node may keep running.
+
+    The file has no key and no votes. Keep node.key and genesis.json separately.
+    """
+    with progress_bar() as progress:
+        bar = progress.add_task("copying records", total=None)
+        found = write_backup(
+            database_folder(path), file, lambda done, total: progress.update(bar, completed=done, total=total)
+        )
+    size = file.stat().st_size
+    if json:
+        print_json(found | {"file": str(file), "bytes": size})
+    else:
+        console.print(f"wrote {file} ({in_bytes(size)}): {_summary(found)}", markup=False, soft_wrap=True)
+
+
+@examples("raclette db restore alice.backup data", "raclette db restore chain.backup data --genesis genesis.json")
+@one_line_errors
+def restore(
+    file: Annotated[Path, typer.Argument(help="A file of `raclette db backup`, from any node of the chain.")],
+    data_dir: Annotated[Path, typer.Argument(help="The node's data_dir. It must have no database; its key stays.")],
+    genesis: GenesisFile = None,
+    json: bool = Json,
+) -> None:
+    """Create a node's database from a backup, and verify it as `raclette db check` does.
+
+    Exit code 3 if the file is damaged or forged, or the folder has a database; 2 if the genesis is another chain's.
+    """
+    with file.open("rb") as source, progress_bar() as progress:
+        reader = RowReader(source, str(file), KIND)
+        if (needed := reader.manifest.get("database_format")) not in range(1, FORMAT_VERSION + 1):
+            raise StoreRefused(
+                f"{file}: has database format {needed!r:.20}; this version reads up to {FORMAT_VERSION}: "
+                "install a newer one"
+            )
+        with restoring(data_dir, settings_nearby(data_dir / "db").storage.options()) as store:
+            bar = progress.add_task("reading bytes", total=file.stat().st_size)
+            load_rows(reader, store, lambda done: progress.update(bar, completed=done))
+            progress.remove_task(bar)
+            progress.add_task("verifying the blocks and their states", total=None)
+            subject = _verified(file, store, genesis)
+            found, resets = _describe(subject), _new_resets(file, subject, data_dir)
+    for reset in resets:
+        written = write_reset(data_dir, subject.chain.genesis.hash, reset)
+        found["warnings"].append(f"No certificate proves the validators' reset {written}: compare it with a peer's.")
+    if json:
+        print_json(found)
+        return
+    console.print(f"restored {data_dir}: {_summary(found)}", markup=False, soft_wrap=True)
+    for warning in found["warnings"]:
+        errors.print(warning, markup=False, soft_wrap=True)
+
+
+@examples("raclette db snapshot ~/.raclette/alice chain.snapshot", "raclette db snapshot data chain.snapshot --json")
+@one_line_errors
+def snapshot(
+    path: Database,
+    file: Annotated[Path, typer.Argument(help="The file to write; an earlier snapshot there is replaced.")],
+    genesis: GenesisFile = None,
+    json: bool = Json,
+) -> None:
+    """Write the state of the last certified block, with its proof, for `raclette join --snapshot FILE`.
+
+    The node may keep running. The file has no key and no votes, and of the history only the last blocks.
+    """
+    folder = database_folder(path)
+    store, identity = open_existing(folder)
+    with closing(store), explained(file), progress_bar(elapsed=True) as progress:
+        progress.add_task("writing the snapshot", total=None)
+        if store.get(Table.META, GENESIS_KEY) is None:
+            raise StoreRefused(f"{folder}: has no chain, as a tracker's database; expected a node's")
+        chosen = matching_genesis(folder, genesis, store, identity)
+        chain, _, engine, _ = open_checked(store, chosen)
+        if not isinstance(engine, TermsEngine):
+            raise ConfigError(
+                f"protocol {chosen.protocol} has no snapshots, since genesis and borders do not prove its blocks; "
+                "use `raclette db backup`"
+            )
+        moment = Moment(chain, store, engine.terms)
+        write_row_file(file, folder, moment.manifest, moment.rows())
+    size, block = file.stat().st_size, moment.header
+    if json:
+        print_json(moment.manifest | {"file": str(file), "bytes": size})
+    else:
+        said = f"wrote {file} ({in_bytes(size)}): chain {chain.chain_id} at block {block.number}:0x{block.hash.hex()}"
+        console.print(said, markup=False, soft_wrap=True)
+
+
+def _summary(found: Mapping[str, Any]) -> str:
+    blocks = f"{found['head']:,} blocks of chain {found['chain_id']}"
+    pruned = f" (pruned below block {found['first']:,})" if found["first"] else ""
+    return f"{blocks}{pruned}, final {found['final']}:{found['final_hash']}"
+
+
+def _genesis_of(file: Path, store: RocksStore, given: Path | None) -> Genesis:
+    identity = read_identity(store, file)
+    if identity is None:
+        raise StoreDamaged("it has no records")
+    try:
+        return matching_genesis(store.path, given, store, identity)
+    except ConfigError as error:
+        why = error if given else "no genesis file in or beside the folder has that; pass --genesis FILE"
+        raise ConfigError(f"{file}: is of a chain with block 0 0x{identity.genesis_hash.hex()}: {why}") from None
+
+
+def _verified(file: Path, store: RocksStore, given: Path | None) -> CheckedChain:
+    """Check the store against the operator's genesis, up to the first problem. Raises ConfigError, StoreRefused."""
+    try:
+        subject = open_checked(store, _genesis_of(file, store, given))
+        problem = next(examine(subject), None)
+        if problem is None:
+            return subject
+    except (ConfigError, StoreRefused):
+        raise
+    except (RacletteError, ValueError, LookupError, TypeError, ArithmeticError) as error:
+        # Readers of a database expect the records that a node writes.
+        problem = error.what if isinstance(error, StoreDamaged) else f"unreadable record: {error}"
+    raise StoreRefused(f"{file}: forged, or made from a damaged database: {problem}")
+
+
+def _new_resets(file: Path, subject: CheckedChain, data_dir: Path) -> list[Border]:
+    """Return the store's resets, reached or not, that the folder lacks. Raises StoreRefused if it has another."""
+    if not isinstance(subject.engine, TermsEngine):
+        return []
+    resets = [Border.decode(value) for _, value in subject.store.scan(Table.CONSENSUS, RESETS, end_of(RESETS))]
+    known = stored_resets(data_dir, subject.chain.genesis.hash)
+    for (path, own), reset in product(known.items(), resets):
+        if own.record.number == reset.record.number and own != reset:
+            raise StoreRefused(f"{file}: has another reset of term {own.record.number} than {path}")
+    return [reset for reset in resets if reset not in known.values()]
+
+
+def _describe(subject: CheckedChain) -> dict[str, Any]:
+    """Return the result with what remains unproven."""
+    chain, warnings = subject.chain, [FORGOTTEN]
+    first, final, head = chain.genesis, chain.finalized, chain.head
+    proven = first
+    if isinstance(subject.engine, TermsEngine):  # other protocols' certificates need more than genesis and borders
+        headers = filter(None, map(chain.canonical, range(final.number, max(first.number, chain.first - 1), -1)))
+        proven = next((header for header in headers if chain.certificate(header.hash)), first)
+    if proven.number < head.number:
+        warnings.append(
+            f"No certificate proves the blocks after {proven.number}. Unless you trust the file's source, "
+            f"compare 0x{head.hash.hex()} with `raclette chain block {head.number}` at another node."
+        )
+    if CONTRACTS in capabilities_of(chain.ledger):
+        warnings.append("No block proves the transfers by contracts that histories list: they are as in the file.")
+    if next(iter(subject.store.scan(Table.EVIDENCE)), None):
+        warnings.append("The file has evidence against nodes, whose signatures were not verified.")
+    return {
+        "chain_id": chain.chain_id,
+        "genesis": f"0x{first.hash.hex()}",
+        "first": chain.first,
+        "head": chain.head.number,
+        "final": final.number,
+        "final_hash": f"0x{final.hash.hex()}",
+        "proven": proven.number,
+        "warnings": warnings,
+    }

@@ -1,0 +1,367 @@
+"""Command group `raclette db`: statistics, verification and indexing of a node's database."""
+
+from collections.abc import Callable, Iterator, Sequence
+from dataclasses import asdict
+from pathlib import Path
+from typing import Annotated, Any
+
+import typer
+
+from raclette.chain.archive import GENESIS_KEY, read_kept
+from raclette.chain.chain import Chain, ChainCallbacks, no_reward
+from raclette.chain.genesis import Genesis, make_genesis_block
+from raclette.chain.indexing import Index
+from raclette.chain.trie.bulk import root_of_state
+from raclette.cli.commands import examples
+from raclette.cli.formatting import moment
+from raclette.cli.nodes.inspection import ask
+from raclette.cli.output import STORE, Json, console, one_line_errors, print_json, print_table
+from raclette.cli.progress_bars import progress_bar
+from raclette.cli.shared_options import DEFAULT_RPC, Rpc
+from raclette.compiler.machine_code import disable_compiled_code
+from raclette.ledgers import ledger_of
+from raclette.live.config import NodeConfigFile, load_config
+from raclette.live.open_database import block_as_kept, read_genesis
+from raclette.node.database_check import CheckedChain, examine, open_subject
+from raclette.primitives.errors import ConfigError, StoreDamaged
+from raclette.store.contract import Table
+from raclette.store.database import Identity, open_existing
+from raclette.store.paths import parse_path
+from raclette.store.rocks import RocksStore
+from raclette.store.stats import TableCheck, check_table, table_stats
+from raclette.store.text_files import read_toml
+
+# Problems printed or returned; one damaged file can make a problem of every record in it.
+PROBLEMS_MAX = 100
+_UNITS = ("B", "KiB", "MiB", "GiB", "TiB")
+
+
+def in_bytes(size: int) -> str:
+    """Format a size with a binary unit: 1536 is "1.5 KiB"."""
+    value, index = float(size), 0
+    while value >= 1024 and index < len(_UNITS) - 1:
+        value, index = value / 1024, index + 1
+    return f"{size} B" if index == 0 else f"{value:.1f} {_UNITS[index]}"
+
+
+Database = Annotated[Path, typer.Argument(help="A database, or the data_dir of a node, which has it in `db`.")]
+GenesisFile = Annotated[
+    Path | None,
+    typer.Option("--genesis", help="The chain's genesis file (default: as node.toml says, or genesis.json, nearby)."),
+]
+
+
+@examples(
+    "raclette db stats ~/.raclette/alice",
+    "raclette db stats",
+    "raclette db stats --rpc http://127.0.0.1:8546 --json",
+)
+@one_line_errors
+def stats(
+    path: Annotated[
+        Path | None,
+        typer.Argument(help="A database, or the data_dir of a node, running or stopped; without it, --rpc is asked."),
+    ] = None,
+    rpc: Rpc = DEFAULT_RPC,
+    json: bool = Json,
+) -> None:
+    """Show size, compression, reads and writes of each table, of a running node or a stopped one.
+
+    Reads and writes are counted from the moment when the node opened its database. What is not known is left empty.
+    """
+    found = _stats_of(database_folder(path)) if path is not None else _stats_at(rpc)
+    if json:
+        print_json(found)
+        return
+    console.print(f"chain {found['chain_id']}, genesis {found['genesis']}", soft_wrap=True)
+    tables = found["tables"]
+    if not tables:
+        console.print("this node keeps its data in memory, which has no statistics")
+        return
+    _print_columns(tables, _SIZES)
+    if found["counted_since"] is None:
+        console.print("reads and writes are not known: an older version wrote to this database last")
+        return
+    console.print(f"reads and writes since {moment(found['counted_since'])}")
+    _print_columns(tables, _COUNTS)
+
+
+def _stats_of(folder: Path) -> dict[str, Any]:
+    """Read statistics from the files, which a node may be writing."""
+    store, identity = open_existing(folder)
+    try:
+        rows = [row.as_json() for row in table_stats(store)]
+        return {
+            "chain_id": identity.chain_id,
+            "genesis": f"0x{identity.genesis_hash.hex()}",
+            "counted_since": store.counted_since,
+            "tables": rows,
+        }
+    finally:
+        store.close()
+
+
+def _stats_at(rpc: str) -> dict[str, Any]:
+    """Fetch statistics from a running node."""
+    info, found = ask(rpc, "raclette_nodeInfo"), ask(rpc, "raclette_storage")
+    return {"chain_id": info["chainId"], "genesis": info["genesisHash"], **found}
+
+
+# Heading of a column, key in the statistics, and how a value is written.
+_Column = tuple[str, str, Callable[[Any], str]]
+_SIZES: Sequence[_Column] = (
+    ("keys", "keys", "{:,}".format),
+    ("on disk", "disk_bytes", in_bytes),
+    ("in memory", "memory_bytes", in_bytes),
+    ("raw", "raw_bytes", in_bytes),
+    ("compression", "compression", str),
+    ("ratio", "compression_ratio", "{:.1f}".format),
+)
+_COUNTS: Sequence[_Column] = (
+    ("reads", "reads", "{:,}".format),
+    ("misses", "misses", "{:,}".format),
+    ("scanned", "scanned", "{:,}".format),
+    ("bytes read", "read_bytes", in_bytes),
+    ("writes", "writes", "{:,}".format),
+    ("deletes", "deletes", "{:,}".format),
+    ("bytes written", "written_bytes", in_bytes),
+)
+
+
+def _print_columns(tables: list[dict[str, Any]], columns: Sequence[_Column]) -> None:
+    """Print a table of the columns that have any value."""
+    known = [column for column in columns if any(row[column[1]] is not None for row in tables)]
+    rows = (
+        (row["table"], *("" if row[key] is None else written(row[key]) for _, key, written in known)) for row in tables
+    )
+    names = [name for name, _, _ in known]
+    print_table("", ("table", *names), rows, numbers=[name for name in names if name != "compression"])
+
+
+@examples(
+    "raclette db check ~/.raclette/alice",
+    "raclette db check copy-of-db --genesis genesis.json --json",
+    "raclette db check copy-of-db --records-only",
+)
+@one_line_errors
+def check(
+    path: Database,
+    genesis: GenesisFile = None,
+    records_only: Annotated[
+        bool, typer.Option("--records-only", help="Only read every record; no genesis file needed.")
+    ] = False,
+    json: bool = Json,
+) -> None:
+    """Read every record, then verify the chain: blocks, indexes, certificates and all queryable states.
+
+    Changes nothing. Stop the node first. Exit code 3 if anything is damaged; every problem names table and key.
+    """
+    folder = database_folder(path)
+    store, identity = open_existing(folder)
+    try:
+        chosen = None if records_only else matching_genesis(folder, genesis, store, identity)
+        if chosen is not None and _has_no_chain(store):
+            chosen = None  # a tracker's: it has an identity and peers, but no blocks
+        tables = _read_everything(store)
+        problems = [table.damage for table in tables if table.damage is not None]
+        verified, first = chosen is not None and not problems, 0 if problems else read_kept(store).block
+        if chosen is not None and verified:
+            problems += _first(_verify(store, chosen))
+    finally:
+        store.close()
+    if json:
+        rows = [asdict(row) for row in tables]
+        print_json(
+            _whose(identity)
+            | {"ok": not problems, "chain_verified": verified, "problems": problems}
+            | {"first": first, "tables": rows}
+        )
+    else:
+        _show(tables, problems, verified)
+        _print_pruned(first)
+    if problems:
+        raise typer.Exit(STORE)
+
+
+@examples("raclette db index ~/.raclette/alice", "raclette db index ~/.raclette/alice --again --json")
+@one_line_errors
+def index(
+    path: Database,
+    genesis: GenesisFile = None,
+    again: Annotated[bool, typer.Option("--again", help="Delete the index and rebuild it from the blocks.")] = False,
+    json: bool = Json,
+) -> None:
+    """Complete the index of transactions by account, which explorers need.
+
+    A running node builds it slowly in the background, unless node.toml has index = false. Stop the node first.
+    """
+    folder = database_folder(path)
+    store, identity = open_existing(folder, read_only=False, options=settings_nearby(folder).storage.options())
+    try:
+        chosen = matching_genesis(folder, genesis, store, identity)
+        found = chain_in(store, chosen)
+        maker = Index(found, found.ledger, store)
+        with progress_bar() as progress:
+            bar = progress.add_task("deleting the old one", total=None)
+            deleted = sum(maker.clear()) if again else 0
+            began, head = maker.reached, found.head.number
+            progress.update(bar, description=f"looking through {head - began:,} blocks", total=head - began)
+            while maker.turn():
+                progress.update(bar, completed=maker.reached - began)
+    finally:
+        store.close()
+    if json:
+        print_json(
+            _whose(identity) | {"first": found.first, "indexed_to": head, "blocks": head - began, "deleted": deleted}
+        )
+        return
+    count = head + 1 - found.first
+    console.print(f"[green]the index has all {count:,} blocks[/green]; {head - began:,} of them are new in it")
+    _print_pruned(found.first)
+
+
+def _print_pruned(first: int) -> None:
+    if first:
+        console.print(f"the blocks below {first:,} are pruned")
+
+
+def database_folder(path: Path) -> Path:
+    """Return `path/db` if that is a database, else `path`."""
+    return path / "db" if (path / "db" / "CURRENT").exists() else path
+
+
+def matching_genesis(database: Path, given: Path | None, store: RocksStore, identity: Identity) -> Genesis:
+    """Return the database's genesis: the given file, or the first matching one nearby. Raises ConfigError.
+
+    Callers go on to execute the node's blocks, so this first disables compiled code if its node.toml does.
+    """
+    if not settings_nearby(database).node.compiled_code:
+        disable_compiled_code()
+    if given is not None:
+        genesis = read_genesis(given)
+        if not _is_of(genesis, store, identity):
+            raise ConfigError(f"{given} is not the genesis of this database, 0x{identity.genesis_hash.hex()}")
+        return genesis
+    for file in _nearby(database.resolve()):
+        try:
+            genesis = read_genesis(file)
+            if _is_of(genesis, store, identity):
+                return genesis
+        except ConfigError:
+            continue  # an unrelated file of that name
+    raise ConfigError(f"no genesis file of this chain beside {database}: pass --genesis FILE, or use --records-only")
+
+
+def settings_nearby(database: Path) -> NodeConfigFile:
+    """Return the settings of a readable node.toml nearby, else the defaults."""
+    for folder in _folders(database.resolve()):
+        if (folder / "node.toml").exists():
+            try:
+                return load_config(NodeConfigFile, folder / "node.toml")
+            except ConfigError:
+                break
+    return NodeConfigFile()
+
+
+def _folders(database: Path) -> tuple[Path, ...]:
+    return database, database.parent, database.parent.parent
+
+
+def _nearby(database: Path) -> Iterator[Path]:
+    folders = _folders(database)
+    for folder in folders:
+        try:
+            named = read_toml(folder / "node.toml")["node"]["genesis"]
+            yield folder / parse_path(str(named), folder)
+        except (OSError, ValueError, KeyError, TypeError):
+            continue  # no node.toml here, or it names no genesis
+    yield from (folder / "genesis.json" for folder in folders)
+
+
+def _is_of(genesis: Genesis, store: RocksStore, identity: Identity) -> bool:
+    """Return whether the database was created from this genesis."""
+    block, _ = make_genesis_block(genesis, ledger_of(genesis), root_of_state)
+    found = block_as_kept(store, genesis, block).hash
+    return (genesis.chain_id, found) == (identity.chain_id, identity.genesis_hash)
+
+
+def _read_everything(store: RocksStore) -> list[TableCheck]:
+    found = []
+    with progress_bar() as progress:
+        bar = progress.add_task("reading", total=len(Table))
+        for table in Table:
+            progress.update(bar, description=f"reading {table.value}")
+            found.append(check_table(store, table))
+            progress.advance(bar)
+    return found
+
+
+def _has_no_chain(store: RocksStore) -> bool:
+    return store.get(Table.META, GENESIS_KEY) is None and next(iter(store.scan(Table.HEADERS)), None) is None
+
+
+def _verify(store: RocksStore, genesis: Genesis) -> Iterator[str]:
+    """Yield the chain's problems as they are found."""
+    with progress_bar() as progress:
+        bar = progress.add_task("opening the chain", total=None)
+        try:
+            subject = open_checked(store, genesis)
+            count = subject.chain.head.number - max(subject.chain.genesis.number, subject.chain.first) + 1
+            progress.update(bar, description=f"verifying {count:,} blocks and their states")
+            yield from examine(subject)
+        except StoreDamaged as damage:
+            yield damage.what
+
+
+def open_checked(store: RocksStore, genesis: Genesis) -> CheckedChain:
+    """Open the chain as its node would. Raises StoreDamaged."""
+    if genesis.protocol == "dev":
+        from raclette.dev.inspection import open_chain
+
+        # Manual state changes made before abandoned blocks are not stored.
+        return CheckedChain(open_chain(store, genesis, store.path.parent), store, sides=False)
+    block, _ = make_genesis_block(genesis, ledger_of(genesis), root_of_state)
+    try:
+        return open_subject(store, genesis, block_as_kept(store, genesis, block))
+    except ConfigError:  # without validators, as a chain of a program's own may be
+        return CheckedChain(chain_in(store, genesis), store)
+
+
+def chain_in(store: RocksStore, genesis: Genesis) -> Chain:
+    ledger = ledger_of(genesis)
+    block, state = make_genesis_block(genesis, ledger, root_of_state)
+    block = block_as_kept(store, genesis, block)
+    return Chain.open(store, block, state, ledger, chain_id=genesis.chain_id, callbacks=ChainCallbacks(no_reward))
+
+
+def _first(problems: Iterator[str]) -> list[str]:
+    found: list[str] = []
+    for problem in problems:
+        if len(found) == PROBLEMS_MAX:
+            found.append(f"more than {PROBLEMS_MAX} problems: stopped counting")
+            break
+        found.append(problem)
+    return found
+
+
+def _show(tables: list[TableCheck], problems: list[str], verified: bool) -> None:
+    print_table(
+        "",
+        ("table", "records", "bytes", "readable"),
+        ((row.table, f"{row.records:,}", in_bytes(row.bytes), "yes" if row.damage is None else "NO") for row in tables),
+        numbers=("records", "bytes"),
+    )
+    for problem in problems:
+        console.print("[red]damaged[/red]", problem, soft_wrap=True)
+    if problems:
+        return
+    whole = "every record can be read"
+    console.print(
+        f"[green]{whole}, and the chain is whole[/green]"
+        if verified
+        else f"[green]{whole}[/green]; the chain was not verified"
+    )
+
+
+def _whose(identity: Identity) -> dict[str, Any]:
+    return {"chain_id": identity.chain_id, "genesis": identity.genesis_hash}

@@ -1,0 +1,397 @@
+"""Command `raclette demo`: an end-to-end run on local processes, then the same run in the simulator.
+
+A tracker and four nodes process transactions. One node is killed with SIGKILL under load and restarted; a fifth joins
+late and syncs. The ledger `bank` adds new accounts and encrypted messages; contracts add two tokens and an exchange.
+The demo passes if all five nodes have the same state and the supply of coins and tokens is conserved.
+"""
+
+import asyncio
+import secrets
+import shutil
+import tempfile
+import time
+from collections.abc import Iterator
+from contextlib import contextmanager
+from dataclasses import replace
+from pathlib import Path
+from typing import Annotated, Any
+
+import typer
+
+from raclette.chain.genesis import sample_key
+from raclette.cli.commands import examples
+from raclette.cli.laboratory.load import ClosedLoop, percentiles
+from raclette.cli.nodes.timeline import Timeline
+from raclette.cli.output import VERDICT_FAILED, Json, console, errors, one_line_errors, print_json, print_table
+from raclette.deploy.local_network import LocalNetwork, LocalNode, NetworkPlan, ProcessFailed
+from raclette.ledgers import ledger_of, traits, traits_of, unknown_ledger
+from raclette.ledgers.samples import Demand, sample_parameters, sample_transactions, sample_turns_of
+from raclette.primitives.amounts import format_amount
+from raclette.primitives.defaults import DEFAULT_PROTOCOL
+from raclette.primitives.errors import ConfigError, RacletteError
+from raclette.primitives.keys import AccountKey, checksum_address
+from raclette.primitives.keystore import SCRYPT_WORK_FAST
+from raclette.primitives.units import ETHER, SECOND
+from raclette.wallet import operations
+from raclette.wallet.folder import Wallet
+from raclette.wallet.pending_transactions import INCLUSION_TIMEOUT_S, included
+from raclette.wallet.rpc_errors import Unreachable
+
+TRANSFERS = 300
+# Sample accounts in genesis, which every node reads at each start: one for five transactions, within these bounds.
+ACCOUNTS_MIN, ACCOUNTS_MAX = 100, 1_000
+# Users with their own keys, whom the last sample accounts fund, and the number of encrypted messages that they send.
+WRITERS = ("alice", "bob", "carol", "dave", "erin")
+MESSAGES = 10
+WALLET_MONEY = 10 * ETHER
+PASSPHRASE = "raclette"  # of the keystores in the folder of --keep
+# Transactions in flight: a fifth of all, so that the kill comes under load, and at most this many.
+OUTSTANDING_MAX = 200
+# How long after the last transfer all five must agree.
+AGREE_TIMEOUT_S = 30.0
+VICTIM = 2
+
+
+@examples(
+    "raclette demo",
+    "raclette demo --protocol nakamoto",
+    "raclette demo --ledger evm",
+    "raclette demo --protocol senate --ledger coins",
+    "raclette demo --json",
+)
+@one_line_errors
+def demo(
+    protocol: Annotated[str, typer.Option(help="Consensus protocol: see `raclette protocols`.")] = DEFAULT_PROTOCOL,
+    ledger: Annotated[str, typer.Option(help="Ledger: see `raclette ledger list`. It decides what is sent.")] = "bank",
+    transfers: Annotated[
+        int, typer.Option(min=100, max=10_000_000, help="Transactions to send, on the processes and in the simulator.")
+    ] = TRANSFERS,
+    keep: Annotated[Path | None, typer.Option(help="Keep the nodes' folders here (configs, logs, databases).")] = None,
+    json: bool = Json,
+) -> None:
+    """Run five real nodes through a crash, a restart and a late join; then repeat it in the simulator."""
+    if wrong := unknown_ledger(ledger):
+        raise ConfigError(f"--ledger: {wrong}")
+    with kept_if_it_fails(keep) as folder:
+        with Timeline(quiet=json) as timeline:
+            wallet = None if keep is None else Wallet(keep / "wallet")
+            live = asyncio.run(run_live(folder, protocol, ledger, transfers, wallet, timeline))
+            simulated = run_simulated(protocol, ledger, transfers, timeline)
+        result = live | {"simulated": simulated, "agreed": live["agreed"] and simulated["agreed"]}
+        if json:
+            print_json(result)
+        else:
+            show(result)
+        if _faults(result):
+            raise typer.Exit(VERDICT_FAILED)
+
+
+@contextmanager
+def kept_if_it_fails(keep: Path | None) -> Iterator[Path]:
+    """Yield `keep`, or a temporary folder that is kept for its logs only if the run fails."""
+    if keep is not None:
+        yield keep
+        return
+    folder = Path(tempfile.mkdtemp(prefix="raclette-demo-"))
+    try:
+        yield folder
+    except (ConfigError, KeyboardInterrupt):
+        shutil.rmtree(folder)
+        raise
+    except BaseException:
+        errors.print(f"logs, configurations and databases of all nodes are in {folder}", markup=False, soft_wrap=True)
+        raise
+    shutil.rmtree(folder)
+
+
+def accounts_for(transfers: int) -> int:
+    """Return the number of sample accounts for a load."""
+    return max(ACCOUNTS_MIN, min(ACCOUNTS_MAX, transfers // 5))
+
+
+def senders_of(plan: NetworkPlan) -> int:
+    """Return how many sample accounts sign the load; the others fund the wallets."""
+    return plan.accounts - len(WRITERS)
+
+
+async def run_live(
+    folder: Path, protocol: str, ledger: str, transfers: int, wallet: Wallet | None, timeline: Timeline
+) -> dict[str, Any]:
+    """Run the demo on real processes, saving the users' keys in `wallet`. Raises LoadFailed, ProcessFailed."""
+    plan = NetworkPlan(folder, nodes=4, late=1, protocol=protocol, ledger=ledger, accounts=accounts_for(transfers))
+    plan = replace(plan, ledger_parameters=sample_parameters(ledger, senders_of(plan), transfers))
+    network = LocalNetwork(plan)
+    timeline.tell(f"starting a tracker and {plan.nodes} {protocol} nodes, each in its own process")
+    timeline.doing("waiting for the nodes to start")
+    async with network:
+        timeline.doing("waiting for the nodes to connect")
+        if not await network.linked():
+            raise ProcessFailed("the nodes did not find each other in time; see their logs (--keep)")
+        timeline.tell("all nodes connected over TLS 1.3; JSON-RPC of node-0: " + network.nodes[0].rpc_url)
+        try:
+            return await run_steps(network, transfers, wallet, timeline)
+        except Unreachable:
+            network.check()  # a node that has ended says more about it
+            raise
+        finally:
+            timeline.doing("stopping the nodes")
+
+
+def _has_messages(ledger: str) -> bool:
+    return traits.MESSAGES in traits_of(ledger).capabilities
+
+
+async def run_steps(network: LocalNetwork, transfers: int, wallet: Wallet | None, timeline: Timeline) -> dict[str, Any]:
+    """Run the load, faults and messages, then report the final state of all nodes."""
+    loop, latecomer = await load(network, transfers, timeline)
+    members = [*network.nodes, latecomer]
+    keys = await make_accounts(network, wallet, timeline) if _has_messages(network.plan.ledger) else []
+    last = await send_messages(network, keys, timeline) if keys else 0
+    height = await agreement(members, last, timeline)
+    timeline.doing("comparing the nodes' states")
+    rows = [await describe(node, height, network.plan.ledger) for node in members]
+    read = await read_messages(latecomer, keys, senders_of(network.plan)) if keys else 0
+    if keys:
+        timeline.tell(f"{read} of {MESSAGES} encrypted messages read from the late joiner's copy of the chain")
+    return report(loop, rows, read, network)
+
+
+async def load(network: LocalNetwork, transfers: int, timeline: Timeline) -> tuple[ClosedLoop, LocalNode]:
+    """Run the closed loop through a crash, a restart and a late join."""
+    nodes, latecomer = network.nodes, network.members[-1]
+    ledger, senders = network.plan.ledger, senders_of(network.plan)
+    timeline.doing(f"signing {transfers:,} transactions")
+    raws = sample_transactions(network.genesis, Demand(transfers, 1, senders))
+    turns = sample_turns_of(ledger, transfers, senders)
+    outstanding = min(OUTSTANDING_MAX, transfers // 5)
+    loop = ClosedLoop([node.client for node in nodes], raws, turns, outstanding)
+    moment = {share: asyncio.Event() for share in (3, 5, 6)}
+
+    def progress(committed: int) -> None:
+        for share, event in moment.items():
+            if committed * 10 >= transfers * share:
+                event.set()
+
+    loop.on_progress = progress
+    timeline.tell(f"sending {transfers:,} signed {ledger} transactions to all nodes, {outstanding} at a time")
+
+    def status() -> str:
+        waits = "; a node is starting" if len(loop.committed) == transfers else ""
+        return f"{len(loop.committed):,} of {transfers:,} transactions committed{waits}"
+
+    timeline.doing(status)
+    running = asyncio.create_task(loop.run(nodes[0].client))
+    incidents = asyncio.create_task(disturb(loop, nodes[VICTIM], latecomer, moment, timeline))
+    try:
+        await asyncio.gather(running, incidents)
+    finally:
+        running.cancel()
+        incidents.cancel()
+    timeline.tell(f"{len(loop.committed):,} transactions committed")
+    return loop, latecomer
+
+
+async def disturb(
+    loop: ClosedLoop, victim: LocalNode, latecomer: LocalNode, moment: dict[int, asyncio.Event], timeline: Timeline
+) -> None:
+    """Kill one node, start the late joiner, then restart the killed node."""
+    await moment[3].wait()
+    loop.retire(VICTIM)
+    await loop.settled(VICTIM)
+    await victim.kill()
+    timeline.tell(f"killed {victim.name} with SIGKILL; the others continue")
+    await moment[5].wait()
+    await latecomer.start()
+    timeline.tell(f"{latecomer.name} joins late: it fetches and verifies the history")
+    await moment[6].wait()
+    await victim.start()
+    timeline.tell(f"restarted {victim.name} from its own database")
+
+
+async def make_accounts(network: LocalNetwork, wallet: Wallet | None, timeline: Timeline) -> list[AccountKey]:
+    """Create the users' keys, fund them from sample accounts, and register their names and public keys."""
+    timeline.doing(f"funding and registering {len(WRITERS)} new accounts")
+    keys = [AccountKey.from_entropy(secrets.token_bytes(64)) for _ in WRITERS]
+
+    async def settle(index: int) -> None:
+        name, key = WRITERS[index], keys[index]
+        if wallet is not None:
+            wallet.keep(name, key, PASSPHRASE, work=SCRYPT_WORK_FAST)
+        client = network.nodes[index % len(network.nodes)].client
+        recipient = operations.Recipient(key.address, key.public_key, name)
+        sent = await operations.send(client, sample_key(senders_of(network.plan) + index), recipient, WALLET_MONEY)
+        await included(client, sent["hash"], INCLUSION_TIMEOUT_S)
+        registered = await operations.register(client, key, name)
+        await included(client, registered["hash"], INCLUSION_TIMEOUT_S)
+
+    await asyncio.gather(*(settle(index) for index in range(len(WRITERS))))
+    timeline.tell(f"{len(WRITERS)} new accounts funded and registered by name: {', '.join(WRITERS)}")
+    return keys
+
+
+async def send_messages(network: LocalNetwork, keys: list[AccountKey], timeline: Timeline) -> int:
+    """Send payments with encrypted messages through different nodes. Returns the height that has them all."""
+    timeline.doing(f"sending {MESSAGES} payments with encrypted messages")
+    empty_wallet = Wallet(network.plan.folder / "empty")  # so that names come from the chain
+
+    async def write(index: int) -> int:
+        client = network.nodes[index % len(network.nodes)].client
+        to = await operations.resolve(client, empty_wallet, WRITERS[(index + 1) % len(WRITERS)])
+        text = f"message {index}: the cheese is melting"
+        sent = await operations.send(client, keys[index % len(keys)], to, ETHER, text)
+        receipt = await included(client, sent["hash"], INCLUSION_TIMEOUT_S)
+        return int(receipt["blockNumber"], 16)
+
+    heights = []
+    for first in range(0, MESSAGES, len(WRITERS)):
+        heights += await asyncio.gather(*(write(index) for index in range(first, first + len(WRITERS))))
+    timeline.tell(f"{MESSAGES} payments by name committed, each with an encrypted message")
+    return max(heights)
+
+
+async def read_messages(node: LocalNode, keys: list[AccountKey], funder: int) -> int:
+    """Count the messages that their receivers can read. Raises RacletteError if another account can."""
+    read = 0
+    for key in keys:
+        mine = [letter for letter in await operations.letters(node.client, key) if letter.receiver == text_of(key)]
+        read += sum(letter.text.startswith("message ") for letter in mine)
+    for third_party in (sample_key(0), sample_key(funder)):
+        if await operations.letters(node.client, third_party):
+            raise RacletteError("a third party could read an encrypted message")
+    return read
+
+
+def text_of(key: AccountKey) -> str:
+    """Return the checksummed address."""
+    return checksum_address(key.address)
+
+
+async def agreement(nodes: list[LocalNode], least: int, timeline: Timeline) -> int:
+    """Wait until all nodes have the same block at their lowest head, at height `least` or above; return the height.
+
+    Heads may keep differing where blocks are never final. On timeout the height is returned anyway.
+    """
+    timeline.doing("waiting until all five nodes have the same block")
+    deadline = time.perf_counter() + AGREE_TIMEOUT_S
+    while True:
+        heights = [int(await node.client.call("eth_blockNumber"), 16) for node in nodes]
+        lowest = min(heights)
+        blocks = {(await block_at(node, lowest))["hash"] for node in nodes}
+        if len(blocks) == 1 and lowest >= least:
+            timeline.tell(f"all five nodes have the same block at height {lowest}")
+            return lowest
+        if time.perf_counter() > deadline:
+            timeline.tell("the nodes do not agree", "red")
+            return lowest
+        await asyncio.sleep(0.1)
+
+
+async def block_at(node: LocalNode, number: int) -> dict[str, Any]:
+    """Return the block, or empty fields if the head has just moved below it."""
+    found = await node.client.call("eth_getBlockByNumber", hex(number), False)
+    return found or {"hash": "", "stateRoot": ""}
+
+
+async def describe(node: LocalNode, height: int, ledger: str) -> dict[str, Any]:
+    """Return a table row: the block at the common height, and the supply at the node's own head."""
+    block = await block_at(node, height)
+    supply = await node.client.call("raclette_supply")
+    tokens = await node.client.call("raclette_query", "market", []) if traits_of(ledger).contracts else []
+    return {
+        "name": node.name,
+        "tokens": tokens,
+        "height": height,
+        "head": block["hash"],
+        "state_root": block["stateRoot"],
+        "supply": int(supply["supply"]),
+        "issued": int(supply["issued"]),
+        "peers": int(await node.client.call("net_peerCount"), 16),
+    }
+
+
+def report(loop: ClosedLoop, rows: list[dict[str, Any]], read: int, network: LocalNetwork) -> dict[str, Any]:
+    """Return the verdict and figures of the live run."""
+    plan, ledger = network.plan, ledger_of(network.genesis)
+    letters = MESSAGES if _has_messages(plan.ledger) else 0
+    times = [when for when, _ in loop.committed]
+    span = max(times) - min(when - latency for when, latency in loop.committed) if times else 0.0
+    p50, p99 = percentiles([latency for _, latency in loop.committed])
+    genesis = ledger.supply(ledger.genesis(network.genesis.alloc).items())
+    agreed = len({(row["head"], row["state_root"]) for row in rows}) == 1
+    return {
+        "protocol": plan.protocol,
+        "ledger": plan.ledger,
+        "agreed": agreed,
+        "nodes": len(rows),
+        "height": rows[0]["height"],
+        "transactions": len(loop.committed) + (letters + 2 * len(WRITERS) if letters else 0),
+        "state_root": rows[0]["state_root"],
+        "supply_conserved": all(row["supply"] == genesis + row["issued"] for row in rows),
+        "tokens_conserved": all(
+            row["tokens"] == rows[0]["tokens"] and all(token["supply"] == token["held"] for token in row["tokens"])
+            for row in rows
+        ),
+        "committed_per_s": len(loop.committed) / span if span else 0.0,
+        "p50_ms": p50,
+        "p99_ms": p99,
+        "letters": letters,
+        "letters_read": read,
+        "table": [row | {"supply": str(row["supply"]), "issued": str(row["issued"])} for row in rows],
+    }
+
+
+def run_simulated(protocol: str, ledger: str, transfers: int, timeline: Timeline) -> dict[str, Any]:
+    """Simulate the same scenario: five nodes, a crash with a restart, and a late start."""
+    from raclette.sim.demo import demo_config
+    from raclette.sim.simulate import Simulation
+
+    timeline.tell("repeating the run in the simulator: the same node code, on a worldwide network")
+    timeline.doing(f"signing {transfers:,} transactions")
+    simulation = Simulation(demo_config(protocol, ledger, transfers=transfers, accounts=accounts_for(transfers)))
+    clock, clients = simulation.world.kernel, simulation.clients
+    timeline.doing(lambda: f"{clients.executed:,} of {transfers:,} committed in {clock.now / SECOND:.1f} virtual s")
+    return simulation.run().to_json()
+
+
+def show(result: dict[str, Any]) -> None:
+    """Print the table and the verdict."""
+    console.print()
+    rows = (
+        (
+            row["name"],
+            row["height"],
+            row["head"][:14] + "…",
+            row["state_root"][:14] + "…",
+            format_amount(int(row["supply"])),
+            row["peers"],
+        )
+        for row in result["table"]
+    )
+    print_table("", ("node", "height", "block", "state root", "coins", "peers"), rows)
+    simulated = result["simulated"]
+    console.print(
+        f"live       {result['transactions']:,} transactions, {result['committed_per_s']:,.0f} a second, "
+        f"latency p50 {result['p50_ms']:.0f} ms, p99 {result['p99_ms']:.0f} ms"
+    )
+    console.print(
+        f"simulated  {simulated['transactions']:,} transactions to height {simulated['height']} in "
+        f"{simulated['virtual_ms'] / 1000:.1f} virtual s, digest {simulated['digest'][:12]}…"
+    )
+    for token in result["table"][0]["tokens"]:
+        console.print(f"token      {token['token']}: {format_amount(int(token['held']))}, the same balances everywhere")
+    if faults := _faults(result):
+        console.print(f"[red]FAILED: {', and '.join(faults)}[/red]")
+    else:
+        what = "no money and no token" if traits.CONTRACTS in traits_of(result["ledger"]).capabilities else "no money"
+        console.print(f"[green]agreed: one ledger everywhere, and {what} appeared or vanished[/green]")
+
+
+def _faults(result: dict[str, Any]) -> list[str]:
+    """List the failed checks."""
+    held = {
+        "the nodes differ": result["agreed"],
+        "money appeared or vanished": result["supply_conserved"],
+        "tokens appeared or vanished": result["tokens_conserved"],
+        "encrypted messages cannot be read": result["letters_read"] == result["letters"],
+    }
+    return [fault for fault, holds in held.items() if not holds]

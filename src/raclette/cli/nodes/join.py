@@ -1,0 +1,268 @@
+"""Command `raclette join`: setup of a new node from the address of an existing one."""
+
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from pathlib import Path
+from typing import TYPE_CHECKING, Annotated, Any
+
+import typer
+
+from raclette.cli.commands import examples
+from raclette.cli.nodes.node import Trust, run_node
+from raclette.cli.output import (
+    REFUSED,
+    UNREACHABLE,
+    USAGE,
+    VERDICT_FAILED,
+    Json,
+    console,
+    fail,
+    one_line_errors,
+    print_json,
+)
+from raclette.cli.progress_bars import progress_bar
+from raclette.primitives.errors import ConfigError, PeerFault
+from raclette.wallet.pins import parse_fingerprint
+
+if TYPE_CHECKING:
+    from raclette.deploy.join_folder import Joined
+    from raclette.deploy.state_sync import Synced
+
+# Failures to fetch the genesis file: message and exit code.
+_CAUSES = {
+    "unreachable": ("no answer from {}: {}", UNREACHABLE),
+    "lost": ("{}: connection lost: {}", UNREACHABLE),
+    "too-slow": ("{} sends its genesis file too slowly: {}; try again, or name another node", UNREACHABLE),
+    "too-dense": (
+        "{} sends a genesis file with more values than accounts need in {}, which could exhaust the memory; if you "
+        "trust the file, copy it and use `raclette node`",
+        REFUSED,
+    ),
+    "no-peer-port": (
+        "{} is not a peer port (no TLS between nodes there); accepted: the port of network.listen in the other node's "
+        "node.toml, by default 7045, and not the port of its RPC",
+        USAGE,
+    ),
+    "closed": (
+        "{} closes new connections at once: it is not a peer port (network.listen in node.toml, by default 7045), or "
+        "has too many connections",
+        UNREACHABLE,
+    ),
+    "is-tracker": (
+        "{} is a tracker of an older version, which does not send its genesis file; upgrade it, or name a node of the "
+        "network, with its peer port (default: 7045)",
+        USAGE,
+    ),
+    "control-kind": (
+        "{} runs an older version of Raclette, which cannot send its genesis file; upgrade it, or copy the file and "
+        "use `raclette node`",
+        REFUSED,
+    ),
+    "no-genesis": ("{} does not send its genesis file (network.share_genesis in its node.toml)", REFUSED),
+    "not-permitted": ("{} refused (the wallet keeps this node's key for the next attempt): {}", REFUSED),
+    "no-way": ("{} has pruned {}; repeat the command, name another node, or pass --snapshot FILE", UNREACHABLE),
+    "wrong-genesis": ("{}: {}", VERDICT_FAILED),
+}
+
+
+@examples(
+    "raclette join 10.0.0.1",
+    "raclette join 10.0.0.1 --full-history",
+    "raclette join node.example:7046 --folder cheese --no-start",
+    "raclette join 127.0.0.1:7044 --name ann --account ann --folder ann --no-mining",
+    f"raclette join 10.0.0.1 --fingerprint 0x{'5a' * 32} --json",
+)
+@one_line_errors
+def join(
+    node: Annotated[
+        str,
+        typer.Argument(
+            metavar="HOST[:PORT]",
+            help="A node of the network, with its peer port (default: 7045), or its tracker (usually port 7044).",
+        ),
+    ],
+    folder: Annotated[
+        Path | None, typer.Option(help="Folder for the new node's files (default: chain-ID, with the chain's id).")
+    ] = None,
+    fingerprint: Annotated[
+        str,
+        typer.Option(
+            help="Hash of block 0 that the chain must have; otherwise nothing is stored (exit code 1).", metavar="HASH"
+        ),
+    ] = "",
+    name: Annotated[str, typer.Option(help="The new node's name (default: that of this machine).")] = "",
+    account: Annotated[
+        str,
+        typer.Option(
+            help="Account that receives this node's block rewards; created if missing (default: the wallet's default"
+            " account, or a new one called me)."
+        ),
+    ] = "",
+    start: Annotated[
+        bool, typer.Option(help="Run the node here until Ctrl-C; otherwise print how to start it.")
+    ] = True,
+    no_mining: Annotated[
+        bool, typer.Option("--no-mining", help="With nakamoto: make blocks only when asked, by `raclette chain mine`.")
+    ] = False,
+    trust: Trust = "",
+    reset: Annotated[
+        list[Path] | None,
+        typer.Option(metavar="FILE", help="A file of `raclette validators reset`, if the chain had one; repeatable."),
+    ] = None,
+    full_history: Annotated[
+        bool, typer.Option("--full-history", help="Take no snapshot: the node fetches and executes every block.")
+    ] = False,
+    snapshot: Annotated[
+        Path | None, typer.Option(metavar="FILE", help="Take this file of `raclette db snapshot` instead of a peer's.")
+    ] = None,
+    snapshot_limit: Annotated[
+        int, typer.Option(min=1, metavar="MIB", help="Largest snapshot, as a file and unpacked, in MiB.")
+    ] = 512,
+    json: bool = Json,
+) -> None:
+    """Join a network: fetch its genesis file from a node or tracker, make keys and a folder, and start a node.
+
+    Compare the fingerprint with `raclette chain block 0` on a machine of the network, or pass --fingerprint. The
+    passphrase of a new account is asked for, or taken from $RACLETTE_PASSPHRASE. With --json the node is not started.
+    On a long chain of a committee protocol, the node begins at a verified snapshot; repeat the command to resume.
+    A folder that has a node of this chain keeps its key and votes, and gets a snapshot only if the blocks that it needs
+    are pruned; options that differ from its node.toml are refused.
+    """
+    from raclette.deploy.join_folder import join_network
+    from raclette.deploy.network_folders import TRACKER_PORT, with_peer_port
+    from raclette.deploy.state_sync import SyncOptions
+    from raclette.live.addresses import host_and_port, parse_host_port
+    from raclette.node.trusted_block import TrustedBlock
+
+    host, port = parse_host_port(with_peer_port(node))
+    wanted = parse_fingerprint(fingerprint) if fingerprint else b""
+    if full_history and snapshot is not None:
+        raise ConfigError("--full-history and --snapshot exclude each other; pass one of them")
+    where = host_and_port(host, port)
+    try:
+        joined = join_network(
+            (host, port),
+            folder,
+            fingerprint=wanted,
+            name=name,
+            account=account,
+            mines=not no_mining,
+            trusted=TrustedBlock.parse(trust) if trust else None,
+            reset_files=reset or (),
+            sync=SyncOptions(full_history, snapshot, snapshot_limit),
+            user=_Terminal(is_quiet=json),
+        )
+    except PeerFault as fault:
+        words, code = _CAUSES.get(fault.reason, ("{} refused ({reason}): {}", REFUSED))
+        if fault.reason == "unreachable" and with_peer_port(node) != with_peer_port(node, TRACKER_PORT):
+            words += f"; a tracker has port {TRACKER_PORT}, unless configured otherwise"
+        fail(words.format(where, fault.detail, reason=fault.reason), code)
+    if json:
+        print_json(_described(joined))
+        return
+    _say(_how_to_start(joined, start))
+    if start:
+        _run(joined)
+
+
+class _Terminal:
+    """The terminal as `deploy.join_folder.Dialogue`."""
+
+    def __init__(self, *, is_quiet: bool) -> None:
+        self._is_quiet = is_quiet
+
+    def say(self, line: str) -> None:
+        if not self._is_quiet:
+            _say(line)
+
+    @contextmanager
+    def progress(self, title: str, total: int | None) -> Iterator[Callable[..., None]]:
+        with progress_bar(elapsed=total is None) as bar:
+            task = bar.add_task(title, total=total)
+            yield lambda done, total=total: bar.update(task, completed=done, total=total)
+
+    def new_passphrase(self) -> str:
+        from raclette.cli.keystores import new_passphrase
+
+        return new_passphrase()
+
+
+def _say(line: str) -> None:
+    console.print(line, markup=False, soft_wrap=True)
+
+
+def _run(joined: "Joined") -> None:
+    import uvloop
+
+    from raclette.live.logs import set_up_logs
+
+    set_up_logs(joined.config.log.level, joined.config.log.format)
+    uvloop.run(run_node(joined.config))
+
+
+def _described(joined: "Joined") -> dict[str, Any]:
+    return {
+        "folder": str(joined.folder),
+        "new": joined.is_new,
+        "chain_id": joined.chain.chain_id,
+        "fingerprint": joined.chain.genesis_hash,
+        "node_id": joined.node_id,
+        "name": joined.config.node.name,
+        "beneficiary": joined.config.node.beneficiary,
+        "peers": list(joined.config.network.peers),
+        "tracker": joined.config.network.tracker or None,
+        "rpc": f"http://{joined.config.rpc.listen}",
+        "start": f"raclette node --config {joined.folder / 'node.toml'}",
+        "service": f"sh {joined.folder / 'start'}",
+        "add_validator": _add_command(joined),
+        "resets": _resets(joined),
+        "sync": joined.synced._asdict() | {"replaced": joined.synced.replaced and str(joined.synced.replaced)},
+    }
+
+
+def _resets(joined: "Joined") -> list[dict[str, Any]]:
+    from raclette.rpc.methods.terms import describe_resets
+
+    return describe_resets(joined.resets)
+
+
+def _add_command(joined: "Joined") -> str | None:
+    """Return the command with which validators add this node; None if the protocol has no terms."""
+    return f"raclette validators add 0x{joined.node_id.hex()} --config node.toml" if joined.has_terms else None
+
+
+def _way(synced: "Synced") -> Iterator[str]:
+    """Yield the lines that say how the node gets the chain."""
+    if synced.block is None:
+        yield f"No snapshot ({synced.why}): the node fetches and executes the blocks that it lacks."
+    else:
+        kept = f"the node's history begins at block {synced.first:,}"
+        yield f"Verified a snapshot of block {synced.block:,} ({synced.why}): {kept}."
+    if synced.replaced:
+        yield f"Its former database is now {synced.replaced}; delete that unless you need its blocks."
+
+
+def _how_to_start(joined: "Joined", start: bool) -> str:
+    """Return the instructions for starting the node."""
+    file = joined.folder / "node.toml"
+    lines = [
+        *_way(joined.synced),
+        f"{joined.folder} has the node's files." if joined.is_new else f"{joined.folder} follows this chain already.",
+        f"Its node id: 0x{joined.node_id.hex()}",
+        f"The node is paid at {joined.config.node.beneficiary}; look at it with: raclette status --rpc "
+        f"http://{joined.config.rpc.listen}",
+        f"To start it with this machine, as a service of systemd: sh {joined.folder / 'start'}",
+        f"To start it by hand: raclette node --config {file}",
+    ]
+    lines += [
+        f"Term {reset['term']} began with reset {reset['id']}. It can name any validators, and the fingerprint does "
+        "not cover it: compare it with an operator's `raclette validators`."
+        for reset in _resets(joined)
+    ]
+    if command := _add_command(joined):
+        lines.append(f"To make it a validator, start it, and let the validators run: {command}")
+        lines += [] if joined.config.node.active else [f"For that, first set active = true in {file}."]
+    return "\n".join([*lines, "Running; Ctrl-C stops it."] if start else lines)
+
+
+__all__ = ["join"]

@@ -1,0 +1,206 @@
+"""Commands `raclette node` and `node tracker`, which each run one process of a network."""
+
+import json
+from collections.abc import Iterator
+from contextlib import AsyncExitStack, contextmanager
+from pathlib import Path
+from typing import TYPE_CHECKING, Annotated
+
+import typer
+
+from raclette.cli.commands import examples
+from raclette.cli.nodes.restarts import restartable
+from raclette.cli.output import console, one_line_errors, print_pairs
+from raclette.cli.results import file_for
+from raclette.primitives.errors import ConfigError
+
+# Imported lazily: a tracker needs no RPC, help needs neither, and a network starts many processes at once.
+if TYPE_CHECKING:
+    from raclette.live.config import NodeConfigFile, RpcSection
+    from raclette.rpc.config import RpcConfig
+
+ConfigPath = Annotated[
+    Path | None,
+    typer.Option(
+        "--config",
+        "-c",
+        help="Configuration file: see `raclette docs settings`. Without it, only environment variables apply.",
+    ),
+]
+Trust = Annotated[
+    str,
+    typer.Option(
+        metavar="NUMBER:HASH",
+        help="A final block that the chain must have, as an operator's `raclette validators` prints it.",
+    ),
+]
+EndWithInput = Annotated[
+    bool,
+    typer.Option(help="Exit when standard input closes, as when a parent process with a pipe exits."),
+]
+
+
+@examples(
+    "raclette node --config node.toml",
+    "raclette node --config node.toml --profile node.prof",
+    "raclette node --config node.toml --check",
+    "raclette node --id",
+)
+@one_line_errors
+def node(
+    config: ConfigPath = None,
+    end_with_input: EndWithInput = False,
+    id_: Annotated[
+        bool, typer.Option("--id", help="Print the node's id, its public key, and exit. Creates a missing key.")
+    ] = False,
+    check: Annotated[
+        bool, typer.Option("--check", help="Check the configuration, its files and its ports, and exit.")
+    ] = False,
+    profile: Annotated[Path | None, typer.Option(help="Write a CPU profile for pstats to this file on exit.")] = None,
+    trust: Trust = "",
+) -> None:
+    """Run one node until it is interrupted. SIGTERM and Ctrl-C shut it down cleanly."""
+    import uvloop
+
+    from raclette.live.config import NodeConfigFile, load_config
+    from raclette.live.logs import set_up_logs
+    from raclette.live.process_limits import check_threads, fitted
+    from raclette.node.trusted_block import TrustedBlock
+    from raclette.store.open_files import raise_limit
+
+    settings = load_config(NodeConfigFile, config)
+    if trust:
+        own = settings.node.model_copy(update={"trust": str(TrustedBlock.parse(trust))})
+        settings = settings.model_copy(update={"node": own})
+    if id_:
+        from raclette.live.keyfile import load_or_create_key
+        from raclette.primitives.signing import Ed25519Signer
+
+        console.print(Ed25519Signer(load_or_create_key(settings.key_path)).public_key.hex())
+        return
+    _check_genesis(settings.node.genesis, config, "node.toml")
+    if check:
+        from raclette.live.preflight import check_settings
+
+        print_pairs("", check_settings(settings))
+        return
+    profile = file_for(profile, "--profile")
+    set_up_logs(settings.log.level, settings.log.format)
+    settings = fitted(settings, raise_limit())
+    with restartable(), profiled(profile):
+        check_threads()
+        uvloop.run(run_node(settings, end_with_input))
+
+
+@contextmanager
+def profiled(path: Path | None) -> Iterator[None]:
+    """Profile this thread, and write the statistics to `path` at the end. Without a path nothing is measured."""
+    if path is None:
+        yield
+        return
+    from cProfile import Profile
+
+    profile = Profile()
+    profile.enable()
+    try:
+        yield
+    finally:
+        profile.disable()
+        profile.dump_stats(path)
+
+
+def _check_genesis(genesis: Path, config: Path | None, usual: str) -> None:
+    """Raise ConfigError, with advice on getting one, if the genesis file is missing."""
+    if genesis.exists():
+        return
+    if config is None and Path(usual).exists():
+        raise ConfigError(f"genesis file {genesis}: there is none; did you mean `--config {usual}`?")
+    raise ConfigError(
+        f"genesis file {genesis}: there is none; `raclette new network` makes one, also with a tracker (--tracker), "
+        "`raclette up` a network on this machine; `raclette join` fetches that of another network"
+    )
+
+
+async def run_node(settings: "NodeConfigFile", end_with_input: bool = False) -> None:
+    """Run a node with its RPC until SIGINT, SIGTERM or the end of standard input. Re-raises the node's failure."""
+    from raclette.explorer import Explorer
+    from raclette.live.addresses import host_and_port
+    from raclette.live.process import open_process
+    from raclette.live.shutdown import end_when_told
+    from raclette.live.systemd import report_ready
+    from raclette.primitives.keys import parse_address
+    from raclette.rpc.http.server import RpcServer
+    from raclette.rpc.methods import method_table
+
+    called = (one.rpartition("=") for one in settings.rpc.names)
+    names = {parse_address(address): name for name, _, address in called}
+    has_explorer = settings.rpc.explorer and "read" in settings.rpc.methods
+    explorer = Explorer(keep_in=settings.node.data_dir / "contracts", names=names) if has_explorer else None
+    async with open_process(settings) as process, AsyncExitStack() as pages:
+        server = RpcServer(process.host, _rpc_config(settings.rpc), method_table(settings.rpc.methods), explorer)
+        try:
+            if settings.wallet_page.listen:
+                from raclette.webapp.server import serve_wallet_page
+
+                urls = await pages.enter_async_context(serve_wallet_page(process, _rpc_config(settings.rpc)))
+                _announce(f"wallet page on {' and '.join(urls)}", settings)
+            if settings.rpc.enabled:
+                host, port = await server.start()
+                url = f"http://{host_and_port(host, port)}"
+                _announce(f"JSON-RPC on {url}{f', explorer on {url}{explorer.path}' if explorer else ''}", settings)
+            end_when_told(process.host.end, with_input=end_with_input)
+            report_ready()
+            await process.host.wait()
+        finally:
+            await server.stop()
+    if process.host.failure is not None:
+        raise process.host.failure
+
+
+def _announce(line: str, settings: "NodeConfigFile") -> None:
+    if settings.log.format == "json":  # supervisors merge standard output into the log
+        print(json.dumps({"event": line, "level": "info"}), flush=True)
+    else:
+        console.print(line)
+
+
+def _rpc_config(section: "RpcSection") -> "RpcConfig":
+    from raclette.live.addresses import parse_host_port
+    from raclette.rpc.config import RpcConfig
+    from raclette.rpc.limit_keys import limits_of
+    from raclette.store.shared_folder import served_folder
+
+    host, port = parse_host_port(section.listen)
+    files = served_folder() if section.files and "read" in section.methods else None
+    return RpcConfig(
+        host=host,
+        port=port,
+        origins=section.origins,
+        vhosts=section.vhosts,
+        limits=limits_of(section),
+        files=files,
+        proxies=section.trusted_proxies,
+        awaits_address=True,
+        extra_data=section.extra_data,
+    )
+
+
+@examples("raclette node tracker --config tracker.toml")
+@one_line_errors
+def tracker(config: ConfigPath = None, end_with_input: EndWithInput = False) -> None:
+    """Run a tracker for peer discovery. A running network does not depend on it."""
+    import uvloop
+
+    from raclette.live.config import TrackerConfigFile, load_config
+    from raclette.live.logs import set_up_logs
+    from raclette.live.process import run_tracker
+    from raclette.live.process_limits import check_threads, fitted
+    from raclette.store.open_files import raise_limit
+
+    settings = load_config(TrackerConfigFile, config)
+    _check_genesis(settings.tracker.genesis, config, "tracker.toml")
+    set_up_logs(settings.log.level, settings.log.format)
+    settings = fitted(settings, raise_limit())
+    with restartable():
+        check_threads()
+        uvloop.run(run_tracker(settings, with_input=end_with_input))

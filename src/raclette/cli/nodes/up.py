@@ -1,0 +1,437 @@
+"""Command `raclette up`: runs a network, locally or over SSH, with a sample wallet and a live status screen."""
+
+import asyncio
+import io
+import shlex
+import signal
+import time
+from collections.abc import Sequence
+from contextlib import nullcontext, suppress
+from dataclasses import replace
+from pathlib import Path
+from typing import Annotated, Any
+
+import typer
+from rich.live import Live
+
+from raclette.chain.genesis import CHAIN_ID_DEFAULT
+from raclette.chain.presets import preset_alloc, sample_key
+from raclette.chain.transaction import CHAIN_ID_MAX
+from raclette.cli.commands import examples
+from raclette.cli.nodes.screen import NodeSample, Rates, draw, sample
+from raclette.cli.nodes.tolerance import described_tolerance, told_tolerance
+from raclette.cli.output import Json, console, errors, one_line_errors, print_json
+from raclette.cli.values import read_values
+from raclette.deploy.genesis_defaults import free_gas_notes, parse_restricted, with_contracts, with_free_gas
+from raclette.deploy.kept_network import FAUCET_COINS, PersistentNetwork, as_kept, claimed, with_wallet_page
+from raclette.deploy.lan import lan_address
+from raclette.deploy.local_network import ACCOUNTS, LocalNetwork, NetworkPlan, ProcessFailed
+from raclette.deploy.temporary import TemporaryNetwork, find_own_keys
+from raclette.ledgers import ledger_of, traits_of, unknown_ledger
+from raclette.ledgers.kit import OwnLedger
+from raclette.ledgers.samples import sample_parameters
+from raclette.ledgers.traits import ELECTIONS, has_own_entries
+from raclette.live.process_usage import usable_cores
+from raclette.live.resets import stored_resets
+from raclette.primitives.defaults import DEFAULT_PROTOCOL
+from raclette.primitives.errors import ConfigError, RacletteError
+from raclette.primitives.keystore import SCRYPT_WORK_FAST
+from raclette.protocols import find_protocol
+from raclette.wallet.folder import Wallet
+from raclette.wallet.pins import Pins
+
+INTERVAL_S = 1.0
+# The first node listens on the commands' default port, the others on the following ones; a node whose port is taken
+# gets any free one.
+FIRST_RPC_PORT = 8545
+# Sample accounts with a name of their own in the wallet. Their keys are public knowledge, so their passphrase may be.
+PEOPLE = ("alice", "bob", "carol", "dave")
+PASSPHRASE = "raclette"
+# Nodes that one core has been seen to carry.
+NODES_PER_CORE = 16
+
+
+def crowding(nodes: int, cores: int) -> str:
+    """Return a warning if so many nodes are too many for the processor, or an empty text."""
+    if nodes <= NODES_PER_CORE * cores:
+        return ""
+    return (
+        f"{nodes} nodes on {cores} {'core' if cores == 1 else 'cores'}: they may take minutes to link, and blocks come "
+        f"late or not at all; accepted without this note: up to {NODES_PER_CORE * cores}. `raclette sim` runs hundreds"
+    )
+
+
+@examples(
+    "raclette up",
+    f"raclette up -n 7 --protocol {DEFAULT_PROTOCOL} --ledger bank",
+    "raclette up -n 3 --protocol nakamoto --folder my-network",
+    "raclette up --folder my-network",
+    "raclette up --ledger evm --chain-id 4711",
+    "raclette up --protocol senate --ledger coins --start 10_rich_man",
+    "raclette up --ledger evm --set idle_interval_ms=1000",
+    "raclette up --ledger evm --permissions send,deploy,connect",
+    "raclette up --ledger evm --free-gas",
+    "raclette up --ledger community --contracts",
+    "raclette up --lan",
+    "raclette up --hosts inventory.toml",
+    "raclette up --json --seconds 30",
+)
+@one_line_errors
+def up(
+    context: typer.Context,
+    nodes: Annotated[int, typer.Option("--nodes", "-n", min=1, max=64, help="Number of nodes; each is a process.")] = 4,
+    protocol: Annotated[str, typer.Option(help="Consensus protocol: see `raclette protocols`.")] = DEFAULT_PROTOCOL,
+    ledger: Annotated[str, typer.Option(help="Ledger: see `raclette ledger list`.")] = "bank",
+    folder: Annotated[
+        Path | None,
+        typer.Option(
+            help="Store the network here and resume it next time. Without it, the chain is deleted on exit, unless "
+            "you have created accounts in its wallet."
+        ),
+    ] = None,
+    accounts: Annotated[int, typer.Option(min=1, max=1_000_000, help="Sample accounts with 100 coins each.")] = 100,
+    start: Annotated[
+        str,
+        typer.Option(
+            help="Preset of initial balances, instead of --accounts. `bank`: 1,000 accounts with 100 coins. `genic`,"
+            " `10_rich_man`, `100_rich_man`: a million coins in 1, 10 or 100 accounts. Disables the faucet.",
+            metavar="PRESET",
+        ),
+    ] = "",
+    chain_id: Annotated[
+        int,
+        typer.Option(
+            min=1, max=CHAIN_ID_MAX, help="Chain id; wallets such as MetaMask need a different one per network."
+        ),
+    ] = CHAIN_ID_DEFAULT,
+    put: Annotated[
+        list[str] | None,
+        typer.Option(
+            "--set", metavar="KEY=VALUE", help="A parameter of the protocol (`raclette protocols`); repeatable."
+        ),
+    ] = None,
+    permissions: Annotated[
+        str,
+        typer.Option(
+            metavar="NAMES",
+            help="Restrict any of send, deploy and connect, with commas between them; alice administers them. See "
+            "`raclette docs permissions`.",
+        ),
+    ] = "",
+    free_gas: Annotated[
+        bool, typer.Option("--free-gas", help="No fees and no empty blocks; senders take turns in full blocks.")
+    ] = False,
+    contracts: Annotated[
+        bool, typer.Option("--contracts", help="With the ledger community: also run Ethereum's smart contracts.")
+    ] = False,
+    neighbours: Annotated[
+        str,
+        typer.Option(
+            help="Peers that the tracker gives a new node: `all`, `third` (a random third), or `fanout:N` (N of them)."
+        ),
+    ] = "all",
+    rpc_port: Annotated[
+        int,
+        typer.Option(
+            min=0,
+            max=65_000,
+            help="RPC port of the first node, if it is free; the other nodes take the following ports. 0: any free "
+            "ports.",
+        ),
+    ] = FIRST_RPC_PORT,
+    lan: Annotated[
+        bool,
+        typer.Option(
+            "--lan",
+            help="Serve the wallet page to phones in the local network too, and print its link and QR code. Plain "
+            "HTTP: for test money only. RPC and explorer stay on loopback.",
+        ),
+    ] = False,
+    lan_at: Annotated[
+        str, typer.Option("--lan-address", metavar="IP", help="Like --lan, at this address of the machine.")
+    ] = "",
+    hosts: Annotated[
+        Path | None,
+        typer.Option(help="Run the nodes over SSH on the hosts of this inventory file: see `raclette docs testbed`."),
+    ] = None,
+    seconds: Annotated[float | None, typer.Option(min=0, help="Stop after this many seconds.")] = None,
+    json: bool = Json,
+) -> None:
+    """Start a network on this machine, with a live status screen, until Ctrl-C.
+
+    The network comes with a wallet of funded sample accounts. With --json, the command prints one line when the network
+    is ready, then one per second.
+    """
+    if wrong := unknown_ledger(ledger):
+        raise ConfigError(f"--ledger: {wrong}")
+    temporary = TemporaryNetwork(_sample_addresses())
+    with nullcontext() if folder else temporary:
+        home = folder.resolve() if folder else temporary.folder
+        alloc = preset_alloc(start) if start else {}
+        accounts = len(alloc) or accounts
+        plan = NetworkPlan(
+            home,
+            nodes=nodes,
+            protocol=protocol,
+            ledger=ledger,
+            accounts=accounts,
+            parameters=read_values(put or []),
+            alloc=alloc,
+            ledger_parameters=sample_parameters(ledger, accounts, accounts),
+            chain_id=chain_id,
+            neighbours=neighbours,
+            people={name: sample_key(index).address for index, name in enumerate(PEOPLE[:accounts])},
+            faucet=FAUCET_COINS if traits_of(ledger).has_payments and not start else 0,
+            is_temporary=folder is None,
+            restricted=parse_restricted(permissions),
+        )
+        plan = as_kept(plan, {name for name in context.params if is_said(context, name)})
+        if contracts:
+            plan = replace(plan, ledger_parameters={**plan.ledger_parameters, **with_contracts(plan.ledger)})
+        if free_gas:
+            chosen, free = with_free_gas(plan.ledger, plan.parameters)
+            is_new = not (home / "genesis.json").exists()
+            plan = replace(
+                plan,
+                parameters=chosen if is_new else plan.parameters,
+                ledger_parameters={**plan.ledger_parameters, **free},
+            )
+        if lan or lan_at:
+            if hosts is not None or not traits_of(plan.ledger).has_pages:
+                lacking = "--hosts" if hosts else f"the ledger {plan.ledger}"
+                raise ConfigError(f"--lan: there is no wallet page with {lacking}; see `raclette docs wallet-page`")
+            lan_at = lan_address(lan_at)
+        if hosts is None and (warning := crowding(plan.nodes, usable_cores())):
+            errors.print(f"note: {warning}", markup=False, soft_wrap=True)
+        # Ctrl-C, SIGTERM and closing the terminal are how it is meant to end.
+        with suppress(KeyboardInterrupt, asyncio.CancelledError):
+            asyncio.run(_run(plan, rpc_port, lan_at, hosts, seconds, json))
+    said = f"kept in {folder}" if folder else temporary.said
+    if not json:
+        console.print(f"stopped; {said}", markup=False, soft_wrap=True)
+    elif temporary.kept:
+        errors.print(said, markup=False, soft_wrap=True)
+
+
+def is_said(context: typer.Context, parameter: str) -> bool:
+    """Return whether the parameter was set by the user rather than defaulted."""
+    source = context.get_parameter_source(parameter)
+    return source is not None and source.name != "DEFAULT"
+
+
+async def _run(
+    plan: NetworkPlan, rpc_port: int, lan: str, hosts: Path | None, seconds: float | None, json: bool
+) -> None:
+    task = asyncio.current_task()
+    if task is not None:
+        for number in (signal.SIGTERM, signal.SIGHUP):
+            asyncio.get_running_loop().add_signal_handler(number, task.cancel)
+    with claimed(plan.folder):
+        notes: list[str] = []
+        if hosts is not None:
+            from raclette.cli.testbed.remote import open_hosts
+
+            goes_on = (plan.folder / "genesis.json").exists()
+            wires = await open_hosts(hosts, plan.nodes, keep=goes_on)
+            # No key but the nodes' own leaves this machine; clients come through SSH, by any free port.
+            plan, rpc_port = replace(plan, wires=wires, faucet=0), 0
+        elif traits_of(plan.ledger).has_pages:
+            plan, notes = with_wallet_page(plan, rpc_port, lan)
+        network = PersistentNetwork(plan, rpc_port)
+        network.notes += notes
+        await _keep_up(network, seconds, json)
+
+
+async def _keep_up(network: PersistentNetwork, seconds: float | None, json: bool) -> None:
+    plan = network.plan
+    wallet = make_wallet(plan.folder / "wallet", plan.accounts)
+    for note in notes_of(network):
+        errors.print(f"note: {note}", markup=False, soft_wrap=True)
+    tolerance = network.tolerance()
+    if tolerance is not None and tolerance.warning:
+        errors.print(f"note: {tolerance.warning}", markup=False, soft_wrap=True)
+    if not json:
+        if tolerance is not None:
+            console.print(told_tolerance(tolerance))
+        if plan.is_temporary:
+            console.print("Temporary: deleted on exit unless you add a key to its wallet; --folder NAME keeps it.")
+        console.print(f"starting a tracker and {plan.nodes} {plan.protocol} nodes …")
+    async with network:
+        await _pin(network, wallet)
+        if plan.neighbours == "all" and not await network.linked():
+            errors.print("note: some nodes have not found all others yet; see the column of peers")
+        until = None if seconds is None else time.monotonic() + seconds
+        if json:
+            print_json(described(network, wallet) | described_tolerance(tolerance))
+            await _report(network, until)
+        else:
+            for line in how_to_use(network, wallet).splitlines():
+                # Commands stay as they are, to be copied; prose folds between words.
+                console.print(line, markup=False, soft_wrap=line.startswith("  "))
+            if len(plan.wallet_page) > 1:
+                _invite_phones(f"http://{plan.wallet_page[-1]}")
+            await _show(network, until)
+
+
+async def _pin(network: PersistentNetwork, wallet: Wallet) -> None:
+    """Pin the chain in its wallet. Its own node knows block 0, which takes seconds to compute for many accounts."""
+    try:
+        first = bytes.fromhex((await network.nodes[0].client.call("raclette_nodeInfo"))["genesisHash"][2:])
+        resets = [reset.encode() for reset in stored_resets(network.nodes[0].folder, first).values()]
+        Pins(wallet.folder).add(first, network.genesis, [node.rpc_url for node in network.nodes], resets)
+    except (RacletteError, OSError) as error:
+        errors.print(f"note: the wallet has not pinned this chain: {error}", markup=False, soft_wrap=True)
+
+
+def _invite_phones(link: str) -> None:
+    """Print the link and its QR code."""
+    import segno
+
+    console.print(f"Phones in this network join at {link} (plain HTTP: test money only)", markup=False, soft_wrap=True)
+    if console.encoding.startswith("utf"):
+        drawn = io.StringIO()
+        segno.make_qr(link).terminal(drawn, compact=True, border=2)
+        # The blocks are the light modules, so the colours must not be the terminal's own.
+        console.print(drawn.getvalue(), style="#ffffff on #000000", markup=False, soft_wrap=True)
+
+
+def notes_of(network: PersistentNetwork) -> list[str]:
+    """Return warnings about the network's folder and protocol parameters."""
+    cautions = find_protocol(network.genesis.protocol).cautions(network.parameters)
+    return [*network.notes, *cautions, *free_gas_notes(network.genesis)]
+
+
+def make_wallet(folder: Path, accounts: int) -> Wallet:
+    """Create a wallet of the first sample accounts, named as in PEOPLE. Their keys are public."""
+    wallet = Wallet(folder)
+    for index, name in enumerate(PEOPLE[:accounts]):
+        if not wallet.has(name):
+            wallet.keep(name, sample_key(index), PASSPHRASE, work=SCRYPT_WORK_FAST)
+    wallet.choose(PEOPLE[0])
+    return wallet
+
+
+def environment(network: LocalNetwork, wallet: Wallet) -> dict[str, str]:
+    """Return the variables that point other commands at this network and wallet."""
+    return {
+        "RACLETTE_WALLET": str(wallet.folder),
+        "RACLETTE_RPC": network.nodes[0].rpc_url,
+        "RACLETTE_PASSPHRASE": PASSPHRASE,
+    }
+
+
+def _pages(plan: NetworkPlan) -> list[str]:
+    """Return the lines with the addresses of the pages that the ledger has."""
+    traits = traits_of(plan.ledger)
+    wallet = ["Wallet page: http://{}"] if traits.has_wallet_page else []
+    elections = ["Secret elections: http://{}/elections"] if ELECTIONS in traits.capabilities else []
+    return [line.format(address) for address in plan.wallet_page[:1] for line in wallet + elections]
+
+
+def described(network: PersistentNetwork, wallet: Wallet) -> dict[str, Any]:
+    """Return the first line of --json."""
+    return {
+        "event": "ready",
+        "folder": network.plan.folder.as_posix(),
+        "genesis": network.genesis_file.as_posix(),
+        "chain_id": network.genesis.chain_id,
+        "nodes": [{"name": node.name, "node_id": node.node_id, "rpc": node.rpc_url} for node in network.nodes],
+        "explorer": f"{network.nodes[0].rpc_url}/explorer",
+        "wallet_page": f"http://{network.plan.wallet_page[-1]}" if network.plan.wallet_page else None,
+        "environment": environment(network, wallet),
+        "accounts": [account.name for account in wallet.accounts()],
+        "notes": notes_of(network),
+    }
+
+
+def how_to_use(network: LocalNetwork, wallet: Wallet) -> str:
+    """Return the instructions for using the network from another terminal."""
+    plan, people = network.plan, [account.name for account in wallet.accounts()]
+    exports = [f"export {name}={shlex.quote(value)}" for name, value in environment(network, wallet).items()]
+    newcomer = ["raclette wallet new erin && raclette register erin --fund 25"]
+    tries = [*_tries(network, people), *(newcomer if plan.faucet else []), "raclette console"]
+    more = ""
+    if plan.accounts > len(PEOPLE) and not has_own_entries(traits_of(plan.ledger).capabilities):  # which has no names
+        same = f"they are sample-0 to sample-{len(people) - 1}"
+        more = f"; on the chain {same}, of {plan.accounts} accounts up to sample-{plan.accounts - 1}"
+    lines = [
+        f"The wallet has {', '.join(people)}{more}, whose keys are public knowledge.",
+        "In another terminal:",
+        "",
+        *(f"  {line}" for line in exports),
+        *(f"  {line}" for line in tries),
+        "",
+        *_for_other_tools(network, people),
+        *_pages(plan),
+        f"See the chain: {network.nodes[0].rpc_url}/explorer",
+        "Nodes: " + "  ".join(node.rpc_url for node in network.nodes),
+        f"Folder: {plan.folder}" + (f" (keys of the nodes' own accounts: {ACCOUNTS}/NODE.key)" if plan.people else ""),
+        "",
+    ]
+    return "\n".join(lines)
+
+
+def _for_other_tools(network: LocalNetwork, people: Sequence[str]) -> list[str]:
+    """Return connection details for Ethereum wallets and libraries, if the ledger supports them."""
+    if not traits_of(network.plan.ledger).has_transfers:
+        return []
+    where = f"{network.nodes[0].rpc_url}, chain id {network.genesis.chain_id}"
+    return [f"For MetaMask and other tools: {where}, and a key: raclette wallet export {people[0]}"]
+
+
+def _tries(network: LocalNetwork, people: Sequence[str]) -> list[str]:
+    """Return example commands for this chain's ledger that work as printed."""
+    if examples_of := traits_of(network.plan.ledger).examples:
+        return examples_of(network.genesis.ledger_parameters, people[:2])
+    ledger = ledger_of(network.genesis)
+    return ledger.usage() if isinstance(ledger, OwnLedger) else ["raclette balance"]
+
+
+async def _samples(network: LocalNetwork, rates: Rates) -> list[NodeSample]:
+    found = await sample(network)
+    if not any(node.answers or node.pid for node in found):
+        raise ProcessFailed("every node has ended; the first said:\n" + network.nodes[0].log_tail())
+    await rates.take(network, found)
+    for process in (*network.members, network.tracker):
+        process.keep_log_short()
+    return found
+
+
+def on_exit(plan: NetworkPlan) -> str:
+    """Say what Ctrl-C would do with the chain now."""
+    if not plan.is_temporary:
+        return "Ctrl-C stops it; the chain is kept."
+    if find_own_keys(plan.folder / "wallet", _sample_addresses()):
+        return "Ctrl-C stops it; the chain is kept, since you have added a key to its wallet."
+    return "Ctrl-C stops and deletes it (--folder NAME keeps it)."
+
+
+def _sample_addresses() -> set[bytes]:
+    return {sample_key(index).address for index in range(len(PEOPLE))}
+
+
+async def _show(network: LocalNetwork, until: float | None) -> None:
+    rates = Rates()
+    names = {"0x" + node.node_id.hex(): node.name for node in network.members}
+    experiment = f"Try: kill -9 PROCESS, then raclette node --config {network.plan.folder}/NODE/node.toml"
+    with Live(console=console, auto_refresh=False, transient=not console.is_terminal) as screen:
+        while until is None or time.monotonic() < until:
+            found, footer = await _samples(network, rates), f"{on_exit(network.plan)} {experiment}"
+            screen.update(draw(found, rates, names, footer, console.width), refresh=True)
+            await asyncio.sleep(INTERVAL_S)
+
+
+async def _report(network: LocalNetwork, until: float | None) -> None:
+    rates = Rates()
+    while until is None or time.monotonic() < until:
+        found = await _samples(network, rates)
+        line = {
+            "event": "status",
+            "time": round(time.time(), 3),
+            "agreed": len({node.head for node in found if node.answers}) == 1,
+            "committed_per_s": round(rates.kept[-1], 1),
+            "transactions": rates.transactions,
+            "nodes": [node.to_json() for node in found],
+        }
+        print_json(line)
+        await asyncio.sleep(INTERVAL_S)

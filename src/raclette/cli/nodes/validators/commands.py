@@ -1,0 +1,186 @@
+"""Commands `raclette validators`, and its `add`, `remove`, `replace`, `change`, `approve` and `reset`.
+
+The other modules are imported by the commands: help needs none of them.
+"""
+
+import os
+from pathlib import Path
+from typing import Annotated
+
+import typer
+
+from raclette.cli.commands import examples
+from raclette.cli.output import Json, errors, one_line_errors, print_json
+from raclette.primitives.errors import ConfigError
+
+Config = Annotated[
+    Path | None,
+    typer.Option("--config", "-c", help="Your node's node.toml, which names its key, genesis file and RPC port."),
+]
+Rpc = Annotated[str | None, typer.Option("--rpc", help="URL of any node's JSON-RPC (default: the node of --config).")]
+Yes = Annotated[bool, typer.Option("--yes", "-y", help="Do not ask for confirmation.")]
+Wait = Annotated[bool, typer.Option("--wait", help="Wait until the new term has begun; exit code 1 if it does not.")]
+ANN, BEN = "0x" + "a1" * 32, "0x" + "b2" * 32
+
+
+@examples("raclette validators", "raclette validators --config node.toml --json")
+@one_line_errors
+def validators(config: Config = None, rpc: Rpc = None, json: bool = Json) -> None:
+    """List the term, its validators, and the open proposals with what each lacks.
+
+    With --config, terms and approvals are verified from the genesis file. Without, the node at --rpc or $RACLETTE_RPC
+    is believed. See `raclette docs change-validators`.
+    """
+    from raclette.cli.connection import at_node
+    from raclette.cli.nodes.validators.display import INACTIVE, say, term_lines
+    from raclette.cli.nodes.validators.signing import is_inactive_member, load_settings, reader_of, rpc_of
+    from raclette.cli.shared_options import DEFAULT_RPC
+    from raclette.wallet.terms import ask_terms, reading_terms
+
+    if config is None:
+        said = at_node(rpc or os.environ.get("RACLETTE_RPC") or DEFAULT_RPC, ask_terms)
+    else:
+        settings = load_settings(config)
+        standing = at_node(rpc or rpc_of(settings), reader_of(settings).read)
+        said = standing.described()
+        if is_inactive_member(settings, standing.terms.current.record, *(one.record for one in standing.proposals)):
+            say(f"warning: {INACTIVE}", to=errors)
+    with reading_terms():
+        said.pop("proof", None)
+        lines = list(term_lines(said))
+    if json:
+        print_json(said | {"verified": config is not None})
+    else:
+        say(*lines)
+
+
+@examples(f"raclette validators add {ANN} --config node.toml")
+@one_line_errors
+def add(
+    ids: Annotated[list[str], typer.Argument(metavar="ID[=WEIGHT]...", help="Node ids, as `raclette join` prints.")],
+    config: Config = None,
+    rpc: Rpc = None,
+    yes: Yes = False,
+    wait: Wait = False,
+    json: bool = Json,
+) -> None:
+    """Approve new validators, each with weight 1 unless one is given. For a validator, ID=WEIGHT changes its weight.
+
+    The change takes effect once a quorum of the validators has run the same command or `raclette validators approve`,
+    and each new validator's node has caught up.
+    """
+    change(add=ids, config=config, rpc=rpc, yes=yes, wait=wait, json=json)
+
+
+@examples(f"raclette validators remove {ANN} --config node.toml --yes")
+@one_line_errors
+def remove(
+    ids: Annotated[list[str], typer.Argument(metavar="ID...", help="Node ids of validators.")],
+    config: Config = None,
+    rpc: Rpc = None,
+    yes: Yes = False,
+    wait: Wait = False,
+    json: bool = Json,
+) -> None:
+    """Approve the removal of validators. It needs a quorum of the current validators and of the remaining ones."""
+    change(remove=ids, config=config, rpc=rpc, yes=yes, wait=wait, json=json)
+
+
+@examples(f"raclette validators replace {ANN} {BEN} --config node.toml --wait")
+@one_line_errors
+def replace(
+    ids: Annotated[list[str], typer.Argument(metavar="OLD NEW...", help="One or more pairs of node ids.")],
+    config: Config = None,
+    rpc: Rpc = None,
+    yes: Yes = False,
+    wait: Wait = False,
+    json: bool = Json,
+) -> None:
+    """Approve that the node NEW takes the weight of the validator OLD, as for a lost or stolen key."""
+    if len(ids) % 2:
+        raise ConfigError(f"{len(ids)} node id{'s' * (len(ids) > 1)}; accepted: pairs of OLD and NEW")
+    pairs = [f"{old}={new}" for old, new in zip(ids[::2], ids[1::2], strict=True)]
+    change(replace=pairs, config=config, rpc=rpc, yes=yes, wait=wait, json=json)
+
+
+@examples(
+    f"raclette validators change --add {ANN}=2 --remove {BEN} --config node.toml",
+    "raclette validators change --set pipeline=2 --config node.toml",
+)
+@one_line_errors
+def change(
+    add: Annotated[
+        list[str] | None, typer.Option(metavar="ID[=WEIGHT]", help="A new validator, or a new weight; repeatable.")
+    ] = None,
+    remove: Annotated[list[str] | None, typer.Option(metavar="ID", help="A validator to remove; repeatable.")] = None,
+    replace: Annotated[
+        list[str] | None, typer.Option(metavar="OLD=NEW", help="A validator and its successor; repeatable.")
+    ] = None,
+    put: Annotated[
+        list[str] | None, typer.Option("--set", metavar="KEY=VALUE", help="A parameter of the protocol; repeatable.")
+    ] = None,
+    rules: Annotated[
+        int | None, typer.Option(min=1, help="Number of the rules to follow; this release must know them.")
+    ] = None,
+    config: Config = None,
+    rpc: Rpc = None,
+    yes: Yes = False,
+    wait: Wait = False,
+    json: bool = Json,
+) -> None:
+    """Approve several changes at one border: validators, weights, the protocol's parameters and the rules."""
+    from raclette.cli.nodes.validators.changes import Change, parse_id, parse_seats, parse_settings
+    from raclette.cli.nodes.validators.signing import Signing
+
+    if not (add or remove or replace or put or rules):
+        raise ConfigError("nothing to change; accepted: --add, --remove, --replace, --set or --rules")
+    pairs = [(parse_id(old), parse_id(new)) for old, _, new in (pair.partition("=") for pair in replace or ())]
+    wanted = Change(parse_seats(add or ()), [*map(parse_id, remove or ())], pairs, parse_settings(put or ()), rules)
+    Signing(config, rpc, yes, wait, json).change(wanted)
+
+
+@examples(
+    "raclette validators approve --config node.toml",
+    "raclette validators approve 0x9d41e6f07a2b58c3e01d7f6425ba93c8 --config node.toml --yes",
+)
+@one_line_errors
+def approve(
+    proposal: Annotated[str, typer.Argument(help="A proposal's id, or its start; needed if several are open.")] = "",
+    config: Config = None,
+    rpc: Rpc = None,
+    yes: Yes = False,
+    wait: Wait = False,
+    json: bool = Json,
+) -> None:
+    """Approve another validator's proposal. Any one validator can open one, so with --yes give its listed id."""
+    from raclette.cli.nodes.validators.signing import Signing
+
+    Signing(config, rpc, yes, wait, json).approve(proposal)
+
+
+@examples(
+    f"raclette validators reset {ANN} {BEN} --config node.toml",
+    "raclette validators reset --file term-3.json --config node.toml",
+)
+@one_line_errors
+def reset(
+    ids: Annotated[
+        list[str] | None, typer.Argument(metavar="[ID[=WEIGHT]]...", help="All validators from now on.")
+    ] = None,
+    file: Annotated[Path | None, typer.Option(help="The reset file that another node's operator has made.")] = None,
+    config: Config = None,
+    yes: Yes = False,
+    json: bool = Json,
+) -> None:
+    """Replace the validators without approvals, after a quorum is lost for good. The node must be stopped.
+
+    Name the new validators on the node with the highest final block. That writes a file, which every other node takes
+    with --file. A reset can split the chain: read `raclette docs change-validators` first.
+    """
+    from raclette.cli.nodes.validators.changes import parse_seats
+    from raclette.cli.nodes.validators.reset import reset_node
+    from raclette.cli.nodes.validators.signing import load_settings
+
+    if bool(ids) == (file is not None):
+        raise ConfigError("accepted: either the ids of all new validators, or --file with another node's reset")
+    reset_node(load_settings(config), parse_seats(ids or ()), file, yes=yes, json=json)

@@ -1,0 +1,86 @@
+"""The work of `raclette validators reset`, on the database of a stopped node."""
+
+from collections.abc import Mapping
+from pathlib import Path
+
+from raclette.cli.nodes.validators.display import INACTIVE, say, set_lines
+from raclette.cli.nodes.validators.signing import confirm, is_inactive_member
+from raclette.cli.output import console, errors, print_json
+from raclette.live.config import NodeConfigFile
+from raclette.live.keyfile import load_or_create_key
+from raclette.live.open_database import read_genesis
+from raclette.live.resets import read_reset, stopped_node, write_reset
+from raclette.node.node import Node
+from raclette.primitives.errors import Refused, StoreRefused
+from raclette.primitives.signing import Ed25519Signer
+from raclette.protocols import find_protocol
+from raclette.protocols.terms import RULES_KNOWN, Border, Terms, has_terms
+from raclette.rpc.methods.terms import describe_record, no_terms, reset_id
+from raclette.store.locks import lock_holder
+
+RISK = (
+    "A reset replaces the validators without their approval. Use it only if a quorum is lost for good.",
+    "Blocks that the lost validators have finalised above block {number} are abandoned, with their transactions.",
+    "If those validators return, or another node resets differently, the chain splits for good.",
+)
+ONE_FILE = "Make the reset on one node only: the one whose last final block is highest. The others take its file."
+_REFETCH = "delete its database and any reset file that it has made itself, and repeat the command"
+REMEDIES = {
+    "reset-block": f"; make the reset on this node if no node has started with the other, or else {_REFETCH}",
+    "reset-term": f"; if this node has made another reset, {_REFETCH}",
+}
+
+
+def reset_node(
+    settings: NodeConfigFile, seats: Mapping[bytes, int | None], file: Path | None, *, yes: bool, json: bool
+) -> None:
+    """Store the reset in `file`, or else a new one to `seats` at the last final block, and report it."""
+    own, protocol = settings.node, read_genesis(settings.node.genesis).protocol
+    if not has_terms(find_protocol(protocol)):
+        raise no_terms(protocol)
+    if holder := lock_holder(own.data_dir / "db"):
+        raise StoreRefused(f"the node runs, as process {holder}; stop it first: a reset changes its database")
+    signer = Ed25519Signer(load_or_create_key(settings.key_path))
+    with stopped_node(own.genesis, own.data_dir, signer, own.history_depth, settings.storage.options()) as node:
+        assert node.terms is not None
+        terms, genesis_hash = node.terms.engine.terms, node.chain.genesis.hash
+        reset = _new_reset(node, terms, seats) if file is None else read_reset(file, genesis_hash)
+        try:
+            node.terms.engine.check_reset(reset)
+        except Refused as refused:
+            raise Refused(refused.reason, refused.detail + REMEDIES.get(refused.reason, "")) from None
+        is_new, header, term = reset not in terms.borders, reset.header, terms.current
+        described = describe_record(term, reset.record)
+        say(
+            f"Reset {reset_id(reset)}: term {reset.record.number} begins above block {header.number}.",
+            *set_lines(described, {"0x" + signer.public_key.hex(): "this node"}, describe_record(term, term.record)),
+            *(line.format(number=header.number) for line in RISK if is_new),
+            *[f"warning: {INACTIVE}"] * is_inactive_member(settings, reset.record),
+            *[ONE_FILE] * (is_new and file is None),
+            to=errors if json else console,
+        )
+        if is_new and not yes:
+            confirm("Reset the validators of this node?")
+        stored = write_reset(own.data_dir, genesis_hash, reset)
+        node.reset_validators(0, reset)
+    if json:
+        found = {"status": "changed" if is_new else "already", "id": reset_id(reset), "file": str(stored)}
+        print_json(described | found | {"block": f"{header.number}:0x{header.hash.hex()}"})
+        return
+    say(
+        f"{'Stored in' if is_new else 'This reset is already in effect; its file is'} {stored}.",
+        f"On every other node, after stopping it: raclette validators reset --file {stored.name} --config node.toml",
+        "Then start the nodes.",
+    )
+
+
+def _new_reset(node: Node, terms: Terms, wanted: Mapping[bytes, int | None]) -> Border:
+    """Return the reset to these validators, in the order of their ids; the last one if it had the same.
+
+    It has rules that this release knows, so it also recovers a chain that has approved a wrong number.
+    """
+    term = terms.current
+    seats = {node_id: wanted[node_id] or term.record.seats.get(node_id, 1) for node_id in sorted(wanted)}
+    if term.border is not None and term.border.is_reset and seats == term.record.seats:
+        return term.border
+    return Border(node.chain.finalized, term.successor(seats, rules=min(term.record.rules, RULES_KNOWN)))

@@ -1,0 +1,263 @@
+"""The steps of an approval: read the terms, show the record, ask, sign, submit, and optionally wait."""
+
+import asyncio
+import time
+from collections.abc import Callable
+from dataclasses import dataclass
+from pathlib import Path
+
+import typer
+
+from raclette.cli.connection import at_node
+from raclette.cli.nodes.validators.changes import Change, is_in_effect
+from raclette.cli.nodes.validators.display import (
+    ID_DIGITS,
+    INACTIVE,
+    SYNCING,
+    listed,
+    names_of,
+    progress,
+    proposal_lines,
+    say,
+    set_lines,
+    short_id,
+    warnings_about,
+)
+from raclette.cli.output import errors, fail, print_json
+from raclette.live.addresses import host_and_port, parse_host_port
+from raclette.live.config import NodeConfigFile, load_config
+from raclette.live.keyfile import load_key
+from raclette.live.open_database import read_genesis
+from raclette.primitives.errors import ConfigError, Refused
+from raclette.primitives.signing import Ed25519Signer
+from raclette.protocols.terms import RULES_KNOWN, Approvals, Term, TermRecord, approve
+from raclette.protocols.terms.approvals import DRIFT_S
+from raclette.protocols.terms.history import seats_of
+from raclette.rpc.methods.terms import describe_record
+from raclette.version import VERSION
+from raclette.wallet.client import RpcClient
+from raclette.wallet.rpc_errors import RpcError
+from raclette.wallet.terms import Standing, TermReader
+
+# Seconds between two looks at the node.
+LOOK_S = 0.2
+# Seconds for which blocks, or the proposal to approve, may still be on their way to the node.
+LAG_S = 3.0
+
+
+def load_settings(config: Path | None) -> NodeConfigFile:
+    """Load a node's configuration; without a file the environment's. Raises ConfigError."""
+    settings = load_config(NodeConfigFile, config)
+    if config is None and not (settings.key_path.exists() and settings.node.genesis.exists()):
+        raise ConfigError("--config is missing; accepted: the node.toml of your node, which names its key and genesis")
+    return settings
+
+
+def rpc_of(settings: NodeConfigFile) -> str:
+    """Return the URL of the configured node. Raises ConfigError."""
+    host, port = parse_host_port(settings.rpc.listen)
+    if not settings.rpc.enabled or not port:
+        raise ConfigError("the configuration has no fixed RPC port; name any node of the chain with --rpc")
+    return "http://" + host_and_port({"0.0.0.0": "127.0.0.1", "::": "::1"}.get(host, host), port)
+
+
+def reader_of(settings: NodeConfigFile) -> TermReader:
+    """Return a reader of the configured chain. Raises ConfigError, Refused ("no-terms")."""
+    return TermReader(read_genesis(settings.node.genesis), settings.node.data_dir)
+
+
+def is_inactive_member(settings: NodeConfigFile, *records: TermRecord) -> bool:
+    """Return whether one of the records names the configured node, although that only follows."""
+    if settings.node.active or not settings.key_path.exists():
+        return False
+    own = Ed25519Signer(load_key(settings.key_path)).public_key
+    return any(own in record.validators for record in records)
+
+
+def confirm(question: str) -> None:
+    """Ask on standard error, and exit unless the answer is yes."""
+    try:
+        is_agreed = typer.confirm(question, err=True)
+    except typer.Abort:
+        is_agreed = False
+    if not is_agreed:
+        fail("not confirmed, so nothing was changed; --yes confirms without a question")
+
+
+@dataclass
+class Signing:
+    """One operator's approval, with the key of `config`, at the node at `rpc` (default: that of `config`)."""
+
+    config: Path | None
+    rpc: str | None
+    yes: bool
+    wait: bool
+    json: bool
+
+    def __post_init__(self) -> None:
+        self._settings = load_settings(self.config)
+        self._reader = reader_of(self._settings)
+        self._signer = Ed25519Signer(load_key(self._settings.key_path))
+        self._url = self.rpc or rpc_of(self._settings)
+        self._warnings: list[str] = []
+
+    def change(self, wanted: Change) -> None:
+        """Approve a change and report the outcome."""
+        standing = self._read_current(awaits_proposal=False)
+        self._run(standing, wanted.record(standing.terms), "the change")
+
+    def approve(self, prefix: str) -> None:
+        """Approve the open proposal whose id begins with `prefix`, and report the outcome."""
+        standing, digits = self._read_current(awaits_proposal=True), prefix.lower().removeprefix("0x")
+        found = [one.approvals for one in standing.proposals if one.record.hash.hex().startswith(digits)]
+        if len(found) > 1:
+            ids = ", ".join(short_id(one.record.hash.hex()) for one in found)
+            raise ConfigError(f"{len(found)} proposals are open: name one of {ids}; `raclette validators` shows them")
+        if not found and not any(term.record.hash.hex().startswith(digits) for term in standing.terms.all[1:]):
+            start = "`raclette validators add`, `remove`, `replace` or `change` makes one"
+            raise Refused("no-proposal", f"no proposal {f'{prefix} ' if prefix else ''}is open; {start}")
+        if found and self.yes and len(digits) < ID_DIGITS and self._signer.public_key not in found[0].signers:
+            self._warnings += _check_unseen(standing.terms.current, found[0])
+        done = "that proposal" if digits else "no proposal is open; the last change"
+        self._run(standing, found[0].record if found else None, done)
+
+    def _read_current(self, *, awaits_proposal: bool) -> Standing:
+        standing = self._read(lambda seen: not seen.is_syncing and (bool(seen.proposals) or not awaits_proposal), LAG_S)
+        if standing.terms.current.problem:
+            raise Refused("stopped", standing.terms.current.problem)
+        return standing
+
+    def _run(self, standing: Standing, record: TermRecord | None, done: str) -> None:
+        """Approve the record; without one, report that `done` is in effect."""
+        if record is None:
+            self._warnings = [SYNCING] * standing.is_syncing
+            self._say(*(f"warning: {warning}" for warning in self._warnings))
+            self._report(standing, None, "already", f"Nothing to sign: {done} is already in effect.")
+            return
+        is_signed = self._sign(standing, record)
+        standing = self._read()
+        if self.wait:
+            standing = self._await_border(standing, record)
+        self._conclude(standing, record, is_signed)
+
+    def _say(self, *lines: str) -> None:
+        say(*lines, to=errors) if self.json else say(*lines)
+
+    def _read(self, until: Callable[[Standing], bool] = bool, seconds: float = 0) -> Standing:
+        """Return the node's terms as soon as they fulfil `until`, or after `seconds`."""
+
+        async def read(client: RpcClient) -> Standing:
+            deadline = time.monotonic() + seconds
+            while not until(standing := await self._reader.read(client)) and time.monotonic() < deadline:
+                await asyncio.sleep(LOOK_S)
+            return standing
+
+        return at_node(self._url, read)
+
+    def _sign(self, standing: Standing, record: TermRecord) -> bool:
+        """Show the record, ask, and submit the approval; return False for a newcomer, whose node approves."""
+        term, own = standing.terms.current, self._signer.public_key
+        _check_upgraded(standing, record)
+        if own in term.newcomers(record):
+            if not self._settings.node.active:
+                raise ConfigError(INACTIVE)
+            return False
+        if own not in term.record.validators:
+            raise Refused("no-validator", f"0x{own.hex()} ({self._settings.key_path}) is no validator of this term")
+        earlier = [(one.record, mine) for one in standing.proposals for mine in one.approvals.signed if mine[0] == own]
+        self._warnings += [*warnings_about(standing, record), *[INACTIVE] * is_inactive_member(self._settings, record)]
+        self._warnings += [
+            f"this replaces your approval of proposal {short_id(other.hash.hex())}"
+            for other, _ in earlier
+            if other != record
+        ]
+        self._say(
+            *proposal_lines(standing.described(), describe_record(term, record), "0x" + record.hash.hex()),
+            *(f"warning: {warning}" for warning in self._warnings),
+        )
+        if not self.yes:
+            confirm(f"Sign this as validator 0x{own.hex()}?")
+        # Only an approval of a later second replaces one, unless that is dated ahead (TERM-12).
+        now = int(time.time())
+        issued = max([now, *(mine.issued + 1 for _, mine in earlier if mine.issued <= now + DRIFT_S)])
+        payload = "0x" + approve(record, self._signer, issued).encode().hex()
+        try:
+            at_node(self._url, lambda client: client.call("raclette_approve", payload))
+        except RpcError as error:
+            if error.data != {"reason": "approval-term"}:  # else the term has ended meanwhile
+                raise
+        return True
+
+    def _await_border(self, standing: Standing, record: TermRecord) -> Standing:
+        """Report each step of the proposal until its term has begun or it is no longer open."""
+        while (lacks := _shortfall(standing, record)) is not None:
+            self._say(progress(lacks))
+            standing = self._read(lambda seen: _shortfall(seen, record) != lacks, float("inf"))
+        return standing
+
+    def _conclude(self, standing: Standing, record: TermRecord, is_signed: bool) -> None:
+        terms, lacks = standing.terms.all, _shortfall(standing, record)
+        done = "Approved." if is_signed else "Nothing to sign: a new validator's node approves by itself."
+        if len(terms) > record.number:
+            if not is_in_effect(record, terms[record.number].record):
+                fail(f"another proposal has begun term {record.number}; repeat the command if it is still needed")
+            self._report(standing, record, "changed", f"{done} The change is in effect.")
+        elif lacks is None and (is_signed or self.wait):
+            fail(
+                "the proposal is not open at this node: its approvals have expired or were replaced, or there are none"
+            )
+        else:
+            self._report(standing, record, "pending", done if lacks is None else f"{done} {progress(lacks)}")
+
+    def _report(self, standing: Standing, record: TermRecord | None, status: str, text: str) -> None:
+        said = standing.described()
+        if self.json:
+            proposal = None if record is None else record.hash
+            print_json(said | {"status": status, "proposal": proposal, "warnings": self._warnings})
+            return
+        say(text)
+        if status != "pending":
+            say(f"Term {said['term']}:", *set_lines(said, names_of(said)))
+        if record is not None and standing.terms.all[record.number - 1].record.seats.keys() - record.validators:
+            say(f"Keep removed validators running until term {record.number} has a final block.")
+
+
+def _shortfall(standing: Standing, record: TermRecord) -> str | None:
+    """Return what the record's proposal lacks; None if it is not open."""
+    return next((one.shortfall for one in standing.proposals if one.record == record), None)
+
+
+def _check_unseen(term: Term, approvals: Approvals) -> list[str]:
+    """Return the warnings about signing a proposal unseen, if its approvers may all be Byzantine.
+
+    Raises Refused if it would let them control or stop the chain.
+    """
+    record, signers = approvals.record, approvals.signers
+    seats, committee = seats_of(term.committee, signers), term.committee_of(record)
+    if seats > term.committee.faults:
+        return []
+    few = f"only {seats} of {term.committee.seats} seats have approved this proposal"
+    if seats_of(committee, {*signers, *term.newcomers(record)}) >= committee.quorum:
+        risk = "it gives them and its new validators a quorum"
+    elif (record.settings, record.rules) != (term.record.settings, term.record.rules):
+        risk = "it changes parameters or rules"
+    else:
+        return [f"{few}, and --yes signs it unseen; give its id to be sure of what you sign"]
+    raise Refused("unseen", f"{few}, and {risk}; check it with `raclette validators`, and give its id or omit --yes")
+
+
+def _check_upgraded(standing: Standing, record: TermRecord) -> None:
+    """Raise Refused if this release cannot follow the record, or validators run a release without terms.
+
+    Those that leave may, if the others are a quorum: a stolen key must not prevent its removal by claiming to be old.
+    """
+    if record.rules > RULES_KNOWN:
+        known = f"release {VERSION} knows rules up to {RULES_KNOWN}"
+        raise Refused("rules-unknown", f"rules {record.rules} would stop this node: {known}; upgrade first")
+    current = standing.terms.current.committee
+    old = {node_id: node for node_id, node in standing.nodes.items() if not node.rules}
+    has_quorum = seats_of(current, current.numbers.keys() - old) >= current.quorum
+    needed = record.validators if has_quorum else (*record.validators, *current.ids)
+    if blocking := [node for node_id, node in old.items() if node_id in needed]:
+        cause = "these validators are too old for validator changes"
+        raise Refused("too-old", f"{cause}; upgrade or remove them: {listed(blocking)}")
