@@ -6,12 +6,12 @@ from typing import Any, get_args, get_type_hints
 
 import pytest
 import typer
+from references.commands import commands
 
 from cli.shell import Shell
 from raclette.cli.app import load
 from raclette.cli.argument_checks import EMPTY_IS_DEFAULT, FREE_TEXT, check_arguments
 from raclette.cli.commands import find
-from raclette.cli.reference import commands
 from raclette.primitives.errors import Misuse
 
 BLANKS = ("", " ", "\t\n", "\u00a0\u200b", ",")

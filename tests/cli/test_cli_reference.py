@@ -3,9 +3,9 @@
 import shlex
 
 import pytest
+from references.commands import commands
 
 from raclette.cli.output import EXIT_CODES, exit_code
-from raclette.cli.reference import commands
 from raclette.primitives import errors
 
 # Processes that run until they are stopped: they log, and have no result.

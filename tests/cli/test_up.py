@@ -11,6 +11,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+from references.commands import commands
 from rich.console import Console
 from waiting import eventually
 
@@ -21,7 +22,6 @@ from raclette.cli.commands import find
 from raclette.cli.nodes.new import CHANGING_MEMBERS, _notes_on
 from raclette.cli.nodes.screen import NodeSample, Rates, draw, sparkline, why_ended
 from raclette.cli.nodes.up import PASSPHRASE, PEOPLE, PersistentNetwork, crowding, how_to_use, make_wallet, on_exit
-from raclette.cli.reference import commands
 from raclette.deploy.local_network import NetworkPlan
 from raclette.deploy.temporary import TemporaryNetwork
 from raclette.ledgers import LEDGERS

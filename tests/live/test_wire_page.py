@@ -3,11 +3,11 @@
 from pathlib import Path
 
 from google.protobuf.descriptor import Descriptor
+from references.network import FOLDER, LIMITS, described, examples
 
 from raclette.live import wire_pb2
 from raclette.live.transport.frames import FrameReader
 from raclette.live.transport.limits import TransportLimits
-from raclette.live.wire_page import FOLDER, LIMITS, described, examples
 from raclette.node import wire_pb2 as node_pb2
 
 PAGE = Path(__file__).parents[2] / "spec" / "network.md"

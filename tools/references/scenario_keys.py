@@ -113,7 +113,7 @@ _SHOWN = {"duration": show_duration, "seconds or duration": show_duration, "shar
 _PLAIN = {int: "integer", str: "text", bool: "true or false", float: "number"}
 
 
-def reference() -> str:
+def page() -> str:
     """Return the page in Markdown."""
     simple = [(n, f) for n, f in Scenario.model_fields.items() if not _is_section(f)]
     parts = [_HEAD, "## Top-level keys\n\nThey stand before the first table.\n", _rows(simple)]

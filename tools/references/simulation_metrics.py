@@ -67,7 +67,7 @@ and nodes are named by their position in the lists.
 """
 
 
-def metrics_page() -> str:
+def page() -> str:
     """Return the page in Markdown."""
     rows = (f"| `{m.name}` | {m.unit} | {m.runs} | {m.meaning} | {m.excludes} |\n" for m in METRICS.values())
     return _PAGE.format(rows="".join(rows), example=EXAMPLE)

@@ -44,7 +44,7 @@ from raclette.primitives.signing import Ed25519Signer
 from raclette.primitives.units import KIBIBYTE, SECOND
 from raclette.store.text_files import read_text
 
-FOLDER = Path(__file__).parent
+FOLDER = Path(wire_pb2.__file__).parent
 # Most elements, or bytes, of a field. "message.field" as in the .proto files.
 LIMITS = {
     "Hello.host": f"{HOST_BYTES_MAX} ASCII characters",

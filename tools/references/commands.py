@@ -43,7 +43,7 @@ between them |
 """
 
 
-def reference() -> str:
+def page() -> str:
     """Return docs/reference/commands.md as Markdown."""
     codes = "".join(f"| {code} | {meaning} |\n" for code, meaning in EXIT_CODES.items())
     options = ", ".join(f"`{name}`" for name in sorted(EMPTY_IS_DEFAULT) if name.startswith("-"))
