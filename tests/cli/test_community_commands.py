@@ -8,10 +8,10 @@ from typing import Any
 
 import httpx
 import pytest
+from wallet.test_false_answers import falsify, having
+from wallet.test_verify import chain, done, flipped
 
 from cli.shell import Shell, up_here
-from cli.test_false_answers import falsify, having
-from cli.test_verify import chain, done, flipped
 from raclette.chain.pruning import prune_step
 from raclette.cli.output import REFUSED, USAGE
 from raclette.ledgers.community import notary

@@ -6,13 +6,13 @@ from importlib.resources import files
 from pathlib import Path
 
 import pytest
+from deploy.test_state_import import CONTRACT, LINES, OWNER
 from web3 import HTTPProvider, Web3
 from web3.middleware import SignAndSendRawMiddlewareBuilder
 
 from cli.meeting import Meeting
 from cli.pages import ROOT, typed
 from cli.reader import Reader
-from cli.test_state_import import CONTRACT, LINES, OWNER
 from raclette.live.open_database import load_genesis
 
 PAGE = ROOT / "docs/operate/coming-from-clique-goquorum-besu.md"

@@ -4,9 +4,9 @@ from pathlib import Path
 
 import pytest
 from rpc_world import FakeBackend
+from wallet.test_false_answers import BY_HASH, falsify, having
 
 from cli.shell import Shell, World, serve, up_here
-from cli.test_false_answers import BY_HASH, falsify, having
 from raclette.cli.connection import at_node
 from raclette.primitives.amounts import format_amount
 from raclette.primitives.keys import checksum_address

@@ -11,7 +11,7 @@ from raclette.rpc.reference import example
 NEED_MORE = {
     *("eth_sendRawTransaction", "eth_sendRawTransactionSync", "raclette_sendRawTransactions"),
     *("raclette_terms", "raclette_borders", "raclette_approve"),  # validators: tests/cli/test_validators.py
-    *("raclette_genesis", "raclette_proveTransaction", "raclette_proveCall"),  # tests/cli/test_verify.py
+    *("raclette_genesis", "raclette_proveTransaction", "raclette_proveCall"),  # tests/wallet/test_verify.py
     *("eth_subscribe", "eth_unsubscribe"),
     *("raclette_faucet", "eth_getFilterChanges", "eth_getFilterLogs"),
     *("eth_simulateV1", "debug_traceCall", "debug_traceTransaction"),  # contracts

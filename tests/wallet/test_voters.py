@@ -3,8 +3,8 @@
 from pathlib import Path
 
 import pytest
-
 from cli.shell import MiningBackend, Shell, serve
+
 from raclette.chain.genesis import Genesis, even_alloc
 from raclette.ledgers import written_out
 from raclette.primitives.errors import ConfigError

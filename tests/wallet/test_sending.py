@@ -9,9 +9,9 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+from cli.shell import PASSPHRASE, MiningBackend, Shell, World, serve
 from rpc_world import BALANCE, CHAIN_ID, FakeBackend
 
-from cli.shell import PASSPHRASE, MiningBackend, Shell, World, serve
 from raclette.chain.genesis import Genesis
 from raclette.chain.presets import even_alloc, sample_key
 from raclette.cli.app import load

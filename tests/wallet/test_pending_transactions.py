@@ -5,9 +5,9 @@ from collections.abc import Iterator
 from typing import Any
 
 import pytest
+from cli.shell import PASSPHRASE, Shell, World, serve
 from rpc_world import ACCOUNTS, BALANCE, CHAIN_ID, FakeBackend
 
-from cli.shell import PASSPHRASE, Shell, World, serve
 from raclette.chain.genesis import Genesis
 from raclette.chain.presets import even_alloc, sample_key
 from raclette.cli import prompts

@@ -5,8 +5,8 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-
 from cli.shell import PASSPHRASE, Shell
+
 from raclette.chain.presets import sample_key
 from raclette.cli.nodes import up
 from raclette.deploy.local_network import NetworkPlan

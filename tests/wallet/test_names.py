@@ -1,8 +1,8 @@
 """Tests of name resolution: the wallet first, then the chain's directory, then the tracker's peers."""
 
 import pytest
-
 from cli.shell import BALANCE, Shell, World
+
 from raclette.chain.presets import sample_key
 from raclette.primitives.keys import checksum_address
 from raclette.primitives.units import ETHER

@@ -5,8 +5,8 @@ from itertools import count
 from pathlib import Path
 
 import pytest
-
 from cli.shell import Shell
+
 from raclette.chain.presets import sample_key
 from raclette.chain.transaction import sign_transaction
 from raclette.deploy.local_network import LocalNetwork, LocalNode, NetworkPlan

@@ -5,9 +5,9 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+from cli.shell import Shell, World
 from rpc_world import CHAIN_ID
 
-from cli.shell import Shell, World
 from raclette.chain.impersonation import read_stamped, stamp
 from raclette.chain.ledger import Transaction
 from raclette.chain.presets import sample_key

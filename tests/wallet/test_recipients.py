@@ -3,8 +3,8 @@
 from typing import Any
 
 import pytest
-
 from cli.shell import Shell, World
+
 from raclette.chain.presets import sample_key
 from raclette.cli import prompts
 from raclette.primitives.keys import checksum_address

@@ -6,9 +6,9 @@ import sys
 from pathlib import Path
 
 import pytest
+from cli.shell import Shell
 from rocksdict import Rdict
 
-from cli.shell import Shell
 from raclette.chain.presets import preset_alloc, sample_key
 from raclette.deploy import local_network
 from raclette.deploy.kept_network import FAUCET_COINS, PersistentNetwork, as_kept, claimed

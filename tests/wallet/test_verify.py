@@ -7,10 +7,9 @@ from dataclasses import replace
 from pathlib import Path
 
 import pytest
-
 from cli.consortium import founded
 from cli.shell import PASSPHRASE
-from cli.test_false_answers import falsify, having
+
 from raclette.chain.genesis import Genesis
 from raclette.chain.header import Header
 from raclette.chain.pruning import prune_step
@@ -23,6 +22,7 @@ from raclette.rpc.methods import proofs
 from raclette.wallet import proven_client, receipts
 from raclette.wallet.client import RpcClient
 from raclette.wallet.folder import Wallet
+from wallet.test_false_answers import falsify, having
 
 PAYEE = "0x" + "11" * 20
 pytestmark = pytest.mark.slow

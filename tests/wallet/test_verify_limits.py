@@ -9,9 +9,8 @@ from contextlib import suppress
 from dataclasses import replace
 
 import pytest
-
 from cli.consortium import Consortium
-from cli.test_verify import PAYEE, chain, done, next_term, same
+
 from raclette.chain.header import Header
 from raclette.cli.benchmarks import signed_chain
 from raclette.cli.connection import with_client
@@ -21,6 +20,7 @@ from raclette.wallet.client import RpcClient
 from raclette.wallet.pins import Pins, pin_first_use
 from raclette.wallet.proven_client import ProvenClient
 from raclette.wallet.rpc_errors import FalseAnswer, Unreachable
+from wallet.test_verify import PAYEE, chain, done, next_term, same
 
 pytestmark = pytest.mark.slow
 

@@ -10,11 +10,11 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from system_features import needs_gnu_tar
-
 from cli.machines import install, stand_ins
 from cli.pages import typed, unmarked
 from cli.shell import Shell
+from system_features import needs_gnu_tar
+
 from raclette.cli.nodes.new import _machines
 from raclette.deploy.network_folders import PEER_PORT, Machine, Plan, create_network, listen_host, listen_host_like
 from raclette.deploy.ports import free_port
