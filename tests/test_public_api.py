@@ -10,6 +10,8 @@ from pathlib import Path
 import pytest
 
 import raclette
+from raclette.chain import ledger
+from raclette.protocols import declaration
 
 HEAVY = {
     *("numpy", "llvmlite", "uvicorn", "uvloop", "starlette", "rocksdict", "pydantic", "google.protobuf"),
@@ -85,3 +87,8 @@ def test_public_api_suffices_for_a_node_and_a_simulation() -> None:
     assert report.agreed
     assert "pbft" in raclette.PROTOCOLS
     assert "bank" in raclette.LEDGERS
+
+
+def test_renamed_classes_keep_their_former_names() -> None:
+    assert ledger.Terms is ledger.GasTerms
+    assert declaration.Claim is declaration.FaultTolerance

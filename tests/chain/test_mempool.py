@@ -6,7 +6,7 @@ import pytest
 from pool_ledger import State, TinyLedger, make
 
 from raclette.chain.header import Header
-from raclette.chain.ledger import BlockContext, Terms, Transaction
+from raclette.chain.ledger import BlockContext, GasTerms, Transaction
 from raclette.chain.mempool import Mempool, MempoolLimits
 from raclette.primitives.errors import Misuse, Refused
 from raclette.primitives.randomness import Random
@@ -115,8 +115,8 @@ def test_a_full_pool_evicts_the_cheapest_tail_for_a_better_payer() -> None:
 class Moving(TinyLedger):
     """Ledger with a variable base fee: every transaction tips 1 and pays at most its own fee."""
 
-    def terms_after(self, parent: Header) -> Terms:
-        return Terms(parent.base_fee, parent.gas_limit)
+    def terms_after(self, parent: Header) -> GasTerms:
+        return GasTerms(parent.base_fee, parent.gas_limit)
 
     def price_at(self, transaction: Transaction, base_fee: int) -> int:
         return min(transaction.fee, base_fee + 1)

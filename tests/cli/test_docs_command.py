@@ -101,6 +101,10 @@ def test_path_of_a_readme_names_that_of_its_folder(name):
     assert manual.read(name)[0] == manual.ROOT / name.removeprefix("../")
 
 
+def test_docs_shows_a_renamed_page_under_its_former_topic():
+    assert manual.read("ballots#what-is-not-promised") == manual.read("belenios#what-is-not-promised")
+
+
 def test_docs_reports_an_installation_without_manual(shell, small):
     (small / "docs" / "index.md").unlink()
     assert "this installation has no manual" in shell.refusal(2, "docs")

@@ -11,7 +11,7 @@ from raclette.lab.experiments import find, no_progress
 from raclette.lab.experiments.contract import FAIL, PASS, Result
 from raclette.lab.experiments.selfish import revenue
 from raclette.primitives.randomness import Random, draw64
-from raclette.protocols.hybrid.fruits import FRUITS_MAX, Claim, Fruit, ancestors, body_root, choose
+from raclette.protocols.hybrid.fruits import FRUITS_MAX, Fruit, MinerRecord, ancestors, body_root, choose
 from raclette.protocols.hybrid.lab.experiments.fruits import Attack, Chain, measure, segment_bound, simulate
 
 MINER = bytes(31) + b"\1"
@@ -38,7 +38,7 @@ class Tree:
 
     def find(self, time: int, parent: Header, pointer: Header, attacks: bool, block: bool) -> Header | None:
         """A fruit, and a block on `parent` if it is one."""
-        claim = Claim(MINER, pointer.hash, time).encode()
+        claim = MinerRecord(MINER, pointer.hash, time).encode()
         header = Header(parent.hash, parent.number + 1, time, transactions_root=body_root((claim,)))
         if block:
             behind = ancestors(parent, self.window, self.known.get)

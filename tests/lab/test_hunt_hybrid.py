@@ -13,7 +13,7 @@ from raclette.lab.hunt.tactics import TACTICS, tactic_of
 from raclette.lab.hunt.trial import run_schedule, run_seed
 from raclette.lab.mutants import find_mutant
 from raclette.protocols.hybrid.lab.adapter import PARTED_MS_MAX
-from raclette.protocols.hybrid.lab.claim import Claim
+from raclette.protocols.hybrid.lab.claim import AssumptionMonitor
 from raclette.protocols.hybrid.lab.strategies import longest_run
 from raclette.protocols.hybrid.snail_archive import SnailArchive
 from raclette.sim.harness.adapter import find_adapter
@@ -97,7 +97,7 @@ def test_planned_schedule_fails_only_with_the_mutant(id: str, seed: int) -> None
     assert run_schedule(tactic, schedule, id).checkers[0] in find_mutant("hybrid", id).invariants
 
 
-def follow(strategy: str, shares: list[int], seconds: int, **changed: int) -> tuple[EngineWorld, Claim]:
+def follow(strategy: str, shares: list[int], seconds: int, **changed: int) -> tuple[EngineWorld, AssumptionMonitor]:
     """Run four engines of which the first follows the strategy, and return their world and its claim."""
     given = {"committee_size": 4, "election_interval": 4, "stable_depth": 3, "patience": 2, "timeout_ms": 60_000}
     given |= {"freshness": 68, "future_limit_s": 15, **changed}
@@ -108,7 +108,7 @@ def follow(strategy: str, shares: list[int], seconds: int, **changed: int) -> tu
     world.start()
     world.run_for(1_000 * seconds)
     claim = world.checkers[0]
-    assert isinstance(claim, Claim)
+    assert isinstance(claim, AssumptionMonitor)
     return world, claim
 
 

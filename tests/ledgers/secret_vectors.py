@@ -84,7 +84,7 @@ def _election(size: int, threshold: int) -> dict[str, Any]:
 
 def vectors() -> dict[str, Any]:
     return {
-        "about": "Two whole elections by spec/ballots.md, with all secrets. For each of `ballots`, scalar number i is "
+        "about": "Two whole elections by spec/belenios.md, with all secrets. For each of `ballots`, scalar number i is "
         "SHAKE-256 of 'ballot|i', 64 bytes, big-endian, modulo q. Per question they are drawn as: each r; then "
         "challenge and response for every case of the individual, overall and blank proofs (the true case's pair is "
         "then shifted). Last come the nonces of signature and binding.",

@@ -39,7 +39,7 @@ from raclette.ledgers.poll.belenios.tally import Decryption, check_counts, plain
 from raclette.ledgers.poll.limits import BALLOTS_MAX, WEIGHT_MAX
 from raclette.ledgers.poll.secret import claims, queries
 from raclette.ledgers.poll.secret.actions import Cast, Close, Invite, Publish, Replace, Restart
-from raclette.ledgers.poll.secret.claims import VERDICTS, Claim, Verdicts, binding_text
+from raclette.ledgers.poll.secret.claims import VERDICTS, ProofCheck, Verdicts, binding_text
 from raclette.primitives.errors import InvalidBlock, Misuse, Refused
 from raclette.primitives.keys import checksum_address
 from raclette.sim.config import SimConfig, make_ledger_parameters
@@ -336,14 +336,14 @@ def test_cache_changes_no_state_and_no_verdict() -> None:
 
     cached = root_and_reason()
     with pytest.MonkeyPatch.context() as patch:
-        patch.setattr(Claim, "digest", property(lambda _: object()))
+        patch.setattr(ProofCheck, "digest", property(lambda _: object()))
         assert root_and_reason() == cached
     VERDICTS.clear()
 
 
 def test_cache_is_bounded(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(claims, "GENERATION_BYTES", 10_000)
-    verdicts, made = Verdicts(), [Claim(bytes, (size,)) for size in range(800, 900)]
+    verdicts, made = Verdicts(), [ProofCheck(bytes, (size,)) for size in range(800, 900)]
     assert [len(verdicts.require(claim)) for claim in made] == list(range(800, 900))
     assert 10 <= sum(map(verdicts.knows, made)) <= 20
 

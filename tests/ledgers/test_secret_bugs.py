@@ -153,7 +153,7 @@ BUGS: dict[str, tuple[Any, str, str, Callable[[], None]]] = {
     "repeated ballots reach the minimum": (records.Records.phase, "progress.voted", "progress.casts", MINIMUM),
     "a voter may send any action": (rules.is_invited, "isinstance(action, Cast)", "True", PERMITTED),
     "the cache ignores the sender": (
-        claims.Claim.digest.fget,
+        claims.ProofCheck.digest.fget,
         "*self.arguments",
         "*self.arguments[:2]",
         chain.test_cache_changes_no_state_and_no_verdict,

@@ -29,12 +29,12 @@ from raclette.protocols.pbft.view_change import ViewChanging
 from raclette.sim.checkers import (
     Audit,
     BoundedViews,
-    Checker,
     ExactlyOnce,
     LeftBehind,
     Liveness,
     MemoryBounds,
     NoHonestBan,
+    RunChecker,
     Subject,
     Supply,
     Validity,
@@ -95,7 +95,7 @@ class HeadedView(FakeView):
 
 def verdicts(view: FakeView, head: Header, submitted: Callable[[bytes], bool] = lambda raw: True) -> list[str]:
     audit = Audit(fake_subject(HeadedView(view.genesis, view.headers, view.blocks, head), submitted=submitted))
-    checkers: list[Checker] = [Validity(audit), ExactlyOnce(audit), Supply(audit)]
+    checkers: list[RunChecker] = [Validity(audit), ExactlyOnce(audit), Supply(audit)]
     world = small_world()
     world.hosts[1].honest = False
     for checker in checkers:
@@ -383,7 +383,7 @@ def test_every_measure_has_a_limit_and_an_excess_is_found_once() -> None:
 
 def test_only_checkers_that_need_messages_are_listeners() -> None:
     simulation = Simulation(QUICK)
-    names = {cast(Checker, listener).name for listener in simulation.world.listeners}
+    names = {cast(RunChecker, listener).name for listener in simulation.world.listeners}
     assert names == {"accountability", "evidence"}
 
 

@@ -13,7 +13,7 @@ from raclette.protocols.nakamoto.lab.backbone import (
     most_of_attackers,
 )
 from raclette.sim.attacks import safe_depth
-from raclette.sim.checkers.contract import Checker
+from raclette.sim.checkers.contract import RunChecker
 from raclette.sim.config import SimConfig, Workload
 from raclette.sim.faults import Crash
 from raclette.sim.liars import LiarSpec
@@ -46,7 +46,7 @@ def play(**changes: object) -> Simulation:
     return simulation
 
 
-def checker(simulation: Simulation, kind: type) -> Checker:
+def checker(simulation: Simulation, kind: type) -> RunChecker:
     return next(found for found in simulation.checkers if isinstance(found, kind))
 
 

@@ -21,8 +21,7 @@ from raclette.protocols.hybrid.committee_schedule import Day, Entry
 from raclette.protocols.hybrid.day import nonce_of
 from raclette.protocols.hybrid.engine import HybridEngine
 from raclette.protocols.hybrid.evidence import decode_inner, encode_evidence, encode_inner
-from raclette.protocols.hybrid.fruits import Claim as MinerClaim
-from raclette.protocols.hybrid.fruits import body_root
+from raclette.protocols.hybrid.fruits import MinerRecord, body_root
 from raclette.protocols.hybrid.lab.forensics import HybridForensics
 from raclette.protocols.hybrid.lab.snail_watch import SnailWatch
 from raclette.protocols.hybrid.messages import Daily, Signed
@@ -400,7 +399,7 @@ def snail_chain(miners: str, records: Mapping[int, Entry] = MappingProxyType({})
     blocks = [Block(Header(bytes(32), 0, 0))]
     for number, miner in enumerate(miners, 1):
         proof = Proof(records[number], ((NAMES[0], bytes(SIGNATURE_BYTES)),)) if number in records else None
-        body = encode_records(MinerClaim(sha256(miner.encode()), bytes(32), 0), proof, (), ())
+        body = encode_records(MinerRecord(sha256(miner.encode()), bytes(32), 0), proof, (), ())
         blocks.append(Block(Header(blocks[-1].hash, number, 0, transactions_root=body_root(body)), body))
     return SimpleNamespace(head=blocks[-1].header, block={one.hash: one for one in blocks}.get, chain_id=1)
 

@@ -13,7 +13,7 @@ from raclette.lab.hunt.trial import planted
 from raclette.node.node import Node
 from raclette.primitives.units import MILLISECOND, SECOND
 from raclette.protocols.ballot.fractions import Fraction
-from raclette.protocols.hybrid.lab.claim import Claim
+from raclette.protocols.hybrid.lab.claim import AssumptionMonitor
 from raclette.protocols.hybrid.lab.invariants import Evidence
 from raclette.protocols.nakamoto.engine import Nakamoto
 from raclette.protocols.nakamoto.forkchoice import BlockTree, Entry
@@ -193,4 +193,4 @@ def test_hybrid_evidence_reports_an_equivocation_without_proof() -> None:
     assert isinstance(node, Node)
     replica: Any = SimpleNamespace(honest=True, number=0, engine=node.engine, world=None)
     with pytest.raises(Violation, match="evidence: equivocation-entry"):
-        Evidence(Claim()).after(replica, Pending(0), (Accuse(bytes(32), "equivocation-entry"),))
+        Evidence(AssumptionMonitor()).after(replica, Pending(0), (Accuse(bytes(32), "equivocation-entry"),))

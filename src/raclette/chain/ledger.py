@@ -175,18 +175,22 @@ class Ledger(Protocol):
         """Answer a named query such as `query("balance", [address], state)` as JSON data. Raises Misuse."""
 
 
-class Terms(NamedTuple):
+class GasTerms(NamedTuple):
     """A block's base fee (wei per gas) and gas limit, which follow from its parent."""
 
     base_fee: int
     gas_limit: int
 
 
+# The former name, which users' ledgers may import.
+Terms = GasTerms
+
+
 @runtime_checkable
 class Adaptive(Protocol):
     """Optional ledger methods for terms that change per block. Without them, the genesis values apply."""
 
-    def terms_after(self, parent: Header) -> Terms:
+    def terms_after(self, parent: Header) -> GasTerms:
         """Return the terms of a block on `parent`. Every replica computes the same."""
 
     def price_at(self, transaction: Transaction, base_fee: int) -> int:

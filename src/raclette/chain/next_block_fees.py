@@ -4,16 +4,16 @@ from collections.abc import Callable, Sequence
 from dataclasses import replace
 
 from raclette.chain.header import ZERO_ADDRESS, Header
-from raclette.chain.ledger import BlockContext, Terms, Transaction
+from raclette.chain.ledger import BlockContext, GasTerms, Transaction
 
 # Full blocks after which a suggested fee must still cover the base fee.
 FULL_BLOCKS = 2
 
 
-def terms_after(ledger: object, parent: Header) -> Terms:
+def terms_after(ledger: object, parent: Header) -> GasTerms:
     """Return the terms of a block on `parent`: the parent's, unless the ledger is `Adaptive`."""
-    own: Callable[[Header], Terms] | None = getattr(ledger, "terms_after", None)
-    return Terms(parent.base_fee, parent.gas_limit) if own is None else own(parent)
+    own: Callable[[Header], GasTerms] | None = getattr(ledger, "terms_after", None)
+    return GasTerms(parent.base_fee, parent.gas_limit) if own is None else own(parent)
 
 
 def has_free_gas(ledger: object) -> bool:

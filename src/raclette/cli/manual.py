@@ -29,6 +29,8 @@ _LINK = re.compile(
 )
 _ENTRY = re.compile(r"- \[.+?\]\((\S+)\): (.+)")
 _EXCERPT_CHARACTERS = 160
+# Former topics that keep working, and their pages.
+_RENAMED = {"ballots": "belenios"}
 
 
 class Entry(NamedTuple):
@@ -104,6 +106,7 @@ def read(name: str) -> tuple[Path, str]:
     """Return the file and the text of `TOPIC` or `TOPIC#ANCHOR`. Raises Misuse with similar names."""
     topic, _, anchor = name.lower().partition("#")
     *folders, stem = topic.removesuffix(".md").split("/")
+    stem = _RENAMED.get(stem, stem)
     file = topics().get(folders[-1] if stem == "readme" and folders and folders[-1] in topics() else stem)
     if file is None:
         raise Misuse(

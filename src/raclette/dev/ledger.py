@@ -9,7 +9,7 @@ from typing import Any, NamedTuple
 from raclette.chain.genesis import Genesis
 from raclette.chain.header import Header
 from raclette.chain.impersonation import read_stamped
-from raclette.chain.ledger import BlockContext, Execution, StateReader, StateWriter, Terms, Transaction
+from raclette.chain.ledger import BlockContext, Execution, GasTerms, StateReader, StateWriter, Transaction
 from raclette.chain.state import Changes as Entries
 from raclette.chain.state import StateJournal
 from raclette.chain.transaction import EthereumTransaction
@@ -168,7 +168,7 @@ class DevLedger(Evm):
         """Return the total blob gas of the transactions."""
         return sum(blob_gas(transaction.prepared) for transaction in transactions)
 
-    def terms_after(self, parent: Header) -> Terms:
+    def terms_after(self, parent: Header) -> GasTerms:
         """Return the next base fee and gas limit: EIP-1559's unless they were set."""
         terms = super().terms_after(parent)
         fee = self.by_hand.get(parent.hash, _NOTHING).fee

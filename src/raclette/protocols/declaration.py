@@ -16,7 +16,7 @@ Values: TypeAlias = Mapping[str, Any]
 Check: TypeAlias = Callable[[Collection[int], int, Sequence[int], Values], str]
 
 
-class Claim(NamedTuple):
+class FaultTolerance(NamedTuple):
     """The Byzantine faults that a protocol claims to tolerate.
 
     `text` states the claim and its source. `check(liars, voters, power, parameters)` says how the Byzantine nodes with
@@ -26,6 +26,10 @@ class Claim(NamedTuple):
 
     text: str
     check: Check
+
+
+# The former name, which users' protocols may import.
+Claim = FaultTolerance
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -78,7 +82,7 @@ class Declaration:
     draft: Callable[[Values, ChainView, Header, bytes, int], Draft] | None = None
 
     liars: Callable[[int], int] | None = None
-    claim: Claim | None = None
+    claim: FaultTolerance | None = None
 
     exam: Sequence[Values] = field(default_factory=lambda: [{}])
     explore: Values = field(default_factory=dict)
@@ -104,19 +108,19 @@ def check_third(liars: Collection[int], voters: int, power: Sequence[int], param
     return f"{found} of {voters} replicas lie; accepted are at most f = {faults}" if found > faults else ""
 
 
-def less_than_a_third(source: str) -> Claim:
+def less_than_a_third(source: str) -> FaultTolerance:
     """Return the usual claim of BFT protocols, citing `source`."""
-    return Claim(f"f = floor((n - 1) / 3) of n replicas ({source})", check_third)
+    return FaultTolerance(f"f = floor((n - 1) / 3) of n replicas ({source})", check_third)
 
 
-def at_most_one_in(parts: int, nodes: str, bound: str, condition: str) -> Claim:
+def at_most_one_in(parts: int, nodes: str, bound: str, condition: str) -> FaultTolerance:
     """Return the claim that one in `parts` equal stakeholders may be Byzantine; the texts name them and the bound."""
 
     def check(liars: Collection[int], voters: int, power: Sequence[int], parameters: Values) -> str:
         found = sum(1 for node in liars if node < voters)
         return f"{found} of {voters} {nodes} lie; accepted is at most {bound}" if parts * found > voters else ""
 
-    return Claim(f"{bound}, in equal parts, {condition}", check)
+    return FaultTolerance(f"{bound}, in equal parts, {condition}", check)
 
 
 def proposer_in_extra_data(header: Header, known: Sequence[bytes]) -> bytes:

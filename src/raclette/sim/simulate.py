@@ -28,7 +28,15 @@ from raclette.protocols import find_protocol
 from raclette.protocols.mining.validity import reward_of
 from raclette.sim.bad_clients import BadClients
 from raclette.sim.censored_waits import Waits
-from raclette.sim.checkers import Accountability, Checker, EngineInvariants, Subject, Violation, make_checkers, watch
+from raclette.sim.checkers import (
+    Accountability,
+    EngineInvariants,
+    RunChecker,
+    RunViolation,
+    Subject,
+    make_checkers,
+    watch,
+)
 from raclette.sim.config import EPOCH_S, SimConfig, demand_of, hash_rates, make_genesis, planned_terms
 from raclette.sim.faults import plan_faults, quiet_from
 from raclette.sim.hash_rates import whole_parts
@@ -426,7 +434,7 @@ class Simulation:
         )
 
 
-def choose_checkers(found: list[Checker], names: Sequence[str]) -> list[Checker]:
+def choose_checkers(found: list[RunChecker], names: Sequence[str]) -> list[RunChecker]:
     """Return the checkers with these names; without names, all but `invariants`, which costs more CPU.
 
     Raises ConfigError that lists the names there are.
@@ -453,7 +461,7 @@ def make_signers(config: SimConfig) -> list[Signer]:
     return [ideal.signer(node_id) for node_id in node_ids(config.nodes, config.seed)]
 
 
-def as_json(violation: Violation) -> dict[str, Any]:
+def as_json(violation: RunViolation) -> dict[str, Any]:
     """Return a violation as it appears in the report."""
     return {
         "checker": violation.checker,

@@ -16,9 +16,9 @@ from raclette.protocols.hybrid.fruits import (
     FRUIT_BYTES_MAX,
     FRUITS_MAX,
     FRUITS_PER_BLOCK_MAX,
-    Claim,
     Fruit,
     FruitSeal,
+    MinerRecord,
     ancestors,
     body_root,
     check_fruits,
@@ -33,7 +33,7 @@ from raclette.protocols.nakamoto.seal import HASH_SPACE, HashSeal, IdealSeal, ta
 MINER = bytes(31) + b"\1"
 HASHES = st.binary(min_size=32, max_size=32)
 WORDS = st.integers(0, 2**64 - 1)
-CLAIMS = st.builds(Claim, HASHES, HASHES, WORDS)
+CLAIMS = st.builds(MinerRecord, HASHES, HASHES, WORDS)
 FRUITS = st.builds(
     lambda claim, rest, parent, beneficiary, number, difficulty, nonce, extra: Fruit.of(
         Header(
@@ -76,7 +76,7 @@ class Branch:
     def __init__(self, length: int) -> None:
         self.blocks = [Header(bytes(32), 0, 0)]
         for number in range(length):
-            self.blocks.append(header_on(self.blocks[-1], (Claim(MINER, bytes(32), number).encode(),)))
+            self.blocks.append(header_on(self.blocks[-1], (MinerRecord(MINER, bytes(32), number).encode(),)))
         self.known = {block.hash: block for block in self.blocks}
 
     @property
@@ -84,7 +84,7 @@ class Branch:
         return self.blocks[-1]
 
     def fruit(self, at: int, counter: int = 0) -> Fruit:
-        records = (Claim(MINER, self.blocks[at].hash, counter).encode(), b"something else")
+        records = (MinerRecord(MINER, self.blocks[at].hash, counter).encode(), b"something else")
         return Fruit.of(header_on(self.tip, records), records)
 
     def window(self, freshness: int) -> dict[bytes, Header]:
@@ -101,7 +101,7 @@ class Branch:
 @pytest.mark.parametrize("k", [1, 4, FRUITS_PER_BLOCK_MAX])
 def test_one_fruit_in_k_is_a_block_whatever_the_kind_of_seal(k: int) -> None:
     """Within four standard errors of 2,000 fruits, with nonces of a search and nonces of a simulated world."""
-    world, records = IdealSeal(b"a world"), (Claim(MINER, bytes(32), 0).encode(),)
+    world, records = IdealSeal(b"a world"), (MinerRecord(MINER, bytes(32), 0).encode(),)
     found = [header_on(Header(bytes(32), 0, 0), records, nonce) for nonce in range(2_000)]
     handed = [world.seal(replace(header, timestamp=place)) for place, header in enumerate(found)]
     for headers in (found, handed):
@@ -113,7 +113,7 @@ def test_one_fruit_in_k_is_a_block_whatever_the_kind_of_seal(k: int) -> None:
 def test_a_block_costs_its_difficulty_and_a_fruit_a_kth_of_it() -> None:
     """Hashes counted: 4,000 nonces at difficulty 64 with 8 fruits a block."""
     k, difficulty, parent = 8, 64, Header(bytes(32), 0, 0)
-    records = (Claim(MINER, parent.hash, 0).encode(),)
+    records = (MinerRecord(MINER, parent.hash, 0).encode(),)
     seal, target = FruitSeal(HashSeal(), k), target_of(difficulty)
     headers = [header_on(parent, records, nonce) for nonce in range(4_000)]
     fruits = [header for header in headers if Fruit.of(header, records).has_work(k, difficulty, HashSeal())]
@@ -127,7 +127,7 @@ def test_a_block_costs_its_difficulty_and_a_fruit_a_kth_of_it() -> None:
 def test_the_lottery_does_not_prefer_better_hashes() -> None:
     """Blocks are as frequent among the better half of the fruits as among the worse."""
     k, parent = 4, Header(bytes(32), 0, 0)
-    records = (Claim(MINER, parent.hash, 0).encode(),)
+    records = (MinerRecord(MINER, parent.hash, 0).encode(),)
     headers = [header_on(parent, records, nonce) for nonce in range(4_000)]
     halves = [
         [is_block(header, k) for header in headers if HashSeal().holds(header, HASH_SPACE // 2) is better]
@@ -138,7 +138,7 @@ def test_the_lottery_does_not_prefer_better_hashes() -> None:
 
 
 def test_fruit_seal_needs_both_work_and_lottery_win() -> None:
-    parent, records = Header(bytes(32), 0, 0), (Claim(MINER, bytes(32), 0).encode(),)
+    parent, records = Header(bytes(32), 0, 0), (MinerRecord(MINER, bytes(32), 0).encode(),)
     seal: SealCheck = FruitSeal(HashSeal(), 4)
     headers = [header_on(parent, records, nonce) for nonce in range(600)]
     target = target_of(64)
@@ -163,7 +163,7 @@ def test_targets_of_fruits_are_k_times_as_large_and_stay_within_the_hashes() -> 
 
 def test_fruit_difficulty_comes_from_the_block_it_points_to() -> None:
     parent = Header(bytes(32), 0, 0)
-    records = (Claim(MINER, parent.hash, 0).encode(),)
+    records = (MinerRecord(MINER, parent.hash, 0).encode(),)
     easy = [Fruit.of(replace(header_on(parent, records, nonce), difficulty=1), records) for nonce in range(200)]
     assert sum(fruit.has_work(2, 1 << 40, HashSeal()) for fruit in easy) == 0
     assert sum(fruit.has_work(2, 4, HashSeal()) for fruit in easy) > 50
@@ -181,7 +181,7 @@ def test_fruit_body_root_commits_to_claim_separately() -> None:
 
 
 def test_fruit_of_mismatched_records_or_invalid_header_raises_misuse() -> None:
-    parent, records = Header(bytes(32), 0, 0), (Claim(MINER, bytes(32), 0).encode(), b"x")
+    parent, records = Header(bytes(32), 0, 0), (MinerRecord(MINER, bytes(32), 0).encode(), b"x")
     header = header_on(parent, records)
     assert Fruit.of(header, records).pointer == bytes(32)
     with pytest.raises(Misuse, match="not of this header"):
@@ -226,7 +226,7 @@ def test_fruit_corrupt_encoding_is_refused_or_canonical(fruit: Fruit, data: st.D
 @settings(max_examples=200)
 @given(st.binary(max_size=400))
 def test_any_bytes_are_decoded_or_refused(data: bytes) -> None:
-    for decode in (Fruit.decode, Claim.decode):
+    for decode in (Fruit.decode, MinerRecord.decode):
         try:
             decode(data)
         except DecodeError:
@@ -234,7 +234,7 @@ def test_any_bytes_are_decoded_or_refused(data: bytes) -> None:
 
 
 def test_the_largest_fruit_fits_and_a_byte_more_is_refused() -> None:
-    claim = Claim(b"\xff" * 32, b"\xff" * 32, 2**64 - 1)
+    claim = MinerRecord(b"\xff" * 32, b"\xff" * 32, 2**64 - 1)
     assert len(claim.encode()) == CLAIM_BYTES_MAX
     header = Header(
         *(b"\xff" * 32, 2**64 - 1, 2**64 - 1, b"\xff" * 20, b"\xff" * 32),
@@ -278,15 +278,15 @@ def test_a_fruit_is_included_within_the_window_behind_the_block_and_not_beyond()
 
 def test_a_fruit_that_hangs_from_another_branch_is_refused() -> None:
     branch, other = Branch(6), Branch(3)
-    side = header_on(other.tip, (Claim(MINER, bytes(32), 77).encode(),))
-    records = (Claim(MINER, side.hash, 0).encode(),)
+    side = header_on(other.tip, (MinerRecord(MINER, bytes(32), 77).encode(),))
+    records = (MinerRecord(MINER, side.hash, 0).encode(),)
     assert branch.refusal(Fruit.of(header_on(branch.tip, records), records), 5) == "fruit-pointer"
 
 
 def test_an_orphaned_blocks_fruit_is_not_lost() -> None:
     """It hangs from the common part: the branch that won includes it."""
     branch = Branch(8)
-    records = (Claim(MINER, branch.blocks[4].hash, 0).encode(),)
+    records = (MinerRecord(MINER, branch.blocks[4].hash, 0).encode(),)
     orphan = header_on(branch.blocks[6], records)
     assert orphan.hash not in branch.known
     assert branch.refusal(Fruit.of(orphan, records), 8) == ""

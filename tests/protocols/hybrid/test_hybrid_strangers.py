@@ -20,8 +20,7 @@ from raclette.protocols.hybrid.committee_schedule import Day, Entry
 from raclette.protocols.hybrid.day import nonce_of
 from raclette.protocols.hybrid.engine import TICK
 from raclette.protocols.hybrid.evidence import check_evidence, encode_evidence
-from raclette.protocols.hybrid.fruits import Claim as FruitClaim
-from raclette.protocols.hybrid.fruits import Fruit, body_root
+from raclette.protocols.hybrid.fruits import Fruit, MinerRecord, body_root
 from raclette.protocols.hybrid.log import HELD_MAX, RECORD
 from raclette.protocols.hybrid.messages import (
     Complaint,
@@ -186,7 +185,7 @@ def test_a_proof_lists_no_more_signers_than_a_committee_has_seats() -> None:
     with pytest.raises(InvalidCertificate, match="5 signers of 4 seats"):
         here.engine.check_certificate(header, encode_proof(proof))
     assert len(here.engine.check_certificate(header, encode_proof(proof._replace(signers=proof.signers[:4])))) == 4
-    records = encode_records(FruitClaim(STRANGER, bytes(32), 0), proof, [], [])
+    records = encode_records(MinerRecord(STRANGER, bytes(32), 0), proof, [], [])
     snail = Header(bytes(32), 1, 1, transactions_root=body_root(records))
     with pytest.raises(DecodeError, match="5 signers of 4 seats"):
         here.engine.decode(here.engine.encode(SnailBlock(Block(snail, records), ())))
@@ -464,7 +463,7 @@ def test_hybrid_drops_fruit_that_points_to_a_side_branch() -> None:
     assert here.engine.snail.chain.header(beside.hash) is not None
 
     def passed_on(pointer: bytes) -> list[Effect]:
-        records = (FruitClaim(STRANGER, pointer, 0).encode(),)
+        records = (MinerRecord(STRANGER, pointer, 0).encode(),)
         fruit = Fruit.of(Header(bytes(32), 4, here.now // SECOND, transactions_root=body_root(records)), records)
         return [effect for effect in here.hear(IDS[1], FreshFruit(fruit)) if isinstance(effect, Publish)]
 

@@ -186,17 +186,17 @@ def vote(
         raise ConfigError(f"{len(choice or ())} choices; accepted: ELECTION CHOICE, or a link")
     typed = choice[0]
     sending = Sender("vote", wallet, wait, again, payment_id)
-    secret, meant = False, typed
+    sealed, meant = False, typed
 
     async def work(client: RpcClient, key: AccountKey) -> dict[str, Any]:
-        nonlocal secret, meant
+        nonlocal sealed, meant
         asked = await _election(client, election)
         number, name = _number_of(typed, asked), election.encode()
-        secret, meant = asked["secret"], asked["choices"][number]
+        sealed, meant = asked["secret"], asked["choices"][number]
         chain = await operations.chain_id(client)
 
         async def choose(_: Keeper) -> Action:
-            if not secret:
+            if not sealed:
                 return Vote(name, number)
             seed = new_seed()
             hidden = commitment(chain, name, key.address, number, make_salt(key, chain, name, seed))
@@ -209,14 +209,14 @@ def vote(
 
     result = _act(sending, sender, rpc, work)
     ending = at_node(rpc, lambda client: _ending(client, election))
-    notes = [note] if (note := _after_voting(election, secret, ending)) else []
-    tell(result | _shown(ending), f"{'sealed vote' if secret else meant} in {election}", json, notes)
+    notes = [note] if (note := _after_voting(election, sealed, ending)) else []
+    tell(result | _shown(ending), f"{'sealed vote' if sealed else meant} in {election}", json, notes)
 
 
-def _after_voting(election: str, secret: bool, ending: Deadline | None) -> str:
-    if secret and (ending is None or ending.what != VOTING_CLOSES):
+def _after_voting(election: str, sealed: bool, ending: Deadline | None) -> str:
+    if sealed and (ending is None or ending.what != VOTING_CLOSES):
         return f"voting has closed; now: raclette election reveal {election}"
-    then = f"; then: raclette election reveal {election}" if secret else ""
+    then = f"; then: raclette election reveal {election}" if sealed else ""
     return "" if ending is None else f"{ending}{then}"
 
 
@@ -435,7 +435,7 @@ def open_election(
         raise ConfigError("no choices; accepted: --choice, at least twice")
     voting, revealed = parse_duration(lasting, "--lasting"), parse_duration(revealing, "--revealing")
     if revealed.number and not voting.number:
-        raise Refused("no-end", "a secret election has to close before votes are revealed: add --lasting")
+        raise Refused("no-end", "a sealed election has to close before votes are revealed: add --lasting")
 
     listed = listed_voters(voter, voters)
     sending = Sender("open-election", wallet, wait, again, payment_id)

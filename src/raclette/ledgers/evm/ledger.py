@@ -15,7 +15,7 @@ from raclette.chain.address_index import CREATED, MET, Mention
 from raclette.chain.dict_state import DictState
 from raclette.chain.genesis import GAS_LIMIT_DEFAULT, GAS_LIMIT_MIN, owners_of, quantity
 from raclette.chain.header import Header
-from raclette.chain.ledger import BlockContext, Execution, Standing, StateReader, StateWriter, Terms, Transaction
+from raclette.chain.ledger import BlockContext, Execution, GasTerms, Standing, StateReader, StateWriter, Transaction
 from raclette.chain.receipt import CREATE, CREATE2, Receipt
 from raclette.chain.storage_keys import code_key, slot_key
 from raclette.chain.transaction import BLOB, AccessList, EthereumTransaction, decode_authored
@@ -335,11 +335,11 @@ class Evm(SimulatedCalls, Bank):
             burns=self._burns,
         )
 
-    def terms_after(self, parent: Header) -> Terms:
+    def terms_after(self, parent: Header) -> GasTerms:
         """Return the next block's base fee and gas limit. The base fee moves only from London on."""
         moves = self._moves and self._forks.at(parent.number, parent.timestamp) >= Fork.LONDON
         fee = next_base_fee(parent) if moves else parent.base_fee
-        return Terms(fee, next_gas_limit(parent.gas_limit, self._target))
+        return GasTerms(fee, next_gas_limit(parent.gas_limit, self._target))
 
     def later_fields(self, number: int, timestamp: int) -> int:
         """Return how many header fields the block has beyond London's (`chain.next_block_fees`)."""

@@ -3,7 +3,7 @@
 RLP [1, name, question, [choice, ...], opens, closes, reveals, [voter, ...]]    open an election
 RLP [2, name, [voter, ...]]                                                     enrol more voters
 RLP [3, name, choice]                                                           vote (the choice's number, from 0)
-RLP [4, name, commitment]                                                       vote in a secret election
+RLP [4, name, commitment]                                                       vote in a sealed election
 RLP [5, name, choice, salt]                                                     reveal that vote
 RLP [6, name, question, [choice, ...], opens, closes, reveals, [voter, ...]]    open a timed election (`rules` 3)
 
@@ -64,7 +64,7 @@ class Vote(NamedTuple):
 
 
 class Commit(NamedTuple):
-    """A ballot of a secret election."""
+    """A ballot of a sealed election."""
 
     name: bytes
     commitment: bytes

@@ -6,9 +6,9 @@ but the time only as far ahead of the clocks as the protocol allows.
 
     position  < opens     < closes     < reveals
     open      pending  |  voting    |  closed
-    secret    pending  |  voting    |  revealing  |  closed
+    sealed    pending  |  voting    |  revealing  |  closed
 
-In an open election a ballot is a choice. In a secret one it is a *commitment*: the hash of chain, election, voter,
+In an open election a ballot is a choice. In a sealed one it is a *commitment*: the hash of chain, election, voter,
 choice and a random salt. After voting closes, voters reveal choice and salt; votes not revealed in time do not count.
 Votes are hidden only until they are revealed. The package `secret` has ballots that stay secret.
 """
@@ -30,7 +30,7 @@ _NAME = re.compile(rb"[a-z0-9][a-z0-9-]{0,31}")
 
 
 class Election(NamedTuple):
-    """An election. `reveals` is 0 unless it is secret. Only `organiser` (an address, or empty) may enrol voters.
+    """An election. `reveals` is 0 unless it is sealed. Only `organiser` (an address, or empty) may enrol voters.
 
     `opens`, `closes` and `reveals` are heights, or seconds since 1970 if it `is_timed`.
     """
@@ -45,7 +45,7 @@ class Election(NamedTuple):
     is_timed: bool = False
 
     @property
-    def is_secret(self) -> bool:
+    def is_sealed(self) -> bool:
         """Whether it uses commit and reveal."""
         return self.reveals > 0
 

@@ -59,8 +59,8 @@ def find_obstacle(
         return _cannot_reveal(action, election, ballot, sender, position, chain_id)
     if ballot.standing != ENROLLED:
         return "duplicate-vote", f"{DUPLICATE}: {checksum_address(sender)} has voted in {election.name.decode()}"
-    if election.is_secret != isinstance(action, Commit):
-        kind = "secret: it takes commitments" if election.is_secret else "open: it takes votes"
+    if election.is_sealed != isinstance(action, Commit):
+        kind = "secret: it takes commitments" if election.is_sealed else "open: it takes votes"
         return "wrong-ballot", f"{election.name.decode()} is {kind}"
     if isinstance(action, Vote) and action.choice >= len(election.choices):
         return "unknown-choice", f"{election.name.decode()} has no choice {action.choice}"

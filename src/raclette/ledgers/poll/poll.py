@@ -11,7 +11,7 @@ Besides `alloc` ({address: {"balance", "name", "publicKey", "node"}}), genesis m
     "elections": [{"id": "board", "question": "Who?", "choices": ["Ann", "Bo"], "voters": [address, ...] or "alloc",
                    "opens": 1, "closes": 100, "reveals": 120, "organiser": address}, ...]
 
-`opens` defaults to 0 and `closes` to never; `reveals` makes an election secret; without `organiser` no voters can be
+`opens` defaults to 0 and `closes` to never; `reveals` makes an election sealed; without `organiser` no voters can be
 added. New chains also have these parameters (`FRESH`):
 
 - "keepFailed": true. A failed action is included and uses its nonce. Otherwise a duplicate vote leaves its nonce unused
@@ -298,7 +298,7 @@ class Poll(Accounts):
         None; "rules" -> that parameter.
 
         For a timed election, "election" adds the chain's `time`, `closes_at` and `reveals_at`, in seconds since 1970.
-        Its heights are estimates, for clients that know no times. `spec/ballots.md` has the queries of secret ballots.
+        Its heights are estimates, for clients that know no times. `spec/belenios.md` has the queries of secret ballots.
         """
         if path == PERMISSIONS and self.permission_rules is not None:
             return self.permission_rules.query(arguments, state)

@@ -36,7 +36,7 @@ def _head(election: Election, state: StateReader) -> dict[str, Any]:
         "id": election.name.decode(),
         "question": election.question.decode(),
         "choices": [choice.decode() for choice in election.choices],
-        "secret": election.is_secret,
+        "secret": election.is_sealed,
         "height": height,
         # Phase of the next block, which a ballot sent now would enter. If timed: as of the chain's time so far.
         "phase": election.phase(read_position(height + 1, state, is_timed=election.is_timed)),

@@ -4,7 +4,7 @@ from collections.abc import Collection, Sequence
 from fractions import Fraction
 
 from raclette.protocols.committee import VALIDATORS_MAX
-from raclette.protocols.declaration import Claim, Values, check_third
+from raclette.protocols.declaration import FaultTolerance, Values, check_third
 from raclette.protocols.hybrid.parameters import Parameters
 from raclette.protocols.probabilities import by_lot
 
@@ -36,7 +36,7 @@ def _check(liars: Collection[int], voters: int, power: Sequence[int], parameters
     )
 
 
-CLAIM = Claim(
+CLAIM = FaultTolerance(
     "less than a third of the seats of every committee: f = floor((n - 1) / 3) of those that genesis names, and of "
     f"the hash power so little that work elects a worse committee with probability {CHANCE:g} at most; no snail "
     "block being reverted that is stable_depth deep; an honest miner recording each final block within patience "

@@ -21,7 +21,7 @@ EQUAL_LOTS_GAIN = 1.12
 SILENT_TIMEOUTS = 2
 
 
-class Terms(NamedTuple):
+class FailureChances(NamedTuple):
     """Chances that an attacker breaks each assumption; their sum bounds the chance that the log forks."""
 
     # It has a third of a committee's seats.
@@ -37,7 +37,7 @@ def of_new_genesis(**chosen: Any) -> Parameters:
     return Parameters(**Parameters.written_out({"validators": ["0x" + "01" * 32], **chosen}))
 
 
-def per_year(parameters: Parameters, share: float, delay_s: float = DELAY_S) -> Terms:
+def per_year(parameters: Parameters, share: float, delay_s: float = DELAY_S) -> FailureChances:
     """Return upper bounds for a year without partitions, against `share` of the hash power."""
     blocks = YEAR_S / parameters.block_interval_s
     # Without a fixed schedule a member can make any block elect.
@@ -46,7 +46,7 @@ def per_year(parameters: Parameters, share: float, delay_s: float = DELAY_S) -> 
     gain = EQUAL_LOTS_GAIN if parameters.fruits and parameters.fruit_lots == "equal" else 1
     seats = float(parameters.captured(Fraction(min(1, gain * share)).limit_denominator(10_000)))
     stability, record = _stability(parameters, share, 0), _record(parameters, share, 2 * delay_s)
-    return Terms(min(1, elections * seats), min(1, blocks * stability), min(1, elections * record))
+    return FailureChances(min(1, elections * seats), min(1, blocks * stability), min(1, elections * record))
 
 
 @lru_cache(maxsize=16)

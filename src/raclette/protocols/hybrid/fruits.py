@@ -86,7 +86,7 @@ class FruitSeal:
         return is_block(header, self.k) and self.inner.holds(header, fruit_target(target, self.k))
 
 
-class Claim(NamedTuple):
+class MinerRecord(NamedTuple):
     """First record of a snail block: the miner's node id, the fruit's pointer, and a counter to vary the search."""
 
     node_id: bytes
@@ -98,7 +98,7 @@ class Claim(NamedTuple):
         return rlp.encode([self.node_id, self.pointer, int_to_bytes(self.counter)])
 
     @classmethod
-    def decode(cls, data: bytes) -> "Claim":
+    def decode(cls, data: bytes) -> "MinerRecord":
         """Decode a claim. Raises DecodeError."""
         if len(data) > CLAIM_BYTES_MAX:
             raise DecodeError("claim-size", f"{len(data)} bytes, at most {CLAIM_BYTES_MAX}")
@@ -127,7 +127,7 @@ class Fruit:
     """A header, the claim in its body, and the digest of the body's other records."""
 
     header: Header
-    claim: Claim
+    claim: MinerRecord
     rest: bytes
 
     @property
@@ -150,7 +150,7 @@ class Fruit:
             raise Misuse("these records are not of this header")
         if not _is_plain(header):
             raise Misuse("a snail header has no uncles, logs or mix hash, and little extra data")
-        return cls(header, Claim.decode(records[0]), rest_digest(records))
+        return cls(header, MinerRecord.decode(records[0]), rest_digest(records))
 
     def encode(self) -> bytes:
         """Return the canonical RLP, about 200 bytes. Fixed and derived fields are omitted; default values are empty."""
@@ -199,7 +199,7 @@ class Fruit:
             nonce=as_bytes(items[10], NONCE_BYTES),
             base_fee=bytes_to_int(items[11]),
         )
-        return cls(header, Claim.decode(claim), rest)
+        return cls(header, MinerRecord.decode(claim), rest)
 
     def has_work(self, k: int, difficulty: int, seal: SealCheck) -> bool:
         """Return whether the work meets the pointer's `difficulty` under the inner `seal`. Raises Misuse."""
@@ -331,9 +331,9 @@ __all__ = [
     "FRUITS_PER_BLOCK_MAX",
     "FRUIT_BYTES_MAX",
     "RECENCY",
-    "Claim",
     "Fruit",
     "FruitSeal",
+    "MinerRecord",
     "ancestors",
     "body_root",
     "check_fruits",

@@ -42,7 +42,7 @@ class Proof(NamedTuple):
 class Body(NamedTuple):
     """A snail block's body, decoded. `signatures` are the claims of entry and complaints."""
 
-    claim: fruits.Claim
+    claim: fruits.MinerRecord
     proof: Proof | None
     complaints: tuple[Complaint, ...]
     fruits: tuple[Fruit, ...]
@@ -107,7 +107,7 @@ def claims_of(chain_id: int, proof: Proof) -> tuple[Claim, ...]:
 
 
 def encode_records(
-    claim: fruits.Claim, proof: Proof | None, complaints: Sequence[Complaint], ripe: Sequence[Fruit]
+    claim: fruits.MinerRecord, proof: Proof | None, complaints: Sequence[Complaint], ripe: Sequence[Fruit]
 ) -> tuple[bytes, ...]:
     """Encode a snail block's body."""
     records = [claim.encode()]
@@ -124,7 +124,7 @@ def decode_records(chain_id: int, records: Sequence[bytes]) -> Body:
     """Decode a body; check shapes, counts and order (entry, complaints, fruits). Raises DecodeError."""
     if not 1 <= len(records) <= RECORDS_MAX:
         raise DecodeError("snail-records", f"{len(records)} records, 1 to {RECORDS_MAX} belong")
-    claim = fruits.Claim.decode(records[0])
+    claim = fruits.MinerRecord.decode(records[0])
     proof: Proof | None = None
     complaints: list[Complaint] = []
     ripe: list[Fruit] = []

@@ -10,14 +10,14 @@ from raclette.chain.header import Header
 from raclette.engine.contract import SealCheck
 from raclette.engine.effects import Accuse, Adopt, Effect, Fetch, Persist, Publish, Seal, Send, SetTimer
 from raclette.engine.events import BlockReceived, Event, Pending, Sealed, Started, TimerFired
-from raclette.primitives import signing
 from raclette.primitives.errors import DecodeError, InvalidBlock, InvalidHeader, NotYet
+from raclette.primitives.signing import Claim
 from raclette.protocols import nakamoto
 from raclette.protocols.hybrid.committee_schedule import Rules, Schedule
 from raclette.protocols.hybrid.core import Core
 from raclette.protocols.hybrid.deep_branches import Branch, Branches, block_bytes
 from raclette.protocols.hybrid.fruit_pool import WAITING_MAX, FruitRules
-from raclette.protocols.hybrid.fruits import Claim, Fruit, body_root, is_block
+from raclette.protocols.hybrid.fruits import Fruit, MinerRecord, body_root, is_block
 from raclette.protocols.hybrid.messages import Complaint, FreshFruit, SnailBlock, SnailBlocks, SnailQuestion
 from raclette.protocols.hybrid.records import COMPLAINTS_MAX, Proof, encode_records
 from raclette.protocols.hybrid.snail_chain import SnailChain, check_shape, snail_genesis
@@ -163,7 +163,7 @@ class Snail:
             complaints.append(complaint)
         ripe = self.fruit_rules.pick(self._fruits, parent, self.chain.header, self.chain.fruits_of)
         self._counter += 1
-        claim = Claim(self._core.me, self._pointer(parent).hash, self._counter)
+        claim = MinerRecord(self._core.me, self._pointer(parent).hash, self._counter)
         records = encode_records(claim, self._proof_for(schedule), complaints[:COMPLAINTS_MAX], ripe)
         self._candidates[body_root(records)] = records
         if len(self._candidates) > CANDIDATES_MAX:
@@ -294,7 +294,7 @@ class Snail:
         if not self._core.may_answer(peer):
             return
         blocks: list[Block] = []
-        proofs: list[signing.Claim] = []
+        proofs: list[Claim] = []
         size, more = 0, False
         for block in self.chain.after(question.locator, question.target):
             size += block_bytes(block)

@@ -16,7 +16,7 @@ from collections.abc import Collection, Sequence
 
 from raclette.chain.header import Header
 from raclette.engine.contract import ChainView, Draft
-from raclette.protocols.declaration import Claim, Declaration, Values
+from raclette.protocols.declaration import Declaration, FaultTolerance, Values
 from raclette.protocols.nakamoto.difficulty import make_rule
 from raclette.protocols.nakamoto.engine import Nakamoto, make_engine
 from raclette.protocols.nakamoto.medians import median_time_past
@@ -44,7 +44,7 @@ DECLARATION = Declaration(
     seals=True,
     final_by_work=True,
     draft=_draft,
-    claim=Claim("less than half of the hash power (Nakamoto 2008, section 11)", _check_power),
+    claim=FaultTolerance("less than half of the hash power (Nakamoto 2008, section 11)", _check_power),
     exam=[{"time_refresh_ms": 200}, {"fork_choice": "ghost", "difficulty_rule": "fixed"}, {"finality_depth": 6}],
     explore={"difficulty_rule": "fixed", "block_interval_s": 1},
     explanation=(

@@ -10,7 +10,7 @@ from raclette.sim.checkers.agreement import Agreement
 from raclette.sim.checkers.audit import Audit, ExactlyOnce, Supply, Validity
 from raclette.sim.checkers.bounded_views import BoundedViews, views_max
 from raclette.sim.checkers.certificates import Certificates, certificate_rule
-from raclette.sim.checkers.contract import Base, Checker, Mode, Subject, ViewOf, Violation, declared, on_nodes
+from raclette.sim.checkers.contract import Base, Mode, RunChecker, RunViolation, Subject, ViewOf, declared, on_nodes
 from raclette.sim.checkers.engine_invariants import EngineInvariants, Invariant, OnReplicas
 from raclette.sim.checkers.evidence_kept import EvidenceKept
 from raclette.sim.checkers.fair_order import FairOrder
@@ -31,7 +31,7 @@ from raclette.sim.liars import front_run
 from raclette.sim.world import Listener, World
 
 
-def make_checkers(subject: Subject) -> list[Checker]:
+def make_checkers(subject: Subject) -> list[RunChecker]:
     """Return the checkers for a run of whole nodes: the general ones and the protocol's own."""
     audit, view_of = Audit(subject), subject.view_of
     lies = {spec.name for spec in subject.config.liars.values()}
@@ -62,12 +62,12 @@ def make_checkers(subject: Subject) -> list[Checker]:
     ]
 
 
-def _of_protocol(subject: Subject, judge: Forensics | None) -> list[Checker]:
+def _of_protocol(subject: Subject, judge: Forensics | None) -> list[RunChecker]:
     """Return the checkers that depend on what the protocol's `lab` package declares."""
     protocol = subject.config.protocol
     checks, views, rule = on_nodes(protocol), views_max(subject.genesis), certificate_rule(protocol)
     backbone, custom = find_protocol(protocol).lab("backbone"), declared(protocol, "checkers")
-    found: list[Checker] = [
+    found: list[RunChecker] = [
         *(Invariant(subject, name, make()) for name, make in checks.watched.items()),
         *([BoundedViews(subject, views)] if views else []),
         *([] if judge is None else [Accountability(subject, judge)]),
@@ -78,7 +78,7 @@ def _of_protocol(subject: Subject, judge: Forensics | None) -> list[Checker]:
     return found if custom is None else custom(subject, found)
 
 
-def watch(world: World, checkers: Sequence[Checker]) -> None:
+def watch(world: World, checkers: Sequence[RunChecker]) -> None:
     """Register the checkers with `world` as observers and listeners, where they have these hooks."""
     world.observers += [one for one in checkers if getattr(one.observe, "__func__", None) is not Base.observe]
     world.listeners += [checker for checker in checkers if isinstance(checker, Listener)]
@@ -92,7 +92,6 @@ __all__ = [
     "Base",
     "BoundedViews",
     "Certificates",
-    "Checker",
     "EngineInvariants",
     "ExactlyOnce",
     "FairOrder",
@@ -110,12 +109,13 @@ __all__ = [
     "OneVote",
     "Outcomes",
     "Progress",
+    "RunChecker",
+    "RunViolation",
     "Subject",
     "Supply",
     "TrueSignatures",
     "Validity",
     "ViewOf",
-    "Violation",
     "make_checkers",
     "watch",
 ]

@@ -23,7 +23,7 @@ Mode: TypeAlias = Literal["always", "sometimes"]
 ViewOf: TypeAlias = Callable[[Host], NodeView]
 
 
-class Violation(NamedTuple):
+class RunViolation(NamedTuple):
     """A property that `checker` found violated at virtual `time` (ns) and `node` (-1: the whole network)."""
 
     checker: str
@@ -53,12 +53,12 @@ class Subject:
         return frozenset(fault.node for fault in self.config.faults if isinstance(fault, Crash) and fault.wipe)
 
 
-class Checker(Protocol):
+class RunChecker(Protocol):
     """Checker of the property `name`. It must not affect the run."""
 
     name: str
     mode: Mode
-    violations: list[Violation]
+    violations: list[RunViolation]
 
     def observe(self, world: World, host: Host, notice: Notice) -> None:
         """Handle a notice of any node, honest or not."""
@@ -78,11 +78,11 @@ class Base:
 
     def __init__(self, view_of: ViewOf) -> None:
         self.view_of = view_of
-        self.violations: list[Violation] = []
+        self.violations: list[RunViolation] = []
 
     def report(self, world: World, node: int, detail: str) -> None:
         """Record a violation."""
-        self.violations.append(Violation(self.name, world.kernel.now, node, detail))
+        self.violations.append(RunViolation(self.name, world.kernel.now, node, detail))
 
     def observe(self, world: World, host: Host, notice: Notice) -> None:
         """Handle a node's notice."""

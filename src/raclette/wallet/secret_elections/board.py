@@ -145,7 +145,7 @@ def _check_ballot(status: dict[str, Any], voter: dict[str, Any]) -> bytes:
     if voter["weight"] < 1:
         raise mismatch(f"{what} has the weight {voter['weight']}")
     cast = Cast(status["id"].encode(), voter["nonce"], ballot, proof_of(voter["binding"]))
-    claim = claims.Claim(claims.ballot_holds, (election, cast, parse_address(voter["account"]), voter["weight"]))
+    claim = claims.ProofCheck(claims.ballot_holds, (election, cast, parse_address(voter["account"]), voter["weight"]))
     if isinstance(found := claims.VERDICTS.settle(claim), str):
         raise mismatch(f"{what} is invalid: {found}")
     return found

@@ -13,23 +13,23 @@ from raclette.sim.bad_clients.attack import STEP_NS, AttackAccounts, Attempt, Cl
 
 # An election of the honest clients, in which all accounts of genesis have a vote.
 OPEN = b"sample-0"
-# Closing heights of the secret elections, spread so that some close during an attack at any block rate.
+# Closing heights of the sealed elections, spread so that some close during an attack at any block rate.
 CLOSES = (3, 8, 20)
 # Number of retries of an attack.
 STEPS = 4
 
 
-def secret(closes: int) -> str:
-    """Return the name of the secret election that closes at this height."""
+def sealed(closes: int) -> str:
+    """Return the name of the sealed election that closes at this height."""
     return f"secret-{closes}"
 
 
 def prepare(parameters: Mapping[str, Any]) -> dict[str, Any]:
-    """Return `config.ledger` with the secret elections added."""
+    """Return `config.ledger` with the sealed elections added."""
     elections = list(parameters.get("elections", ()))
     for closes in CLOSES:
         common = {"question": QUESTION, "choices": list(CHOICES), "voters": "alloc"}
-        elections.append({"id": secret(closes), **common, "closes": closes, "reveals": NEVER})
+        elections.append({"id": sealed(closes), **common, "closes": closes, "reveals": NEVER})
     return {**parameters, "elections": elections}
 
 
@@ -56,7 +56,7 @@ def again(accounts: AttackAccounts, random: Random) -> Sequence[Attempt]:
 def many_reveals(accounts: AttackAccounts, random: Random) -> Sequence[Attempt]:
     """Commit, then reveal repeatedly, both the committed choice and another."""
     closes, choice = random.choice(CLOSES), random.below(len(CHOICES))
-    name, salt = secret(closes).encode(), random.bytes(SALT_BYTES)
+    name, salt = sealed(closes).encode(), random.bytes(SALT_BYTES)
     hidden = commitment(accounts.chain_id, name, accounts.key.address, choice, salt)
     attempts = [Attempt(0, 0, asks(accounts, 0, Commit(name, hidden)))]
     for step in range(1, STEPS + 1):
@@ -68,7 +68,7 @@ def many_reveals(accounts: AttackAccounts, random: Random) -> Sequence[Attempt]:
 
 def two_commitments(accounts: AttackAccounts, random: Random) -> Sequence[Attempt]:
     """Commit twice in one election and reveal both."""
-    name = secret(random.choice(CLOSES)).encode()
+    name = sealed(random.choice(CLOSES)).encode()
     choices, salt = random.sample(range(len(CHOICES)), 2), random.bytes(SALT_BYTES)
     attempts = []
     for nonce, choice in enumerate(choices):
@@ -82,7 +82,7 @@ def two_commitments(accounts: AttackAccounts, random: Random) -> Sequence[Attemp
 
 def wrong_ballots(accounts: AttackAccounts, random: Random) -> Sequence[Attempt]:
     """Send ballots of the wrong kind, for an unknown choice and for an unknown election."""
-    name = secret(random.choice(CLOSES)).encode()
+    name = sealed(random.choice(CLOSES)).encode()
     wrong: tuple[Action, ...] = (
         Vote(name, 0),
         Vote(OPEN, len(CHOICES) + random.below(1_000)),

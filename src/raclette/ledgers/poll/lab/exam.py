@@ -13,7 +13,7 @@ _BOARD = {**_DINNER, "id": "board", "closes": 3, "reveals": 5}
 
 
 def _samples() -> LedgerSamples:
-    """Return votes in an open election, a secret one, and one that a transaction opens."""
+    """Return votes in an open election, a sealed one, and one that a transaction opens."""
 
     def sign(key: AccountKey, nonce: int, action: Any) -> bytes:
         return sign_action(key, chain_id=CHAIN, nonce=nonce, action=action)

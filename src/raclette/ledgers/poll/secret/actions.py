@@ -1,4 +1,4 @@
-"""Actions of secret elections, their encoding, and the checks that need no state. `spec/ballots.md` lists them."""
+"""Actions of secret elections, their encoding, and the checks that need no state. `spec/belenios.md` lists them."""
 
 from collections.abc import Callable, Sequence
 from typing import Any, NamedTuple, TypeAlias, get_args

@@ -62,7 +62,7 @@ def result_holds(ciphertexts: bytes, factors: tuple[tuple[int, bytes], ...], is_
     return b""
 
 
-class Claim(NamedTuple):
+class ProofCheck(NamedTuple):
     """A call of one of the functions above, which return bytes or raise Refused."""
 
     function: Callable[..., bytes]
@@ -87,12 +87,12 @@ class Verdicts:
         # Size of the young generation; races may undercount slightly.
         self._bytes = 0
 
-    def knows(self, claim: Claim) -> bool:
+    def knows(self, claim: ProofCheck) -> bool:
         """Return whether `settle` would be quick."""
         digest = claim.digest
         return digest in self._young or digest in self._old
 
-    def settle(self, claim: Claim) -> bytes | str:
+    def settle(self, claim: ProofCheck) -> bytes | str:
         """Return a claim's result, or the message that says why it is false."""
         digest = claim.digest
         if (found := self._young.get(digest)) is not None:
@@ -108,7 +108,7 @@ class Verdicts:
         self._bytes += _ENTRY_BYTES + len(found)
         return found
 
-    def require(self, claim: Claim) -> bytes:
+    def require(self, claim: ProofCheck) -> bytes:
         """Return a claim's result. Raises Refused if it is false."""
         if isinstance(found := self.settle(claim), str):
             raise Refused("bad-proof", found)

@@ -1,4 +1,4 @@
-"""Read-only queries of secret elections; `spec/ballots.md` documents them. A page costs a few milliseconds."""
+"""Read-only queries of secret elections; `spec/belenios.md` documents them. A page costs a few milliseconds."""
 
 from collections.abc import Callable, Mapping, Sequence
 from hashlib import sha256

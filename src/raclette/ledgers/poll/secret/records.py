@@ -44,7 +44,7 @@ CEREMONY, VOTING, CLOSED, COUNTED, VOID = "ceremony", "voting", "closed", "count
 CASTS, TRACE = "casts", "trace"
 
 
-class Terms(NamedTuple):
+class ElectionSetup(NamedTuple):
     """What never changes in an election. The trustees in `announced` are those of the first attempt."""
 
     organiser: bytes
@@ -136,9 +136,9 @@ def exists(name: bytes, state: StateReader) -> bool:
 
 
 @lru_cache(maxsize=64)
-def _terms(record: bytes) -> Terms:
+def _terms(record: bytes) -> ElectionSetup:
     organiser, uuid, data = rlp.decode_list(record, 3)
-    return Terms(as_bytes(organiser), text(uuid), decode_stored(as_bytes(data)))
+    return ElectionSetup(as_bytes(organiser), text(uuid), decode_stored(as_bytes(data)))
 
 
 class Records:
@@ -154,7 +154,7 @@ class Records:
     def _read(self, read: Callable[[Item], Any], *label: bytes | str | int) -> Any:
         return read(rlp.decode(record)) if (record := self.get(*label)) else None
 
-    def terms(self) -> Terms:
+    def terms(self) -> ElectionSetup:
         """Return what was announced."""
         return _terms(self.get("terms"))
 

@@ -23,7 +23,7 @@ from raclette.ledgers.poll.secret.actions import (
     SecretAction,
     decode_stored,
 )
-from raclette.ledgers.poll.secret.claims import VERDICTS, Claim, receipt_of
+from raclette.ledgers.poll.secret.claims import VERDICTS, ProofCheck, receipt_of
 from raclette.ledgers.poll.secret.records import CEREMONY, CLOSED, COUNTED, VOID, VOTING, Records, exists
 from raclette.primitives.errors import Refused
 from raclette.primitives.keys import checksum_address
@@ -77,7 +77,7 @@ def _is_organiser(name: bytes, sender: bytes, state: StateReader) -> bool:
     return exists(name, state) and Records(name, state).terms().organiser == sender
 
 
-def examine(action: SecretAction, sender: bytes, state: StateReader) -> Claim | None:
+def examine(action: SecretAction, sender: bytes, state: StateReader) -> ProofCheck | None:
     """Return what remains to be verified after all rules that need no group operation. Raises Refused."""
     if isinstance(action, Announce):
         _examine_announcement(action, sender, state)
@@ -156,7 +156,7 @@ def _require_trustee(trustee: int, sender: bytes, records: Records) -> None:
         raise Refused("no-trustee", f"{checksum_address(sender)} is not trustee {trustee} of {records.name.decode()}")
 
 
-def _examine_contribution(action: Contribute, sender: bytes, records: Records) -> Claim:
+def _examine_contribution(action: Contribute, sender: bytes, records: Records) -> ProofCheck:
     """SEC-8."""
     _require_trustee(action.trustee, sender, records)
     _require_phase(records, CEREMONY)
@@ -175,10 +175,10 @@ def _examine_contribution(action: Contribute, sender: bytes, records: Records) -
     if current.count("") > 1:
         blank = ("",) * len(current)
         ceremony = ceremony._replace(messages=tuple(blank if one is current else one for one in ceremony.messages))
-    return Claim(claims.contribution_holds, (ceremony, action))
+    return ProofCheck(claims.contribution_holds, (ceremony, action))
 
 
-def _examine_ballot(action: Cast, sender: bytes, records: Records) -> Claim:
+def _examine_ballot(action: Cast, sender: bytes, records: Records) -> ProofCheck:
     """SEC-12, SEC-14, SEC-15."""
     ballots, ballot = _ballots_of(sender, records), action.ballot
     _require_phase(records, VOTING)
@@ -193,20 +193,20 @@ def _examine_ballot(action: Cast, sender: bytes, records: Records) -> Claim:
     check_shape(parameters_of(election), ballot)
     if records.get("receipt", receipt_of(parameters_of(election), ballot)):
         raise Refused("duplicate-ballot", "this ballot was cast before")
-    return Claim(claims.ballot_holds, (election, action, sender, voter.weight))
+    return ProofCheck(claims.ballot_holds, (election, action, sender, voter.weight))
 
 
-def _examine_decryption(action: Decrypt, sender: bytes, records: Records) -> Claim:
+def _examine_decryption(action: Decrypt, sender: bytes, records: Records) -> ProofCheck:
     """SEC-18."""
     _require_trustee(action.trustee, sender, records)
     _require_phase(records, CLOSED)
     if records.get("decryption", action.trustee):
         raise Refused("duplicate-decryption", f"trustee {action.trustee} has decrypted {action.name.decode()}")
     key = verification_keys(records.ceremony())[action.trustee - 1]
-    return Claim(claims.decryption_holds, (records.get("election").decode(), records.get("sum"), key, action))
+    return ProofCheck(claims.decryption_holds, (records.get("election").decode(), records.get("sum"), key, action))
 
 
-def _examine_result(action: Publish, sender: bytes, records: Records) -> Claim:
+def _examine_result(action: Publish, sender: bytes, records: Records) -> ProofCheck:
     """SEC-19."""
     _, threshold, trustees = records.committee()
     if sender not in (records.terms().organiser, *(one.account for one in trustees)):
@@ -219,4 +219,4 @@ def _examine_result(action: Publish, sender: bytes, records: Records) -> Claim:
     size, weight = len(records.get("sum")) // CIPHERTEXT_BYTES, records.progress().voted_weight
     if len(action.counts) != size or max(action.counts) > weight:
         raise invalid(f"the counts are {list(action.counts)!s:.200}; accepted: {size} numbers from 0 to {weight}")
-    return Claim(claims.result_holds, (records.get("sum"), factors, threshold < len(trustees), action))
+    return ProofCheck(claims.result_holds, (records.get("sum"), factors, threshold < len(trustees), action))

@@ -21,7 +21,7 @@ from raclette.lab.hunt.engines.steps import Crash, Cut, KindLoss, LinkFaults, St
 from raclette.primitives.randomness import Random
 from raclette.protocols.hybrid.engine import HybridEngine
 from raclette.protocols.hybrid.lab.adversary import HybridAdversary
-from raclette.protocols.hybrid.lab.claim import Claim, new_depths
+from raclette.protocols.hybrid.lab.claim import AssumptionMonitor, new_depths
 from raclette.protocols.hybrid.lab.invariants import (
     ClaimedAgreement,
     ClaimedFinality,
@@ -89,7 +89,7 @@ class Hybrid(Adapter):
         super().__init__(protocol)
         self._shares: Sequence[int] = ()
         self._archived_depth = 0
-        self._claim = Claim()
+        self._claim = AssumptionMonitor()
 
     def factory(self) -> EngineFactory:
         """Return a factory of engines that archive their snail blocks at the schedule's depth, if it has one."""
@@ -197,7 +197,7 @@ class Hybrid(Adapter):
         return [max(1, INITIAL_DIFFICULTY // INTERVAL_S * share // sum(shares)) for share in shares]
 
     def checkers(self) -> list[Checker]:
-        claim = self._claim = Claim()
+        claim = self._claim = AssumptionMonitor()
         checks = [ClaimedAgreement(claim), ClaimedFinality(claim), Days(claim), Honesty(claim), Evidence(claim)]
         return [
             claim,

@@ -20,8 +20,7 @@ from raclette.protocols import find_protocol
 from raclette.protocols.hybrid.committee_schedule import Entry
 from raclette.protocols.hybrid.core import Core
 from raclette.protocols.hybrid.day import DayRun, nonce_of
-from raclette.protocols.hybrid.fruits import Claim as FruitClaim
-from raclette.protocols.hybrid.fruits import Fruit, body_root
+from raclette.protocols.hybrid.fruits import Fruit, MinerRecord, body_root
 from raclette.protocols.hybrid.messages import (
     Complaint,
     Daily,
@@ -328,7 +327,7 @@ class HybridAdversary(Adversary[Core]):
         old = snail.canonical(snail.head.number - window - self.random.below(3))
         if not engine.core.parameters.fruits or old is None:
             return []
-        records = (FruitClaim(self.replica.node_id, old.hash, self.random.below(1 << 32)).encode(),)
+        records = (MinerRecord(self.replica.node_id, old.hash, self.random.below(1 << 32)).encode(),)
         header = replace(snail.head, transactions_root=body_root(records))
         return [Fruit.of(self.replica.world.seal.seal(header), records)]
 

@@ -24,12 +24,11 @@ from raclette.lab.hunt.boundary_values.case import (
 )
 from raclette.primitives.errors import InvalidBlock
 from raclette.primitives.randomness import Random
-from raclette.primitives.signing import SIGNATURE_BYTES
-from raclette.primitives.signing import Claim as Signed
+from raclette.primitives.signing import SIGNATURE_BYTES, Claim
 from raclette.primitives.units import SECOND
 from raclette.protocols.hybrid.committee_schedule import Entry, Rules, Schedule
 from raclette.protocols.hybrid.fruit_pool import FruitRules
-from raclette.protocols.hybrid.fruits import Claim
+from raclette.protocols.hybrid.fruits import MinerRecord
 from raclette.protocols.hybrid.lab.reference import Branch, Committee, End, Reference
 from raclette.protocols.hybrid.messages import Complaint
 from raclette.protocols.hybrid.records import Proof, encode_records
@@ -106,7 +105,7 @@ class Scribe:
     def write(self, miner: bytes, proof: Proof | None, complaints: Sequence[Complaint]) -> bool:
         """Append a block with these records; return False if the chain refuses it."""
         self._counter += 1
-        self.records = encode_records(Claim(miner, self.chain.head.hash, self._counter), proof, complaints, ())
+        self.records = encode_records(MinerRecord(miner, self.chain.head.hash, self._counter), proof, complaints, ())
         block = self.chain.build(self.chain.head, Draft(self.chain.head.timestamp + 1))
         try:
             self.chain.check(block)
@@ -133,7 +132,7 @@ def _ask_days(case: Case, given: Any, random: Random) -> None:
                 expect(f"an entry of one seat less than a third of {len(day.seats)} is refused", refused, True)
             proof = Proof(entry, enough)
         elif random.chance(1, 4) and (author := random.choice(newest.seats)) not in head.complaints:
-            complaints.append(Complaint(newest.snail_hash, Signed(author, bytes(32), bytes(SIGNATURE_BYTES))))
+            complaints.append(Complaint(newest.snail_hash, Claim(author, bytes(32), bytes(SIGNATURE_BYTES))))
         miner = random.choice(case.ids)
         expect("a snail block with what it may record is taken", scribe.write(miner, proof, complaints), True)
         if proof is not None and not proof.entry.ends:

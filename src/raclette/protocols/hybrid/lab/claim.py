@@ -32,7 +32,7 @@ def new_depths() -> dict[str, int]:
     return {name: written.get(name, Parameters.model_fields[name].default) for name in ("stable_depth", "patience")}
 
 
-class Claim(Checker):
+class AssumptionMonitor(Checker):
     """Monitor of the assumptions; it must be the first checker.
 
     `broken` describes the failed assumption and `reason` names it in one word; both are empty while all hold.

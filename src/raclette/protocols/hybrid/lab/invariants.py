@@ -11,13 +11,13 @@ from raclette.chain.header import Header
 from raclette.engine.effects import Accuse, Broadcast, Effect, Persist
 from raclette.engine.events import Event, Received, Sealed
 from raclette.engine.message import Message
-from raclette.primitives import signing
+from raclette.primitives.signing import Claim
 from raclette.primitives.units import SECOND
 from raclette.protocols.hybrid.committee_schedule import Entry
 from raclette.protocols.hybrid.evidence import decode_inner
 from raclette.protocols.hybrid.fruit_pool import WAITING_MAX
 from raclette.protocols.hybrid.fruits import Fruit
-from raclette.protocols.hybrid.lab.claim import Claim
+from raclette.protocols.hybrid.lab.claim import AssumptionMonitor
 from raclette.protocols.hybrid.lab.reference import Branch, Committee, Reference, day_number
 from raclette.protocols.hybrid.log import AHEAD_MAX, HELD_MAX, RECORD
 from raclette.protocols.hybrid.messages import Complaint, Signed, SnailBlock, entry_digest
@@ -35,7 +35,7 @@ class _Claimed(Checker):
     The invariant also sees, without a certificate, each block that becomes final through the proof of a descendant.
     """
 
-    def __init__(self, claim: Claim) -> None:
+    def __init__(self, claim: AssumptionMonitor) -> None:
         super().__init__()
         self.claim = claim
         self._shown: set[bytes] = set()
@@ -93,7 +93,7 @@ class Certificates(invariants.Certificates):
             raise Violation("certificates", f"{what} has repeated signers", replica.number)
         # The engine's claims could be about another digest, and a node verifies no signature that they omit.
         digest = entry_digest(replica.chain.chain_id, entry)
-        signed = [signing.Claim(node_id, digest, signature) for node_id, signature in proof.signers]
+        signed = [Claim(node_id, digest, signature) for node_id, signature in proof.signers]
         _require_seats(replica, what, day, signers_of(replica, signed, what) & signers)
         return True
 
@@ -109,7 +109,7 @@ class Days(Checker):
     enough in the snail chain. The committee that a node takes to be in charge is one that the snail chain elected.
     """
 
-    def __init__(self, claim: Claim) -> None:
+    def __init__(self, claim: AssumptionMonitor) -> None:
         self.claim = claim
         self._certificates = Certificates(claim.reference)
         # place -> the election of the committee that was compared last.
@@ -175,7 +175,7 @@ class Honesty(Checker):
     stable at some node, and no complaint about a future day.
     """
 
-    def __init__(self, claim: Claim) -> None:
+    def __init__(self, claim: AssumptionMonitor) -> None:
         self.claim = claim
         self.entries: dict[tuple[int, int, int], Entry] = {}
 
@@ -220,7 +220,7 @@ class Signing(Checker):
 
     shared = True
 
-    def __init__(self, claim: Claim) -> None:
+    def __init__(self, claim: AssumptionMonitor) -> None:
         self.claim = claim
         # place -> the core of the engine that must sign; each start makes a new one.
         self._ready: dict[int, object] = {}
@@ -274,7 +274,7 @@ class ClaimedInnocence(_Claimed, Innocence):
 class Records(Checker):
     """Invariant: a recorded entry is new, of an open day and signed by a third of it; fruits are fresh and unique."""
 
-    def __init__(self, claim: Claim) -> None:
+    def __init__(self, claim: AssumptionMonitor) -> None:
         self.claim = claim
         self._checked: set[bytes] = set()
 

@@ -17,7 +17,7 @@ from raclette.lab.hunt.engines.plans import MakePlan, PlannedMessage
 from raclette.primitives.randomness import Random
 from raclette.primitives.units import MILLISECOND, SECOND
 from raclette.protocols.hybrid.committee_schedule import Schedule
-from raclette.protocols.hybrid.fruits import Claim, body_root, is_block
+from raclette.protocols.hybrid.fruits import MinerRecord, body_root, is_block
 from raclette.protocols.hybrid.lab.reference import Reference
 from raclette.protocols.hybrid.messages import FreshFruit, Logged, Signed, SnailBlock
 from raclette.protocols.probabilities import by_reorganisation
@@ -41,7 +41,9 @@ def _sealed(replica: Replica, header: Header, records: tuple[bytes, ...]) -> Blo
 
 def _is_own(replica: Replica, message: Message) -> bool:
     """Return whether the message is a snail block that the replica has mined."""
-    return isinstance(message, SnailBlock) and Claim.decode(message.block.transactions[0]).node_id == replica.node_id
+    return (
+        isinstance(message, SnailBlock) and MinerRecord.decode(message.block.transactions[0]).node_id == replica.node_id
+    )
 
 
 class Stockpile:
@@ -87,7 +89,7 @@ class Stockpile:
         random, head = self._random, self._replica.engine.snail.chain.head
         number = head.number + random.choice((1, 2, 10**6))
         header = Header(random.bytes(32), number, random.choice(self._dates), difficulty=head.difficulty)
-        return SnailBlock(_sealed(self._replica, header, (Claim(self._peer, head.hash, 0).encode(),)), ())
+        return SnailBlock(_sealed(self._replica, header, (MinerRecord(self._peer, head.hash, 0).encode(),)), ())
 
 
 class FalseDates:
