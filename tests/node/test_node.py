@@ -8,6 +8,7 @@ from cluster import Cluster
 from raclette.chain.genesis import sample_key
 from raclette.chain.presets import SAMPLE_BALANCE
 from raclette.chain.transaction import sign_transfer
+from raclette.engine.events import Pending, TimerFired
 from raclette.ledgers.bank.samples import sample_transfers
 from raclette.node.host import Drop, Flush, Transmit
 from raclette.node.sync_handler import WEIGHT_KEY, SyncHandler
@@ -229,3 +230,17 @@ def test_weight_is_counted_from_the_last_block_for_which_it_was_kept(monkeypatch
             parts = node.out, node.links, node.penalties, node.blocks, node.vote_relay
             assert SyncHandler(node, chain, node.store, *parts, Random(1, 1)).weight == height
             assert len(weighed) == counted
+
+
+def test_node_hands_told_events_to_the_engine_and_repeats_pending_after_head_moved(monkeypatch) -> None:
+    cluster = Cluster().start()
+    node, seen = cluster.node(0), []
+    monkeypatch.setattr(node.engine, "handle", lambda event: seen.append(type(event)) or ())
+    first, second, third = transfers(cluster, 3)
+    cluster.submit(0, first)
+    cluster.submit(0, second)
+    assert seen == [Pending]
+    node.tell(TimerFired(cluster.now, "any"))
+    node.head_moved()
+    cluster.submit(0, third)
+    assert seen == [Pending, TimerFired, Pending]

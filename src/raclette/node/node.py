@@ -188,7 +188,7 @@ class Node:
             relay,
             self.votes,
             fetch=self.sync.want,
-            head_moved=self._head_moved,
+            head_moved=self._adopted,
             certified=self._certified,
             recover=self._recover,
             listen_first=config.listen_first,
@@ -509,17 +509,24 @@ class Node:
         """Queue an event for the engine in this turn. `straight` marks a direct message, as opposed to gossip."""
         self._inbox.append((event, straight))
 
+    # The former name of `enqueue`.
+    tell = enqueue
+
     def _engine_timer(self, name: str) -> None:
         self._engine_driver.timers.discard(name)
         if self.votes is not None:
             self.votes.release()
         self.enqueue(TimerFired(self.out.now, name))
 
-    def _head_moved(self, moved: Reorganisation) -> None:
-        """Tell the components and the host of a new head; the engine is notified again of pending transactions."""
-        self.transactions.head_moved(moved.returned, moved.included)
+    def head_moved(self) -> None:
+        """Note a new head, so that the engine is notified again of pending transactions."""
         self._pending_told, self._pool_looked_at = False, -1
         self.idle.head_moved()
+
+    def _adopted(self, moved: Reorganisation) -> None:
+        """Tell the components and the host of a new head."""
+        self.transactions.head_moved(moved.returned, moved.included)
+        self.head_moved()
         removed, added = moved.headers
         self.sync.head_moved(removed, added)
         self.out.emit(host.NewHead(removed, added))
