@@ -5,8 +5,6 @@ from typing import Any, NamedTuple
 
 from raclette.chain.transaction import EthereumTransaction
 from raclette.ledgers import capabilities_of
-from raclette.ledgers.coins.script import owner_of
-from raclette.ledgers.coins.transaction import Spend
 from raclette.ledgers.evm.tokens import transfer_in
 from raclette.ledgers.traits import CONTRACTS, PAYMENTS
 from raclette.primitives.keys import checksum_address
@@ -78,14 +76,23 @@ def _movements(context: Context, hit: IndexHit) -> Iterator[Movement]:
 
 def _coins(hit: IndexHit) -> Iterator[Movement]:
     sender, detail = hit.transaction.sender, hit.transaction.detail
-    if isinstance(detail, Spend):
-        outputs = ((owner_of(output.lock), output.amount) for output in detail.outputs if output.amount)
-        yield from (Movement("payment", sender, owner, amount) for owner, amount in outputs)
-        yield Movement("fee", sender, None, detail.fee)
-    elif isinstance(detail, EthereumTransaction):
+    if isinstance(detail, EthereumTransaction):
         receipt = short_receipt(hit)
         receiver = detail.to or bytes.fromhex(receipt["contractAddress"][2:])
         yield Movement("payment", sender, receiver, detail.value if hit.receipt.succeeded else 0)
         yield from (Movement("internal", *move[1:]) for move in hit.receipt.moves if move.value)
         fee = sum(int(receipt[gas], 16) * int(receipt[price], 16) for gas, price in _PRICES if gas in receipt)
         yield Movement("fee", sender, None, fee)
+    else:
+        yield from _outputs(sender, detail)
+
+
+def _outputs(sender: bytes, detail: object) -> Iterator[Movement]:
+    # Chains with accounts do not load the ledger `coins`.
+    from raclette.ledgers.coins.script import owner_of
+    from raclette.ledgers.coins.transaction import Spend
+
+    if isinstance(detail, Spend):
+        outputs = ((owner_of(output.lock), output.amount) for output in detail.outputs if output.amount)
+        yield from (Movement("payment", sender, owner, amount) for owner, amount in outputs)
+        yield Movement("fee", sender, None, detail.fee)

@@ -11,13 +11,12 @@ from raclette.chain.block import Block
 from raclette.chain.header import ZERO_BLOOM, Header
 from raclette.chain.ledger import Transaction
 from raclette.chain.receipt import TOPICS_MAX, Log, Receipt, may_have
-from raclette.ledgers.evm.ledger import Evm
 from raclette.node.block_reads import require_kept
 from raclette.node.view import SkimsHeaders
 from raclette.rpc.encoding import encode_to_keep
 from raclette.rpc.errors import LIMIT_EXCEEDED, RESPONSE_TOO_LARGE, RpcError, invalid_parameters, server_error
 from raclette.rpc.index_queries import blocks_mentioning, index_of
-from raclette.rpc.lookup import Lookup, movable_from, on_branch, require_header
+from raclette.rpc.lookup import Lookup, has_contracts, movable_from, on_branch, require_header
 from raclette.rpc.parameter_types import LATEST, BlockRef, Kind, read_address, read_block, read_hash, read_list
 from raclette.rpc.render import gas_used, log_json, receipt_text
 from raclette.rpc.table import Context
@@ -161,14 +160,23 @@ async def search(context: Context, what: Search) -> list[orjson.Fragment]:
     return findings.logs
 
 
+def _indexes_logs(ledger: object) -> bool:
+    """Return whether the address index has the emitters of the ledger's logs. That is known only of `evm`."""
+    if not has_contracts(ledger):
+        return False
+    from raclette.ledgers.evm.ledger import Evm  # other chains do not load it
+
+    return isinstance(ledger, Evm)
+
+
 async def _candidates(context: Context, wanted: LogCriteria, first: int, last: int) -> AsyncIterator[Header]:
     """Yield the headers in the range that may have wanted logs. Raises RpcError if too many need a look."""
     view, index = context.view, index_of(context) if wanted.addresses else None
     middle = movable_from(view, first, last)
     newest = on_branch(view, middle, last)
-    # Only `evm` is known to index the addresses of its logs. A short range takes less time than a seek per address.
+    # A short range takes less time than a seek per address.
     is_long = last - first > min(context.limits.log_blocks_max, BLOCKS_PER_TURN * len(wanted.addresses))
-    if index is not None and is_long and isinstance(view.ledger, Evm):
+    if index is not None and is_long and _indexes_logs(view.ledger):
         unindexed = max(first, min(middle, index.reached + 1))
         check_range(context, unindexed, last)
         async for number in blocks_mentioning(index.reader, wanted.addresses, first, unindexed - 1):

@@ -5,7 +5,6 @@ from typing import Any
 
 from raclette.ledgers.evm.forks import Fork
 from raclette.ledgers.evm.overrides import AccountOverride
-from raclette.ledgers.evm.precompiles import precompiles_of
 from raclette.primitives.keys import checksum_address
 from raclette.rpc.errors import server_error
 from raclette.rpc.parameter_types import UINT64_MAX, Kind, read_address, read_data, read_field, read_hash, read_quantity
@@ -79,6 +78,8 @@ def read_block_fields(value: Any) -> dict[str, Any]:
 
 def rearranged(fork: Fork, accounts: Mapping[bytes, AccountOverride]) -> Mapping[bytes, bytes] | None:
     """Return `SimulatedContext.precompiles` after overrides and moves; None if unchanged. Raises RpcError."""
+    from raclette.ledgers.evm.precompiles import precompiles_of  # chains without contracts do not load them
+
     known = precompiles_of(fork)
     if not any(address in known or account.moved_to for address, account in accounts.items()):
         return None

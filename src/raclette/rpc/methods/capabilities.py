@@ -5,8 +5,6 @@ from zlib import crc32
 
 from raclette.ledgers.evm.fork_schedule import Activation
 from raclette.ledgers.evm.forks import Fork
-from raclette.ledgers.evm.precompiles import precompiles_of
-from raclette.ledgers.evm.simulated_calls import HISTORY_ADDRESS
 from raclette.rpc.lookup import require_contracts, require_header
 from raclette.rpc.parameter_types import BLOCK, BlockRef
 from raclette.rpc.render import hex_data
@@ -58,6 +56,10 @@ def config(context: Context) -> dict[str, Any]:
     """Return the `current`, `next` and `last` planned fork configuration; null if there is none (EIP-7910)."""
     view = context.view
     ledger = require_contracts(view)
+    # Chains without contracts do not load these.
+    from raclette.ledgers.evm.precompiles import precompiles_of
+    from raclette.ledgers.evm.simulated_calls import HISTORY_ADDRESS
+
     begins, blobs = ledger.begins, ledger.blobs_per_block
     now = view.head
     reached = [begin for begin in begins if now.number >= begin.number and now.timestamp >= begin.timestamp]
