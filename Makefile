@@ -6,6 +6,9 @@ PYTHON ?=
 VENV := .venv
 BIN := $(VENV)/bin
 SITE_VENV := build/site-venv
+# Biome and tsc are installed here. Only `make lint`, `make types` and `make format` need them, and Node.js.
+NPM := build/javascript
+JAVASCRIPT = PYTHONPATH=tools $(BIN)/python -m javascript $@ $(NPM)/node_modules/.bin
 CORES = $(shell getconf _NPROCESSORS_ONLN)
 # One process more than cores, since tests of real processes mostly wait.
 RUN_TESTS = $(BIN)/python -m pytest -n $(shell echo $$(($(CORES) + 1))) --dist worksteal
@@ -37,10 +40,7 @@ endef
 
 .PHONY: help setup demo test test-slow test-all long check lint types imports pages ci format hunt mutants experiments matrix kill soak upgrade
 .PHONY: evm-tests rpc-tests evm-fuzz web3-tests contracts clients browser operations belenios newest speed bench nightly protobuf docs site pictures
-.PHONY: requirements clean nightly-clients nightly-evm nightly-hunts nightly-soak nightly-speed lowest unusable-venv
-
-help: ## List the targets
-	@awk -F':.*## ' '/^[a-z0-9-]+:.*## / {printf "  make %-14s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
+.PHONY: requirements clean nightly-clients nightly-evm nightly-hunts nightly-soak nightly-speed lowest unusable-venv setup-javascript nodejs
 
 # A stamp exists only while its step is complete.
 $(VENV)/run.stamp: $(shell .ci/venv check $(VENV) $(PYTHON) 2> /dev/null || echo unusable-venv)
@@ -60,6 +60,29 @@ $(VENV)/dev.stamp: $(VENV)/run.stamp requirements/dev.txt
 	$(BIN)/pip check
 	touch $@
 
+nodejs:
+	@{ command -v node && command -v npm; } > /dev/null || \
+		{ echo "error: the checks of JavaScript need node and npm on the PATH: install Node.js (Debian: apt install npm; macOS: brew install node)" >&2; exit 1; }
+
+$(NPM)/npm.stamp: requirements/package.json requirements/package-lock.json | nodejs
+	@rm -f $@
+	mkdir -p $(NPM) && cp $^ $(NPM)
+	cd $(NPM) && npm ci --include=dev --include=optional --ignore-scripts --no-audit --no-fund
+	touch $@
+
+$(SITE_VENV)/site.stamp: requirements/site.txt $(shell .ci/venv check $(SITE_VENV) $(PYTHON) 2> /dev/null || echo unusable-venv)
+	@.ci/venv make $(SITE_VENV) $(PYTHON)
+	@rm -f $@
+	$(SITE_VENV)/bin/pip $(PIP_INSTALL) --require-hashes -r requirements/site.txt
+	@rm -f $(SITE_VENV)/unfinished
+	touch $@
+
+##@ Getting started
+
+help: ## List the targets
+	@awk -F':.*## ' '/^##@ / {printf "%s%s\n", gap, substr($$0, 5); gap = "\n"} \
+		/^[a-z0-9-]+:.*## / {printf "  make %-17s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
+
 setup: $(VENV)/run.stamp ## Create .venv and install `raclette` into it
 
 demo: setup ## Run five node processes with a crash, a restart and a late joiner; then the same in the simulator
@@ -67,6 +90,33 @@ demo: setup ## Run five node processes with a crash, a restart and a late joiner
 
 test: $(VENV)/dev.stamp ## Run the quick tests, which cross the whole product
 	$(RUN_TESTS) -m 'not slow and not long'
+
+clean: ## Remove what the other targets made
+	rm -rf $(VENV) build dist src/*.egg-info .pytest_cache .mypy_cache .ruff_cache .hypothesis
+
+##@ Checks of every change
+
+check: lint types imports test-all ## Run all required checks: lint, types, import rules, tests
+
+ci: check ## Run the checks of .ci/run
+
+lint: $(VENV)/dev.stamp setup-javascript ## Check lint rules and format: Python with ruff, JavaScript with Biome
+	$(BIN)/ruff check .
+	$(BIN)/ruff format --check .
+	$(JAVASCRIPT)
+
+types: $(VENV)/dev.stamp setup-javascript ## Check the types in src: Python with mypy, JavaScript with tsc
+	$(BIN)/mypy
+	$(JAVASCRIPT)
+
+imports: $(VENV)/dev.stamp ## Check the import rules of ARCHITECTURE.md
+	$(BIN)/lint-imports --no-cache
+
+format: $(VENV)/dev.stamp setup-javascript ## Format Python and JavaScript, and apply the linters' safe fixes
+	$(BIN)/ruff check --fix --quiet . ; $(BIN)/ruff format --quiet .
+	-$(JAVASCRIPT)
+
+setup-javascript: $(NPM)/npm.stamp ## Install Biome and tsc for lint, types and format (needs Node.js)
 
 test-slow: $(VENV)/dev.stamp ## Run the slow tests
 	$(RUN_TESTS) -m 'slow and not long'
@@ -76,37 +126,16 @@ test-all: $(VENV)/dev.stamp ## Run the quick tests, then the slow ones
 	$(MAKE) test
 	$(MAKE) test-slow
 
+##@ Longer tests
+
 long: $(VENV)/dev.stamp ## Run the tests that take too long for `make test-all`
 	$(BIN)/python -m pytest -m long -n $(CORES)
-
-check: lint types imports test-all ## Run all required checks: lint, types, import rules, tests
-
-lint: $(VENV)/dev.stamp
-	$(BIN)/ruff check .
-	$(BIN)/ruff format --check .
-
-types: $(VENV)/dev.stamp
-	$(BIN)/mypy
-
-imports: $(VENV)/dev.stamp
-	$(BIN)/lint-imports --no-cache
 
 pages: $(VENV)/dev.stamp ## Run the commands of README and docs/ on real networks (PAGE selects one page; ALL=1 includes slow commands)
 	RACLETTE_PAGES=$(if $(ALL),all,quick) $(BIN)/python -m pytest -s tests/cli/test_pages_run.py -k "$(PAGE)"
 
-ci: test-all lint types imports ## Run the checks of .ci/run
-
-format: $(VENV)/dev.stamp ## Format the code
-	$(BIN)/ruff check --fix --quiet . ; $(BIN)/ruff format --quiet .
-
-hunt: setup ## Test PROTOCOL (pbft) with SEEDS (1000) random schedules of faults and Byzantine nodes, on all cores
-	$(BIN)/raclette hunt $(PROTOCOL) --seeds $(SEEDS)
-
-mutants: setup ## Plant every known bug in turn: the hunt must find each
-	$(BIN)/raclette lab mutants
-
-experiments: setup ## Reproduce published results (about 30 minutes); writes docs/study/published-results.md and a report in build/experiments
-	$(BIN)/python -m raclette.lab.experiments.reference docs/study/published-results.md build/experiments
+browser: $(VENV)/dev.stamp ## Run the explorer's tests in Chromium (installs it if run as root on Debian)
+	.ci/browser
 
 matrix: $(VENV)/dev.stamp ## Test every protocol with every ledger, simulated and as real processes
 	RACLETTE_MATRIX=1 $(BIN)/python -m pytest -q tests/test_matrix.py
@@ -121,28 +150,6 @@ upgrade: $(VENV)/dev.stamp ## Upgrade a running network of commit FROM node by n
 	$(call install_commit,build/from,run)
 	RACLETTE_FROM="$(CURDIR)/build/from" RACLETTE_RATE=$(RATE) $(BIN)/python -m pytest -q -s tests/live/test_rolling_upgrade.py -k "$(ONLY)"
 
-evm-tests: setup ## Run Ethereum's test fixtures in FOLDER on MACHINE (plain); EVERY=20 runs every 20th, ONLY=TEXT filters by name
-	$(if $(FOLDER),,$(error set FOLDER=/path to the folder of the fixtures))$(BIN)/python -m raclette.lab.ethereum "$(FOLDER)" --machine $(or $(MACHINE),plain) --every $(or $(EVERY),1) --only "$(ONLY)"
-
-rpc-tests: $(VENV)/dev.stamp ## Replay Ethereum's recorded RPC exchanges against a development chain; FOLDER is a copy of ethereum/execution-apis
-	$(if $(FOLDER),,$(error set FOLDER=/path to a copy of ethereum/execution-apis))$(BIN)/python tests/dev/exchanges.py "$(FOLDER)" "$(ONLY)"
-
-evm-fuzz: $(VENV)/dev.stamp ## Compare the native EVM with the plain one (or AGAINST=py-evm) on random blocks: SEEDS (1000) seeds from FIRST (0)
-	$(BIN)/python -m raclette.lab.ethereum.differential_fuzzing --seeds $(SEEDS) --first $(or $(FIRST),0) --against $(or $(AGAINST),plain) $(if $(FENCE),--fence $(FENCE))
-
-web3-tests: $(VENV)/dev.stamp ## Run web3.py's node tests on a development chain
-	RACLETTE_WEB3=all $(BIN)/python -m pytest tests/web3_modules
-
-contracts: ## Recompile the bundled contracts (needs Node.js)
-	npm install --silent --no-save --prefix build/solc solc@0.8.39
-	NODE_PATH=build/solc/node_modules node src/raclette/ledgers/evm/contracts/compile.js
-
-clients: setup ## Test the tools of docs/contracts/ethereum-tools.md against Raclette (needs Node.js 22; ONLY="anvil viem" selects)
-	$(BIN)/python tests/clients/run.py $(ONLY)
-
-browser: $(VENV)/dev.stamp ## Run the explorer's tests in Chromium (installs it if run as root on Debian)
-	.ci/browser
-
 operations: $(VENV)/dev.stamp ## Test the deployment files with Prometheus, nginx, Caddy and Compose (installs them with micromamba or apt)
 	.ci/operations
 
@@ -154,22 +161,6 @@ newest: ## Install into a separate environment with the newest supported Python,
 
 lowest: ## Install the lower bounds of all requirements with the oldest supported Python; run the demo and tests
 	.ci/lowest
-
-speed: $(VENV)/$(if $(COMPARED),dev,run).stamp ## On an idle machine, renew the table of docs/reference/performance.md; with FROM, compare all benchmarks with that commit (ONLY, PAIRS)
-ifneq ($(COMPARED),)
-	$(call install_commit,build/speed-from,run lab dev)
-	PYTHONPATH=tools $(BIN)/python -m speed build/speed-from/venv --only "$(ONLY)" $(if $(PAIRS),--pairs $(PAIRS)) --json build/speed-from.json
-else ifeq ($(origin FROM),command line)
-	$(error FROM is empty; expected is a commit)
-else
-	mkdir -p build
-	$(BIN)/raclette lab bench all --json > build/speed.json
-	$(BIN)/python -m raclette.cli.benchmarks.speed_page docs/reference/performance.md < build/speed.json
-endif
-
-bench: setup ## Benchmark this machine against the goals; then verification, the EVM and RPC
-	$(BIN)/raclette lab bench all
-	for name in verify evm rpc; do $(BIN)/raclette lab bench $$name || exit 1; done
 
 nightly: setup ## Run the checks that take hours, on an idle machine: hostile load, speed, long tests, matrix, upgrades, clients, hunts, soaks
 	$(BIN)/raclette lab bench hostile --seconds 10
@@ -193,21 +184,54 @@ nightly-soak: setup
 	names=$$($(BIN)/python -c 'from raclette import PROTOCOLS; print(*PROTOCOLS)') && for name in $$names; do \
 		$(MAKE) soak PROTOCOL=$$name MINUTES=$(or $(MINUTES),10) SEED=$(or $(SEED),$$RANDOM) || exit 1; done
 
-protobuf: $(VENV)/dev.stamp ## Regenerate the protobuf code
-	$(INSTALL) --require-hashes -r requirements/protobuf.txt
-	cd src && for file in $$(find raclette -name '*.proto' | sort); do \
-		../$(BIN)/python -m grpc_tools.protoc -I. --python_out=. --pyi_out=. $$file && \
-		echo "# sha256 of the .proto: $$(openssl dgst -sha256 -r < $$file | cut -c-64)" >> $${file%.proto}_pb2.py || exit 1; done
+##@ Ethereum compatibility
+
+evm-tests: setup ## Run Ethereum's test fixtures in FOLDER on MACHINE (plain); EVERY=20 runs every 20th, ONLY=TEXT filters by name
+	$(if $(FOLDER),,$(error set FOLDER=/path to the folder of the fixtures))$(BIN)/python -m raclette.lab.ethereum "$(FOLDER)" --machine $(or $(MACHINE),plain) --every $(or $(EVERY),1) --only "$(ONLY)"
+
+rpc-tests: $(VENV)/dev.stamp ## Replay Ethereum's recorded RPC exchanges against a development chain; FOLDER is a copy of ethereum/execution-apis
+	$(if $(FOLDER),,$(error set FOLDER=/path to a copy of ethereum/execution-apis))$(BIN)/python tests/dev/exchanges.py "$(FOLDER)" "$(ONLY)"
+
+evm-fuzz: $(VENV)/dev.stamp ## Compare the native EVM with the plain one (or AGAINST=py-evm) on random blocks: SEEDS (1000) seeds from FIRST (0)
+	$(BIN)/python -m raclette.lab.ethereum.differential_fuzzing --seeds $(SEEDS) --first $(or $(FIRST),0) --against $(or $(AGAINST),plain) $(if $(FENCE),--fence $(FENCE))
+
+web3-tests: $(VENV)/dev.stamp ## Run web3.py's node tests on a development chain
+	RACLETTE_WEB3=all $(BIN)/python -m pytest tests/web3_modules
+
+clients: setup ## Test the tools of docs/contracts/ethereum-tools.md against Raclette (needs Node.js 22; ONLY="anvil viem" selects)
+	$(BIN)/python tests/clients/run.py $(ONLY)
+
+##@ Laboratory and benchmarks
+
+hunt: setup ## Test PROTOCOL (pbft) with SEEDS (1000) random schedules of faults and Byzantine nodes, on all cores
+	$(BIN)/raclette hunt $(PROTOCOL) --seeds $(SEEDS)
+
+mutants: setup ## Plant every known bug in turn: the hunt must find each
+	$(BIN)/raclette lab mutants
+
+experiments: setup ## Reproduce published results (about 30 minutes); writes docs/study/published-results.md and a report in build/experiments
+	$(BIN)/python -m raclette.lab.experiments.reference docs/study/published-results.md build/experiments
+
+bench: setup ## Benchmark this machine against the goals; then verification, the EVM and RPC
+	$(BIN)/raclette lab bench all
+	for name in verify evm rpc; do $(BIN)/raclette lab bench $$name || exit 1; done
+
+speed: $(VENV)/$(if $(COMPARED),dev,run).stamp ## On an idle machine, renew the table of docs/reference/performance.md; with FROM, compare all benchmarks with that commit (ONLY, PAIRS)
+ifneq ($(COMPARED),)
+	$(call install_commit,build/speed-from,run lab dev)
+	PYTHONPATH=tools $(BIN)/python -m speed build/speed-from/venv --only "$(ONLY)" $(if $(PAIRS),--pairs $(PAIRS)) --json build/speed-from.json
+else ifeq ($(origin FROM),command line)
+	$(error FROM is empty; expected is a commit)
+else
+	mkdir -p build
+	$(BIN)/raclette lab bench all --json > build/speed.json
+	$(BIN)/python -m raclette.cli.benchmarks.speed_page docs/reference/performance.md < build/speed.json
+endif
+
+##@ Manual and generated files
 
 docs: $(VENV)/dev.stamp ## Regenerate the reference pages
 	PYTHONPATH=tools $(BIN)/python -m references
-
-$(SITE_VENV)/site.stamp: requirements/site.txt $(shell .ci/venv check $(SITE_VENV) $(PYTHON) 2> /dev/null || echo unusable-venv)
-	@.ci/venv make $(SITE_VENV) $(PYTHON)
-	@rm -f $@
-	$(SITE_VENV)/bin/pip $(PIP_INSTALL) --require-hashes -r requirements/site.txt
-	@rm -f $(SITE_VENV)/unfinished
-	touch $@
 
 site: $(SITE_VENV)/site.stamp ## Build the manual as a static site in build/site; a broken link or anchor fails it
 	rm -rf build/site build/site-cache
@@ -217,14 +241,22 @@ site: $(SITE_VENV)/site.stamp ## Build the manual as a static site in build/site
 pictures: $(VENV)/dev.stamp ## Redraw the manual's diagrams and retake its screenshots (needs Chromium)
 	$(BIN)/python examples/draw_a_crash.py docs/img/pbft-crash.svg
 	RACLETTE_WRITE_PICTURES=1 $(BIN)/python -m pytest -n 0 tests/cli/test_pictures.py tests/cli/test_course.py -k current
-	PYTHONPATH=tests/explorer $(BIN)/python tools/screenshots.py
+	PYTHONPATH=tests:tests/explorer $(BIN)/python tools/screenshots.py
 	$(BIN)/python tools/explorer_picture.py docs/img/explorer.png
 	PYTHONPATH=tests:tests/explorer:tests/webapp $(BIN)/python tools/wallet_picture.py docs/img/wallet.webp
 
-requirements: ## Regenerate the lock files from requirements/*.in (needs uv)
+protobuf: $(VENV)/dev.stamp ## Regenerate the protobuf code
+	$(INSTALL) --require-hashes -r requirements/protobuf.txt
+	cd src && for file in $$(find raclette -name '*.proto' | sort); do \
+		../$(BIN)/python -m grpc_tools.protoc -I. --python_out=. --pyi_out=. $$file && \
+		echo "# sha256 of the .proto: $$(openssl dgst -sha256 -r < $$file | cut -c-64)" >> $${file%.proto}_pb2.py || exit 1; done
+
+contracts: ## Recompile the bundled contracts (needs Node.js)
+	npm install --silent --no-save --prefix build/solc solc@0.8.39
+	NODE_PATH=build/solc/node_modules node src/raclette/ledgers/evm/contracts/compile.js
+
+requirements: ## Regenerate the lock files from requirements/*.in and package.json (needs uv and npm)
 	$(COMPILE) requirements/run.in -o requirements/run.txt
 	$(COMPILE) -c requirements/run.txt requirements/lab.in -o requirements/lab.txt
 	for name in dev protobuf pip site; do $(COMPILE) requirements/$$name.in -o requirements/$$name.txt || exit 1; done
-
-clean: ## Remove what the other targets made
-	rm -rf $(VENV) build dist src/*.egg-info .pytest_cache .mypy_cache .ruff_cache .hypothesis
+	cd requirements && npm install --package-lock-only --omit-lockfile-registry-resolved --no-audit --no-fund

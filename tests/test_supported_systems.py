@@ -238,3 +238,12 @@ def test_make_runs_quick_then_slow_tests_on_all_cores(checkout: Checkout) -> Non
     runs = re.findall(r"pytest -n (\d+) .* -m '(.*)'", checkout.make("-n", "-j", "check").stdout)
     workers = str(os.sysconf("SC_NPROCESSORS_ONLN") + 1)
     assert runs == [(workers, "not slow and not long"), (workers, "slow and not long")]
+
+
+def test_make_help_lists_the_targets_under_headings(checkout: Checkout) -> None:
+    (checkout.tools / "awk").symlink_to(shutil.which("awk") or "awk")
+    groups = [group.splitlines() for group in checkout.make("help").stdout.split("\n\n")]
+    targets = {heading: [line.split()[1] for line in lines] for heading, *lines in groups}
+    assert {"lint", "types", "imports"} <= set(targets["Checks of every change"])
+    documented = re.findall(r"(?m)^([\w-]+):.*## ", (ROOT / "Makefile").read_text())
+    assert [name for names in targets.values() for name in names] == documented

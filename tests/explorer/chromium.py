@@ -8,7 +8,8 @@ import subprocess
 from pathlib import Path
 from typing import Any
 
-CHROMIUM = shutil.which("chromium") or shutil.which("google-chrome") or shutil.which("chrome")
+from required_programs import report_missing
+
 # A name for loopback. Browsers treat plain HTTP to it as they treat that to another machine.
 INSECURE_HOST = "wallet.test"
 # Disable the browser's background services, and resolve no other host name but localhost.
@@ -31,14 +32,19 @@ _CUT_OFF = """[...document.querySelectorAll("body *:not(.skip, .unseen, svg *, i
 
 
 class Page:
-    """A page in a browser of its own. `errors` collects the exceptions of its scripts."""
+    """A page in a browser of its own. `errors` collects the exceptions of its scripts.
+
+    Without Chromium the test is skipped, or fails under `.ci/run`. A Chromium that cannot start always fails it.
+    """
 
     def __init__(self, folder: Any, *, width: int = 1200, height: int = 900, flags: str = "") -> None:
-        assert CHROMIUM is not None
+        program = shutil.which("chromium") or shutil.which("google-chrome") or shutil.which("chrome")
+        if program is None:
+            report_missing("Chromium on the PATH")
         theirs_in, self._out = os.pipe()
         self._in, theirs_out = os.pipe()
         flags = f"{FLAGS} {flags} --remote-debugging-pipe --window-size={width},{height}"
-        command = f"exec '{CHROMIUM}' {flags} '--user-data-dir={folder}' about:blank 3<&{theirs_in} 4>&{theirs_out}"
+        command = f"exec '{program}' {flags} '--user-data-dir={folder}' about:blank 3<&{theirs_in} 4>&{theirs_out}"
         self._browser = subprocess.Popen(
             ["bash", "-c", command], pass_fds=(theirs_in, theirs_out), stderr=subprocess.DEVNULL
         )
@@ -128,7 +134,7 @@ class Page:
     def _hear(self) -> Any:
         while b"\0" not in self._rest:
             heard = os.read(self._in, 1 << 20)
-            assert heard, "the browser has ended"
+            assert heard, "Chromium has ended, or could not start"
             self._rest += heard
         line, self._rest = self._rest.split(b"\0", 1)
         return json.loads(line)

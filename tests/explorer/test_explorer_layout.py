@@ -1,12 +1,11 @@
 """Tests of every kind of explorer page in Chromium: nothing cut off, no serious finding of axe-core, copy buttons."""
 
 import pytest
-from chromium import CHROMIUM, Page
+from chromium import Page
 from sample_pages import development_pages, sample_pages
 
 from raclette.explorer import routes
 
-pytestmark = pytest.mark.skipif(CHROMIUM is None, reason="no Chromium")
 OPEN_ALL = "document.querySelectorAll('details').forEach(details => details.open = true)"
 
 

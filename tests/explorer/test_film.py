@@ -5,7 +5,7 @@ import re
 from collections import Counter
 
 import pytest
-from chromium import CHROMIUM, Page
+from chromium import Page
 
 from raclette.explorer.film import FilmRecorder, draw_film, film_run
 from raclette.explorer.film.film_from_record import develop
@@ -161,7 +161,6 @@ def test_without_scripts_the_page_has_the_turning_points_and_a_picture(crash):
 
 
 @pytest.mark.slow
-@pytest.mark.skipif(CHROMIUM is None, reason="needs Chromium")
 def test_film_responds_to_keys_and_clicks(crash, tmp_path):
     (tmp_path / "run.html").write_text(draw_film(crash[0]))
     page = Page(tmp_path / "profile")
@@ -196,7 +195,6 @@ ON_SCREEN = """[...document.querySelectorAll(%r)].filter(each => {
 
 
 @pytest.mark.slow
-@pytest.mark.skipif(CHROMIUM is None, reason="needs Chromium")
 @pytest.mark.parametrize(
     ("name", "changes", "event", "trees"),
     [

@@ -4,7 +4,7 @@ import re
 from html import unescape
 
 import pytest
-from chromium import CHROMIUM, Page
+from chromium import Page
 
 
 def words(page):
@@ -143,7 +143,6 @@ def test_explorer_lists_pending_and_queued_transactions(world):
 
 
 @pytest.mark.slow
-@pytest.mark.skipif(CHROMIUM is None, reason="no Chromium")
 def test_live_update_keeps_the_focus(world, tmp_path):
     page = Page(tmp_path, width=500)
     try:

@@ -10,7 +10,7 @@ from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 
 import pytest
-from chromium import CHROMIUM, INSECURE_HOST
+from chromium import INSECURE_HOST
 from members import Member
 from voter_lists import WITH_SUMS, WITHOUT_SUMS
 
@@ -23,7 +23,7 @@ from raclette.rpc.http.site import PageRequest
 from raclette.store.spreadsheets import as_cell
 from raclette.webapp.site import StaticSite
 
-pytestmark = [pytest.mark.skipif(CHROMIUM is None, reason="no Chromium"), pytest.mark.slow]
+pytestmark = pytest.mark.slow
 VECTORS = json.loads((Path(__file__).parents[1] / "ledgers" / "secret_vectors.json").read_text(encoding="utf-8"))
 MODULES = "belenios/group belenios/ballots belenios/ceremony audit links spreadsheet roster trustee ../lib/bytes"
 SEEDED = """const { shake256 } = await import("@noble/hashes/sha3.js"); let i = 0;

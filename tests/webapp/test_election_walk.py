@@ -11,7 +11,6 @@ import signal
 from pathlib import Path
 
 import pytest
-from chromium import CHROMIUM
 from electors import CANDIDATES, MARKUP, MOTION, NAME, TITLE, TRUSTEES, Elector, read_table
 from members import network_up
 from waiting import eventually
@@ -23,7 +22,7 @@ from raclette.wallet.secret_elections.links import parse_link
 from raclette.wallet.secret_elections.session import Session
 from raclette.wallet.secret_elections.verification import verify
 
-pytestmark = [pytest.mark.skipif(CHROMIUM is None, reason="no Chromium"), pytest.mark.live]
+pytestmark = pytest.mark.live
 MEMBERS = 'Name;E-Mail;Weight\r\n"Müller; Jörg";j@example.org;3\r\n=Eve;e@example.org;1\r\nIda;i@example.org;2\r\n'
 
 

@@ -8,7 +8,6 @@ from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 
 import httpx
 import pytest
-from chromium import CHROMIUM
 from members import Member, network_up
 from waiting import eventually
 
@@ -25,7 +24,7 @@ from raclette.primitives.keystore import SCRYPT_WORK_FAST, encrypt_key, eth_acco
 from raclette.primitives.sealed_memos import seal
 from raclette.primitives.units import ETHER
 
-pytestmark = [pytest.mark.skipif(CHROMIUM is None, reason="no Chromium"), pytest.mark.live, pytest.mark.slow]
+pytestmark = [pytest.mark.live, pytest.mark.slow]
 PASSPHRASE = "gruyère à volonté"
 MODULES = ("actions", "amounts", "bytes", "keystore", "memos", "outbox", "transactions", "../wallet/accounts")
 ALICE, BOB = sample_key(0), sample_key(1)

@@ -4,13 +4,12 @@ import json
 from hashlib import sha256
 
 import pytest
-from chromium import CHROMIUM
 from members import Member, network_up
 
 from raclette.primitives.keystore import decrypt_key
 from raclette.primitives.units import ETHER
 
-pytestmark = [pytest.mark.skipif(CHROMIUM is None, reason="no Chromium"), pytest.mark.live]
+pytestmark = pytest.mark.live
 PASSPHRASE = "gruyère à volonté"
 MARKUP = '<img src=x onerror="reportError(1)"><b>x</b>'
 
