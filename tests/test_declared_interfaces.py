@@ -1,4 +1,4 @@
-"""Tests that chain, engine and node are used only through their declared interfaces."""
+"""Tests that chain, engine, ledger and node are used only through their declared interfaces."""
 
 import ast
 import re
@@ -7,6 +7,8 @@ from functools import cache
 from pathlib import Path
 
 import pytest
+
+from raclette.chain.ledger import Adaptive, ChecksSlowly, OptionalMembers
 
 ROOT = Path(__file__).parent.parent
 # Files whose `chain` is not a `chain.chain.Chain`.
@@ -42,6 +44,13 @@ ENGINE_LOOKUPS = {
     "src/raclette/engine/contract.py": "`optional_members`",
     "src/raclette/exams/engine/kit.py": "reports the handlers that a kit replica lacks",
 }
+# Files that look up or assign ledger members by name, or test a ledger against a protocol outside the contract.
+LEDGER_LOOKUPS = {
+    "src/raclette/chain/ledger.py": "`optional_members`",
+    "src/raclette/rpc/lookup.py": "`ContractLedger` has types of the EVM, which the contract cannot import",
+}
+# The contract's protocols, each a group of its optional members.
+LEDGER_GROUPS = (Adaptive, ChecksSlowly)
 NODE_IMPORTERS_MAX = 3
 
 
@@ -90,6 +99,27 @@ def looks_up_engine_member(node: ast.AST) -> bool:
     return any(is_named(owner, "engine") for owner in owners)
 
 
+@cache
+def protocols() -> set[str]:
+    """Return the names of the classes for which `isinstance` looks up members."""
+    return {name for text in texts("src").values() for name in re.findall(r"@runtime_checkable\nclass (\w+)", text)}
+
+
+def looks_up_ledger_member(node: ast.AST) -> bool:
+    """Find reflection on anything called a ledger, and on any object for the name of an optional member."""
+    if not isinstance(node, ast.Call):
+        return False
+    if any(is_named(part, ("getattr", "hasattr", "setattr", "dir", "vars")) for part in (node.func, *node.args)):
+        if any(isinstance(part, ast.Constant) and part.value in OptionalMembers._fields for part in node.args[1:2]):
+            return True
+        owners = node.args[:1] if is_named(node.func, "attr") else [part for one in node.args for part in ast.walk(one)]
+        return any(is_named(owner, "ledger") for owner in owners)
+    if len(node.args) != 2 or not is_named(node.args[0], "ledger"):
+        return False
+    undeclared = protocols() - {group.__name__ for group in LEDGER_GROUPS}
+    return any(ast.unparse(part).rpartition(".")[2] in undeclared for part in ast.walk(node.args[1]))
+
+
 def imports_node(node: ast.AST) -> bool:
     if isinstance(node, ast.Import):
         return any(alias.name == "raclette.node.node" for alias in node.names)
@@ -107,6 +137,19 @@ def test_engine_members_are_looked_up_in_the_contract_only() -> None:
     assert files_with(looks_up_engine_member, r"attr[(,][^\n]*engine", "src") == set(ENGINE_LOOKUPS)
 
 
+def test_ledger_members_are_looked_up_in_the_contract_only() -> None:
+    hint = rf"(attr[(,]|dir\(|vars\()[^\n]*(ledger|{'|'.join(OptionalMembers._fields)})|ledger, [\w.(]*[A-Z]"
+    assert files_with(looks_up_ledger_member, hint, "src") == set(LEDGER_LOOKUPS)
+
+
+def test_optional_ledger_members_are_declared_and_documented() -> None:
+    grouped = {name for group in LEDGER_GROUPS for name in vars(group) if not name.startswith("_")}
+    assert grouped < set(OptionalMembers._fields)
+    table = (ROOT / "docs/extend/write-a-ledger.md").read_text().partition("| optional member |")[2].split("\n\n")[0]
+    listed = [name for row in table.splitlines()[2:] for name in re.findall(r"`(\w+)", row.split("|")[1])]
+    assert listed == list(OptionalMembers._fields)
+
+
 def test_node_is_imported_by_few_of_its_components() -> None:
     importers = files_with(imports_node, r"import.*\b[Nn]ode\b|node\.node\b", "src/raclette/node")
     assert 0 < len(importers) <= NODE_IMPORTERS_MAX, importers
@@ -120,6 +163,10 @@ def test_node_is_imported_by_few_of_its_components() -> None:
         (assigns_to_chain, "monkeypatch.setattr(world.chain, 'due', head)"),
         (looks_up_engine_member, "getattr(self._port.engine, 'gathers', False)"),
         (looks_up_engine_member, "hasattr(engine, 'carried')"),
+        (looks_up_ledger_member, "getattr(view.ledger, 'colour', None)"),
+        (looks_up_ledger_member, "hasattr(application, 'check_at')"),
+        (looks_up_ledger_member, "[name for name in dir(self.ledger)]"),
+        (looks_up_ledger_member, "isinstance(self._ledger, lookup.ContractLedger | None)"),
         (imports_node, "if TYPE_CHECKING: from raclette.node.node import Node"),
     ],
 )

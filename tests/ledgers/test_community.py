@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 
 from raclette.chain.dict_state import DictState
-from raclette.chain.ledger import BlockContext, Execution, StateReader, Transaction
+from raclette.chain.ledger import BlockContext, Execution, StateReader, optional_members
 from raclette.chain.mempool import Mempool
 from raclette.chain.transaction import sign_transaction, sign_transfer
 from raclette.exams.ledgers import ALICE, BOB, CAROL, CHAIN, MINER, alloc_of
@@ -20,7 +20,6 @@ from raclette.ledgers.community.notary import NOTARY_ADDRESS, sign_stamp
 from raclette.ledgers.community.sender_limit import DAY_S
 from raclette.ledgers.poll import POLL_ADDRESS, Election, Open, Poll, Vote, sign_action
 from raclette.ledgers.poll.queries import QUERIES
-from raclette.node.consensus.idle import HeightAwaitingLedger, idle_seconds
 from raclette.primitives.errors import ConfigError, InvalidBlock, Misuse, Refused
 from raclette.primitives.keys import AccountKey, checksum_address
 
@@ -80,8 +79,7 @@ def test_election_with_a_key_as_long_as_an_address_leaves_the_supply(found: Call
     assert town.block(act(ALICE, 0, Open(election, (CAROL.address,)))).receipts[0].succeeded
     assert town.block(act(CAROL, 0, Vote(b"a" * 19, 0))).receipts[0].succeeded, "a voter needs no money"
     assert town.ledger.supply(town.state.entries.items()) == 2_000 + 2 * 7
-    assert isinstance(town.ledger, HeightAwaitingLedger)
-    assert idle_seconds(town.ledger) == 1
+    assert town.ledger.idle_seconds == 1
     waits = []
     for _ in range(3):
         waits.append(town.ledger.awaits_block(town.state))
@@ -155,14 +153,21 @@ def test_permission_to_send_covers_parts_and_administrators_have_no_limit(found:
     assert town.ask("stamps", FILE.hex())["count"] == town.ask("tally", "dinner")["cast"] == 0
 
 
-def test_members_that_poll_gains_reach_the_host(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_community_has_the_optional_members_of_its_parts(found: Callable[..., Town]) -> None:
+    def declared(ledger: object) -> set[str]:
+        absent = optional_members(None)._asdict()
+        return {name for name, member in optional_members(ledger)._asdict().items() if member != absent[name]}
+
+    ledger = found().ledger
+    of_parts = {name for part in ledger._parts.values() for name in declared(part.ledger)}
+    assert of_parts - declared(ledger) == {"check_after"}, "it does nothing with keepFailed, which community requires"
+
+
+def test_parameters_and_queries_that_poll_gains_reach_the_host(monkeypatch: pytest.MonkeyPatch) -> None:
     class Richer(Poll):
         def __init__(self, chain_id: int, *, gas_limit: int, parameters: dict[str, Any]) -> None:
             self.colour = parameters.pop("colour")
             super().__init__(chain_id, gas_limit=gas_limit, parameters=parameters)
-
-        def inspect(self, transaction: Transaction, others: Sequence[Transaction], state: StateReader) -> Any:
-            return type(transaction), len(others), super().query("elections", (), state)
 
         def query(self, path: str, arguments: Sequence[Any], state: StateReader) -> Any:
             return self.colour if path == "colour" else super().query(path, arguments, state)
@@ -170,10 +175,7 @@ def test_members_that_poll_gains_reach_the_host(monkeypatch: pytest.MonkeyPatch)
     monkeypatch.setattr(community, "Poll", Richer)
     monkeypatch.setattr(community, "POLL_PARAMETERS", (*community.POLL_PARAMETERS, "colour"))
     town = Town(colour="red")
-    vote, other = map(town.ledger.decode, (act(ALICE, 0, Vote(b"dinner", 0)), stamp(ALICE, 1)))
-    assert town.ask("colour") == town.ledger.colour == "red"
-    assert town.ledger.inspect(vote, [other, vote], town.state) == (Transaction, 1, ["dinner"])
-    assert town.ledger.inspect(other, [], town.state) is None
+    assert town.ask("colour") == "red"
     monkeypatch.setitem(QUERIES, "stamps", None)
     with pytest.raises(Misuse, match="two parts of community have the query 'stamps'"):
         Town(colour="red")

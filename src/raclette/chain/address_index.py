@@ -9,12 +9,12 @@ Rows without a position record that an account has held a token. The current bal
 compute it in any way.
 """
 
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from heapq import merge
 from itertools import groupby
-from typing import NamedTuple, Protocol, TypeAlias, runtime_checkable
+from typing import NamedTuple, TypeAlias
 
-from raclette.chain.ledger import Ledger, Transaction
+from raclette.chain.ledger import Ledger, Transaction, optional_members
 from raclette.chain.receipt import Receipt
 from raclette.chain.state import end_of
 from raclette.store.contract import Reader, Table
@@ -42,15 +42,6 @@ class Mention(NamedTuple):
     kind: int
     subject: bytes
     log: int = 0
-
-
-@runtime_checkable
-class Mentioning(Protocol):
-    """The optional ledger method for indexing more than senders."""
-
-    def mentions(self, transaction: Transaction, receipt: Receipt) -> Iterable[Mention]:
-        """Return all mentions but the sender, in any order, duplicates allowed. Must be pure."""
-        ...
 
 
 def row_of(mention: Mention, number: int, index: int) -> bytes:
@@ -85,7 +76,7 @@ MentionFinder: TypeAlias = Callable[[Transaction, Receipt], set[Mention]]
 
 def mention_finder(ledger: Ledger) -> MentionFinder:
     """Return a function that lists a transaction's mentions. The sender is SENT, not also MET."""
-    more = ledger.mentions if isinstance(ledger, Mentioning) else lambda transaction, receipt: ()
+    more = optional_members(ledger).mentions
 
     def find(transaction: Transaction, receipt: Receipt) -> set[Mention]:
         found = set(more(transaction, receipt))

@@ -7,9 +7,9 @@ from typing import Protocol
 
 from raclette.chain.block import Block
 from raclette.chain.header import EMPTY_UNCLES_HASH, EXTRA_DATA_BYTES_MAX, Header
-from raclette.chain.ledger import BlockContext, Executed, Ledger, Transaction
+from raclette.chain.ledger import BlockContext, Executed, Ledger, Transaction, optional_members
 from raclette.chain.limits import ChainLimits
-from raclette.chain.next_block_fees import blob_gas_of, later_fields, terms_after
+from raclette.chain.next_block_fees import terms_after
 from raclette.chain.receipt import bloom_of_receipts
 from raclette.chain.rewards import Reward, own_part, pay_others
 from raclette.chain.roots import ordered_root
@@ -62,6 +62,7 @@ class Executor:
 
     def __init__(self, ledger: Ledger, decode: Callable[[bytes], Transaction], limits: ChainLimits) -> None:
         self._ledger = ledger
+        self._optional = optional_members(ledger)
         self.decode = decode
         self._limits = limits
         self._paths = Paths()
@@ -112,8 +113,8 @@ class Executor:
             mix_hash=draft.mix_hash,
             nonce=draft.nonce,
             base_fee=context.base_fee,
-            later=later_fields(self._ledger, context.number, draft.timestamp),
-            blob_gas=blob_gas_of(self._ledger, result.included),
+            later=self._optional.later_fields(context.number, draft.timestamp),
+            blob_gas=self._optional.blob_gas_of(result.included),
         )
         executed = Executed(header, tuple(result.receipts), tuple(result.included))
         block = Block.with_hashes(header, raws, tuple(transaction.hash for transaction in result.included))
@@ -143,7 +144,7 @@ class Executor:
             raise InvalidBlock("gas-limit", f"{header.gas_limit}, the chain's is {gas_limit}")
         if header.base_fee != base_fee:
             raise InvalidBlock("base-fee", f"{header.base_fee}, the chain's is {base_fee}")
-        later = later_fields(self._ledger, header.number, header.timestamp)
+        later = self._optional.later_fields(header.number, header.timestamp)
         if header.later != later:
             raise InvalidBlock("header-fields", f"{header.later} of later forks, the chain's blocks have {later}")
         if header.gas_used > header.gas_limit:
@@ -171,7 +172,7 @@ class Executor:
         pay_others(self._ledger, context, reward, journal)
         if result.gas_used != header.gas_used:
             raise InvalidBlock("gas-used", f"{result.gas_used}, the header says {header.gas_used}")
-        if blob_gas_of(self._ledger, transactions) != header.blob_gas:
+        if self._optional.blob_gas_of(transactions) != header.blob_gas:
             raise InvalidBlock("blob-gas", f"the header says {header.blob_gas}")
         if ordered_root([receipt.encode() for receipt in result.receipts], repeat=True) != header.receipts_root:
             raise InvalidBlock("receipts-root", "execution gives other receipts")

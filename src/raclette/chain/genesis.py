@@ -28,8 +28,7 @@ from raclette.chain import foreign_genesis
 from raclette.chain.block import Block
 from raclette.chain.canonical_json import check_plain, plain_accounts
 from raclette.chain.header import ADDRESS_BYTES, EXTRA_DATA_BYTES_MAX, NONCE_BYTES, ZERO_ADDRESS, ZERO_NONCE, Header
-from raclette.chain.ledger import Ledger
-from raclette.chain.next_block_fees import later_fields
+from raclette.chain.ledger import Ledger, optional_members
 from raclette.chain.presets import PRESETS, even_alloc, preset_alloc, sample_key, sample_name
 from raclette.chain.transaction import CHAIN_ID_MAX
 from raclette.primitives.error_collector import ErrorCollector
@@ -181,7 +180,7 @@ def make_genesis_block(
         mix_hash=genesis.digest,
         nonce=genesis.nonce,
         base_fee=genesis.base_fee,
-        later=later_fields(ledger, 0, genesis.timestamp),
+        later=optional_members(ledger).later_fields(0, genesis.timestamp),
     )
     return Block(header), state
 

@@ -6,12 +6,17 @@ ledger that maps addresses to Ethereum account records has Ethereum's state root
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
-from typing import Any, NamedTuple, Protocol, Self, runtime_checkable
+from itertools import repeat
+from typing import TYPE_CHECKING, Any, NamedTuple, Protocol, Self, runtime_checkable
 
 from raclette.chain.header import Header
 from raclette.chain.receipt import Receipt
+from raclette.chain.transaction_lists import AccessList
 from raclette.primitives.errors import Refused
 from raclette.primitives.hashing import ZERO_HASH, keccak256
+
+if TYPE_CHECKING:
+    from raclette.chain.address_index import Mention
 
 
 class StateReader(Protocol):
@@ -212,6 +217,51 @@ class ChecksSlowly(Protocol):
 
         Any thread may call it, or none: it reads no state, and changes no result.
         """
+
+
+class OptionalMembers(NamedTuple):
+    """Attributes and methods that a ledger may omit, with the values that nodes then assume."""
+
+    # Raises Refused if a transaction stays invalid after the earlier ones for which it waits in the mempool.
+    check_after: Callable[[Transaction, Sequence[Transaction], StateReader], None] | None = None
+    # Raises Refused to keep a transaction out of the mempool at this time of the node's clock, in seconds since 1970:
+    # an idle chain's state has an old time.
+    check_at: Callable[[Transaction, StateReader, int], None] | None = None
+    # Returns the accounts other than the sender whose nonces a transaction increments.
+    counts_up: Callable[[Transaction], Iterable[bytes]] | None = None
+    # The method of `ChecksSlowly`.
+    slow_check: Callable[[Transaction, StateReader], Callable[[], object] | None] | None = None
+    # The methods of `Adaptive`. The mempool ranks by them only if the ledger has all three.
+    terms_after: Callable[[Header], GasTerms] | None = None
+    price_at: Callable[[Transaction, int], int] | None = None
+    check_next: Callable[[Transaction, BlockContext], None] | None = None
+    # If True, nodes suggest no fee, and senders take turns in blocks.
+    free_gas: bool = False
+    # Returns how many of `header.LATER_FIELDS` the block with this number and timestamp has.
+    later_fields: Callable[[int, int], int] = lambda number, timestamp: 0
+    # Returns the blob gas that a block's transactions use.
+    blob_gas_of: Callable[[Sequence[Transaction]], int] = lambda transactions: 0
+    # Most blobs in a block.
+    blobs_per_block: int = 0
+    # Seconds after which the ledger may need an empty block; 0 or None for never.
+    idle_seconds: int | None = None
+    # Returns whether the ledger needs a further block after this state. Ignored if `idle_seconds` is None.
+    awaits_block: Callable[[StateReader], bool] | None = None
+    # Returns all mentions but the sender's for the address index, in any order, duplicates allowed. It must be pure.
+    mentions: Callable[[Transaction, Receipt], Iterable["Mention"]] = lambda transaction, receipt: ()
+    # Returns the gas that a transaction with this recipient, data and access list uses. Raises Refused. A ledger that
+    # has it has Ethereum's account records and transactions.
+    gas_for: Callable[[bytes | None, bytes, AccessList], int] | None = None
+    # True if accounts may be contracts. RPC then needs the methods of `rpc.lookup.ContractLedger`.
+    has_contracts: bool = False
+    # The `ledgers.permissions.Permissions` that the ledger enforces.
+    permission_rules: object = None
+
+
+def optional_members(ledger: object) -> OptionalMembers:
+    """Return the ledger's optional members. It takes a microsecond: keep the result for use with each transaction."""
+    defaults = OptionalMembers._field_defaults
+    return OptionalMembers._make(map(getattr, repeat(ledger), defaults, defaults.values()))
 
 
 @dataclass(frozen=True, slots=True)

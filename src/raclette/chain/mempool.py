@@ -17,7 +17,16 @@ from itertools import chain, takewhile
 from typing import TypeAlias
 
 from raclette.chain.header import Header
-from raclette.chain.ledger import Adaptive, BlockContext, Early, Ledger, Standing, StateReader, Transaction
+from raclette.chain.ledger import (
+    Adaptive,
+    BlockContext,
+    Early,
+    Ledger,
+    Standing,
+    StateReader,
+    Transaction,
+    optional_members,
+)
 from raclette.chain.mempool_held import DependentTransactions
 from raclette.chain.mempool_lanes import SHORT_ID_BYTES, Lanes, lane_key
 from raclette.chain.mempool_order import Entry, Lane, is_pending
@@ -34,7 +43,7 @@ TRIED_MAX = 64
 ROOM = 0.9
 # Fee of a transaction that the next block cannot contain at any price: below every base fee.
 BARRED = -1
-# `Ledger.check_after`, which few ledgers have.
+# `OptionalMembers.check_after`, which few ledgers have.
 CheckAfter: TypeAlias = Callable[[Transaction, Sequence[Transaction], StateReader], None]
 
 
@@ -82,11 +91,10 @@ class Mempool:
         if self.limits.sample and random is None:
             raise Misuse("sampling blocks needs a seeded Random")
         self._ledger = ledger
-        self._check_after: CheckAfter | None = getattr(ledger, "check_after", None)
-        # The optional `Ledger.counts_up`: accounts other than the sender whose nonces a transaction increments.
-        self._counts_up: Callable[[Transaction], Iterable[bytes]] | None = getattr(ledger, "counts_up", None)
-        # The optional `Ledger.check_at`, for rules that depend on the time: an idle chain's state has an old one.
-        self._check_at: Callable[[Transaction, StateReader, int], None] | None = getattr(ledger, "check_at", None)
+        optional = optional_members(ledger)
+        self._check_after = optional.check_after
+        self._counts_up = optional.counts_up
+        self._check_at = optional.check_at
         self._clock = clock
         self._adaptive = ledger if isinstance(ledger, Adaptive) else None
         # The next block's context and base fee, for an adaptive ledger. Other ledgers enforce their constant fee

@@ -1,10 +1,9 @@
-"""Base fee, gas limit and optional header fields of the next block, derived from its parent."""
+"""Base fee and gas limit of the next block, derived from its parent."""
 
-from collections.abc import Callable, Sequence
 from dataclasses import replace
 
 from raclette.chain.header import ZERO_ADDRESS, Header
-from raclette.chain.ledger import BlockContext, GasTerms, Transaction
+from raclette.chain.ledger import BlockContext, GasTerms, optional_members
 
 # Full blocks after which a suggested fee must still cover the base fee.
 FULL_BLOCKS = 2
@@ -12,25 +11,13 @@ FULL_BLOCKS = 2
 
 def terms_after(ledger: object, parent: Header) -> GasTerms:
     """Return the terms of a block on `parent`: the parent's, unless the ledger is `Adaptive`."""
-    own: Callable[[Header], GasTerms] | None = getattr(ledger, "terms_after", None)
+    own = optional_members(ledger).terms_after
     return GasTerms(parent.base_fee, parent.gas_limit) if own is None else own(parent)
 
 
 def has_free_gas(ledger: object) -> bool:
     """Return whether genesis sets `freeGas`: nodes then suggest no fee, and senders take turns in blocks."""
-    return getattr(ledger, "free_gas", False) is True
-
-
-def later_fields(ledger: object, number: int, timestamp: int) -> int:
-    """Return how many of `header.LATER_FIELDS` the block has; 0 unless the ledger defines it."""
-    own: Callable[[int, int], int] | None = getattr(ledger, "later_fields", None)
-    return 0 if own is None else own(number, timestamp)
-
-
-def blob_gas_of(ledger: object, transactions: Sequence[Transaction]) -> int:
-    """Return the blob gas that the transactions use; 0 unless the ledger has blobs."""
-    own: Callable[[Sequence[Transaction]], int] | None = getattr(ledger, "blob_gas_of", None)
-    return 0 if own is None else own(transactions)
+    return optional_members(ledger).free_gas is True
 
 
 def next_context(ledger: object, parent: Header) -> BlockContext:
@@ -41,7 +28,7 @@ def next_context(ledger: object, parent: Header) -> BlockContext:
 
 def fee_falls(ledger: object, parent: Header) -> bool:
     """Return whether an empty block on `parent` would lower the base fee."""
-    if not hasattr(ledger, "terms_after"):
+    if optional_members(ledger).terms_after is None:
         return False
     fee, limit = terms_after(ledger, parent)
     return terms_after(ledger, replace(parent, base_fee=fee, gas_limit=limit, gas_used=0)).base_fee < fee

@@ -35,7 +35,7 @@ from raclette.protocols import Declaration
 from raclette.rpc.encoding import ResultCache
 from raclette.rpc.errors import RpcError
 from raclette.rpc.http.site import PageRequest
-from raclette.rpc.lookup import DECODE_IN_PLACE_MAX, ContractLedger
+from raclette.rpc.lookup import DECODE_IN_PLACE_MAX, has_contracts
 from raclette.rpc.render import block_size, gas_used
 from raclette.rpc.state_snapshots import remembers
 
@@ -323,7 +323,7 @@ class Reader:
     def code(self, address: bytes) -> bytes:
         """Return the contract code at an address; empty if there is none."""
         ledger = self.view.ledger
-        return ledger.code(address, self.state) if isinstance(ledger, ContractLedger) else b""
+        return ledger.code(address, self.state) if has_contracts(ledger) else b""
 
     async def contract(self, address: bytes) -> KnownContract | None:
         """Return the known name, ABI and sources of the contract at an address, or None."""

@@ -14,7 +14,7 @@ from types import ModuleType
 from typing import Any, Protocol, TypeVar
 
 from raclette.chain.genesis import GAS_LIMIT_DEFAULT, Genesis
-from raclette.chain.ledger import Ledger
+from raclette.chain.ledger import Ledger, optional_members
 from raclette.ledgers.steps import STEP_LIMIT, cautions_of_steps
 from raclette.ledgers.traits import CONTRACTS, Traits
 from raclette.primitives.errors import ConfigError
@@ -76,7 +76,7 @@ def traits_of(name: str, parameters: Mapping[str, Any] | None = None) -> Traits:
 
 def capabilities_of(ledger: Ledger) -> tuple[str, ...]:
     """Return what clients can do on a chain with this ledger. Raises ConfigError for an unusable custom ledger."""
-    return _capabilities(ledger.name, getattr(ledger, "has_contracts", False) is True)
+    return _capabilities(ledger.name, optional_members(ledger).has_contracts is True)
 
 
 @cache

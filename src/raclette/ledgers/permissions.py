@@ -22,7 +22,15 @@ from functools import wraps
 from typing import Any, NamedTuple, TypeVar, cast
 
 from raclette.chain.genesis import address, owners_of
-from raclette.chain.ledger import BlockContext, Execution, Ledger, StateReader, StateWriter, Transaction
+from raclette.chain.ledger import (
+    BlockContext,
+    Execution,
+    Ledger,
+    StateReader,
+    StateWriter,
+    Transaction,
+    optional_members,
+)
 from raclette.primitives.errors import ConfigError, DecodeError, InvalidBlock, Misuse, Refused
 from raclette.primitives.keys import ADDRESS_BYTES, checksum_address, parse_address
 from raclette.primitives.signing import NODE_ID_BYTES, parse_node_id
@@ -252,7 +260,7 @@ def first_permissions(rules: Permissions | None, alloc: Mapping[str, Any]) -> di
 
 def permissions_of(ledger: Ledger) -> Permissions | None:
     """Return the rules that a ledger enforces, or None."""
-    found = getattr(ledger, "permission_rules", None)
+    found = optional_members(ledger).permission_rules
     return found if isinstance(found, Permissions) else None
 
 

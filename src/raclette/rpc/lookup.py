@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Any, Protocol, TypeGuard, TypeVar, runtime_che
 
 from raclette.chain.block import Block
 from raclette.chain.header import Header
-from raclette.chain.ledger import BlockContext, Executed, StateReader, StateWriter, Transaction
+from raclette.chain.ledger import BlockContext, Executed, StateReader, StateWriter, Transaction, optional_members
 from raclette.chain.receipt import Receipt
 from raclette.chain.state_snapshots import FrozenState, PastState
 from raclette.chain.transaction import AccessList, EthereumTransaction
@@ -320,15 +320,6 @@ def find_block(view: NodeView, ref: BlockRef) -> Block | None:
 
 
 @runtime_checkable
-class AccountLedger(Protocol):
-    """A ledger with Ethereum's account records and transactions, recognised by its `gas_for` method."""
-
-    def gas_for(self, to: bytes | None, data: bytes, access_list: AccessList = ()) -> int:
-        """Return the gas that such a transaction uses. Raises Refused."""
-        ...
-
-
-@runtime_checkable
 class ContractLedger(Protocol):
     """A ledger whose accounts may be contracts, as Ethereum's."""
 
@@ -407,9 +398,14 @@ def require_contracts(view: NodeView) -> ContractLedger:
     return ledger
 
 
-def require_accounts(view: NodeView) -> AccountLedger:
-    """Return the view's ledger. Raises RpcError if it has no Ethereum accounts."""
-    ledger = view.ledger
-    if not isinstance(ledger, AccountLedger):
-        raise server_error(f"the {ledger.name} ledger has no accounts and transactions as Ethereum's")
-    return ledger
+def has_accounts(ledger: object) -> bool:
+    """Return whether the ledger has Ethereum's account records and transactions."""
+    return optional_members(ledger).gas_for is not None
+
+
+def require_accounts(view: NodeView) -> Callable[[bytes | None, bytes, AccessList], int]:
+    """Return `gas_for` of the view's ledger. Raises RpcError if it has no Ethereum accounts."""
+    gas_for = optional_members(view.ledger).gas_for
+    if gas_for is None:
+        raise server_error(f"the {view.ledger.name} ledger has no accounts and transactions as Ethereum's")
+    return gas_for

@@ -8,8 +8,7 @@ from typing import Any, NamedTuple
 
 from raclette.chain.block import BLOCK_BYTES_MAX, Block
 from raclette.chain.header import Header
-from raclette.chain.ledger import BlockContext, Ledger, Transaction
-from raclette.chain.next_block_fees import blob_gas_of, later_fields
+from raclette.chain.ledger import BlockContext, Ledger, Transaction, optional_members
 from raclette.chain.receipt import Receipt, bloom_of_receipts
 from raclette.chain.roots import ordered_root
 from raclette.chain.state import StateJournal
@@ -105,7 +104,7 @@ def _make(
     state = StateJournal(snapshot.state)
     result = ledger.execute(context, candidates, state, strict=False)
     raws = [transaction.raw for transaction in result.included]
-    blob_gas = blob_gas_of(ledger, result.included)
+    blob_gas = optional_members(ledger).blob_gas_of(result.included)
     block = draft(ledger, context, raws, result.receipts, difficulty=head.difficulty, blob_gas=blob_gas)
     made = Pending(block, tuple(result.included), tuple(result.receipts), StateSnapshot(state, block_hash))
     return made, time.thread_time() - began
@@ -127,7 +126,7 @@ def draft(
         gas_limit=context.gas_limit,
         gas_used=receipts[-1].cumulative_gas if receipts else 0,
         base_fee=context.base_fee,
-        later=later_fields(ledger, context.number, context.timestamp),
+        later=optional_members(ledger).later_fields(context.number, context.timestamp),
         **fields,
     )
     return Block(header, tuple(raws))

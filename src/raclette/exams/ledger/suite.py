@@ -238,7 +238,7 @@ def _base_fee_and_gas_limit_follow_from_the_parent(make_ledger: MakeLedger, samp
 
 
 def _mentions_follow_from_transaction_and_receipt(make_ledger: MakeLedger, samples: LedgerSamples) -> None:
-    """Compute mentions from the transaction and its receipt alone (`Mentioning` ledgers only)."""
+    """Compute mentions from the transaction and its receipt alone (ledgers with `mentions` only)."""
     ledger, entries, valid = begin(make_ledger, samples)
     execution, _ = run(ledger, samples.context, valid, entries)
     tell, other = mention_finder(ledger), mention_finder(make_ledger())

@@ -18,7 +18,7 @@ from raclette.ledgers.coins.script import owner_of
 from raclette.ledgers.coins.transaction import Spend
 from raclette.node.view import Located
 from raclette.rpc.errors import RpcError
-from raclette.rpc.lookup import ContractLedger
+from raclette.rpc.lookup import has_contracts
 from raclette.rpc.methods.traces import trace_transaction
 from raclette.rpc.render import gas_used
 from raclette.rpc.traces.options import read_tracer
@@ -137,7 +137,7 @@ async def _outcome(reader: Reader, where: Located, transaction: Transaction) -> 
 
 async def _inside(reader: Reader, transaction: Transaction, outcome: dict[str, Any] | None) -> TraceDetails | None:
     """Trace the transaction by re-executing its block up to it."""
-    if outcome is None or not isinstance(reader.view.ledger, ContractLedger):
+    if outcome is None or not has_contracts(reader.view.ledger):
         return None
     is_quick = outcome["gas"] <= QUICK_GAS and outcome["is_early"]
     if not is_quick and "inside" not in reader.visit.query:

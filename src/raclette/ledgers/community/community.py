@@ -8,7 +8,7 @@ between host and parts is irrelevant, since neither reads the other's state. A f
 (`sender_limit`). Gas is always free.
 """
 
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from typing import Any
 
 from raclette.chain.address_index import Mention
@@ -58,8 +58,8 @@ class Community(Bank):
             raise ConfigError(f"baseFeePerGas is {base_fee}; accepted: 0, since the ledger {self.name} has no fees")
         super().__init__(chain_id, gas_limit=gas_limit, parameters=_among(given, self.host_parameters))
         self._limit = SenderLimit(given)
-        poll = Poll(chain_id, gas_limit=self.gas_limit, parameters=_among(given, of_poll))
-        self._poll_queries = poll.queries
+        self._poll = poll = Poll(chain_id, gas_limit=self.gas_limit, parameters=_among(given, of_poll))
+        self.idle_seconds = poll.idle_seconds
         self._elections = Part(POLL_ADDRESS, poll)
         entries = Part(ENTRIES_ADDRESS, Entries(chain_id, 0, self.gas_limit))
         notary = Part(NOTARY_ADDRESS, Notary(chain_id, 0, self.gas_limit))
@@ -67,11 +67,8 @@ class Community(Bank):
         self._queries = dict.fromkeys(Entries.queries, entries) | dict.fromkeys(Notary.queries, notary)
         if clashes := self._queries.keys() & {*poll.queries, *self.host_queries}:
             raise Misuse(f"two parts of {self.name} have the query {min(clashes)!r}")
-        for name, member in self._elections.optional_members():
-            if not getattr(self, name, None):  # `evm` has `idle_seconds`, which is 0 without a moving fee
-                setattr(self, name, member)
         if self.permission_rules is not None:
-            self.permission_rules.is_invited = self._elections.adapted(poll.is_invited)
+            self.permission_rules.is_invited = self._is_invited
 
     def genesis(self, alloc: Mapping[str, Any]) -> dict[bytes, bytes]:
         """Build the host's state and the parts', whose members are the accounts without code. Raises ConfigError."""
@@ -124,6 +121,19 @@ class Community(Bank):
         futile = self._parts[transaction.detail.to].admit(transaction, standing.next_nonce or 0, state)
         return standing._replace(futile=futile)
 
+    def _is_invited(self, transaction: Transaction, state: StateReader) -> bool:
+        action = self._elections.own(transaction)
+        return action is not None and self._poll.is_invited(action, self._elections.view(state))
+
+    def slow_check(self, transaction: Transaction, state: StateReader) -> Callable[[], object] | None:
+        """Return the pending verification of the proofs in an election's transaction, or None."""
+        action = self._elections.own(transaction)
+        return None if action is None else self._poll.slow_check(action, self._elections.view(state))
+
+    def awaits_block(self, state: StateReader) -> bool:
+        """Return whether an election waits for a time or a height."""
+        return self._poll.awaits_block(self._elections.view(state))
+
     def check_at(self, transaction: Transaction, state: StateReader, timestamp: int) -> None:
         """Raise Refused if the sender is over its limit at this time. Administrators have none."""
         if self.permission_rules is None or not is_listed(ADMIN, transaction.sender, state):
@@ -165,9 +175,9 @@ class Community(Bank):
         try:
             return part.ledger.query(path, arguments, part.view(state))
         except Misuse:
-            if path in self._queries or path in self._poll_queries:
+            if path in self._queries or path in self._poll.queries:
                 raise
-        accepted = ", ".join(dict.fromkeys((*self.host_queries, *self._poll_queries, *self._queries)))
+        accepted = ", ".join(dict.fromkeys((*self.host_queries, *self._poll.queries, *self._queries)))
         raise Misuse(f"the {self.name} ledger has no query {path!r}; accepted: {accepted}")
 
 

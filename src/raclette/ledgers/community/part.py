@@ -4,8 +4,7 @@ The host owns nonces and balances. A part's keys lie behind a prefix of 33 bytes
 name's key or a contract's. It sees one account: the current sender's, with the host's nonce and no balance.
 """
 
-import inspect
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import Any, Protocol, cast
 
@@ -13,7 +12,6 @@ from raclette.chain.address_index import Mention
 from raclette.chain.ledger import BlockContext, Ledger, StateReader, StateWriter, Transaction
 from raclette.chain.receipt import Receipt
 from raclette.chain.transaction import AccessList
-from raclette.ledgers.accounts import Accounts
 from raclette.ledgers.bank.account import encode_account
 
 
@@ -113,34 +111,8 @@ class Part:
         """Return whether the sender's account would hide a record, such as the tally of a name with 19 letters."""
         return state.get(self._prefix + sender) is not None
 
-    def optional_members(self) -> Iterator[tuple[str, Any]]:
-        """Yield the ledger's public members beyond those of its base class, such as `awaits_block`, for the host."""
-        for name in dir(self.ledger):
-            if not name.startswith("_") and not hasattr(Accounts, name):
-                member = getattr(self.ledger, name)
-                yield name, self.adapted(member) if inspect.isroutine(member) else member
-
-    def adapted(self, method: Callable[..., Any]) -> Callable[..., Any]:
-        """Wrap a method: its argument `state` becomes the part's view, and transactions become the part's.
-
-        Other parts' transactions are left out of a list; for a single one the wrapper returns None.
-        """
-        signature = inspect.signature(method)
-
-        def adapted(*arguments: Any, **keywords: Any) -> Any:
-            bound = signature.bind(*arguments, **keywords)
-            for name, value in bound.arguments.items():
-                if name == "state":
-                    bound.arguments[name] = self.view(value)
-                elif isinstance(value, Transaction):
-                    if not (own := self._own([value])):
-                        return None
-                    bound.arguments[name] = own[0]
-                elif isinstance(value, list | tuple) and value and isinstance(value[0], Transaction):
-                    bound.arguments[name] = self._own(value)
-            return method(*bound.args, **bound.kwargs)
-
-        return adapted
-
-    def _own(self, transactions: Iterable[Transaction]) -> list[Transaction]:
-        return [one.inner for one in transactions if isinstance(one, PartTransaction) and one.detail.to == self.address]
+    def own(self, transaction: Transaction) -> Transaction | None:
+        """Return the transaction as this part has decoded it; None if it has another recipient."""
+        if isinstance(transaction, PartTransaction) and transaction.detail.to == self.address:
+            return transaction.inner
+        return None

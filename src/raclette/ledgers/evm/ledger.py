@@ -342,7 +342,7 @@ class Evm(SimulatedCalls, Bank):
         return GasTerms(fee, next_gas_limit(parent.gas_limit, self._target))
 
     def later_fields(self, number: int, timestamp: int) -> int:
-        """Return how many header fields the block has beyond London's (`chain.next_block_fees`)."""
+        """Return how many header fields the block has beyond London's (`chain.ledger.OptionalMembers`)."""
         fork = self._forks.at(number, timestamp)
         return sum(count for since, count in _LATER_FIELDS.items() if fork >= since) if self._has_fork_fields else 0
 

@@ -12,13 +12,13 @@ count as progress while transactions wait.
 """
 
 from collections.abc import Mapping
-from typing import Any, Protocol, runtime_checkable
+from typing import Any
 
 from raclette.chain.block import Block
 from raclette.chain.chain import Chain
 from raclette.chain.genesis import Genesis
 from raclette.chain.header import Header
-from raclette.chain.ledger import Ledger, StateReader
+from raclette.chain.ledger import Ledger, optional_members
 from raclette.chain.next_block_fees import fee_falls
 from raclette.engine.contract import ChainView, time_of_day
 from raclette.engine.events import Pending
@@ -38,23 +38,6 @@ AWAITED, INTERVAL = "block", "interval"
 PATIENCE = 5
 
 
-@runtime_checkable
-class HeightAwaitingLedger(Protocol):
-    """A ledger that may wait for a height. `idle_seconds` is 0 if it never does."""
-
-    idle_seconds: int
-
-    def awaits_block(self, state: StateReader) -> bool:
-        """Return whether the ledger needs a further block after this state."""
-        ...
-
-
-def idle_seconds(ledger: Ledger) -> int:
-    """Return the seconds after which the ledger may need an empty block; 0 for never."""
-    seconds: int = getattr(ledger, "idle_seconds", 0)
-    return seconds
-
-
 def interval_of(genesis: Genesis, parameters: Mapping[str, Any] | None = None) -> int:
     """Return the nanoseconds after which an empty block is due on any ledger; 0 for never. Raises ConfigError.
 
@@ -70,9 +53,9 @@ def is_awaited(chain: ChainView, ledger: Ledger, parent: Header | None) -> bool:
     """Return whether the ledger needs a block on `parent`, even an empty one."""
     if parent is None:
         return False
-    # `hasattr` first: `isinstance` with a protocol takes ten microseconds.
-    if hasattr(ledger, "awaits_block") and isinstance(ledger, HeightAwaitingLedger):
-        return ledger.awaits_block(chain.state(parent.hash)) or fee_falls(ledger, parent)
+    optional = optional_members(ledger)
+    if optional.awaits_block is not None and optional.idle_seconds is not None:
+        return optional.awaits_block(chain.state(parent.hash)) or fee_falls(ledger, parent)
     return fee_falls(ledger, parent)
 
 
@@ -100,7 +83,7 @@ class IdleFrame(StandaloneFrame):
 
 def frame_of(chain: Chain, ledger: Ledger, interval: int) -> Frame:
     """Return the engine's frame for this chain."""
-    return IdleFrame(chain, ledger, interval) if interval or idle_seconds(ledger) else ALONE
+    return IdleFrame(chain, ledger, interval) if interval or optional_members(ledger).idle_seconds else ALONE
 
 
 class IdleHandler:
@@ -108,7 +91,7 @@ class IdleHandler:
 
     def __init__(self, port: EnginePort, chain: Chain, out: Outbound, links: Links, interval: int) -> None:
         self._port, self._chain, self._out, self._links = port, chain, out, links
-        self._seconds = idle_seconds(chain.ledger)
+        self._seconds = optional_members(chain.ledger).idle_seconds or 0
         self._interval = interval
         # Requests for a block on this head, and the time of the first.
         self._calls = self._since = 0

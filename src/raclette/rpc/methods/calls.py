@@ -178,10 +178,10 @@ async def _gas_without_contracts(
     context: Context, fields: Fields, ref: BlockRef, accounts: Accounts, block: Fields
 ) -> int:
     """Return the exact gas, which depends only on the transaction."""
-    ledger = require_accounts(context.view)
+    gas_for = require_accounts(context.view)
     await _check_without_contracts(context, fields, ref, accounts, block)
     try:
-        gas = ledger.gas_for(fields["to"], fields.get("input", b""), fields.get("accessList", ()))
+        gas = gas_for(fields["to"], fields.get("input", b""), fields.get("accessList", ()))
     except Refused as refused:
         raise refusal(refused) from None
     limit = require_header(context.view, ref).gas_limit

@@ -7,16 +7,16 @@ from typing import Any
 
 from raclette.chain.block import Block
 from raclette.chain.header import Header
+from raclette.chain.ledger import optional_members
 from raclette.chain.next_block_fees import has_free_gas, lasting_fee, terms_after
 from raclette.ledgers.evm.schedule import GAS_BLOB
 from raclette.node.view import NodeView
 from raclette.primitives import rlp
 from raclette.primitives.rlp import Item, as_bytes
 from raclette.rpc.encoding import ResultCache
-from raclette.rpc.lookup import AccountLedger, in_memory, require_header
+from raclette.rpc.lookup import has_accounts, in_memory, require_header
 from raclette.rpc.parameter_types import BLOCK, COUNT, PERCENTILES, BlockRef
 from raclette.rpc.render import BLOB_BASE_FEE, gas_used, price_paid
-from raclette.rpc.state_snapshots import fits
 from raclette.rpc.table import Context, MethodTable, Parameter
 
 # Above this mempool fill (percent), the suggested tip outbids the cheapest of the best transactions.
@@ -40,7 +40,7 @@ def suggested_tip(view: NodeView) -> int:
     if not best:
         return view.usual_tip
     base_fee = terms_after(view.ledger, view.head).base_fee
-    price = best[-1].detail.price(base_fee) if isinstance(view.ledger, AccountLedger) else best[-1].fee
+    price = best[-1].detail.price(base_fee) if has_accounts(view.ledger) else best[-1].fee
     return int(max(0, price - base_fee)) + 1
 
 
@@ -94,7 +94,7 @@ class FeeHistory:
         count = min(count, limits.reward_history_max if percentiles else limits.fee_history_max)
         last = require_header(view, newest)
         headers, following = await _last_headers(view, last, count), terms_after(view.ledger, last).base_fee
-        room = GAS_BLOB * getattr(view.ledger, "blobs_per_block", 0)
+        room = GAS_BLOB * optional_members(view.ledger).blobs_per_block
         history: dict[str, Any] = {
             "oldestBlock": hex(headers[0].number),
             "baseFeePerGas": [hex(fee) for fee in (*(header.base_fee for header in headers), following)],
@@ -133,7 +133,7 @@ async def _tips(context: Context, block: Block) -> _Tips:
     view = context.view
     receipts = await context.lookup.receipts(view, block)
     base_fee = block.header.base_fee
-    is_ethereum = fits(view.ledger, AccountLedger)
+    is_ethereum = has_accounts(view.ledger)
     executed = in_memory(view, block)
     gas_by_tip: dict[int, int] = defaultdict(int)
     for i, raw in enumerate(block.transactions):

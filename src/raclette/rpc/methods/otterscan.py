@@ -19,7 +19,7 @@ from raclette.rpc.encoding import Json, encode_each
 from raclette.rpc.errors import invalid_parameters, server_error
 from raclette.rpc.index_queries import IndexHit, find, first_of, full_receipt, short_receipt
 from raclette.rpc.logs import SEARCH, FoundLogs, Search
-from raclette.rpc.lookup import ContractLedger, find_block, find_header, not_found, on_branch, require_header
+from raclette.rpc.lookup import find_block, find_header, has_contracts, not_found, on_branch, require_header
 from raclette.rpc.parameter_types import ADDRESS, COUNT, HASH, LATEST, BlockRef, Kind, read_block, read_count
 from raclette.rpc.render import block_json, gas_used, header_json, hex_data, price_paid, transaction_json
 from raclette.rpc.table import Context, MethodTable, Parameter
@@ -47,7 +47,7 @@ async def has_code(context: Context, address: bytes, ref: BlockRef) -> bool:
     """Return whether the address has code after the block."""
     _, state = await context.lookup.require_state(context.view, ref)
     ledger = context.view.ledger
-    return isinstance(ledger, ContractLedger) and bool(ledger.code(address, state))
+    return has_contracts(ledger) and bool(ledger.code(address, state))
 
 
 # Blocks
