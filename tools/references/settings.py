@@ -16,8 +16,11 @@ overridden by an environment variable, `RACLETTE_<SECTION>__<KEY>`, for example
 `RACLETTE_NETWORK__LISTEN=0.0.0.0:7045`; entries of a list are separated by commas. The guides explain the
 [faucet](../operate/public-rpc.md#the-faucet) and the [tracker](../operate/join-and-tracker.md).
 
-An empty or blank value, in the file or in a variable, clears a key that may have none: a name, a list, an optional
-address or file. For other keys, such as `data_dir`, it is refused; omit the key to get its default.
+An empty or blank value means none for a key that may have none: a name, a list, an optional address or file. For
+other keys, such as `data_dir`, it is refused; omit the key to get its default.
+
+An empty or blank variable, as `${ALLOW}` gives when nothing sets `ALLOW`, never replaces a value of the file: it is
+refused with the names of both. A variable with the value `[]` clears a list; to clear another key, edit the file.
 """
 
 _NODE_EXAMPLE = """[node]

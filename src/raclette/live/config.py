@@ -576,7 +576,7 @@ def load_config(model: type[F], path: Path | None) -> F:
         for step in tables:
             table = table.setdefault(step, {}) if isinstance(table, dict) else table
         if isinstance(table, dict):
-            table[key] = read_variable(name)
+            table[key] = read_variable(name, table.get(key, ""), f"{'.'.join((*tables, key))} of {path}")
     for section, field in model.model_fields.items():
         if isinstance(given := values.get(section), dict):  # a tracker's limits have other defaults than a node's
             values[section] = field.default.model_dump(exclude_unset=True) | given

@@ -65,6 +65,11 @@ def as_meant(value: Any, wanted: Any, base: Path) -> Any:
     return parse_path(value, base) if wanted is Path and isinstance(value, str) else value
 
 
+def is_empty(value: Any) -> bool:
+    """Return whether a value has nothing but white space, quotes, brackets and the separators of a list."""
+    return bool(_listed(_unquoted(value) if isinstance(value, str) else value) == ())
+
+
 def _unquoted(text: str) -> str:
     """Strip quotes, which `docker --env-file` keeps."""
     text = bare(text)

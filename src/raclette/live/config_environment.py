@@ -7,14 +7,20 @@ that does name one, but is spelt with other underscores, is an error: ignored, i
 
 import os
 from collections.abc import Iterator
+from typing import Any
 
 from pydantic import BaseModel
 
+from raclette.live.config_coercion import is_empty
 from raclette.primitives.errors import ConfigError
 from raclette.primitives.spelling import did_you_mean
 from raclette.primitives.text import TextError, check_typed
 
 ENV_PREFIX = "RACLETTE_"
+
+
+class EmptyVariable(ConfigError):
+    """An empty variable would replace a value of the file, and so could turn off a restriction."""
 
 
 def variables_for(model: type[BaseModel], sections: set[str]) -> Iterator[tuple[tuple[str, ...], str]]:
@@ -55,10 +61,19 @@ def _without_underscores(name: str) -> str:
     return name.upper().replace("_", "")
 
 
-def read_variable(name: str) -> str:
-    """Return the value of a variable. Raises ConfigError if it is no text."""
+def read_variable(name: str, replaced: Any = "", where: str = "") -> str:
+    """Return the value of a variable that overrides `replaced`, the value of the key `where`.
+
+    Raises ConfigError if it is no text, and EmptyVariable if it is empty but `replaced` is not.
+    """
+    text = os.environ[name]
     try:
-        check_typed(os.environ[name])
+        check_typed(text)
     except TextError as error:
         raise ConfigError(f"environment: {name}: {error}") from None
-    return os.environ[name]
+    if is_empty(text) and "".join(text.split()) != "[]" and not is_empty(replaced):
+        raise EmptyVariable(
+            f"environment: {name} is empty ({text!r}) and would replace {where}; give it a value ([] clears a list), "
+            "unset it, or delete the key"
+        )
+    return text

@@ -21,6 +21,7 @@ from raclette.cli.shared_options import DEFAULT_RPC, Rpc
 from raclette.compiler.machine_code import disable_compiled_code
 from raclette.ledgers import ledger_of
 from raclette.live.config import NodeConfigFile, load_config
+from raclette.live.config_environment import EmptyVariable
 from raclette.live.open_database import block_as_kept, read_genesis
 from raclette.node.database_check import CheckedChain, examine, open_subject
 from raclette.primitives.errors import ConfigError, StoreDamaged
@@ -253,11 +254,13 @@ def matching_genesis(database: Path, given: Path | None, store: RocksStore, iden
 
 
 def settings_nearby(database: Path) -> NodeConfigFile:
-    """Return the settings of a readable node.toml nearby, else the defaults."""
+    """Return the settings of a readable node.toml nearby, else the defaults. Raises EmptyVariable."""
     for folder in _folders(database.resolve()):
         if (folder / "node.toml").exists():
             try:
                 return load_config(NodeConfigFile, folder / "node.toml")
+            except EmptyVariable:
+                raise
             except ConfigError:
                 break
     return NodeConfigFile()
