@@ -19,6 +19,7 @@ from raclette.rpc.parameter_types import (
     read_data,
     read_hash,
     read_list,
+    read_object,
     read_quantity,
 )
 from raclette.rpc.render import header_json, hex_data
@@ -105,8 +106,7 @@ class Drafting:
 
 
 def _read_attributes(value: Any) -> Attributes:
-    if not isinstance(value, dict):
-        raise ValueError("not an object")
+    value = read_object(value, ("withdrawals", "timestamp", "suggestedFeeRecipient", "prevRandao"))
     if value.get("withdrawals"):
         raise ValueError("withdrawals: there are none here")
     return Attributes(

@@ -2,7 +2,7 @@
 
 import platform
 import secrets
-from collections.abc import Awaitable, Callable, Mapping
+from collections.abc import Awaitable, Callable
 from dataclasses import replace
 from functools import wraps
 from typing import Any, NamedTuple
@@ -15,13 +15,12 @@ from raclette.dev.console import overhear
 from raclette.dev.fork.genesis import begin
 from raclette.dev.fork.node import Elsewhere, OtherNode
 from raclette.dev.method_prefixes import publish
-from raclette.dev.parameter_types import ANYTHING
 from raclette.dev.plan import Plan, make_genesis
 from raclette.ledgers.evm.overrides import suppose
 from raclette.primitives.errors import ConfigError
 from raclette.rpc.errors import invalid_parameters, refusal
 from raclette.rpc.methods.fees import gas_price
-from raclette.rpc.parameter_types import BOOLEAN, TEXT
+from raclette.rpc.parameter_types import BOOLEAN, TEXT, Kind, read_object
 from raclette.rpc.render import hex_data
 from raclette.rpc.table import Context, MethodTable, Parameter
 from raclette.store.memory import MemoryStore
@@ -128,9 +127,8 @@ class About:
         except (ConfigError, Elsewhere) as wrong:
             raise _refusal(wrong) from None
 
-    async def reset(self, context: Context, options: Any) -> None:
+    async def reset(self, context: Context, wanted: Forking | None) -> None:
         """Reset to an empty chain, or to a fork given as `{"forking": {"jsonRpcUrl": …, "blockNumber": …}}`."""
-        wanted = _read(options)
         if wanted == Forking() and self._dev.origin is None:  # viem sends empty fork options by default
             wanted = None
         dev = self._dev
@@ -170,23 +168,24 @@ class About:
         publish(table, "anvil hardhat", "metadata", self.metadata, returns="object")
         publish(table, "anvil hardhat", "setLoggingEnabled", self.set_logging, Parameter("wanted", BOOLEAN))
         publish(table, "anvil", "setRpcUrl", self.set_url, Parameter("url", TEXT))
-        publish(table, "anvil hardhat", "reset", self.reset, Parameter("options", ANYTHING, None))
+        publish(table, "anvil hardhat", "reset", self.reset, Parameter("options", FORKING, None))
 
 
 def _refusal(wrong: ConfigError | Elsewhere) -> Exception:
     return refusal(wrong) if isinstance(wrong, Elsewhere) else invalid_parameters(f"invalid argument 0: {wrong}")
 
 
-def _read(options: Any) -> Forking | None:
-    """Parse the reset options; None means no fork. Raises RpcError."""
+def _read_forking(options: Any) -> Forking | None:
+    """Parse the reset options; None means no fork. Raises ValueError."""
     if not options:
         return None
-    wanted = options.get("forking", options) if isinstance(options, Mapping) else None
-    if not isinstance(wanted, Mapping):
-        raise invalid_parameters('invalid argument 0: accepted: {"forking": {"jsonRpcUrl": …, "blockNumber": …}}')
-    url, block = wanted.get("jsonRpcUrl"), wanted.get("blockNumber")
-    try:
-        number = None if block is None else quantity(block, "forking.blockNumber", high=UINT64_MAX)
-    except ConfigError as wrong:
-        raise invalid_parameters(f"invalid argument 0: {wrong}") from None
+    wanted = read_object(options, ("forking",)).get("forking", options) if isinstance(options, dict) else None
+    if not isinstance(wanted, dict):
+        raise ValueError('accepted: {"forking": {"jsonRpcUrl": …, "blockNumber": …}}')
+    fields = read_object(wanted, ("jsonRpcUrl", "blockNumber"))
+    url, block = fields.get("jsonRpcUrl"), fields.get("blockNumber")
+    number = None if block is None else quantity(block, "forking.blockNumber", high=UINT64_MAX)
     return Forking(None if url is None else str(url), number)
+
+
+FORKING = Kind("forking", "An object with `jsonRpcUrl` and `blockNumber`, alone or under `forking`.", _read_forking, {})

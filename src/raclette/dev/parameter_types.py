@@ -6,7 +6,7 @@ from typing import Any, NamedTuple
 from raclette.chain.genesis import GAS_LIMIT_DEFAULT, GAS_LIMIT_MIN, UINT64_MAX, UINT256_MAX, quantity
 from raclette.chain.transaction import CHAIN_ID_MAX
 from raclette.ledgers.evm.ledger import GAS_LIMIT_MAX
-from raclette.rpc.parameter_types import Kind, read_call, read_data
+from raclette.rpc.parameter_types import Kind, read_call, read_data, read_object
 
 # What fits into a block's header, with room to go on.
 TIME_MAX = 2**62
@@ -36,7 +36,8 @@ def _read_wanted(value: Any) -> Wanted:
     """Parse a timestamp, or an object with `timestamp` and `blocks`."""
     if not isinstance(value, dict):
         return Wanted(_up_to(TIME_MAX)(value))
-    timestamp, blocks = value.get("timestamp"), value.get("blocks")
+    fields = read_object(value, ("timestamp", "blocks"))
+    timestamp, blocks = fields.get("timestamp"), fields.get("blocks")
     return Wanted(
         None if timestamp is None else _up_to(TIME_MAX)(timestamp), 1 if blocks is None else _up_to(BLOCKS_MAX)(blocks)
     )

@@ -17,7 +17,16 @@ from raclette.rpc.encoding import encode_to_keep
 from raclette.rpc.errors import LIMIT_EXCEEDED, RESPONSE_TOO_LARGE, RpcError, invalid_parameters, server_error
 from raclette.rpc.index_queries import blocks_mentioning, index_of
 from raclette.rpc.lookup import Lookup, has_contracts, movable_from, on_branch, require_header
-from raclette.rpc.parameter_types import LATEST, BlockRef, Kind, read_address, read_block, read_hash, read_list
+from raclette.rpc.parameter_types import (
+    LATEST,
+    BlockRef,
+    Kind,
+    read_address,
+    read_block,
+    read_hash,
+    read_list,
+    read_object,
+)
 from raclette.rpc.render import gas_used, log_json, receipt_text
 from raclette.rpc.table import Context
 
@@ -253,8 +262,7 @@ async def encode_receipt(
 
 def read_wanted(value: Any) -> LogCriteria:
     """Parse `address` (one or several) and `topics`. Raises ValueError."""
-    if not isinstance(value, dict):
-        raise ValueError("not an object")
+    value = read_object(value, ("address", "topics"))
     topics = value.get("topics") or []
     if not isinstance(topics, list) or len(topics) > TOPICS_MAX:
         raise ValueError(f"topics: not an array of at most {TOPICS_MAX}")
@@ -280,7 +288,8 @@ def _read_choice(value: Any, read: Any, name: str) -> frozenset[bytes]:
 def read_search(value: Any) -> Search:
     """Parse a log filter with `fromBlock` and `toBlock`, or `blockHash`. Raises ValueError."""
     wanted = read_wanted(value)
-    first, last, block_hash = (value.get(name) for name in ("fromBlock", "toBlock", "blockHash"))
+    names = ("fromBlock", "toBlock", "blockHash")
+    first, last, block_hash = map(read_object(value, names).get, names)
     if block_hash is None:
         return Search(wanted, _read_end(first, "fromBlock"), _read_end(last, "toBlock"))
     if first is not None or last is not None:

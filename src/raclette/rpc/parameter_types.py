@@ -4,9 +4,9 @@ Source: EIP-1474 (quantities and data), EIP-1898 (blocks by object).
 """
 
 import re
-from collections.abc import Callable
+from collections.abc import Callable, Collection
 from dataclasses import dataclass
-from typing import Any
+from typing import Any, TypeVar
 
 from raclette.chain.block import Block
 from raclette.chain.header import ADDRESS_BYTES
@@ -18,6 +18,9 @@ UINT256_MAX = 2**256 - 1
 BLOBS_MAX = 128
 TAGS = ("earliest", "latest", "pending", "safe", "finalized")
 _HEX = re.compile(r"[0-9a-fA-F]*")
+
+K = TypeVar("K")
+V = TypeVar("V")
 
 
 @dataclass(frozen=True, slots=True)
@@ -45,6 +48,41 @@ LATEST = BlockRef(tag="latest")
 PENDING = BlockRef(tag="pending")
 # For estimates that name no block: whichever block comes next.
 NEXT = BlockRef(tag="next")
+
+
+def read_object(value: Any, names: Collection[str]) -> dict[str, Any]:
+    """Return the fields `names` of an object, whose keys match in any letter case, as in geth.
+
+    Also corrects the spelling in `value`, so that a forwarded request means the same to any node. Raises ValueError,
+    also for two spellings with different values, of which geth would take the last.
+    """
+    if not isinstance(value, dict):
+        raise ValueError("not an object")
+    if others := [key for key in value if key not in names]:
+        spellings = {_folded(name): name for name in names}
+        for key in others:
+            if name := spellings.get(_folded(key)):
+                item = value.pop(key)
+                if value.setdefault(name, item) != item:
+                    raise ValueError(f"{name} is given twice with different values, once as {key}")
+    return {name: item for name, item in value.items() if name in names}
+
+
+def _folded(key: str) -> str:
+    """Fold letter case as Go's JSON decoder does: the long s is an s, but unlike in `casefold` the sharp s is not."""
+    return key.lower().replace("\N{LATIN SMALL LETTER LONG S}", "s")
+
+
+def read_map(value: Any, read_key: Callable[[Any], K], read_item: Callable[[Any], V]) -> dict[K, V]:
+    """Parse an object whose keys are data, such as addresses. Two spellings of a key must have the same value."""
+    if not isinstance(value, dict):
+        raise ValueError("not an object")
+    found: dict[K, V] = {}
+    for text, given in value.items():
+        item = read_item(given)
+        if found.setdefault(read_key(text), item) != item:
+            raise ValueError(f"{text} is given twice with different values")
+    return found
 
 
 def read_data(value: Any) -> bytes:
@@ -129,17 +167,18 @@ def read_block(value: Any) -> BlockRef:
 
 
 def _read_block_object(value: dict[str, Any]) -> BlockRef:
-    if "blockHash" in value and "blockNumber" in value:
+    fields = read_object(value, ("blockHash", "blockNumber", "requireCanonical"))
+    number, block_hash = fields.get("blockNumber"), fields.get("blockHash")
+    if block_hash is not None and number is not None:
         raise ValueError("cannot specify both BlockHash and BlockNumber, choose one or the other")
-    if "blockNumber" in value:
-        inner = value["blockNumber"]
-        return BlockRef(tag=inner) if inner in TAGS else BlockRef(number=read_quantity(inner, UINT64_MAX))
-    if "blockHash" not in value:
+    if number is not None:
+        return BlockRef(tag=number) if number in TAGS else BlockRef(number=read_quantity(number, UINT64_MAX))
+    if block_hash is None:
         raise ValueError("invalid arguments; neither block nor hash specified")
-    canonical = value.get("requireCanonical", False)
+    canonical = fields.get("requireCanonical", False)
     if not isinstance(canonical, bool):
         raise ValueError("requireCanonical is not a boolean")
-    return BlockRef(hash=read_hash(value["blockHash"]), canonical=canonical)
+    return BlockRef(hash=read_hash(block_hash), canonical=canonical)
 
 
 def read_boolean(value: Any) -> bool:
@@ -194,12 +233,12 @@ _CALL_READERS: dict[str, Callable[[Any], Any]] = {
     "input": read_data,
     "chainId": read_field,
 }
+_CALL_KEYS = frozenset((*_CALL_READERS, "accessList", "blobVersionedHashes", "authorizationList"))
 
 
 def read_call(value: Any) -> dict[str, Any]:
     """Parse a transaction object. Null and unknown fields are dropped as in geth; `data` becomes `input`."""
-    if not isinstance(value, dict):
-        raise ValueError("not an object")
+    value = read_object(value, _CALL_KEYS)
     call: dict[str, Any] = {}
     for name, read in _CALL_READERS.items():
         if value.get(name) is not None:
@@ -227,10 +266,11 @@ def _read_access_list(value: Any) -> tuple[tuple[bytes, tuple[bytes, ...]], ...]
         raise ValueError("accessList: not an array")
     entries = []
     for item in value:
-        if not isinstance(item, dict) or not isinstance(item.get("storageKeys"), list):
+        fields = read_object(item, ("address", "storageKeys")) if isinstance(item, dict) else {}
+        if not isinstance(fields.get("storageKeys"), list):
             raise ValueError("accessList: not an array of {address, storageKeys}")
-        slots = tuple(read_hash(slot) for slot in item["storageKeys"])
-        entries.append((read_address(item.get("address")), slots))
+        slots = tuple(read_hash(slot) for slot in fields["storageKeys"])
+        entries.append((read_address(fields.get("address")), slots))
     return tuple(entries)
 
 
@@ -238,13 +278,14 @@ def _read_authorizations(value: Any) -> tuple[SignedAuthorization, ...]:
     if not isinstance(value, list) or not all(isinstance(item, dict) for item in value):
         raise ValueError("authorizationList: not an array of {chainId, address, nonce, yParity, r, s}")
     numbers = ("nonce", "yParity", "r", "s")
+    items = (read_object(item, ("chainId", "address", *numbers)) for item in value)
     return tuple(
         SignedAuthorization(
             read_quantity(item.get("chainId")),
             read_address(item.get("address")),
             *(read_quantity(item.get(name)) for name in numbers),
         )
-        for item in value
+        for item in items
     )
 
 

@@ -144,7 +144,13 @@ def _kinds(methods: Iterable[Method]) -> str:
         for parameter in method.parameters:
             used.setdefault(parameter.kind.name, parameter.kind)
     rows = "\n".join(f"- **{name}**: {used[name].about}" for name in sorted(used))
-    return f"## Parameter types\n\n{rows}\n"
+    return f"""## Parameter types
+
+As in geth, the keys of an object match in any letter case. Two spellings of one key with different values are refused.
+The keys of typed data, and those of the request itself (`method`, `params`), must be exact.
+
+{rows}
+"""
 
 
 def signature(method: Method) -> str:

@@ -27,7 +27,7 @@ from raclette.rpc.config import RpcLimits
 from raclette.rpc.errors import INTERNAL_ERROR, INVALID_PARAMETERS, TOO_MANY, RpcError, invalid_parameters
 from raclette.rpc.lookup import ContractLedger
 from raclette.rpc.overrides import read_accounts, read_block_fields, rearranged
-from raclette.rpc.parameter_types import Kind, read_boolean, read_call, read_list
+from raclette.rpc.parameter_types import Kind, read_boolean, read_call, read_list, read_object
 from raclette.rpc.pending import draft
 from raclette.rpc.read_only_calls import failure_of, unsigned_transaction
 from raclette.rpc.render import block_json, hex_data, log_json, transaction_json
@@ -237,6 +237,7 @@ def _calls_json(block: Block, done: Sequence[_Done]) -> list[dict[str, Any]]:
 def _read_step(value: Any) -> Step:
     if not isinstance(value, dict):
         raise ValueError("blockStateCalls: not an array of objects")
+    value = read_object(value, ("stateOverrides", "blockOverrides", "calls"))
     return Step(
         read_accounts(value.get("stateOverrides") or {}),
         read_block_fields(value.get("blockOverrides") or {}),
@@ -249,8 +250,7 @@ _SWITCHES = ("validation", "returnFullTransactions", "traceTransfers")
 
 def read_plan(value: Any) -> Plan:
     """Parse a simulation request. Raises ValueError."""
-    if not isinstance(value, dict):
-        raise ValueError("not an object")
+    value = read_object(value, ("blockStateCalls", *_SWITCHES))
     steps = value.get("blockStateCalls")
     if not steps:
         raise invalid_parameters("empty input")

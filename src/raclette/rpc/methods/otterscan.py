@@ -20,7 +20,17 @@ from raclette.rpc.errors import invalid_parameters, server_error
 from raclette.rpc.index_queries import IndexHit, find, first_of, full_receipt, short_receipt
 from raclette.rpc.logs import SEARCH, FoundLogs, Search
 from raclette.rpc.lookup import find_block, find_header, has_contracts, not_found, on_branch, require_header
-from raclette.rpc.parameter_types import ADDRESS, COUNT, HASH, LATEST, BlockRef, Kind, read_block, read_count
+from raclette.rpc.parameter_types import (
+    ADDRESS,
+    COUNT,
+    HASH,
+    LATEST,
+    BlockRef,
+    Kind,
+    read_block,
+    read_count,
+    read_object,
+)
 from raclette.rpc.render import block_json, gas_used, header_json, hex_data, price_paid, transaction_json
 from raclette.rpc.table import Context, MethodTable, Parameter
 from raclette.rpc.traces.calls import CallTree
@@ -336,9 +346,8 @@ def _read_page_size(value: Any) -> int:
 
 
 def _read_options(value: Any) -> dict[str, int]:
-    if not isinstance(value, dict):
-        raise ValueError("not an object")
-    return {name: read_count(value[name]) for name in ("logCount", "blockCount") if value.get(name) is not None}
+    fields = read_object(value, ("logCount", "blockCount"))
+    return {name: read_count(count) for name, count in fields.items() if count is not None}
 
 
 HEIGHT = Kind("height", "As `block`, or a plain JSON number.", _read_height, 0)

@@ -20,6 +20,7 @@ from raclette.rpc.parameter_types import (
     read_block,
     read_count,
     read_list,
+    read_object,
 )
 from raclette.rpc.read_only_calls import make_question
 from raclette.rpc.render import hex_data
@@ -102,8 +103,7 @@ async def trace_call(context: Context, fields: Mapping[str, Any], wanted: Sequen
 
 
 def _read_search(value: Any) -> Search:
-    if not isinstance(value, dict):
-        raise ValueError("not an object")
+    value = read_object(value, ("fromBlock", "toBlock", "fromAddress", "toAddress", "mode", "after", "count"))
     mode, count = value.get("mode") or _MODES[0], value.get("count")
     if mode not in _MODES:
         raise ValueError(f"mode: {mode!r:.80}; accepted: {', '.join(_MODES)}")

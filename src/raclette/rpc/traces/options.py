@@ -5,7 +5,7 @@ from typing import Any, NamedTuple
 
 from raclette.ledgers.evm.overrides import AccountOverride
 from raclette.rpc.overrides import read_accounts, read_block_fields
-from raclette.rpc.parameter_types import Kind, read_boolean, read_count
+from raclette.rpc.parameter_types import Kind, read_boolean, read_count, read_object
 from raclette.rpc.traces.calls import call_tracer, selector_tracer
 from raclette.rpc.traces.parity import flat_call_tracer
 from raclette.rpc.traces.replay import Tracer
@@ -18,8 +18,7 @@ STEPS: Tracer = step_tracer(StepOptions())
 
 def _switches(options: Any, names: Sequence[str]) -> list[bool]:
     """Read the named booleans, false by default. Other fields are ignored, as in geth."""
-    if not isinstance(options, dict):
-        raise ValueError("not an object")
+    options = read_object(options, names)
     found = []
     for name in names:
         try:
@@ -34,6 +33,7 @@ def read_tracer(value: Any) -> Tracer:
     no_stack, no_storage, memory, returned = _switches(
         value, ("disableStack", "disableStorage", "enableMemory", "enableReturnData")
     )
+    value = read_object(value, ("tracer", "tracerConfig", "limit"))
     name, options = value.get("tracer") or "", value.get("tracerConfig") or {}
     if name == CALLS:
         only_top, with_logs = _switches(options, ("onlyTopCall", "withLog"))
@@ -66,6 +66,7 @@ class CallOptions(NamedTuple):
 def read_call_options(value: Any) -> CallOptions:
     """Read the options of `read_tracer` plus `stateOverrides`, `blockOverrides` and `txIndex`."""
     tracer = read_tracer(value)
+    value = read_object(value, ("stateOverrides", "blockOverrides", "txIndex"))
     accounts, block = value.get("stateOverrides") or {}, value.get("blockOverrides") or {}
     index = None if value.get("txIndex") is None else read_count(value["txIndex"])
     return CallOptions(tracer, read_accounts(accounts), read_block_fields(block), index)
