@@ -24,7 +24,7 @@ from raclette.rpc.parameter_types import (
 )
 from raclette.rpc.render import header_json, hex_data
 from raclette.rpc.simulation import why_unfit
-from raclette.rpc.table import Context, MethodTable, Parameter
+from raclette.rpc.table import Context, MethodTable, Parameter, Reads
 
 # Transactions in one such block.
 TRANSACTIONS_MAX = 5_000
@@ -97,6 +97,7 @@ class Drafting:
         """Add this method."""
         table.add(
             "testing_buildBlockV1",
+            Reads.NODE,
             Parameter("parent", HASH),
             Parameter("attributes", ATTRIBUTES),
             Parameter("transactions", RAWS, None),

@@ -22,7 +22,7 @@ from raclette.rpc.errors import invalid_parameters, refusal
 from raclette.rpc.methods.fees import gas_price
 from raclette.rpc.parameter_types import BOOLEAN, TEXT, Kind, read_object
 from raclette.rpc.render import hex_data
-from raclette.rpc.table import Context, MethodTable, Parameter
+from raclette.rpc.table import Context, MethodTable, Parameter, Reads
 from raclette.store.memory import MemoryStore
 from raclette.version import VERSION
 
@@ -161,7 +161,7 @@ class About:
 
     def register(self, table: MethodTable) -> None:
         """Add these methods."""
-        table.add("web3_clientVersion", returns="text")(self.client_version)
+        table.add("web3_clientVersion", Reads.NODE, returns="text")(self.client_version)
         asked = table.methods["eth_call"]
         table.methods["eth_call"] = replace(asked, handler=self.listening(asked.handler))
         publish(table, "anvil", "nodeInfo", self.node_info, returns="object")

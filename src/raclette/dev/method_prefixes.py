@@ -6,7 +6,7 @@ from functools import wraps
 from inspect import isawaitable
 from typing import Any
 
-from raclette.rpc.table import MethodTable, Parameter
+from raclette.rpc.table import MethodTable, Parameter, Reads
 
 
 def publish(
@@ -20,7 +20,7 @@ def publish(
     """Register `TOOL_name` for each of `tools`. An empty result is null for Anvil, true for the others."""
     for tool in tools.split():
         answer = handler if tool == "anvil" else _confirmed(handler)
-        table.add(f"{tool}_{name}", *parameters, returns=returns)(answer)
+        table.add(f"{tool}_{name}", Reads.NODE, *parameters, returns=returns)(answer)
 
 
 def lend_names(table: MethodTable) -> None:

@@ -18,7 +18,7 @@ from raclette.rpc.errors import refusal, server_error
 from raclette.rpc.methods.fees import bid
 from raclette.rpc.parameter_types import ADDRESS, BOOLEAN, CALL, DATA
 from raclette.rpc.render import hex_data, transaction_json
-from raclette.rpc.table import Context, MethodTable, Parameter
+from raclette.rpc.table import Context, MethodTable, Parameter, Reads
 
 
 class Signing:
@@ -122,19 +122,21 @@ class Signing:
         """Add these methods."""
         address, message = Parameter("address", ADDRESS), Parameter("message", DATA)
         add: Callable[..., Any] = table.add
-        add("eth_accounts", returns="array of addresses")(self.accounts)
-        add("eth_sendTransaction", Parameter("transaction", CALL), returns="hash")(self.send)
-        add("eth_sendUnsignedTransaction", Parameter("transaction", CALL), returns="hash")(self.send_unsigned)
-        add("eth_signTransaction", Parameter("transaction", CALL), returns="object")(self.sign_only)
-        add("eth_sign", address, message, returns="data")(self.sign)
+        add("eth_accounts", Reads.NODE, returns="array of addresses")(self.accounts)
+        add("eth_sendTransaction", Reads.NODE, Parameter("transaction", CALL), returns="hash")(self.send)
+        add("eth_sendUnsignedTransaction", Reads.NODE, Parameter("transaction", CALL), returns="hash")(
+            self.send_unsigned
+        )
+        add("eth_signTransaction", Reads.NODE, Parameter("transaction", CALL), returns="object")(self.sign_only)
+        add("eth_sign", Reads.NODE, address, message, returns="data")(self.sign)
         password = Parameter("password", ANYTHING, None)
-        add("personal_sign", message, address, password, returns="data")(self.sign_personal)
+        add("personal_sign", Reads.NODE, message, address, password, returns="data")(self.sign_personal)
         for name in ("eth_signTypedData", "eth_signTypedData_v3", "eth_signTypedData_v4"):
-            add(name, address, Parameter("typed", ANYTHING), returns="data")(self.sign_typed)
+            add(name, Reads.NODE, address, Parameter("typed", ANYTHING), returns="data")(self.sign_typed)
         both, wanted = "anvil hardhat", Parameter("wanted", BOOLEAN)
         publish(table, both, "impersonateAccount", self.impersonate, address)
         publish(table, both, "stopImpersonatingAccount", self.stop_impersonating, address)
         # Ganache's names. Brownie uses the first for any chain that it has not started itself.
-        add("evm_unlockUnknownAccount", address, returns="null")(self.impersonate)
-        add("evm_lockUnknownAccount", address, returns="null")(self.stop_impersonating)
+        add("evm_unlockUnknownAccount", Reads.NODE, address, returns="null")(self.impersonate)
+        add("evm_lockUnknownAccount", Reads.NODE, address, returns="null")(self.stop_impersonating)
         publish(table, both, "autoImpersonateAccount", self.impersonate_all, wanted)

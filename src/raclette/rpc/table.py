@@ -3,6 +3,7 @@
 import inspect
 from collections.abc import Callable
 from dataclasses import dataclass
+from enum import Enum, auto
 from typing import TYPE_CHECKING, Any, Protocol
 
 from raclette.node.view import NodeView
@@ -18,6 +19,30 @@ if TYPE_CHECKING:
 
 REQUIRED: Any = object()
 Handler = Callable[..., Any]
+
+
+class Reads(Enum):
+    """What a method reads if it does not search history. A fork forwards the request if that is the forked node's."""
+
+    NODE = auto()  # the node's head, mempool or settings, or what no other client serves; never forwarded
+    BLOCK = auto()  # the block that a parameter names
+    TRANSACTION = auto()  # the transaction that a parameter names
+    STATE = auto()  # the state after the block that a parameter names
+    PROOF = auto()  # that state with its trie
+
+
+class Finds(Enum):
+    """What a method finds if it searches history. A fork joins each kind of result with the forked node's."""
+
+    LOGS = auto()
+    FILTER_LOGS = auto()
+    NEWEST_LOGS = auto()
+    FEES = auto()
+    CALLS = auto()
+    OLDER_TRANSACTIONS = auto()
+    NEWER_TRANSACTIONS = auto()
+    ONE_TRANSACTION = auto()
+    OWN = auto()  # what no other client serves; on a fork it covers the local blocks
 
 
 @dataclass(frozen=True, slots=True)
@@ -42,6 +67,7 @@ class Method:
     example: Any
     # Indices of parameters that may name the pending block, which must be built first.
     blocks: tuple[int, ...] = ()
+    reads: Reads | Finds = Reads.NODE
 
     @property
     def about(self) -> str:
@@ -125,12 +151,14 @@ class MethodTable:
         self.methods: dict[str, Method] = {}
         self.withheld: frozenset[str] = frozenset()
 
-    def add(self, name: str, *parameters: Parameter, returns: str, example: Any = None) -> Callable[[Handler], Handler]:
-        """Return a decorator that registers a handler as `name`."""
+    def add(
+        self, name: str, reads: Reads | Finds, *parameters: Parameter, returns: str, example: Any = None
+    ) -> Callable[[Handler], Handler]:
+        """Return a decorator that registers a handler as `name`; `reads` declares whether it searches history."""
 
         def register(handler: Handler) -> Handler:
             blocks = tuple(place for place, parameter in enumerate(parameters) if parameter.kind is BLOCK)
-            self.methods[name] = Method(name, parameters, returns, handler, example, blocks)
+            self.methods[name] = Method(name, parameters, returns, handler, example, blocks, reads)
             return handler
 
         return register

@@ -10,7 +10,7 @@ from raclette.primitives.errors import Pruned
 from raclette.rpc.methods import method_table
 from raclette.rpc.parameter_types import COUNT, HASH
 from raclette.rpc.render import hex_data
-from raclette.rpc.table import Context, MethodTable, Parameter
+from raclette.rpc.table import Context, MethodTable, Parameter, Reads
 
 ALLOWED = (
     "eth_estimateGas",
@@ -60,5 +60,7 @@ def page_methods(genesis_hash: bytes) -> MethodTable:
 
     table, of_node = MethodTable(), method_table().methods
     table.methods = {name: of_node[name] for name in (*ALLOWED, *FOR_LINKS)}
-    table.add("page_chain", Parameter("number", COUNT, 0), Parameter("hash", HASH, None), returns="object")(chain)
+    table.add("page_chain", Reads.NODE, Parameter("number", COUNT, 0), Parameter("hash", HASH, None), returns="object")(
+        chain
+    )
     return table

@@ -1,16 +1,26 @@
 """Searches of calls and transactions on a fork: the forked node's results up to the fork block, then the local ones."""
 
-from collections.abc import Awaitable, Callable, Sequence
+from collections.abc import Awaitable, Callable, Iterator, Sequence
 from dataclasses import dataclass
 from typing import Any
 
 from raclette.rpc.errors import RpcError
+from raclette.rpc.logs import Search
 from raclette.rpc.parameter_types import BlockRef
 from raclette.rpc.render import hex_data
 
 # Error codes with which providers refuse a method that they lack.
 _UNSUPPORTED = (-32600, -32601, -32004)
 _LISTS = ("txs", "receipts")
+
+
+def ranges_back(what: Search, first: int, last: int) -> Iterator[Search]:
+    """Split a search into ranges, the newest first. Their length doubles, since providers refuse long ones."""
+    length = 1
+    while last >= first:
+        yield what._replace(first=BlockRef(number=max(first, last - length + 1)), last=BlockRef(number=last))
+        last -= length
+        length *= 2
 
 
 @dataclass(frozen=True)

@@ -18,7 +18,7 @@ from raclette.rpc.render import (
     transaction_text,
     without_author,
 )
-from raclette.rpc.table import Context, MethodTable, Parameter
+from raclette.rpc.table import Context, MethodTable, Parameter, Reads
 
 # Receipts without logs that are encoded between two yields: a fifth of a millisecond.
 RECEIPTS_PER_TURN = 32
@@ -123,21 +123,31 @@ def register(table: MethodTable) -> None:
     block, block_hash, index = Parameter("block", BLOCK), Parameter("hash", HASH), Parameter("index", INDEX)
     full = Parameter("full", BOOLEAN, False)
     add = table.add
-    add("eth_blockNumber", returns="quantity", example="0x10")(block_number)
-    add("eth_getBlockByNumber", block, full, returns="block or null", example=_BLOCK_EXAMPLE)(block_by_ref)
-    add("eth_getBlockByHash", block_hash, full, returns="block or null", example=_BLOCK_EXAMPLE)(block_by_hash)
-    add("eth_getBlockTransactionCountByNumber", block, returns="quantity or null", example="0x2")(transaction_count)
-    add("eth_getBlockTransactionCountByHash", block_hash, returns="quantity or null", example="0x2")(
+    add("eth_blockNumber", Reads.NODE, returns="quantity", example="0x10")(block_number)
+    add("eth_getBlockByNumber", Reads.BLOCK, block, full, returns="block or null", example=_BLOCK_EXAMPLE)(block_by_ref)
+    add("eth_getBlockByHash", Reads.BLOCK, block_hash, full, returns="block or null", example=_BLOCK_EXAMPLE)(
+        block_by_hash
+    )
+    add("eth_getBlockTransactionCountByNumber", Reads.BLOCK, block, returns="quantity or null", example="0x2")(
+        transaction_count
+    )
+    add("eth_getBlockTransactionCountByHash", Reads.BLOCK, block_hash, returns="quantity or null", example="0x2")(
         transaction_count_by_hash
     )
-    add("eth_getUncleCountByBlockNumber", block, returns="quantity or null", example="0x0")(uncle_count)
-    add("eth_getUncleCountByBlockHash", block_hash, returns="quantity or null", example="0x0")(uncle_count_by_hash)
-    add("eth_getBlockReceipts", block, returns="array of receipts, or null", example=[{"status": "0x1", "…": "…"}])(
-        block_receipts
+    add("eth_getUncleCountByBlockNumber", Reads.BLOCK, block, returns="quantity or null", example="0x0")(uncle_count)
+    add("eth_getUncleCountByBlockHash", Reads.BLOCK, block_hash, returns="quantity or null", example="0x0")(
+        uncle_count_by_hash
     )
-    add("eth_getTransactionByBlockNumberAndIndex", block, index, returns="transaction or null")(
+    add(
+        "eth_getBlockReceipts",
+        Reads.BLOCK,
+        block,
+        returns="array of receipts, or null",
+        example=[{"status": "0x1", "…": "…"}],
+    )(block_receipts)
+    add("eth_getTransactionByBlockNumberAndIndex", Reads.BLOCK, block, index, returns="transaction or null")(
         transaction_by_ref_and_index
     )
-    add("eth_getTransactionByBlockHashAndIndex", block_hash, index, returns="transaction or null")(
+    add("eth_getTransactionByBlockHashAndIndex", Reads.BLOCK, block_hash, index, returns="transaction or null")(
         transaction_by_hash_and_index
     )

@@ -21,7 +21,7 @@ from raclette.rpc.read_only_calls import ReadOnlyCall, estimate, failure_of, fin
 from raclette.rpc.render import access_list_json, hex_data
 from raclette.rpc.simulation import PLAN, Plan, Simulation
 from raclette.rpc.state_snapshots import StateSnapshot
-from raclette.rpc.table import Context, MethodTable, Parameter
+from raclette.rpc.table import Context, MethodTable, Parameter, Reads
 
 Fields = Mapping[str, Any]
 Accounts = Mapping[bytes, AccountOverride]
@@ -208,9 +208,10 @@ def register(table: MethodTable) -> None:
     overrides = Parameter("accounts", ACCOUNTS, {})
     surroundings = Parameter("fields", BLOCK_FIELDS, {})
     add = table.add
-    add("eth_call", asked, block, overrides, surroundings, returns="data", example="0x")(call)
+    add("eth_call", Reads.STATE, asked, block, overrides, surroundings, returns="data", example="0x")(call)
     add(
         "eth_estimateGas",
+        Reads.STATE,
         asked,
         Parameter("block", BLOCK, NEXT),
         overrides,
@@ -220,10 +221,13 @@ def register(table: MethodTable) -> None:
     )(estimate_gas)
     add(
         "eth_createAccessList",
+        Reads.STATE,
         asked,
         block,
         overrides,
         returns="object",
         example={"accessList": [], "gasUsed": "0x5208"},
     )(create_access_list)
-    add("eth_simulateV1", Parameter("plan", PLAN), block, returns="array of blocks, each with `calls`")(simulate)
+    add("eth_simulateV1", Reads.STATE, Parameter("plan", PLAN), block, returns="array of blocks, each with `calls`")(
+        simulate
+    )

@@ -8,7 +8,7 @@ from raclette.ledgers.evm.forks import Fork
 from raclette.rpc.lookup import require_contracts, require_header
 from raclette.rpc.parameter_types import BLOCK, BlockRef
 from raclette.rpc.render import hex_data
-from raclette.rpc.table import Context, MethodTable, Parameter
+from raclette.rpc.table import Context, MethodTable, Parameter, Reads
 
 # Names of the precompiles. Source: EIP-7910.
 _NAMES = {
@@ -106,7 +106,7 @@ def access_list(context: Context, ref: BlockRef) -> None:
 
 def register(table: MethodTable) -> None:
     """Add this file's methods."""
-    table.add("eth_capabilities", returns="object")(capabilities)
-    table.add("eth_config", returns="object")(config)
-    table.add("eth_getBlockAccessList", Parameter("block", BLOCK), returns="null")(access_list)
-    table.add("debug_getBadBlocks", returns="array", example=[])(bad_blocks)
+    table.add("eth_capabilities", Reads.NODE, returns="object")(capabilities)
+    table.add("eth_config", Reads.NODE, returns="object")(config)
+    table.add("eth_getBlockAccessList", Reads.BLOCK, Parameter("block", BLOCK), returns="null")(access_list)
+    table.add("debug_getBadBlocks", Reads.NODE, returns="array", example=[])(bad_blocks)

@@ -25,7 +25,7 @@ from raclette.rpc.index_queries import IndexHit, find, first_block, short_receip
 from raclette.rpc.parameter_types import ADDRESS, Kind, read_count, read_data
 from raclette.rpc.read_only_calls import make_question
 from raclette.rpc.render import hex_data, transaction_json
-from raclette.rpc.table import Context, MethodTable, Parameter
+from raclette.rpc.table import Context, Finds, MethodTable, Parameter
 
 # Maximum and default page size.
 PAGE_MAX = 100
@@ -163,6 +163,7 @@ def register(table: MethodTable) -> None:
     token, holder = Parameter("token", ADDRESS), Parameter("holder", ADDRESS)
     add(
         "raclette_transactionsOf",
+        Finds.OWN,
         Parameter("address", ADDRESS),
         cursor,
         count,
@@ -170,12 +171,19 @@ def register(table: MethodTable) -> None:
         example={"transactions": ["…"], "receipts": ["…"], "next": None},
     )(transactions_of)
     history = {"entries": [{"block": 16, "kind": "payment", "direction": "in", "amount": "5", "…": "…"}], "next": None}
-    add("raclette_history", Parameter("address", ADDRESS), cursor, count, returns="object", example=history)(history_of)
+    add("raclette_history", Finds.OWN, Parameter("address", ADDRESS), cursor, count, returns="object", example=history)(
+        history_of
+    )
     transfers = {"transfers": [{"token": ADDRESS.example, "value": "0x5", "…": "…"}], "next": None}
-    add("raclette_tokenTransfers", token, cursor, count, returns="object", example=transfers)(transfers_of_token)
-    add("raclette_tokenTransfersOf", holder, cursor, count, returns="object", example=transfers)(transfers_of_holder)
+    add("raclette_tokenTransfers", Finds.OWN, token, cursor, count, returns="object", example=transfers)(
+        transfers_of_token
+    )
+    add("raclette_tokenTransfersOf", Finds.OWN, holder, cursor, count, returns="object", example=transfers)(
+        transfers_of_holder
+    )
     add(
         "raclette_tokensOf",
+        Finds.OWN,
         holder,
         behind,
         count,
@@ -184,6 +192,7 @@ def register(table: MethodTable) -> None:
     )(tokens_of)
     add(
         "raclette_holdersOf",
+        Finds.OWN,
         token,
         behind,
         count,

@@ -5,7 +5,7 @@ from typing import Any
 from raclette.primitives.errors import Refused
 from raclette.rpc.errors import refusal
 from raclette.rpc.parameter_types import ADDRESS, QUANTITY, TEXT
-from raclette.rpc.table import Context, MethodTable, Parameter
+from raclette.rpc.table import Context, MethodTable, Parameter, Reads
 
 
 async def fund(context: Context, address: bytes, amount: int, name: str, request: str) -> dict[str, Any]:
@@ -25,6 +25,7 @@ def register(table: MethodTable) -> None:
     """Add this file's methods."""
     table.add(
         "raclette_faucet",
+        Reads.NODE,
         Parameter("address", ADDRESS),
         Parameter("amount", QUANTITY, about="In wei.", example="0x15af1d78b58c40000"),
         Parameter("name", TEXT, "", about="The name that the account will register.", example="alice"),

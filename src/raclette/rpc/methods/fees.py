@@ -17,7 +17,7 @@ from raclette.rpc.encoding import ResultCache
 from raclette.rpc.lookup import has_accounts, in_memory, require_header
 from raclette.rpc.parameter_types import BLOCK, COUNT, PERCENTILES, BlockRef
 from raclette.rpc.render import BLOB_BASE_FEE, gas_used, price_paid
-from raclette.rpc.table import Context, MethodTable, Parameter
+from raclette.rpc.table import Context, Finds, MethodTable, Parameter, Reads
 
 # Above this mempool fill (percent), the suggested tip outbids the cheapest of the best transactions.
 BUSY_PERCENT = 50
@@ -185,12 +185,13 @@ def register(table: MethodTable) -> None:
         return await history.answer(context, count, newest, percentiles)
 
     fee_history.__doc__ = FeeHistory.answer.__doc__
-    table.add("eth_gasPrice", returns="quantity", example="0x0")(gas_price)
-    table.add("eth_baseFee", returns="quantity", example="0x7")(base_fee)
-    table.add("eth_blobBaseFee", returns="quantity", example="0x1")(blob_base_fee)
-    table.add("eth_maxPriorityFeePerGas", returns="quantity", example="0x0")(max_priority_fee)
+    table.add("eth_gasPrice", Reads.NODE, returns="quantity", example="0x0")(gas_price)
+    table.add("eth_baseFee", Reads.NODE, returns="quantity", example="0x7")(base_fee)
+    table.add("eth_blobBaseFee", Reads.NODE, returns="quantity", example="0x1")(blob_base_fee)
+    table.add("eth_maxPriorityFeePerGas", Reads.NODE, returns="quantity", example="0x0")(max_priority_fee)
     table.add(
         "eth_feeHistory",
+        Finds.FEES,
         Parameter("blocks", COUNT),
         Parameter("newest", BLOCK),
         Parameter("percentiles", PERCENTILES, None),

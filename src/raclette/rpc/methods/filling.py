@@ -13,7 +13,7 @@ from raclette.rpc.methods.fees import bid
 from raclette.rpc.parameter_types import CALL, NEXT
 from raclette.rpc.read_only_calls import unsigned_transaction
 from raclette.rpc.render import hex_data, transaction_json
-from raclette.rpc.table import Context, MethodTable, Parameter
+from raclette.rpc.table import Context, MethodTable, Parameter, Reads
 
 # Fields that only signed or included transactions have.
 _OF_OTHERS = ("blockHash", "blockNumber", "blockTimestamp", "transactionIndex", "hash", "v", "r", "s", "yParity")
@@ -45,4 +45,4 @@ async def _filled(context: Context, fields: Mapping[str, Any]) -> EthereumTransa
 
 def register(table: MethodTable) -> None:
     """Add this file's methods."""
-    table.add("eth_fillTransaction", Parameter("transaction", CALL), returns="object")(fill)
+    table.add("eth_fillTransaction", Reads.NODE, Parameter("transaction", CALL), returns="object")(fill)

@@ -6,7 +6,7 @@ from raclette.rpc.errors import server_error
 from raclette.rpc.filters import BlockFilter, LogFilter, PendingFilter
 from raclette.rpc.logs import SEARCH, Search, check_order, search
 from raclette.rpc.parameter_types import HASH, TEXT
-from raclette.rpc.table import Context, MethodTable, Parameter
+from raclette.rpc.table import Context, Finds, MethodTable, Parameter, Reads
 
 
 async def get_logs(context: Context, what: Search) -> list[Any]:
@@ -53,10 +53,10 @@ def register(table: MethodTable) -> None:
     some_id = "0x9ce59a13059e417087c02d3236a0b1cc"
     what, name = Parameter("search", SEARCH), Parameter("filter", TEXT, example=some_id)
     add = table.add
-    add("eth_getLogs", what, returns="array of logs", example=[])(get_logs)
-    add("eth_newFilter", what, returns="filter id", example=some_id)(new_filter)
-    add("eth_newBlockFilter", returns="filter id", example=some_id)(new_block_filter)
-    add("eth_newPendingTransactionFilter", returns="filter id", example=some_id)(new_pending_filter)
-    add("eth_getFilterChanges", name, returns="array", example=[HASH.example])(filter_changes)
-    add("eth_getFilterLogs", name, returns="array of logs", example=[])(filter_logs)
-    add("eth_uninstallFilter", name, returns="boolean", example=True)(uninstall_filter)
+    add("eth_getLogs", Finds.LOGS, what, returns="array of logs", example=[])(get_logs)
+    add("eth_newFilter", Reads.NODE, what, returns="filter id", example=some_id)(new_filter)
+    add("eth_newBlockFilter", Reads.NODE, returns="filter id", example=some_id)(new_block_filter)
+    add("eth_newPendingTransactionFilter", Reads.NODE, returns="filter id", example=some_id)(new_pending_filter)
+    add("eth_getFilterChanges", Reads.NODE, name, returns="array", example=[HASH.example])(filter_changes)
+    add("eth_getFilterLogs", Finds.FILTER_LOGS, name, returns="array of logs", example=[])(filter_logs)
+    add("eth_uninstallFilter", Reads.NODE, name, returns="boolean", example=True)(uninstall_filter)

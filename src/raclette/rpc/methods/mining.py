@@ -5,7 +5,7 @@ from typing import Any
 from raclette.primitives.errors import Refused
 from raclette.rpc.errors import refusal
 from raclette.rpc.render import hex_data
-from raclette.rpc.table import Context, MethodTable
+from raclette.rpc.table import Context, MethodTable, Reads
 
 
 async def mine(context: Context) -> dict[str, Any]:
@@ -23,4 +23,4 @@ async def mine(context: Context) -> dict[str, Any]:
 
 def register(table: MethodTable) -> None:
     """Add this file's methods."""
-    table.add("raclette_mine", returns="object", example={"number": 17, "hash": "0x" + "ab" * 32})(mine)
+    table.add("raclette_mine", Reads.NODE, returns="object", example={"number": 17, "hash": "0x" + "ab" * 32})(mine)

@@ -4,7 +4,7 @@ from typing import Any
 
 from raclette.primitives.errors import Misuse
 from raclette.rpc.parameter_types import TEXT
-from raclette.rpc.table import Context, MethodTable, Parameter
+from raclette.rpc.table import Context, MethodTable, Parameter, Reads
 
 
 async def resolve(context: Context, name: str) -> dict[str, Any] | None:
@@ -31,6 +31,7 @@ def register(table: MethodTable) -> None:
     """Add this file's methods."""
     table.add(
         "raclette_resolve",
+        Reads.NODE,
         Parameter("name", TEXT, about="An account's or a peer's name.", example="sample-1"),
         returns="object or null",
         example={"address": "0x" + "ab" * 20, "publicKey": "0x02" + "cd" * 32, "source": "directory"},

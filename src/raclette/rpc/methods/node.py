@@ -6,7 +6,7 @@ from typing import Any
 from raclette.primitives.hashing import keccak256
 from raclette.rpc.parameter_types import ADDRESS, DATA
 from raclette.rpc.render import hex_data, progress_json
-from raclette.rpc.table import Context, MethodTable, Parameter
+from raclette.rpc.table import Context, MethodTable, Parameter, Reads
 from raclette.version import VERSION
 
 
@@ -64,15 +64,17 @@ def register(table: MethodTable) -> None:
         """List the server's namespaces."""
         return dict.fromkeys(sorted({name.partition("_")[0] for name in table.methods}), "1.0")
 
-    table.add("web3_clientVersion", returns="text", example="Raclette/v0.11.0/linux-x86_64/python3.11.7")(
+    table.add("web3_clientVersion", Reads.NODE, returns="text", example="Raclette/v0.11.0/linux-x86_64/python3.11.7")(
         client_version
     )
-    table.add("web3_sha3", Parameter("data", DATA), returns="hash", example="0x" + keccak256(b"hello").hex())(sha3)
-    table.add("net_version", returns="text", example="1337")(net_version)
-    table.add("net_listening", returns="boolean", example=True)(net_listening)
-    table.add("net_peerCount", returns="quantity", example="0x3")(net_peer_count)
-    table.add("eth_chainId", returns="quantity", example="0x539")(chain_id)
-    table.add("eth_accounts", returns="array of addresses", example=[])(accounts)
-    table.add("eth_coinbase", returns="address", example=ADDRESS.example)(coinbase)
-    table.add("eth_syncing", returns="false or object", example=False)(syncing)
-    table.add("rpc_modules", returns="object", example={"eth": "1.0"})(rpc_modules)
+    table.add(
+        "web3_sha3", Reads.NODE, Parameter("data", DATA), returns="hash", example="0x" + keccak256(b"hello").hex()
+    )(sha3)
+    table.add("net_version", Reads.NODE, returns="text", example="1337")(net_version)
+    table.add("net_listening", Reads.NODE, returns="boolean", example=True)(net_listening)
+    table.add("net_peerCount", Reads.NODE, returns="quantity", example="0x3")(net_peer_count)
+    table.add("eth_chainId", Reads.NODE, returns="quantity", example="0x539")(chain_id)
+    table.add("eth_accounts", Reads.NODE, returns="array of addresses", example=[])(accounts)
+    table.add("eth_coinbase", Reads.NODE, returns="address", example=ADDRESS.example)(coinbase)
+    table.add("eth_syncing", Reads.NODE, returns="false or object", example=False)(syncing)
+    table.add("rpc_modules", Reads.NODE, returns="object", example={"eth": "1.0"})(rpc_modules)

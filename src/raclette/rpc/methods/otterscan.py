@@ -20,6 +20,7 @@ from raclette.rpc.errors import invalid_parameters, server_error
 from raclette.rpc.index_queries import IndexHit, find, first_of, full_receipt, short_receipt
 from raclette.rpc.logs import SEARCH, FoundLogs, Search
 from raclette.rpc.lookup import find_block, find_header, has_contracts, not_found, on_branch, require_header
+from raclette.rpc.methods.logs import get_logs
 from raclette.rpc.parameter_types import (
     ADDRESS,
     COUNT,
@@ -32,7 +33,7 @@ from raclette.rpc.parameter_types import (
     read_object,
 )
 from raclette.rpc.render import block_json, gas_used, header_json, hex_data, price_paid, transaction_json
-from raclette.rpc.table import Context, MethodTable, Parameter
+from raclette.rpc.table import Context, Finds, MethodTable, Parameter, Reads
 from raclette.rpc.traces.calls import CallTree
 from raclette.rpc.traces.replay import ReplayedTransaction, find_placed, trace_again
 
@@ -307,11 +308,10 @@ def header_by_hash(context: Context, block_hash: bytes) -> dict[str, Any]:
 
 async def latest_logs(context: Context, search: Search, options: dict[str, int]) -> list[orjson.Fragment]:
     """Return matching logs, newest first: `logCount` logs, or those of `blockCount` blocks with any (default 1)."""
-    logs, blocks = options.get("logCount", 0), options.get("blockCount", 0)
-    if logs and blocks:
-        raise invalid_parameters("logs count & block count are ambiguous")
-    view, found, most = context.view, list[orjson.Fragment](), min(logs or LATEST_LOGS_MAX, LATEST_LOGS_MAX)
-    left = blocks or (-1 if logs else 1)
+    most, left = latest_limits(options)
+    if search.block_hash is not None:
+        return (await get_logs(context, search))[::-1][:most]
+    view, found = context.view, list[orjson.Fragment]()
     last = require_header(view, search.last).number
     first = 0 if search.first == LATEST else require_header(view, search.first).number
     for header in islice(on_branch(view, first, last, newest_first=True), context.limits.log_blocks_max):
@@ -322,6 +322,15 @@ async def latest_logs(context: Context, search: Search, options: dict[str, int])
         if not left or len(found) >= most:
             break
     return found[:most]
+
+
+def latest_limits(options: dict[str, int]) -> tuple[int, int]:
+    """Return the most logs of `erigon_getLatestLogs`, and the most blocks with any. Raises RpcError."""
+    logs, blocks = options.get("logCount", 0), options.get("blockCount", 0)
+    if logs and blocks:
+        raise invalid_parameters("logs count & block count are ambiguous")
+    most = min(logs or LATEST_LOGS_MAX, LATEST_LOGS_MAX)
+    return most, blocks or (most if logs else 1)
 
 
 async def parity_pending(context: Context, limit: int, _: Any) -> list[Any]:
@@ -368,8 +377,8 @@ def register(table: MethodTable) -> None:
     number, size = Parameter("number", COUNT), Parameter("size", SIZE)
     details = {"block": {"transactionCount": 2, "…": "…"}, "issuance": {}, "totalFees": "0x5208"}
     page = {"txs": ["…"], "receipts": ["…"], "firstPage": True, "lastPage": False}
-    add("ots_getApiLevel", returns="number", example=API_LEVEL)(api_level)
-    add("ots_hasCode", address, latest, returns="boolean", example=False)(has_code)
+    add("ots_getApiLevel", Reads.NODE, returns="number", example=API_LEVEL)(api_level)
+    add("ots_hasCode", Reads.STATE, address, latest, returns="boolean", example=False)(has_code)
     work = TotalDifficulty()
 
     async def by_number(context: Context, ref: BlockRef) -> dict[str, Any] | None:
@@ -381,30 +390,47 @@ def register(table: MethodTable) -> None:
         return await block_details(context, BlockRef(hash=block_hash), work)
 
     by_number.__doc__ = by_hash.__doc__ = block_details.__doc__
-    add("ots_getBlockDetails", height, returns="object or null", example=details)(by_number)
-    add("ots_getBlockDetailsByHash", block_hash, returns="object", example=details)(by_hash)
-    add("ots_getBlockTransactions", height, Parameter("page", COUNT, example=0), size, returns="object or null")(
-        block_transactions
+    add("ots_getBlockDetails", Reads.BLOCK, height, returns="object or null", example=details)(by_number)
+    add("ots_getBlockDetailsByHash", Reads.BLOCK, block_hash, returns="object", example=details)(by_hash)
+    add(
+        "ots_getBlockTransactions",
+        Reads.BLOCK,
+        height,
+        Parameter("page", COUNT, example=0),
+        size,
+        returns="object or null",
+    )(block_transactions)
+    add(
+        "ots_searchTransactionsBefore", Finds.OLDER_TRANSACTIONS, address, number, size, returns="object", example=page
+    )(search_before)
+    add("ots_searchTransactionsAfter", Finds.NEWER_TRANSACTIONS, address, number, size, returns="object", example=page)(
+        search_after
     )
-    add("ots_searchTransactionsBefore", address, number, size, returns="object", example=page)(search_before)
-    add("ots_searchTransactionsAfter", address, number, size, returns="object", example=page)(search_after)
-    add("ots_getTransactionBySenderAndNonce", address, Parameter("nonce", COUNT), returns="hash or null")(
-        by_sender_and_nonce
+    add(
+        "ots_getTransactionBySenderAndNonce",
+        Finds.ONE_TRANSACTION,
+        address,
+        Parameter("nonce", COUNT),
+        returns="hash or null",
+    )(by_sender_and_nonce)
+    add("ots_getContractCreator", Finds.ONE_TRANSACTION, address, returns="object or null")(contract_creator)
+    add("ots_getInternalOperations", Reads.TRANSACTION, transaction_hash, returns="array of objects")(
+        internal_operations
     )
-    add("ots_getContractCreator", address, returns="object or null")(contract_creator)
-    add("ots_getInternalOperations", transaction_hash, returns="array of objects")(internal_operations)
-    add("ots_traceTransaction", transaction_hash, returns="array of calls")(trace_transaction)
-    add("ots_getTransactionError", transaction_hash, returns="data", example="0x")(transaction_error)
-    add("erigon_getHeaderByNumber", latest, returns="object")(header_by_number)
-    add("erigon_getHeaderByHash", block_hash, returns="object")(header_by_hash)
+    add("ots_traceTransaction", Reads.TRANSACTION, transaction_hash, returns="array of calls")(trace_transaction)
+    add("ots_getTransactionError", Reads.TRANSACTION, transaction_hash, returns="data", example="0x")(transaction_error)
+    add("erigon_getHeaderByNumber", Reads.BLOCK, latest, returns="object")(header_by_number)
+    add("erigon_getHeaderByHash", Reads.BLOCK, block_hash, returns="object")(header_by_hash)
     add(
         "erigon_getLatestLogs",
+        Finds.NEWEST_LOGS,
         Parameter("search", SEARCH),
         Parameter("options", LOG_OPTIONS, {}),
         returns="array of logs",
     )(latest_logs)
     add(
         "parity_pendingTransactions",
+        Reads.NODE,
         Parameter("limit", COUNT, LATEST_LOGS_MAX),
         Parameter("filter", ANYTHING, None),
         returns="array of transactions",

@@ -10,7 +10,7 @@ from raclette.chain.rewards import other_parts, own_part
 from raclette.rpc.encoding import Json
 from raclette.rpc.parameter_types import BLOCK, HASH, BlockRef, Kind, read_list
 from raclette.rpc.render import hex_data
-from raclette.rpc.table import Context, MethodTable, Parameter
+from raclette.rpc.table import Context, MethodTable, Parameter, Reads
 from raclette.rpc.traces.parity import TYPES, list_of_calls, replayer
 from raclette.rpc.traces.replay import ReplayedTransaction, find_placed, require_block, trace_again
 
@@ -78,7 +78,9 @@ def register(table: MethodTable) -> None:
     """Add this file's methods."""
     transaction_hash, block, wanted = Parameter("hash", HASH), Parameter("block", BLOCK), Parameter("types", WANTED)
     add = table.add
-    add("trace_transaction", transaction_hash, returns="array of calls, or null")(trace_transaction)
-    add("trace_block", block, returns="array of calls")(trace_block)
-    add("trace_replayTransaction", transaction_hash, wanted, returns="object or null")(replay_transaction)
-    add("trace_replayBlockTransactions", block, wanted, returns="array of objects")(replay_block)
+    add("trace_transaction", Reads.TRANSACTION, transaction_hash, returns="array of calls, or null")(trace_transaction)
+    add("trace_block", Reads.BLOCK, block, returns="array of calls")(trace_block)
+    add("trace_replayTransaction", Reads.TRANSACTION, transaction_hash, wanted, returns="object or null")(
+        replay_transaction
+    )
+    add("trace_replayBlockTransactions", Reads.BLOCK, block, wanted, returns="array of objects")(replay_block)

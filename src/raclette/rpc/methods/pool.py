@@ -11,7 +11,7 @@ from raclette.primitives.keys import checksum_address
 from raclette.rpc.encoding import encode_each
 from raclette.rpc.parameter_types import ADDRESS
 from raclette.rpc.render import hex_data
-from raclette.rpc.table import Context, MethodTable, Parameter
+from raclette.rpc.table import Context, MethodTable, Parameter, Reads
 
 # Transactions of each sort shown by one answer.
 SHOWN_MAX = 1_000
@@ -88,8 +88,8 @@ def _line(transaction: Transaction) -> str:
 def register(table: MethodTable) -> None:
     """Add this file's methods."""
     add = table.add
-    add("txpool_status", returns="object", example={"pending": "0x2", "queued": "0x0"})(status)
-    add("txpool_content", returns="object")(content)
-    add("txpool_contentFrom", Parameter("sender", ADDRESS), returns="object")(content_of)
-    add("txpool_inspect", returns="object")(inspect)
-    add("eth_pendingTransactions", returns="array of transactions")(pending)
+    add("txpool_status", Reads.NODE, returns="object", example={"pending": "0x2", "queued": "0x0"})(status)
+    add("txpool_content", Reads.NODE, returns="object")(content)
+    add("txpool_contentFrom", Reads.NODE, Parameter("sender", ADDRESS), returns="object")(content_of)
+    add("txpool_inspect", Reads.NODE, returns="object")(inspect)
+    add("eth_pendingTransactions", Reads.NODE, returns="array of transactions")(pending)

@@ -23,7 +23,7 @@ from raclette.rpc.parameter_types import CALL, COUNT, HASH, KNOWN_BLOCK, TEXT, B
 from raclette.rpc.read_only_calls import call_in_python
 from raclette.rpc.render import hex_data
 from raclette.rpc.state_snapshots import StateSnapshot
-from raclette.rpc.table import Context, MethodTable, Parameter
+from raclette.rpc.table import Context, MethodTable, Parameter, Reads
 
 RECEIPT_KIND, RECEIPT_FORMAT = "raclette-receipt", 1
 # Bytes of the genesis file in one answer.
@@ -192,24 +192,27 @@ def register(table: MethodTable) -> None:
     block = Parameter("block", KNOWN_BLOCK, BlockRef(tag="finalized"), example="finalized")
     table.add(
         "raclette_genesis",
+        Reads.NODE,
         Parameter("offset", COUNT, 0, example=0),
         returns="object",
         example={"size": 1180, "data": "0x7b0a…"},
     )(genesis)
     table.add(
         "raclette_proveTransaction",
+        Reads.NODE,
         Parameter("hash", HASH),
         returns="object",
         example={"kind": RECEIPT_KIND, "format": RECEIPT_FORMAT, "…": "…"},
     )(receipt_document)
     table.add(
         "raclette_proveQuery",
+        Reads.NODE,
         Parameter("path", TEXT, about="Name of the query.", example="balance"),
         Parameter("arguments", ARGUMENTS, []),
         block,
         returns="array of data",
         example=["0xf901…"],
     )(prove_query)
-    table.add("raclette_proveCall", Parameter("call", CALL), block, returns="array of data", example=["0xf901…"])(
-        prove_call
-    )
+    table.add(
+        "raclette_proveCall", Reads.NODE, Parameter("call", CALL), block, returns="array of data", example=["0xf901…"]
+    )(prove_call)

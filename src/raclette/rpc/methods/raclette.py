@@ -23,7 +23,7 @@ from raclette.rpc.methods.state import ask_ledger, list_permissions
 from raclette.rpc.methods.terms import summarise_term
 from raclette.rpc.parameter_types import ADDRESS, HASH, KNOWN_BLOCK, LATEST, TEXT, BlockRef, Kind, read_list
 from raclette.rpc.render import hex_data, plain
-from raclette.rpc.table import Context, MethodTable, Parameter
+from raclette.rpc.table import Context, Finds, MethodTable, Parameter, Reads
 from raclette.version import software
 
 # Memos in one answer; the caller continues from `nextBlock`.
@@ -302,7 +302,7 @@ def register(table: MethodTable) -> None:
     """Add this file's methods."""
     add = table.add
     block = Parameter("block", KNOWN_BLOCK, LATEST)
-    add("raclette_status", returns="object", example={"height": 16, "peers": 3, "…": "…"})(status)
+    add("raclette_status", Reads.NODE, returns="object", example={"height": 16, "peers": 3, "…": "…"})(status)
     totals = Supply()
 
     async def supply(context: Context) -> dict[str, Any]:
@@ -311,37 +311,49 @@ def register(table: MethodTable) -> None:
     supply.__doc__ = Supply.answer.__doc__
     add(
         "raclette_supply",
+        Finds.OWN,
         returns="object",
         example={"number": 16, "hash": HASH.example, "supply": "5000", "issued": "0"},
     )(supply)
-    add("raclette_nodeInfo", returns="object")(node_info)
-    add("raclette_peers", returns="array of objects")(peers)
+    add("raclette_nodeInfo", Reads.NODE, returns="object")(node_info)
+    add("raclette_peers", Reads.NODE, returns="array of objects")(peers)
     add(
         "raclette_storage",
+        Reads.NODE,
         returns="object",
         example={"engine": "rocksdb", "tables": [{"table": "bodies", "writes": 16, "…": "…"}], "…": "…"},
     )(storage)
-    add("raclette_consensusState", returns="object", example={"protocol": DEFAULT_PROTOCOL, "view": 0, "…": "…"})(
-        consensus_state
-    )
-    add("raclette_votes", returns="object or null", example={"17": {"prepares": 3, "commits": 1}})(votes)
-    add("raclette_leader", returns="node id or null", example="0x" + "a1" * 32)(leader)
-    add("raclette_certificate", block, returns="object or null")(certificate)
+    add(
+        "raclette_consensusState",
+        Reads.NODE,
+        returns="object",
+        example={"protocol": DEFAULT_PROTOCOL, "view": 0, "…": "…"},
+    )(consensus_state)
+    add("raclette_votes", Reads.NODE, returns="object or null", example={"17": {"prepares": 3, "commits": 1}})(votes)
+    add("raclette_leader", Reads.NODE, returns="node id or null", example="0x" + "a1" * 32)(leader)
+    add("raclette_certificate", Reads.NODE, block, returns="object or null")(certificate)
     add(
         "raclette_memos",
+        Finds.OWN,
         Parameter("address", ADDRESS),
         Parameter("start", KNOWN_BLOCK, BlockRef(tag="earliest"), example="earliest"),
         Parameter("stop", KNOWN_BLOCK, LATEST),
         returns="object",
         example={"memos": [{"from": ADDRESS.example, "sealed": "0x6d656d6f01…", "…": "…"}], "nextBlock": None},
     )(memos)
-    add("raclette_mempool", returns="object", example={"pending": 2, "queued": 0, "bytes": 236, "limit": 10000})(
-        mempool
+    add(
+        "raclette_mempool",
+        Reads.NODE,
+        returns="object",
+        example={"pending": 2, "queued": 0, "bytes": 236, "limit": 10000},
+    )(mempool)
+    add("raclette_evidence", Reads.NODE, returns="array of objects", example=[])(evidence)
+    add("raclette_cautions", Reads.NODE, returns="array of strings", example=["seats 100: …; 1024 and more are safe"])(
+        cautions
     )
-    add("raclette_evidence", returns="array of objects", example=[])(evidence)
-    add("raclette_cautions", returns="array of strings", example=["seats 100: …; 1024 and more are safe"])(cautions)
     add(
         "raclette_query",
+        Reads.NODE,
         Parameter("path", TEXT, about="Name of the query.", example="balance"),
         Parameter("arguments", ARGUMENTS, []),
         block,

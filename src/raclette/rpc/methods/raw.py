@@ -9,7 +9,7 @@ from raclette.rpc.lookup import find_block, find_header, require_header
 from raclette.rpc.methods.transactions import raw_by_hash
 from raclette.rpc.parameter_types import BLOCK, HASH, INDEX, BlockRef
 from raclette.rpc.render import header_json, hex_data, without_author
-from raclette.rpc.table import Context, MethodTable, Parameter
+from raclette.rpc.table import Context, MethodTable, Parameter, Reads
 
 
 def header_by_ref(context: Context, ref: BlockRef) -> dict[str, Any] | None:
@@ -75,13 +75,17 @@ def register(table: MethodTable) -> None:
     """Add this file's methods."""
     block, block_hash, index = Parameter("block", BLOCK), Parameter("hash", HASH), Parameter("index", INDEX)
     add = table.add
-    add("eth_getHeaderByNumber", block, returns="header or null")(header_by_ref)
-    add("eth_getHeaderByHash", block_hash, returns="header or null")(header_by_hash)
-    add("eth_getRawTransactionByBlockNumberAndIndex", block, index, returns="data")(transaction_by_ref_and_index)
-    add("eth_getRawTransactionByBlockHashAndIndex", block_hash, index, returns="data")(transaction_by_hash_and_index)
-    add("eth_getUncleByBlockNumberAndIndex", block, index, returns="null")(no_uncle)
-    add("eth_getUncleByBlockHashAndIndex", block_hash, index, returns="null")(no_uncle_by_hash)
-    add("debug_getRawHeader", block, returns="data")(raw_header)
-    add("debug_getRawBlock", block, returns="data")(raw_block)
-    add("debug_getRawReceipts", block, returns="array of data")(raw_receipts)
-    add("debug_getRawTransaction", block_hash, returns="data")(raw_by_hash)
+    add("eth_getHeaderByNumber", Reads.BLOCK, block, returns="header or null")(header_by_ref)
+    add("eth_getHeaderByHash", Reads.BLOCK, block_hash, returns="header or null")(header_by_hash)
+    add("eth_getRawTransactionByBlockNumberAndIndex", Reads.BLOCK, block, index, returns="data")(
+        transaction_by_ref_and_index
+    )
+    add("eth_getRawTransactionByBlockHashAndIndex", Reads.BLOCK, block_hash, index, returns="data")(
+        transaction_by_hash_and_index
+    )
+    add("eth_getUncleByBlockNumberAndIndex", Reads.BLOCK, block, index, returns="null")(no_uncle)
+    add("eth_getUncleByBlockHashAndIndex", Reads.BLOCK, block_hash, index, returns="null")(no_uncle_by_hash)
+    add("debug_getRawHeader", Reads.BLOCK, block, returns="data")(raw_header)
+    add("debug_getRawBlock", Reads.BLOCK, block, returns="data")(raw_block)
+    add("debug_getRawReceipts", Reads.BLOCK, block, returns="array of data")(raw_receipts)
+    add("debug_getRawTransaction", Reads.TRANSACTION, block_hash, returns="data")(raw_by_hash)

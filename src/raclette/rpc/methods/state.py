@@ -26,7 +26,7 @@ from raclette.rpc.parameter_types import (
     read_map,
 )
 from raclette.rpc.render import hex_data
-from raclette.rpc.table import Context, MethodTable, Parameter
+from raclette.rpc.table import Context, MethodTable, Parameter, Reads
 
 # Storage keys in one eth_getProof (geth: 1,024).
 STORAGE_KEYS_MAX = 1_024
@@ -171,18 +171,22 @@ def register(table: MethodTable) -> None:
     """Add this file's methods."""
     address, block = Parameter("address", ADDRESS), Parameter("block", BLOCK, LATEST)
     add = table.add
-    add("eth_getBalance", address, block, returns="quantity (wei)", example="0x56bc75e2d63100000")(balance)
+    add("eth_getBalance", Reads.STATE, address, block, returns="quantity (wei)", example="0x56bc75e2d63100000")(balance)
     add(
         "eth_getTransactionCount",
+        Reads.STATE,
         address,
         Parameter("block", KNOWN_BLOCK, LATEST, example="pending"),
         returns="quantity",
         example="0x7",
     )(transaction_count)
-    add("eth_getCode", address, block, returns="data", example="0x")(code)
-    add("eth_getStorageAt", address, Parameter("slot", SLOT), block, returns="data", example=_ZERO_WORD)(storage_at)
+    add("eth_getCode", Reads.STATE, address, block, returns="data", example="0x")(code)
+    add("eth_getStorageAt", Reads.STATE, address, Parameter("slot", SLOT), block, returns="data", example=_ZERO_WORD)(
+        storage_at
+    )
     add(
         "eth_getStorageValues",
+        Reads.STATE,
         Parameter("slots", SLOTS_BY_ADDRESS),
         block,
         returns="object",
@@ -190,6 +194,7 @@ def register(table: MethodTable) -> None:
     )(storage_values)
     add(
         "eth_getProof",
+        Reads.PROOF,
         address,
         Parameter("slots", SLOTS),
         Parameter("block", KNOWN_BLOCK, LATEST),

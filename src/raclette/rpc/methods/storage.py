@@ -13,7 +13,7 @@ from raclette.rpc.lookup import require_header
 from raclette.rpc.methods.state import SLOT, Slot
 from raclette.rpc.parameter_types import ADDRESS, COUNT, HASH, BlockRef
 from raclette.rpc.render import hex_data
-from raclette.rpc.table import Context, MethodTable, Parameter
+from raclette.rpc.table import Context, MethodTable, Parameter, Reads
 from raclette.rpc.traces.budget import Budget
 from raclette.rpc.traces.replay import require_block, snapshot_within
 
@@ -68,6 +68,7 @@ def register(table: MethodTable) -> None:
     """Add this file's method."""
     table.add(
         "debug_storageRangeAt",
+        Reads.BLOCK,
         Parameter("block hash", HASH),
         Parameter("index", COUNT),
         Parameter("address", ADDRESS),

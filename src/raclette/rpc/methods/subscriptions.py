@@ -4,7 +4,7 @@ from typing import Any
 
 from raclette.rpc.errors import METHOD_NOT_FOUND, RpcError
 from raclette.rpc.parameter_types import TEXT, Kind
-from raclette.rpc.table import Context, MethodTable, Parameter, Subscriber
+from raclette.rpc.table import Context, MethodTable, Parameter, Reads, Subscriber
 
 
 def _subscriber(context: Context) -> Subscriber:
@@ -37,6 +37,7 @@ def register(table: MethodTable) -> None:
     """Add this file's methods."""
     table.add(
         "eth_subscribe",
+        Reads.NODE,
         Parameter("kind", TEXT, about="`newHeads`, `newPendingTransactions`, `logs` or `syncing`."),
         Parameter(
             "options",
@@ -49,6 +50,7 @@ def register(table: MethodTable) -> None:
     )(subscribe)
     table.add(
         "eth_unsubscribe",
+        Reads.NODE,
         Parameter("subscription", TEXT, example="0x9ce59a13059e417087c02d3236a0b1cc"),
         returns="boolean",
         example=True,

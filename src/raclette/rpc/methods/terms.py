@@ -13,7 +13,7 @@ from raclette.protocols.terms import RULES_KNOWN, Approvals, Border, Proposal, T
 from raclette.rpc.errors import invalid_parameters, refusal
 from raclette.rpc.parameter_types import COUNT, DATA, HASH
 from raclette.rpc.render import hex_data
-from raclette.rpc.table import Context, MethodTable, Parameter
+from raclette.rpc.table import Context, MethodTable, Parameter, Reads
 from raclette.version import software
 
 # Bytes of borders after which an answer ends; the caller continues at `next`.
@@ -185,11 +185,16 @@ async def approve(context: Context, data: bytes) -> str:
 def register(table: MethodTable) -> None:
     """Add this file's methods."""
     validators = [{"id": "0x" + "a1" * 32, "weight": 1}]
-    table.add("raclette_terms", returns="object", example={"term": 2, "validators": validators, "…": "…"})(terms)
+    table.add("raclette_terms", Reads.NODE, returns="object", example={"term": 2, "validators": validators, "…": "…"})(
+        terms
+    )
     table.add(
         "raclette_borders",
+        Reads.NODE,
         Parameter("first", COUNT, 0, example=0),
         returns="object",
         example={"borders": ["0xf904…"], "next": None},
     )(borders)
-    table.add("raclette_approve", Parameter("approval", DATA), returns="hash", example=HASH.example)(approve)
+    table.add("raclette_approve", Reads.NODE, Parameter("approval", DATA), returns="hash", example=HASH.example)(
+        approve
+    )

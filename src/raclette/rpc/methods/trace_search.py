@@ -24,7 +24,7 @@ from raclette.rpc.parameter_types import (
 )
 from raclette.rpc.read_only_calls import make_question
 from raclette.rpc.render import hex_data
-from raclette.rpc.table import Context, MethodTable, Parameter
+from raclette.rpc.table import Context, Finds, MethodTable, Parameter, Reads
 from raclette.rpc.traces.budget import Budget
 from raclette.rpc.traces.calls import CallTree
 from raclette.rpc.traces.parity import list_calls, replayer
@@ -130,6 +130,6 @@ CALLS_WANTED = Kind(
 def register(table: MethodTable) -> None:
     """Add this file's methods."""
     add = table.add
-    add("trace_filter", Parameter("search", CALLS_WANTED), returns="array of calls")(find_calls)
+    add("trace_filter", Finds.CALLS, Parameter("search", CALLS_WANTED), returns="array of calls")(find_calls)
     call, wanted, block = Parameter("call", CALL), Parameter("types", WANTED), Parameter("block", BLOCK, LATEST)
-    add("trace_call", call, wanted, block, returns="object")(trace_call)
+    add("trace_call", Reads.STATE, call, wanted, block, returns="object")(trace_call)

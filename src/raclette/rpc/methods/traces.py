@@ -7,7 +7,7 @@ from raclette.rpc.encoding import Json
 from raclette.rpc.lookup import not_found, require_header
 from raclette.rpc.parameter_types import BLOCK, CALL, HASH, LATEST, BlockRef
 from raclette.rpc.read_only_calls import make_question
-from raclette.rpc.table import Context, MethodTable, Parameter
+from raclette.rpc.table import Context, MethodTable, Parameter, Reads
 from raclette.rpc.traces.options import CALL_OPTIONS, STEPS, TRACER, CallOptions
 from raclette.rpc.traces.replay import (
     ReplayedTransaction,
@@ -63,7 +63,7 @@ def register(table: MethodTable) -> None:
     call, latest = Parameter("call", CALL), Parameter("block", BLOCK, LATEST)
     options = Parameter("tracer", CALL_OPTIONS, None)
     add = table.add
-    add("debug_traceTransaction", transaction_hash, tracer, returns="object")(trace_transaction)
-    add("debug_traceBlockByNumber", block, tracer, returns="array of objects")(trace_block)
-    add("debug_traceBlockByHash", block_hash, tracer, returns="array of objects")(trace_block_by_hash)
-    add("debug_traceCall", call, latest, options, returns="object")(trace_call)
+    add("debug_traceTransaction", Reads.TRANSACTION, transaction_hash, tracer, returns="object")(trace_transaction)
+    add("debug_traceBlockByNumber", Reads.BLOCK, block, tracer, returns="array of objects")(trace_block)
+    add("debug_traceBlockByHash", Reads.BLOCK, block_hash, tracer, returns="array of objects")(trace_block_by_hash)
+    add("debug_traceCall", Reads.STATE, call, latest, options, returns="object")(trace_call)

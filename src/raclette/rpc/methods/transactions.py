@@ -13,7 +13,7 @@ from raclette.rpc.http.clients import Slots, limit_exceeded
 from raclette.rpc.logs import encode_receipt
 from raclette.rpc.parameter_types import COUNT, DATA, HASH, Kind, read_data, read_list
 from raclette.rpc.render import hex_data, transaction_json
-from raclette.rpc.table import Context, MethodTable, Parameter
+from raclette.rpc.table import Context, MethodTable, Parameter, Reads
 
 # Default seconds of waiting for a receipt (geth's).
 PATIENCE_S = 20.0
@@ -115,21 +115,29 @@ def register(table: MethodTable) -> None:
     transaction_hash = Parameter("hash", HASH)
     raw = Parameter("transaction", DATA, about="The signed transaction.", example="0x02f8…")
     add = table.add
-    add("eth_sendRawTransaction", raw, returns="hash", example=HASH.example)(send_raw)
+    add("eth_sendRawTransaction", Reads.NODE, raw, returns="hash", example=HASH.example)(send_raw)
     add(
         "eth_sendRawTransactionSync",
+        Reads.NODE,
         raw,
         Parameter("patience", COUNT, 0, about="Timeout in milliseconds; 0 means 20 seconds.", example=1_000),
         returns="receipt",
         example={"status": "0x1", "…": "…"},
     )(SyncSender().send)
-    add("eth_getTransactionByHash", transaction_hash, returns="transaction or null")(by_hash)
-    add("eth_getRawTransactionByHash", transaction_hash, returns="data", example="0x02f8…")(raw_by_hash)
-    add("eth_getTransactionReceipt", transaction_hash, returns="receipt or null", example={"status": "0x1", "…": "…"})(
-        receipt
+    add("eth_getTransactionByHash", Reads.TRANSACTION, transaction_hash, returns="transaction or null")(by_hash)
+    add("eth_getRawTransactionByHash", Reads.TRANSACTION, transaction_hash, returns="data", example="0x02f8…")(
+        raw_by_hash
     )
     add(
+        "eth_getTransactionReceipt",
+        Reads.TRANSACTION,
+        transaction_hash,
+        returns="receipt or null",
+        example={"status": "0x1", "…": "…"},
+    )(receipt)
+    add(
         "raclette_sendRawTransactions",
+        Reads.NODE,
         Parameter("transactions", RAWS),
         returns="array of hashes or errors",
         example=[HASH.example],
