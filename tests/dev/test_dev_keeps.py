@@ -14,7 +14,6 @@ from raclette.chain.header import Header
 from raclette.chain.state import end_of
 from raclette.chain.storage_keys import is_code
 from raclette.chain.transaction import sign_transaction, sign_transfer
-from raclette.dev.batched_store import BatchedStore
 from raclette.dev.chain import DevChain
 from raclette.dev.clock import DevClock
 from raclette.dev.inspection import open_chain
@@ -28,6 +27,7 @@ from raclette.ledgers.evm.records import read_account, read_code
 from raclette.ledgers.evm.standard_contracts import common_contracts
 from raclette.primitives.errors import ConfigError
 from raclette.rpc.logs import LogCriteria
+from raclette.store.batched_store import BatchedStore
 from raclette.store.contract import Batch, Table
 from raclette.store.memory import MemoryStore
 

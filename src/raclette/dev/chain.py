@@ -18,7 +18,6 @@ from raclette.chain.limits import HISTORY_ALL, ChainLimits
 from raclette.chain.mempool import Mempool
 from raclette.chain.trie.bulk import root_of_state
 from raclette.chain.undo import encode_undo
-from raclette.dev.batched_store import BatchedStore
 from raclette.dev.branches import Branches
 from raclette.dev.clock import DevClock
 from raclette.dev.console import listen
@@ -48,6 +47,7 @@ from raclette.primitives.errors import Refused
 from raclette.primitives.gc_tuning import collector_paused
 from raclette.primitives.hashing import keccak256
 from raclette.primitives.rlp import int_to_bytes
+from raclette.store.batched_store import BatchedStore
 from raclette.store.contract import Batch, Store, Table
 from raclette.store.memory import MemoryStore
 
