@@ -2,6 +2,7 @@
 
 import asyncio
 import json
+import os
 from collections.abc import Iterator
 from contextlib import contextmanager
 from functools import cache
@@ -13,6 +14,7 @@ from typer import testing
 
 from raclette.cli.app import app
 from raclette.cli.nodes import up
+from raclette.compiler.machine_code import SWITCH
 from raclette.deploy.genesis_defaults import parse_restricted
 from raclette.deploy.kept_network import FAUCET_COINS, PersistentNetwork
 from raclette.deploy.local_network import NetworkPlan
@@ -48,6 +50,7 @@ class Shell:
             "RACLETTE_FILES": str(wallet.with_name("files")),
             "RACLETTE_RPC": "http://127.0.0.1:9",  # the discard port, where no server listens
             "COLUMNS": "80",
+            SWITCH: os.environ.get(SWITCH),  # restored after each command, since `node --check` sets it
         }
 
     def __call__(self, *words: str, typed: str | bytes = "", **env: str | None) -> Outcome:

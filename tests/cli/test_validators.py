@@ -9,6 +9,7 @@ from unittest.mock import AsyncMock, patch
 
 import pytest
 from dev_world import World as DevWorld
+from refused_starts import refused_start
 from waiting import eventually
 
 from cli.consortium import Consortium, founded
@@ -393,8 +394,8 @@ def test_joined_node_waits_for_its_trusted_block(pair):
     eventually(lambda: status(wrong)["condition"] == "unproven", "the health state")
     assert (status(wrong)["height"], status(wrong)["ready"]) == (0, False)
     pair.stop(right)
-    refused = pair.shell("node", "--config", str(pair.configs[right]), "--trust", f"1:{GHOST}")
-    assert (refused.code, "has followed a false past" in refused.err) == (3, True)
+    refused = refused_start(pair.shell.refusal, 3, pair.configs[right], "--trust", f"1:{GHOST}")
+    assert "has followed a false past" in refused
 
 
 @pytest.mark.slow

@@ -18,6 +18,7 @@ from pathlib import Path
 from typing import Any, NoReturn
 
 import pytest
+from refused_starts import refused_start
 
 from raclette.cli import main
 from raclette.cli.output import OK, STORE, USAGE
@@ -28,7 +29,7 @@ from raclette.primitives.hashing import keccak256
 pytestmark = pytest.mark.live
 
 # What a node and `db` import when they run: here once, instead of once in every process that is forked.
-for _name in ("cli.nodes.node", "cli.nodes.db", "live.process", "rpc.http.server", "node.node"):
+for _name in ("cli.nodes.node", "cli.nodes.db", "live.process", "live.preflight", "rpc.http.server", "node.node"):
     import_module(f"raclette.{_name}")
 
 ENDS_WITHIN_S = 20
@@ -150,7 +151,7 @@ def complaint(code: int, *words: str) -> str:
 
 def start(ground: Ground, code: int) -> str:
     """Return the error with which the node refuses to start."""
-    return complaint(code, "node", "--config", str(ground.config))
+    return refused_start(complaint, code, ground.config)
 
 
 def change(path: Path, old: str, new: str) -> None:
@@ -181,11 +182,9 @@ def test_a_mistake_in_the_configuration_is_named_with_its_path(ground: Ground, o
 
 
 @pytest.mark.slow
-def test_a_configuration_that_is_not_there() -> None:
-    assert (
-        complaint(USAGE, "node", "--config", "nowhere.toml")
-        == "nowhere.toml: cannot be read: No such file or directory"
-    )
+def test_a_configuration_that_is_not_there(tmp_path: Path) -> None:
+    config = tmp_path / "nowhere.toml"
+    assert refused_start(complaint, USAGE, config) == f"{config}: cannot be read: No such file or directory"
 
 
 @pytest.mark.slow
@@ -315,7 +314,10 @@ def test_database_in_use_by_another_process_is_refused(ground: Ground) -> None:
     ) as other:
         assert other.stdout is not None
         other.stdout.readline()
-        assert start(ground, STORE) == f"{ground.database}: in use by another process (or twice by this one)"
+        words = ("node", "--config", str(ground.config))
+        assert complaint(STORE, *words) == f"{ground.database}: in use by another process (or twice by this one)"
+        # The one refusal that a check does not share: it is made beside the running node.
+        assert f"as process {other.pid}" in run(*words, "--check").stdout
         other.communicate(b"\n")
 
 

@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 from pydantic import BaseModel
 
-from raclette.cli.db import settings_nearby
+from raclette.cli.nodes.db import settings_nearby
 from raclette.live.config import NodeConfigFile, TrackerConfigFile, load_config
 from raclette.primitives.errors import ConfigError
 from raclette.store.paths import parse_path

@@ -11,6 +11,7 @@ import httpx
 import pytest
 import uvloop
 from live_stubs import until
+from refused_starts import refused_opening
 
 from raclette.chain.genesis import Genesis, even_alloc
 from raclette.ledgers.bank.samples import sample_transfers
@@ -136,23 +137,18 @@ def test_a_database_of_another_chain_is_refused(tmp_path: Path) -> None:
     async def story() -> None:
         async with open_process(node_config(tmp_path, 0)):
             pass
-        make_chain(tmp_path, 4, view_timeout_ms=1234)
-        with pytest.raises(StoreRefused, match="genesis"):
-            async with open_process(node_config(tmp_path, 0)):
-                raise AssertionError("opened a database of another chain")
 
     uvloop.run(story())
+    make_chain(tmp_path, 4, view_timeout_ms=1234)
+    error = refused_opening(node_config(tmp_path, 0))
+    assert isinstance(error, StoreRefused)
+    assert "holds a chain with genesis" in str(error)
 
 
 def test_a_missing_genesis_is_one_line(tmp_path: Path) -> None:
-    async def story() -> None:
-        with pytest.raises(
-            ConfigError, match=r"genesis file .*genesis.json: cannot be read: No such file or directory"
-        ):
-            async with open_process(node_config(tmp_path, 0)):
-                raise AssertionError("opened a node without a genesis")
-
-    uvloop.run(story())
+    error = refused_opening(node_config(tmp_path, 0))
+    assert isinstance(error, ConfigError)
+    assert str(error) == f"genesis file {tmp_path}/genesis.json: cannot be read: No such file or directory"
 
 
 def test_a_node_that_cannot_start_leaves_no_miner_behind(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -161,14 +157,8 @@ def test_a_node_that_cannot_start_leaves_no_miner_behind(tmp_path: Path, monkeyp
     monkeypatch.setattr(process, "_searcher_factory", lambda config: lambda on_found: miner)
     faucet = FaucetSection(key_file=tmp_path / "nobody.key")
     config = node_config(tmp_path, 0).model_copy(update={"faucet": faucet})
-
-    async def story() -> None:
-        with pytest.raises(ConfigError, match=r"nobody\.key: cannot be read"):
-            async with open_process(config):
-                pass
-
-    uvloop.run(story())
-    miner.close.assert_called_once()
+    assert "nobody.key: cannot be read" in str(refused_opening(config))
+    assert miner.close.call_count == 2  # of the check and of the start
 
 
 @pytest.mark.slow

@@ -265,13 +265,18 @@ class LiveHost:
 
     async def start(self) -> None:
         """Start the node, then listen and dial. Raises the node's failure, or ConfigError if the port is taken."""
+        if not self._alive:
+            self.start_node()
+        await self.transport.start(self)
+
+    def start_node(self) -> None:
+        """Start the node alone, without links. Raises its failure."""
         self._alive = True
         self.started_at = self.now()
         self._lag_task = asyncio.get_running_loop().create_task(self._watch_lag())
         self._happen(NodeStarted(self.now()))
         if self.failure is not None:
             raise self.failure
-        await self.transport.start(self)
 
     def end(self) -> None:
         """Ask `wait` to return."""

@@ -21,7 +21,8 @@ from raclette.chain.header import EMPTY_ROOT, Header
 from raclette.chain.opening import begin
 from raclette.chain.trie.bulk import nodes_of_state, root_of_nodes, root_of_state
 from raclette.ledgers import ledger_of
-from raclette.live.database_swap import finish_swap, remove_leftovers
+from raclette.live.database_swap import remove_leftovers
+from raclette.live.disk import DISK, Disk
 from raclette.live.logs import Logger
 from raclette.live.transport.contract import ChainIdentity
 from raclette.primitives.error_collector import ErrorCollector
@@ -30,10 +31,8 @@ from raclette.primitives.hashing import HASH_BYTES, sha256
 from raclette.primitives.units import MEBIBYTE
 from raclette.protocols import find_protocol
 from raclette.protocols.parameters import parse_parameters
-from raclette.store.contract import Batch, Reader, Table
-from raclette.store.database import open_store, read_identity
-from raclette.store.files import make_folder
-from raclette.store.rocks import RocksStore
+from raclette.store.contract import Batch, Reader, Store, Table
+from raclette.store.database import claim_store, read_identity
 from raclette.store.tables import BUILT_IN, StoreOptions
 
 # In `meta`: sha256 of the genesis file, and its rules in JSON.
@@ -57,7 +56,7 @@ _log = Logger("process")
 class OpenDatabase:
     """An open database and its chain. `genesis` comes without accounts: they are in the database."""
 
-    store: RocksStore
+    store: Store
     genesis: Genesis
     chain: ChainIdentity
 
@@ -66,21 +65,24 @@ class OpenDatabase:
         return Block(Archive(self.store).need_header(self.chain.genesis_hash))
 
 
-def open_origin(file: Path, data_dir: Path, *, with_chain: bool, options: StoreOptions = BUILT_IN) -> OpenDatabase:
+def open_origin(
+    file: Path, data_dir: Path, *, with_chain: bool, options: StoreOptions = BUILT_IN, disk: Disk = DISK
+) -> OpenDatabase:
     """Open or create the database in `data_dir` for this genesis file; `with_chain` also stores block 0.
 
     Creates nothing if the file is invalid. Raises ConfigError, StoreRefused, StoreDamaged.
     """
     data = _read(file)
     digest = sha256(data)
-    finish_swap(data_dir)
-    origin = _recall(data_dir / "db", digest, with_chain, options)
+    database = disk.database(data_dir)
+    origin = _recall(database, digest, with_chain, options, disk)
     if origin is None:
         with _without_collector():
-            origin = _work_out(file, data, digest, data_dir, with_chain, options)
+            origin = _work_out(file, data, digest, database, with_chain, options, disk)
     # The open database's lock excludes a replacement. One that was killed has a voting record that is outdated now.
-    with suppress(OSError):
-        remove_leftovers(data_dir)
+    if disk.is_written:
+        with suppress(OSError):
+            remove_leftovers(data_dir)
     if origin.genesis.timestamp > time.time() + AHEAD_SECONDS:
         why = "no block can have an earlier time; if this machine's clock is right, the genesis file is wrong"
         _log.warning("genesis-ahead", begins=_date(origin.genesis.timestamp), why=why)
@@ -88,7 +90,7 @@ def open_origin(file: Path, data_dir: Path, *, with_chain: bool, options: StoreO
 
 
 def _work_out(
-    file: Path, data: bytes, digest: bytes, data_dir: Path, with_chain: bool, options: StoreOptions
+    file: Path, data: bytes, digest: bytes, database: Path, with_chain: bool, options: StoreOptions, disk: Disk
 ) -> OpenDatabase:
     """Build block 0 from the file's accounts and cache the result in the database."""
     if len(data) >= LARGE_BYTES:
@@ -104,17 +106,18 @@ def _work_out(
         return root_of_nodes(nodes)
 
     genesis, block, state = _examine(file, data, root_of)
-    if genesis.timestamp >= TIMESTAMP_END and not (data_dir / "db" / "CURRENT").exists():
+    if genesis.timestamp >= TIMESTAMP_END and not (database / "CURRENT").exists():
         raise ConfigError(
             f"genesis file {file}: timestamp is {genesis.timestamp}, {_date(genesis.timestamp)}; accepted: seconds "
             "since 1970, where JavaScript's Date.now() has milliseconds"
         )
     if genesis.unused:
         _log.warning("genesis-unused", keys=", ".join(genesis.unused), why="nothing here depends on them")
-    _make_directory(data_dir)
+    _make_directory(database.parent, disk)
     rules = replace(genesis, alloc={})
-    store, block = _open(data_dir / "db", rules, block, options)
+    store = disk.open(database, options)
     try:
+        block = _claim(store, database, rules, block)
         if with_chain:
             begin(Archive(store), block, state, genesis.chain_id, nodes)
         batch = Batch()
@@ -157,22 +160,17 @@ def _make_block(genesis: Genesis, root_of: Callable[[dict[bytes, bytes]], bytes]
     return make_genesis_block(genesis, ledger_of(genesis), root_of)
 
 
-def _open(database: Path, rules: Genesis, block: Block, options: StoreOptions) -> tuple[RocksStore, Block]:
-    """Open or create the database; return it with block 0 as stored there."""
-    if (database / "CURRENT").exists():
-        store = RocksStore(database, options=options)
-        try:
-            kept = block_as_kept(store, rules, block)
-        finally:
-            store.close()
-        if kept.hash != block.hash:
-            _log.warning(
-                "genesis-spelled-otherwise",
-                why="the database began with the same accounts in another spelling, and goes on; to be its peers, "
-                "others need the file as it was",
-            )
-        block = kept
-    return open_store(database, rules.chain_id, block.hash, options), block
+def _claim(store: Store, database: Path, rules: Genesis, block: Block) -> Block:
+    """Claim the database for this chain; return block 0 as stored there."""
+    kept = block_as_kept(store, rules, block)
+    if kept.hash != block.hash:
+        _log.warning(
+            "genesis-spelled-otherwise",
+            why="the database began with the same accounts in another spelling, and goes on; to be its peers, "
+            "others need the file as it was",
+        )
+    claim_store(store, database, rules.chain_id, kept.hash)
+    return kept
 
 
 def block_as_kept(store: Reader, genesis: Genesis, block: Block) -> Block:
@@ -203,11 +201,11 @@ def _without_collector() -> Iterator[None]:
             gc.enable()
 
 
-def _recall(database: Path, digest: bytes, with_chain: bool, options: StoreOptions) -> OpenDatabase | None:
+def _recall(database: Path, digest: bytes, with_chain: bool, options: StoreOptions, disk: Disk) -> OpenDatabase | None:
     """Open the database if it has cached a genesis file with this digest."""
     if not (database / "CURRENT").exists():
         return None
-    store = RocksStore(database, options=options)
+    store = disk.open(database, options)
     try:
         row, begun = store.get_many(Table.META, [FILE_KEY, GENESIS_KEY])
         if row is not None and row[:HASH_BYTES] == digest and (begun is not None or not with_chain):
@@ -255,8 +253,8 @@ def _naming(path: Path) -> Iterator[None]:
         raise ConfigError(f"genesis file {path}: {error}") from error
 
 
-def _make_directory(path: Path) -> None:
+def _make_directory(path: Path, disk: Disk) -> None:
     try:
-        make_folder(path)
+        disk.make_folder(path)
     except OSError as error:
         raise ConfigError(f"data directory {path}: cannot be made: {error.strerror}") from error

@@ -1,59 +1,113 @@
-"""Check a node's settings without starting it."""
+"""`raclette node --check`: the first part of the start itself, on a disk that stays unchanged."""
 
-from raclette.compiler.machine_code import disable_compiled_code
-from raclette.live.addresses import host_and_port, parse_host_port
+import errno
+import os
+from collections.abc import Callable
+from contextlib import AbstractAsyncContextManager
+from functools import partial
+from pathlib import Path
+
+import uvloop
+
+from raclette.live.addresses import host_and_port
 from raclette.live.config import NodeConfigFile
-from raclette.live.faucet import load_account_key
+from raclette.live.database_swap import COMPLETE
+from raclette.live.disk import Disk
 from raclette.live.keyfile import load_key
-from raclette.live.open_database import chain_identity, load_genesis
-from raclette.live.sockets import bind
-from raclette.primitives.errors import StoreRefused
-from raclette.primitives.signing import Ed25519Signer
-from raclette.store.database import open_existing
+from raclette.live.process import PreparedProcess, addresses_of, prepare_process
+from raclette.primitives.errors import ConfigError
+from raclette.store.batched_store import UnsavedStore
+from raclette.store.contract import Store
+from raclette.store.failures import refused_opening
 from raclette.store.locks import lock_holder
+from raclette.store.memory import MemoryStore
+from raclette.store.recovery import check_current
+from raclette.store.rocks import RocksStore
+from raclette.store.tables import StoreOptions
+
+Preparation = Callable[[NodeConfigFile, Disk], AbstractAsyncContextManager[PreparedProcess]]
+_WITH_CLIENTS: Preparation = partial(prepare_process, serves_clients=True)
 
 
-def check_settings(settings: NodeConfigFile) -> dict[str, str]:
-    """Check genesis file, keys, database and (unless the node runs) ports; return the findings as text.
+class UnchangedDisk(Disk):
+    """A disk whose database is read beside a running node, and written in memory. What is missing is not made."""
 
-    Changes nothing. Raises ConfigError, StoreRefused, StoreDamaged.
-    """
-    if not settings.node.compiled_code:
-        disable_compiled_code()
-    genesis = load_genesis(settings.node.genesis)
-    identity = chain_identity(genesis)
-    found = {
-        "chain": f"{genesis.chain_id}: {genesis.protocol}, ledger {genesis.ledger}",
-        "fingerprint": f"0x{identity.genesis_hash.hex()}",
-    }
-    if settings.key_path.exists():
-        found["node"] = Ed25519Signer(load_key(settings.key_path)).public_key.hex()
-    else:
-        found["node"] = f"gets a new key at the start: there is none in {settings.key_path}"
-    if settings.faucet.key_file is not None:
-        load_account_key(settings.faucet.key_file, settings.faucet.passphrase_file)
-    database = settings.node.data_dir / "db"
-    if holder := lock_holder(database):
-        return found | {"runs": f"as process {holder}; its ports were not tried"}
-    if (database / "CURRENT").exists():
-        store, kept = open_existing(database, options=settings.storage.options())
-        store.close()
-        if kept.genesis_hash != identity.genesis_hash:
-            raise StoreRefused(f"{database}: holds another chain, with block 0 0x{kept.genesis_hash.hex()}")
-    for key, listen in _addresses(settings).items():
-        host, port = parse_host_port(listen)
-        bind(host, port, key).close()
-        found[key] = host_and_port(host, port)
+    is_written = False
+
+    def __init__(self, data_dir: Path) -> None:
+        self.holder = lock_holder(data_dir / "db")
+
+    def database(self, data_dir: Path) -> Path:
+        database = data_dir / "db"
+        joined = database.resolve().with_name(COMPLETE)
+        return joined if not database.exists() and joined.exists() else database
+
+    def make_folder(self, path: Path) -> None:
+        _check_makeable(path)
+
+    def open(self, database: Path, options: StoreOptions) -> Store:
+        lock = database / "LOCK"
+        try:
+            _check_makeable(database / "any new file")
+            if lock.exists():
+                _check_writable(lock)
+            check_current(database)
+        except OSError as error:
+            raise refused_opening(database, error) from error
+        if not (database / "CURRENT").exists():
+            return MemoryStore()
+        return UnsavedStore(RocksStore(database, read_only=True, options=options))
+
+    def node_key(self, path: Path) -> bytes:
+        try:
+            return load_key(path)
+        except FileNotFoundError:
+            pass
+        try:
+            _check_makeable(path)
+        except OSError as error:
+            raise ConfigError(f"key file {path}: cannot be made: {error.strerror}") from error
+        return os.urandom(32)
+
+
+def _check_makeable(path: Path) -> None:
+    """Raise the OSError that making `path` and its missing parents would."""
+    missing = [place for place in (path, *path.parents) if not place.exists()]
+    if not missing:
+        return
+    if missing[-1].is_symlink():
+        raise _error(errno.EEXIST)
+    if not missing[-1].parent.is_dir():
+        raise _error(errno.ENOTDIR)
+    _check_writable(missing[-1].parent)
+
+
+def _check_writable(path: Path) -> None:
+    if not os.access(path, os.W_OK):
+        raise _error(errno.EROFS if os.statvfs(path).f_flag & os.ST_RDONLY else errno.EACCES)
+
+
+def _error(number: int) -> OSError:
+    return OSError(number, os.strerror(number))
+
+
+def check_settings(settings: NodeConfigFile, prepare: Preparation = _WITH_CLIENTS) -> dict[str, str]:
+    """Prepare a node as its start does, and return what it would run as. Raises what the start would."""
+    found: dict[str, str] = uvloop.run(_describe(settings, prepare))
     return found
 
 
-def _addresses(settings: NodeConfigFile) -> dict[str, str]:
-    """Return the listening addresses by their keys in node.toml."""
-    found = {"network.listen": settings.network.listen}
-    if settings.rpc.enabled:
-        found["rpc.listen"] = settings.rpc.listen
-    for index, listen in enumerate(settings.wallet_page.listen):
-        found[f"wallet_page.listen[{index}]"] = listen
-    if settings.metrics.listen:
-        found["metrics.listen"] = settings.metrics.listen
-    return found
+async def _describe(settings: NodeConfigFile, prepare: Preparation) -> dict[str, str]:
+    disk = UnchangedDisk(settings.node.data_dir)
+    async with prepare(settings, disk) as prepared:
+        process = prepared.process
+        genesis = process.node.config.genesis
+        new_key = f"gets a new key at the start: there is none in {settings.key_path}"
+        found = {
+            "chain": f"{genesis.chain_id}: {genesis.protocol}, ledger {genesis.ledger}",
+            "fingerprint": f"0x{process.genesis_hash.hex()}",
+            "node": process.node.node_id.hex() if settings.key_path.exists() else new_key,
+        }
+    if disk.holder:
+        return found | {"runs": f"as process {disk.holder}; ports in use are taken to be its own"}
+    return found | {key: host_and_port(*place) for key, place in addresses_of(settings, serves_clients=True).items()}

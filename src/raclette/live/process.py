@@ -1,19 +1,21 @@
 """Assembly of a node process (store, node, transport, host, tracker client, metrics) and of a tracker process.
 
-RPC is a higher layer, so the command line starts it on the result of `open_process`.
+RPC is a higher layer, so the command line starts it on the result of `prepare_process`.
 """
 
 import sys
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import AsyncExitStack, asynccontextmanager
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import partial
+from typing import NamedTuple
 
 from raclette.chain.indexing import Index
 from raclette.compiler.machine_code import disable_compiled_code, why_unavailable
 from raclette.live.addresses import parse_host_port, parse_peer
 from raclette.live.config import NodeConfigFile, TrackerConfigFile
 from raclette.live.connect_permission import node_admission, tracker_admission
+from raclette.live.disk import DISK, Disk
 from raclette.live.faucet import Faucet, GrantBook, load_account_key
 from raclette.live.host import HostSettings, LiveHost, stop_and_flush
 from raclette.live.indexing import Indexing
@@ -25,6 +27,7 @@ from raclette.live.resets import follow_resets
 from raclette.live.sealing import SearcherFactory
 from raclette.live.shutdown import end_when_told
 from raclette.live.snapshots import SnapshotServer
+from raclette.live.sockets import check_addresses
 from raclette.live.systemd import report_ready
 from raclette.live.tracker.client import Membership, TrackerClient
 from raclette.live.tracker.machine import TrackerLimits, TrackerMachine
@@ -45,6 +48,7 @@ from raclette.primitives.signing import Ed25519Signer, Ed25519Verifier, parse_no
 from raclette.primitives.units import MILLISECOND, SECOND
 from raclette.protocols import find_protocol
 from raclette.store.contract import Store
+from raclette.store.rocks import RocksStore
 
 _log = Logger("process")
 
@@ -74,6 +78,22 @@ class NodeProcess:
         return PeerAddress(self.node.node_id, hello.host, hello.port)
 
 
+class PreparedProcess(NamedTuple):
+    """A node without links, and the function that makes it listen and dial."""
+
+    process: NodeProcess
+    start: Callable[[], Awaitable[None]]
+
+
+def addresses_of(config: NodeConfigFile, *, serves_clients: bool) -> dict[str, tuple[str, int]]:
+    """Return the listening addresses by their keys; with those of RPC and wallet page if it `serves_clients`."""
+    found = {"network.listen": config.network.listen, "metrics.listen": config.metrics.listen}
+    if serves_clients:
+        found |= {f"wallet_page.listen[{index}]": listen for index, listen in enumerate(config.wallet_page.listen)}
+        found["rpc.listen"] = config.rpc.listen if config.rpc.enabled else ""
+    return {key: parse_host_port(listen) for key, listen in found.items() if listen}
+
+
 def _advertised(config: NodeConfigFile) -> tuple[str, int] | None:
     return parse_host_port(config.network.advertise) if config.network.advertise else None
 
@@ -90,8 +110,6 @@ def _tracker_client(
 ) -> TrackerClient | None:
     if not config.network.tracker:
         return None
-    if not config.node.name:
-        raise ConfigError("node.name: needed where network.tracker is set; accepted: a name of your own")
     membership = Membership(
         tracker=parse_peer(config.network.tracker),
         chain_id=node.view.chain_id,
@@ -130,16 +148,33 @@ def _tune_interpreter() -> None:
 @asynccontextmanager
 async def open_process(config: NodeConfigFile) -> AsyncIterator[NodeProcess]:
     """Run a node within the block. Raises ConfigError, StoreRefused, StoreDamaged before anything listens."""
+    async with prepare_process(config) as prepared:
+        await prepared.start()
+        yield prepared.process
+
+
+@asynccontextmanager
+async def prepare_process(
+    config: NodeConfigFile, disk: Disk = DISK, *, serves_clients: bool = False
+) -> AsyncIterator[PreparedProcess]:
+    """Do all of a node's start that can refuse it; `node --check` does no more. Nothing listens or dials yet.
+
+    Raises ConfigError, StoreRefused, StoreDamaged.
+    """
+    if config.network.tracker and not config.node.name:
+        raise ConfigError("node.name: needed where network.tracker is set; accepted: a name of your own")
     if not config.node.compiled_code:
         disable_compiled_code()
-    origin = open_origin(config.node.genesis, config.node.data_dir, with_chain=True, options=config.storage.options())
+    origin = open_origin(
+        config.node.genesis, config.node.data_dir, with_chain=True, options=config.storage.options(), disk=disk
+    )
     store, chain = origin.store, origin.chain
     async with AsyncExitStack() as ending:
         ending.callback(store.close)
-        if store.dropped_bytes:
+        if isinstance(store, RocksStore) and store.dropped_bytes:
             why = "a power cut; all that was synced is there"
             _log.warning("database-end-dropped", bytes=store.dropped_bytes, why=why)
-        seed = load_or_create_key(config.key_path)
+        seed = disk.node_key(config.key_path)
         signer = Ed25519Signer(seed)
         beneficiary, active = parse_address(config.node.beneficiary), config.node.active
         node_config = NodeConfig(
@@ -178,8 +213,9 @@ async def open_process(config: NodeConfigFile) -> AsyncIterator[NodeProcess]:
             {*map(parse_node_id, config.network.allow)},
         )
         shared = config.node.genesis if config.network.share_genesis else None
+        watched = config.node.data_dir if disk.is_written else None
         settings = HostSettings(
-            config.node.name, config.node.gate_threads, config.node.data_dir, config.limits.peer_budget(), shared
+            config.node.name, config.node.gate_threads, watched, config.limits.peer_budget(), shared
         )
         host = LiveHost(
             node,
@@ -202,7 +238,7 @@ async def open_process(config: NodeConfigFile) -> AsyncIterator[NodeProcess]:
         ending.push_async_callback(indexing.stop)
         host.finder = finder = ValidatorAddresses(node, transport, signer, store)
         ending.callback(finder.stop)
-        await host.start()
+        host.start_node()
         if config.network.share_genesis:
             snapshots = SnapshotServer(node, store, config.node.data_dir)
             ending.push_async_callback(snapshots.stop)
@@ -217,24 +253,34 @@ async def open_process(config: NodeConfigFile) -> AsyncIterator[NodeProcess]:
                 partial(_was_validator, node),
                 None if node.view.terms() is None else snapshots,
             )
-        if config.metrics.listen:
-            await metrics.start(*parse_host_port(config.metrics.listen), awaits_address=True)
-        finder.start()
-        indexing.start()
         tracker = _tracker_client(config, host, node, transport, signer, store)
         if tracker is not None:
             ending.callback(tracker.stop)
-        _connect(config, host, transport, tracker)
+        addresses = addresses_of(config, serves_clients=serves_clients)
+        # The start warns of an address that the machine lacks when it listens there.
+        check_addresses(addresses, are_held=disk.holder is not None, warns=not disk.is_written)
         parameters, terms = origin.genesis.protocol_parameters, node.view.terms()
         if terms is not None and terms.borders and not terms.current.problem:
             parameters = terms.current.record.parameters
         for caution in find_protocol(origin.genesis.protocol).cautions(parameters):
             _log.warning("unsafe-genesis", what=caution)
-        if reason := why_unavailable():
-            _log.info("no-compiled-code", why=reason)
-        _log.info("node-ready", node_id=node.node_id.hex(), port=transport.port, head=node.view.head.number)
-        _tune_interpreter()
-        yield NodeProcess(config, node, host, transport, store, tracker, chain.genesis_hash)
+        process = NodeProcess(config, node, host, transport, store, tracker, chain.genesis_hash)
+        yield PreparedProcess(process, partial(_start, process, metrics, finder, indexing))
+
+
+async def _start(process: NodeProcess, metrics: MetricsServer, finder: ValidatorAddresses, indexing: Indexing) -> None:
+    """Listen and dial. Refusals belong into `prepare_process`; only a port that was taken since is met here."""
+    config, node, transport = process.config, process.node, process.transport
+    await process.host.start()
+    if config.metrics.listen:
+        await metrics.start(*parse_host_port(config.metrics.listen), awaits_address=True)
+    finder.start()
+    indexing.start()
+    _connect(config, process.host, transport, process.tracker)
+    if reason := why_unavailable():
+        _log.info("no-compiled-code", why=reason)
+    _log.info("node-ready", node_id=node.node_id.hex(), port=transport.port, head=node.view.head.number)
+    _tune_interpreter()
 
 
 def _was_validator(node: Node, node_id: bytes) -> bool:
@@ -255,6 +301,8 @@ def _connect(config: NodeConfigFile, host: LiveHost, transport: TlsTransport, tr
     for first, *others in places.values():
         transport.want(first, *others)
     if tracker is not None:
+        # The transport knows its port only now that it listens.
+        tracker.membership = replace(tracker.membership, host=transport.hello.host, port=transport.hello.port)
         host.tracker_handler = tracker
         tracker.start()
 
@@ -339,6 +387,7 @@ __all__ = [
     "load_genesis",
     "open_process",
     "open_tracker",
+    "prepare_process",
     "read_genesis",
     "run_node",
     "run_tracker",

@@ -3,6 +3,7 @@
 import errno
 import socket
 import sys
+from collections.abc import Mapping
 
 from raclette.primitives.errors import ConfigError
 
@@ -22,12 +23,13 @@ def bind(
     awaits_address: bool = False,
     backlog: int = _BACKLOG,
     receive_bytes: int = 0,
+    warns: bool = True,
 ) -> socket.socket:
     """Return a non-blocking listening socket.
 
     Raises ConfigError with one line that names `key`. "::" listens on IPv6 and IPv4, or on IPv4 alone without IPv6.
-    `awaits_address` binds to an address that the machine does not have yet, with a warning. `receive_bytes` is each
-    connection's receive buffer.
+    `awaits_address` binds to an address that the machine does not have yet, with a warning if it `warns`.
+    `receive_bytes` is each connection's receive buffer. With a `backlog` of 0 the socket is bound but does not listen.
     """
     try:
         family, place = _place_of(host, port)
@@ -39,12 +41,36 @@ def bind(
             if error.errno != errno.EADDRNOTAVAIL or not awaits_address or sys.platform != "linux":
                 raise
             listener = _listen(family, place, backlog, receive_bytes, is_free=True)
-            said = "this machine does not have the address yet; it is listened on as soon as it has"
-            _warn("address-awaited", key=key, address=host, why=said)
+            if warns:
+                said = "this machine does not have the address yet; it is listened on as soon as it has"
+                _warn("address-awaited", key=key, address=host, why=said)
             return listener
     except (OSError, OverflowError, UnicodeError) as error:
         reason = error.strerror if isinstance(error, OSError) and error.strerror else str(error)
         raise ConfigError(f"{key}: cannot listen on {host}:{port}: {reason}") from error
+
+
+def check_addresses(addresses: Mapping[str, tuple[str, int]], *, are_held: bool, warns: bool) -> None:
+    """Raise ConfigError unless a process can listen on all addresses, given by key. No client can connect meanwhile.
+
+    If they `are_held` by a running node, a port in use is no error.
+    """
+    taken: list[tuple[str, str, int]] = []
+    for key, (host, port) in addresses.items():
+        try:
+            bind(host, port, key, awaits_address=True, backlog=0, warns=warns).close()
+        except ConfigError as error:
+            if not are_held or getattr(error.__cause__, "errno", None) != errno.EADDRINUSE:
+                raise
+        ip = str(_place_of(host, port)[1][0])
+        for other_key, other_ip, other_port in taken:
+            if port and port == other_port and (_includes(ip, other_ip) or _includes(other_ip, ip)):
+                raise ConfigError(f"{key}: cannot listen on {host}:{port}: {other_key} has this port; choose another")
+        taken.append((key, ip, port))
+
+
+def _includes(ip: str, other: str) -> bool:
+    return ip in (other, EVERYWHERE) or (ip == _EVERYWHERE_4 and ":" not in other)
 
 
 def _place_of(host: str, port: int) -> tuple[socket.AddressFamily, tuple[object, ...]]:
@@ -74,7 +100,8 @@ def _listen(
         if is_free:
             listener.setsockopt(*_FREEBIND[family], 1)
         listener.bind(place)
-        listener.listen(backlog)
+        if backlog:
+            listener.listen(backlog)
     except BaseException:
         listener.close()
         raise

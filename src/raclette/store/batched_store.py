@@ -1,4 +1,4 @@
-"""Store wrapper that defers writes into one atomic batch."""
+"""Store wrappers that defer writes: into one atomic batch, or for ever."""
 
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -66,3 +66,19 @@ class BatchedStore:
 
     def close(self) -> None:
         self._store.close()
+
+
+class UnsavedStore(BatchedStore):
+    """A store whose writes stay in memory, over one that does not change."""
+
+    def __init__(self, store: Store) -> None:
+        super().__init__(store)
+        self._batch = Batch()
+
+    def sync(self) -> None:
+        """Do nothing."""
+
+    def snapshot(self) -> Reader:
+        copy = UnsavedStore(self._store)
+        copy._changes = {table: dict(changes) for table, changes in self._changes.items()}
+        return copy

@@ -4,7 +4,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from raclette.primitives.errors import StoreDamaged, StoreRefused
-from raclette.store.contract import FORMAT_FIRST, FORMAT_KEY, FORMAT_PRUNED, Batch, Reader, Table
+from raclette.store.contract import FORMAT_FIRST, FORMAT_KEY, FORMAT_PRUNED, Batch, Reader, Store, Table
 from raclette.store.rocks import RocksStore
 from raclette.store.tables import BUILT_IN, StoreOptions
 
@@ -31,20 +31,25 @@ def open_store(path: str | Path, chain_id: int, genesis_hash: bytes, options: St
     """
     store = RocksStore(path, options=options)
     try:
-        found = read_identity(store, path)
-        if found is None:
-            _claim_fresh(store, Identity(FORMAT_FIRST, chain_id, genesis_hash))
-        elif found.chain_id != chain_id:
-            raise StoreRefused(f"{path}: holds chain {found.chain_id}, not chain {chain_id}")
-        elif found.genesis_hash != genesis_hash:
-            raise StoreRefused(
-                f"{path}: holds a chain with genesis {found.genesis_hash.hex()}, not {genesis_hash.hex()}; take the "
-                "file that it began with (accounts that are spelled otherwise can be another chain)"
-            )
+        claim_store(store, path, chain_id, genesis_hash)
     except BaseException:
         store.close()
         raise
     return store
+
+
+def claim_store(store: Store, path: str | Path, chain_id: int, genesis_hash: bytes) -> None:
+    """Mark an empty store as this chain's. Raises StoreRefused if it is another one's, StoreDamaged."""
+    found = read_identity(store, path)
+    if found is None:
+        _claim_fresh(store, Identity(FORMAT_FIRST, chain_id, genesis_hash))
+    elif found.chain_id != chain_id:
+        raise StoreRefused(f"{path}: holds chain {found.chain_id}, not chain {chain_id}")
+    elif found.genesis_hash != genesis_hash:
+        raise StoreRefused(
+            f"{path}: holds a chain with genesis {found.genesis_hash.hex()}, not {genesis_hash.hex()}; take the "
+            "file that it began with (accounts that are spelled otherwise can be another chain)"
+        )
 
 
 def open_existing(
@@ -82,7 +87,7 @@ def read_identity(reader: Reader, path: str | Path) -> Identity | None:
     return Identity(found, int.from_bytes(chain_id, "big"), genesis_hash)
 
 
-def _claim_fresh(store: RocksStore, identity: Identity) -> None:
+def _claim_fresh(store: Store, identity: Identity) -> None:
     batch = Batch()
     batch.put(Table.META, FORMAT_KEY, identity.format.to_bytes(4, "big"))
     batch.put(Table.META, CHAIN_ID_KEY, identity.chain_id.to_bytes(32, "big"))

@@ -7,6 +7,7 @@ the cause is gone.
 
 import errno
 import os
+from pathlib import Path
 
 from raclette.primitives.errors import RacletteError, StoreDamaged, StoreRefused
 
@@ -35,6 +36,12 @@ def store_failure(where: str, error: Exception | str) -> RacletteError:
     if text.startswith("Corruption") or _says(text, errno.ENOENT):
         return StoreDamaged(f"{where}: {text}")
     return StoreRefused(f"{where}: {text}. {_UNHARMED}", may_pass=True)
+
+
+def refused_opening(database: Path, error: OSError) -> StoreRefused:
+    """Return the error for a database whose folder the system does not let the process write."""
+    refusal = refusal_in(error)
+    return StoreRefused(f"{database}: {refusal or error.strerror or error}", may_pass=refusal is not None)
 
 
 def refusal_in(error: Exception | str) -> str | None:

@@ -30,7 +30,7 @@ def open_to_write(path: Path, options: StoreOptions = BUILT_IN) -> tuple[Rdict, 
     """
     if is_open_here(path):  # within a process, RocksDB compares paths as text
         raise _in_use(path)
-    _check_current(path)
+    check_current(path)
     _check_manifest(path, path)
     note = read_note(path)
     lost = _mend(path, note) if note is not None and not _is_followed(path, note) else 0
@@ -69,7 +69,7 @@ def open_to_read(path: Path) -> tuple[Rdict, View]:
     return native, view
 
 
-def _check_current(path: Path) -> None:
+def check_current(path: Path) -> None:
     """Raise StoreDamaged if data exists without CURRENT, since RocksDB would start a new database."""
     if not (path / "CURRENT").exists():
         kept = next((file for file in (*path.glob("*.sst"), *path.glob("*.log")) if file.stat().st_size), None)

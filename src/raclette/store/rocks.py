@@ -20,7 +20,7 @@ from rocksdict import DbClosedError, Rdict, WriteBatch
 from raclette.primitives.errors import Misuse, RacletteError, StoreRefused
 from raclette.store.contract import Batch, Reader, Table
 from raclette.store.counts import CountsFile, KeptCounts, TableCounts, read_counts
-from raclette.store.failures import refusal_in, store_failure
+from raclette.store.failures import refused_opening, store_failure
 from raclette.store.files import make_folder, make_private
 from raclette.store.recovery import open_to_read, open_to_write
 from raclette.store.synced import SyncedNote
@@ -74,10 +74,7 @@ class RocksStore:
                 self._note = SyncedNote(self.path, native.latest_sequence_number())
             self._counts_file = CountsFile(self.path, self.counts)
         except OSError as error:
-            refusal = refusal_in(error)
-            raise StoreRefused(
-                f"{self.path}: {refusal or error.strerror or error}", may_pass=refusal is not None
-            ) from error
+            raise refused_opening(self.path, error) from error
         return native
 
     def get(self, table: Table, key: bytes) -> bytes | None:

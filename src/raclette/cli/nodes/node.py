@@ -1,8 +1,8 @@
 """Commands `raclette node` and `node tracker`, which each run one process of a network."""
 
 import json
-from collections.abc import Iterator
-from contextlib import AsyncExitStack, contextmanager
+from collections.abc import AsyncIterator, Iterator
+from contextlib import AsyncExitStack, asynccontextmanager, contextmanager
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated
 
@@ -17,6 +17,8 @@ from raclette.primitives.errors import ConfigError
 # Imported lazily: a tracker needs no RPC, help needs neither, and a network starts many processes at once.
 if TYPE_CHECKING:
     from raclette.live.config import NodeConfigFile, RpcSection
+    from raclette.live.disk import Disk
+    from raclette.live.process import PreparedProcess
     from raclette.rpc.config import RpcConfig
 
 ConfigPath = Annotated[
@@ -54,7 +56,13 @@ def node(
         bool, typer.Option("--id", help="Print the node's id, its public key, and exit. Creates a missing key.")
     ] = False,
     check: Annotated[
-        bool, typer.Option("--check", help="Check the configuration, its files and its ports, and exit.")
+        bool,
+        typer.Option(
+            "--check",
+            help="Prepare the start without changing anything, and exit with its error and exit code, or with 0. "
+            "Works beside the running node, whose lock and ports are then no error. Cannot foresee a full disk or "
+            "what peers answer.",
+        ),
     ] = False,
     profile: Annotated[Path | None, typer.Option(help="Write a CPU profile for pstats to this file on exit.")] = None,
     trust: Trust = "",
@@ -79,17 +87,24 @@ def node(
         console.print(Ed25519Signer(load_or_create_key(settings.key_path)).public_key.hex())
         return
     _check_genesis(settings.node.genesis, config, "node.toml")
-    if check:
-        from raclette.live.preflight import check_settings
-
-        print_pairs("", check_settings(settings))
-        return
     profile = file_for(profile, "--profile")
-    set_up_logs(settings.log.level, settings.log.format)
+    is_quiet = check and settings.log.level in ("debug", "info")  # a check shows warnings, but no events of a node
+    set_up_logs("warning" if is_quiet else settings.log.level, settings.log.format)
     settings = fitted(settings, raise_limit())
-    with restartable(), profiled(profile):
+    with restartable(), profiled(None if check else profile):
         check_threads()
-        uvloop.run(run_node(settings, end_with_input))
+        if check:
+            _print_check(settings)
+        else:
+            uvloop.run(run_node(settings, end_with_input))
+
+
+def _print_check(settings: "NodeConfigFile") -> None:
+    from raclette.compiler.machine_code import disable_compiled_code
+    from raclette.live.preflight import check_settings
+
+    disable_compiled_code()  # its cache is on the disk too
+    print_pairs("", check_settings(settings, prepare_node))
 
 
 @contextmanager
@@ -123,11 +138,25 @@ def _check_genesis(genesis: Path, config: Path | None, usual: str) -> None:
 
 async def run_node(settings: "NodeConfigFile", end_with_input: bool = False) -> None:
     """Run a node with its RPC until SIGINT, SIGTERM or the end of standard input. Re-raises the node's failure."""
-    from raclette.explorer import Explorer
-    from raclette.live.addresses import host_and_port
-    from raclette.live.process import open_process
+    from raclette.live.disk import DISK
     from raclette.live.shutdown import end_when_told
     from raclette.live.systemd import report_ready
+
+    async with prepare_node(settings, DISK) as (process, start):
+        await start()
+        end_when_told(process.host.end, with_input=end_with_input)
+        report_ready()
+        await process.host.wait()
+    if process.host.failure is not None:
+        raise process.host.failure
+
+
+@asynccontextmanager
+async def prepare_node(settings: "NodeConfigFile", disk: "Disk") -> AsyncIterator["PreparedProcess"]:
+    """Prepare a node with its servers for clients, for the start and for `--check`. Raises as `prepare_process`."""
+    from raclette.explorer import Explorer
+    from raclette.live.addresses import host_and_port
+    from raclette.live.process import PreparedProcess, prepare_process
     from raclette.primitives.keys import parse_address
     from raclette.rpc.http.server import RpcServer
     from raclette.rpc.methods import method_table
@@ -136,25 +165,26 @@ async def run_node(settings: "NodeConfigFile", end_with_input: bool = False) -> 
     names = {parse_address(address): name for name, _, address in called}
     has_explorer = settings.rpc.explorer and "read" in settings.rpc.methods
     explorer = Explorer(keep_in=settings.node.data_dir / "contracts", names=names) if has_explorer else None
-    async with open_process(settings) as process, AsyncExitStack() as pages:
-        server = RpcServer(process.host, _rpc_config(settings.rpc), method_table(settings.rpc.methods), explorer)
-        try:
-            if settings.wallet_page.listen:
-                from raclette.webapp.server import serve_wallet_page
+    rpc = _rpc_config(settings.rpc)
+    async with prepare_process(settings, disk, serves_clients=True) as prepared, AsyncExitStack() as ending:
+        server = RpcServer(prepared.process.host, rpc, method_table(settings.rpc.methods), explorer)
+        pages = []
+        if settings.wallet_page.listen:
+            from raclette.webapp.server import wallet_page_servers
 
-                urls = await pages.enter_async_context(serve_wallet_page(process, _rpc_config(settings.rpc)))
+            pages = wallet_page_servers(prepared.process, rpc)
+        for each in (*pages, server):
+            ending.push_async_callback(each.stop)
+
+        async def start() -> None:
+            await prepared.start()
+            if urls := [f"http://{host_and_port(*await page.start())}" for page in pages]:
                 _announce(f"wallet page on {' and '.join(urls)}", settings)
             if settings.rpc.enabled:
-                host, port = await server.start()
-                url = f"http://{host_and_port(host, port)}"
+                url = f"http://{host_and_port(*await server.start())}"
                 _announce(f"JSON-RPC on {url}{f', explorer on {url}{explorer.path}' if explorer else ''}", settings)
-            end_when_told(process.host.end, with_input=end_with_input)
-            report_ready()
-            await process.host.wait()
-        finally:
-            await server.stop()
-    if process.host.failure is not None:
-        raise process.host.failure
+
+        yield PreparedProcess(prepared.process, start)
 
 
 def _announce(line: str, settings: "NodeConfigFile") -> None:

@@ -244,7 +244,7 @@ class Past:
         older = await self._ask(_LOGS, [asked | {"fromBlock": hex(first), "toBlock": hex(min(last, self._first))}])
         if last <= self._first:
             return older
-        newer = await own(lambda: search(context, what._replace(first=BlockRef(number=self._first + 1))))
+        newer: Any = await own(lambda: search(context, what._replace(first=BlockRef(number=self._first + 1))))
         return [*(orjson.loads(older.text) if older else ()), *newer]
 
     async def _newest_logs(self, context: Context, what: Search, options: dict[str, int]) -> list[Any]:

@@ -1,0 +1,38 @@
+"""The changes that a process makes to its disk while it opens. `node --check` replaces them (`preflight.py`)."""
+
+from pathlib import Path
+
+from raclette.live.database_swap import finish_swap
+from raclette.live.keyfile import load_or_create_key
+from raclette.store.contract import Store
+from raclette.store.files import make_folder
+from raclette.store.rocks import RocksStore
+from raclette.store.tables import StoreOptions
+
+
+class Disk:
+    """The real disk."""
+
+    is_written = True
+    # The process of a running node that has the database and the ports; only a check works beside one.
+    holder: int | None = None
+
+    def database(self, data_dir: Path) -> Path:
+        """Return the folder of the database. Raises OSError."""
+        finish_swap(data_dir)
+        return data_dir / "db"
+
+    def make_folder(self, path: Path) -> None:
+        """Make a folder if it is missing. Raises OSError."""
+        make_folder(path)
+
+    def open(self, database: Path, options: StoreOptions) -> Store:
+        """Open or create a database. Raises StoreRefused, StoreDamaged."""
+        return RocksStore(database, options=options)
+
+    def node_key(self, path: Path) -> bytes:
+        """Return the node's secret key; create it if it is missing. Raises ConfigError."""
+        return load_or_create_key(path)
+
+
+DISK = Disk()
