@@ -18,8 +18,11 @@ from raclette.primitives.errors import ConfigError
 if TYPE_CHECKING:
     from raclette.live.config import NodeConfigFile, RpcSection
     from raclette.live.disk import Disk
-    from raclette.live.process import PreparedProcess
+    from raclette.live.process import NodeProcess, PreparedProcess
     from raclette.rpc.config import RpcConfig
+    from raclette.rpc.http.server import RpcServer
+
+_EXPLORER_PATH = "/explorer"
 
 ConfigPath = Annotated[
     Path | None,
@@ -154,37 +157,50 @@ async def run_node(settings: "NodeConfigFile", end_with_input: bool = False) -> 
 @asynccontextmanager
 async def prepare_node(settings: "NodeConfigFile", disk: "Disk") -> AsyncIterator["PreparedProcess"]:
     """Prepare a node with its servers for clients, for the start and for `--check`. Raises as `prepare_process`."""
-    from raclette.explorer import Explorer
     from raclette.live.addresses import host_and_port
     from raclette.live.process import PreparedProcess, prepare_process
-    from raclette.primitives.keys import parse_address
-    from raclette.rpc.http.server import RpcServer
-    from raclette.rpc.methods import method_table
 
-    called = (one.rpartition("=") for one in settings.rpc.names)
-    names = {parse_address(address): name for name, _, address in called}
-    has_explorer = settings.rpc.explorer and "read" in settings.rpc.methods
-    explorer = Explorer(keep_in=settings.node.data_dir / "contracts", names=names) if has_explorer else None
-    rpc = _rpc_config(settings.rpc)
     async with prepare_process(settings, disk, serves_clients=True) as prepared, AsyncExitStack() as ending:
-        server = RpcServer(prepared.process.host, rpc, method_table(settings.rpc.methods), explorer)
         pages = []
         if settings.wallet_page.listen:
             from raclette.webapp.server import wallet_page_servers
 
-            pages = wallet_page_servers(prepared.process, rpc)
-        for each in (*pages, server):
-            ending.push_async_callback(each.stop)
+            pages = wallet_page_servers(prepared.process, _rpc_config(settings.rpc))
+        for page in pages:
+            ending.push_async_callback(page.stop)
+        server = _rpc_server(prepared.process) if settings.rpc.enabled else None
+        if server is not None:
+            ending.push_async_callback(server.stop)
 
         async def start() -> None:
             await prepared.start()
             if urls := [f"http://{host_and_port(*await page.start())}" for page in pages]:
                 _announce(f"wallet page on {' and '.join(urls)}", settings)
-            if settings.rpc.enabled:
+            if server is not None:
                 url = f"http://{host_and_port(*await server.start())}"
-                _announce(f"JSON-RPC on {url}{f', explorer on {url}{explorer.path}' if explorer else ''}", settings)
+                explorer = f", explorer on {url}{_EXPLORER_PATH}" if _has_explorer(settings.rpc) else ""
+                _announce(f"JSON-RPC on {url}{explorer}", settings)
 
         yield PreparedProcess(prepared.process, start)
+
+
+def _rpc_server(process: "NodeProcess") -> "RpcServer":
+    """Create the server of JSON-RPC and explorer. A validator that has neither loads none of their code."""
+    from raclette.explorer import Explorer
+    from raclette.primitives.keys import parse_address
+    from raclette.rpc.http.server import RpcServer
+    from raclette.rpc.methods import method_table
+
+    section, explorer = process.config.rpc, None
+    if _has_explorer(section):
+        called = (one.rpartition("=") for one in section.names)
+        names = {parse_address(address): name for name, _, address in called}
+        explorer = Explorer(_EXPLORER_PATH, keep_in=process.config.node.data_dir / "contracts", names=names)
+    return RpcServer(process.host, _rpc_config(section), method_table(section.methods), explorer)
+
+
+def _has_explorer(section: "RpcSection") -> bool:
+    return section.explorer and "read" in section.methods
 
 
 def _announce(line: str, settings: "NodeConfigFile") -> None:
