@@ -1,0 +1,122 @@
+"""Tests that validator_modules.txt lists what a real validator loads, and that SECURITY.md has its size."""
+
+import ast
+import asyncio
+import re
+from functools import partial
+from pathlib import Path
+
+import pytest
+from waiting import until
+
+from raclette.deploy.local_network import START_TIMEOUT_S, LocalNetwork, NetworkPlan
+from raclette.ledgers.bank.samples import sample_transfers
+
+ROOT = Path(__file__).parents[2]
+PACKAGE = ROOT / "src" / "raclette"
+# What one person can read. Make room by taking code out of the validator, never by packing it.
+LINES_MAX = 50_000
+# How far a figure in SECURITY.md may be from the count.
+ROUNDING = 250
+
+# The files of each part, in the order of reading.
+PARTS = {
+    title: files.split()
+    for title, files in re.findall(r"^# (\d+)\. .*\n([^#]+)", (PACKAGE / "validator_modules.txt").read_text(), re.M)
+}
+LISTED = {file for files in PARTS.values() for file in files}
+# What a listed module imports only if an option, a protocol or a ledger needs it.
+ON_USE = (
+    "explorer/",
+    "live/faucet/coin_payments.py",
+    "live/miner/",
+    "live/preflight.py",
+    "protocols/kit/",
+    "rpc/",
+    "store/shared_folder.py",
+    "webapp/",
+)
+# The RPC is Ethereum's, so it shares these formats with the ledger `evm`. None of them executes a contract.
+FORMATS_OF_RPC = {
+    f"ledgers/evm/{name}.py"
+    for names in (
+        "__init__ abi/__init__ abi/interface abi/types addresses admission contract envelope",
+        "fork_schedule forks opcodes overrides records schedule tokens",
+    )
+    for name in names.split()
+}
+
+
+def file_of(module: str) -> str:
+    """Return the path of a module or package, relative to Raclette's folder."""
+    path = PACKAGE.parent.joinpath(*module.split("."))
+    return (path / "__init__.py" if path.is_dir() else path.with_suffix(".py")).relative_to(PACKAGE).as_posix()
+
+
+def lines_of(files) -> int:
+    return sum((PACKAGE / file).read_bytes().count(b"\n") for file in files)
+
+
+def loaded_by(node) -> set[str]:
+    """Return the files of the modules that a node has logged under PYTHONVERBOSE."""
+    return set(map(file_of, re.findall(r"import '(raclette\b[\w.]*)' #", node.log.read_text())))
+
+
+def stated(pattern: str) -> list[int]:
+    return [int(found.replace(",", "")) for found in re.findall(pattern, (ROOT / "SECURITY.md").read_text(), re.M)]
+
+
+@pytest.mark.live
+@pytest.mark.end_to_end
+def test_validator_loads_the_listed_modules_and_rpc_adds_no_ledger(tmp_path, monkeypatch):
+    network = LocalNetwork(NetworkPlan(tmp_path, nodes=2, protocol="pbft", ledger="bank", accounts=2))
+    with_rpc, validator = network.nodes
+
+    async def pay():
+        """Execute a transfer, which needs the votes of both nodes."""
+        try:
+            await network.tracker.spawn()
+            monkeypatch.setenv("PYTHONVERBOSE", "1")
+            with monkeypatch.context() as patch:
+                patch.setenv("RACLETTE_RPC__ENABLED", "false")
+                await validator.spawn()
+            await with_rpc.start()
+            (raw,) = sample_transfers(1, 0, network.genesis.chain_id, accounts=2)
+            sent = await with_rpc.client.call("eth_sendRawTransaction", "0x" + raw.hex())
+            receipt = partial(with_rpc.client.call, "eth_getTransactionReceipt", sent)
+            await until(lambda: network.check() or receipt(), "the transfer", seconds=START_TIMEOUT_S, every=0.05)
+        finally:
+            await network.stop()
+
+    asyncio.run(pay())
+    loaded = loaded_by(validator) | {"__main__.py"}  # which Python runs without importing it
+    assert sorted(loaded - LISTED) == [], "import these on use, or add them to validator_modules.txt"
+    assert sorted(LISTED - loaded) == [], "delete these from validator_modules.txt"
+
+    added = loaded_by(with_rpc) - LISTED
+    assert {file for file in added if file.startswith(("ledgers/", "protocols/"))} == FORMATS_OF_RPC
+    assert stated(r"RPC adds ([\d,]+) lines") == [pytest.approx(lines_of(added), abs=ROUNDING)]
+
+
+@pytest.mark.slow
+def test_listed_modules_import_nothing_else_on_rare_paths():
+    """A function's import would escape the test above, which runs only the usual path."""
+    imported = set()
+    for file in LISTED:
+        for function in ast.walk(ast.parse((PACKAGE / file).read_text())):
+            if isinstance(function, ast.FunctionDef | ast.AsyncFunctionDef):
+                modules = (node.module for node in ast.walk(function) if isinstance(node, ast.ImportFrom))
+                imported |= {file_of(module) for module in modules if module.startswith("raclette")}
+    assert imported & LISTED
+    assert sorted(file for file in imported - LISTED if not file.startswith(ON_USE)) == []
+
+
+def test_validator_stays_small_enough_for_one_reader():
+    assert sum(map(len, PARTS.values())) == len(LISTED), "a file is listed twice"
+    assert lines_of(LISTED) < LINES_MAX
+
+
+def test_security_page_states_the_lines_of_each_part():
+    counted = [lines_of(files) for files in PARTS.values()]
+    assert stated(r"^\| \d+ \|.*\| ([\d,]+) \|$") == pytest.approx(counted, abs=ROUNDING)
+    assert stated(r"loads ([\d,]+) lines") == [pytest.approx(sum(counted), abs=ROUNDING)]
