@@ -20,11 +20,12 @@ PAGES = {
     "senate": ("SENATE", 40),
     "hybrid": ("HYB", 30),
     "terms": ("TERM", 30),
-    "ballots": ("SEC", 20),
+    "belenios": ("SEC", 20),
     "mining": ("MIN", 10),
+    "self-checks": ("CHECK", 8),
 }
 # The code of the pages that specify no protocol.
-FOLDERS = {"ballots": ("ledgers/poll", "wallet/secret_elections")}
+FOLDERS = {"belenios": ("ledgers/poll", "wallet/secret_elections"), "self-checks": ("node/consensus",)}
 each_page = pytest.mark.parametrize("name", PAGES)
 
 

@@ -62,6 +62,7 @@ _MEANINGS = {
     "peer-silent": "The tracker removed a peer that answers no pings.",
     "python-warning": "A Python warning, in a JSON log.",
     "rules-unknown": "The node has stopped before `term`, whose rules or parameters it does not know.",
+    "self-check-not-recorded": "The `file` that keeps the node stopped after a failed self-check could not be written.",
     "slow-loop": "The event loop ran `lag_ms` milliseconds late: the machine is overloaded or was suspended.",
     "snapshot-failed": "A joining peer asked for a snapshot, and the node could not write one.",
     "snapshot-written": "The node has written a snapshot for joining peers.",

@@ -55,7 +55,7 @@ EXIT_CODES: Mapping[int, str] = {
     OK: "done, and what was checked holds",
     VERDICT_FAILED: "the command ran, and what it checked does not hold",
     USAGE: "arguments, configuration, keys or files cannot be used",
-    STORE: "the database is damaged, locked, or another chain's",
+    STORE: "the database is damaged, locked, or another chain's; or the node has failed a self-check",
     UNREACHABLE: "no node answers there",
     REFUSED: "the node or the ledger refused the request",
     WAITS: "the transaction is sent and pending: no error, do not send it again",

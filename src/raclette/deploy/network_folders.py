@@ -472,7 +472,7 @@ LockPersonality=yes
 LimitCORE=0
 # The machine stays usable if a node needs too much.
 MemoryMax=80%
-# A mistake in its files, or a damaged database: starting again does not help.
+# A mistake in its files, a damaged database or a failed self-check: starting again does not help.
 RestartPreventExitStatus=2 3
 
 [Install]

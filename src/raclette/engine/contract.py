@@ -18,6 +18,7 @@ from raclette.engine.effects import Effect
 from raclette.engine.events import Event
 from raclette.engine.message import Message
 from raclette.engine.nesting import ALONE, Frame
+from raclette.engine.promises import PromiseReader
 from raclette.engine.vote_counting import VoteInfo
 from raclette.primitives.hashing import ZERO_HASH
 from raclette.primitives.signing import Claim, Signer
@@ -193,6 +194,8 @@ class OptionalMembers(NamedTuple):
     oldest_needed: Callable[[], int] | None = None
     # What a block pays, if not `reward` to its beneficiary. The parent is in the chain; roots and nonce may be missing.
     payments: Callable[[Header], Reward] | None = None
+    # What its records and signed messages promise. None: the node checks only the blocks that it adopts and finalises.
+    promise_reader: PromiseReader | None = None
 
 
 def optional_members(engine: Engine) -> OptionalMembers:

@@ -15,9 +15,10 @@ from raclette.library.background_loop import Background, NotRunning
 from raclette.library.peer_links import PeerLinks
 from raclette.live.host import HostSettings, LiveHost, stop_and_flush
 from raclette.live.miner.driver import Miner
+from raclette.live.self_check_file import refuse_if_failed
 from raclette.node.host import NewHead
 from raclette.node.node import NodeConfig, open_node
-from raclette.primitives.errors import ConfigError
+from raclette.primitives.errors import ConfigError, SelfCheckFailed
 from raclette.protocols import find_protocol
 from raclette.store.contract import Store
 
@@ -58,6 +59,8 @@ class PeerNode:
 
     def _launch_again(self) -> None:
         """Start at the former port; if that is taken and the system had chosen it, at another."""
+        if isinstance(self.host.failure, SelfCheckFailed):
+            raise self.host.failure
         try:
             self.launch()
         except ConfigError:
@@ -67,6 +70,8 @@ class PeerNode:
             self.launch()
 
     async def _start(self, prepare: Callable[[], None]) -> None:
+        if self._folder is not None:
+            refuse_if_failed(self._folder)
         async with AsyncExitStack() as ending:
             self.node = open_node(self._config, self._store)
             self.host = LiveHost(

@@ -37,6 +37,7 @@ from raclette.live.notices import NOTICES_MAX, NoticeHub, Subscription
 from raclette.live.outdated_peers import OutdatedPeers
 from raclette.live.peer_budget import BudgetLimits
 from raclette.live.sealing import Sealer, SearcherFactory
+from raclette.live.self_check_file import record_failure
 from raclette.live.slow_checks import SlowChecks
 from raclette.live.submissions import Submissions
 from raclette.live.transport.contract import LocatesPeers, PeerHello, Role, Service, Transport
@@ -68,7 +69,7 @@ from raclette.node.host import (
     Transmit,
 )
 from raclette.node.view import NodeView
-from raclette.primitives.errors import Misuse, PeerFault, Refused
+from raclette.primitives.errors import Misuse, PeerFault, Refused, SelfCheckFailed
 from raclette.primitives.signing import Ed25519Verifier, Verifier
 from raclette.primitives.units import SECOND
 from raclette.protocols.terms import Approvals
@@ -374,22 +375,26 @@ class LiveHost:
         if not self._alive or not isinstance(self.node, MinesOnRequest):
             raise Refused("node-stopping", "the node is stopping")
         head = self.view.head
-        self.take(self.node.request_block(self.now()))
+        self.take(self._requested(self.node.request_block))
         return head
 
     async def submit_approvals(self, approvals: Approvals) -> None:
         """Give the node signed approvals of the next term; return once they are durable. Raises Refused."""
         if not self._alive or not isinstance(self.node, TakesApprovals):
             raise Refused("node-stopping", "the node is stopping")
+        effects = self._requested(partial(self.node.submit_approvals, approvals=approvals))
+        self.take((*effects, Flush()))
+        await self.effects.mark()
+
+    def _requested(self, call: Callable[[int], tuple[HostEffect, ...]]) -> tuple[HostEffect, ...]:
+        """Return the effects of a client's `call(now)` to the node. Raises Refused; another error stops the host."""
         try:
-            effects = self.node.submit_approvals(self.now(), approvals)
+            return call(self.now())
         except Refused:
             raise
         except Exception as error:
             self._fail(error)
             raise Refused("node-failed", "the node has stopped") from error
-        self.take((*effects, Flush()))
-        await self.effects.mark()
 
     def subscribe(self, *kinds: type, limit: int = NOTICES_MAX) -> Subscription:
         """Subscribe to notices of these types (NewHead, NewFinal, Accepted, Noted)."""
@@ -642,6 +647,8 @@ class LiveHost:
         if is_first:
             self.watch.fail(error)
             _log.critical("node-failed", error=str(error), kind=type(error).__name__, exc_info=traceback_of(error))
+            if isinstance(error, SelfCheckFailed) and self.settings.data_dir is not None:
+                record_failure(self.settings.data_dir, error)
 
     async def _watch_lag(self) -> None:
         loop = asyncio.get_running_loop()

@@ -25,6 +25,7 @@ from raclette.live.metrics import MetricsServer, make_registry
 from raclette.live.open_database import chain_identity, load_genesis, open_origin, read_genesis
 from raclette.live.resets import follow_resets
 from raclette.live.sealing import SearcherFactory
+from raclette.live.self_check_file import refuse_if_failed
 from raclette.live.shutdown import end_when_told
 from raclette.live.snapshots import SnapshotServer
 from raclette.live.sockets import check_addresses
@@ -163,6 +164,7 @@ async def prepare_process(
     """
     if config.network.tracker and not config.node.name:
         raise ConfigError("node.name: needed where network.tracker is set; accepted: a name of your own")
+    refuse_if_failed(config.node.data_dir)
     if not config.node.compiled_code:
         disable_compiled_code()
     origin = open_origin(

@@ -3,7 +3,8 @@
 The order of a turn (`Node.handle`):
 
 1. The event goes to its handler: a frame by its type, a timer by its owner. Handlers `enqueue` events for the engine.
-2. `_drain_inbox` gives these to the engine one by one. `EngineDriver` carries out each one's effects before the next.
+2. `_drain_inbox` gives these to the engine one by one. `EngineDriver` has each one's effects checked (`self_checks`),
+   and carries them out before the next.
 3. With the inbox empty, accepted blocks are gossiped and reported to sync; then the engine gets `Pending` if it does
    not know of an executable transaction. Steps 2 and 3 repeat until neither has work.
 4. The gate learns which heights are too far ahead or too old to verify votes for.
@@ -40,6 +41,7 @@ from raclette.node.consensus.engine_blame import Muted, sender_of, suspect_of
 from raclette.node.consensus.engine_effects import EngineDriver
 from raclette.node.consensus.engine_records import load_records
 from raclette.node.consensus.engine_restart import can_take_over, is_from_peers, is_reproducible, report, take_over
+from raclette.node.consensus.self_checks import SelfChecks, WatchedSigner
 from raclette.node.consensus.term_handler import TermHandler
 from raclette.node.consensus.vote_relay import VoteRelay
 from raclette.node.consensus.votes import Votes
@@ -57,7 +59,7 @@ from raclette.node.pool.transactions import TransactionHandler
 from raclette.node.reads import NodeReads
 from raclette.node.sync_handler import SyncHandler
 from raclette.node.trusted_block import TrustedBlock
-from raclette.primitives.errors import InvariantBroken, PeerFault, Refused
+from raclette.primitives.errors import InvariantBroken, PeerFault, Refused, SelfCheckFailed
 from raclette.primitives.randomness import Random
 from raclette.primitives.signing import Ed25519Verifier, Signer, Verifier
 from raclette.primitives.units import SECOND
@@ -91,6 +93,7 @@ class NodeConfig:
     - `trusted`: a block that the chain must have (`trusted_block`). Until it is final here, the node only syncs.
     - `lean_gossip`: omit gossip that blocks have made useless (`gossip_handler`). Simulations leave it off by default.
     - `joined`: the node was not made as a validator, so it is healthy without a vote until the validators add it.
+    - `byzantine`: the simulator makes this node lie, so it runs without `self_checks`.
     """
 
     genesis: Genesis
@@ -114,6 +117,7 @@ class NodeConfig:
     joined: bool = False
     keep_blocks: int = 0
     lean_gossip: bool = False
+    byzantine: bool = False
 
 
 class Node:
@@ -141,7 +145,9 @@ class Node:
         self.mempool.expect(self.chain.head)
         # The trusted block, until it is final here.
         self.awaited = self._unreached(config.trusted)
+        self._signer = WatchedSigner(config.signer)
         self.engine = self._make_engine()
+        self._checks = SelfChecks(self.engine, self._signer, chain, store)
         if optional_members(self.engine).gathers:
             self.batching.enable(config.gather)
         self.gate = NodeGate(self.engine, self.decode)
@@ -187,6 +193,7 @@ class Node:
             blocks,
             relay,
             self.votes,
+            checks=None if config.byzantine else self._checks,
             fetch=self.sync.want,
             head_moved=self._adopted,
             certified=self._certified,
@@ -236,7 +243,7 @@ class Node:
         setup = EngineSetup(
             parameters=config.genesis.protocol_parameters,
             chain=self.chain,
-            signer=config.signer,
+            signer=config.signer if config.byzantine else self._signer,
             beneficiary=config.beneficiary,
             records=load_records(self.store),
             active=config.active and self.awaited is None,
@@ -299,6 +306,8 @@ class Node:
 
     def restart_engine(self, failed: Event) -> None:
         """Restart the engine after an error in the `failed` event. Queued events are kept, except its timers."""
+        # CHECK-6: what the failed engine signed was neither stored nor sent.
+        self._signer.recent.clear()
         take_over(self.engine, self._make_engine())
         # Votes that are gathered have no single author. From now on each is read on its own, so that an error has one.
         self.votes = None if self.votes is None or isinstance(failed, Gathered) else self._make_votes()
@@ -542,6 +551,9 @@ class Node:
         self._pool_looked_at = -1
 
     def _drain_inbox(self) -> None:
+        if self._checks.failure is not None:
+            # CHECK-7: every turn passes here before it returns effects, whatever its host did with the first error.
+            raise SelfCheckFailed(*self._checks.failure.args)
         for _ in range(EVENTS_PER_TURN_MAX):
             if self._inbox:
                 event, straight = self._inbox.popleft()

@@ -27,6 +27,15 @@ class Outbound:
         effects, self._effects = tuple(self._effects), []
         return effects
 
+    @property
+    def count(self) -> int:
+        """The number of effects in this turn so far."""
+        return len(self._effects)
+
+    def since(self, count: int) -> list[HostEffect]:
+        """Return the turn's effects after the first `count`."""
+        return self._effects[count:]
+
     def promise(self) -> None:
         """Require earlier writes to be durable before the next frame leaves."""
         self._undurable = True

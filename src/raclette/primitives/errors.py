@@ -115,5 +115,9 @@ class InvariantBroken(RacletteError):
     """A violated safety property within this process, which is a bug. Never caught."""
 
 
+class SelfCheckFailed(InvariantBroken):
+    """An effect of the node's own engine that breaks a rule of spec/self-checks.md. The node must not sign again."""
+
+
 class CodeUnavailable(RacletteError):
     """A failure to compile or load machine code; the caller falls back to a slower implementation."""

@@ -45,7 +45,8 @@ class Declaration:
         final_by_work: There are no votes; a block is as safe as the work on top of it.
         fixed_committee: Genesis names the validators, with one vote each unless it sets `weights`.
         nests: A committee of `hybrid` can run it (`engine.nesting`); for built-in protocols only. It has the parameters
-            `weights`, `alternate` and `clock_drift_s`, and a cap beside its `leader_timeout`.
+            `weights`, `alternate` and `clock_drift_s`, a cap beside its `leader_timeout`, and a module
+            `promise_reader` with `READER`.
         draft: `draft(parameters, chain, parent, node_id, now_s)` plans the block after `parent`, where blocks need
             only a nonce; `Blockchain` then lets a program mine on any block.
         liars: How many of so many nodes may be Byzantine. By default fewer than a third, or none if the parameters say

@@ -354,6 +354,7 @@ class Simulation:
             first_state=self._first[1],
             decode=self.decode,
             verifier=self._patience,
+            byzantine=index in self.config.liars,
         )
         return Node(config, store)
 

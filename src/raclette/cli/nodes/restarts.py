@@ -1,7 +1,7 @@
 """Exit code for failures of a node that pass by themselves or once an operator has acted.
 
-Services restart a node after any exit code but those for mistakes in its files and for damage. A full disk, too few
-open files, or an address that the machine gets only later must not end a node for good.
+Services restart a node after any exit code but those for mistakes in its files, for damage and for a failed self-check.
+A full disk, too few open files, or an address that the machine gets only later must not end a node for good.
 """
 
 import errno
@@ -9,8 +9,8 @@ import socket
 from collections.abc import Iterator
 from contextlib import contextmanager
 
-from raclette.cli.output import TRY_LATER, fail, said_by
-from raclette.primitives.errors import MachineRefuses, RacletteError, StoreRefused
+from raclette.cli.output import STORE, TRY_LATER, fail, said_by
+from raclette.primitives.errors import MachineRefuses, RacletteError, SelfCheckFailed, StoreRefused
 
 # Errors of the operating system that may be temporary.
 _PASSING = frozenset(
@@ -34,9 +34,11 @@ _PASSING = frozenset(
 
 @contextmanager
 def restartable() -> Iterator[None]:
-    """End the command with TRY_LATER if what fails may pass; other errors go on."""
+    """End the command with TRY_LATER if what fails may pass, and with STORE after a failed self-check."""
     try:
         yield
+    except SelfCheckFailed as failure:
+        fail(f"{failure}. This is a bug, and the node has stopped signing: see `raclette docs troubleshooting`", STORE)
     except (RacletteError, OSError, MemoryError) as error:
         if not may_pass(error):
             raise

@@ -4,7 +4,7 @@ import signal
 import threading
 import traceback
 from collections.abc import Callable, Iterator, Sequence
-from contextlib import contextmanager, nullcontext
+from contextlib import ExitStack, contextmanager
 from dataclasses import replace
 from types import FrameType
 
@@ -15,6 +15,7 @@ from raclette.lab.hunt.reorganisations.world import ENGINES, fixture_of
 from raclette.lab.hunt.tactic import Schedule, Sink, Tactic
 from raclette.lab.hunt.tactics import TACTICS, tactics_of
 from raclette.lab.mutants import find_mutant
+from raclette.lab.mutants.planting import without_self_checks
 from raclette.sim.harness.checker import omitting
 
 # CPU seconds after which a run times out: thirty times the slowest correct run. Wall-clock time would cause false
@@ -37,8 +38,14 @@ _computed_with = [("", "")]
 
 @contextmanager
 def planted(protocol: str, mutant: str) -> Iterator[None]:
-    """Plant the mutant inside the context ("": none). Raises ConfigError for an unknown mutant."""
-    with find_mutant(protocol, mutant).plant() if mutant else nullcontext():
+    """Plant the mutant inside the context ("": none). Raises ConfigError for an unknown mutant.
+
+    A mutant tests the hunt's checkers, so the nodes' self-checks must not stop it first.
+    """
+    with ExitStack() as bugs:
+        if mutant:
+            bugs.enter_context(find_mutant(protocol, mutant).plant())
+            bugs.enter_context(without_self_checks())
         code = (protocol, mutant) if mutant else ("", "")
         if code != _computed_with[0]:
             for clear in _MEMOS:

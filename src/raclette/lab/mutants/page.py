@@ -12,6 +12,8 @@ HEAD = f"""# Planted bugs
 A [mutant](../concepts/glossary.md#the-lab) is the real system with one known bug planted in it; it tests the hunt \
 itself.
 `raclette hunt PROTOCOL --mutant ID` must catch the bug with the same schedules and invariants as a normal hunt.
+The nodes then run without their [self-checks](../../spec/self-checks.md), which would stop some bugs before an \
+invariant sees them.
 `raclette lab mutants` hunts all mutants, and `--page FILE` writes the results into this page.
 That takes about an hour. On one or two cores, `hybrid` S2, `mysticeti` G8 and `simplex` V1d need `--minutes 15`.
 

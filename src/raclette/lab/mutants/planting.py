@@ -5,12 +5,13 @@ computed with the bug are never used without it, or the reverse.
 """
 
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager
+from contextlib import AbstractContextManager, contextmanager
 from functools import partial
 from types import ModuleType
 from typing import Any, NamedTuple
 
 from raclette.lab.mutants.contract import Mutant
+from raclette.node.consensus.self_checks import SelfChecks
 from raclette.protocols.nakamoto import medians, rules
 
 # Caches of the code under test that outlive a node and that a planted bug can affect.
@@ -71,6 +72,11 @@ def swapped(*swaps: Swap, memos: tuple[Callable[[], None], ...] = MEMOS) -> Iter
         for swap, honest in zip(swaps, before, strict=True):
             setattr(swap.owner, swap.name, honest)
         _call_all(memos)
+
+
+def without_self_checks() -> AbstractContextManager[None]:
+    """Let nodes carry out any effects inside the context, so that a planted bug shows its consequences."""
+    return swapped(*(Swap(SelfChecks, name, lambda checks, effects: None) for name in ("check", "check_flushed")))
 
 
 def _call_all(actions: tuple[Callable[[], None], ...]) -> None:

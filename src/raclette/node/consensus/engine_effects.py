@@ -13,6 +13,7 @@ from raclette.node.consensus.engine_port import EnginePort
 from raclette.node.consensus.engine_records import write_record
 from raclette.node.consensus.engine_restart import CAUSED_BY_INPUT, can_recover
 from raclette.node.consensus.relayed_votes import RelayStatus
+from raclette.node.consensus.self_checks import SelfChecks
 from raclette.node.consensus.vote_relay import VoteRelay
 from raclette.node.consensus.votes import Votes
 from raclette.node.host import Lane, NewFinal
@@ -42,6 +43,7 @@ class EngineDriver:
         vote_relay: VoteRelay,
         votes: Votes | None,
         *,
+        checks: SelfChecks | None,
         fetch: Callable[[bytes, bytes], None],
         head_moved: Callable[[Reorganisation], None],
         certified: Callable[[bytes], None],
@@ -54,6 +56,9 @@ class EngineDriver:
         self._penalties, self._blocks, self._vote_relay, self._votes = penalties, blocks, vote_relay, votes
         self._want, self._head_moved, self._certified, self._recover = fetch, head_moved, certified, recover
         self._listen_first, self._mines_on_request = listen_first, mines_on_request
+        self._checks = checks
+        # The number of the turn's effects when the current event wrote its last record.
+        self._written_at: int | None = None
         # Votes that the engine has sent since the start.
         self.votes_cast = 0
         # A miner defers its nonce search until the first peer status.
@@ -131,12 +136,20 @@ class EngineDriver:
         self.carry(asked)
 
     def carry(self, asked: tuple[Effect, ...]) -> None:
-        """Carry out what the engine asked for."""
+        """Carry out what the engine asked for, unless any of it breaks a rule. Raises SelfCheckFailed."""
+        if not asked:
+            return
+        if self._checks is not None:
+            self._checks.check(asked)
+        self._written_at = None
         for effect in asked:
             self._carriers[type(effect)](effect)
+        if self._written_at is not None and self._checks is not None:
+            self._checks.check_flushed(self._out.since(self._written_at))
 
     def _persist(self, effect: effects.Persist) -> None:
         write_record(self._store, effect)
+        self._written_at = self._out.count
         self._out.promise()
 
     def _broadcast(self, effect: effects.Broadcast) -> None:

@@ -29,6 +29,7 @@ from raclette.protocols.ballot.messages import Ballots, Candidate, Elected, Ques
 from raclette.protocols.ballot.mining import MINE, Mining
 from raclette.protocols.ballot.parameters import Parameters
 from raclette.protocols.ballot.polls import Polls
+from raclette.protocols.ballot.promise_reader import READER
 from raclette.protocols.ballot.rules import TAG_BYTES, CandidateRules, HashSeal
 from raclette.protocols.ballot.tree import BallotTree
 from raclette.protocols.ballot.voter import ROUND, WINDOW, Voter
@@ -63,6 +64,7 @@ class Ballot:
     """Ballot engine of one node; spec/ballot.md numbers the rules."""
 
     name = "ballot"
+    promise_reader = READER
     # Blocks carry proof of work, and candidates must spread before any is elected.
     needs_certificate = False
 

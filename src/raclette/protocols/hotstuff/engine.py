@@ -15,6 +15,7 @@ from raclette.engine.contract import EngineSetup
 from raclette.primitives.errors import InvalidCertificate
 from raclette.protocols.hotstuff.messages import Again, Decision, Proposal, Standpoint, Timeout, Vote
 from raclette.protocols.hotstuff.parameters import VIEW_DELTAS, Parameters
+from raclette.protocols.hotstuff.promise_reader import READER
 from raclette.protocols.kit import Hash, Quorum, Replica, Word, parse_parameters
 from raclette.protocols.kit.messaging import WINDOW
 
@@ -25,6 +26,7 @@ class HotStuffEngine(Replica):
     name = "hotstuff"
     messages = (Proposal, Again, Vote, Timeout, Standpoint)
     proof = Decision
+    promise_reader = READER
     parameters: Parameters
 
     def __init__(self, setup: EngineSetup) -> None:

@@ -40,6 +40,9 @@ from raclette.protocols.hybrid.snail_chain import SnailChain
 
 DAY_BYTES = 8
 RECORD = b"day/"
+# Bytes of an election's hash in the key of a record, and of the key's whole prefix.
+ELECTION_BYTES = 8
+PREFIX_BYTES = len(RECORD) + DAY_BYTES + ELECTION_BYTES
 # The hash of the last block that the inner engine made final, and its certificate: among the inner engine's records.
 CERTIFIED = b"certified"
 TIMER = "day/"
@@ -59,7 +62,12 @@ def nonce_of(day: int) -> bytes:
 
 def records_of(day: Day) -> bytes:
     """Return the key prefix of a day's records: its number and election."""
-    return RECORD + nonce_of(day.number) + day.snail_hash[:8]
+    return prefix_of(day.number, day.snail_hash)
+
+
+def prefix_of(day: int, election: bytes) -> bytes:
+    """Return the key prefix, of `PREFIX_BYTES`, of the records of the day with this number and election."""
+    return RECORD + nonce_of(day) + election[:ELECTION_BYTES]
 
 
 def marked(snail: SnailChain, header: Header) -> Day | None:

@@ -10,6 +10,7 @@ a seat) or `Log`. The engine then rechecks held blocks, switches committees and 
 
 from bisect import bisect_left
 from functools import partial
+from importlib import import_module
 from typing import Any
 
 from raclette.chain.header import Header
@@ -18,6 +19,7 @@ from raclette.engine.contract import EngineSetup, Lookup, SealCheck, VerifiesEvi
 from raclette.engine.effects import ARCHIVE, Effect, Persist, SetTimer
 from raclette.engine.events import BlockReceived, Event, Pending, Received, Sealed, Started, TimerFired
 from raclette.engine.message import Message
+from raclette.engine.promises import PromiseReader
 from raclette.primitives import rlp
 from raclette.primitives.errors import DecodeError, InvalidHeader
 from raclette.primitives.signing import Claim
@@ -45,6 +47,7 @@ from raclette.protocols.hybrid.messages import (
     complaint_digest,
 )
 from raclette.protocols.hybrid.parameters import Parameters
+from raclette.protocols.hybrid.promise_reader import member_reader
 from raclette.protocols.hybrid.snail import Snail, restore_block
 from raclette.protocols.nakamoto.seal import HashSeal
 from raclette.protocols.parameters import parse_parameters
@@ -321,6 +324,12 @@ class HybridEngine(DecidingEngine):
         if run is None or run.day.snail_hash != election or not isinstance(run.engine, VerifiesEvidence):
             raise DecodeError("evidence", "of a day that does not run here")
         return run.engine.check_evidence(inner)
+
+    @property
+    def promise_reader(self) -> PromiseReader:
+        """The reader of a member's promises. The node needs it before any inner engine runs."""
+        inner = import_module(f"{self.core.inner.module.__name__}.promise_reader")
+        return member_reader(inner.READER, self.core.chain)
 
     def oldest_needed(self) -> int:
         """Return the number of the block on which the final block's day began; a restart reads that day (HYB-51)."""

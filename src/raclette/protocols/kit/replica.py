@@ -32,6 +32,7 @@ from raclette.engine.contract import EngineSetup, Lookup
 from raclette.engine.effects import CancelTimer, Effect, SetTimer
 from raclette.engine.events import BlockReceived, Event, Gathered, Pending, Received, Started, TimerFired
 from raclette.engine.message import Message
+from raclette.engine.promises import PromiseReader
 from raclette.engine.vote_counting import VoteInfo
 from raclette.primitives.errors import InvalidHeader, NotYet, PeerFault
 from raclette.primitives.units import MILLISECOND
@@ -40,6 +41,7 @@ from raclette.protocols.certified import DecidingEngine, check_clock, check_foll
 from raclette.protocols.committee import CommitteeParameters
 from raclette.protocols.kit.finalisation import Learner, Settled, extra_data
 from raclette.protocols.kit.messaging import WINDOW
+from raclette.protocols.kit.promise_reader import word_reader
 from raclette.protocols.kit.words import BlockWord, Note, Quorum, Word, message
 from raclette.protocols.retransmission import Helping
 from raclette.protocols.timeouts import Patience
@@ -468,6 +470,11 @@ class Replica(Learner, DecidingEngine):
     def validators(self) -> tuple[bytes, ...]:
         """Return the committee's node ids in order."""
         return self.committee.ids
+
+    @property
+    def promise_reader(self) -> PromiseReader:
+        """What the node checks: one stored word of each kind with `once` in a round, in ascending rounds."""
+        return word_reader(self.messages)
 
     def ballot(self, message: Message) -> VoteInfo | None:
         """Return how the host may count this vote; None unless it is once per round and has no handler."""

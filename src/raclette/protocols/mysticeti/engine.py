@@ -33,6 +33,7 @@ from raclette.protocols.mysticeti.messages import Ref, Seal, Vertex, Want
 from raclette.protocols.mysticeti.order import Order, place_of, slot_of
 from raclette.protocols.mysticeti.pace import Pace
 from raclette.protocols.mysticeti.parameters import Parameters
+from raclette.protocols.mysticeti.promise_reader import READER
 from raclette.protocols.mysticeti.vertex_requests import Intake
 
 # MYS-34: every block at a multiple of this is sealed, even if later ones become final with it.
@@ -55,6 +56,7 @@ class MysticetiEngine(Replica):
     name = "mysticeti"
     messages = (Vertex, Seal, Want)
     proof = Quorum[Seal]
+    promise_reader = READER
     parameters: Parameters
 
     def __init__(self, setup: EngineSetup) -> None:

@@ -41,6 +41,7 @@ from raclette.protocols.pbft.messages import (
 )
 from raclette.protocols.pbft.ordering import Ordering
 from raclette.protocols.pbft.parameters import Parameters
+from raclette.protocols.pbft.promise_reader import READER
 from raclette.protocols.pbft.recovery import Recovery
 from raclette.protocols.pbft.timers import Timers
 from raclette.protocols.pbft.view_change import ViewChanging
@@ -52,6 +53,7 @@ class PbftEngine(DecidingEngine):
     name = "pbft"
     # Each block costs all to all votes, so under load the node may let it wait for more transactions.
     gathers = True
+    promise_reader = READER
 
     def __init__(self, setup: EngineSetup) -> None:
         """Restore the replica. Raises ConfigError for bad parameters, StoreDamaged for unreadable records."""

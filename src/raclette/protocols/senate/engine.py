@@ -40,6 +40,7 @@ from raclette.protocols.senate.messages import (
     Timeout,
 )
 from raclette.protocols.senate.parameters import Parameters
+from raclette.protocols.senate.promise_reader import READER
 from raclette.protocols.senate.rounds import Rounds
 from raclette.protocols.senate.statements import read_extra
 from raclette.protocols.senate.timers import Timers
@@ -56,6 +57,7 @@ class SenateEngine(DecidingEngine):
     """A holder that enters the lottery and votes with its seats, or an observer without stake."""
 
     name = "senate"
+    promise_reader = READER
 
     def __init__(self, setup: EngineSetup) -> None:
         """Restore the node. Raises ConfigError for bad parameters, StoreDamaged for unreadable records."""

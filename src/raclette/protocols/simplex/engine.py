@@ -29,6 +29,7 @@ from raclette.protocols.simplex.evidence import check_evidence
 from raclette.protocols.simplex.finality import Finality
 from raclette.protocols.simplex.messages import VOTES, Finalized, Notarized, Proposal, Status, Vote
 from raclette.protocols.simplex.parameters import Parameters
+from raclette.protocols.simplex.promise_reader import READER
 from raclette.protocols.simplex.recovery import Recovery
 from raclette.protocols.simplex.statements import Phase, extra_data
 from raclette.protocols.simplex.timers import Timers
@@ -39,6 +40,7 @@ class SimplexEngine(DecidingEngine):
     """One replica, or an observer that follows certificates."""
 
     name = "simplex"
+    promise_reader = READER
 
     def __init__(self, setup: EngineSetup) -> None:
         """Restore the replica. Raises ConfigError for bad parameters, StoreDamaged for unreadable records."""

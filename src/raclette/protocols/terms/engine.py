@@ -10,11 +10,12 @@ from typing import Any
 
 from raclette.chain.block import Block
 from raclette.chain.header import Header
-from raclette.engine.contract import Engine, EngineSetup, Lookup, VerifiesEvidence, time_of_day
+from raclette.engine.contract import Engine, EngineSetup, Lookup, VerifiesEvidence, optional_members, time_of_day
 from raclette.engine.effects import TERMS, Adopt, Broadcast, Effect, Fetch, Finalize, Persist, Send, SetTimer
 from raclette.engine.events import AncestorReceived, BlockReceived, Event, Pending, Received, Started, TimerFired
 from raclette.engine.message import Message, carries_block
 from raclette.engine.nesting import Frame
+from raclette.engine.promises import PromiseReader
 from raclette.engine.vote_counting import VoteInfo
 from raclette.primitives.errors import ConfigError, DecodeError, InvalidCertificate, NotYet, Refused
 from raclette.primitives.signing import Claim
@@ -45,6 +46,7 @@ from raclette.protocols.terms.messages import (
     Reset,
     envelop,
 )
+from raclette.protocols.terms.promise_reader import term_reader
 from raclette.protocols.terms.record import BORDER, FILLER, RULES_KNOWN, Approvals, Border, TermRecord, approve
 
 # Records: approvals by record hash if complete, or by signer if submitted here; resets by term.
@@ -470,6 +472,12 @@ class TermsEngine:
             return None if instance.term.number else instance.ballot(message)
         vote = instance.ballot(message.inner) if message.term.label == instance.term.label else None
         return None if vote is None else vote._replace(place=(instance.term.number, vote.place))
+
+    @property
+    def promise_reader(self) -> PromiseReader | None:
+        """The protocol's reader of promises, applied to each term."""
+        inner = optional_members(self.inner).promise_reader
+        return None if inner is None else term_reader(inner)
 
     def weight(self, header: Header) -> int:
         """Return the block's weight in fork choice."""

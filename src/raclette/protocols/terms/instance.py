@@ -28,6 +28,8 @@ from raclette.protocols.terms.messages import Enveloped, envelop
 
 # Prefix of all timers but those of term 0's instance.
 TIMERS = "terms/"
+# Prefix of the records of all instances but term 0's, before the term's label.
+RECORDS = TERMS + b"instance/"
 # TERM-27: most messages that are kept for validators that start the term later.
 OPENING_MAX = 64
 
@@ -53,7 +55,7 @@ class Instance:
         self.term = term
         self._chain, self._resets = setup.chain, resets
         self.frame = TermFrame(term.base, setup.frame, approved)
-        self._prefix = TERMS + b"instance/" + term.label if term.number else b""
+        self._prefix = RECORDS + term.label if term.number else b""
         self._timers = f"{TIMERS}{term.number}/" if term.number else ""
         records = self._own(setup.records)
         self.keys = {self._prefix + key for key in records}

@@ -1,0 +1,226 @@
+"""The node's checks of its own engine: they judge all effects of an event before the first is carried out.
+
+spec/self-checks.md numbers the rules. The protocol's `PromiseReader` says what its records and messages promise.
+"""
+
+from collections.abc import Iterable
+from itertools import pairwise
+from typing import Any, NoReturn
+
+from raclette.chain.chain import Chain
+from raclette.chain.header import Header
+from raclette.engine.contract import Engine, optional_members
+from raclette.engine.effects import Adopt, Broadcast, Effect, Finalize, Persist, Publish, Send
+from raclette.engine.message import Message
+from raclette.engine.promises import LockPromise, Promise, PromiseReader, VotePromise
+from raclette.node.consensus.engine_records import load_records
+from raclette.node.host import Flush, HostEffect, Transmit
+from raclette.primitives.errors import SelfCheckFailed
+from raclette.primitives.signing import Signer
+from raclette.protocols.records import read_records
+from raclette.protocols.terms import Terms, TermsEngine
+from raclette.store.contract import Store
+
+SECOND_VOTE = "CHECK-1, no second vote"
+LOWER_LOCK = "CHECK-2, no lower lock"
+UNSTORED = "CHECK-3, no promise sent before it is stored"
+FINAL_REPLACED = "CHECK-4, no final block replaced"
+TERM_SKIPPED = "CHECK-5, no term skipped"
+
+# CHECK-8: what stays in memory between events. Votes and scopes beyond it are read from the records when needed.
+VOTES_MAX = 128
+SCOPES_MAX = 4
+# No more than the votes that stay, so that a signature's vote is known even if its record has been overwritten.
+SIGNATURES_MAX = VOTES_MAX // 2
+
+_NO_PROMISES = PromiseReader(lambda key, value: (), lambda message: ())
+
+
+class WatchedSigner:
+    """The engine's signer. `recent` maps its latest signatures to whether no message has carried them yet."""
+
+    def __init__(self, signer: Signer) -> None:
+        self._signer = signer
+        self.public_key = signer.public_key
+        self.recent: dict[bytes, bool] = {}
+
+    def sign(self, digest: bytes) -> bytes:
+        signature = self._signer.sign(digest)
+        self.recent[signature] = True
+        return signature
+
+    def draw(self, alpha: bytes) -> bytes:
+        return self._signer.draw(alpha)
+
+
+class _Stored:
+    """The promises that the records of one scope hold or have held: values by kind and slot, and ranks by kind."""
+
+    def __init__(self) -> None:
+        self.votes: dict[str, dict[tuple[int | bytes, ...], bytes]] = {}
+        self.ranks: dict[str, tuple[int, ...]] = {}
+
+
+class SelfChecks:
+    """Checker of one node's engine. Its methods raise SelfCheckFailed, and keep that as `failure` (CHECK-7)."""
+
+    def __init__(self, engine: Engine, signer: WatchedSigner, chain: Chain, store: Store) -> None:
+        self.failure: SelfCheckFailed | None = None
+        self._reader = optional_members(engine).promise_reader or _NO_PROMISES
+        self._signer, self._chain, self._store = signer, chain, store
+        self._scopes: dict[bytes, _Stored] = {}
+        self._may_exceed_limits = False
+        self._outer = engine if isinstance(engine, TermsEngine) else None
+        self._terms = None if self._outer is None else self._outer.terms
+        if self._terms is not None:
+            self._check_order(self._terms)
+
+    def check(self, effects: tuple[Effect, ...]) -> None:
+        """Check the effects of one event, in their order."""
+        head, final = self._chain.head, self._chain.finalized
+        for effect in effects:
+            if type(effect) is Persist:
+                if effect.value is not None:
+                    for promise in self._reader.in_record(effect.key, effect.value):
+                        self._check_record(promise)
+            elif type(effect) is Broadcast or type(effect) is Send or type(effect) is Publish:
+                self._check_message(effect.message, final)
+            elif type(effect) is Adopt:
+                head = self._check_adopted(effect.block_hash, head, final)
+            elif type(effect) is Finalize:
+                final = self._check_finalised(effect.block_hash, head, final)
+        if self._outer is not None and self._outer.terms is not self._terms:
+            self._check_terms(self._outer.terms, final)
+        if self._may_exceed_limits or len(self._signer.recent) > SIGNATURES_MAX:
+            self._forget_oldest()
+
+    def _fail(self, rule: str, detail: str) -> NoReturn:
+        self.failure = SelfCheckFailed(f"node 0x{self._signer.public_key.hex()} failed {rule}: {detail}")
+        raise self.failure
+
+    # --- promises ---------------------------------------------------------------------------------------------------
+
+    def _check_record(self, promise: Promise) -> None:
+        """Check a promise that is about to be stored against the earlier ones, and remember it."""
+        stored = self._scopes.get(promise.scope) or self._load(promise.scope)
+        if isinstance(promise, VotePromise):
+            votes = stored.votes.setdefault(promise.kind, {})
+            if votes.setdefault(promise.slot, promise.value) != promise.value:
+                self._fail_vote(promise, votes[promise.slot])
+            if len(votes) > VOTES_MAX:
+                self._may_exceed_limits = True
+        elif promise.rank < (rank := stored.ranks.get(promise.kind, ())):
+            self._fail(LOWER_LOCK, f"{promise.kind} would fall from {rank} to {promise.rank}")
+        else:
+            stored.ranks[promise.kind] = promise.rank
+
+    def _check_message(self, message: Message, final: Header) -> None:
+        """Check a message if it is the first to carry a signature of this engine (CHECK-6)."""
+        claims = message.claims()
+        if not claims or not self._signer.recent.get(claims[0].signature):
+            return
+        promises = self._reader.in_message(message)
+        for promise in promises:
+            stored = self._scopes.get(promise.scope) or self._load(promise.scope)
+            if isinstance(promise, LockPromise):
+                self._check_shown(promise, stored.ranks.get(promise.kind, ()), message)
+            elif not (promise.unless_final and promise.value == final.hash):
+                self._check_cast(promise, stored, message)
+        if promises:
+            self._signer.recent[claims[0].signature] = False
+
+    def _check_cast(self, vote: VotePromise, stored: _Stored, message: Message) -> None:
+        votes = stored.votes.setdefault(vote.kind, {})
+        if vote.slot not in votes:
+            self._load(vote.scope)
+        if vote.slot not in votes:
+            self._fail(UNSTORED, f"no record has the {vote.kind} at {_shown(vote.slot)} of a {message.kind} message")
+        if votes[vote.slot] != vote.value:
+            self._fail_vote(vote, votes[vote.slot])
+
+    def _check_shown(self, lock: LockPromise, rank: tuple[int, ...], message: Message) -> None:
+        if lock.rank > rank and any(lock.rank):
+            self._fail(UNSTORED, f"a {message.kind} message needs {lock.kind} {lock.rank}; stored is {rank or 'none'}")
+        if lock.rank < rank and not lock.or_higher:
+            self._fail(LOWER_LOCK, f"a {message.kind} message shows {lock.kind} {lock.rank}; stored is {rank}")
+
+    def _fail_vote(self, vote: VotePromise, earlier: bytes) -> NoReturn:
+        self._fail(SECOND_VOTE, f"{vote.kind} at {_shown(vote.slot)} is 0x{vote.value.hex()} after 0x{earlier.hex()}")
+
+    def check_flushed(self, following: Iterable[HostEffect]) -> None:
+        """Check that the host's effects that follow a record flush it before they send a frame."""
+        for effect in following:
+            if type(effect) is Flush:
+                return
+            if type(effect) is Transmit:
+                self._fail(UNSTORED, f"a {effect.kind} message would leave before the last record is on disk")
+
+    def _load(self, scope: bytes) -> _Stored:
+        """Add the promises of a scope from the store, which has those of earlier runs too. Raises StoreDamaged."""
+        stored = self._scopes.setdefault(scope, _Stored())
+        promises: list[Promise] = []
+        read_records(load_records(self._store), lambda key, value: promises.extend(self._reader.in_record(key, value)))
+        promises = [promise for promise in promises if promise.scope == scope]
+        for vote in sorted(promise for promise in promises if isinstance(promise, VotePromise)):
+            stored.votes.setdefault(vote.kind, {}).setdefault(vote.slot, vote.value)
+        for lock in (promise for promise in promises if isinstance(promise, LockPromise)):
+            stored.ranks[lock.kind] = max(lock.rank, stored.ranks.get(lock.kind, ()))
+        self._may_exceed_limits = True
+        return stored
+
+    def _forget_oldest(self) -> None:
+        """Enforce the limits on memory. Not within an event, whose records are not in the store yet."""
+        self._may_exceed_limits = False
+        for scope in list(self._scopes)[:-SCOPES_MAX]:
+            del self._scopes[scope]
+        for stored in self._scopes.values():
+            for votes in stored.votes.values():
+                _shorten(votes, VOTES_MAX)
+        _shorten(self._signer.recent, SIGNATURES_MAX)
+
+    # --- blocks and terms -------------------------------------------------------------------------------------------
+
+    def _check_adopted(self, block_hash: bytes, head: Header, final: Header) -> Header:
+        """Return the new head. The chain has dropped the blocks that conflict with a final one, so it must be known."""
+        header = self._chain.header(block_hash)
+        if header is None or not (header.parent_hash == head.hash or self._chain.is_ancestor(final.hash, block_hash)):
+            detail = f"is no known descendant of the final block {final.number}, 0x{final.hash.hex()}"
+            self._fail(FINAL_REPLACED, f"the new head 0x{block_hash.hex()} {detail}")
+        return header
+
+    def _check_finalised(self, block_hash: bytes, head: Header, final: Header) -> Header:
+        """Return the last final block. A block on the head's branch conflicts with no final one."""
+        if block_hash == head.hash:
+            return head
+        header = self._chain.header(block_hash)
+        if header is None or not self._chain.is_ancestor(block_hash, head.hash):
+            detail = f"is not on the branch of the head {head.number}, 0x{head.hash.hex()}"
+            self._fail(FINAL_REPLACED, f"the new final block 0x{block_hash.hex()} {detail}")
+        return header if header.number > final.number else final
+
+    def _check_terms(self, terms: Terms, final: Header) -> None:
+        """Check that the terms continue the former ones, each above a final block."""
+        former, self._terms = self._terms or terms, terms
+        self._check_order(terms)
+        count = len(former.all)
+        if len(terms.all) < count or terms.all[count - 1].id != former.current.id:
+            self._fail(TERM_SKIPPED, f"term {terms.current.number} does not continue term {former.current.number}")
+        for term in terms.all[count:]:
+            if not self._chain.is_ancestor(term.base.hash, final.hash):
+                self._fail(TERM_SKIPPED, f"term {term.number} begins above the unfinal block {term.base.number}")
+
+    def _check_order(self, terms: Terms) -> None:
+        for before, term in pairwise(terms.all):
+            if term.number != before.number + 1 or term.record.previous != before.id:
+                self._fail(TERM_SKIPPED, f"term {term.number} is not the successor of term {before.number}")
+
+
+def _shorten(entries: dict[Any, Any], limit: int) -> None:
+    """Drop all but the newest `limit // 2` entries if there are more than `limit`, so that this is seldom needed."""
+    if len(entries) > limit:
+        for key in list(entries)[: -(limit // 2)]:
+            del entries[key]
+
+
+def _shown(slot: tuple[int | bytes, ...]) -> str:
+    return "/".join(f"0x{part.hex()}" if isinstance(part, bytes) else str(part) for part in slot)

@@ -1,0 +1,27 @@
+"""The promises of a ballot voter, for the node's self-checks: one vote for each height and round."""
+
+from collections.abc import Sequence
+
+from raclette.engine.message import Message
+from raclette.engine.promises import Promise, PromiseReader, VotePromise, first_strings
+from raclette.protocols.ballot import records
+from raclette.protocols.ballot.messages import Vote
+
+
+def _in_record(key: bytes, value: bytes) -> Sequence[Promise]:
+    if not key.startswith(records.VOTE):
+        return ()
+    height, *rounds = first_strings(value, 1 + 2 * records.ROUNDS_WRITTEN)
+    return [
+        VotePromise("vote", (int.from_bytes(height), int.from_bytes(round_number)), block_hash)
+        for round_number, block_hash in zip(rounds[::2], rounds[1::2], strict=True)
+    ]
+
+
+def _in_message(message: Message) -> Sequence[Promise]:
+    if isinstance(message, Vote):
+        return (VotePromise("vote", (message.height, message.round), message.block_hash),)
+    return ()
+
+
+READER = PromiseReader(_in_record, _in_message)

@@ -1,0 +1,50 @@
+"""The promises of a PBFT replica, for the node's self-checks: its view, its votes and its prepared certificate."""
+
+from collections.abc import Sequence
+
+from raclette.engine.message import Message
+from raclette.engine.promises import LockPromise, Promise, PromiseReader, VotePromise, first_strings
+from raclette.primitives.signing import SIGNATURE_BYTES
+from raclette.protocols.pbft import records
+from raclette.protocols.pbft.messages import Commit, NewView, Prepare, PrePrepare, ViewChange
+
+
+def _in_view(view: int) -> LockPromise:
+    """Return the rank of an active view: above that of the VIEW-CHANGE to it. View 0 has no record."""
+    return LockPromise("view", (view, 1 if view else 0))
+
+
+def _in_record(key: bytes, value: bytes) -> Sequence[Promise]:
+    if key.startswith(records.VOTE):
+        view, height, block_hash = first_strings(value, 3)
+        return (VotePromise("vote", (int.from_bytes(view), int.from_bytes(height)), block_hash),)
+    if key == records.PREPARED:
+        view, height = first_strings(value, 2)
+        return (LockPromise("prepared", (int.from_bytes(view), int.from_bytes(height))),)
+    if key == records.VIEW_CHANGE:
+        return (LockPromise("view", (int.from_bytes(first_strings(value, 1, start=1)[0]), 0)),)
+    if key == records.VIEW:
+        number = int.from_bytes(first_strings(value, 1)[0])
+        # The record ends with the signature of its NEW-VIEW.
+        return _in_view(number), VotePromise("new-view", (number,), value[-SIGNATURE_BYTES:])
+    return ()
+
+
+def _in_message(message: Message) -> Sequence[Promise]:
+    if isinstance(message, Prepare):
+        return _in_view(message.view), VotePromise("vote", (message.view, message.height), message.block_hash)
+    if isinstance(message, Commit):
+        slot = message.view, message.height
+        prepared = LockPromise("prepared", slot, or_higher=True)
+        return _in_view(message.view), VotePromise("vote", slot, message.block_hash), prepared
+    if isinstance(message, PrePrepare):
+        return _in_view(message.view), VotePromise("vote", (message.view, message.header.number), message.header.hash)
+    if isinstance(message, ViewChange):
+        rank = (0, 0) if message.prepared is None else (message.prepared.view, message.prepared.height)
+        return LockPromise("view", (message.view, 0)), LockPromise("prepared", rank)
+    if isinstance(message, NewView):
+        return _in_view(message.view), VotePromise("new-view", (message.view,), message.claim.signature)
+    return ()
+
+
+READER = PromiseReader(_in_record, _in_message)

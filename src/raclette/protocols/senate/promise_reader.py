@@ -1,0 +1,50 @@
+"""The promises of a senate node, for the node's self-checks: its round, its lock, its blocks and its votes."""
+
+from collections.abc import Sequence
+
+from raclette.engine.message import Message
+from raclette.engine.promises import LockPromise, Promise, PromiseReader, VotePromise, first_strings
+from raclette.protocols.senate import records
+from raclette.protocols.senate.messages import Candidate, Commit, Prepare, Proposal, Timeout
+
+
+def _in_record(key: bytes, value: bytes) -> Sequence[Promise]:
+    if key != records.WORD:
+        return ()
+    fields = first_strings(value, 8)
+    height, round_number, is_over = map(int.from_bytes, fields[:3])
+    prepared, proposed, wrote, *lock = fields[3:]
+    lock_rank = int.from_bytes(lock[0]) + 1 if lock else 0
+    promises: list[Promise] = [
+        LockPromise("round", (height, round_number, is_over)),
+        LockPromise("lock", (height, lock_rank)),
+    ]
+    if prepared:
+        promises.append(VotePromise("prepare", (height, round_number), prepared))
+    if proposed:
+        promises.append(VotePromise("proposal", (height, round_number), proposed))
+    if wrote:
+        promises.append(VotePromise("candidate", (height,), wrote))
+    if lock:
+        promises.append(VotePromise("commit", (height, lock_rank - 1), lock[1]))
+    return promises
+
+
+def _in_message(message: Message) -> Sequence[Promise]:
+    if isinstance(message, Prepare):
+        slot = message.height, message.round
+        return LockPromise("round", (*slot, 0)), VotePromise("prepare", slot, message.block_hash)
+    if isinstance(message, Commit):
+        # SENATE-29: a senator also commits to a block that it has just finalised without a lock.
+        return (VotePromise("commit", (message.height, message.round), message.block_hash, unless_final=True),)
+    if isinstance(message, Proposal):
+        return (VotePromise("proposal", (message.header.number, message.round), message.header.hash),)
+    if isinstance(message, Candidate):
+        return (VotePromise("candidate", (message.header.number,), message.header.hash),)
+    if isinstance(message, Timeout):
+        height, lock_rank = message.height, 0 if message.lock is None else message.lock.round + 1
+        return LockPromise("round", (height, message.round, 1)), LockPromise("lock", (height, lock_rank))
+    return ()
+
+
+READER = PromiseReader(_in_record, _in_message)

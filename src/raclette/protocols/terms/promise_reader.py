@@ -1,0 +1,27 @@
+"""The promises of a validator whose set changes, for the node's self-checks: those of each term's instance."""
+
+from collections.abc import Sequence
+
+from raclette.engine.message import Message
+from raclette.engine.promises import Promise, PromiseReader, scoped
+from raclette.protocols.terms.history import LABEL
+from raclette.protocols.terms.instance import RECORDS
+from raclette.protocols.terms.messages import Enveloped
+
+_PREFIX_BYTES = len(RECORDS) + LABEL.size
+
+
+def term_reader(inner: PromiseReader) -> PromiseReader:
+    """Return the reader of the outer engine. Term 0 has no prefix and no envelope."""
+
+    def in_record(key: bytes, value: bytes) -> Sequence[Promise]:
+        if key.startswith(RECORDS):
+            return scoped(inner.in_record(key[_PREFIX_BYTES:], value), key[:_PREFIX_BYTES])
+        return inner.in_record(key, value)
+
+    def in_message(message: Message) -> Sequence[Promise]:
+        if isinstance(message, Enveloped):
+            return scoped(inner.in_message(message.inner), RECORDS + message.term.label)
+        return inner.in_message(message)
+
+    return PromiseReader(in_record, in_message)
