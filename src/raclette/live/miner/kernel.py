@@ -9,6 +9,7 @@ import ctypes
 import struct
 import time
 from collections.abc import Callable, Mapping, Sequence
+from functools import lru_cache
 from hashlib import sha256
 from pathlib import Path
 from typing import Protocol
@@ -60,6 +61,12 @@ class HashlibKernel:
         return None
 
 
+@lru_cache(maxsize=4)
+def _ir_text(write: Callable[[int], object], lanes: int) -> str:
+    """Return a kernel's IR. Writing it takes much longer than loading its code, and every miner needs it."""
+    return str(write(lanes))
+
+
 class VectorKernel:
     """The compiled search. The call releases the interpreter lock for as long as it lasts."""
 
@@ -72,7 +79,7 @@ class VectorKernel:
 
         self.lanes = lanes
         self.name = name or f"llvm-{lanes}x32"
-        source = str((write or search_module)(lanes))
+        source = _ir_text(write or search_module, lanes)
         arguments = (ctypes.c_void_p, ctypes.c_uint32, ctypes.c_uint64, ctypes.c_uint32)
         self._function = MachineCode("miner", source, lambda: source, cache).function(
             FUNCTION, ctypes.c_int64, *arguments
