@@ -58,14 +58,14 @@ WORLDS: dict[str, dict[str, Any]] = {
 
 @pytest.mark.slow
 @pytest.mark.parametrize("world", WORLDS)
-def test_the_model_makes_the_run_of_the_engines(world: str) -> None:
-    for seed in (1, 2):
-        model, engine = (run_pow(**WORLDS[world], seed=seed, fidelity=kind) for kind in ("model", "engine"))
-        assert facts(model) == facts(engine)
-        assert (model.fidelity, engine.fidelity) == ("model", "engine")
-        if world == "many branches":
-            assert len(model.stale) > 10
-    reference = run_pow(**WORLDS[world], seed=2, fidelity="engine", kernel="reference")
+@pytest.mark.parametrize("seed", [2, pytest.param(1, marks=pytest.mark.long)])
+def test_the_model_makes_the_run_of_the_engines(world: str, seed: int) -> None:
+    model, engine = (run_pow(**WORLDS[world], seed=seed, fidelity=kind) for kind in ("model", "engine"))
+    assert facts(model) == facts(engine)
+    assert (model.fidelity, engine.fidelity) == ("model", "engine")
+    if world == "many branches":
+        assert len(model.stale) > 10
+    reference = run_pow(**WORLDS[world], seed=seed, fidelity="engine", kernel="reference")
     assert facts(reference) == facts(model)
 
 

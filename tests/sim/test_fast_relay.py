@@ -75,13 +75,13 @@ WORLDS: dict[str, dict[str, Any]] = {
 
 @pytest.mark.parametrize("topology", ["regular", "bitcoin", "full"])
 @pytest.mark.parametrize("world", WORLDS)
-def test_the_kernels_agree(topology: str, world: str) -> None:
-    for seed in (1, 2):
-        wiring = wiring_of(topology, seed, **WORLDS[world])
-        reference, fast = run(wiring, "reference"), run(wiring, "fast")
-        assert figures(fast) == figures(reference)
-        assert reference.wires.incomplete == 0
-        assert (reference.wires.lost > 0) == bool(wiring.loss_ppm)
+@pytest.mark.parametrize("seed", [1, pytest.param(2, marks=pytest.mark.long)])
+def test_the_kernels_agree(topology: str, world: str, seed: int) -> None:
+    wiring = wiring_of(topology, seed, **WORLDS[world])
+    reference, fast = run(wiring, "reference"), run(wiring, "fast")
+    assert figures(fast) == figures(reference)
+    assert reference.wires.incomplete == 0
+    assert (reference.wires.lost > 0) == bool(wiring.loss_ppm)
 
 
 @pytest.mark.parametrize("relay", ["announced", "pushed"])

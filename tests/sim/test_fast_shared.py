@@ -63,14 +63,14 @@ WORLDS: dict[str, tuple[int, dict[str, Any], dict[str, Any]]] = {
 
 @pytest.mark.slow
 @pytest.mark.parametrize("world", WORLDS)
-def test_shared_relay_gives_the_same_run_as_separate_engines(world: str) -> None:
+@pytest.mark.parametrize("seed", [1, pytest.param(2, marks=pytest.mark.long)])
+def test_shared_relay_gives_the_same_run_as_separate_engines(world: str, seed: int) -> None:
     interval_ms, parameters, network = WORLDS[world]
-    for seed in (1, 2):
-        few, all_ = (make(interval_ms, seed, parameters, **network) for make in (shared, one_by_one))
-        for relay in (few, all_):
-            relay.run(25)
-        assert facts(few) == facts(all_)
-        assert few.calls <= all_.calls == all_.happened
+    few, all_ = (make(interval_ms, seed, parameters, **network) for make in (shared, one_by_one))
+    for relay in (few, all_):
+        relay.run(25)
+    assert facts(few) == facts(all_)
+    assert few.calls <= all_.calls == all_.happened
 
 
 def test_shared_relay_saves_calls_and_catches_up_later() -> None:

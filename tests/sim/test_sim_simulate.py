@@ -93,10 +93,10 @@ def test_two_lying_replicas_of_four_are_found_out_by_the_checkers() -> None:
 
 
 @pytest.mark.slow
-def test_an_equivocating_primary_changes_nothing() -> None:
-    for seed in range(1, 6):
-        report = run(seed=seed, liars={0: LiarSpec("twins")}, parameters={"view_timeout_ms": 300})
-        assert report.agreed, (seed, report.violations)
+@pytest.mark.parametrize("seed", [pytest.param(seed, marks=[pytest.mark.long] * (seed >= 3)) for seed in range(1, 6)])
+def test_an_equivocating_primary_changes_nothing(seed: int) -> None:
+    report = run(seed=seed, liars={0: LiarSpec("twins")}, parameters={"view_timeout_ms": 300})
+    assert report.agreed, (seed, report.violations)
 
 
 @pytest.mark.slow
