@@ -20,6 +20,7 @@ from typer.testing import CliRunner
 
 import raclette
 from raclette.cli.app import app
+from raclette.cli.benchmarks.simulator import measure
 from raclette.cli.commands import ENTRIES
 from raclette.deploy.local_network import LocalNetwork, NetworkPlan
 from raclette.lab.experiments.jit import counting
@@ -44,6 +45,7 @@ for entry in ENTRIES.values():
 print(*raclette.PROTOCOLS, *raclette.LEDGERS)
 assert "pbft" in run("protocols") and "evm" in run("ledgers")
 assert "everything held" in run("sim --ledger evm --seconds 1 --transactions 2")
+measure.__kwdefaults__["loop_events"] = 2_000  # shortens the calibration
 assert '"reference"' in run("bench sim --nodes 20 --blocks 1 --json")
 run("hunt pbft --seeds 1 --jobs 1")
 assert "broken certificates" in run("hunt pbft --mutant P1 --replay 1")

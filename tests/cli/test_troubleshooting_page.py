@@ -4,6 +4,7 @@ import ast
 import re
 import socket
 from collections.abc import Iterator
+from functools import cache
 from pathlib import Path
 
 import pytest
@@ -31,13 +32,16 @@ def strings_of_source(quote: str, sources: list[str]) -> Iterator[str]:
     words = re.findall(r"\w+", quote)
     for source in sources:
         if all(word in source for word in words):
-            nodes = list(ast.walk(ast.parse(source)))
-            docstrings = {node.value for node in nodes if isinstance(node, ast.Expr)}
-            for node in nodes:
-                if isinstance(node, ast.JoinedStr):
-                    yield "".join(str(getattr(part, "value", "")) for part in node.values)
-                elif isinstance(node, ast.Constant) and node not in docstrings:
-                    yield str(node.value)
+            yield from strings_in(source)
+
+
+@cache
+def strings_in(source: str) -> list[str]:
+    nodes = list(ast.walk(ast.parse(source)))
+    docstrings = {node.value for node in nodes if isinstance(node, ast.Expr)}
+    joined = [node.values for node in nodes if isinstance(node, ast.JoinedStr)]
+    plain = [str(node.value) for node in nodes if isinstance(node, ast.Constant) and node not in docstrings]
+    return plain + ["".join(str(getattr(part, "value", "")) for part in parts) for parts in joined]
 
 
 def provoked(shell: Shell, folder: Path) -> list[str]:

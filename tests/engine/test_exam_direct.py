@@ -262,8 +262,10 @@ def ask(monkeypatch: pytest.MonkeyPatch) -> Callable[..., Iterator[Question]]:
 )
 def test_direct_check_finds_planted_bug(ask: Any, question: Question, name: str, swap: Swap, failure: str) -> None:
     asked: list[Question] = []
+    # The two costly checks run only for their own bugs.
+    without = [word for word, one in (("patience", direct.TIMERS), ("timestamps", direct.TIMES)) if one != question]
     with swapped(swap), pytest.raises(InvariantBroken, match=failure):
-        asked.extend(ask(name))
+        asked.extend(ask(name, without=without))
     assert asked[-1] == question
 
 

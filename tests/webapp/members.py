@@ -17,12 +17,6 @@ _FOCUSED = """(element => element.tabIndex < 0 ? "" :
     (element.ariaLabel ?? element.labels?.[0]?.innerText ?? element.innerText).replace(/\\s+/g, " ").trim()
 )(document.activeElement)"""
 _REPORT_POLICY = "addEventListener('securitypolicyviolation', event => reportError(event.violatedDirective))"
-# Without its own toolbar and popups, the browser needs a third less CPU time.
-_FLAGS = (
-    "--kiosk --disable-extensions --disable-default-apps --disable-features=WebUIOmniboxPopup,WebUIOmniboxAimPopup,"
-    "InitialWebUI,WebUIReloadButton,SpareRendererForSitePerProcess,OptimizationHints,Translate,MediaRouter,"
-    "AutofillServerCommunication"
-)
 TABS_MAX = 40
 
 
@@ -67,7 +61,7 @@ class Member(Page):
 
     def __init__(self, folder, scheme="light"):
         self.scheme, self.downloads = scheme, folder / "downloads"
-        super().__init__(folder / "profile", width=390, height=800, flags=_FLAGS)
+        super().__init__(folder / "profile", width=390, height=800, flags="--kiosk")
         self.call("Browser.setDownloadBehavior", behavior="allow", downloadPath=str(self.downloads))
 
     def __enter__(self):
