@@ -3,14 +3,18 @@
 import os
 import random
 import time
+from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
+from findings import finding, findings_mode  # noqa: F401
 from hypothesis import HealthCheck, settings
 from hypothesis.internal.conjecture import providers
+from jinja2 import FileSystemBytecodeCache
 from process_state import restore_process_state  # noqa: F401
 
 from raclette.chain.compiled_functions import enable_compiled_functions
+from raclette.explorer import rendering
 from raclette.primitives.gc_tuning import collect_seldom
 from raclette.store.open_files import raise_limit
 
@@ -30,6 +34,8 @@ settings.load_profile("same")
 
 def pytest_addoption(parser: pytest.Parser) -> None:
     parser.addoption("--shuffle", type=int, metavar="SEED", help="run the tests in the random order of this seed")
+    modes = ("replay", "renew", "search")
+    parser.addoption("--findings", choices=modes, default="replay", help="how tests get seeds: see tests/findings.py")
 
 
 def pytest_configure() -> None:
@@ -54,8 +60,10 @@ def pytest_collection(session: pytest.Session) -> None:
 
 @pytest.hookimpl(wrapper=True)
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]):
-    """Give all workers the same order. End-to-end tests come first, so that no worker ends the run alone."""
-    items.sort(key=lambda item: (not item.get_closest_marker("end_to_end"), item.path))
+    """Give all workers the same order. The longest tests come first, so that no worker ends the run alone."""
+    if config.getoption("--findings") != "replay":
+        items[:] = [item for item in items if "findings_mode" in item.fixturenames]
+    items.sort(key=lambda item: (not any(map(item.get_closest_marker, ("end_to_end", "timeout"))), item.path))
     yield
     if (seed := config.getoption("--shuffle")) is not None:
         random.Random(seed).shuffle(items)
@@ -66,6 +74,15 @@ def pytest_collection_finish() -> None:
     os.environ.pop("PYTEST_ADDOPTS", None)  # this run's options are not for the runs that tests start
     collect_seldom()
     enable_compiled_functions()
+
+
+@pytest.fixture(scope="session", autouse=True)
+def _compile_templates_once(tmp_path_factory: pytest.TempPathFactory) -> Iterator[None]:
+    """Share compiled templates between the explorers of this process: each would compile all of them."""
+    make, cache = rendering.make_environment, FileSystemBytecodeCache(str(tmp_path_factory.mktemp("templates")))
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(rendering, "make_environment", lambda: make().overlay(bytecode_cache=cache))
+        yield
 
 
 def cpu_seconds(clock=time.process_time, times=os.times) -> float:

@@ -4,6 +4,7 @@ from collections.abc import Callable
 from types import ModuleType
 
 import pytest
+from findings import Finding
 from lab import metronome
 from lab.metronome import Metronome, Vote
 
@@ -112,9 +113,11 @@ def test_hunt_finds_liveness_bug_of_clocked_protocol(install: Install) -> None:
 
 
 @pytest.mark.slow
-def test_hunt_finds_safety_bug_of_clocked_protocol(install: Install) -> None:
-    found = next(one for seed in range(10) if (one := run_seed(install(Hasty), seed, tactics=["engines"])).failed)
-    assert found.checkers == ("agreement",)
+def test_hunt_finds_safety_bug_of_clocked_protocol(install: Install, finding: Finding) -> None:
+    def check(seed: int) -> None:
+        assert run_seed(install(Hasty), seed, tactics=["engines"]).checkers == ("agreement",)
+
+    finding(check, range(10))
 
 
 def test_steady_delays_fit_into_a_slot(install: Install) -> None:

@@ -3,6 +3,7 @@
 from unittest.mock import patch
 
 import pytest
+from findings import Finding, catches
 
 from raclette.lab.hunt.engines.draw import draw_swarm
 from raclette.lab.hunt.engines.lies import Plan
@@ -21,21 +22,18 @@ from raclette.sim.harness.world import EngineWorld
 
 SEEDS = range(1, 40, 10)
 # Mutants that show within a few seeds of engines.
-QUICK = {"S1": 1, "P1": 1, "N10b": 1, "R45": 21}
+QUICK = ("S1", "P1", "N10b", "R45")
 # Mutants that need a planned schedule; without the mutant, that schedule must be clean and within the claim.
-PLANNED = {"R23": 88, "R24": 15, "R25": 134, "R27": 56, "S3": 16}
+PLANNED = ("R23", "R24", "R25", "R27", "S3")
 
 
 @pytest.mark.slow
-def test_a_few_schedules_of_engines_are_clean_and_see_days_end() -> None:
-    outcomes = [run_seed("hybrid", seed) for seed in SEEDS]
-    assert [outcome.breaches for outcome in outcomes] == [()] * len(SEEDS)
-    assert sum(outcome.happened.get("rotations", 0) for outcome in outcomes) >= len(SEEDS)
-
-
-@pytest.mark.slow
-def test_a_seed_gives_the_same_digest_twice() -> None:
-    assert run_seed("hybrid", 1).digest == run_seed("hybrid", 1).digest
+@pytest.mark.parametrize("seeds", [SEEDS[:2], pytest.param(SEEDS, marks=pytest.mark.long)])
+def test_a_few_schedules_of_engines_are_clean_see_days_end_and_repeat(seeds: range) -> None:
+    outcomes = [run_seed("hybrid", seed) for seed in seeds]
+    assert [outcome.breaches for outcome in outcomes] == [()] * len(seeds)
+    assert sum(outcome.happened.get("rotations", 0) for outcome in outcomes) >= len(seeds)
+    assert run_seed("hybrid", seeds[0]).digest == outcomes[0].digest
 
 
 @pytest.mark.slow
@@ -67,10 +65,13 @@ def test_hybrid_tactics_without_plans_give_each_node_a_share_of_the_hash_power(t
 
 
 @pytest.mark.slow
-def test_some_schedules_archive_snail_blocks_early_and_are_clean() -> None:
-    with patch.object(SnailArchive, "add", autospec=True, side_effect=SnailArchive.add) as add:
-        assert run_seed("hybrid", 62).breaches == ()
-    assert add.called
+def test_some_schedules_archive_snail_blocks_early_and_are_clean(finding: Finding) -> None:
+    def check(seed: int) -> None:
+        with patch.object(SnailArchive, "add", autospec=True, side_effect=SnailArchive.add) as add:
+            assert run_seed("hybrid", seed).breaches == ()
+        assert add.called
+
+    finding(check)
 
 
 def test_a_schedule_is_read_again_as_it_was_written() -> None:
@@ -80,21 +81,24 @@ def test_a_schedule_is_read_again_as_it_was_written() -> None:
 
 @pytest.mark.slow
 @pytest.mark.parametrize("id", QUICK)
-def test_the_hunt_catches_the_mutant(id: str) -> None:
-    outcome = run_seed("hybrid", QUICK[id], id)
-    assert outcome.failed
-    assert outcome.checkers[0] in find_mutant("hybrid", id).invariants
+def test_the_hunt_catches_the_mutant(id: str, finding: Finding) -> None:
+    finding(catches("hybrid", id))
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(("id", "seed"), PLANNED.items())
-def test_planned_schedule_fails_only_with_the_mutant(id: str, seed: int) -> None:
-    tactic = tactic_of("hybrid", seed)
-    schedule = tactic.draw("hybrid", seed)
-    clean = run_schedule(tactic, schedule)
-    assert clean.breaches == ()
-    assert "out-of-claim" not in clean.happened
-    assert run_schedule(tactic, schedule, id).checkers[0] in find_mutant("hybrid", id).invariants
+@pytest.mark.parametrize("id", PLANNED)
+def test_planned_schedule_fails_only_with_the_mutant(id: str, finding: Finding) -> None:
+    def check(seed: int) -> None:
+        tactic = tactic_of("hybrid", seed)
+        schedule = tactic.draw("hybrid", seed)
+        planted = run_schedule(tactic, schedule, id)
+        assert planted.failed
+        assert planted.checkers[0] in find_mutant("hybrid", id).invariants
+        clean = run_schedule(tactic, schedule)
+        assert clean.breaches == ()
+        assert "out-of-claim" not in clean.happened
+
+    finding(check)
 
 
 def follow(strategy: str, shares: list[int], seconds: int, **changed: int) -> tuple[EngineWorld, AssumptionMonitor]:

@@ -41,10 +41,13 @@ def test_a_sound_ledger_does_what_its_rules_say(ledger):
         ("poll", "raclette.ledgers.poll.election.CHOICE_BYTES_MAX", 1),
     ],
 )
-def test_a_limit_that_is_off_by_one_is_found(ledger, rule, change, monkeypatch):
+def test_a_limit_that_is_off_by_one_is_found(ledger, rule, change, monkeypatch, finding):
+    def check(seed):
+        assert run(ledger, seed).failed
+
     module, name = rule.rsplit(".", 1)
     monkeypatch.setattr(rule, getattr(__import__(module, fromlist=[name]), name) + change)
-    assert any(run(ledger, seed).failed for seed in range(200))
+    finding(check, range(200))
 
 
 @pytest.mark.parametrize(
@@ -69,10 +72,14 @@ def test_sound_ledgers_accept_or_refuse_odd_values_and_refuse_lookalikes() -> No
 
 
 @pytest.mark.slow
-def test_ledger_finding_shrinks_and_replays(monkeypatch):
+def test_ledger_finding_shrinks_and_replays(monkeypatch, finding):
     """A directory that takes less than it should."""
+
+    def check(seed):
+        assert "ledger-form" in run_seed("pbft", seed).checkers
+
     monkeypatch.setattr("raclette.ledgers.bank.directory.GAS_PER_REGISTRATION", 39_999)
-    seed = next(seed for seed in range(SEED, 4_000, 40) if "ledger-form" in run_seed("pbft", seed).checkers)
+    seed = finding(check, range(SEED, 4_000, 40))
     tactic = tactic_of("pbft", seed)
     schedule = tactic.draw("pbft", seed)
     shrunk = Shrinker(lambda one: "ledger-form" in tactic.run(one).checkers, lambda: True).shrink(schedule).schedule

@@ -5,6 +5,7 @@ from functools import cache
 
 import pytest
 from elsewhere import elsewhere
+from findings import Finding
 
 from raclette.lab.hunt import run_seed, tactic_of
 from raclette.lab.hunt.coverage import GLANCE_SEEDS, Coverage
@@ -22,12 +23,14 @@ PROTOCOLS = ("pbft", "nakamoto")
 # Growing a long chain takes as long as most other seeds together: test_hunt_long_chain.py does it.
 TACTICS = sorted(set(TURNS) - {"long-chain"})
 SEEDS = [seed for seed in range(GLANCE_SEEDS + 1) if TURNS[seed % len(TURNS)] in TACTICS]
+# The first seed of each tactic.
+FIRSTS = [TURNS.index(tactic) for tactic in TACTICS]
 outcome_of = cache(run_seed)
 
 
 def told(protocol: str) -> str:
     """What happened in one seed of each tactic."""
-    outcomes = [outcome_of(protocol, TURNS.index(tactic)) for tactic in TACTICS]
+    outcomes = [outcome_of(protocol, seed) for seed in FIRSTS]
     return "\n".join(f"{one.tactic} {one.digest} {one.checkers} {sorted(one.happened.items())}" for one in outcomes)
 
 
@@ -39,21 +42,38 @@ def told_of_nakamoto() -> str:
     return told("nakamoto")
 
 
-@pytest.mark.slow
-@pytest.mark.parametrize(("protocol", "there"), [("pbft", told_of_pbft), ("nakamoto", told_of_nakamoto)])
-def test_seeds_pass_reach_required_coverage_and_repeat_with_another_hash_seed(
-    protocol: str, there: Callable[[], str]
-) -> None:
-    """One test, since both need the outcomes."""
+def coverage_of(protocol: str, seeds: list[int]) -> Coverage:
+    """Return the coverage of seeds that must pass."""
     coverage = Coverage(protocol)
-    for seed in SEEDS:
+    for seed in seeds:
         outcome = outcome_of(protocol, seed)
         assert outcome.breaches == (), outcome
         coverage.add(outcome)
-    assert coverage.seeds == GLANCE_SEEDS
-    assert set(coverage.tactics) == set(TACTICS)
-    assert coverage.missing == []
+    return coverage
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("protocol", "there"), [("pbft", told_of_pbft), ("nakamoto", told_of_nakamoto)])
+def test_seeds_pass_reach_required_coverage_and_repeat_with_another_hash_seed(
+    protocol: str, there: Callable[[], str], finding: Finding
+) -> None:
+    """One test, since both need the outcomes. What some of a hunt's seeds cover, all of them cover."""
+
+    def check(seed: int) -> None:
+        coverage = coverage_of(protocol, [*FIRSTS, seed])
+        coverage.seeds = GLANCE_SEEDS
+        assert coverage.missing == []
+
+    assert set(coverage_of(protocol, FIRSTS).tactics) == set(TACTICS)
+    finding(check, SEEDS)
     assert elsewhere(there) == there()
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("protocol", PROTOCOLS)
+def test_all_seeds_of_a_short_hunt_pass_and_reach_required_coverage(protocol: str) -> None:
+    coverage = coverage_of(protocol, SEEDS)
+    assert (coverage.seeds, coverage.missing) == (GLANCE_SEEDS, [])
 
 
 @pytest.mark.parametrize("seed", [2007316, 2004229])
@@ -129,9 +149,13 @@ def test_twins_scenarios_are_partitions_per_round_around_replicas_that_run_twice
 
 
 @pytest.mark.slow
-def test_hunt_waits_for_the_timeout_of_a_replica_that_left_a_view_alone() -> None:
+def test_hunt_waits_for_the_timeout_of_a_replica_that_left_a_view_alone(finding: Finding) -> None:
     """It follows the others' announcements without a timer, so 16 blocks undo one doubling (PBFT-56)."""
-    outcome = run_seed("pbft", 62, tactics=["engines"])
-    assert outcome.breaches == ()
-    assert outcome.happened["blocks"] > SLOW_MAX
-    assert run_seed("pbft", 62, "P14", tactics=["engines"]).checkers == ("bounded-views",)
+
+    def check(seed: int) -> None:
+        assert run_seed("pbft", seed, "P14", tactics=["engines"]).checkers == ("bounded-views",)
+        outcome = run_seed("pbft", seed, tactics=["engines"])
+        assert outcome.breaches == ()
+        assert outcome.happened.get("blocks", 0) > SLOW_MAX
+
+    finding(check)

@@ -5,6 +5,7 @@ import re
 from pathlib import Path
 
 import pytest
+from findings import Finding, catches
 
 from raclette.lab.hunt import HuntConfig, Replay, hunt, read_replay, run_schedule, run_seed, tactic_of, write_finding
 from raclette.lab.hunt.engines.schedule import EngineSchedule
@@ -86,10 +87,9 @@ def test_every_schedule_survives_being_written_down(protocol: str) -> None:
 
 @pytest.mark.slow
 @pytest.mark.parametrize("name", ["nodes", "engines", "twins", "phases"])
-def test_a_finding_leaves_a_replay_a_transcript_and_a_diagram(name: str, tmp_path: Path) -> None:
+def test_a_finding_leaves_a_replay_a_transcript_and_a_diagram(name: str, tmp_path: Path, finding: Finding) -> None:
     mutant = "P1"
-    failing = (s for s in range(40) if tactic_of("pbft", s).name == name and run_seed("pbft", s, mutant).failed)
-    seed = next(failing)
+    seed = finding(catches("pbft", mutant), [seed for seed in range(40) if tactic_of("pbft", seed).name == name])
     tactic = tactic_of("pbft", seed)
     first = run_seed("pbft", seed, mutant)
     assert first.failed

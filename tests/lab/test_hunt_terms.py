@@ -6,6 +6,7 @@ from dataclasses import replace
 from pathlib import Path
 
 import pytest
+from findings import Finding
 
 from raclette.lab.hunt import TACTICS, HuntConfig, hunt, read_replay, run_schedule, run_seed, tactic_of
 from raclette.lab.hunt.checking import check_schedule
@@ -90,18 +91,21 @@ def test_invariants_of_the_protocol_apply_in_later_terms() -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(
-    ("seed", "tactic", "checker"), [(14, "terms", "borders-of-terms"), (38, "node-terms", "liveness")]
-)
-def test_ordinary_hunt_finds_and_replays_a_bug_of_terms(seed: int, tactic: str, checker: str, tmp_path: Path) -> None:
-    report = hunt(HuntConfig("pbft", seeds=1, first=seed, mutant="V1b", jobs=1, out=tmp_path, shrink_seconds=0))
-    assert [(finding.seed, finding.tactic) for finding in report.findings] == [(seed, tactic)]
+@pytest.mark.parametrize(("tactic", "checker"), [("terms", "borders-of-terms"), ("node-terms", "liveness")])
+def test_ordinary_hunt_finds_and_replays_a_bug_of_terms(
+    tactic: str, checker: str, tmp_path: Path, finding: Finding
+) -> None:
+    def check(seed: int) -> None:
+        report = hunt(HuntConfig("pbft", seeds=1, first=seed, mutant="V1b", jobs=1, out=tmp_path, shrink_seconds=0))
+        assert [(one.seed, one.tactic, one.breach.checker) for one in report.findings] == [(seed, tactic, checker)]
+
+    seed = finding(check, [seed for seed in range(400) if SECOND_TACTICS.get(seed % len(TURNS)) == tactic])
     replay = read_replay(tmp_path / REPLAY, "pbft")
     assert run_schedule(replay.tactic, replay.schedule, "V1b").checkers[0] == checker
     assert (tmp_path / DIAGRAM).is_file()
     assert tactic_to_replay("pbft", seed, "V1b", (), ()) is TACTICS[tactic]
     passed = run_seed("pbft", seed)
-    assert (passed.tactic, passed.failed) == (TURNS[seed], False)
+    assert (passed.tactic, passed.failed) == (TURNS[seed % len(TURNS)], False)
     assert passed.happened["validator-changes"]
 
 

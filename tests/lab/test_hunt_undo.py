@@ -4,6 +4,7 @@ import json
 from functools import partial
 
 import pytest
+from findings import Finding
 
 from raclette.chain.limits import ChainLimits
 from raclette.chain.mempool import Mempool, MempoolLimits
@@ -48,16 +49,22 @@ def test_undo_schedule_round_trips_and_refuses_unknown_step() -> None:
         UNDO.read("nakamoto", {**written, "steps": [{"kind": "dance"}]}, "schedule")
 
 
-def test_a_pool_that_takes_nothing_back_is_found(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_pool_that_takes_nothing_back_is_found(monkeypatch: pytest.MonkeyPatch, finding: Finding) -> None:
+    def check(seed: int) -> None:
+        assert run_schedule(UNDO, UNDO.draw("pbft", seed)).checkers == ("undo-pool",)
+
     monkeypatch.setattr(Mempool, "returned", lambda self, transactions, *rest: [])
-    failing = next(seed for seed in range(20) if run_schedule(UNDO, UNDO.draw("pbft", seed)).failed)
-    assert run_schedule(UNDO, UNDO.draw("pbft", failing)).checkers == ("undo-pool",)
+    finding(check, range(20))
 
 
-def test_a_relay_that_looks_at_everything_once_only_is_found(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_relay_that_looks_at_everything_once_only_is_found(monkeypatch: pytest.MonkeyPatch, finding: Finding) -> None:
     """What came a block too early, or was driven out, is welcome when a peer repeats it."""
+
+    def check(seed: int) -> None:
+        assert "undo-pool" in run_schedule(UNDO, UNDO.draw("pbft", seed)).checkers
+
     monkeypatch.setattr(TransactionHandler, "_is_missing", lambda *_: False)
-    assert "undo-pool" in {name for seed in (1, 21) for name in run_schedule(UNDO, UNDO.draw("pbft", seed)).checkers}
+    finding(check, range(40))
 
 
 @pytest.mark.parametrize(

@@ -1,42 +1,24 @@
 """Tests that the hunt catches a sample of planted bugs within its first seeds; `make mutants` hunts all of them."""
 
 import pytest
+from findings import Finding, catches
 
 from raclette.lab.hunt import trial
 from raclette.lab.hunt.outcome import Breach, Outcome
 from raclette.lab.hunt.tactics import TURNS
 from raclette.lab.hunt.trial import run_seed
-from raclette.lab.mutants import find_mutant
 
-# Mutants that show within a few seeds, of different families, each with a seed that catches it. The others are tried
-# if that one no longer does, since schedules have come to be drawn otherwise.
-QUICK = {
-    "pbft-P1": 1,
-    "pbft-P2": 1,
-    "pbft-P9": 8,
-    "pbft-P15": 11,
-    "pbft-T4": 19,
-    "pbft-N7": 7,
-    "pbft-C1": 7,
-    "nakamoto-N5": 3,
-    "nakamoto-N8": 7,
-    "nakamoto-N9b": 7,
-    "nakamoto-C2": 7,
-    "nakamoto-C3": 7,
-}
+# Mutants that show within a few seeds, of different families.
+QUICK = {"pbft": ("P1", "P2", "P9", "P15", "T4", "N7", "C1"), "nakamoto": ("N5", "N8", "N9b", "C2", "C3")}
 # What takes longest comes last.
 SLOW = ("nodes", "catching-up", "long-chain", "steady")
 SEEDS = sorted(range(40), key=lambda seed: TURNS[seed] in SLOW)
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(("name", "first"), QUICK.items(), ids=QUICK)
-def test_the_hunt_catches_the_mutant_within_a_few_seeds(name: str, first: int) -> None:
-    protocol, _, id = name.partition("-")
-    outcomes = (run_seed(protocol, seed, id) for seed in (first, *SEEDS))
-    caught = next((outcome for outcome in outcomes if outcome.failed), None)
-    assert caught is not None
-    assert caught.checkers[0] in find_mutant(protocol, id).invariants
+@pytest.mark.parametrize(("protocol", "mutant"), [(protocol, id) for protocol in QUICK for id in QUICK[protocol]])
+def test_the_hunt_catches_the_mutant_within_a_few_seeds(protocol: str, mutant: str, finding: Finding) -> None:
+    finding(catches(protocol, mutant), SEEDS)
 
 
 def test_a_seed_that_fails_without_the_bug_is_no_catch(monkeypatch: pytest.MonkeyPatch) -> None:

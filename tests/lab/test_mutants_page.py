@@ -3,8 +3,10 @@
 from pathlib import Path
 
 import pytest
+from findings import RENEW
 
 from raclette.lab.hunt import run_seed
+from raclette.lab.hunt.mutants import hunt_all
 from raclette.lab.mutants import Mutant
 from raclette.lab.mutants.catalogue import CATALOGUE, NOT_COVERED
 from raclette.lab.mutants.page import BY_TEST, MEASURED, MISSING, UNKNOWN, measured_in, render, update
@@ -53,7 +55,12 @@ def test_a_page_keeps_what_was_not_measured_again(tmp_path: Path) -> None:
 
 @pytest.mark.long
 @pytest.mark.parametrize("mutant", [one for one in MUTANTS if not one.test], ids=lambda one: f"{one.protocol}-{one.id}")
-def test_seed_in_the_page_catches_its_mutant(mutant: Mutant) -> None:
-    """After a change of the tactics: `raclette lab mutants --page docs/project/planted-bugs.md`."""
-    row = measured_in(PAGE.read_text(encoding="utf-8"))[mutant.protocol, mutant.id]
-    assert run_seed(mutant.protocol, int(row["seed"]), mutant.id).checkers[:1] == (row["invariant"],)
+def test_seed_in_the_page_catches_its_mutant(mutant: Mutant, findings_mode: str) -> None:
+    def is_caught() -> bool:
+        row = measured_in(PAGE.read_text(encoding="utf-8"))[mutant.protocol, mutant.id]
+        seed = row["seed"]
+        return seed.isdecimal() and run_seed(mutant.protocol, int(seed), mutant.id).checkers[:1] == (row["invariant"],)
+
+    if findings_mode == "renew" and not is_caught():
+        update(PAGE, list(hunt_all([mutant.protocol], [mutant.id.lower()], seeds=0, seconds=15 * 60, first=0, jobs=0)))
+    assert is_caught(), RENEW

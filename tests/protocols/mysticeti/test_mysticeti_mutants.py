@@ -3,29 +3,29 @@
 from typing import Any
 
 import pytest
+from findings import Finding, catches
 
 from raclette.lab.hunt.trial import run_seed
-from raclette.lab.mutants import find_mutant
 from raclette.protocols.mysticeti.graph import Graph
 from raclette.protocols.mysticeti.messages import Ref
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(
-    ("mutant", "seed"), [("G1", 5), ("G2", 5), ("G3", 1), ("G4", 55), ("G5", 1), ("G6", 1), ("G8", 686)]
-)
-def test_the_hunt_catches_the_mutant(mutant: str, seed: int) -> None:
-    outcome = run_seed("mysticeti", seed, mutant)
-    assert outcome.checkers[0] in find_mutant("mysticeti", mutant).invariants
+@pytest.mark.parametrize("mutant", ["G1", "G2", "G3", "G4", "G5", "G6", "G8"])
+def test_the_hunt_catches_the_mutant(mutant: str, finding: Finding) -> None:
+    finding(catches("mysticeti", mutant))
 
 
 @pytest.mark.slow
-def test_reference_rule_finds_a_bug_in_the_engines_graph(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_reference_rule_finds_a_bug_in_the_engines_graph(monkeypatch: pytest.MonkeyPatch, finding: Finding) -> None:
     """A history without its lowest round commits no slot indirectly, as G4 does."""
     whole = Graph.history
 
     def shallow(graph: Graph, top: Ref, lowest: int, *others: Any) -> list[Ref]:
         return [ref for ref in whole(graph, top, lowest, *others) if others or ref.round > lowest]
 
+    def check(seed: int) -> None:
+        assert run_seed("mysticeti", seed).checkers[:1] == ("view-base",)
+
     monkeypatch.setattr(Graph, "history", shallow)
-    assert run_seed("mysticeti", 21).checkers[0] == "view-base"
+    finding(check)
