@@ -17,6 +17,7 @@ from raclette.chain.presets import sample_key
 from raclette.chain.transaction import sign_transaction
 from raclette.exams.ledger.suite import LedgerSamples, check_ledger
 from raclette.ledgers.kit import ACTIONS, Book, OpenBook, OwnLedger, sign_action
+from raclette.ledgers.steps import Steps
 from raclette.ledgers.user_code import TooLarge, call_user_code
 from raclette.primitives.errors import ConfigError, InvariantBroken, Misuse, Refused, StoreRefused
 
@@ -209,25 +210,23 @@ def test_own_ledger_reports_failure_of_the_store_that_an_action_has_caught() -> 
 
 
 def test_user_code_has_the_same_room_in_each_thread() -> None:
-    """The recursion limit is process-wide, and must be restored afterwards."""
-    limit, switches = sys.getrecursionlimit(), sys.getswitchinterval()
+    switches = sys.getswitchinterval()
 
     def nest(levels: int) -> int:
         return levels and nest(levels - 1)
 
     def call(levels: int) -> bool:
         try:
-            return call_user_code(nest, levels, calls=levels + 50) == 0
+            return call_user_code(nest, levels, steps=Steps(10**6, 501)) == 0
         except TooLarge:
             return False
 
     sys.setswitchinterval(1e-6)
     try:
         with ThreadPoolExecutor(4) as threads:
-            assert all(threads.map(call, [100, 300, 500, 700] * 100))
+            assert list(threads.map(call, [100, 500, 501, 700] * 20)) == [True, True, False, False] * 20
     finally:
         sys.setswitchinterval(switches)
-    assert sys.getrecursionlimit() == limit
 
 
 def test_own_ledger_bounds_integers_of_actions_and_records() -> None:

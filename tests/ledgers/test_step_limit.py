@@ -1,15 +1,19 @@
 """Tests that user code ends, whatever a transaction or query passes to it."""
 
 import gc
+import json
 import logging
 import re
 import sys
 from dataclasses import replace
+from pathlib import Path
 from types import SimpleNamespace
 
+import deep_chain
 import pytest
 
 from raclette import Blockchain, ledgers
+from raclette.chain.block import Block
 from raclette.chain.dict_state import DictState
 from raclette.chain.ledger import BlockContext
 from raclette.chain.presets import sample_key
@@ -216,6 +220,44 @@ def test_own_ledger_validates_long_action_by_the_rule_of_its_chain():
     assert outcomes(new, above_limit, strict=True) == [True]
     assert outcomes(new, far_above, strict=True) == [False]
     assert outcomes(old, far_above, strict=True) == [True]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("name", deep_chain.PARAMETERS)
+def test_stored_blocks_with_actions_at_the_limits_stay_valid(name):
+    stored = json.loads(Path(deep_chain.__file__).with_suffix(".json").read_text())[name]
+    blocks = [Block.decode(bytes.fromhex(text)) for text in stored["blocks"]]
+    proposer, validator = (deep_chain.new_chain(deep_chain.Deep, deep_chain.PARAMETERS[name]) for _ in range(2))
+    assert deep_chain.propose(proposer, deep_chain.HONEST, 0) == blocks[0]
+    assert [deep_chain.adopt(validator, block) for block in blocks] == stored["succeeded"]
+
+
+def test_own_ledger_gives_no_verdict_if_its_caller_has_no_stack_left():
+    ledger, sent = Lottery(CHAIN), [action("run", "loop", 3)]
+
+    def descend():
+        """Execute as deep as possible."""
+        try:
+            return descend()
+        except RecursionError:
+            return outcomes(ledger, sent, strict=True)
+
+    assert descend() == [True]
+
+
+def test_own_ledger_takes_a_step_limit_that_its_constructor_sets():
+    ledger = Lottery(CHAIN)
+    ledger.steps_max = 10 * LIMIT
+    assert outcomes(ledger, [action("descend", 1, 1_000), action("read", 1_000, nonce=1)], strict=False) == [True] * 2
+
+
+def test_arithmetic_in_the_trial_costs_steps_except_where_nodes_must_agree():
+    sent = [action("run", "one_line", 2_000)]
+    with pytest.raises(Refused, match="5,000 steps"):
+        Lottery(CHAIN).admit(sent[0], DictState({}))
+    with pytest.raises(Misuse, match="5,000 steps"):
+        Lottery(CHAIN).query("run", ["one_line", 2_000], DictState({}))
+    assert outcomes(Lottery(CHAIN), sent, strict=False, context=replace(CONTEXT, is_ordered=True)) == [True]
 
 
 def test_proposer_limits_steps_of_a_block_unless_consensus_has_ordered_it():

@@ -1,6 +1,5 @@
 """Tests that the library leaves the process-wide state of its program alone, and is safe beside its threads."""
 
-import ctypes
 import gc
 import logging
 import os
@@ -11,6 +10,7 @@ import threading
 import warnings
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import suppress
 from dataclasses import replace
 from pathlib import Path
 from typing import Any
@@ -20,13 +20,11 @@ import structlog
 from waiting import PATIENCE_S
 
 from raclette import Blockchain, Peer, Record
-from raclette.ledgers.steps import Steps
-from raclette.ledgers.user_code import CALLS_CHECKED, CALLS_PROPOSED, TooLarge, call_user_code
+from raclette.ledgers.steps import CALLS_CHECKED, CALLS_PROPOSED, CALLS_SHALLOW, RECURSION_LIMIT_RAISED, Steps
+from raclette.ledgers.user_code import TooLarge, call_user_code
 from raclette.library.values import History
 from raclette.live.logs import Logger
-from raclette.primitives import recursion_limit
 from raclette.primitives.errors import StoreRefused
-from raclette.primitives.recursion_limit import thread_counters
 
 
 def nest(levels: int) -> int:
@@ -79,51 +77,51 @@ def test_library_leaves_process_state_alone_while_a_rule_runs(make: Callable[[An
     assert (process_state(), gc.callbacks) == (before, callbacks)
 
 
+def nest_in_list(levels: int) -> int:
+    return levels and max([nest_in_list(levels - 1) for _ in "x"])
+
+
+def fits(function: Callable[[int], int], levels: int, steps: Steps, callers: int) -> bool:
+    """Return whether the function may nest so deep, if it is called from below `callers` further frames."""
+    if callers:
+        return fits(function, levels, steps, callers - 1)
+    try:
+        return call_user_code(function, levels - 1, steps=steps) == 0
+    except TooLarge:
+        return False
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("function", [nest, nest_in_list])
+@pytest.mark.parametrize("steps_max", [None, 10**6])
 @pytest.mark.parametrize("calls", [CALLS_PROPOSED, CALLS_CHECKED])
-def test_rule_has_the_same_depth_under_any_limit_of_the_program(limit: int, calls: int) -> None:
-    assert call_user_code(nest, calls - 5, calls=calls) == 0
-    with pytest.raises(TooLarge, match="nested calls"):
-        call_user_code(nest, calls + 5, calls=calls)
-    with pytest.raises(TooLarge, match="nested calls"):
-        call_user_code(nest, calls + 5, calls=calls, steps=Steps(10**6))
-    assert call_user_code(nest, calls - 10, calls=calls, steps=Steps(10**6)) == 0
-    assert thread_counters()[1] == limit
-    assert nest(limit - 150) == 0
+def test_rule_has_the_same_depth_under_any_limit_and_caller(
+    limit: int, calls: int, steps_max: int | None, function: Callable[[int], int]
+) -> None:
+    for callers in (0, limit - 150):
+        for levels in (calls, calls + 1):
+            sys.setrecursionlimit(limit)
+            assert fits(function, levels, Steps(steps_max, calls), callers) == (levels == calls)
 
 
-@pytest.mark.parametrize("case", ["newer Python", "no ctypes", "constant pair"])
-def test_unknown_thread_state_is_not_written(case: str, monkeypatch: pytest.MonkeyPatch) -> None:
-    limit = sys.getrecursionlimit()
-    state = (ctypes.c_int * 24)()
-
-    def address_of_copy() -> int:
-        if not state[1]:
-            state[:2] = limit - recursion_limit.stack_depth(), limit
-        return ctypes.addressof(state)
-
-    if case == "newer Python":
-        monkeypatch.setattr(recursion_limit, "_VERSION_MAX", (3, 10))
-    elif case == "no ctypes":
-        monkeypatch.setitem(sys.modules, "ctypes", None)
-    else:
-        monkeypatch.setattr(ctypes, "PYFUNCTYPE", lambda _: lambda _: address_of_copy)
-    monkeypatch.setattr(recursion_limit, "_view_of_counters", recursion_limit._view_of_counters.__wrapped__)
-    assert thread_counters() is None
-    assert call_user_code(nest, CALLS_CHECKED - 10, calls=CALLS_CHECKED, steps=Steps(10**6)) == 0
-    with pytest.raises(TooLarge, match="nested calls"):
-        call_user_code(nest, CALLS_PROPOSED + 5, calls=CALLS_PROPOSED)
-    assert sys.getrecursionlimit() == limit
+def test_recursion_limit_rises_only_for_a_deep_rule_and_never_falls(limit: int) -> None:
+    with ThreadPoolExecutor(1) as thread:  # its stack is as shallow as a peer's
+        assert thread.submit(fits, nest, CALLS_SHALLOW, Steps(10**6), 0).result()
+        assert sys.getrecursionlimit() == limit
+        assert thread.submit(fits, nest, CALLS_SHALLOW + 1, Steps(10**6), 0).result()
+    assert sys.getrecursionlimit() == max(limit, RECURSION_LIMIT_RAISED)
 
 
-def test_limit_that_the_program_sets_during_a_rule_is_kept(limit: int) -> None:
-    def rule() -> None:
-        thread.submit(sys.setrecursionlimit, 3_000).result()
+def test_depth_and_steps_are_counted_again_after_a_caught_recursion_error(limit: int) -> None:
+    def rule(levels: int) -> int:
+        for _ in range(2):
+            with suppress(RecursionError):
+                nest(-1)
+        return nest(levels - 1)
 
-    with ThreadPoolExecutor(1) as thread:
-        call_user_code(rule, calls=CALLS_PROPOSED)
-    assert (sys.getrecursionlimit(), nest(2_800)) == (3_000, 0)
-    with pytest.raises(RecursionError):
-        nest(3_000)
+    assert fits(rule, CALLS_PROPOSED, Steps(10**6), 0)
+    assert not fits(rule, CALLS_PROPOSED + 1, Steps(10**6), 0)
+    assert not fits(rule, CALLS_PROPOSED, Steps(2 * CALLS_PROPOSED + 100), 0)
 
 
 @pytest.mark.slow
@@ -138,7 +136,7 @@ def test_collection_at_the_deepest_call_does_not_end_the_step_limit() -> None:
 
     for levels in range(CALLS_PROPOSED - 10, CALLS_PROPOSED):
         with pytest.raises(TooLarge):
-            call_user_code(allocate, levels, calls=CALLS_PROPOSED, steps=Steps(30_000))
+            call_user_code(allocate, levels, steps=Steps(30_000))
     assert gc.isenabled()
 
 

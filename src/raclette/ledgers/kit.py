@@ -15,6 +15,7 @@ on its arguments and the book: no clock, randomness, files, floats or set order.
 
 Any account can sign an action, so arguments are arbitrary JSON. Before calling a method, the ledger refuses floats,
 more than 64 brackets, and integers beyond `integer_max`. It interrupts a method after `steps_max` steps (`steps`).
+These are guards against mistakes: the ledger's code is trusted, and runs with the node's rights.
 Lower `integer_max` if an argument reaches a compiled function as a size: `size_probe` finds only the common cases.
 
 On the wire an action is an Ethereum transaction to `ACTIONS` with a JSON list as data, such as ["add", 5]. Any wallet
@@ -23,7 +24,7 @@ can sign it, as can `raclette ledger send add 5`.
 
 import json
 from collections.abc import Callable, Iterable, Mapping, Sequence
-from functools import cache
+from functools import cache, partial
 from inspect import signature
 from itertools import takewhile
 from typing import Any
@@ -42,15 +43,9 @@ from raclette.ledgers.bank.account import decode_account, encode_account
 from raclette.ledgers.permissions import PERMISSIONS, enforces_permissions, first_permissions, read_permissions
 from raclette.ledgers.samples import Demand
 from raclette.ledgers.size_probe import charge_size, largest_integer, probe_sizes
-from raclette.ledgers.steps import ITEMS_OF_STEP, STEP_LIMIT, STEPS_MAX, Steps, check_steps_max, spend, steps_for
-from raclette.ledgers.user_code import (
-    CALLS_CHECKED,
-    CALLS_PROPOSED,
-    GuardedState,
-    TooLarge,
-    call_user_code,
-    text_of,
-)
+from raclette.ledgers.step_budget import TRIAL_SURCHARGE, StepPolicy
+from raclette.ledgers.steps import CALLS_CHECKED, ITEMS_OF_STEP, STEP_LIMIT, STEPS_MAX, Steps, check_steps_max, spend
+from raclette.ledgers.user_code import GuardedState, TooLarge, call_user_code, text_of
 from raclette.primitives.errors import Misuse, Refused, StoreDamaged, StoreRefused
 from raclette.primitives.keys import ADDRESS_BYTES, AccountKey, checksum_address
 from raclette.primitives.spelling import accepted_are
@@ -162,7 +157,7 @@ class OwnLedger(Accounts):
         """Store the parameters. Raises ConfigError for unknown ones or a non-zero base fee."""
         self.chosen = dict(parameters or {})
         check_keys(self.chosen, (*self.parameters, STEP_LIMIT, PERMISSIONS), "config.ledger")
-        self._validates_steps = read_flag(self.chosen, STEP_LIMIT)
+        self._step_policy = StepPolicy(validates_steps=read_flag(self.chosen, STEP_LIMIT))
         self.chosen.pop(STEP_LIMIT, None)
         if PERMISSIONS not in self.parameters:  # else the class has its own parameter of this name
             self.permission_rules = read_permissions(self.chosen)
@@ -200,7 +195,7 @@ class OwnLedger(Accounts):
             if text.count("[") + text.count("{") > BRACKETS_MAX:
                 raise ValueError(f"more than {BRACKETS_MAX} brackets")
             said = json.loads(text, parse_int=_integer, parse_float=_no_float, parse_constant=_no_float)
-        except (ValueError, RecursionError) as wrong:
+        except ValueError as wrong:
             raise Refused("bad-action", f"invalid JSON action: {wrong}") from None
         if not (isinstance(said, list) and said and isinstance(said[0], str)):
             raise Refused("bad-action", 'accepted: a list such as ["add", 5]')
@@ -212,6 +207,10 @@ class OwnLedger(Accounts):
             raise Refused("bad-action", str(wrong)) from None
         return said
 
+    def on_node_turn(self, now: int) -> None:
+        """Renew the budget of steps for admissions."""
+        self._step_policy.begin_turn(now)
+
     def admit(self, transaction: Transaction, state: StateReader) -> Standing:
         """Check the nonce and, if it is the next one, try the action without keeping changes. Raises Refused."""
         if self.permission_rules is not None:
@@ -219,8 +218,9 @@ class OwnLedger(Accounts):
         nonce = self.next_nonce(transaction, state)
         if transaction.nonce != nonce:
             return Standing(nonce, 0, 0)
+        attempt = partial(self._attempt, transaction, StateJournal(state))
         try:
-            futile = self._attempt(transaction, StateJournal(state), CALLS_PROPOSED, Steps(self.steps_max))
+            futile = self._step_policy.admit(self.steps_max, transaction.hash, attempt)
         except TooLarge as wrong:
             raise Refused(RAISED, f"the action needs {wrong}") from None
         return Standing(nonce, 0, 0, futile)
@@ -231,35 +231,29 @@ class OwnLedger(Accounts):
     ) -> Execution:
         """Execute in order and pay the reward. A rejected action is included as failed and uses its nonce.
 
-        A proposer adds no further action once the included ones have used `steps_max` together. Those that it leaves
-        out do not count: they stay in the mempool for a while, and would close every block.
+        A proposer adds no further action once its budget of steps is spent (`step_budget`).
         """
-        used = 0
+        budget = self._step_policy.for_block(self.steps_max, context, strict=strict)
 
         def run(transaction: Transaction) -> bool | str:
-            nonlocal used
             nonce, balance = decode_account(state.get(transaction.sender))
             if transaction.nonce != nonce:
                 return "nonce-too-low" if transaction.detail.nonce < nonce else "nonce-too-high"
             before = state.checkpoint()
             state.set(transaction.sender, encode_account(nonce + 1, balance))
             mark = state.checkpoint()
-            steps = steps_for(self.steps_max, strict=strict, is_validated=self._validates_steps)
             try:
-                refused = self._attempt(transaction, state, CALLS_CHECKED if strict else CALLS_PROPOSED, steps)
+                refused = budget.run(transaction.hash, partial(self._attempt, transaction, state))
             except TooLarge as wrong:
                 if not strict:
                     state.revert(before)
                     return RAISED
                 refused = RAISED, str(wrong)
-            used += steps.used if steps else 0
             if refused is not None:
                 state.revert(mark)
             return refused is None
 
-        if not strict and not context.is_ordered:
-            transactions = takewhile(lambda _: used < self.steps_max, transactions)
-        result = run_in_order(context, transactions, run, strict=strict)
+        result = run_in_order(context, takewhile(lambda _: not budget.is_spent, transactions), run, strict=strict)
         self.reward(context, state)
         return result
 
@@ -279,7 +273,7 @@ class OwnLedger(Accounts):
             return answer
 
         try:
-            return call_user_code(ask, calls=CALLS_CHECKED, steps=Steps(self.steps_max))
+            return call_user_code(ask, steps=Steps(self.steps_max, CALLS_CHECKED, trial_surcharge=TRIAL_SURCHARGE))
         except TooLarge as wrong:
             raise Misuse(f"query {path!r} needs {wrong}") from None
         except Refused as refused:
@@ -289,12 +283,10 @@ class OwnLedger(Accounts):
         except BaseException as error:
             raise Misuse(f"query {path!r}: {type(error).__name__}: {text_of(error)}") from error
 
-    def _attempt(
-        self, transaction: Transaction, state: StateWriter, calls: int, steps: Steps | None
-    ) -> tuple[str, str] | None:
+    def _attempt(self, transaction: Transaction, state: StateWriter, steps: Steps) -> tuple[str, str] | None:
         """Run the action; return (reason code, message) if it is rejected, possibly after partial writes.
 
-        Raises TooLarge if the method needs more than `calls` nested calls, more than `steps`, or too much memory.
+        Raises TooLarge if the method exceeds the limits of `steps`, or needs too much memory.
         """
         if self.changes_permissions(transaction.detail):
             return None
@@ -314,10 +306,10 @@ class OwnLedger(Accounts):
 
         found: tuple[str, str] | None = None
         try:
-            call_user_code(act, calls=calls, steps=steps)
+            call_user_code(act, steps=steps)
         except Refused as refused:
             found = refused.reason, text_of(refused)
-        except (TooLarge, MemoryError, StoreDamaged, StoreRefused):
+        except (TooLarge, MemoryError, RecursionError, StoreDamaged, StoreRefused):
             raise  # a local failure must not decide the outcome
         except Exception as error:
             found = RAISED, f"{action}: {type(error).__name__}: {text_of(error)}"

@@ -15,7 +15,7 @@ from contextlib import suppress
 from types import FunctionType, MethodType
 from typing import Any
 
-from raclette.ledgers.steps import ITEMS_OF_STEP, RUNNING, spend
+from raclette.ledgers.steps import ITEMS_OF_STEP, RUNNING, OutOfSteps, limited_steps, spend
 
 # Arguments up to this value need no trial.
 SMALL_MAX = 1_000
@@ -30,7 +30,7 @@ def probe_sizes(function: Callable[..., Any], value: Any, arguments: Callable[[A
 
     Raises OutOfSteps. Otherwise the trial uses up no steps; `arguments` must give it a state that is discarded.
     """
-    steps = RUNNING.get()
+    steps = limited_steps()
     if steps is None or largest_integer(value) <= SMALL_MAX:
         return
     before = steps.used
@@ -38,12 +38,13 @@ def probe_sizes(function: Callable[..., Any], value: Any, arguments: Callable[[A
         _with_trial_builtins(function)(*arguments(_watched(value)))
     steps.resume()
     steps.spend(0)
+    steps.tried += steps.used - before
     steps.used = before
 
 
 def charge_size(value: Any) -> None:
     """Spend steps for encoding a JSON value, whose parts may repeat as in `[[0] * n] * n`. Raises OutOfSteps."""
-    parts = [value] if RUNNING.get() else []
+    parts = [value] if limited_steps() else []
     while parts:
         part = parts.pop()
         if isinstance(part, str):
@@ -96,10 +97,18 @@ def _cost(operation: str, left: Any, right: Any) -> int:
 def _operator(operation: str, *, is_reflected: bool) -> None:
     name = f"__r{operation}__" if is_reflected else f"__{operation}__"
 
+    compute = getattr(int, name)
+
     def apply(self: int, *others: Any) -> Any:
+        # Each call of a function is traced, so the common case makes none.
+        if (steps := RUNNING.get()) is not None:
+            steps.used += steps.trial_surcharge
         if len(others) == 1:  # `pow` with a modulus is cheap
-            spend(_cost(operation, others[0], self) if is_reflected else _cost(operation, self, others[0]))
-        return _watched(getattr(int, name)(self, *others))
+            other = others[0]
+            if operation in ("pow", "lshift") or not isinstance(other, int):
+                spend(_cost(operation, other, self) if is_reflected else _cost(operation, self, other))
+        result = compute(self, *others)
+        return _Watched(result) if type(result) is int else _watched(result)
 
     setattr(_Watched, name, apply)
 
@@ -127,7 +136,13 @@ class _Range(Sequence[Any]):
 
     def __iter__(self) -> Iterator[int]:
         # `list` and `sorted` allocate for the whole length before they iterate, but do not touch that memory.
-        return (spend(1) or item for item in self._range)  # type: ignore[func-returns-value]
+        steps = limited_steps()
+        for item in self._range:
+            if steps is not None:
+                steps.used += 1
+                if steps.used > steps.limit:
+                    raise OutOfSteps(steps)
+            yield item
 
     def __reversed__(self) -> Iterator[int]:
         backwards = self._range[::-1]

@@ -1,25 +1,41 @@
-"""Step limit of user code, so that a loop over an argument cannot stop a node.
+"""Count of the steps and nested calls of user code, so that a loop or recursion over an argument cannot stop a node.
 
 A step is an executed line of Python outside Raclette. The count uses no clock and omits what depends on the process:
 imports, logging, the caches of the standard library, and finalisers. Versions of Python count a few constructs
 differently. One operation such as `2 ** n` is a single line however long it takes: `size_probe` charges for those.
+
+Depth is the number of nested Python functions from the call itself, so it does not depend on the caller's stack, the
+thread or the program's recursion limit. Recursion inside compiled code, such as `json.loads`, has only Python's limit.
 """
 
 import gc
 import sys
 from collections.abc import Callable, Iterator, Mapping
-from contextlib import ExitStack
 from contextvars import ContextVar
 from opcode import opmap
 from types import FrameType
 from typing import Any, TypeVar
 
 from raclette.primitives.errors import ConfigError
-from raclette.primitives.gc_tuning import collector_paused
-from raclette.primitives.recursion_limit import TRACED_LIMIT, thread_counters
 
-# Default of `steps_max`: about a tenth of a second.
+# Default of `steps_max`: a few tenths of a second.
 STEPS_MAX = 1_000_000
+# Nested calls in admission and proposals, in validation, and in validation without `stepLimit`. Validation allows more,
+# so that an honest proposal is valid although libraries nest differently under another Python. Stored blocks depend on
+# the exact values.
+CALLS_PROPOSED = 798
+CALLS_CHECKED = 1_998
+CALLS_WITHOUT_STEP_LIMIT = 2_002
+# Code that nests no deeper fits into Python's default recursion limit, which then stays as it is.
+CALLS_SHALLOW = 200
+# What a call needs of the recursion limit at its start, and beyond `CALLS_SHALLOW`. Python 3.11 also counts
+# comprehensions and compiled functions, so these allow two for each call of a validation and five for a proposal's.
+_ROOM_SHALLOW = 850
+_ROOM_DEEP = 3_900
+# The limit that deep code gets. With 5,000, recursion through `sorted` overflows a C stack of 8 MiB on Python 3.11.
+RECURSION_LIMIT_RAISED = 4_200
+# Only Python 3.11 runs these as calls, so they add no depth.
+_COMPREHENSIONS = frozenset(("<listcomp>", "<setcomp>", "<dictcomp>"))
 # Steps for a read or write of the state.
 STEPS_OF_ACCESS = 20
 # Bytes of a record, bits of a shifted integer, or items of a repeated sequence, that cost one step.
@@ -33,11 +49,6 @@ STEP_LIMIT = "stepLimit"
 _UNCOUNTED = frozenset(
     ("importlib", "abc", "re", "enum", "typing", "encodings", "_strptime", "logging", "structlog", "warnings")
 )
-# With fewer calls left, the cycle collector is suspended: a finaliser could overflow the stack inside the trace
-# function, which ends tracing.
-_CALLS_OF_COLLECTOR = 100
-# Calls that `_on_call` nests itself, which count towards a limit that the interpreter enforces.
-_CALLS_OF_TRACING = 2
 # An instruction that jumps to itself, as in `while True: pass`. Python 3.11 reports no line for it.
 _SELF_JUMP = bytes((opmap["JUMP_BACKWARD"], 1)) if sys.version_info < (3, 12) else None
 
@@ -47,35 +58,58 @@ RUNNING: ContextVar["Steps | None"] = ContextVar("steps", default=None)
 Result = TypeVar("Result")
 
 
+class _Resumption:
+    """Attribute of an exception of the trace function: counting resumes when code that has caught it releases it."""
+
+    def __init__(self, steps: "Steps") -> None:
+        self._steps = steps
+
+    def __del__(self) -> None:
+        self._steps.resume()
+
+
 class OutOfSteps(BaseException):
     """Interruption of user code that has used all its steps. `except Exception` does not catch it."""
 
-    def __init__(self, resume_counting: Callable[[], None]) -> None:
-        self._resume_counting = resume_counting
+    def __init__(self, steps: "Steps") -> None:
+        self.resumption = _Resumption(steps)
 
-    def __del__(self) -> None:
-        self._resume_counting()  # for code that swallows this exception
+
+def _too_deep(steps: "Steps") -> RecursionError:
+    """Return the interruption of user code that nests too many calls: Python's own error, which code may catch."""
+    error = RecursionError("maximum recursion depth exceeded")
+    vars(error)["resumption"] = _Resumption(steps)
+    return error
 
 
 class Steps:
-    """Counter of the steps of one call. `used` exceeds `limit` once the call was interrupted."""
+    """Counter of one call, which may nest `calls` functions. `used` exceeds `limit` once it is out of steps.
 
-    def __init__(self, limit: int) -> None:
-        self.limit = limit
+    With the limit None, only depth is counted. Each operation on an argument in the trial of `size_probe` costs
+    `trial_surcharge` steps; `tried` has the steps of the trial, which are not in `used`.
+    """
+
+    def __init__(self, limit: int | None, calls: int = CALLS_PROPOSED, *, trial_surcharge: int = 0) -> None:
+        self.has_limit = limit is not None
+        self.limit = limit or 0
+        self.calls = calls
+        self.trial_surcharge = trial_surcharge
         self.used = 0
+        self.tried = 0
         self._caller: FrameType | None = None
-        self._is_paused = self._was_paused = False
-        # See `recursion_limit`.
-        self._counters: Any = None
-        self._traced_limit = 0
-        self._may_collect = False
-        self._cleanup = ExitStack()
+        self._is_paused = False
+        self._is_collecting = False
+        # The depth of each frame by its id. A frame that reuses an id overwrites the entry.
+        self._depths: dict[int, int] = {}
+        # The depth for which Python's recursion limit is known to suffice.
+        self._room = min(calls, CALLS_SHALLOW)
 
     def spend(self, count: int) -> None:
         """Add steps. Raises OutOfSteps beyond the limit."""
-        self.used += count
-        if self.used > self.limit:
-            raise OutOfSteps(self.resume)
+        if self.has_limit:
+            self.used += count
+            if self.used > self.limit:
+                raise OutOfSteps(self)
 
     def uncounted(self, function: Callable[..., Result], *arguments: object) -> Result:
         """Call a function whose work depends on the node's caches, without counting."""
@@ -86,57 +120,55 @@ class Steps:
             self._is_paused = before
 
     def call(self, function: Callable[..., Result], *arguments: object) -> Result:
-        """Call `function` and count its steps. Raises OutOfSteps. A debugger's trace function is suspended."""
-        with self._cleanup:
-            self._counters, self._traced_limit = thread_counters(), TRACED_LIMIT.get()
-            self._may_collect = self._counters is not None
-            if not self._may_collect:
-                self._cleanup.enter_context(collector_paused())
-            gc.callbacks.append(self._on_collection)
-            self._cleanup.callback(gc.callbacks.remove, self._on_collection)
-            before, token = sys.gettrace(), RUNNING.set(self)
-            self._caller = sys._getframe()
-            sys.settrace(self._on_call)
-            try:
-                return function(*arguments)
-            finally:
-                self._caller = None
-                sys.settrace(before)
-                RUNNING.reset(token)
+        """Call `function` and count. Raises OutOfSteps, RecursionError. A debugger's trace function is suspended.
 
-    def _on_collection(self, phase: str, _: object) -> None:
-        """Omit the finalisers that the cycle collector runs in the counted thread."""
-        if RUNNING.get() is not self:
-            return
-        if phase == "start":
-            self._was_paused, self._is_paused = self._is_paused, True
-        else:
-            self._is_paused = self._was_paused
+        The caller has called `make_room`.
+        """
+        gc.callbacks.append(Steps._on_collection)
+        before, token = sys.gettrace(), RUNNING.set(self)
+        self._caller = sys._getframe()
+        sys.settrace(self._on_call)
+        try:
+            return function(*arguments)
+        finally:
+            self._caller = None
+            sys.settrace(before)
+            RUNNING.reset(token)
+            gc.callbacks.remove(Steps._on_collection)
+
+    @staticmethod
+    def _on_collection(phase: str, _: object) -> None:
+        """Omit the finalisers that the cycle collector runs in a counted thread. Each running call registers this."""
+        if (steps := RUNNING.get()) is not None:
+            steps._is_collecting = phase == "start"
 
     def _on_call(self, frame: FrameType, event: str, argument: object) -> Any:
-        if self._may_collect and self._counters[0] < _CALLS_OF_COLLECTOR:
-            self._may_collect = False
-            self._cleanup.enter_context(collector_paused())
-        if self._traced_limit and self._is_too_deep(frame):
-            raise RecursionError("maximum recursion depth exceeded")
-        if self._is_paused or _is_raclette(frame):
+        if self._is_paused or self._is_collecting:
+            return None
+        code = frame.f_code
+        depth = self._depths.get(id(frame.f_back), 0) + (code.co_name not in _COMPREHENSIONS)
+        self._depths[id(frame)] = depth
+        if depth > self._room and code is not Steps._on_collection.__code__:
+            if depth > self.calls:
+                raise _too_deep(self)
+            make_room(_ROOM_DEEP)
+            self._room = self.calls
+        if _is_raclette(frame):
             return None
         if str(frame.f_globals.get("__name__")).partition(".")[0] in _UNCOUNTED:
             self._is_paused = True
             return self._on_uncounted
-        if _SELF_JUMP and _SELF_JUMP in frame.f_code.co_code:
+        if not self.has_limit:
+            return None
+        if _SELF_JUMP and _SELF_JUMP in code.co_code:
             frame.f_trace_opcodes = True
         return self._on_line
-
-    def _is_too_deep(self, frame: FrameType) -> bool:
-        depth = self._counters[1] - self._counters[0] - 1 + _CALLS_OF_TRACING
-        return depth > self._traced_limit and not self._is_paused and frame.f_code is not Steps._on_collection.__code__
 
     def _on_line(self, frame: FrameType, event: str, argument: object) -> Any:
         if event == "line" or (event == "opcode" and _jumps_to_itself(frame)):
             self.used += 1
             if self.used > self.limit:
-                raise OutOfSteps(self.resume)
+                raise OutOfSteps(self)
         return self._on_line
 
     def _on_uncounted(self, frame: FrameType, event: str, argument: object) -> Any:
@@ -144,12 +176,12 @@ class Steps:
         return self._on_uncounted
 
     def resume(self) -> None:
-        """Trace the running call again. Python stops when a trace function raises, also a RecursionError."""
+        """Trace the running call again. Python stops when a trace function raises."""
         if self._caller is None or RUNNING.get() is not self:
             return
         frame: FrameType | None = sys._getframe()
         while frame is not None and frame is not self._caller:
-            if not _is_raclette(frame):
+            if self.has_limit and not _is_raclette(frame):
                 frame.f_trace = self._on_line
             frame = frame.f_back
         sys.settrace(self._on_call)
@@ -161,6 +193,25 @@ def spend(count: int) -> None:
         steps.spend(max(count, 0))
 
 
+def limited_steps() -> Steps | None:
+    """Return the counter of the running call if it has a step limit, else None."""
+    steps = RUNNING.get()
+    return steps if steps is not None and steps.has_limit else None
+
+
+def make_room(needed: int = _ROOM_SHALLOW) -> None:
+    """Raise the program's recursion limit if less than `needed` is left of it in this thread.
+
+    It is never lowered again: Python 3.11 can abort if another thread is deeper than the new limit.
+    """
+    frame: FrameType | None = sys._getframe()
+    while frame is not None:
+        needed += 1
+        frame = frame.f_back
+    if sys.getrecursionlimit() < needed:
+        sys.setrecursionlimit(max(needed, RECURSION_LIMIT_RAISED))
+
+
 def _jumps_to_itself(frame: FrameType) -> bool:
     return frame.f_code.co_code[frame.f_lasti : frame.f_lasti + 2] == _SELF_JUMP
 
@@ -168,13 +219,6 @@ def _jumps_to_itself(frame: FrameType) -> bool:
 def _is_raclette(frame: FrameType) -> bool:
     """Return whether the frame runs code of this package, whose lines differ between its versions."""
     return str(frame.f_globals.get("__package__")).startswith("raclette.")
-
-
-def steps_for(steps_max: int, *, strict: bool, is_validated: bool) -> Steps | None:
-    """Return the counter for one call; None for a block of a chain without `stepLimit`, whose rules have no limit."""
-    if not strict:
-        return Steps(steps_max)
-    return Steps(CHECKED_FACTOR * steps_max) if is_validated else None
 
 
 def cautions_of_steps(parameters: Mapping[str, Any]) -> Iterator[str]:

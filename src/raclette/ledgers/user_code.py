@@ -1,29 +1,21 @@
-"""Calls of user-defined rules and actions with the same recursion limit on every node, and a step limit (`steps`).
+"""Calls of user-defined rules and actions within the limits of `steps`.
 
-Python counts depth from the start of the thread, so the same recursion could fail on one node and succeed on another.
-Here depth is counted from the call itself. Admission and proposals allow `CALLS_PROPOSED`, validation allows
-`CALLS_CHECKED`, so an honest proposal is valid under all Python versions, which count some calls differently.
-
-Other threads keep their recursion limit. One call runs at a time, since a deep one suspends the cycle collector.
+User code is trusted: it runs in the node's process with the node's rights. The limits guard against mistakes, such as
+a loop over an unchecked argument. They are no sandbox, and code can evade them.
 """
 
 from collections.abc import Callable
-from threading import RLock
 from typing import TypeVar, cast
 
 from raclette.chain.ledger import StateReader, StateWriter
-from raclette.ledgers.steps import RUNNING, STEPS_OF_ACCESS, Steps, spend
+from raclette.ledgers.steps import RUNNING, STEPS_OF_ACCESS, Steps, make_room, spend
 from raclette.primitives.errors import StoreDamaged, StoreRefused
-from raclette.primitives.recursion_limit import stack_depth, thread_recursion_limit
 from raclette.primitives.text import sendable
 
-CALLS_PROPOSED = 800
-CALLS_CHECKED = 2_000
 # If a node can still allocate this many bytes after a MemoryError, the call is at fault and not the node.
 SPARE_BYTES = 64 * 1024 * 1024
 # Maximum characters kept of an exception message from user code.
 SAID_MAX = 500
-_TURN = RLock()
 
 Result = TypeVar("Result")
 
@@ -89,18 +81,15 @@ class GuardedState:
             raise
 
 
-def call_user_code(
-    function: Callable[..., Result], *arguments: object, calls: int, steps: Steps | None = None
-) -> Result:
-    """Call `function`, allowing `calls` nested calls and the limit of `steps`. Its own exceptions propagate.
+def call_user_code(function: Callable[..., Result], *arguments: object, steps: Steps) -> Result:
+    """Call `function` within the limits of `steps`. Its own exceptions propagate.
 
-    Raises TooLarge if it exceeds those or the memory, EndsProgram if it exits, and MemoryError if the process itself is
-    out of memory.
+    Raises TooLarge if it exceeds those or the memory, and EndsProgram if it exits. Raises MemoryError or RecursionError
+    if the process itself is out of memory or stack.
     """
-    if steps is None:
-        return _call(function, arguments, calls)
+    make_room()
     try:
-        result: Result = _call(steps.call, (function, *arguments), calls)
+        result = _call(function, arguments, steps)
     except Exception:
         if steps.used <= steps.limit:
             raise
@@ -110,18 +99,17 @@ def call_user_code(
     raise TooLarge(f"more than {steps.limit:,} steps (steps_max)")
 
 
-def _call(function: Callable[..., Result], arguments: tuple[object, ...], calls: int) -> Result:
-    with _TURN, thread_recursion_limit(stack_depth() + calls):
-        try:
-            return function(*arguments)
-        except RecursionError:
-            cause = f"more than {calls} nested calls"
-        except MemoryError:
-            cause = "more memory than there is"
-        except (Exception, KeyboardInterrupt):
-            raise
-        except BaseException as error:
-            raise EndsProgram(type(error).__name__) from None
+def _call(function: Callable[..., Result], arguments: tuple[object, ...], steps: Steps) -> Result:
+    try:
+        return steps.call(function, *arguments)
+    except RecursionError:
+        cause = f"more than {steps.calls} nested calls"
+    except MemoryError:
+        cause = "more memory than there is"
+    except (Exception, KeyboardInterrupt):
+        raise
+    except BaseException as error:
+        raise EndsProgram(type(error).__name__) from None
     if cause.endswith("there is"):
         bytearray(SPARE_BYTES)
     raise TooLarge(cause)

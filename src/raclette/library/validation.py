@@ -69,6 +69,7 @@ def _after(
 
 def _admission(node: Node, transaction: Transaction, journal: StateJournal) -> Answer | None:
     """Return the ledger's refusal of the transaction on this state, or None."""
+    node.out.begin(node.out.now)  # a turn of its own, so that the ledger runs the rule
     try:
         standing = node.ledger.admit(transaction, journal)
         if standing.futile is not None:

@@ -21,6 +21,7 @@ from raclette.chain.block import Block
 from raclette.chain.chain import Chain, ChainCallbacks, Reorganisation
 from raclette.chain.genesis import Genesis, make_genesis_block
 from raclette.chain.ledger import Ledger, Transaction
+from raclette.chain.ledger import optional_members as optional_ledger_members
 from raclette.chain.limits import HISTORY_DEFAULT, ChainLimits
 from raclette.chain.mempool import Mempool, MempoolLimits
 from raclette.chain.trie.bulk import root_of_state
@@ -136,7 +137,7 @@ class Node:
         self.decode = DecodeMemo(config.decode or self.ledger.decode)
         seed = int.from_bytes(self.node_id[:8], "big")
         self.mempool = Mempool(self.ledger, config.mempool, Random(seed, 0), self._seconds)
-        self.out = out = Outbound()
+        self.out = out = Outbound(optional_ledger_members(self.ledger).on_node_turn)
         self.links = links = Links(self.node_id)
         self.batching = BlockBatching(self.mempool, out, links, self.look_again)
         # False while the components that the chain calls back do not exist yet.

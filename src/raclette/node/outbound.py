@@ -1,6 +1,6 @@
 """Buffer of the effects of one turn of the node; inserts the durability barrier before frames that need it."""
 
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from typing import Any
 
 from raclette.engine.effects import CancelTimer, SetTimer
@@ -10,7 +10,9 @@ from raclette.node.host import Drop, Flush, HostEffect, Lane, Noted, Transmit
 class Outbound:
     """The effects of the current turn, written by the node's components."""
 
-    def __init__(self) -> None:
+    def __init__(self, on_begin: Callable[[int], None] | None = None) -> None:
+        """Call `on_begin` with the time at the start of each turn."""
+        self._on_begin = on_begin
         self.now = 0
         # Bytes of frames since the start, once for each receiver.
         self.transmitted = 0
@@ -21,6 +23,8 @@ class Outbound:
         """Start a turn. The node's time is monotonic, whatever the host's clock does."""
         if now > self.now:
             self.now = now
+        if self._on_begin is not None:
+            self._on_begin(self.now)
 
     def take(self) -> tuple[HostEffect, ...]:
         """Return and clear the turn's effects."""

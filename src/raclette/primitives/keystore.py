@@ -103,7 +103,7 @@ def eth_account() -> Any:
     try:
         from eth_account import Account
     finally:
-        if sys.getrecursionlimit() != limit:  # setting it resets every thread's own limit
+        if sys.getrecursionlimit() != limit:
             sys.setrecursionlimit(limit)
     return Account
 

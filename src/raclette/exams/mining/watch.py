@@ -8,10 +8,9 @@ from reprlib import repr as shortened
 from threading import current_thread, main_thread
 from typing import Any
 
-from raclette.ledgers.steps import RUNNING, STEPS_MAX, OutOfSteps, Steps
+from raclette.ledgers.steps import RUNNING, STEPS_MAX, OutOfSteps, Steps, make_room
 from raclette.primitives.errors import InvariantBroken
 from raclette.primitives.question import Question
-from raclette.primitives.recursion_limit import stack_depth, thread_recursion_limit
 from raclette.protocols import Protocol
 from raclette.protocols.declaration import Values
 from raclette.protocols.mining import Rule
@@ -97,9 +96,10 @@ class Watch:
 
 
 def _limited(call: str, function: Callable[..., Any], *arguments: object) -> Any:
-    steps = Steps(STEPS_MAX)
+    steps = Steps(STEPS_MAX, CALLS_MAX)
+    make_room()
     try:
-        with _alarm(steps), thread_recursion_limit(stack_depth() + CALLS_MAX):
+        with _alarm(steps):
             return steps.call(function, *arguments)
     except OutOfSteps:
         limit = f"{STEPS_MAX:,} lines of Python" if steps.used > steps.limit else f"{CALL_SECONDS:g} s"
@@ -114,7 +114,7 @@ def _alarm(steps: Steps) -> Iterator[None]:
         return
 
     def interrupt(*_: object) -> None:
-        raise OutOfSteps(steps.resume)
+        raise OutOfSteps(steps)
 
     handler = signal.signal(signal.SIGALRM, interrupt)
     timer = signal.setitimer(signal.ITIMER_REAL, CALL_SECONDS)
