@@ -6,6 +6,7 @@ import json
 import pytest
 from soak.__main__ import run
 from soak.audit import History, Holdings, Transfer, audit_chains, audit_log, read_log
+from soak.recording import read
 
 
 def history():
@@ -88,3 +89,7 @@ def test_soak_replaces_the_only_founder_under_load(tmp_path):
     soak = asyncio.run(run(tmp_path, "pbft", ["replace"], size=1))
     assert soak.problems == []
     assert [node.name for node in soak.network.validators] == ["joined-1"]
+    (recording,) = soak.network.recordings
+    _, *turns = read(recording)
+    assert soak.replayed == len(turns)
+    assert {"node.handle", "node.submit_many", "node.submit_approvals", "gate.open"} <= {turn.call for turn in turns}

@@ -167,6 +167,7 @@ async def prune(soak: Soak) -> None:
             soak.say(f"  {node.name} keeps {KEEP_BLOCKS_MIN} blocks")
             await node.stop()
             node.configure(keep_blocks=KEEP_BLOCKS_MIN)
+            node.is_recorded = True
             network.pruning.append(node)
             await node.start()
         for node in [node for node in network.validators if node in network.pruning]:
@@ -192,6 +193,7 @@ async def restore(soak: Soak) -> None:
         found = await network.command("db", "restore", file, lost.data)
         soak.say(f"  {lost.name} has {source.name}'s blocks {found['first']} to {found['head']}")
         lost.configure(active=False)
+        lost.is_recorded = True
         await lost.start()
         await soak.recover()
         await retire(soak, [lost])

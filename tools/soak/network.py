@@ -14,6 +14,7 @@ from raclette.deploy.local_network import LocalProcess, write_toml
 from raclette.deploy.ports import free_port
 from raclette.store.text_files import read_toml
 from raclette.wallet.client import RpcClient, RpcError, Unreachable
+from soak.replay_audit import RECORDING_HASH_SEED, tool_environment
 
 PYTHON = (sys.executable,)
 # Time for one step, on a machine that is ten times slower than usual.
@@ -44,14 +45,21 @@ class Node(LocalProcess):
         self.way = ""
         # Should its process run? Do clients send it transfers?
         self.is_expected = self.is_open = False
+        # Is each run of its process recorded from the next start on? The files so far.
+        self.is_recorded = False
+        self.recordings: list[Path] = []
 
     async def start(self, python: Sequence[str] = PYTHON) -> None:
         """Start the node with this interpreter, and wait until it answers."""
+        module, environment = ["raclette"], None
+        if self.is_recorded and python == PYTHON:
+            self.recordings.append(file := self.folder / f"recording-{len(self.recordings) + 1}")
+            module, environment = ["soak.recorder", str(file)], tool_environment(RECORDING_HASH_SEED)
         # Early releases lack the flag, which stops the node if this process is killed.
-        words = [*python, "-m", "raclette", *self._arguments, *(["--end-with-input"] if python == PYTHON else [])]
+        words = [*python, "-m", *module, *self._arguments, *(["--end-with-input"] if python == PYTHON else [])]
         with self.log.open("ab") as log:
             self._process = await asyncio.create_subprocess_exec(
-                *words, stdin=asyncio.subprocess.PIPE, stdout=log, stderr=log, start_new_session=True
+                *words, stdin=asyncio.subprocess.PIPE, stdout=log, stderr=log, env=environment, start_new_session=True
             )
         self.is_expected = True
         self.id = (await self.until(lambda: self.client.call("raclette_nodeInfo"), "an answer"))["nodeId"]
@@ -134,6 +142,11 @@ class Network:
         """The nodes whose processes should run."""
         return [node for node in self.nodes if node.is_expected]
 
+    @property
+    def recordings(self) -> list[Path]:
+        """One file for each run of a recorded node's process."""
+        return [file for node in self.nodes for file in node.recordings]
+
     async def run(self, *words: object) -> tuple[int | None, str, str]:
         """Run `raclette WORDS --json` with a wallet of its own; return the exit code, the output and the messages."""
         wallet = {"RACLETTE_WALLET": str(self.folder / "wallet"), "RACLETTE_PASSPHRASE": "soak test"}
@@ -167,7 +180,8 @@ class Network:
 
     async def start(self, folders: Iterable[Path], python: Sequence[str] = PYTHON) -> None:
         """Start the founders."""
-        self.nodes = [Node(folder) for folder in folders]
+        for folder in folders:
+            self._add(Node(folder))
         self.validators = list(self.nodes)
         await each(self.nodes, lambda node: node.start(python))
 
@@ -176,10 +190,16 @@ class Network:
         self._joined += 1
         folder = self.folder / f"joined-{self._joined}"
         made = await self.command("join", contact.address, "--folder", folder, "--name", folder.name, "--no-start")
-        self.nodes.append(node := Node(folder, free_port()))
+        node = Node(folder, free_port())
         node.way = (made.get("sync") or {}).get("way", "blocks")
+        self._add(node)
         await node.start()
         return node
+
+    def _add(self, node: Node) -> None:
+        """Record every second node, so that the others run unchanged, and each that begins with a snapshot."""
+        node.is_recorded = len(self.nodes) % 2 == 0 or node.way == "snapshot"
+        self.nodes.append(node)
 
     async def level(self) -> None:
         """Wait until every running node has a final block that none has now."""

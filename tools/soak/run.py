@@ -12,6 +12,7 @@ from typing import NamedTuple
 from soak.audit import Holdings, audit_chains, audit_log, read_log
 from soak.load import Load
 from soak.network import Network, Node, each
+from soak.replay_audit import audit_recordings
 
 # Calls in one RPC batch.
 BATCH = 100
@@ -27,12 +28,13 @@ class Measured(NamedTuple):
 
 
 class Soak:
-    """A running network with its load. `problems` is the audit's result."""
+    """A running network with its load. `problems` is the audit's result, `replayed` its number of equal turns."""
 
     def __init__(self, network: Network, rate: float, seed: int) -> None:
         self.network, self.random, self.load = network, Random(seed), Load(network, rate, seed)
         self.measured: list[Measured] = []
         self.problems: list[str] = []
+        self.replayed = 0
         self._faults = Counter[str]()
         self._cores = asyncio.Semaphore(os.cpu_count() or 1)
         self._began = time.monotonic()
@@ -66,6 +68,7 @@ class Soak:
         self.say(f"first blocks: {firsts}")
         await each(network.running, Node.stop)
         await each(network.nodes, self._audit_files)
+        await self._audit_recordings()
         self._summarise(height)
 
     async def recover(self) -> None:
@@ -92,6 +95,11 @@ class Soak:
         if code or '"chain_verified":true' not in output:
             self.problems.append(f"{node.name}: db check: exit code {code}: {messages}{output}")
 
+    async def _audit_recordings(self) -> None:
+        self.say("replay of the recordings")
+        self.replayed, problems = await audit_recordings(self.network.recordings)
+        self.problems += problems
+
     async def _read(self, node: Node, height: int) -> Holdings:
         await node.reach(height)
         # Pruning may still advance a little; what it can take, the observers have recorded.
@@ -111,4 +119,5 @@ class Soak:
         count = sum(bool(transfer.acknowledged_by) for transfer in self.load.history.transfers.values())
         print(f"\n{count} acknowledged transfers, {height} blocks, {len(self.network.nodes)} nodes")
         print(f"Validator changes: {self.network.term}. Peers' faults in the logs: {dict(self._faults) or 'none'}.")
+        print(f"Replayed with equal effects: {self.replayed} turns of {len(self.network.recordings)} recordings.")
         print(*self.problems, "The audit failed." if self.problems else "The audit passed.", sep="\n", flush=True)
