@@ -2,6 +2,7 @@
 
 import json
 from pathlib import Path
+from unittest.mock import patch
 
 import httpx
 import pytest
@@ -9,6 +10,7 @@ import pytest
 from cli.shell import Shell, up_here
 from raclette.chain.presets import sample_key
 from raclette.ledgers.permissions import PERMISSIONS_ADDRESS, format_subject
+from raclette.wallet.send_records import Record
 
 pytestmark = pytest.mark.slow
 ALICE, BOB = (format_subject(sample_key(index).address) for index in range(2))
@@ -36,6 +38,18 @@ def test_permissions_are_listed_granted_and_revoked(ledger: str, shell: Shell, t
         }.items():
             done = shell("permissions", *words.split())
             assert (done.code != 0, said in " ".join(done.err.split())) == (True, True), done.err
+
+
+def test_interrupted_change_is_a_repetition_only_while_it_is_in_effect(shell: Shell, tmp_path: Path) -> None:
+    revoke = ("permissions", "revoke", "bob", "send", "--json")
+    with up_here("bank", tmp_path / "up", shell, "send"):
+        for is_undone in (False, True):
+            with patch.object(Record, "succeed"):  # as if the command were killed before its end
+                first = shell(*revoke).json
+            if is_undone:
+                assert shell("permissions", "grant", "bob", "send").code == 0
+            again = shell(*revoke).json
+            assert (again["permissions"], again["hash"] != first["hash"]) == ({BOB: []}, is_undone)
 
 
 def test_permissions_of_an_open_chain_cannot_be_changed(shell: Shell, tmp_path: Path) -> None:

@@ -193,7 +193,14 @@ def _change(
         async def submit(keep: Keeper) -> Sent:
             return await _submit(client, key, data, await bid(client), keep)
 
+        async def is_in_effect() -> bool:
+            held = [await _held(client, subject) for subject in subjects]
+            return all((name in now) == grants for name in names for now in held)
+
         result = await sending.send(client, key, (data,), submit)
+        if result.get("succeeded") and "sent_before" in result and "id" not in result and not await is_in_effect():
+            # A later change has undone the earlier attempt, whose record is closed now.
+            result = await sending.send(client, key, (data,), submit)
         if not result.get("succeeded"):
             return result, []
         held = {format_subject(subject): await _held(client, subject) for subject in subjects}

@@ -9,12 +9,12 @@ from raclette.cli.output import console, errors, print_json
 from raclette.live.config import NodeConfigFile
 from raclette.live.keyfile import load_or_create_key
 from raclette.live.open_database import read_genesis
-from raclette.live.resets import read_reset, stopped_node, write_reset
+from raclette.live.resets import read_reset, stopped_node, stored_resets, write_reset
 from raclette.node.node import Node
 from raclette.primitives.errors import Refused, StoreRefused
 from raclette.primitives.signing import Ed25519Signer
 from raclette.protocols import find_protocol
-from raclette.protocols.terms import RULES_KNOWN, Border, Terms, has_terms
+from raclette.protocols.terms import RULES_KNOWN, Border, Term, has_terms
 from raclette.rpc.methods.terms import describe_record, no_terms, reset_id
 from raclette.store.locks import lock_holder
 
@@ -24,6 +24,10 @@ RISK = (
     "If those validators return, or another node resets differently, the chain splits for good.",
 )
 ONE_FILE = "Make the reset on one node only: the one whose last final block is highest. The others take its file."
+SAME_AGAIN = (
+    "reset {id} named the same validators at block {number}, and the chain has grown since; "
+    "a second reset needs its file on every node again"
+)
 _REFETCH = "delete its database and any reset file that it has made itself, and repeat the command"
 REMEDIES = {
     "reset-block": f"; make the reset on this node if no node has started with the other, or else {_REFETCH}",
@@ -44,18 +48,22 @@ def reset_node(
     with stopped_node(own.genesis, own.data_dir, signer, own.history_depth, settings.storage.options()) as node:
         assert node.terms is not None
         terms, genesis_hash = node.terms.engine.terms, node.chain.genesis.hash
-        reset = _new_reset(node, terms, seats) if file is None else read_reset(file, genesis_hash)
+        if file is None:
+            _check_reached(stored_resets(own.data_dir, genesis_hash), terms.current)
+        reset = _new_reset(node, terms.current, seats) if file is None else read_reset(file, genesis_hash)
         try:
             node.terms.engine.check_reset(reset)
         except Refused as refused:
             raise Refused(refused.reason, refused.detail + REMEDIES.get(refused.reason, "")) from None
         is_new, header, term = reset not in terms.borders, reset.header, terms.current
+        warnings = _check_second(node, term, reset, yes=yes) if is_new and file is None else []
+        warnings += [INACTIVE] * is_inactive_member(settings, reset.record)
         described = describe_record(term, reset.record)
         say(
             f"Reset {reset_id(reset)}: term {reset.record.number} begins above block {header.number}.",
             *set_lines(described, {"0x" + signer.public_key.hex(): "this node"}, describe_record(term, term.record)),
             *(line.format(number=header.number) for line in RISK if is_new),
-            *[f"warning: {INACTIVE}"] * is_inactive_member(settings, reset.record),
+            *(f"warning: {warning}" for warning in warnings),
             *[ONE_FILE] * (is_new and file is None),
             to=errors if json else console,
         )
@@ -74,13 +82,48 @@ def reset_node(
     )
 
 
-def _new_reset(node: Node, terms: Terms, wanted: Mapping[bytes, int | None]) -> Border:
-    """Return the reset to these validators, in the order of their ids; the last one if it had the same.
+def _new_reset(node: Node, term: Term, wanted: Mapping[bytes, int | None]) -> Border:
+    """Return the reset to these validators at the last final block, which may be the one that began `term`.
 
-    It has rules that this release knows, so it also recovers a chain that has approved a wrong number.
+    It lists them in the order of their ids. It has rules that this release knows, so it also recovers a chain that has
+    approved a wrong number.
     """
-    term = terms.current
     seats = {node_id: wanted[node_id] or term.record.seats.get(node_id, 1) for node_id in sorted(wanted)}
-    if term.border is not None and term.border.is_reset and seats == term.record.seats:
-        return term.border
+    last = _reset_to(term, seats)
+    if last is not None and last.header.hash == node.chain.finalized.hash:
+        return last
     return Border(node.chain.finalized, term.successor(seats, rules=min(term.record.rules, RULES_KNOWN)))
+
+
+def _reset_to(term: Term, seats: Mapping[bytes, int]) -> Border | None:
+    """Return the reset that began the term, if it has these seats."""
+    return term.border if term.border is not None and term.border.is_reset and seats == term.record.seats else None
+
+
+def _check_reached(stored: Mapping[Path, Border], term: Term) -> None:
+    """Raise Refused if a stored reset lies ahead of the node, since a new one would conflict with it."""
+    for file, reset in stored.items():
+        if reset.record.number > term.number:
+            raise Refused(
+                "reset-ahead",
+                f"this node has not reached block {reset.header.number} of its reset {file}; start it, so that it "
+                "fetches the block, or, if no node has that block any more, delete this file on every node and repeat "
+                "the command",
+            )
+
+
+def _check_second(node: Node, term: Term, reset: Border, *, yes: bool) -> list[str]:
+    """Return the warnings about a new reset to the validators of the last one.
+
+    Raises Refused if it is unconfirmed and the node still has its votes, which a restored one has not: a script that
+    runs twice would take the node out of a working chain.
+    """
+    assert node.terms is not None
+    last, instance = _reset_to(term, reset.record.seats), node.terms.engine.instance
+    if last is None:
+        return []
+    said = SAME_AGAIN.format(id=reset_id(last), number=last.header.number)
+    has_votes = instance is not None and bool(instance.keys)
+    if yes and has_votes and reset.record.validators != (node.config.signer.public_key,):
+        raise Refused("reset-again", f"{said}. If the chain works, just start this node; to reset again, omit --yes")
+    return [said]

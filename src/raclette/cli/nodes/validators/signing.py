@@ -113,9 +113,11 @@ class Signing:
         if len(found) > 1:
             ids = ", ".join(short_id(one.record.hash.hex()) for one in found)
             raise ConfigError(f"{len(found)} proposals are open: name one of {ids}; `raclette validators` shows them")
-        if not found and not any(term.record.hash.hex().startswith(digits) for term in standing.terms.all[1:]):
+        begun = [term.record for term in standing.terms.all[1:] if term.record.hash.hex().startswith(digits)]
+        if not found and not any(is_in_effect(record, standing.terms.current.record) for record in begun):
+            ended = f": it began term {begun[-1].number}, and a later change has replaced it" if begun else ""
             start = "`raclette validators add`, `remove`, `replace` or `change` makes one"
-            raise Refused("no-proposal", f"no proposal {f'{prefix} ' if prefix else ''}is open; {start}")
+            raise Refused("no-proposal", f"no proposal {f'{prefix} ' if prefix else ''}is open{ended}; {start}")
         if found and self.yes and len(digits) < ID_DIGITS and self._signer.public_key not in found[0].signers:
             self._warnings += _check_unseen(standing.terms.current, found[0])
         done = "that proposal" if digits else "no proposal is open; the last change"
