@@ -52,6 +52,8 @@ from raclette.store.row_file import RowReader, write_rows
 pytestmark = pytest.mark.slow
 ACCOUNTS, HEADERS, BLOCKS_MAX = 400, 12, 4
 BORDER_AT, RESET_AT, FINAL = 4, 8, 30
+# The option that accepts the reset of the fixture `source`.
+RESET = ("--reset", "source/data/resets/term-2.json")
 # Written by the first release with snapshots, from the backup beside it. Never regenerate it.
 FORMAT_1 = Path(__file__).with_name("backup_of_format_1")
 OWN_ROWS = [(table, b"faucet/own", b"record") for table in (Table.META, Table.OUTBOX, Table.PEERS)]
@@ -76,7 +78,7 @@ class Source:
         built.terms = built.terms.extended(self.border)
         built.extend(RESET_AT - BORDER_AT)
         self.reset = Border(self.chain.head, built.terms.current.successor())
-        self.reset_file = write_reset(folder / "data", self.chain.genesis.hash, self.reset)
+        write_reset(folder / "data", self.chain.genesis.hash, self.reset)
         built.terms = built.terms.extended(self.reset)
         built.extend(FINAL - RESET_AT)
         moment = Moment(self.chain, built.store, built.terms)
@@ -169,7 +171,7 @@ def server_of(source: Source) -> SnapshotServer:
 
 
 def join(shell: Shell, address: str, *options: str) -> dict:
-    outcome = shell("join", address, "--folder", "new", "--json", *options)
+    outcome = shell("join", address, "--folder", "new", "--json", *RESET, *options)
     assert outcome.code == 0, outcome.err
     return outcome.json["sync"]
 
@@ -335,6 +337,28 @@ def test_join_takes_the_servers_snapshot_which_is_that_of_db_snapshot(shell: She
     assert "is no backup" in shell.refusal(3, "db", "backup", "new/data", "chain.snapshot")
 
 
+@pytest.mark.parametrize("role", [Role.NODE, Role.TRACKER])
+def test_join_refuses_a_reset_that_its_user_has_not_given(shell: Shell, source: Source, role: Role) -> None:
+    genesis, other = source.chain.genesis.hash, source.reset._replace(header=source.chain.finalized)
+    choices = [[], ["--fingerprint", genesis.hex()], ["--reset", str(write_reset(Path("other"), genesis, other))]]
+    before = set(Path().rglob("*")), set(Path(shell.env["RACLETTE_WALLET"]).rglob("*"))
+    with served(source, None, role=role) as address:
+        for options in choices:
+            said = shell.refusal(2, "join", address, "--folder", "new", "--json", *options)
+            assert "get term-2.json from an operator that you trust, and add --reset FILE" in said
+    assert (set(Path().rglob("*")), set(Path(shell.env["RACLETTE_WALLET"]).rglob("*"))) == before
+
+
+def test_join_again_needs_the_reset_only_in_the_folder(shell: Shell, source: Source) -> None:
+    with served(source, None) as address:
+        join(shell, address)
+        again = ("join", address, "--folder", "new", "--json")
+        assert [one["term"] for one in shell(*again).json["resets"]] == [2]
+        (file := Path("new/data/resets/term-2.json")).unlink()
+        assert "`raclette validators reset --file` for new" in shell.refusal(2, *again)
+    assert not file.exists()
+
+
 def test_snapshot_of_a_short_chain_has_all_its_blocks(shell: Shell, source: Source, monkeypatch: Any) -> None:
     for name in ("HEADERS", "BLOCKS_MAX"):
         monkeypatch.setattr(snapshot, name, FINAL)
@@ -343,7 +367,7 @@ def test_snapshot_of_a_short_chain_has_all_its_blocks(shell: Shell, source: Sour
         write_rows(file, moment.manifest, moment.rows())
     with served(source, None) as address:
         trust = f"{FINAL - 1}:{source.hash(FINAL - 1).hex()}"
-        found = join(shell, address, "--snapshot", "file", "--trust", trust, "--reset", str(source.reset_file))
+        found = join(shell, address, "--snapshot", "file", "--trust", trust)
     assert (found["block"], found["first"]) == (FINAL, 0)
     assert shell("db", "check", "new/data", "--json").json["problems"] == []
 
@@ -473,8 +497,9 @@ QUICK = ("download", "between-renames")
 
 
 def killed(shell: Shell, address: str, owner: str, name: str, call: int) -> None:
-    words = [sys.executable, "-c", KILLED, owner, name, str(call), "join", address, "--folder", "new", "--json"]
-    ended = subprocess.run(words, env=os.environ | shell.env, capture_output=True, check=False)
+    words = [sys.executable, "-c", KILLED, owner, name, str(call), "join", address, "--folder", "new", "--json", *RESET]
+    env = os.environ | {name: value for name, value in shell.env.items() if value is not None}
+    ended = subprocess.run(words, env=env, capture_output=True, check=False)
     assert ended.returncode == -signal.SIGKILL, ended
 
 

@@ -58,6 +58,9 @@ def test_operators_add_replace_and_remove_validators(tmp_path, shell, protocol):
         assert (last.json["status"], last.json["term"]) == ("changed", 2)
         net.await_term(2)
         assert "is already in effect" in net.agree([0], "replace", net.id(0), net.id(heir))[0].out
+        added, replaced = (term.record.hash.hex() for term in net.running[1].node.view.terms().all[1:])
+        assert "is already in effect" in net.agree([1], "approve", replaced)[0].out
+        assert "it began term 1, and a later change has replaced it" in refusal(net, 1, 5, "approve", added, "--yes")
 
         removed = net.agree([1, 2, 3, new, heir], "remove", net.id(1), net.id(2), net.id(3))
         assert "warning: the change lowers the tolerance: 1 may be offline now, 0 afterwards" in removed[0].out
@@ -337,6 +340,7 @@ def test_reset_gives_all_nodes_the_same_term(tmp_path, shell):
         )
         assert (made["status"], again["status"], again["id"], same["id"]) == ("changed", "already", *[made["id"]] * 2)
         net.agree([laggard], "reset", "--file", made["file"])
+        assert "has not reached block 1 of its reset" in refusal(net, laggard, 5, "reset", *wanted, "--yes")
         assert "no reset file" in refusal(net, 2, 2, "reset", "--file", str(net.settings(0).node.genesis))
         net.start(0, 1, laggard)
         net.pay()
@@ -348,7 +352,7 @@ def test_reset_gives_all_nodes_the_same_term(tmp_path, shell):
         net.start(3)
         assert "has not followed your reset" in refusal(net, 0, 5, "--rpc", net.url(3))
         net.stop(3)
-        newcomer = net.join()
+        newcomer = net.join("--reset", made["file"])
         assert f"began with reset {made['id']}. It can name any validators" in net.joined.out
         again = shell("join", net.address(0), "--folder", str(net.configs[newcomer].parent), "--json")
         assert again.json["resets"] == [{"term": 1, "id": made["id"]}]
@@ -360,6 +364,34 @@ def test_reset_gives_all_nodes_the_same_term(tmp_path, shell):
         shutil.rmtree(net.settings(1).node.data_dir / "db")
         net.start(1)
         net.await_term(2)
+
+
+@pytest.mark.slow
+def test_reset_is_a_repetition_only_while_its_block_is_the_last_final_one(tmp_path, shell):
+    """The manual's "Restore all nodes" twice, with every command repeated."""
+    backup = str(tmp_path / "chain.backup")
+    with founded(tmp_path, shell, 2, protocol="mysticeti") as net:
+        ids = [net.id(0), net.id(1)]
+        net.pay()
+        for term in (1, 2):
+            net.stop(0, 1)
+            folders = [net.settings(index).node.data_dir for index in (0, 1)]
+            assert shell("db", "backup", str(folders[0]), backup).code == 0
+            for folder in folders:
+                shutil.rmtree(folder / "db")
+                assert shell("db", "restore", backup, str(folder)).code == 0
+            made = [one.json for one in net.agree([0, 0, 1], "reset", *ids, "--json")]
+            assert [one["status"] for one in made] == ["changed", "already", "changed"]
+            assert {(one["term"], one["id"]) for one in made} == {(term, made[0]["id"])}
+            net.start(0, 1)
+            net.pay()
+        net.stop(0)
+        assert net.agree([0], "reset", "--file", made[0]["file"], "--json")[0].json["status"] == "already"
+        assert "to reset again, omit --yes" in refusal(net, 0, 5, "reset", *ids, "--yes")
+        assert not (folders[0] / "resets" / "term-3.json").exists()
+        confirmed = net.run(0, "reset", *ids, typed="y\n").out
+        assert f"warning: reset {made[0]['id']} named the same validators" in confirmed
+        assert (folders[0] / "resets" / "term-3.json").exists()
 
 
 @pytest.mark.slow

@@ -92,9 +92,9 @@ def join_network(
 ) -> Joined:
     """Fetch the genesis file from the node or tracker at `address` and create a node folder for that chain.
 
-    Without `mines` the node mines only on request. The source's resets are believed, like its genesis file, unless
-    there is a `fingerprint`, a `trusted` block or `reset_files`. An existing node of the chain is returned, if the
-    options fit it. Raises PeerFault ("wrong-genesis": another fingerprint), ConfigError, StoreRefused; then nothing is
+    Without `mines` the node mines only on request. Resets are taken from `reset_files` alone; a source that has another
+    is refused, unless the folder has that one already. An existing node of the chain is returned, if the options fit
+    it. Raises PeerFault ("wrong-genesis": another fingerprint), ConfigError, StoreRefused; then nothing is
     stored, except `WAITING_KEY`, and a node with block 0 only if the last step fails: `state_sync.sync_state`.
     """
     set_up_logs("warning")
@@ -109,7 +109,7 @@ def join_network(
     is_trusted = trusted is None or trusted.number > 0 or trusted.hash == chain.genesis_hash
     if not is_trusted or (fingerprint and chain.genesis_hash != fingerprint):
         raise PeerFault("wrong-genesis", f"its chain has fingerprint 0x{chain.genesis_hash.hex()}, not the given one")
-    resets = _resets_of(source, reset_files, is_believed=not (fingerprint or trusted or reset_files))
+    resets = [read_reset(file, chain.genesis_hash) for file in reset_files]
     folder = folder or Path(f"chain-{chain.chain_id}")
     if sync.file is not None:
         check_file(sync.file, chain.genesis_hash)
@@ -118,7 +118,9 @@ def join_network(
         _check_unchanged(joined, wallet, name, account, trusted, mines=mines)
         if not {*resets} <= {*joined.resets}:
             raise ConfigError(f"{folder} has a node that lacks a reset of this chain: see `raclette validators reset`")
+        _check_resets(source, joined.resets, f"give it to `raclette validators reset --file` for {folder}")
         return _synced(joined, source, sync, user)
+    _check_resets(source, resets, "add --reset FILE")
     _check_choice(wallet, account)
     place = Path(os.path.realpath(folder))
     with _drafting(place) as draft:
@@ -178,19 +180,18 @@ def _contact(address: tuple[str, int], folder: Path | None, waiting: Path) -> tu
     return asyncio.run(contact(*address, load_or_create_key(waiting))), True
 
 
-def _resets_of(source: GenesisSource, files: Sequence[Path], *, is_believed: bool) -> list[Border]:
-    """Return the resets for the new node. Raises ConfigError if the source has one that is not accepted; PeerFault."""
-    offered = [Border.decode(encoded) for encoded in source.first.resets]
-    given = [read_reset(file, source.first.chain.genesis_hash) for file in files]
-    for reset in offered:
+def _check_resets(source: GenesisSource, accepted: Sequence[Border], remedy: str) -> None:
+    """Raise ConfigError if the source follows a reset that the user has not accepted (TERM-42); PeerFault."""
+    for reset in map(Border.decode, source.first.resets):
         if not reset.is_reset:
             raise PeerFault("bad-genesis-part", "a reset with a certificate")
-        if not is_believed and reset not in given:
+        if reset not in accepted:
+            term = reset.record.number
             raise ConfigError(
-                f"this node's term {reset.record.number} began with reset {reset_id(reset)}, which no fingerprint or "
-                f"trusted block proves; get an operator's term-{reset.record.number}.json, and add --reset FILE"
+                f"this node's term {term} began with reset {reset_id(reset)}, which any node can make and no "
+                f"fingerprint or trusted block proves; get term-{term}.json from an operator that you trust, and "
+                f"{remedy}; if the operators have made no such reset, join through another node"
             )
-    return offered if is_believed else given
 
 
 @contextmanager

@@ -124,6 +124,7 @@ def join(
 
     Compare the fingerprint with `raclette chain block 0` on a machine of the network, or pass --fingerprint. The
     passphrase of a new account is asked for, or taken from $RACLETTE_PASSPHRASE. With --json the node is not started.
+    A chain whose validators were reset is refused without the operators' file of each reset, as --reset.
     On a long chain of a committee protocol, the node begins at a verified snapshot; repeat the command to resume.
     A folder that has a node of this chain keeps its key and votes, and gets a snapshot only if the blocks that it needs
     are pruned; options that differ from its node.toml are refused.
