@@ -113,7 +113,8 @@ def signed_by(node: Node, effect: Effect) -> Message | None:
 
 def promises_in(node: Node, effect: Effect) -> tuple[Any, ...]:
     is_write = isinstance(effect, Persist) and effect.value is not None
-    return tuple(node.engine.promise_reader.in_record(*effect)) if is_write else ()
+    promises = node.engine.promise_reader.in_record(*effect) if is_write else ()
+    return tuple(inner for promise in promises for inner in getattr(promise, "promises", (promise,)))
 
 
 class Run:

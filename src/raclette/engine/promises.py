@@ -1,17 +1,19 @@
 """What an engine's records and signed messages bind it to, so that the node can check it (spec/self-checks.md).
 
-`kind` names a promise in errors; promises of different kinds are unrelated. An outer engine sets `scope` to the key
-prefix of its inner engine's records, which starts afresh in each scope.
+`kind` names a promise in errors; promises of different kinds are unrelated. The classes are not frozen, since
+a node makes several for each vote, and frozen ones take three times as long.
 """
 
 from collections.abc import Callable, Sequence
+from dataclasses import dataclass
 from typing import NamedTuple, TypeAlias
 
 from raclette.engine.message import Message
 from raclette.primitives.rlp import header_at
 
 
-class VotePromise(NamedTuple):
+@dataclass(slots=True)
+class VotePromise:
     """The only `value` that the node signs in a `slot`, such as a block hash for a view and height.
 
     With `unless_final`, a message needs no record if its value is the hash of the last final block.
@@ -21,10 +23,10 @@ class VotePromise(NamedTuple):
     slot: tuple[int | bytes, ...]
     value: bytes
     unless_final: bool = False
-    scope: bytes = b""
 
 
-class LockPromise(NamedTuple):
+@dataclass(slots=True)
+class LockPromise:
     """A `rank` that never falls, such as that of a lock or view. A rank of zeros needs no record.
 
     A message shows exactly the stored rank; with `or_higher`, it only needs a stored rank that is at least as high.
@@ -33,10 +35,17 @@ class LockPromise(NamedTuple):
     kind: str
     rank: tuple[int, ...]
     or_higher: bool = False
-    scope: bytes = b""
 
 
-Promise: TypeAlias = VotePromise | LockPromise
+@dataclass(slots=True)
+class InnerPromises:
+    """The promises of an inner engine. `scope` names its term or day; those of other scopes do not bind it."""
+
+    scope: bytes
+    promises: Sequence["Promise"]
+
+
+Promise: TypeAlias = VotePromise | LockPromise | InnerPromises
 
 
 class PromiseReader(NamedTuple):
@@ -49,19 +58,23 @@ class PromiseReader(NamedTuple):
     in_message: Callable[[Message], Sequence[Promise]]
 
 
-def scoped(promises: Sequence[Promise], scope: bytes) -> list[Promise]:
-    """Return an inner engine's promises in its scope."""
-    return [promise._replace(scope=scope) for promise in promises]
-
-
 def first_strings(data: bytes, count: int, start: int = 0) -> list[bytes]:
-    """Return up to `count` strings of the RLP at `start`, at any depth, and skip the rest. Raises DecodeError."""
+    """Return up to `count` strings of the RLP at `start`, at any depth. The RLP must be valid."""
     strings: list[bytes] = []
     end = len(data)
     while count and start < end:
-        is_list, start, stop = header_at(data, start, end)
-        if not is_list:
-            strings.append(data[start:stop])
-            start = stop
-            count -= 1
+        prefix = data[start]
+        # Fast paths for short strings and lists, the common case.
+        if prefix < 0x80:
+            stop = start + 1
+        elif prefix < 0xB8:
+            start, stop = start + 1, start + prefix - 0x7F
+        elif prefix >= 0xC0:
+            start += 1 if prefix < 0xF8 else prefix - 0xF6
+            continue
+        else:
+            _, start, stop = header_at(data, start, end)
+        strings.append(data[start:stop])
+        start = stop
+        count -= 1
     return strings

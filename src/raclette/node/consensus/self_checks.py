@@ -3,8 +3,10 @@
 spec/self-checks.md numbers the rules. The protocol's `PromiseReader` says what its records and messages promise.
 """
 
-from collections.abc import Iterable
+from collections import defaultdict
+from collections.abc import Iterable, Iterator, Sequence
 from itertools import pairwise
+from operator import attrgetter
 from typing import Any, NoReturn
 
 from raclette.chain.chain import Chain
@@ -12,7 +14,7 @@ from raclette.chain.header import Header
 from raclette.engine.contract import Engine, optional_members
 from raclette.engine.effects import Adopt, Broadcast, Effect, Finalize, Persist, Publish, Send
 from raclette.engine.message import Message
-from raclette.engine.promises import LockPromise, Promise, PromiseReader, VotePromise
+from raclette.engine.promises import InnerPromises, LockPromise, Promise, PromiseReader, VotePromise
 from raclette.node.consensus.engine_records import load_records
 from raclette.node.host import Flush, HostEffect, Transmit
 from raclette.primitives.errors import SelfCheckFailed
@@ -57,8 +59,8 @@ class _Stored:
     """The promises that the records of one scope hold or have held: values by kind and slot, and ranks by kind."""
 
     def __init__(self) -> None:
-        self.votes: dict[str, dict[tuple[int | bytes, ...], bytes]] = {}
-        self.ranks: dict[str, tuple[int, ...]] = {}
+        self.votes: defaultdict[str, dict[tuple[int | bytes, ...], bytes]] = defaultdict(dict)
+        self.ranks: defaultdict[str, tuple[int, ...]] = defaultdict(tuple)
 
 
 class SelfChecks:
@@ -80,9 +82,9 @@ class SelfChecks:
         head, final = self._chain.head, self._chain.finalized
         for effect in effects:
             if type(effect) is Persist:
-                if effect.value is not None:
-                    for promise in self._reader.in_record(effect.key, effect.value):
-                        self._check_record(promise)
+                key, value = effect
+                if value is not None and (promises := self._reader.in_record(key, value)):
+                    self._check_stored(promises, b"")
             elif type(effect) is Broadcast or type(effect) is Send or type(effect) is Publish:
                 self._check_message(effect.message, final)
             elif type(effect) is Adopt:
@@ -100,45 +102,53 @@ class SelfChecks:
 
     # --- promises ---------------------------------------------------------------------------------------------------
 
-    def _check_record(self, promise: Promise) -> None:
-        """Check a promise that is about to be stored against the earlier ones, and remember it."""
-        stored = self._scopes.get(promise.scope) or self._load(promise.scope)
-        if isinstance(promise, VotePromise):
-            votes = stored.votes.setdefault(promise.kind, {})
-            if votes.setdefault(promise.slot, promise.value) != promise.value:
-                self._fail_vote(promise, votes[promise.slot])
-            if len(votes) > VOTES_MAX:
-                self._may_exceed_limits = True
-        elif promise.rank < (rank := stored.ranks.get(promise.kind, ())):
-            self._fail(LOWER_LOCK, f"{promise.kind} would fall from {rank} to {promise.rank}")
-        else:
-            stored.ranks[promise.kind] = promise.rank
+    def _check_stored(self, promises: Sequence[Promise], scope: bytes) -> None:
+        """Check the promises of a new record against the earlier ones, and remember them."""
+        stored = self._scopes.get(scope) or self._load(scope)
+        for promise in promises:
+            if type(promise) is VotePromise:
+                votes = stored.votes[promise.kind]
+                if votes.setdefault(promise.slot, promise.value) != promise.value:
+                    self._fail_vote(promise, votes[promise.slot])
+                if len(votes) > VOTES_MAX:
+                    self._may_exceed_limits = True
+            elif type(promise) is LockPromise:
+                rank = stored.ranks[promise.kind]
+                if promise.rank < rank:
+                    self._fail(LOWER_LOCK, f"{promise.kind} would fall from {rank} to {promise.rank}")
+                stored.ranks[promise.kind] = promise.rank
+            elif type(promise) is InnerPromises:
+                self._check_stored(promise.promises, promise.scope)
 
     def _check_message(self, message: Message, final: Header) -> None:
         """Check a message if it is the first to carry a signature of this engine (CHECK-6)."""
-        claims = message.claims()
-        if not claims or not self._signer.recent.get(claims[0].signature):
-            return
-        promises = self._reader.in_message(message)
+        claims, recent = message.claims(), self._signer.recent
+        if claims and recent.get(claims[0].signature) and (promises := self._reader.in_message(message)):
+            self._check_sent(promises, b"", message, final)
+            recent[claims[0].signature] = False
+
+    def _check_sent(self, promises: Sequence[Promise], scope: bytes, message: Message, final: Header) -> None:
+        """Check that the records have the promises of a message."""
+        stored = self._scopes.get(scope) or self._load(scope)
         for promise in promises:
-            stored = self._scopes.get(promise.scope) or self._load(promise.scope)
-            if isinstance(promise, LockPromise):
-                self._check_shown(promise, stored.ranks.get(promise.kind, ()), message)
-            elif not (promise.unless_final and promise.value == final.hash):
-                self._check_cast(promise, stored, message)
-        if promises:
-            self._signer.recent[claims[0].signature] = False
+            if type(promise) is VotePromise:
+                is_known = stored.votes[promise.kind].get(promise.slot) == promise.value
+                if not is_known and not (promise.unless_final and promise.value == final.hash):
+                    self._check_unknown_vote(promise, scope, message)
+            elif type(promise) is LockPromise:
+                if promise.rank != stored.ranks[promise.kind]:
+                    self._check_other_rank(promise, stored.ranks[promise.kind], message)
+            elif type(promise) is InnerPromises:
+                self._check_sent(promise.promises, promise.scope, message, final)
 
-    def _check_cast(self, vote: VotePromise, stored: _Stored, message: Message) -> None:
-        votes = stored.votes.setdefault(vote.kind, {})
-        if vote.slot not in votes:
-            self._load(vote.scope)
-        if vote.slot not in votes:
+    def _check_unknown_vote(self, vote: VotePromise, scope: bytes, message: Message) -> None:
+        value = self._load(scope).votes[vote.kind].get(vote.slot)
+        if value is None:
             self._fail(UNSTORED, f"no record has the {vote.kind} at {_shown(vote.slot)} of a {message.kind} message")
-        if votes[vote.slot] != vote.value:
-            self._fail_vote(vote, votes[vote.slot])
+        if value != vote.value:
+            self._fail_vote(vote, value)
 
-    def _check_shown(self, lock: LockPromise, rank: tuple[int, ...], message: Message) -> None:
+    def _check_other_rank(self, lock: LockPromise, rank: tuple[int, ...], message: Message) -> None:
         if lock.rank > rank and any(lock.rank):
             self._fail(UNSTORED, f"a {message.kind} message needs {lock.kind} {lock.rank}; stored is {rank or 'none'}")
         if lock.rank < rank and not lock.or_higher:
@@ -160,18 +170,19 @@ class SelfChecks:
         stored = self._scopes.setdefault(scope, _Stored())
         promises: list[Promise] = []
         read_records(load_records(self._store), lambda key, value: promises.extend(self._reader.in_record(key, value)))
-        promises = [promise for promise in promises if promise.scope == scope]
-        for vote in sorted(promise for promise in promises if isinstance(promise, VotePromise)):
-            stored.votes.setdefault(vote.kind, {}).setdefault(vote.slot, vote.value)
+        promises = list(_in_scope(promises, scope, b""))
+        votes = (promise for promise in promises if isinstance(promise, VotePromise))
+        for vote in sorted(votes, key=attrgetter("kind", "slot")):
+            stored.votes[vote.kind].setdefault(vote.slot, vote.value)
         for lock in (promise for promise in promises if isinstance(promise, LockPromise)):
-            stored.ranks[lock.kind] = max(lock.rank, stored.ranks.get(lock.kind, ()))
+            stored.ranks[lock.kind] = max(lock.rank, stored.ranks[lock.kind])
         self._may_exceed_limits = True
         return stored
 
     def _forget_oldest(self) -> None:
         """Enforce the limits on memory. Not within an event, whose records are not in the store yet."""
         self._may_exceed_limits = False
-        for scope in list(self._scopes)[:-SCOPES_MAX]:
+        for scope in [scope for scope in self._scopes if scope][:-SCOPES_MAX]:
             del self._scopes[scope]
         for stored in self._scopes.values():
             for votes in stored.votes.values():
@@ -213,6 +224,15 @@ class SelfChecks:
         for before, term in pairwise(terms.all):
             if term.number != before.number + 1 or term.record.previous != before.id:
                 self._fail(TERM_SKIPPED, f"term {term.number} is not the successor of term {before.number}")
+
+
+def _in_scope(promises: Iterable[Promise], wanted: bytes, scope: bytes) -> Iterator[Promise]:
+    """Yield the votes and locks of the `wanted` scope among promises of `scope`."""
+    for promise in promises:
+        if isinstance(promise, InnerPromises):
+            yield from _in_scope(promise.promises, wanted, promise.scope)
+        elif scope == wanted:
+            yield promise
 
 
 def _shorten(entries: dict[Any, Any], limit: int) -> None:

@@ -1,6 +1,7 @@
 """The promises of a PBFT replica, for the node's self-checks: its view, its votes and its prepared certificate."""
 
 from collections.abc import Sequence
+from functools import lru_cache
 
 from raclette.engine.message import Message
 from raclette.engine.promises import LockPromise, Promise, PromiseReader, VotePromise, first_strings
@@ -9,6 +10,7 @@ from raclette.protocols.pbft import records
 from raclette.protocols.pbft.messages import Commit, NewView, Prepare, PrePrepare, ViewChange
 
 
+@lru_cache(maxsize=16)
 def _in_view(view: int) -> LockPromise:
     """Return the rank of an active view: above that of the VIEW-CHANGE to it. View 0 has no record."""
     return LockPromise("view", (view, 1 if view else 0))

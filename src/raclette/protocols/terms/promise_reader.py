@@ -3,7 +3,7 @@
 from collections.abc import Sequence
 
 from raclette.engine.message import Message
-from raclette.engine.promises import Promise, PromiseReader, scoped
+from raclette.engine.promises import InnerPromises, Promise, PromiseReader
 from raclette.protocols.terms.history import LABEL
 from raclette.protocols.terms.instance import RECORDS
 from raclette.protocols.terms.messages import Enveloped
@@ -16,12 +16,14 @@ def term_reader(inner: PromiseReader) -> PromiseReader:
 
     def in_record(key: bytes, value: bytes) -> Sequence[Promise]:
         if key.startswith(RECORDS):
-            return scoped(inner.in_record(key[_PREFIX_BYTES:], value), key[:_PREFIX_BYTES])
+            promises = inner.in_record(key[_PREFIX_BYTES:], value)
+            return promises and (InnerPromises(key[:_PREFIX_BYTES], promises),)
         return inner.in_record(key, value)
 
     def in_message(message: Message) -> Sequence[Promise]:
         if isinstance(message, Enveloped):
-            return scoped(inner.in_message(message.inner), RECORDS + message.term.label)
+            promises = inner.in_message(message.inner)
+            return promises and (InnerPromises(RECORDS + message.term.label, promises),)
         return inner.in_message(message)
 
     return PromiseReader(in_record, in_message)
