@@ -24,6 +24,8 @@ BLOCKS_PER_ITEM = 3
 LIMITS = (
     "chain.archive.HEADERS_CACHED_MAX",
     "node.consensus.consensus_relay.STATEMENTS_MAX",
+    "node.consensus.self_checks.SIGNATURES_MAX",
+    "node.consensus.self_checks.VOTES_MAX",
     "node.decode_cache.GENERATION",
     "node.gate.CLAIMS_REMEMBERED",
     "protocols.hybrid.snail_archive.CACHED_MAX",
