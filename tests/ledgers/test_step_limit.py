@@ -17,6 +17,7 @@ from raclette.chain.block import Block
 from raclette.chain.dict_state import DictState
 from raclette.chain.ledger import BlockContext
 from raclette.chain.presets import sample_key
+from raclette.ledgers import size_probe
 from raclette.ledgers.data.entry import sign_entry
 from raclette.ledgers.kit import OwnLedger, sign_action
 from raclette.ledgers.steps import Steps
@@ -251,13 +252,30 @@ def test_own_ledger_takes_a_step_limit_that_its_constructor_sets():
     assert outcomes(ledger, [action("descend", 1, 1_000), action("read", 1_000, nonce=1)], strict=False) == [True] * 2
 
 
-def test_arithmetic_in_the_trial_costs_steps_except_where_nodes_must_agree():
-    sent = [action("run", "one_line", 2_000)]
+def test_trial_with_much_arithmetic_changes_no_result(monkeypatch):
+    monkeypatch.setattr(size_probe, "OPERATIONS_MAX", 1)
+    ledger, state = Lottery(CHAIN), DictState({})
+    sent = [action("run", "one_line", 2_000), action("collect", [2_000], nonce=1)]
+    assert ledger.admit(sent[0], state).futile is None
+    assert ledger.query("run", ["one_line", 2_000], state) is None
+    assert ledger.execute(CONTEXT, sent, state, strict=False).included == sent
+    assert [ledger.query("record", [key], state) for key in ("runs", "collected")] == [1, 2_001]
+    assert outcomes(ledger, [action("run", "computed power", 100_000)], strict=False) == []
+
+
+def test_endless_arithmetic_is_ended_without_a_whole_trial(monkeypatch):
+    monkeypatch.setattr(size_probe, "OPERATIONS_MAX", 100)
+    kinds = []
+
+    def count_down(times):
+        while times:
+            times -= 1
+            kinds.append(times.__class__)
+
+    monkeypatch.setitem(ENDLESS, "count down", count_down)
     with pytest.raises(Refused, match="5,000 steps"):
-        Lottery(CHAIN).admit(sent[0], DictState({}))
-    with pytest.raises(Misuse, match="5,000 steps"):
-        Lottery(CHAIN).query("run", ["one_line", 2_000], DictState({}))
-    assert outcomes(Lottery(CHAIN), sent, strict=False, context=replace(CONTEXT, is_ordered=True)) == [True]
+        Lottery(CHAIN).admit(action("run", "count down", HUGE), DictState({}))
+    assert len(kinds) - kinds.count(int) < 100 < kinds.count(int)
 
 
 def test_proposer_limits_steps_of_a_block_unless_consensus_has_ordered_it():

@@ -83,7 +83,6 @@ def test_node_runs_refused_action_once():
     with pytest.raises(Refused, match="needs more than 100,000 steps"):
         cluster.submit(0, endless)
     cluster.inject(1, 2, encode_transactions([endless]))
-    cluster.sleep(FORGET_INTERVAL)
     cluster.run(60_000)
     for node in cluster.nodes:
         assert [count for (_, rounds), count in node.ledger.runs.items() if rounds != "1"] == [1]
@@ -101,6 +100,18 @@ def test_node_admits_refused_action_later_if_the_state_lets_it_end():
     cluster.sleep(FORGET_INTERVAL)
     cluster.submit(0, draw)
     await_inclusion(cluster, draw)
+
+
+def test_accepted_action_survives_a_state_in_which_it_is_endless():
+    cluster = started()
+    draw = signed(cluster, 0, 1, "stored")
+    for raw in (draw, signed(cluster, 0, 0, 10**15, "store")):
+        cluster.submit(0, raw)
+    cluster.run(25_000)
+    cluster.submit(0, store := signed(cluster, 1, 0, 3, "store"))
+    await_inclusion(cluster, store)
+    cluster.sleep(FORGET_INTERVAL)
+    await_inclusion(cluster, draw, 120_000)
 
 
 def behind_missing_nonces(cluster):
@@ -147,7 +158,7 @@ def test_many_endless_actions_hold_up_neither_a_turn_nor_a_short_action(arrive):
     await_inclusion(cluster, short)
     cluster.run(25_000)
     assert ROUNDS_MAX // 2 < longest_turn(cluster) < 4 * ROUNDS_MAX
-    assert pooled(cluster) == [0] * 5
+    assert pooled(cluster)[0] == 0
 
 
 def test_many_long_actions_are_spread_over_turns_and_all_included():
@@ -164,8 +175,9 @@ def test_long_action_beside_an_endless_one_is_postponed_not_lost():
     endless, long = (signed(cluster, account, 0, rounds) for account, rounds in enumerate((10**15, LONG)))
     node = cluster.node(0)
     _, refusals = node.submit_many(cluster.now, [node.decode(endless), node.decode(long)])
-    assert [refusal.reason for refusal in refusals] == ["raised", "pool-full"]
-    waiting = [signed(cluster, account, 1, rounds) for account, rounds in enumerate((10**15, LONG))]
-    for raw in (*waiting, signed(cluster, 0, 0, 1), signed(cluster, 1, 0, 1)):
+    assert [refusal and refusal.reason for refusal in refusals] == ["raised", None]
+    await_inclusion(cluster, long, 60_000)
+    waiting = [signed(cluster, account, 1, rounds) for account, rounds in enumerate((10**15, LONG), 2)]
+    for raw in (*waiting, signed(cluster, 2, 0, 1), signed(cluster, 3, 0, 1)):
         cluster.submit(OBSERVER, raw)
     await_inclusion(cluster, waiting[1], 60_000)

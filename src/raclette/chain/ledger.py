@@ -223,7 +223,7 @@ class OptionalMembers(NamedTuple):
     """Attributes and methods that a ledger may omit, with the values that nodes then assume."""
 
     # Called with the node's time in nanoseconds before each event or submission, so that the ledger can bound the work
-    # of admissions in one turn. It must not change the validity of blocks.
+    # of admissions and proposals in one turn. It must not change the validity of blocks.
     on_node_turn: Callable[[int], None] | None = None
     # Raises Refused if a transaction stays invalid after the earlier ones for which it waits in the mempool.
     check_after: Callable[[Transaction, Sequence[Transaction], StateReader], None] | None = None

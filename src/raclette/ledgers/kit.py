@@ -24,7 +24,7 @@ can sign it, as can `raclette ledger send add 5`.
 
 import json
 from collections.abc import Callable, Iterable, Mapping, Sequence
-from functools import cache, partial
+from functools import cache
 from inspect import signature
 from itertools import takewhile
 from typing import Any
@@ -43,8 +43,17 @@ from raclette.ledgers.bank.account import decode_account, encode_account
 from raclette.ledgers.permissions import PERMISSIONS, enforces_permissions, first_permissions, read_permissions
 from raclette.ledgers.samples import Demand
 from raclette.ledgers.size_probe import charge_size, largest_integer, probe_sizes
-from raclette.ledgers.step_budget import TRIAL_SURCHARGE, StepPolicy
-from raclette.ledgers.steps import CALLS_CHECKED, ITEMS_OF_STEP, STEP_LIMIT, STEPS_MAX, Steps, check_steps_max, spend
+from raclette.ledgers.step_budget import StepBudget, Undecided
+from raclette.ledgers.steps import (
+    CALLS_CHECKED,
+    ITEMS_OF_STEP,
+    STEP_LIMIT,
+    STEPS_MAX,
+    Steps,
+    check_steps_max,
+    spend,
+    steps_for,
+)
 from raclette.ledgers.user_code import GuardedState, TooLarge, call_user_code, text_of
 from raclette.primitives.errors import Misuse, Refused, StoreDamaged, StoreRefused
 from raclette.primitives.keys import ADDRESS_BYTES, AccountKey, checksum_address
@@ -157,7 +166,8 @@ class OwnLedger(Accounts):
         """Store the parameters. Raises ConfigError for unknown ones or a non-zero base fee."""
         self.chosen = dict(parameters or {})
         check_keys(self.chosen, (*self.parameters, STEP_LIMIT, PERMISSIONS), "config.ledger")
-        self._step_policy = StepPolicy(validates_steps=read_flag(self.chosen, STEP_LIMIT))
+        self._validates_steps = read_flag(self.chosen, STEP_LIMIT)
+        self._step_budget = StepBudget()
         self.chosen.pop(STEP_LIMIT, None)
         if PERMISSIONS not in self.parameters:  # else the class has its own parameter of this name
             self.permission_rules = read_permissions(self.chosen)
@@ -208,8 +218,8 @@ class OwnLedger(Accounts):
         return said
 
     def on_node_turn(self, now: int) -> None:
-        """Renew the budget of steps for admissions."""
-        self._step_policy.begin_turn(now)
+        """Renew the budget of steps for admissions and proposals."""
+        self._step_budget.begin_turn(now)
 
     def admit(self, transaction: Transaction, state: StateReader) -> Standing:
         """Check the nonce and, if it is the next one, try the action without keeping changes. Raises Refused."""
@@ -218,9 +228,12 @@ class OwnLedger(Accounts):
         nonce = self.next_nonce(transaction, state)
         if transaction.nonce != nonce:
             return Standing(nonce, 0, 0)
-        attempt = partial(self._attempt, transaction, StateJournal(state))
+        steps = Steps(self.steps_max, is_local=True)
         try:
-            futile = self._step_policy.admit(self.steps_max, transaction.hash, attempt)
+            with self._step_budget.run(transaction.hash, steps):
+                futile = self._attempt(transaction, StateJournal(state), steps)
+        except Undecided:
+            futile = None
         except TooLarge as wrong:
             raise Refused(RAISED, f"the action needs {wrong}") from None
         return Standing(nonce, 0, 0, futile)
@@ -231,29 +244,36 @@ class OwnLedger(Accounts):
     ) -> Execution:
         """Execute in order and pay the reward. A rejected action is included as failed and uses its nonce.
 
-        A proposer adds no further action once its budget of steps is spent (`step_budget`).
+        A proposer adds no further action once the included ones have used `steps_max` together. Those that it leaves
+        out do not count: they stay in the mempool for a while, and would close every block.
         """
-        budget = self._step_policy.for_block(self.steps_max, context, strict=strict)
+        used, is_local = 0, not strict and not context.is_ordered
 
         def run(transaction: Transaction) -> bool | str:
+            nonlocal used
             nonce, balance = decode_account(state.get(transaction.sender))
             if transaction.nonce != nonce:
                 return "nonce-too-low" if transaction.detail.nonce < nonce else "nonce-too-high"
             before = state.checkpoint()
             state.set(transaction.sender, encode_account(nonce + 1, balance))
             mark = state.checkpoint()
+            steps = steps_for(self.steps_max, strict=strict, is_validated=self._validates_steps, is_local=is_local)
             try:
-                refused = budget.run(transaction.hash, partial(self._attempt, transaction, state))
+                with self._step_budget.run(transaction.hash, steps):
+                    refused = self._attempt(transaction, state, steps)
             except TooLarge as wrong:
                 if not strict:
                     state.revert(before)
                     return RAISED
                 refused = RAISED, str(wrong)
+            used += steps.used
             if refused is not None:
                 state.revert(mark)
             return refused is None
 
-        result = run_in_order(context, takewhile(lambda _: not budget.is_spent, transactions), run, strict=strict)
+        if is_local:
+            transactions = takewhile(lambda _: used < self.steps_max, transactions)
+        result = run_in_order(context, transactions, run, strict=strict)
         self.reward(context, state)
         return result
 
@@ -273,7 +293,7 @@ class OwnLedger(Accounts):
             return answer
 
         try:
-            return call_user_code(ask, steps=Steps(self.steps_max, CALLS_CHECKED, trial_surcharge=TRIAL_SURCHARGE))
+            return call_user_code(ask, steps=Steps(self.steps_max, CALLS_CHECKED, is_local=True))
         except TooLarge as wrong:
             raise Misuse(f"query {path!r} needs {wrong}") from None
         except Refused as refused:
@@ -297,12 +317,15 @@ class OwnLedger(Accounts):
         action, *arguments = self.read(transaction.detail, transaction.sender)
         method, guarded = getattr(self, _DO + action), GuardedState(state)
         book, who = OpenBook(guarded), checksum_address(transaction.sender)
+        mark = state.checkpoint()
+
+        def afresh(given: Sequence[Any]) -> Sequence[Any]:
+            state.revert(mark)
+            return book, who, *given
 
         def act() -> None:
-            mark = state.checkpoint()
-            probe_sizes(method, arguments, lambda watched: (book, who, *watched))
-            state.revert(mark)
-            method(book, who, *arguments)
+            probe_sizes(method, arguments, afresh)
+            method(*afresh(arguments))
 
         found: tuple[str, str] | None = None
         try:

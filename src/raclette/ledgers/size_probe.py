@@ -7,11 +7,15 @@ result of the trial is discarded.
 The trial does not see an integer that an earlier transaction stored, or sizes passed to other compiled functions
 (`math.factorial(n)`). It replaces `range`, `int` and `type` only in functions of the called one's module that are
 reached by their name or through `self`.
+
+Arithmetic on those integers is slow. So where the result is local, a trial with much of it pauses for a run with plain
+integers, which ends an endless loop sooner. That run does not see sizes other than those of `range`.
 """
 
 import builtins
 from collections.abc import Callable, Iterator, Mapping, Sequence, Sized
 from contextlib import suppress
+from copy import deepcopy
 from types import FunctionType, MethodType
 from typing import Any
 
@@ -19,27 +23,41 @@ from raclette.ledgers.steps import ITEMS_OF_STEP, RUNNING, OutOfSteps, limited_s
 
 # Arguments up to this value need no trial.
 SMALL_MAX = 1_000
+# Operations on arguments after which the plain run comes first: a few hundredths of a second.
+OPERATIONS_MAX = 30_000
 # Steps for each item of a list or dictionary that is checked and encoded.
 STEPS_OF_ITEM = 4
 _ARITHMETIC = ("add", "sub", "mul", "floordiv", "mod", "divmod", "pow", "lshift", "rshift", "and", "or", "xor")
 _UNARY = ("abs", "neg", "pos", "invert", "round")
 
 
+class _CutShort(BaseException):
+    """End of a trial that has reached `OPERATIONS_MAX`."""
+
+
 def probe_sizes(function: Callable[..., Any], value: Any, arguments: Callable[[Any], Sequence[Any]]) -> None:
     """Try `function(*arguments(value))` if the JSON `value` has a large integer and steps are counted.
 
-    Raises OutOfSteps. Otherwise the trial uses up no steps; `arguments` must give it a state that is discarded.
+    Raises OutOfSteps. Otherwise the trial uses up no steps. Each call of `arguments` must give it a state that is
+    discarded.
     """
     steps = limited_steps()
     if steps is None or largest_integer(value) <= SMALL_MAX:
         return
     before = steps.used
-    with suppress(Exception):
-        _with_trial_builtins(function)(*arguments(_watched(value)))
-    steps.resume()
-    steps.spend(0)
-    steps.tried += steps.used - before
-    steps.used = before
+    watching = {"range": _Range, "int": _Watched, "type": _type}
+    trials = [(watching, _watched(value))]
+    steps.operations_left = OPERATIONS_MAX if steps.is_local else 0
+    while trials:
+        replaced, given = trials.pop(0)
+        try:
+            with suppress(Exception):
+                _with_builtins(function, replaced)(*arguments(given))
+        except _CutShort:
+            trials = [({"range": _Range}, steps.uncounted(deepcopy, value)), (watching, _watched(value))]
+        steps.resume()
+        steps.spend(0)
+        steps.used, steps.operations_left = before, 0
 
 
 def charge_size(value: Any) -> None:
@@ -101,8 +119,10 @@ def _operator(operation: str, *, is_reflected: bool) -> None:
 
     def apply(self: int, *others: Any) -> Any:
         # Each call of a function is traced, so the common case makes none.
-        if (steps := RUNNING.get()) is not None:
-            steps.used += steps.trial_surcharge
+        if (steps := RUNNING.get()) is not None and steps.operations_left:
+            steps.operations_left -= 1
+            if not steps.operations_left:
+                raise _CutShort
         if len(others) == 1:  # `pow` with a modulus is cheap
             other = others[0]
             if operation in ("pow", "lshift") or not isinstance(other, int):
@@ -149,10 +169,10 @@ class _Range(Sequence[Any]):
         return iter(_Range(backwards.start, backwards.stop, backwards.step))
 
 
-def _with_trial_builtins(function: Callable[..., Any]) -> Any:
-    """Return a copy of a function or method in which it and its module's helpers have `_Range`, `_Watched`, `_type`."""
+def _with_builtins(function: Callable[..., Any], replaced: Mapping[str, Any]) -> Any:
+    """Return a copy of a function or method in which it and its module's helpers have the `replaced` builtins."""
     module = getattr(function, "__globals__", {})
-    names = {"__builtins__": {**vars(builtins), "range": _Range, "int": _Watched, "type": _type}}
+    names = {"__builtins__": {**vars(builtins), **replaced}}
 
     def copy(part: Any) -> Any:
         if type(part) is MethodType and getattr(part, "__globals__", None) is module:

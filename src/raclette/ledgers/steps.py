@@ -85,17 +85,17 @@ def _too_deep(steps: "Steps") -> RecursionError:
 class Steps:
     """Counter of one call, which may nest `calls` functions. `used` exceeds `limit` once it is out of steps.
 
-    With the limit None, only depth is counted. Each operation on an argument in the trial of `size_probe` costs
-    `trial_surcharge` steps; `tried` has the steps of the trial, which are not in `used`.
+    With the limit None, only depth is counted. `is_local`: the result only decides an admission, a proposal or a query.
     """
 
-    def __init__(self, limit: int | None, calls: int = CALLS_PROPOSED, *, trial_surcharge: int = 0) -> None:
+    def __init__(self, limit: int | None, calls: int = CALLS_PROPOSED, *, is_local: bool = False) -> None:
         self.has_limit = limit is not None
         self.limit = limit or 0
         self.calls = calls
-        self.trial_surcharge = trial_surcharge
+        self.is_local = is_local
         self.used = 0
-        self.tried = 0
+        # Operations on arguments until the trial of `size_probe` is cut short; 0 for never.
+        self.operations_left = 0
         self._caller: FrameType | None = None
         self._is_paused = False
         self._is_collecting = False
@@ -219,6 +219,13 @@ def _jumps_to_itself(frame: FrameType) -> bool:
 def _is_raclette(frame: FrameType) -> bool:
     """Return whether the frame runs code of this package, whose lines differ between its versions."""
     return str(frame.f_globals.get("__package__")).startswith("raclette.")
+
+
+def steps_for(steps_max: int, *, strict: bool, is_validated: bool, is_local: bool) -> Steps:
+    """Return the counter for one call in a block. `is_validated`: the chain has `stepLimit`."""
+    if not strict:
+        return Steps(steps_max, is_local=is_local)
+    return Steps(CHECKED_FACTOR * steps_max, CALLS_CHECKED) if is_validated else Steps(None, CALLS_WITHOUT_STEP_LIMIT)
 
 
 def cautions_of_steps(parameters: Mapping[str, Any]) -> Iterator[str]:

@@ -15,7 +15,6 @@ genesis stakes: `alloc` is {address: {"balance", "node"}}.
 """
 
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
-from functools import partial
 from typing import Any, TypeAlias
 
 from raclette.chain.genesis import GAS_LIMIT_DEFAULT, address, quantity
@@ -33,8 +32,8 @@ from raclette.ledgers.permissions import (
     first_permissions,
     read_permissions,
 )
-from raclette.ledgers.step_budget import StepPolicy
-from raclette.ledgers.steps import STEP_LIMIT, STEPS_MAX, Steps, cautions_of_steps, check_steps_max
+from raclette.ledgers.step_budget import StepBudget, Undecided
+from raclette.ledgers.steps import STEP_LIMIT, STEPS_MAX, Steps, cautions_of_steps, check_steps_max, steps_for
 from raclette.ledgers.user_code import GuardedState, TooLarge, call_user_code
 from raclette.primitives.errors import (
     ConfigError,
@@ -52,14 +51,12 @@ from raclette.primitives.text import TextError, check_depth
 
 Rule: TypeAlias = Callable[[Entry, Past], bool]
 """Pure function that returns whether an entry may follow the earlier ones."""
-# `StepPolicy.admit`, or `run` of a block's budget.
-_Runner: TypeAlias = Callable[[bytes, Callable[[Steps], None]], None]
 
 # Maximum total of genesis balances; with rewards of 2**128 for 2**64 blocks it still fits 256 bits.
 SUPPLY_MAX = 2**192
 ENTRIES_SHOWN_MAX = 1_000
 DUPLICATE = ("duplicate", "this author has added exactly this already")
-_FORBIDDEN = "the rule of this chain does not allow it"
+_UNDECIDED = ("rule", "the rule needs more steps than are left for now")
 _PARAMETERS = ("rule", "maxDepth", STEP_LIMIT, PERMISSIONS)
 # Most levels that JSON parsers of all peers read.
 DEPTH_MAX = 254
@@ -105,7 +102,8 @@ class Data:
         self._rule = rule
         self.permission_rules = read_permissions(parameters, data_of=change_data)
         self._steps_max = check_steps_max(getattr(rule, "steps_max", STEPS_MAX))
-        self._step_policy = StepPolicy(validates_steps=read_flag(parameters, STEP_LIMIT))
+        self._validates_steps = read_flag(parameters, STEP_LIMIT)
+        self._step_budget = StepBudget()
         self._depth_max = (
             quantity(parameters["maxDepth"], "config.ledger.maxDepth", high=DEPTH_MAX)
             if "maxDepth" in parameters
@@ -144,15 +142,15 @@ class Data:
         return Transaction(raw, keccak256(raw), entry.author, None, 0, gas, (entry.id,), entry)
 
     def on_node_turn(self, now: int) -> None:
-        """Renew the budget of steps for admissions."""
-        self._step_policy.begin_turn(now)
+        """Renew the budget of steps for admissions and proposals."""
+        self._step_budget.begin_turn(now)
 
     def admit(self, transaction: Transaction, state: StateReader) -> Standing:
         """Check an entry against the state and the rule. Raises Refused ("duplicate", "too-deep", "rule")."""
         if self.permission_rules is not None:
             self.permission_rules.check(transaction, state)
-        objection = self._objection(transaction, state, partial(self._step_policy.admit, self._steps_max))
-        if objection is not None:
+        objection = self._objection(transaction, state, Steps(self._steps_max, is_local=True))
+        if objection is not None and objection is not _UNDECIDED:
             raise Refused(*objection)
         return Standing(None, 0, 0)
 
@@ -160,17 +158,20 @@ class Data:
     def execute(
         self, context: BlockContext, transactions: Iterable[Transaction], state: StateWriter, *, strict: bool
     ) -> Execution:
-        """Append in order, then pay the reward. A proposer stops once its budget is spent (`step_budget`)."""
-        result, budget = Execution(), self._step_policy.for_block(self._steps_max, context, strict=strict)
+        """Append in order, then pay the reward. A proposer stops once the included entries have used `steps_max`."""
+        result, used = Execution(), 0
+        is_local = not strict and not context.is_ordered
         for transaction in transactions:
-            if budget.is_spent:
+            if used >= self._steps_max and is_local:
                 break
             if result.gas_used + transaction.gas > context.gas_limit:
                 if strict:
                     raise InvalidBlock("gas-limit", f"entry {len(result.included)} exceeds {context.gas_limit} gas")
                 break
-            objection = self._objection(transaction, state, budget.run)
+            steps = steps_for(self._steps_max, strict=strict, is_validated=self._validates_steps, is_local=is_local)
+            objection = self._objection(transaction, state, steps)
             if objection is None:
+                used += steps.used
                 write = mark_used if self._changes_permissions(transaction.detail) else append
                 write(state, transaction.detail)
                 result.gas_used += transaction.gas
@@ -219,8 +220,8 @@ class Data:
     def _changes_permissions(self, entry: Entry) -> bool:
         return self.permission_rules is not None and entry.data.startswith(PERMISSIONS_ADDRESS)
 
-    def _objection(self, transaction: Transaction, state: StateReader, run: _Runner) -> tuple[str, str] | None:
-        """Return (reason code, message) if the entry is invalid, else None. `run` gives the rule its limits."""
+    def _objection(self, transaction: Transaction, state: StateReader, steps: Steps) -> tuple[str, str] | None:
+        """Return (reason code, message) if the entry is invalid, else None. `steps` limits the rule."""
         entry: Entry = transaction.detail
         if entry in Past(state):
             return DUPLICATE
@@ -230,28 +231,20 @@ class Data:
             return "too-deep", "lists and objects are nested more deeply than this chain allows"
         if self._rule is None:
             return None
+        guarded, cause = GuardedState(state), ""
         try:
-            run(transaction.hash, partial(_apply_rule, self._rule, entry, state))
+            with self._step_budget.run(transaction.hash, steps):
+                is_valid = call_user_code(self._rule, entry, Past(guarded), steps=steps)
+        except (MemoryError, RecursionError, StoreDamaged, StoreRefused):
+            raise  # a local failure must not decide validity
+        except Undecided:
+            return _UNDECIDED
         except TooLarge as wrong:
-            return "rule", f"{_FORBIDDEN}: it needs {wrong}"
-        except Refused as refusal:
-            return refusal.reason, refusal.detail
-        return None
-
-
-def _apply_rule(rule: Rule, entry: Entry, state: StateReader, steps: Steps) -> None:
-    """Raise Refused unless the rule allows the entry, or TooLarge."""
-    guarded = GuardedState(state)
-    try:
-        is_valid = call_user_code(rule, entry, Past(guarded), steps=steps)
-    except (TooLarge, MemoryError, RecursionError, StoreDamaged, StoreRefused):
-        raise  # a local failure must not decide validity
-    except Exception:
-        is_valid = False
-    finally:
+            is_valid, cause = False, f": it needs {wrong}"
+        except Exception:
+            is_valid = False
         guarded.check()
-    if not is_valid:
-        raise Refused("rule", _FORBIDDEN)
+        return None if is_valid else ("rule", f"the rule of this chain does not allow it{cause}")
 
 
 _QUERIES = ("count", "entries", "by", "balance", "nonce")

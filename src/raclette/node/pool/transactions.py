@@ -50,8 +50,10 @@ OLDER_HEADS_MAX = 32
 BLAMELESS = frozenset({"already-known", "pool-full"})
 # For this long after a change of permissions, a peer may still relay transactions that the change has forbidden.
 PERMISSION_GRACE = 1 * MINUTE
-# Rejections that hold in every state and pool, and that of an action over its limits, which is too costly to repeat.
-FINAL = frozenset({"raised", "already-known", "nonce-too-low", "oversized", "underpriced", "short-id"})
+# Rejections that hold in every state and pool.
+FINAL = frozenset({"already-known", "nonce-too-low", "oversized", "underpriced", "short-id"})
+# Refusal of an action over its limits. It may be remembered from another state, so the promise stays.
+OVER_LIMIT = "raised"
 # Refusals because another transaction has its place: one of the two will be in a block.
 RIVAL = frozenset({"replacement-underpriced", "conflict"})
 # Most transactions announced to a new neighbour: the per-peer limit of `gossip.limits`.
@@ -338,9 +340,10 @@ class TransactionHandler:
                 self._mempool.admit(transaction, state)
             except Refused as error:
                 self._mempool.discard(item)
-                if error.reason in BLAMELESS or (isinstance(error, Early) and self._waits_again(transaction, state)):
+                if isinstance(error, Early) and self._waits_again(transaction, state):
                     continue
-                self._promises.settle([item])
+                if error.reason != OVER_LIMIT:
+                    self._promises.settle([item])
                 self._out.note("transaction-dropped", hash=item.hex(), reason=error.reason)
 
     def _waits_again(self, transaction: Transaction, state: StateReader) -> bool:
