@@ -124,16 +124,15 @@ def test_keys_match_in_any_letter_case_and_are_corrected(samples, spell):
 
 
 @pytest.mark.slow
-def test_two_spellings_of_any_key_need_one_value(samples):
+def test_last_spelling_of_any_key_counts(samples):
     for read, sample in samples:
         for place, fields in enumerate(objects_in(sample)):
             for key in (key for key in fields if key[:2] != "0x"):
-                same, different = copy.deepcopy(sample), copy.deepcopy(sample)
-                list(objects_in(same))[place][key.upper()] = copy.deepcopy(fields[key])
-                assert comparable(read(same)) == comparable(read(sample))
-                list(objects_in(different))[place][key.upper()] = None
-                with pytest.raises(ValueError, match=f"{key} is given twice with different values"):
-                    read(different)
+                for first, last in ((key, key.upper()), (key.upper(), key)):
+                    given = copy.deepcopy(sample)
+                    twice = list(objects_in(given))[place]
+                    twice.update({first: None, last: twice.pop(key)})
+                    assert comparable(read(given)) == comparable(read(sample))
 
 
 def test_letter_case_is_folded_as_in_go():
@@ -149,15 +148,12 @@ def world():
 
 
 @pytest.mark.slow
-def test_two_spellings_of_an_address_or_slot_need_one_value(world):
-    other, slot = "0x" + "AB" * 20, "0x" + "CD" * 32
-    for accounts in (
-        {ADDRESS: {"nonce": "0x1"}, other: {"nonce": "0x2"}},
-        {ADDRESS: {"state": {WORD: WORD, slot: "0x" + "00" * 32}}},
-    ):
-        assert "given twice" in world.ask("eth_call", {"to": ADDRESS}, "latest", accounts)
-    assert "given twice" in world.ask("eth_getStorageValues", {ADDRESS: ["0x1"], other: ["0x2"]}, "latest")
-    assert world.ask("eth_call", {"to": ADDRESS}, "latest", {ADDRESS: {"code": "0x"}, other: {"code": "0x"}}) == "0x"
+def test_last_spelling_of_an_address_or_slot_counts(world):
+    other, slot, last = "0x" + "AB" * 20, "0x" + "CD" * 32, "0x" + "01" * 32
+    returns_slot = f"0x7f{WORD[2:]}545f5260205ff3"
+    accounts = {ADDRESS: {"code": "0x"}, other: {"code": returns_slot, "state": {WORD: WORD, slot: last}}}
+    assert world.ask("eth_call", {"to": ADDRESS}, "latest", accounts) == last
+    assert len(world.ask("eth_getStorageValues", {ADDRESS: ["0x1"], other: ["0x2", "0x3"]}, "latest")[ADDRESS]) == 2
 
 
 @pytest.mark.slow

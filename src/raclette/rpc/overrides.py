@@ -14,7 +14,6 @@ from raclette.rpc.parameter_types import (
     read_data,
     read_field,
     read_hash,
-    read_map,
     read_object,
     read_quantity,
 )
@@ -27,7 +26,7 @@ _ACCOUNT_READERS: dict[str, tuple[str, Callable[[Any], Any]]] = {
     "nonce": ("nonce", lambda value: read_quantity(value, UINT64_MAX)),
     "balance": ("balance", read_quantity),
     "code": ("code", read_data),
-    "state": ("whole_storage", lambda value: _read_slots(value)),
+    "state": ("storage", lambda value: _read_slots(value)),
     "stateDiff": ("storage", lambda value: _read_slots(value)),
 }
 _BLOCK_READERS: dict[str, tuple[str, Callable[[Any], Any]]] = {
@@ -59,25 +58,25 @@ def _read_fields(value: Any, readers: Mapping[str, tuple[str, Callable[[Any], An
 
 
 def _read_slots(value: Any) -> dict[int, int]:
-    return read_map(value, _read_word, _read_word)
-
-
-def _read_word(value: Any) -> int:
-    return int.from_bytes(read_hash(value))
+    if not isinstance(value, dict):
+        raise ValueError("not an object")
+    return {int.from_bytes(read_hash(slot)): int.from_bytes(read_hash(word)) for slot, word in value.items()}
 
 
 def read_accounts(value: Any) -> dict[bytes, AccountOverride]:
     """Parse account overrides by address."""
-    if isinstance(value, dict) and len(value) > ACCOUNTS_MAX:
+    if not isinstance(value, dict):
+        raise ValueError("not an object")
+    if len(value) > ACCOUNTS_MAX:
         raise ValueError(f"{len(value)} accounts, at most {ACCOUNTS_MAX}")
     accounts = {}
-    for address, fields in read_map(value, read_address, lambda item: _read_fields(item, _ACCOUNT_READERS)).items():
-        is_whole = "whole_storage" in fields
-        if is_whole:
-            if "storage" in fields:
-                raise ValueError(f"account {checksum_address(address)} has both 'state' and 'stateDiff'")
-            fields["storage"] = fields.pop("whole_storage")
-        accounts[address] = AccountOverride(**fields, is_whole=is_whole)
+    for address, fields in value.items():
+        found = _read_fields(fields, _ACCOUNT_READERS)
+        storage = read_object(fields, ("state", "stateDiff"))
+        is_whole = storage.get("state") is not None
+        if is_whole and storage.get("stateDiff") is not None:
+            raise ValueError(f"account {address} has both 'state' and 'stateDiff'")
+        accounts[read_address(address)] = AccountOverride(**found, is_whole=is_whole)
     return accounts
 
 

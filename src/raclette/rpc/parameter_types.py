@@ -6,7 +6,7 @@ Source: EIP-1474 (quantities and data), EIP-1898 (blocks by object).
 import re
 from collections.abc import Callable, Collection
 from dataclasses import dataclass
-from typing import Any, TypeVar
+from typing import Any
 
 from raclette.chain.block import Block
 from raclette.chain.header import ADDRESS_BYTES
@@ -18,9 +18,6 @@ UINT256_MAX = 2**256 - 1
 BLOBS_MAX = 128
 TAGS = ("earliest", "latest", "pending", "safe", "finalized")
 _HEX = re.compile(r"[0-9a-fA-F]*")
-
-K = TypeVar("K")
-V = TypeVar("V")
 
 
 @dataclass(frozen=True, slots=True)
@@ -51,38 +48,25 @@ NEXT = BlockRef(tag="next")
 
 
 def read_object(value: Any, names: Collection[str]) -> dict[str, Any]:
-    """Return the fields `names` of an object, whose keys match in any letter case, as in geth.
+    """Return the fields `names` of an object. As in geth, keys match in any letter case, and the last match counts.
 
-    Also corrects the spelling in `value`, so that a forwarded request means the same to any node. Raises ValueError,
-    also for two spellings with different values, of which geth would take the last.
+    Also corrects the spelling in `value`, so that a forwarded request means the same to any node. Raises ValueError.
     """
     if not isinstance(value, dict):
         raise ValueError("not an object")
     if others := [key for key in value if key not in names]:
         spellings = {_folded(name): name for name in names}
-        for key in others:
-            if name := spellings.get(_folded(key)):
-                item = value.pop(key)
-                if value.setdefault(name, item) != item:
-                    raise ValueError(f"{name} is given twice with different values, once as {key}")
+        if any(_folded(key) in spellings for key in others):
+            for key, item in list(value.items()):
+                if name := spellings.get(_folded(key)):
+                    del value[key]
+                    value[name] = item
     return {name: item for name, item in value.items() if name in names}
 
 
 def _folded(key: str) -> str:
     """Fold letter case as Go's JSON decoder does: the long s is an s, but unlike in `casefold` the sharp s is not."""
     return key.lower().replace("\N{LATIN SMALL LETTER LONG S}", "s")
-
-
-def read_map(value: Any, read_key: Callable[[Any], K], read_item: Callable[[Any], V]) -> dict[K, V]:
-    """Parse an object whose keys are data, such as addresses. Two spellings of a key must have the same value."""
-    if not isinstance(value, dict):
-        raise ValueError("not an object")
-    found: dict[K, V] = {}
-    for text, given in value.items():
-        item = read_item(given)
-        if found.setdefault(read_key(text), item) != item:
-            raise ValueError(f"{text} is given twice with different values")
-    return found
 
 
 def read_data(value: Any) -> bytes:

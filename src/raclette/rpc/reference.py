@@ -146,7 +146,7 @@ def _kinds(methods: Iterable[Method]) -> str:
     rows = "\n".join(f"- **{name}**: {used[name].about}" for name in sorted(used))
     return f"""## Parameter types
 
-As in geth, the keys of an object match in any letter case. Two spellings of one key with different values are refused.
+As in geth, the keys of an object match in any letter case. Of two spellings of one key, the last counts.
 The keys of typed data, and those of the request itself (`method`, `params`), must be exact.
 
 {rows}

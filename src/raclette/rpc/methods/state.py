@@ -23,7 +23,6 @@ from raclette.rpc.parameter_types import (
     read_address,
     read_data,
     read_list,
-    read_map,
 )
 from raclette.rpc.render import hex_data
 from raclette.rpc.table import Context, MethodTable, Parameter, Reads
@@ -157,9 +156,11 @@ def _read_slot(value: Any) -> Slot:
 
 
 def _read_wanted(value: Any) -> dict[bytes, list[Slot]]:
-    if isinstance(value, dict) and len(value) > STORAGE_KEYS_MAX:
+    if not isinstance(value, dict):
+        raise ValueError("not an object")
+    if len(value) > STORAGE_KEYS_MAX:
         raise RpcError(TOO_MANY, f"too many accounts (max {STORAGE_KEYS_MAX})")
-    return read_map(value, read_address, read_list(_read_slot, sys.maxsize))
+    return {read_address(address): read_list(_read_slot, sys.maxsize)(slots) for address, slots in value.items()}
 
 
 SLOT = Kind("slot", "A storage slot: up to 32 bytes in hex, or a quantity.", _read_slot, "0x0")
