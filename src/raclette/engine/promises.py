@@ -1,4 +1,4 @@
-"""What an engine's records and signed messages bind it to, so that the node can check it (spec/self-checks.md).
+"""What an engine's records and signed messages bind it to, so that the node can check it.
 
 `kind` names a promise in errors; promises of different kinds are unrelated. The classes are not frozen, since
 a node makes several for each vote, and frozen ones take three times as long.

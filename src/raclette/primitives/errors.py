@@ -116,7 +116,7 @@ class InvariantBroken(RacletteError):
 
 
 class SelfCheckFailed(InvariantBroken):
-    """An effect of the node's own engine that breaks a rule of spec/self-checks.md. The node must not sign again."""
+    """An effect of the node's own engine that fails a self-check. The node must not sign again."""
 
 
 class CodeUnavailable(RacletteError):
