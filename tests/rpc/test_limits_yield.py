@@ -25,7 +25,7 @@ from raclette.rpc.http.site import SiteAdapter
 from raclette.rpc.limit_keys import LIMIT_KEYS, limits_of
 from raclette.rpc.methods.transactions import SyncSender
 from raclette.rpc.reference import reference
-from raclette.rpc.table import MethodTable
+from raclette.rpc.table import MethodTable, Reads
 from raclette.store.shared_folder import SharedFolder
 
 WITHOUT_KEY = {
@@ -82,7 +82,7 @@ def test_requests_wait_until_their_client_has_read() -> None:
             await asyncio.sleep(0)
             return "x" * 60_000
 
-        methods.add("long", returns="text")(long)
+        methods.add("long", Reads.NODE, returns="text")(long)
         dispatcher = Dispatcher(methods, RpcLimits())
 
         async def ask() -> bool:

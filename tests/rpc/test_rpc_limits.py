@@ -26,7 +26,7 @@ from raclette.rpc.http.guard import Guard
 from raclette.rpc.http.loop_time_budget import LoopTimeBudget
 from raclette.rpc.http.server import RpcServer
 from raclette.rpc.logs import LogCriteria, Search
-from raclette.rpc.table import Context, MethodTable
+from raclette.rpc.table import Context, MethodTable, Reads
 
 JSON = {"content-type": "application/json"}
 CHAIN_ID_CALL = {"jsonrpc": "2.0", "id": 1, "method": "eth_chainId"}
@@ -407,7 +407,7 @@ def test_what_is_in_progress_is_finished_when_the_server_stops() -> None:
             await may_go_on.wait()
             return await context.lookup.elsewhere(lambda: "thought")
 
-        methods.add("think", returns="text")(think)
+        methods.add("think", Reads.NODE, returns="text")(think)
         server = RpcServer(FakeBackend(), RpcConfig(port=0), methods)
         reader, writer = await asyncio.open_connection(*await server.start())
         body = b'{"jsonrpc":"2.0","id":1,"method":"think"}'

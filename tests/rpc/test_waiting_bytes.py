@@ -14,7 +14,7 @@ from raclette.rpc.http.clients import MemoryBudget, Slots
 from raclette.rpc.http.loop_time_budget import LoopTimeBudget
 from raclette.rpc.http.session import Session
 from raclette.rpc.lookup import Lookup
-from raclette.rpc.table import Context, MethodTable
+from raclette.rpc.table import Context, MethodTable, Reads
 
 LIMITS = RpcLimits(request_s=0.05)
 
@@ -29,7 +29,7 @@ def test_dispatcher_refuses_answers_past_the_bytes_of_the_server():
     async def run():
         context, _ = make_context()
         methods = MethodTable()
-        methods.add("long", returns="text")(lambda _: "x" * 60_000)
+        methods.add("long", Reads.NODE, returns="text")(lambda _: "x" * 60_000)
         memory = MemoryBudget(100_000, 0.25)
         body = json.dumps([{"jsonrpc": "2.0", "id": number, "method": "long"} for number in range(3)]).encode()
         with memory.hold("a", print) as waiting:
