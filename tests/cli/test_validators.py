@@ -261,6 +261,8 @@ def test_rpc_refuses_bad_approvals_and_pages_borders(pair, monkeypatch):
         with pytest.raises(RpcError, match=said):
             call("raclette_approve", "0x" + data.hex())
     call("raclette_approve", "0x" + first.encode().hex())
+    # The second node runs in this process too, and checks the parameters when it first gets the proposal.
+    eventually(lambda: at_node(pair.url(1), lambda client: client.call("raclette_terms"))["proposals"], "the relay")
     other = approve(replace(record, weights=(2,)), Ed25519Signer(b"x" * 32), now)
     with patch.object(Term, "check_parameters") as expensive:
         call("raclette_approve", "0x" + first.encode().hex())
