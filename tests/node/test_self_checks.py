@@ -10,7 +10,7 @@ from term_cluster import TermCluster
 from raclette import PROTOCOLS, SimConfig
 from raclette.engine.contract import Draft, optional_members
 from raclette.engine.effects import Adopt, Broadcast, Effect, Finalize, Persist, Publish, Send
-from raclette.engine.events import Event, Pending, Received, Started
+from raclette.engine.events import BlockReceived, Event, Pending, Received, Started
 from raclette.engine.message import Message
 from raclette.engine.promises import LockPromise
 from raclette.lab.mutants import find_mutant
@@ -19,9 +19,12 @@ from raclette.node.host import Connected, Drop, NodeStarted, Transmit
 from raclette.node.node import Node
 from raclette.primitives.errors import SelfCheckFailed
 from raclette.primitives.units import SECOND
+from raclette.protocols.hotstuff.engine import HotStuffEngine
 from raclette.protocols.hotstuff.messages import Vote as HotStuffVote
 from raclette.protocols.hybrid.messages import Signed
 from raclette.protocols.kit import Word
+from raclette.protocols.kit import message as kit_message
+from raclette.protocols.mysticeti.engine import MysticetiEngine
 from raclette.protocols.pbft import records as pbft_records
 from raclette.protocols.senate.messages import Lock
 from raclette.protocols.simplex.statements import DUMMY_HASH, Phase
@@ -66,9 +69,9 @@ def kit_protocol(tmp_path_factory: pytest.TempPathFactory) -> Iterator[None]:
         yield
 
 
-def simulation(case: str) -> Simulation:
+def simulation(case: str, interval: int = 3 * SECOND) -> Simulation:
     protocol, parameters = CASES[case]
-    workload = Workload(count=6, interval=3 * SECOND)
+    workload = Workload(count=6, interval=interval)
     return Simulation(
         SimConfig(protocol, accounts=4, parameters=parameters, workload=workload, checkers=("agreement",))
     )
@@ -120,8 +123,8 @@ def promises_in(node: Node, effect: Effect) -> tuple[Any, ...]:
 class Run:
     """A run without faults, with each node's engine effects."""
 
-    def __init__(self, case: str, until: Callable[["Run"], bool]) -> None:
-        world = simulation(case).world
+    def __init__(self, case: str, until: Callable[["Run"], bool], interval: int = 3 * SECOND) -> None:
+        world = simulation(case, interval).world
         self.nodes: list[Any] = [host.node for host in world.hosts]
         self.effects: dict[Node, list[Effect]] = {node: [] for node in self.nodes}
         for node in self.nodes:
@@ -431,3 +434,46 @@ def test_node_may_relay_a_twins_vote_that_its_failed_engine_had_signed_too() -> 
     node.restart_engine(Started(node.out.now))
     node.handle(Connected(node.out.now, OTHER))
     assert any(isinstance(sent, Transmit) and sent.kind == "vote" for sent in give(node, Send(OTHER, twins)))
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("case", [case for case in VOTING if case != "ballot"])
+def test_valid_certificates_of_a_conflicting_chain_change_no_final_block(case: str) -> None:
+    """Both runs have the same keys, so all validators have equivocated."""
+    ours = Run(case, lambda run: run.nodes[0].chain.finalized.number >= 2)
+    theirs = Run(case, lambda run: run.nodes[0].chain.finalized.number >= 4, interval=2 * SECOND)
+    node, rival = ours.nodes[0], theirs.nodes[0].chain
+    final, now = node.chain.finalized, theirs.nodes[0].out.now
+    assert rival.genesis.hash == node.chain.genesis.hash
+    assert not rival.is_ancestor(final.hash, rival.finalized.hash)
+    for number in range(1, rival.finalized.number + 1):
+        block = rival.block(rival.canonical(number).hash)
+        node.enqueue(BlockReceived(now, OTHER, block, rival.certificate(block.hash) or b""))
+    for sender, effects in theirs.effects.items():
+        for effect in effects:
+            if isinstance(effect, Broadcast | Send | Publish):
+                node.enqueue(Received(now, sender.node_id, effect.message))
+    node.handle(Connected(now, OTHER))
+    assert not node._inbox
+    assert node.chain.is_ancestor(final.hash, node.chain.finalized.hash)
+
+
+# --- custom protocols -----------------------------------------------------------------------------------------------
+
+
+@kit_message
+class Greeting(Word):
+    """A word that a subclass adds."""
+
+
+@pytest.mark.parametrize(("case", "engine"), [("hotstuff", HotStuffEngine), ("mysticeti", MysticetiEngine)])
+def test_word_that_extends_a_built_in_protocol_is_checked_like_the_others(
+    case: str, engine: Any, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(engine, "messages", (*engine.messages, Greeting))
+    node = Run(case, lambda run: run.nodes[0].out.now > 0).nodes[0]
+    replica = node.engine.inner
+    assert replica.say(Greeting(1))
+    give(node, *replica.take_effects())
+    assert replica.say(Greeting(2))
+    assert_stopped(node, "CHECK-3", *(effect for effect in replica.take_effects() if type(effect) is not Persist))

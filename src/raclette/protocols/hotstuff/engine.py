@@ -12,10 +12,11 @@ from typing import Any
 
 from raclette.chain.header import Header
 from raclette.engine.contract import EngineSetup
+from raclette.engine.promises import PromiseReader
 from raclette.primitives.errors import InvalidCertificate
 from raclette.protocols.hotstuff.messages import Again, Decision, Proposal, Standpoint, Timeout, Vote
 from raclette.protocols.hotstuff.parameters import VIEW_DELTAS, Parameters
-from raclette.protocols.hotstuff.promise_reader import READER
+from raclette.protocols.hotstuff.promise_reader import with_lock
 from raclette.protocols.kit import Hash, Quorum, Replica, Word, parse_parameters
 from raclette.protocols.kit.messaging import WINDOW
 
@@ -26,7 +27,6 @@ class HotStuffEngine(Replica):
     name = "hotstuff"
     messages = (Proposal, Again, Vote, Timeout, Standpoint)
     proof = Decision
-    promise_reader = READER
     parameters: Parameters
 
     def __init__(self, setup: EngineSetup) -> None:
@@ -46,6 +46,11 @@ class HotStuffEngine(Replica):
             self.on_final(self.codec.finality.decode(self.final, certificate).proof)
 
     # --- state ----------------------------------------------------------------------------------------------------
+
+    @property
+    def promise_reader(self) -> PromiseReader:
+        """What the node checks: the words of `messages`, including those that a subclass adds, and the lock."""
+        return with_lock(super().promise_reader)
 
     @property
     def high(self) -> Quorum[Vote] | None:

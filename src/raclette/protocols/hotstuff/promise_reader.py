@@ -3,20 +3,21 @@
 from collections.abc import Sequence
 
 from raclette.engine.promises import LockPromise, Promise, PromiseReader
-from raclette.protocols.hotstuff.messages import Again, Proposal, Timeout, Vote
+from raclette.protocols.hotstuff.messages import Vote
 from raclette.protocols.kit.messaging import SAID
-from raclette.protocols.kit.promise_reader import first_fields, word_reader
+from raclette.protocols.kit.promise_reader import first_fields
 
-_WORDS = word_reader((Proposal, Again, Vote, Timeout))
 _VOTE = SAID + Vote.kind.encode()
 
 
-def _in_record(key: bytes, value: bytes) -> Sequence[Promise]:
-    promises = _WORDS.in_record(key, value)
-    if key != _VOTE:
-        return promises
-    _, _, below = first_fields(value, 3)
-    return *promises, LockPromise("lock", (int.from_bytes(below),))
+def with_lock(words: PromiseReader) -> PromiseReader:
+    """Return the kit's reader `words`, extended by the lock."""
 
+    def in_record(key: bytes, value: bytes) -> Sequence[Promise]:
+        promises = words.in_record(key, value)
+        if key != _VOTE:
+            return promises
+        _, _, below = first_fields(value, 3)
+        return *promises, LockPromise("lock", (int.from_bytes(below),))
 
-READER = PromiseReader(_in_record, _WORDS.in_message)
+    return PromiseReader(in_record, words.in_message)

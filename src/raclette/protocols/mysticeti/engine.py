@@ -15,6 +15,7 @@ from raclette.chain.header import ZERO_NONCE, Header
 from raclette.chain.roots import ordered_root
 from raclette.engine.contract import EngineSetup, Lookup
 from raclette.engine.effects import Certify, Publish
+from raclette.engine.promises import PromiseReader
 from raclette.primitives import rlp
 from raclette.primitives.errors import DecodeError, InvalidHeader
 from raclette.primitives.hashing import ZERO_HASH
@@ -33,7 +34,7 @@ from raclette.protocols.mysticeti.messages import Ref, Seal, Vertex, Want
 from raclette.protocols.mysticeti.order import Order, place_of, slot_of
 from raclette.protocols.mysticeti.pace import Pace
 from raclette.protocols.mysticeti.parameters import Parameters
-from raclette.protocols.mysticeti.promise_reader import READER
+from raclette.protocols.mysticeti.promise_reader import with_seals
 from raclette.protocols.mysticeti.vertex_requests import Intake
 
 # MYS-34: every block at a multiple of this is sealed, even if later ones become final with it.
@@ -56,7 +57,6 @@ class MysticetiEngine(Replica):
     name = "mysticeti"
     messages = (Vertex, Seal, Want)
     proof = Quorum[Seal]
-    promise_reader = READER
     parameters: Parameters
 
     def __init__(self, setup: EngineSetup) -> None:
@@ -95,6 +95,11 @@ class MysticetiEngine(Replica):
         self.restored.clear()
 
     # --- rounds ---------------------------------------------------------------------------------------------------
+
+    @property
+    def promise_reader(self) -> PromiseReader:
+        """What the node checks: the words of `messages`, including those that a subclass adds, and the SEALs."""
+        return with_seals(super().promise_reader)
 
     @property
     def round(self) -> int:

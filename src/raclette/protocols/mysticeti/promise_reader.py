@@ -5,24 +5,24 @@ from collections.abc import Sequence
 from raclette.engine.message import Message
 from raclette.engine.promises import Promise, PromiseReader, VotePromise
 from raclette.protocols.kit.messaging import SAID
-from raclette.protocols.kit.promise_reader import first_fields, word_reader
-from raclette.protocols.mysticeti.messages import Seal, Vertex
+from raclette.protocols.kit.promise_reader import first_fields
+from raclette.protocols.mysticeti.messages import Seal
 
-_WORDS = word_reader((Vertex,))
 _SEAL = SAID + Seal.kind.encode()
 
 
-def _in_record(key: bytes, value: bytes) -> Sequence[Promise]:
-    if key != _SEAL:
-        return _WORDS.in_record(key, value)
-    _, number, block_hash = first_fields(value, 3)
-    return (VotePromise(Seal.kind, (int.from_bytes(number),), block_hash),)
+def with_seals(words: PromiseReader) -> PromiseReader:
+    """Return the kit's reader `words`, extended by the SEALs."""
 
+    def in_record(key: bytes, value: bytes) -> Sequence[Promise]:
+        if key != _SEAL:
+            return words.in_record(key, value)
+        _, number, block_hash = first_fields(value, 3)
+        return (VotePromise(Seal.kind, (int.from_bytes(number),), block_hash),)
 
-def _in_message(message: Message) -> Sequence[Promise]:
-    if isinstance(message, Seal):
-        return (VotePromise(Seal.kind, (message.number,), message.block_hash),)
-    return _WORDS.in_message(message)
+    def in_message(message: Message) -> Sequence[Promise]:
+        if isinstance(message, Seal):
+            return (VotePromise(Seal.kind, (message.number,), message.block_hash),)
+        return words.in_message(message)
 
-
-READER = PromiseReader(_in_record, _in_message)
+    return PromiseReader(in_record, in_message)
