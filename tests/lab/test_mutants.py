@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 
 from raclette.lab.mutants import Mutant, find_mutant, mutants_of
-from raclette.lab.mutants.planting import Swap, swapped
+from raclette.lab.mutants.planting import Swap, swapped, without_self_checks
 from raclette.lab.mutants.registry import built_in_mutants
 from raclette.primitives.errors import ConfigError
 from raclette.primitives.units import SECOND
@@ -67,7 +67,7 @@ def test_a_quiet_network_runs_with_the_bug(mutant: Mutant) -> None:
         duration=2 * SECOND,
         settle=0,
     )
-    with mutant.plant():
+    with mutant.plant(), without_self_checks():
         assert simulate(config).events > 0
 
 

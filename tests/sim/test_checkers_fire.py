@@ -11,12 +11,13 @@ from stub import StubNode
 from test_sim_audit import GENESIS, LEDGER, REWARD, TRANSFERS, FakeView, as_view, make_chain
 
 from raclette.chain.header import Header
+from raclette.lab.mutants.planting import without_self_checks
 from raclette.node.gate import _TrueClaims
 from raclette.node.host import Accepted, NewFinal
 from raclette.node.node import Node
 from raclette.node.pool.transactions import TransactionHandler
 from raclette.node.view import NodeView
-from raclette.primitives.errors import PeerFault
+from raclette.primitives.errors import PeerFault, SelfCheckFailed
 from raclette.primitives.signing import Claim, Verifier
 from raclette.primitives.units import MILLISECOND, SECOND
 from raclette.protocols.pbft import quorum as quorums
@@ -245,8 +246,12 @@ def test_an_honest_node_that_is_convicted_breaks_accountability(monkeypatch: pyt
         self.core.prepared = held
 
     monkeypatch.setattr(ViewChanging, "start", forgetfully)
-    simulation = Simulation(replace(QUICK, faults=(Crash(SECOND, 0, lasting=SECOND),)))
-    simulation.run()
+    config = replace(QUICK, faults=(Crash(SECOND, 0, lasting=SECOND),))
+    with pytest.raises(SelfCheckFailed, match="no lower lock"):
+        Simulation(config).run()
+    with without_self_checks():
+        simulation = Simulation(config)
+        simulation.run()
     details = found(simulation)["accountability"]
     assert all(detail.startswith("an honest node is convicted: committed in view 0") for detail in details)
 
