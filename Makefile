@@ -10,8 +10,8 @@ SITE_VENV := build/site-venv
 NPM := build/javascript
 JAVASCRIPT = PYTHONPATH=tools $(BIN)/python -m javascript $@ $(NPM)/node_modules/.bin
 CORES = $(shell getconf _NPROCESSORS_ONLN)
-# One process more than cores, since tests of real processes mostly wait.
-RUN_TESTS = $(BIN)/python -m pytest -n $(shell echo $$(($(CORES) + 1))) --dist worksteal
+# Two processes more than cores, since tests of real processes mostly wait.
+RUN_TESTS = $(BIN)/python -m pytest -n $(shell echo $$(($(CORES) + 2))) --dist worksteal
 SEEDS ?= 1000
 PROTOCOL ?= pbft
 # The oldest commit whose nodes and data folders the current code is compatible with.
