@@ -383,4 +383,6 @@ def test_node_tells_whether_it_has_a_block_seen_earlier(network):
         return httpx.post(network.page, json=asked, trust_env=False, timeout=60).json()["result"]["hasBlock"]
 
     genesis = network.call("eth_getBlockByNumber", "0x0", False)["hash"]
+    # A node that is not ready yet cannot know whether a higher block exists.
+    eventually(lambda: has_block(10**6, genesis) is not None, "a node that is ready")
     assert [has_block(0, genesis), has_block(0, "0x" + "11" * 32), has_block(10**6, genesis)] == [True, False, False]
