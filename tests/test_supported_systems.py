@@ -236,7 +236,7 @@ def test_make_runs_quick_then_slow_tests_on_all_cores(checkout: Checkout) -> Non
     checkout.add_python("python3", THIS)
     assert checkout.make(".venv/dev.stamp").returncode == 0
     runs = re.findall(r"pytest -n (\d+) .* -m '(.*)'", checkout.make("-n", "-j", "check").stdout)
-    workers = str(os.sysconf("SC_NPROCESSORS_ONLN") + 1)
+    workers = str(os.sysconf("SC_NPROCESSORS_ONLN") + 2)
     assert runs == [(workers, "not slow and not long"), (workers, "slow and not long")]
 
 
