@@ -7,7 +7,6 @@ from raclette.ledgers.traits import ELECTIONS
 from raclette.protocols import find_protocol
 from raclette.sim.checkers.accountability import Accountability
 from raclette.sim.checkers.agreement import Agreement
-from raclette.sim.checkers.answers import OnAnswers
 from raclette.sim.checkers.audit import Audit, ExactlyOnce, Supply, Validity
 from raclette.sim.checkers.batching import Batching
 from raclette.sim.checkers.block_limits import BlockLimits
@@ -15,7 +14,7 @@ from raclette.sim.checkers.bounded_views import BoundedViews, views_max
 from raclette.sim.checkers.certificates import Certificates, certificate_rule
 from raclette.sim.checkers.contract import Base, Mode, RunChecker, RunViolation, Subject, ViewOf, declared, on_nodes
 from raclette.sim.checkers.engine_error import NoEngineError
-from raclette.sim.checkers.engine_invariants import EngineInvariants, Invariant, OnReplicas
+from raclette.sim.checkers.engine_invariants import EngineInvariants, Invariant
 from raclette.sim.checkers.evidence_kept import EvidenceKept
 from raclette.sim.checkers.fair_order import FairOrder
 from raclette.sim.checkers.false_accusations import NoFalseAccusation, NoFalseAccusationAttended, NoHonestBan
@@ -126,7 +125,7 @@ def watch(world: World, checkers: Sequence[RunChecker]) -> None:
     """Register the checkers with `world` as observers and listeners, where they have these hooks."""
     world.observers += [one for one in checkers if getattr(one.observe, "__func__", None) is not Base.observe]
     world.listeners += [checker for checker in checkers if isinstance(checker, Listener)]
-    world.on_boot += [one.booted for one in checkers if isinstance(one, OnReplicas | OnAnswers | Batching | Storage)]
+    world.on_boot += [checker.booted for checker in checkers if hasattr(checker, "booted")]
 
 
 __all__ = [

@@ -14,8 +14,8 @@ from raclette.sim.simulate import SimReport, Simulation
 from raclette.sim.upkeep import running_nodes
 from raclette.sim.world import World
 
-# Ten times the events of an ordinary run.
-EVENTS_AFTER_VIOLATION_MAX = 40_000
+# Events from its start after which a run with a violation is ended: ten times those of an ordinary run.
+FAILED_RUN_EVENTS_MAX = 40_000
 
 
 class ForkCounter:
@@ -61,7 +61,7 @@ def play(schedule: NodeSchedule, tactic: str, sink: Sink | None = None) -> Outco
 def _run(simulation: Simulation) -> SimReport:
     """Run to the end, unless a violation is followed by so many events that the run would time out and hide it."""
     for _ in simulation.steps():
-        if simulation.world.kernel.events > EVENTS_AFTER_VIOLATION_MAX:
+        if simulation.world.kernel.events > FAILED_RUN_EVENTS_MAX:
             violated = (checker.name for checker in simulation.checkers if checker.violations)
             if not all(map(is_omitted, violated)):
                 return simulation.report()
