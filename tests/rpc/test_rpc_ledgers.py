@@ -1,6 +1,7 @@
 """Tests of JSON-RPC on the coins and poll ledgers: applicable methods work, and the others give a clear error."""
 
 from collections.abc import Iterator
+from dataclasses import replace
 from json import loads
 from typing import Any
 
@@ -17,6 +18,8 @@ from raclette.rpc.errors import refusal
 from raclette.rpc.render import plain
 
 WHO = "0x" + sample_key(0).address.hex()
+# The state keys of this election are as long as an address.
+NAME_OF_19 = b"nineteen-characters"
 GENESIS = {
     name: Genesis(
         "pbft",
@@ -121,3 +124,19 @@ def test_lone_surrogates_are_replaced_in_results_and_errors() -> None:
     assert told["result"] == {"lines": ["lovely", "?"], "?": "Zo\u00eb"}
     refused = loads(failure(1, refusal(Refused("taken", "\ud800 is somebody's"))))
     assert refused["error"]["message"] == "? is somebody's"
+
+
+@pytest.fixture
+def election_at_an_address() -> Iterator[World]:
+    election = {"id": NAME_OF_19.decode(), "question": "?", "choices": ["a", "b"], "voters": [WHO], "closes": 9}
+    parameters = {"elections": [election | {"organiser": WHO}]}
+    yield from serve(backend=FakeBackend(replace(GENESIS["poll"], ledger_parameters=parameters)))
+
+
+@pytest.mark.parametrize("prefix", [b"\x08", b"\x09"], ids=["election", "tally"])
+def test_key_of_an_election_is_not_read_as_an_account(election_at_an_address: World, prefix: bytes) -> None:
+    world, key = election_at_an_address, "0x" + (prefix + NAME_OF_19).hex()
+    for method in ("eth_getBalance", "eth_getTransactionCount"):
+        assert [call(world, method, key, block) for block in ("latest", "pending")] == ["0x0", "0x0"]
+    assert call(world, "eth_getCode", key, "latest") == "0x"
+    assert error(world, "eth_getProof", key, [], "latest").startswith(f"{key} is the state key of another record")

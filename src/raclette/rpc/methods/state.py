@@ -5,6 +5,7 @@ from typing import Any, NamedTuple
 
 from raclette.chain.header import EMPTY_ROOT, Header
 from raclette.chain.ledger import StateReader
+from raclette.chain.storage_keys import is_account
 from raclette.chain.trie.proof import verify_proof
 from raclette.ledgers.bank.account import EMPTY_CODE_HASH
 from raclette.ledgers.permissions import PERMISSIONS
@@ -113,6 +114,8 @@ async def proof(context: Context, address: bytes, slots: list[Slot], ref: BlockR
     if nodes is None:
         raise state_not_kept(context.view, header)
     record = verify_proof(header.state_root, keccak256(address), nodes)
+    if record is not None and not is_account(record):
+        raise server_error(f"{hex_data(address)} is the state key of another record, such as an election; no account")
     fields = (b"", b"", EMPTY_ROOT, EMPTY_CODE_HASH) if record is None else _account_fields(record)
     nonce, amount, storage_hash, code_hash = fields
     proofs: list[list[bytes]] | None = [[]] * len(slots)
