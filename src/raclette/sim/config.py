@@ -153,6 +153,11 @@ class SimConfig:
     usage: Usage = NO_USAGE
 
     @property
+    def honest(self) -> list[int]:
+        """The nodes that do not lie."""
+        return [node for node in range(self.nodes) if node not in self.liars]
+
+    @property
     def joins(self) -> list[Join]:
         """The faults in which a node joins."""
         return [fault for fault in self.faults if isinstance(fault, Join)]

@@ -74,6 +74,10 @@ def swapped(*swaps: Swap, memos: tuple[Callable[[], None], ...] = MEMOS) -> Iter
         _call_all(memos)
 
 
+def do_nothing(*_: object) -> None:
+    """Replace a method that checks or acts."""
+
+
 def without_self_checks() -> AbstractContextManager[None]:
     """Let nodes carry out any effects inside the context, so that a planted bug shows its consequences."""
     return swapped(*(Swap(SelfChecks, name, lambda checks, effects: None) for name in ("check", "check_flushed")))

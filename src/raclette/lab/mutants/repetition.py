@@ -1,7 +1,7 @@
 """Bugs by which progress depends on a message that is sent once (`spec/repetition.md`)."""
 
 from raclette.lab.mutants.contract import Mutant
-from raclette.lab.mutants.planting import PROGRESS, Swap, mutant
+from raclette.lab.mutants.planting import PROGRESS, Swap, do_nothing, mutant
 from raclette.node import wire
 from raclette.node.consensus.consensus_relay import ConsensusRelay
 from raclette.node.consensus.vote_relay import VoteRelay
@@ -11,10 +11,6 @@ from raclette.node.sync_handler import SyncHandler
 from raclette.protocols.terms import TermsEngine
 
 _clear_doubts = TransactionHandler._clear_doubts
-
-
-def _nothing(*_: object) -> None:
-    return None
 
 
 def _repeat_to_validators(self: SyncHandler) -> None:
@@ -34,18 +30,18 @@ def _bug(id: str, protocol: str, rule: str, title: str, *swaps: Swap, test: str 
     return mutant(id, protocol, title, source=source, invariants=PROGRESS, swaps=swaps, test=test)
 
 
-_NO_ANSWER = Swap(TermsEngine, "_hand_over_again", _nothing)
+_NO_ANSWER = Swap(TermsEngine, "_hand_over_again", do_nothing)
 
 # fmt: off
 MUTANTS: tuple[Mutant, ...] = (
     _bug("R90", "pbft", "REP-2", "status and handover are sent once: frames lost at a border halt the chain",
-         Swap(SyncHandler, "_repeat", _nothing), _NO_ANSWER),
+         Swap(SyncHandler, "_repeat", do_nothing), _NO_ANSWER),
     _bug("R91", "pbft", "REP-2", "only validators get the repeated status: a follower misses the last block",
          Swap(SyncHandler, "_repeat", _repeat_to_validators)),
     _bug("R92", "pbft", "REP-3", "a link report is sent once",
-         Swap(VoteRelay, "repeated_report", _nothing)),
+         Swap(VoteRelay, "repeated_report", do_nothing)),
     _bug("R93", "ballot", "REP-4", "a vote crosses a node without a vote only once",
-         Swap(ConsensusRelay, "repeat", _nothing)),
+         Swap(ConsensusRelay, "repeat", do_nothing)),
     _bug("R94", "nakamoto", "REP-5", "an accepted transaction is dropped while a reorganisation has undone its funding",
          Swap(TransactionHandler, "_clear_doubts", _drop_promises_too),
          test="test_accepted_transaction_returns_when_its_funding_is_mined_again"),

@@ -3,16 +3,12 @@
 from raclette.chain.header import Header
 from raclette.engine.contract import Lookup
 from raclette.lab.mutants.contract import Mutant
-from raclette.lab.mutants.planting import PROGRESS, Swap, mutant
+from raclette.lab.mutants.planting import PROGRESS, Swap, do_nothing, mutant
 from raclette.node.sync.header_download import HeaderCheck, HeaderDownload
 from raclette.node.sync.peers import SyncPeer
 from raclette.node.sync.queue import BlockQueue
 
 _admits, _release = HeaderCheck._admits, HeaderCheck._release
-
-
-def _nothing(*_: object) -> None:
-    return None
 
 
 def _admits_certified(
@@ -33,9 +29,9 @@ def _bug(id: str, protocol: str, rule: str, title: str, *swaps: Swap) -> Mutant:
 # fmt: off
 MUTANTS: tuple[Mutant, ...] = (
     _bug("R100", "mysticeti", "TERM-36", "sync stops for good at a final block without a certificate of its own",
-         Swap(HeaderCheck, "_admits", _admits_certified), Swap(BlockQueue, "prove", _nothing)),
+         Swap(HeaderCheck, "_admits", _admits_certified), Swap(BlockQueue, "prove", do_nothing)),
     _bug("R101", "mysticeti", "TERM-37", "sync asks again at once after an answer that brought nothing",
-         Swap(SyncPeer, "pause", _nothing), Swap(SyncPeer, "fell_short", _nothing)),
+         Swap(SyncPeer, "pause", do_nothing), Swap(SyncPeer, "fell_short", do_nothing)),
     _bug("R102", "pbft", "TERM-36", "a certificate also proves the headers that follow it in the answer",
          Swap(HeaderCheck, "_release", _release_whole_answer)),
 )

@@ -23,22 +23,18 @@ _SKIPPED = (6 * MINUTE, 11 * MINUTE, 4 * HOUR, 25 * HOUR, 8 * 24 * HOUR)
 _AWAY = (16 * SECOND, 31 * SECOND, 61 * SECOND)
 
 
-def _honest(config: SimConfig) -> list[int]:
-    return [node for node in range(config.nodes) if node not in config.liars]
-
-
 def _with(config: SimConfig, *faults: Fault) -> SimConfig:
     return replace(config, faults=(*config.faults, *faults))
 
 
 def _add_lost_frames(config: SimConfig, random: Random) -> SimConfig:
     """Let a node miss the last border, or the last block."""
-    node, lasting = random.choice(_honest(config)), random.between(1_000, 4_000) * MILLISECOND
+    node, lasting = random.choice(config.honest), random.between(1_000, 4_000) * MILLISECOND
     if config.changes and random.chance(2, 3):
         change = config.changes[-1]
         node = random.choice((node, *change.add))
         return _with(config, LoseFrames(change.at, node, lasting, from_border=True))
-    followers = [node for node in _honest(config) if node not in _last_voters(config)]
+    followers = [node for node in config.honest if node not in _last_voters(config)]
     last = max(config.workload.times(config.seed), default=0)
     # Until all else is over: a later block or reconnect would tell the node what it has missed.
     quiet = max(last, config.duration, quiet_from(config.faults), *(change.at for change in config.changes))
@@ -124,19 +120,19 @@ def _add_core(config: SimConfig, random: Random) -> SimConfig:
     """Leave as many nodes broken for ever as the others can do without, and stop the clients."""
     if any(change.reset for change in config.changes):
         # Operators must reach every node that is not lost, to find the highest final block.
-        return replace(config, core=tuple(_honest(config)))
+        return replace(config, core=tuple(config.honest))
     if random.chance(1, 3) and (bridged := _bridged(config, random)) is not None:
         return replace(bridged, core=tuple(range(config.nodes)))
     absent: list[int] = []
     faults: list[Fault] = []
-    for node in random.sample(_honest(config), len(_honest(config))):
+    for node in random.sample(config.honest, len(config.honest)):
         if random.chance(2, 3) and _can_do_without(config, [*absent, node]):
             absent.append(node)
             # A miner that is cut off would finalise a chain of its own.
             fate = _down if find_protocol(config.protocol).seals else random.choice(_FATES)
             others = [other for other in range(config.nodes) if other != node]
             faults += fate(random.below(config.duration), node, others, random)
-    core = tuple(node for node in _honest(config) if node not in absent)
+    core = tuple(node for node in config.honest if node not in absent)
     return replace(_with(config, *faults), core=core)
 
 

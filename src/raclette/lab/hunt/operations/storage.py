@@ -71,13 +71,9 @@ def _keep_min(config: SimConfig) -> int:
     return next((setting.value for setting in config.settings if setting.name == _WINDOWS + "keep_min"), 0)
 
 
-def _honest(config: SimConfig) -> list[int]:
-    return [node for node in range(config.nodes) if node not in config.liars]
-
-
 def _add_pruning(config: SimConfig, random: Random) -> SimConfig:
     """Let some nodes or all prune, and crash one as a step follows a block."""
-    least, honest, times = _keep_min(config), _honest(config), config.workload.times(config.seed)
+    least, honest, times = _keep_min(config), config.honest, config.workload.times(config.seed)
     if not least or random.chance(1, 4):
         return config
     pruning = random.sample(honest, random.choice((1, len(honest) - 1, len(honest) - 1, len(honest))) or 1)
@@ -103,7 +99,7 @@ def _with_join(config: SimConfig, random: Random, *, snapshot: bool, trust: bool
     """Let a node stay away from the start or from a later time, and join while blocks come or after the last."""
     if not _keep_min(config):
         return config
-    honest, end = _honest(config), config.workload.end(config.seed)
+    honest, end = config.honest, config.workload.end(config.seed)
     at = random.choice((0, random.below(end // 2)))
     back = random.choice((random.between(end // 2, end), end + SECOND))
     # Mostly a node without which the chain surely grows.
