@@ -17,7 +17,7 @@ from raclette.protocols.terms import Border
 from raclette.sim.host import Host
 from raclette.sim.kernel import Kind
 from raclette.sim.upkeep import stored_resets
-from raclette.sim.validator_changes import PlannedTerm
+from raclette.sim.validator_changes import PlannedTerm, ValidatorChange
 from raclette.sim.world import World
 
 # Interval at which operators look for a node on which a due reset can be made.
@@ -44,7 +44,7 @@ class Resets:
         self.plan = plan
         self.made: list[MadeReset] = []
         self.mistakes: list[tuple[int, str]] = []
-        self._places = [place for place, term in enumerate(plan) if term.reset]
+        self._places = [place for place, term in enumerate(plan) if term.change.reset]
         # By node: how many of the resets it has as files.
         self._files: dict[int, int] = {}
         self._highest = 0
@@ -90,9 +90,9 @@ class Resets:
                 self.mistakes.append((index, f"a reset {what} is accepted"))
                 return
 
-    def _next(self) -> PlannedTerm | None:
+    def _next(self) -> ValidatorChange | None:
         """Return the first reset that is not made."""
-        return self.plan[self._places[len(self.made)]] if len(self.made) < len(self._places) else None
+        return self.plan[self._places[len(self.made)]].change if len(self.made) < len(self._places) else None
 
     def _schedule(self, world: World, delay: int = 1) -> None:
         if wanted := self._next():
@@ -105,17 +105,17 @@ class Resets:
             return
         place = self._places[turn]
         wanted = self.plan[place]
-        border = self._draft(world, wanted, self.plan[place - 1].rules)
+        border = self._draft(world, wanted, self.plan[place - 1].change.rules)
         if border is None:
             self._schedule(world, RETRY_NS)
             return
         self.made.append(MadeReset(place, border))
         world.note(min(wanted.seats), "reset", {"term": border.record.number, "height": border.header.number})
-        for node in wanted.lost:
+        for node in wanted.change.lost:
             world.crash(node, "clean")
-        for node, delay in wanted.late:
+        for node, delay in wanted.change.late:
             world.plan(world.kernel.now + delay, Kind.FAULT, node, 0, self._deliver, (world, node))
-        prompt = set(range(len(world.hosts))) - dict(wanted.late).keys()
+        prompt = set(range(len(world.hosts))) - dict(wanted.change.late).keys()
         self._files.update(dict.fromkeys(prompt, len(self.made)))
         _restart(world, world.hosts)
         self._schedule(world)
@@ -129,7 +129,7 @@ class Resets:
         highest = max(self._highest, *(node.chain.head.number for _, node in nodes))
         for host, node in nodes:
             terms, final = node.view.terms(), node.chain.finalized
-            survives = host.alive and host.index not in wanted.lost
+            survives = host.alive and host.index not in wanted.change.lost
             if terms is None or terms.current.record.rules < rules:
                 continue
             if survives and final.number == highest and not self.has_ended(terms.current.number):

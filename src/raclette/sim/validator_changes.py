@@ -94,43 +94,33 @@ class ValidatorChange:
 
 
 class PlannedTerm(NamedTuple):
-    """A term that is due at `at` (ns), with its `seats` by node number and the `parameters` that change.
+    """The `seats` by node number that a `change` leads to."""
 
-    The other fields are those of its `ValidatorChange`.
-    """
-
-    at: int
     seats: Mapping[int, int]
-    parameters: Mapping[str, Any]
-    rules: int = 0
-    reset: bool = False
-    lost: tuple[int, ...] = ()
-    late: tuple[tuple[int, int], ...] = ()
-    at_block: bool = False
+    change: ValidatorChange = ValidatorChange(0)
 
     def record_after(self, term: Term, ids: Sequence[bytes]) -> TermRecord:
         """Return this term's record, which follows `term`. Raises ConfigError."""
         seats = {ids[node]: weight for node, weight in self.seats.items()}
-        if self.reset:
+        if self.change.reset:
             return term.reset_at(term.base, seats).record
-        return term.successor(seats, self.parameters, self.rules or None)
+        return term.successor(seats, self.change.parameters, self.change.rules or None)
 
 
 def plan_terms(first: Term, ids: Sequence[bytes], changes: Sequence[ValidatorChange], voters: int) -> list[PlannedTerm]:
     """Return term 0 and the term of each change; the first `voters` nodes can vote. Raises ConfigError."""
     if not set(first.record.validators) <= set(ids):
         raise ConfigError("changes: the validators of genesis are not nodes of this run; accepted is their number")
-    plan = [PlannedTerm(0, {ids.index(node_id): weight for node_id, weight in first.record.seats.items()}, {})]
+    plan = [PlannedTerm({ids.index(node_id): weight for node_id, weight in first.record.seats.items()})]
     term = first
     for place, change in enumerate(changes):
         path = f"changes[{place}]"
-        if change.at < plan[-1].at:
+        if change.at < plan[-1].change.at:
             raise ConfigError(f"{path}.at: lies before the change above; accepted are changes in the order of time")
         change.check_reset(len(ids), path)
         seats = change.apply(plan[-1].seats, voters, path)
-        of_reset = change.reset, change.lost, change.late, change.at_block
-        plan.append(PlannedTerm(change.at, seats, change.parameters, change.rules, *of_reset))
-        if lost := [node for planned in plan for node in planned.lost if node in seats]:
+        plan.append(PlannedTerm(seats, change))
+        if lost := [node for planned in plan for node in planned.change.lost if node in seats]:
             raise ConfigError(f"{path}: node {lost[0]} is lost and a validator; remove it with the reset")
         try:
             term = Term(first.protocol, plan[-1].record_after(term, ids), first.base, first.domain)
@@ -161,25 +151,27 @@ class Operators:
         self._world, self._plan, self._signers, self._resets = world, plan, signers, resets
         self._ids = [signer.public_key for signer in signers]
         # The nodes that are lost, or have been validators and are none in the last term.
-        self.removed = {node for term in plan for node in (*term.seats, *term.lost) if node not in plan[-1].seats}
+        self.removed = {
+            node for term in plan for node in (*term.seats, *term.change.lost) if node not in plan[-1].seats
+        }
         resets.start(world)
         if len(plan) > 1:
-            world.plan(plan[1].at, Kind.FAULT, 0, 0, self._look, None)
+            world.plan(plan[1].change.at, Kind.FAULT, 0, 0, self._look, None)
 
     def _look(self, _: None) -> None:
         world, now = self._world, self._world.kernel.now
         known = [(host, terms.current) for host in world.hosts if host.alive and (terms := terms_at(host))]
         pending = [(host, term, wanted) for host, term in known if (wanted := self._next(term))]
         for host, term, wanted in pending:
-            if wanted.reset or self._resets.has_ended(term.number):
+            if wanted.change.reset or self._resets.has_ended(term.number):
                 continue
-            if wanted.at <= now and host.node_id in term.committee.numbers and isinstance(host.node, Node):
+            if wanted.change.at <= now and host.node_id in term.committee.numbers and isinstance(host.node, Node):
                 record = wanted.record_after(term, self._ids)
                 held = [each.approvals for each in host.node.view.proposals() if each.record == record]
                 if not any(host.node_id in each.signers or not term.shortfall(record, each.signers) for each in held):
                     host.request(self._approval(host, host.node, term, record))
         if pending or not all(host.alive for host in world.hosts):
-            due = [term.at for term in self._plan if term.at > now]
+            due = [term.change.at for term in self._plan if term.change.at > now]
             world.plan(min([now + APPROVE_NS, *due]), Kind.FAULT, 0, 0, self._look, None)
 
     def _next(self, term: Term) -> PlannedTerm | None:
@@ -210,7 +202,7 @@ class Operators:
         for host in hosts if len(self._plan) > 1 else ():
             terms = terms_at(host)
             if terms is not None and (wanted := self._next(terms.current)) and isinstance(host.node, Node):
-                if wanted.reset or self._resets.has_ended(terms.current.number):
+                if wanted.change.reset or self._resets.has_ended(terms.current.number):
                     return f"no reset has ended term {terms.current.number} at node {host.index}"
                 lacking = [each.shortfall or "its border is not final" for each in host.node.view.proposals()]
                 why = lacking[0] if lacking else "the node holds no approval"
@@ -223,7 +215,7 @@ class Operators:
 
     def _lacks_idle_block(self, host: Host) -> bool:
         """Return whether the last change asks for frequent idle blocks, and the node's last final block is none."""
-        interval = self._plan[-1].parameters.get("idle_interval_ms", 0)
+        interval = self._plan[-1].change.parameters.get("idle_interval_ms", 0)
         if not 0 < interval <= AWAITED_IDLE_MS or not isinstance(host.node, Node):
             return False
         final = host.node.chain.finalized

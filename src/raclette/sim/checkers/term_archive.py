@@ -13,7 +13,7 @@ from raclette.protocols.terms.record import BORDER, FILLER
 from raclette.sim.checkers.contract import Subject
 
 # Parameters that follow from a record's seats.
-_OF_SEATS = ("validators", "weights", "alternate")
+_OF_SEATS = ("validators", "weights")
 
 
 class TermArchive:
@@ -71,10 +71,13 @@ class TermArchive:
         if place >= len(self._resets.plan):
             return False
         wanted = self._resets.plan[place]
-        parameters = before.parameters | dict(wanted.parameters)
+        parameters = before.parameters | dict(wanted.change.parameters)
         parameters |= {name: value for name, value in record.parameters.items() if name in _OF_SEATS}
         seats = {ids[node]: weight for node, weight in wanted.seats.items()}
-        return (record.seats, record.parameters, record.rules) == (seats, parameters, wanted.rules or before.rules)
+        if max(seats.values()) > 1:
+            parameters.setdefault("alternate", True)  # TERM-9
+        rules = wanted.change.rules or before.rules
+        return (record.seats, record.parameters, record.rules) == (seats, parameters, rules)
 
     def _begin(self, border: Border) -> None:
         """Append the border's term, with the domain of TERM-5."""

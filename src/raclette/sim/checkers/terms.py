@@ -14,7 +14,7 @@ from raclette.sim.checkers.contract import Base, Subject
 from raclette.sim.checkers.term_archive import TermArchive
 from raclette.sim.harness.seats import quorum_of, weigh
 from raclette.sim.host import Host
-from raclette.sim.upkeep import stored_resets
+from raclette.sim.upkeep import running_nodes, stored_resets
 from raclette.sim.world import World
 from raclette.store.contract import Table
 
@@ -34,7 +34,7 @@ class TermsKept(Base):
 
     def look(self, world: World) -> None:
         ids = [host.node_id for host in world.hosts]
-        for host in _running(world):
+        for host, _ in running_nodes(world):
             view = self.view_of(host)
             state = view.terms(), view.finalized.number
             if self._checked.get(host.index) != state:
@@ -49,7 +49,7 @@ class TermsKept(Base):
 
     def finish(self, world: World) -> None:
         self.look(world)
-        for host in _running(world):
+        for host, _ in running_nodes(world):
             view = self.view_of(host)
             for fault in (*self._wrong_signers(view), *self._leftovers(host, view), *self._lost_records(host, view)):
                 self._note(world, host.index, fault)
@@ -103,10 +103,6 @@ class TermsKept(Base):
         has_passed = bool(borders) and borders[0].header.number <= view.finalized.number
         if has_passed and host.store.get(Table.CONSENSUS, TERMS_BEGUN) is None:
             yield "it has passed a border, and earlier releases would still open its database"
-
-
-def _running(world: World) -> list[Host]:
-    return [host for host in world.hosts if host.honest and host.alive]
 
 
 def _essentials(term: Term) -> tuple[object, ...]:

@@ -1,6 +1,6 @@
 """Schedules of the tactic `node-terms`: a seed's run of whole nodes, with validator changes among its faults."""
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import replace
 
 from raclette.lab.hunt.nodes.draw import draw_config
@@ -22,15 +22,25 @@ def draw_changes(protocol: str, seed: int) -> NodeSchedule:
     for at in sorted(random.below(config.duration) for _ in range(random.between(1, CHANGES_MAX))):
         before, seats = seats, _draw_seats(random, config, seats)
         if seats != before:
-            add, remove = sorted(seats.keys() - before.keys()), sorted(before.keys() - seats.keys())
-            changes.append(ValidatorChange(at, tuple(add), tuple(remove), weights=tuple(seats.items())))
+            changes.append(change_between(before, seats, at))
     return NodeSchedule(replace(config, changes=tuple(changes)))
+
+
+def change_between(before: Mapping[int, int], seats: Mapping[int, int], at: int) -> ValidatorChange:
+    """Return the change from the seats `before` to `seats`, due at `at` (ns)."""
+    add, remove = sorted(seats.keys() - before.keys()), sorted(before.keys() - seats.keys())
+    return ValidatorChange(at, tuple(add), tuple(remove), weights=tuple(seats.items()))
+
+
+def any_seats(random: Random, nodes: Sequence[int]) -> dict[int, int]:
+    """Draw some of these nodes, with weights."""
+    members = sorted(random.sample(nodes, random.between(1, len(nodes))))
+    return {node: random.choice((1, 1, 1, 2)) for node in members}
 
 
 def _draw_seats(random: Random, config: SimConfig, before: Mapping[int, int]) -> dict[int, int]:
     """Draw honest validators. Byzantine ones stay while they are tolerated; they never approve, so none can join."""
     honest = [node for node in range(config.nodes - config.observers) if node not in config.liars]
-    members = sorted(random.sample(honest, random.between(1, len(honest))))
-    seats = {node: random.choice((1, 1, 1, 2)) for node in members}
+    seats = any_seats(random, honest)
     kept = seats | {node: 1 for node in before if node in config.liars}
     return seats if too_many_in_terms(config.protocol, config.liars, [kept]) else kept

@@ -57,7 +57,7 @@ class NodeSchedule(Schedule):
         return NodeSchedule(replace(self.config, faults=faults, liars=liars), kept_errors)
 
     def simpler(self) -> Iterator["NodeSchedule"]:
-        return (schedule for schedule in self._with_less() if _is_valid(schedule.config))
+        return (schedule for schedule in self._with_less() if is_valid(schedule.config))
 
     def _with_less(self) -> Iterator["NodeSchedule"]:
         config, load = self.config, self.config.workload
@@ -185,8 +185,8 @@ class NodeSchedule(Schedule):
         return cls(config, _read_errors(values.get("engine_errors", []), config.nodes, f"{path}.engine_errors"))
 
 
-def _is_valid(config: SimConfig) -> bool:
-    """Return whether the run can start; a count of `validators` needs its nodes, and weights need that count."""
+def is_valid(config: SimConfig) -> bool:
+    """Return whether the run can start; its protocol may refuse the parameters together with the validators."""
     try:
         cautions(config)
     except ConfigError:

@@ -1,18 +1,18 @@
 """The uses `lost frames`, `outages` and `core`: faults after which no reconnect or new transaction ends a halt."""
 
-from collections.abc import Callable, Collection, Mapping
+from collections.abc import Callable, Collection
 from dataclasses import replace
 from itertools import combinations, pairwise
 
 from raclette.lab.hunt.nodes.draw import is_joined
 from raclette.lab.hunt.operations.use import Use
-from raclette.lab.hunt.operations.validators import founders
+from raclette.lab.hunt.operations.validators import seats_by_term
 from raclette.lab.tolerance import too_many, too_many_in_terms
 from raclette.primitives.randomness import Random
 from raclette.primitives.units import HOUR, MILLISECOND, MINUTE, SECOND
 from raclette.protocols import find_protocol
 from raclette.protocols.terms import has_terms
-from raclette.sim.config import SimConfig, planned_terms
+from raclette.sim.config import SimConfig
 from raclette.sim.faults import Crash, CutLink, Fault, Impair, LoseFrames, SkipTime, quiet_from
 from raclette.sim.harness.slots import slots_of
 from raclette.sim.network import MILLION
@@ -42,7 +42,11 @@ def _add_lost_frames(config: SimConfig, random: Random) -> SimConfig:
 
 
 def _last_voters(config: SimConfig) -> Collection[int]:
-    return _seats(config)[-1] if has_terms(find_protocol(config.protocol)) else range(config.nodes - config.observers)
+    return (
+        seats_by_term(config)[-1]
+        if has_terms(find_protocol(config.protocol))
+        else range(config.nodes - config.observers)
+    )
 
 
 def _add_outage(config: SimConfig, random: Random) -> SimConfig:
@@ -80,18 +84,13 @@ def _half_connected(at: int, node: int, others: list[int], random: Random) -> li
 _FATES: tuple[Callable[[int, int, list[int], Random], list[Fault]], ...] = (_down, _deaf, _mute, _half_connected)
 
 
-def _seats(config: SimConfig) -> list[Mapping[int, int]]:
-    """Return the seats of each planned term."""
-    return [term.seats for term in planned_terms(config)] or [founders(config)]
-
-
 def _can_do_without(config: SimConfig, absent: Collection[int]) -> bool:
     """Return whether the other nodes are connected, and have a quorum and the newcomers of each term."""
     faulty, protocol, nodes = {*absent, *config.liars}, find_protocol(config.protocol), config.nodes
     if nodes - len(faulty) < 2 or not is_joined(config.topology, config.degree, nodes, config.seed, faulty):
         return False
     if has_terms(protocol):
-        seats = _seats(config)
+        seats = seats_by_term(config)
         joining = {node for before, after in pairwise(seats) for node in after if node not in before}
         return joining.isdisjoint(absent) and not too_many_in_terms(config.protocol, faulty, seats)
     power = config.balances[:nodes] if protocol.enrolls else config.hash_shares
@@ -102,7 +101,7 @@ def _bridged(config: SimConfig, random: Random) -> SimConfig | None:
     """Link the nodes only through one, which loses frames for a while. None if no node can relay."""
     protocol, bridges = find_protocol(config.protocol), []
     if has_terms(protocol):
-        bridges = [node for node in range(config.nodes) if all(node in seats for seats in _seats(config))]
+        bridges = [node for node in range(config.nodes) if all(node in seats for seats in seats_by_term(config))]
     elif protocol.seals and protocol.enrolls:
         # Votes go by gossip, also across a node that has none.
         config, bridges = replace(config, observers=1), [config.nodes - 1]

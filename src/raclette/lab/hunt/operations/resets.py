@@ -3,8 +3,9 @@
 from collections.abc import Collection
 from dataclasses import replace
 
+from raclette.lab.hunt.nodes.changes import change_between
 from raclette.lab.hunt.operations.use import Use
-from raclette.lab.hunt.operations.validators import NEXT_SEATS, Seats, founders, if_valid, with_aftermath
+from raclette.lab.hunt.operations.validators import NEXT_SEATS, seats_by_term, with_aftermath, with_change
 from raclette.primitives.randomness import Random
 from raclette.primitives.units import MILLISECOND, SECOND
 from raclette.protocols import find_protocol
@@ -28,20 +29,12 @@ def _add_resets(config: SimConfig, random: Random) -> SimConfig:
     if random.chance(1, 3):
         config = _with_reset(config, random, config.changes[-1].at + _draw_gap(random))
     if random.chance(1, 3):
-        change = _draw_change(config, random, config.changes[-1].at + _draw_gap(random), ())
-        config = if_valid(replace(config, changes=(*config.changes, change)), config)
+        config = with_change(config, _draw_change(config, random, config.changes[-1].at + _draw_gap(random), ()))
     return with_aftermath(config, random)
 
 
 def _draw_gap(random: Random) -> int:
     return random.below(random.choice((20, 300, 1_500)) * MILLISECOND)
-
-
-def _seats_by_term(config: SimConfig) -> list[Seats]:
-    terms: list[Seats] = [founders(config)]
-    for change in config.changes:
-        terms.append(change.apply(terms[-1], config.nodes - config.observers, "changes"))
-    return terms
 
 
 def _remaining(config: SimConfig) -> list[int]:
@@ -52,11 +45,9 @@ def _remaining(config: SimConfig) -> list[int]:
 
 def _draw_change(config: SimConfig, random: Random, at: int, lost: Collection[int]) -> ValidatorChange:
     """Draw a change to honest validators, none of which is `lost`."""
-    before, honest = _seats_by_term(config)[-1], [node for node in _remaining(config) if node not in lost]
+    before, honest = seats_by_term(config)[-1], [node for node in _remaining(config) if node not in lost]
     kept = {node: weight for node, weight in before.items() if node in honest} or {honest[0]: 1}
-    seats = random.choice(NEXT_SEATS)(random, kept, honest)
-    add, remove = sorted(seats.keys() - before.keys()), sorted(before.keys() - seats.keys())
-    return ValidatorChange(at, tuple(add), tuple(remove), weights=tuple(seats.items()))
+    return change_between(before, random.choice(NEXT_SEATS)(random, kept, honest), at)
 
 
 def _can_go_on(config: SimConfig, survivors: list[int]) -> bool:
@@ -64,7 +55,7 @@ def _can_go_on(config: SimConfig, survivors: list[int]) -> bool:
     lies = find_protocol(config.protocol).parameters.bears_liars
     return any(
         sum(seats.get(node, 0) for node in survivors) >= quorum_of(sum(seats.values()), lies=lies)
-        for seats in _seats_by_term(config)
+        for seats in seats_by_term(config)
     )
 
 

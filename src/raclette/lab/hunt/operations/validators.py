@@ -3,15 +3,16 @@
 from collections.abc import Callable, Mapping
 from dataclasses import replace
 
+from raclette.lab.hunt.nodes.changes import any_seats, change_between
 from raclette.lab.hunt.nodes.faults import MODES
+from raclette.lab.hunt.nodes.schedule import is_valid
 from raclette.lab.hunt.operations.use import Use
 from raclette.lab.tolerance import too_many_in_terms
-from raclette.primitives.errors import ConfigError
 from raclette.primitives.randomness import Random
 from raclette.primitives.units import SECOND
 from raclette.protocols import find_protocol
 from raclette.protocols.terms import has_terms
-from raclette.sim.config import SimConfig, cautions, planned_terms
+from raclette.sim.config import SimConfig
 from raclette.sim.faults import Crash, quiet_from
 from raclette.sim.harness.adapter import find_adapter
 from raclette.sim.validator_changes import AWAITED_IDLE_MS, ValidatorChange
@@ -28,6 +29,14 @@ def founders(config: SimConfig) -> dict[int, int]:
     return dict(enumerate(config.parameters.get("weights") or (1,) * count))
 
 
+def seats_by_term(config: SimConfig) -> list[Seats]:
+    """Return the seats of genesis and after each change, also while the changes are no valid plan yet."""
+    terms: list[Seats] = [founders(config)]
+    for change in config.changes:
+        terms.append(change.apply(terms[-1], config.nodes - config.observers, "changes"))
+    return terms
+
+
 def _add_few_validators(config: SimConfig, random: Random) -> SimConfig:
     """Leave one to three validators, which tolerate no Byzantine one. The other nodes follow, and may be added."""
     if not has_terms(find_protocol(config.protocol)):
@@ -36,7 +45,8 @@ def _add_few_validators(config: SimConfig, random: Random) -> SimConfig:
     parameters = {**config.parameters, "validators": count}
     if "weights" in parameters:
         parameters["weights"] = parameters["weights"][:count]
-    return if_valid(replace(config, parameters=parameters, liars={}), config)
+    few = replace(config, parameters=parameters, liars={})
+    return few if is_valid(few) else config
 
 
 def _one_more(random: Random, before: Seats, honest: list[int]) -> Seats:
@@ -54,11 +64,6 @@ def _all_new(random: Random, before: Seats, honest: list[int]) -> Seats:
     return dict.fromkeys(sorted(random.sample(others, random.between(1, len(others)))), 1)
 
 
-def _any_set(random: Random, before: Seats, honest: list[int]) -> Seats:
-    members = sorted(random.sample(honest, random.between(1, len(honest))))
-    return {node: random.choice((1, 1, 1, 2)) for node in members}
-
-
 def _same_set(random: Random, before: Seats, honest: list[int]) -> Seats:
     return before
 
@@ -68,7 +73,7 @@ NEXT_SEATS: tuple[Callable[[Random, Seats, list[int]], Seats], ...] = (
     _one_more,
     _one_less,
     _all_new,
-    _any_set,
+    lambda random, before, honest: any_seats(random, honest),
     _same_set,
 )
 
@@ -97,11 +102,15 @@ def _add_changes(config: SimConfig, random: Random) -> SimConfig:
         parameters = {}
         if seats == before or random.chance(1, 3):
             parameters = find_adapter(config.protocol).draw_node_parameters(random, plain=random.chance(1, 2))
-        add, remove = sorted(seats.keys() - before.keys()), sorted(before.keys() - seats.keys())
-        change = ValidatorChange(at, tuple(add), tuple(remove), weights=tuple(seats.items()), parameters=parameters)
-        config = if_valid(replace(config, changes=(*config.changes, change)), config)
-        before = planned_terms(config)[-1].seats if config.changes else before
+        config = with_change(config, replace(change_between(before, seats, at), parameters=parameters))
+        before = seats_by_term(config)[-1]
     return with_aftermath(config, random) if config.changes else config
+
+
+def with_change(config: SimConfig, change: ValidatorChange) -> SimConfig:
+    """Add the change, unless the protocol refuses its parameters together with its validators."""
+    changed = replace(config, changes=(*config.changes, change))
+    return changed if is_valid(changed) else config
 
 
 def with_aftermath(config: SimConfig, random: Random) -> SimConfig:
@@ -126,15 +135,6 @@ def _add_idle_term(config: SimConfig, random: Random) -> SimConfig:
     *earlier, last = config.changes
     last = replace(last, parameters={**last.parameters, "idle_interval_ms": AWAITED_IDLE_MS})
     return replace(config, changes=(*earlier, last))
-
-
-def if_valid(config: SimConfig, otherwise: SimConfig) -> SimConfig:
-    """Return `config`, unless the protocol refuses its parameters together with its validators."""
-    try:
-        cautions(config)
-    except ConfigError:
-        return otherwise
-    return config
 
 
 FEW_VALIDATORS = Use("few validators", _add_few_validators, one_in=4)
