@@ -112,6 +112,17 @@ def test_page_names_the_group_of_every_method():
     assert shown == {name: group_of(name) for name in METHODS}, "list a new method in rpc/groups.py or on the page"
 
 
+def test_clients_need_more_than_a_public_node_only_where_the_page_says_so():
+    source = Path(__file__).parents[2] / "src" / "raclette"
+    files = [file for package in ("wallet", "cli", "deploy") for file in (source / package).rglob("*.py")]
+    private = {name for name in METHODS if group_of(name) not in ("read", "send")}
+    users = {file.stem for file in files if private & set(re.findall(r'"(\w+)"', file.read_text("utf-8")))}
+    of_the_page = {"trace", "proven_client", "inspection", "mining", "rpc_retries", "db", "signing", "recipients"}
+    # The first starts its own nodes, and the second does without the answer.
+    others = {"up", "transaction"}
+    assert users == of_the_page | others, "name the command in public-rpc.md, or move the method to `read`"
+
+
 def test_unknown_group_is_refused_with_the_known_ones(monkeypatch):
     monkeypatch.setenv("RACLETTE_RPC__METHODS", "read,eth")
     with pytest.raises(ConfigError, match=r"RACLETTE_RPC__METHODS.*'eth'.*read.*send.*trace.*admin"):
