@@ -29,12 +29,12 @@ OWNER, CONTRACT, EMPTY = ("0x" + digit * 40 for digit in "abc")
 CODE = "0x5f545f5260205ff3"
 
 
-def geth_dump(balance=16, owner=OWNER):
+def geth_dump(balance=16, owner=OWNER, bare_slots=None):
     accounts, trie = {}, HexaryTrie({})
     for address, nonce, wei, code, slots in (
         (owner, 3, balance, b"", {}),
         (CONTRACT, 0, 5, bytes.fromhex(CODE[2:]), {0: 0x10, 7: 0x8000}),
-        (EMPTY, 0, 0, b"", {}),
+        (EMPTY, 0, 0, b"", bare_slots or {}),
     ):
         storage, key = HexaryTrie({}), keccak(hexstr=address)
         for slot, word in slots.items():
@@ -43,7 +43,9 @@ def geth_dump(balance=16, owner=OWNER):
         entry = {"balance": str(wei), "nonce": nonce, "root": "0x" + storage.root_hash.hex()}
         entry |= {"codeHash": "0x" + keccak(code).hex(), "address": address, "key": "0x" + key.hex()}
         if code:
-            entry |= {"code": CODE, "storage": {f"0x{slot:064x}": f"{word:x}" for slot, word in slots.items()}}
+            entry["code"] = CODE
+        if slots:
+            entry["storage"] = {f"0x{slot:064x}": f"{word:x}" for slot, word in slots.items()}
         accounts[address] = entry
     return {"root": trie.root_hash.hex(), "accounts": accounts}
 
@@ -131,6 +133,20 @@ def test_anvil_state_matches_the_root_of_its_last_block(text):
     found = accounts_listed(text)
     assert dict(found.items)["0x5fbdb2315678afecb367f032d93f642f64180aa3"]["code"] == CODE
     assert found.summary[-1].startswith("the accounts match the state root 0x3040e297a4")
+
+
+def test_storage_without_code_and_nonce_is_verified_and_then_omitted():
+    dump = geth_dump(bare_slots={1: 7})
+    genesis = {
+        "config": {"chainId": 5},
+        "alloc": {EMPTY: {"balance": "0", "nonce": "0x00", "storage": {"0x01": "0x07"}}},
+    }
+    for found in map(accounts_listed, map(json.dumps, (dump, genesis))):
+        assert "storage" not in dict(found.items)[EMPTY]
+        assert any("storage is omitted" in line and EMPTY in line for line in found.summary)
+    dump["accounts"][EMPTY]["storage"] = {f"0x{1:064x}": "8"}
+    with pytest.raises(ConfigError, match=f"the storage of {EMPTY} differs"):
+        accounts_listed(json.dumps(dump))
 
 
 def test_state_without_a_root_says_that_it_is_unverified():

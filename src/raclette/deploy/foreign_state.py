@@ -18,7 +18,7 @@ from raclette.primitives.units import MEBIBYTE
 # Limit of the decompressed text.
 BYTES_MAX = 256 * MEBIBYTE
 # geth stores only the hashes of addresses and slots, unless this option was set when they were written.
-PREIMAGES = "sync a new geth node from block 0 with --syncmode full --cache.preimages, and dump there"
+PREIMAGES = "init and sync a new geth node, both with --cache.preimages, in --syncmode full, and dump there"
 _PACKED = re.compile(r'\s*"?0x[0-9a-fA-F]+"?\s*')
 # Account fields of `geth dump` that are ignored.
 _GETHS = {"root", "codeHash", "address", "key"}

@@ -61,6 +61,8 @@ def imported(found: Any, cap: int | None = None) -> tuple[Accounts, list[str]]:
         notes.append(f"the accounts match the state root 0x{root.hex()}")
     elif "accounts" in found:
         notes.append("it states no state root, so missing accounts or slots cannot be detected")
+    if "accounts" in found or is_foreign:
+        notes += _drop_unreachable_storage(accounts)
     return accounts, notes + _limit_balances(accounts, cap)
 
 
@@ -148,11 +150,15 @@ def _verify(accounts: Accounts, root: bytes, found: Mapping[str, Any]) -> None:
     """Raise ConfigError with the cause unless the state that the ledger builds from `accounts` has this root."""
     # The source may hold more money than the ledger accepts, and empty accounts, which the ledger omits.
     bare = {text: {key: entry[key] for key in _STATE_KEYS if key in entry} for text, entry in accounts.items()}
-    state = make_ledger(CHAIN_ID_DEFAULT).genesis(bare)
+    # The ledger refuses storage without code and nonce, so such accounts have a nonce until the loop below.
+    unreachable = set(_with_unreachable_storage(accounts))
+    state = make_ledger(CHAIN_ID_DEFAULT).genesis(bare | {text: bare[text] | {"nonce": 1} for text in unreachable})
     for owner, (text, entry) in zip(owners_of(accounts), accounts.items(), strict=True):
-        if "balance" in entry:
-            record, balance = state.get(owner) or encode_account(0, 0), quantity(entry["balance"], f"{text}.balance")
-            state[owner] = encode_account(decode_account(record).nonce, balance, record[-2 * (1 + HASH_BYTES) :])
+        if "balance" in entry or text in unreachable:
+            record = state.get(owner) or encode_account(0, 0)
+            nonce = 0 if text in unreachable else decode_account(record).nonce
+            balance = quantity(entry.get("balance", 0), f"{text}.balance")
+            state[owner] = encode_account(nonce, balance, record[-2 * (1 + HASH_BYTES) :])
     if (actual := root_of_state(state)) == root:
         return
     differs = f"the accounts have the state root 0x{actual.hex()}, but the file states 0x{root.hex()}"
@@ -168,6 +174,21 @@ def _verify(accounts: Accounts, root: bytes, found: Mapping[str, Any]) -> None:
         if "root" in stated and _hash(stated["root"], "root") != root_of_mapping(storage):
             raise ConfigError(f"the storage of {text} differs from its root; dump without --nostorage, or {PREIMAGES}")
     raise ConfigError(f"{differs}: the dump is truncated or edited, or geth left accounts out; if so, {PREIMAGES}")
+
+
+def _with_unreachable_storage(accounts: Accounts) -> list[str]:
+    """Return the accounts with storage but neither code nor nonce, which creations before EIP-161 could leave."""
+    without_code = (text for text, entry in accounts.items() if "storage" in entry and "code" not in entry)
+    return [text for text in without_code if not quantity(accounts[text].get("nonce", 0), f"{text}.nonce")]
+
+
+def _drop_unreachable_storage(accounts: Accounts) -> list[str]:
+    """Remove the storage that no code can read, and return a note on it."""
+    found = _with_unreachable_storage(accounts)
+    for text in found:
+        del accounts[text]["storage"]
+    said = "accounts whose storage is omitted, since they have neither code nor a nonce"
+    return [f"{said}: {len(found):,} ({listing(found, 3)})"] if found else []
 
 
 def _limit_balances(accounts: Accounts, cap: int | None) -> list[str]:
