@@ -13,6 +13,7 @@ from typing import NamedTuple
 from raclette.chain.indexing import Index
 from raclette.compiler.machine_code import disable_compiled_code, why_unavailable
 from raclette.live.addresses import parse_host_port, parse_peer
+from raclette.live.compaction import Compaction
 from raclette.live.config import NodeConfigFile, TrackerConfigFile
 from raclette.live.connect_permission import node_admission, tracker_admission
 from raclette.live.disk import DISK, Disk
@@ -233,6 +234,10 @@ async def prepare_process(
         host.finder = finder = ValidatorAddresses(node, transport, signer, store)
         ending.callback(finder.stop)
         host.start_node()
+        if config.node.keep_blocks and disk.is_written and isinstance(store, RocksStore):
+            compaction = Compaction(host, store)
+            ending.push_async_callback(compaction.stop)
+            compaction.start()
         if config.network.share_genesis:
             snapshots = SnapshotServer(node, store, config.node.data_dir)
             ending.push_async_callback(snapshots.stop)

@@ -8,7 +8,7 @@
 """
 
 from collections.abc import Iterator
-from itertools import groupby
+from itertools import groupby, pairwise
 from operator import itemgetter
 from pathlib import Path
 from threading import Lock
@@ -150,6 +150,18 @@ class RocksStore:
             raise self.wrong(error) from error
         if self.sync_saves_counts:
             self.save_counts()
+
+    def key_ranges(self, files: int) -> list[tuple[bytes | None, bytes | None]]:
+        """Return ranges that cover all keys, in each of which about so many `files` begin. None is an open end."""
+        starts = sorted({file["start_key"] for file in self._db.live_files()})
+        return list(pairwise([None, *starts[files::files], None]))
+
+    def compact(self, table: Table, start: bytes | None, stop: bytes | None) -> None:
+        """Rewrite the files of a range without their deleted rows. May run in another thread, but not in `close`."""
+        try:
+            self._tables[table].compact_range(start, stop)
+        except Exception as error:
+            raise self.wrong(error, table) from error
 
     def save_counts(self) -> None:
         """Write the counters for `raclette db stats`, as `sync` and `close` do. Thread-safe."""
