@@ -23,6 +23,13 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has a mempool that is over 90 % full"
           description: "See `raclette docs troubleshooting`."
+      - alert: RacletteBackupOld
+        expr: time() - max(raclette_backup_timestamp_seconds) > 2 * 86400
+        for: 1h
+        labels: {severity: warning}
+        annotations:
+          summary: "No node has been backed up for two days"
+          description: "See `raclette docs backup-and-upgrade`."
   - name: raclette-health-states
     rules:
       - alert: RacletteDamaged

@@ -20,17 +20,20 @@ import pytest
 
 from cli.pages import ROOT, typed
 from cli.shell import Shell
-from raclette.chain.archive import FINALIZED_KEY, GENESIS_KEY, encode_receipts, put_block
+from raclette.chain.archive import FINALIZED_KEY, GENESIS_KEY, Archive, encode_receipts, put_block, read_kept
 from raclette.chain.block import Block
 from raclette.chain.genesis import Genesis
 from raclette.chain.header import Header
+from raclette.chain.pruning import prune_step
 from raclette.chain.receipt import Receipt
 from raclette.chain.storage_keys import code_key, is_code, is_slot, slot_key, with_root
 from raclette.chain.trie.bulk import nodes_of_rows, root_of_nodes, root_of_state
 from raclette.engine.effects import ARCHIVE
 from raclette.exams.store import batch_of
 from raclette.live import backup
+from raclette.live.folder_metadata import last_backup
 from raclette.live.open_database import FILE_KEY, open_origin
+from raclette.live.replaced_backups import Extent, loses_history
 from raclette.live.resets import write_reset
 from raclette.primitives.hashing import keccak256
 from raclette.primitives.rlp import encode_bytes
@@ -307,6 +310,48 @@ def test_commands_replace_no_database_and_no_other_file(shell: Shell) -> None:
     assert "exists and is no backup" in shell.refusal(3, "db", "backup", "data", "genesis.json")
     assert "in the database's folder" in shell.refusal(3, "db", "backup", "data", "data/db/LOCK")
     assert rows_of("data") == before
+
+
+@pytest.mark.parametrize(
+    ("manifest", "said"),
+    [
+        ({"final": 4}, "up to 4, but the database only up to 3"),
+        ({"final": 2}, "another final block 2"),
+        ({"genesis": "0x" + "11" * 32}, "another chain"),
+    ],
+)
+def test_backup_replaces_no_file_that_its_chain_does_not_continue(shell: Shell, manifest: dict, said: str) -> None:
+    rewrite({}, first=0, **manifest)
+    before = Path("chain.backup").read_bytes()
+    assert said in shell.refusal(3, "db", "backup", "data", "chain.backup")
+    assert Path("chain.backup").read_bytes() == before
+    assert last_backup(Path("data/db")) == 0
+
+
+def test_snapshot_replaces_no_later_one(shell: Shell) -> None:
+    manifest = shell("db", "snapshot", "data", "chain.snapshot", "--json").json
+    assert shell("db", "snapshot", "data", "chain.snapshot").code == 0
+    with Path("chain.snapshot").open("wb") as file:
+        write_rows(file, manifest | {"block": 4}, ())
+    assert "up to 4" in shell.refusal(3, "db", "snapshot", "data", "chain.snapshot")
+
+
+def test_backup_of_a_pruned_node_keeps_the_whole_history_once(shell: Shell) -> None:
+    assert shell("db", "backup", "data", "chain.backup", "--json").json["kept"] is None
+    assert last_backup(Path("data/db")) > 0
+    whole = Path("chain.backup").read_bytes()
+    for first, said in ((2, "kept as chain.backup.1-3"), (3, "")):
+        with closing(open_existing("data/db", read_only=False)[0]) as store:
+            prune_step(Archive(store), read_kept(store), first, ())
+        done = shell("db", "backup", "data", "chain.backup")
+        assert (done.code, done.err.strip().rpartition(": ")[2]) == (0, said)
+    assert {file.name: file.read_bytes() for file in Path().glob("chain.backup.*")} == {"chain.backup.1-3": whole}
+
+
+def test_backup_of_a_node_that_joined_by_snapshot_loses_a_pruned_history() -> None:
+    pruned = Extent("", 5_000, 7_047, "")
+    assert loses_history(pruned, Extent("", 7_000, 7_255, ""))
+    assert not loses_history(pruned, Extent("", 90_000, 92_000, ""))
 
 
 def test_full_disk_keeps_the_earlier_backup(shell: Shell, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -41,13 +41,13 @@ def test_promtool_accepts_the_files_and_every_alert_fires_on_its_series_alone(tm
     (tmp_path / "raclette-alerts.yml").write_text(ALERTS)
     output_of(promtool, "check", "config", "prometheus.yml", cwd=tmp_path)
 
-    def case(alert, series):
+    def case(alert, series, minutes=35):
         firing = [{"labels": f'{{alertname="Raclette{alert}"}}', "value": 1}] if alert else []
         query = 'count by (alertname) (ALERTS{alertstate="firing"})'
         return {
             "interval": "1m",
-            "input_series": [{"series": name, "values": f"{value}+0x40"} for name, value in series.items()],
-            "promql_expr_test": [{"expr": query, "eval_time": "35m", "exp_samples": firing}],
+            "input_series": [{"series": name, "values": f"{value}+0x{minutes + 5}"} for name, value in series.items()],
+            "promql_expr_test": [{"expr": query, "eval_time": f"{minutes}m", "exp_samples": firing}],
         }
 
     up, pending = 'up{job="raclette"}', 'raclette_mempool_transactions{state="pending"}'
@@ -55,6 +55,8 @@ def test_promtool_accepts_the_files_and_every_alert_fires_on_its_series_alone(tm
     healthy = {up: 1, pending: 90, "raclette_mempool_transactions_max": 100} | dict.fromkeys(states.values(), 0)
     cases = [case("", healthy), case("Down", {up: 0}), case("NoTargets", {'up{job="other"}': 0})]
     cases += [case("MempoolFull", healthy | {pending: 91})]
+    ours, theirs = (f'raclette_backup_timestamp_seconds{{instance="{name}"}}' for name in "ab")
+    cases += [case("BackupOld", healthy | {ours: 0}, 3000), case("", healthy | {ours: 0, theirs: 86400}, 3000)]
     cases += [case(name.title().replace("-", ""), healthy | {series: 1}) for name, series in states.items()]
     (tmp_path / "cases.yml").write_text(json.dumps({"rule_files": ["raclette-alerts.yml"], "tests": cases}))
     output_of(promtool, "test", "rules", "cases.yml", cwd=tmp_path)

@@ -1,6 +1,6 @@
-"""Metadata file in the data folder that detects a replaced key or database.
+"""Metadata files in the data folder, which detect a replaced key or database, and date the last backup.
 
-It only serves to warn, so a missing, unreadable or unwritable file is ignored.
+They only serve to warn, so a missing, unreadable or unwritable file is ignored.
 """
 
 from contextlib import suppress
@@ -12,6 +12,8 @@ import orjson
 from raclette.store.files import write_file
 
 FILE = "past.json"
+# An empty file in the database's folder, so that a new database has no backup yet.
+BACKUP_FILE = "raclette-backed-up"
 
 
 class FolderMetadata(NamedTuple):
@@ -49,3 +51,17 @@ def write_past(folder: Path, past: FolderMetadata) -> None:
     with suppress(OSError):
         # A running node writes it every few seconds between two events, which must not wait for the disk.
         write_file(folder / FILE, orjson.dumps(said, option=orjson.OPT_INDENT_2), is_durable=False)
+
+
+def note_backup(database: Path) -> None:
+    """Record that a backup of this database has just been completed."""
+    with suppress(OSError):
+        (database / BACKUP_FILE).touch()
+
+
+def last_backup(database: Path) -> int:
+    """Return the time of this database's last backup in seconds since 1970; 0 if none is known."""
+    try:
+        return int((database / BACKUP_FILE).stat().st_mtime)
+    except OSError:
+        return 0

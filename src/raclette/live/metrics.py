@@ -17,6 +17,7 @@ from prometheus_client.metrics_core import Metric
 from prometheus_client.registry import Collector
 
 from raclette.live.addresses import network_of
+from raclette.live.folder_metadata import last_backup
 from raclette.live.host import LiveHost
 from raclette.live.sockets import bind
 from raclette.live.tracker.service import TrackerHost
@@ -111,6 +112,12 @@ class HostCollector(Collector):
             yield role
         if facts.disk_free is not None:
             yield GaugeMetricFamily("raclette_disk_free_bytes", "Free space for the data folder", facts.disk_free)
+        if (folder := self._host.settings.data_dir) is not None:
+            yield GaugeMetricFamily(
+                "raclette_backup_timestamp_seconds",
+                "When `raclette db backup` last copied this database; 0 if never",
+                last_backup(folder / "db"),
+            )
         if facts.clock_offset is not None:
             offset = facts.clock_offset / SECOND
             yield GaugeMetricFamily(

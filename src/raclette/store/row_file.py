@@ -60,15 +60,15 @@ def _frames(manifest: Mapping[str, Any], rows: Iterable[Row]) -> Iterator[bytes]
     yield from (bytes(frame), b"")
 
 
-def kind_of(file: BinaryIO) -> object:
-    """Return the kind that a file's manifest names; "" if that is unreadable, None if it is no file of rows."""
+def manifest_of(file: BinaryIO) -> dict[str, Any] | None:
+    """Return a file's manifest; an empty one if that is unreadable, None if it is no file of rows."""
     if file.read(len(MAGIC)) != MAGIC:
         return None
     file.seek(0)
     try:
-        return RowReader(file, "", "").manifest["kind"]
+        return RowReader(file, "", "").manifest
     except StoreRefused:
-        return ""
+        return {}
 
 
 class RowReader:

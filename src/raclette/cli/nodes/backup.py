@@ -48,12 +48,13 @@ FORGOTTEN = (
 @one_line_errors
 def backup(
     path: Database,
-    file: Annotated[Path, typer.Argument(help="The file to write; an earlier backup there is replaced.")],
+    file: Annotated[Path, typer.Argument(help="The file to write; an older backup there is replaced.")],
     json: bool = Json,
 ) -> None:
     """Write a node's chain and state into one file. The node may keep running.
 
-    The file has no key and no votes. Keep node.key and genesis.json separately.
+    The file has no key and no votes. Keep node.key and genesis.json separately. Exit code 3 if the file is a backup of
+    another chain, or has final blocks that the database lacks. One with older history is kept under a new name.
     """
     with progress_bar() as progress:
         bar = progress.add_task("copying records", total=None)
@@ -65,6 +66,9 @@ def backup(
         print_json(found | {"file": str(file), "bytes": size})
     else:
         console.print(f"wrote {file} ({in_bytes(size)}): {_summary(found)}", markup=False, soft_wrap=True)
+    if found["kept"]:
+        said = f"the earlier backup has blocks below {found['first']:,}, which this node lacks: kept as {found['kept']}"
+        errors.print(said, markup=False, soft_wrap=True)
 
 
 @examples("raclette db restore alice.backup data", "raclette db restore chain.backup data --genesis genesis.json")
@@ -108,7 +112,7 @@ def restore(
 @one_line_errors
 def snapshot(
     path: Database,
-    file: Annotated[Path, typer.Argument(help="The file to write; an earlier snapshot there is replaced.")],
+    file: Annotated[Path, typer.Argument(help="The file to write; an older snapshot there is replaced.")],
     genesis: GenesisFile = None,
     json: bool = Json,
 ) -> None:
@@ -130,7 +134,7 @@ def snapshot(
                 "use `raclette db backup`"
             )
         moment = Moment(chain, store, engine.terms)
-        write_row_file(file, folder, moment.manifest, moment.rows())
+        write_row_file(file, store, moment.manifest, moment.rows())
     size, block = file.stat().st_size, moment.header
     if json:
         print_json(moment.manifest | {"file": str(file), "bytes": size})
