@@ -299,7 +299,7 @@ def assert_bounded(node: Node) -> None:
     sync, gossip = node.sync.stats(), node.gossip._gossip.stats()
     assert sync["requests"] <= 16
     assert sync["fetches"] <= 8
-    assert sync["orphans"] == sync["held"] == 0
+    assert sync["held"] == 0
     assert len(node.blocks._assemblies) <= 2 * ASSEMBLIES_PER_PEER_MAX
     assert all(topic["missing"] <= GossipLimits().missing_peer_max for topic in gossip.values())
     assert not node.blocks.judging

@@ -1,4 +1,4 @@
-"""Tests of chain sync with honest, slow and Byzantine peers: downloads, orphans, penalties and memory bounds."""
+"""Tests of chain sync with honest, slow and Byzantine peers: downloads, fetches, penalties and memory bounds."""
 
 from collections.abc import Container
 from itertools import pairwise
@@ -108,10 +108,6 @@ def test_a_claim_of_a_huge_height_that_delivers_nothing_does_not_stop_us() -> No
         world.tell_status(b"liar")
         assert world.peak.get("requests", 0) < 5, second
     assert world.chain.head.number == 50
-    # Blocks that come by gossip are taken all the while.
-    later = extend(HISTORY[49].header, 1)[0]
-    world.carry(world.sync.orphan(world.now, b"honest", later))
-    assert world.chain.head == later.header
     # The liar is asked less and less.
     assert world.servers[b"liar"].asked < 8
 
@@ -289,26 +285,13 @@ def test_memory_stays_bounded_while_a_long_history_comes() -> None:
     assert world.peak["wanted"] <= 1_100 + HEADERS_PER_REQUEST_MAX
 
 
-def test_an_orphan_brings_its_ancestors() -> None:
+def test_sync_fetches_a_wanted_block_with_its_ancestors() -> None:
     world = World()
     world.serve(b"a", HISTORY[:80], height=0, weight=0, head=b"")
-    orphan = HISTORY[80]
-    world.carry(world.sync.orphan(world.now, b"a", orphan))
+    world.carry(world.sync.fetch(world.now, b"a", HISTORY[79].hash))
     world.run()
-    assert world.chain.head == orphan.header
+    assert world.chain.head == HISTORY[79].header
     assert world.penalties == []
-
-
-def test_orphans_are_bounded_by_count_and_by_peer() -> None:
-    limits = SyncLimits(orphans_max=40, orphans_per_peer=25)
-    world = World(limits=limits)
-    for number in range(200):
-        stray = extend(HISTORY[number].header, 1, salt=b"%d" % number)[0]
-        peer = b"p%d" % (number % 3)
-        world.carry(world.sync.orphan(world.now, peer, stray))
-    stats = world.sync.stats()
-    assert stats["orphans"] <= 40
-    assert stats["fetches"] <= SyncLimits().fetches_max
 
 
 def test_a_wanted_block_on_a_side_branch_is_fetched_from_another_peer_if_need_be() -> None:

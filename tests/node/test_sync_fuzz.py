@@ -12,9 +12,7 @@ MAIN = extend(GENESIS, 120)
 SIDE = extend(MAIN[40].header, 60, salt=b"side")
 BAD = extend(MAIN[60].header, 30, salt=b"bad")
 ALL = MAIN + SIDE + BAD
-LIMITS = SyncLimits(
-    headers_max=64, bodies_ahead_max=8, fetches_max=6, fetches_per_peer=3, orphans_max=10, orphans_per_peer=4, bad_max=4
-)
+LIMITS = SyncLimits(headers_max=64, bodies_ahead_max=8, fetches_max=6, fetches_per_peer=3, bad_max=4)
 
 
 def random_headers(random: Random, request: int) -> Headers:
@@ -66,10 +64,8 @@ def step(world: World, random: Random, requests: list[Ask]) -> None:
         effects = sync.down(now, peer)
     elif kind == 19:
         effects = sync.status(now, peer, block.hash, random.below(10**6), random.below(10**6))
-    elif kind == 20:
+    elif kind in (20, 21):
         effects = sync.fetch(now, peer, random.choice((block.hash, random.bytes(32))))
-    elif kind == 21:
-        effects = sync.orphan(now, peer, block, random.bytes(random.below(5)))
     elif kind == 22:
         effects = sync.failed(now, block.hash, random.choice(("invalid-block", None)))
     else:
@@ -92,7 +88,6 @@ def test_nonsense_never_raises_and_keeps_every_bound() -> None:
             stats = world.sync.stats()
             assert stats["wanted"] <= LIMITS.headers_max + 512
             assert stats["held"] <= LIMITS.headers_max + 512
-            assert stats["orphans"] <= LIMITS.orphans_max
             assert stats["fetches"] <= LIMITS.fetches_max
             assert stats["requests"] <= 5 * LIMITS.requests_per_peer + LIMITS.fetches_max + 1
         imported += len(world.imported)

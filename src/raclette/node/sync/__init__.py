@@ -1,4 +1,4 @@
-"""Headers-first block synchronisation: messages, client, server and orphan pool."""
+"""Headers-first block synchronisation: messages, client and server."""
 
 from raclette.node.sync.effects import Ask, Import, Penalise, SyncEffect
 from raclette.node.sync.limits import SyncLimits

@@ -1,7 +1,7 @@
 """Scheduling of sync's header downloads: which peers to follow, and how far.
 
 One *main download* follows a peer that claims a better head. *Fetches* follow a block (and its ancestors) that the
-engine or an orphan needs, and move to another peer on failure. `HeaderCheck` validates the headers.
+engine needs, and move to another peer on failure. `HeaderCheck` validates the headers.
 
 A main download on a long branch that is still lighter than ours yields to other peers after `turn_headers` and resumes
 later. Fetches start at our head, so far behind they would repeat the main download; they are deferred then.

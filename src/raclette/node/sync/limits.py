@@ -61,7 +61,7 @@ class SyncLimits:
     bytes_ahead_max: int = 64 * MEBIBYTE
     # Body requests under way with one peer: one travels while the next is prepared.
     requests_per_peer: int = 2
-    # Fetches for the engine or an orphan, active or deferred; in total and per peer. A full table drops deferred
+    # Fetches for the engine, active or deferred; in total and per peer. A full table drops deferred
     # fetches of the peers that have most, non-validators first.
     fetches_max: int = 32
     fetches_per_peer: int = 8
@@ -85,7 +85,7 @@ class SyncLimits:
     bytes_like_a_block: int = 8 * KIBIBYTE
     # Times that all peers are asked for a body before its block is given up.
     rounds_max: int = 3
-    # Blocks on unknown parents, their bytes, one peer's share, and how long they are kept.
+    # Without effect, and accepted for earlier programs and replay files: engines keep blocks with unknown parents.
     orphans_max: int = 256
     orphan_bytes_max: int = 32 * MEBIBYTE
     orphans_per_peer: int = 32

@@ -13,20 +13,18 @@ Every method takes `now` (ns) and returns effects in order.
 
 from collections.abc import Callable, Container, Sequence
 
-from raclette.chain.block import Block
 from raclette.chain.roots import ordered_root
 from raclette.engine.contract import ChainView, Engine
 from raclette.engine.effects import SetTimer
 from raclette.node.sync.download_scheduler import PUT_OFF, DownloadScheduler
 from raclette.node.sync.effects import Ask, Import, Penalise
-from raclette.node.sync.header_download import HeaderCheck, HeaderDownload, time_for
+from raclette.node.sync.header_download import HeaderCheck, HeaderDownload
 from raclette.node.sync.limits import SyncLimits
 from raclette.node.sync.messages import HEADERS_PER_REQUEST_MAX, Bodies, GetBodies, Headers
-from raclette.node.sync.orphans import OrphanPool
 from raclette.node.sync.queue import BlockQueue, State, Wanted, as_block
 from raclette.node.sync.requests import LISTEN, Effects, Request, Requests
 from raclette.node.view import SyncProgress
-from raclette.primitives.errors import InvalidHeader, NotYet, PeerFault
+from raclette.primitives.errors import PeerFault
 from raclette.primitives.marks import mark
 from raclette.primitives.randomness import Random
 
@@ -58,7 +56,6 @@ class Sync:
         self._downloads = DownloadScheduler(
             chain, engine, random, total_weight, self.limits, queue=self._queue, requests=self._requests
         )
-        self._orphans = OrphanPool(self.limits)
         self._retry_at: int | None = None
         # Work left in this turn (`BlockQueue.work_of`), and the parents above which more blocks are ready.
         self._room = self.limits.imports_at_once
@@ -131,7 +128,6 @@ class Sync:
             "fetches": len(self._downloads.fetches),
             "put_off": len(self._downloads.put_off),
             "requests": len(self._requests),
-            "orphans": len(self._orphans),
         }
 
     # Peers
@@ -178,15 +174,7 @@ class Sync:
 
     def fetch(self, now: int, peer: bytes, block_hash: bytes) -> Effects:
         """Get this block and its missing ancestors, from `peer` first. Ignored if under way, or beyond the bounds."""
-        self._downloads.fetch(now, peer, self._orphans.root_of(block_hash))
-        return self._turn(now)
-
-    def orphan(self, now: int, peer: bytes, block: Block, certificate: bytes = b"") -> Effects:
-        """Keep a block with an unknown parent and fetch its ancestors."""
-        if self._chain.header(block.parent_hash) is not None:
-            self._import_orphan(now, peer, block, certificate)
-        elif block.hash not in self._queue and self._orphans.add(now, peer, block, certificate):
-            self._downloads.fetch(now, peer, self._orphans.root_of(block.hash))
+        self._downloads.fetch(now, peer, block_hash)
         return self._turn(now)
 
     # Answers
@@ -287,8 +275,6 @@ class Sync:
             self._queue.remove(block_hash)
             self._downloads.fetches.pop(block_hash, None)
         for block_hash in block_hashes:
-            for orphan in self._orphans.take_children(block_hash):
-                self._import_orphan(now, orphan.peer, orphan.block, orphan.certificate)
             self._import_ready(block_hash)
         return self._turn(now)
 
@@ -438,25 +424,6 @@ class Sync:
                 self._out.append(SetTimer(GO_ON, 0))
             mark("imports-paused")
             self._ready[parent_hash] = None
-
-    def _import_orphan(self, now: int, peer: bytes, block: Block, certificate: bytes) -> None:
-        parent = self._chain.header(block.parent_hash)
-        if parent is None or self._chain.header(block.hash) is not None or block.hash in self._queue:
-            return
-        try:
-            if block.number != parent.number + 1:
-                raise InvalidHeader("header-number", f"{block.number} after {parent.number}")
-            time = time_for(self._engine, block.header, certificate, now)
-            self._engine.check_header(block.header, parent, self._chain.header, time)
-            if certificate and self._engine.needs_certificate:
-                self._engine.check_certificate(block.header, certificate)
-        except NotYet:
-            return
-        except PeerFault as fault:
-            self._punish(now, peer, fault.reason)
-            return
-        self._queue.add_whole(block, certificate, peer)
-        self._out.append(Import(block, certificate, peer))
 
     def _punish(self, now: int, peer: bytes, reason: str) -> None:
         """Penalise the peer for an invalid answer, back off and end its downloads."""

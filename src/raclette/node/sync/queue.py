@@ -89,26 +89,13 @@ class BlockQueue:
 
     def add(self, header: Header, certificate: bytes, source: bytes) -> None:
         """Queue a header. An empty body needs no request and does not count in the window."""
-        wanted = self._insert(header, certificate, source)
+        wanted = self._wanted[header.hash] = Wanted(header, certificate, source)
+        self.decided += bool(certificate)
+        self._children.setdefault(header.parent_hash, []).append(header.hash)
         if header.transactions_root == EMPTY_ROOT:
             wanted.state = State.HERE
         else:
             self._todo.append(header.hash)
-
-    def add_whole(self, block: Block, certificate: bytes, source: bytes) -> None:
-        """Add a complete block that is imported at once."""
-        wanted = self._insert(block.header, certificate, source)
-        wanted.body = block.transactions
-        wanted.size = sum(map(len, block.transactions))
-        wanted.state = State.IMPORTING
-        self._bytes += wanted.size
-
-    def _insert(self, header: Header, certificate: bytes, source: bytes) -> Wanted:
-        wanted = Wanted(header, certificate, source)
-        self._wanted[header.hash] = wanted
-        self.decided += bool(certificate)
-        self._children.setdefault(header.parent_hash, []).append(header.hash)
-        return wanted
 
     def certify(self, block_hash: bytes, certificate: bytes) -> None:
         """Keep the certificate of a block that was queued without one."""

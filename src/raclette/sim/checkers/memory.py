@@ -69,7 +69,6 @@ def sync_sizes(node: Node) -> Iterable[Size]:
     yield Size("sync.waiting", kept["waiting"], limits.waiting_max)
     yield Size("sync.bodies", sync._queue._asked, limits.bodies_ahead_max)
     yield Size("sync.fetches", kept["fetches"] + kept["put_off"], limits.fetches_max)
-    yield Size("sync.orphans", kept["orphans"], limits.orphans_max)
 
 
 class MemoryBounds(Base):

@@ -12,7 +12,7 @@ from raclette.node.sync.queue import State
 def left_over(node: Node, liars: Container[bytes] = ()) -> dict[str, int]:
     """Return the non-zero sizes by name, ignoring requests that the `liars` never answered."""
     sync, blocks = node.sync._sync, node.blocks
-    queue, orphans = sync._queue, sync._orphans
+    queue = sync._queue
     sizes = {name: size for name, size in sync.stats().items() if name != "peers"}
     sizes |= {
         "peers followed": int(sync._downloads.main is not None),
@@ -21,8 +21,6 @@ def left_over(node: Node, liars: Container[bytes] = ()) -> dict[str, int]:
         "queue.asked": queue._asked,
         "queue.bytes": queue._bytes,
         "queue.decided": queue.decided,
-        "orphans.bytes": orphans._bytes,
-        "orphans.shares": len(orphans._shares),
         "ready": len(sync._ready),
         "importing": len(node.sync.importing),
         "assemblies": len(blocks._assemblies),

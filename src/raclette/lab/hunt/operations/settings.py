@@ -33,9 +33,6 @@ VALUES: Values = {
     "limits.invalid_max": (1,),
     "limits.trie_nodes_max": (1, 8),
     "sync.bad_max": (1,),
-    "sync.orphans_max": (2, 8),
-    "sync.orphans_per_peer": (1, 2),
-    "sync.orphan_bytes_max": (4_096,),
 }
 # Protocols with terms read no old state; the others weigh votes by it, or return to it in a reorganisation.
 _WITH_TERMS: Values = {"history": (1, 3, HISTORY_ALL)}
