@@ -5,7 +5,7 @@ from itertools import pairwise
 from types import SimpleNamespace
 
 import pytest
-from sync_world import GENESIS, Answer, World, extend
+from sync_world import GENESIS, Answer, World, certify, extend
 from term_cluster import TermCluster
 
 from raclette.chain.block import Block
@@ -63,6 +63,16 @@ def test_sync_fetches_no_block_that_a_peer_swaps_in_the_second_pass() -> None:
     showing.heights = ()
     world.run(seconds=60)
     assert (world.imported, showing.bodies) == ([], 0)
+
+
+def test_sync_keeps_the_certificate_that_a_peer_omits_in_the_second_pass() -> None:
+    world = with_terms()
+    showing = Showing(world, 40)
+    server = world.serve(b"a", BLOCKS, showing)
+    world.run(until=lambda: server.headers == 40)
+    showing.heights = ()
+    world.run(until=lambda: world.sync.highest() == 40)
+    assert world.sync._queue.get(BLOCKS[-1].hash).certificate == certify(BLOCKS[-1].hash)
 
 
 def test_sync_refuses_an_uncertified_child_that_is_numbered_below_a_certified_block() -> None:

@@ -57,6 +57,8 @@ class HeaderDownload:
     # First pass: hashes that end the spans of headers that were weighed and dropped. Second pass: those still to come.
     noted: list[bytes] = field(default_factory=list)
     marks: deque[bytes] = field(default_factory=deque)
+    # The certificate of the last of `marks`: the peer may omit it in the second pass.
+    certificate: bytes = b""
     # What their branch weighs above the fork, and ours from there up to block `weighed`.
     gain: int = 0
     own_gain: int = 0
@@ -283,7 +285,7 @@ class HeaderCheck:
         span = self._limits.headers_max // 2
         ends = (download.held[min(end, count) - 1][0].hash for end in range(span, count + span, span))
         mark("second-pass-of-headers")
-        download.marks = deque((*download.noted, *ends))
+        download.marks, download.certificate = deque((*download.noted, *ends)), download.held[count - 1][1]
         download.noted, download.held, download.released, download.ended = [], [], False, False
         download.tip, download.gain = download.fork, download.fork_gain
 
@@ -297,6 +299,7 @@ class HeaderCheck:
             self._enqueue(download, hashes.index(noted) + 1)
             download.released = not download.marks
             if self._ends_term is not None:
+                self._queue.certify(noted, b"" if download.marks else download.certificate)
                 self._queue.prove(noted)
         if len(download.held) > self._limits.headers_max // 2:
             mark("second-pass-differs")
