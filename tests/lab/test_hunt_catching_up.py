@@ -6,7 +6,7 @@ import pytest
 
 from raclette.lab.hunt.catching_up import draw_late, play
 from raclette.lab.hunt.catching_up import interceptor as between
-from raclette.lab.hunt.catching_up.draw import RETURNS, SEEDS_PER_TURN, TABLE
+from raclette.lab.hunt.catching_up.draw import MEETING_TURNS, RETURNS, SEEDS_PER_TURN, TABLE
 from raclette.lab.hunt.catching_up.faulty_responses import FaultyResponse, ways_of
 from raclette.lab.hunt.catching_up.schedule import ALONE, DOWN, FRESH, KINDS, LateSchedule, Return
 from raclette.lab.hunt.tactics import TURNS, tactic_of
@@ -14,6 +14,7 @@ from raclette.node.gate import _TrueClaims
 from raclette.node.peers import scores
 from raclette.node.sync import download_scheduler
 from raclette.node.sync.machine import Sync
+from raclette.node.sync.peers import SyncPeer
 from raclette.node.sync.queue import BlockQueue
 from raclette.node.sync.serve import make_locator
 from raclette.primitives.errors import ConfigError
@@ -99,6 +100,15 @@ def test_two_parts_of_a_network_find_the_last_block_that_both_have(monkeypatch: 
 def test_a_certificate_of_another_block_must_not_be_kept(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(_TrueClaims, "check", lambda *_: None)
     assert told(FaultyResponse("headers", "crossed"))[0] == "false-certificate"
+
+
+@pytest.mark.slow
+def test_meetings_survive_the_replay_file_and_find_a_missing_back_off(monkeypatch: pytest.MonkeyPatch) -> None:
+    schedule = draw_late("pbft", MEETING_TURNS[0])
+    assert LateSchedule.from_json("pbft", json.loads(json.dumps(schedule.to_json())), "") == schedule
+    assert play(schedule, "catching-up").checkers == ()
+    monkeypatch.setattr(SyncPeer, "failed", lambda *_: None)
+    assert play(schedule, "catching-up").checkers == ("sync-back-off",)
 
 
 def test_a_replay_that_names_no_answer_is_refused() -> None:

@@ -20,6 +20,7 @@ OF_ENGINES = (
 )
 _OF_TACTICS = (
     *("accountability", "calm", "pace", "rules", "gossip", "work-of-event", "work-of-return"),
+    *("sync-answers", "sync-back-off", "sync-serving", "sync-state"),
     *("approvals", "borders-of-terms"),
     *("catching-up", "false-certificate", "honest-blamed", "left-behind", "left-over", "liar-unblamed"),
     *(f"ledger-{part}" for part in ("admission", "execution", "form", "genesis", "input", "pool", "state", "terms")),

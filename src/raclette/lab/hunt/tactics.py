@@ -8,6 +8,7 @@ from typing import Any, TypeAlias
 from raclette.lab.hunt import catching_up, ledgers, nodes
 from raclette.lab.hunt.boundary_values.case import BorderSchedule
 from raclette.lab.hunt.boundary_values.run_schedule import draw_borders, has_borders, play_borders
+from raclette.lab.hunt.catching_up.draw import MEETING_TURNS
 from raclette.lab.hunt.engines.conflicting_locks import draw_rivals
 from raclette.lab.hunt.engines.draw import draw_swarm, draw_twins
 from raclette.lab.hunt.engines.lasting_faults import with_lasting_faults
@@ -136,6 +137,7 @@ TURNS = (
 SECOND_TACTICS = {
     **dict.fromkeys((14, 22, 26, 31, 35), "terms"),
     38: "node-terms",
+    **dict.fromkeys(MEETING_TURNS, "catching-up"),
     **dict.fromkeys((1, 3, 5, 7, 9, 11, 13, 15, 17, 19, 21, 24, 27, 29, 33, 36), "operations"),
 }
 # The turns of a ledger's own seeds (`ledger_seeds`): the tactics that run a ledger.

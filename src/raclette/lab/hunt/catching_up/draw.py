@@ -8,6 +8,7 @@ from collections.abc import Iterator, Sequence
 from itertools import product
 
 from raclette.lab.hunt.catching_up.faulty_responses import ENGINE, OLDER, STATUS, FaultyResponse, ways_of
+from raclette.lab.hunt.catching_up.meetings.draw import draw_meeting
 from raclette.lab.hunt.catching_up.schedule import ABSENCES, ALONE, DOWN, KINDS, LateSchedule, Return
 from raclette.lab.hunt.nodes.draw import weighted_ledgers
 from raclette.ledgers import DEFAULT_LEDGER, traits_of
@@ -19,6 +20,8 @@ _STREAM = 115
 # Seeds from one turn of this tactic to the next (`tactics.TURNS`), and returns in each.
 SEEDS_PER_TURN = 40
 RETURNS = 16
+# The turns that run meetings instead of returns, and how many: four of each theme.
+MEETING_TURNS, MEETINGS = (2, 12, 32), 44
 # Seconds of a partition whose sides mine one block a second together; bursts (two blocks each) that one side misses.
 PARTED_S, PARTED_GOES = (30, 70), (8, 20)
 # Responses that sync requests; with the other frames that it depends on, they come first in the table.
@@ -48,6 +51,8 @@ _OF_LOAD = (*ENGINE, "transactions", "announcement", "block_transactions")
 def draw_late(protocol: str, seed: int) -> LateSchedule:
     """Draw the schedule of this seed."""
     random = Random(seed, _STREAM)
+    if seed % SEEDS_PER_TURN in MEETING_TURNS:
+        return LateSchedule(protocol, seed, meetings=tuple(draw_meeting(number, random) for number in range(MEETINGS)))
     turn = seed // SEEDS_PER_TURN
     # An engine that votes is helped by others, too, which hides what sync does wrong.
     votes = turn % 4 == 3

@@ -5,11 +5,14 @@ lies and nothing else, and release its sync state.
 """
 
 from collections import Counter
+from hashlib import sha256
 
 from raclette.lab.hunt.catching_up.faulty_responses import GONE, SILENT, WRONG
 from raclette.lab.hunt.catching_up.faulty_responses import LATE as LATE_ANSWER
 from raclette.lab.hunt.catching_up.interceptor import Interceptor
 from raclette.lab.hunt.catching_up.leftovers import left_over
+from raclette.lab.hunt.catching_up.meetings.run import MeetingRun
+from raclette.lab.hunt.catching_up.meetings.serving import probe_limits
 from raclette.lab.hunt.catching_up.network import OTHERS, SETTLED_NS, LateNetwork
 from raclette.lab.hunt.catching_up.schedule import ALONE, LATE, LateSchedule, Return
 from raclette.lab.hunt.outcome import Breach, Outcome
@@ -17,7 +20,7 @@ from raclette.lab.hunt.tactic import Sink
 from raclette.primitives.errors import PeerFault
 from raclette.primitives.randomness import Random
 from raclette.primitives.units import MILLISECOND, SECOND
-from raclette.sim.harness.checker import is_omitted
+from raclette.sim.harness.checker import Violation, is_omitted
 
 _STREAM = 113
 # Time to catch up: several request deadlines, plus the back-off of peers that miss them.
@@ -163,8 +166,26 @@ class Returns:
         return None
 
 
+def _play_meetings(schedule: LateSchedule, tactic: str) -> Outcome:
+    happened: Counter[str] = Counter(meetings=len(schedule.meetings))
+    breaches: tuple[Breach, ...] = ()
+    try:
+        probe_limits(Random(schedule.seed, _STREAM))
+        for run in map(MeetingRun, schedule.meetings):
+            run.run()
+            happened += run.happened
+    except Violation as violation:
+        breaches = (Breach(violation.checker, violation.detail),)
+    counts = dict(sorted(happened.items()))
+    return Outcome(schedule.seed, tactic, breaches, counts, sha256(repr(counts).encode()).hexdigest()[:16])
+
+
 def play(schedule: LateSchedule, tactic: str, sink: Sink | None = None) -> Outcome:
-    """Run the schedule until a return fails."""
+    """Run the schedule until a meeting or a return fails."""
+    if schedule.meetings:
+        outcome = _play_meetings(schedule, tactic)
+        if outcome.failed or not schedule.returns:
+            return outcome
     run = Returns(schedule, sink)
     run.network.grow(schedule.grown)
     for one in schedule.returns:

@@ -5,7 +5,8 @@ from dataclasses import dataclass, field, replace
 from typing import Any
 
 from raclette.lab.hunt.catching_up.faulty_responses import COLUMNS, ENGINE, STATUS, FaultyResponse, ways_of
-from raclette.lab.hunt.tactic import Schedule, format_pairs
+from raclette.lab.hunt.catching_up.meetings.schedule import Meeting
+from raclette.lab.hunt.tactic import Schedule, format_pairs, with_one_replaced
 from raclette.ledgers import DEFAULT_LEDGER
 from raclette.primitives.errors import ConfigError
 from raclette.primitives.units import HOUR
@@ -50,7 +51,10 @@ class Return:
 
 @dataclass(frozen=True)
 class LateSchedule(Schedule):
-    """Returns of the last node, after `grown` initial bursts. Without `votes` that node is an observer."""
+    """Returns of the last node, after `grown` initial bursts. Without `votes` that node is an observer.
+
+    The `meetings` come first. With them, a schedule without returns runs no whole node.
+    """
 
     protocol: str
     seed: int
@@ -59,10 +63,14 @@ class LateSchedule(Schedule):
     grown: int = 4
     parameters: Mapping[str, Any] = field(default_factory=dict)
     returns: tuple[Return, ...] = ()
+    meetings: tuple[Meeting, ...] = ()
     parts_field = "returns"
     places = NODES
 
     def simpler(self) -> Iterator["LateSchedule"]:
+        if len(self.meetings) > 1:
+            yield from (replace(self, meetings=(meeting,)) for meeting in self.meetings)
+        yield from (replace(self, meetings=meetings) for meetings in with_one_replaced(self.meetings, Meeting.simpler))
         yield from self.with_one_simpler(_simpler_return)
         if self.ledger != DEFAULT_LEDGER:
             yield replace(self, ledger=DEFAULT_LEDGER)
@@ -88,8 +96,12 @@ class LateSchedule(Schedule):
         )
 
     def describe(self) -> list[str]:
+        meetings = [line for meeting in self.meetings for line in meeting.describe()]
+        if meetings and not self.returns:
+            return meetings
         late = "votes" if self.votes else "only follows"
         return [
+            *meetings,
             f"{NODES} {self.protocol} nodes on {self.ledger}; n{NODES - 1:02d} {late}, and is late again and again",
             "parameters " + (format_pairs(self.parameters, ", ") or "by default"),
             f"{self.grown} goes of {BURST} transactions before its first return",
@@ -99,6 +111,8 @@ class LateSchedule(Schedule):
     def check(self, path: str) -> None:
         for place, one in enumerate(self.returns):
             _check_return(one, f"{path}.returns.{place}")
+        for place, meeting in enumerate(self.meetings):
+            meeting.check(f"{path}.meetings.{place}")
         self.config().validate()
 
 

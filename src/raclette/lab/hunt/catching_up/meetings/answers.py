@@ -1,0 +1,172 @@
+"""Checker `sync-answers`: sync penalises exactly the false answers, and queues and imports only what is vouched for.
+
+The rules are those of `node.sync.header_download`, and TERM-34 to TERM-36.
+"""
+
+from collections.abc import Generator, Iterator
+
+from raclette.chain.header import Header
+from raclette.lab.hunt.catching_up.meetings.blocks import LIGHT_FORK_MAX, certificate_of, kind_of, root_of
+from raclette.lab.hunt.catching_up.meetings.schedule import EARLY, FORGED, INVALID, TRUE, UNSEALED
+from raclette.lab.hunt.catching_up.meetings.turn import SyncingNode, Turn
+from raclette.node.sync import Bodies, Headers
+from raclette.node.sync.header_download import HeaderDownload
+from raclette.node.sync.requests import Request
+
+# Reasons that do not call an answer false.
+DISAPPOINTMENTS = ("stalled", "claim-unproven", "no-bodies", "headers-without-bodies")
+
+
+def check_answers(node: SyncingNode, turn: Turn) -> Iterator[str]:
+    """Yield what is wrong with the turn's penalties, queued headers and imports."""
+    fault, blamed = "unasked-answer" if turn.is_unasked else "", turn.peer
+    if isinstance(turn.answer, Headers) and turn.request is not None and turn.download is not None:
+        accepted, fault = _read_headers(node, turn, turn.answer, turn.request, turn.download)
+        yield from _check_queued(node, turn, turn.download, [] if fault else accepted)
+    elif turn.queued:
+        yield "headers are queued without an answer to a request"
+    elif isinstance(turn.answer, Bodies) and turn.request is not None:
+        fault = yield from _check_bodies(node, turn, turn.answer, turn.request)
+    elif turn.what == "failed" and (wanted := turn.wanted.get(turn.block_hash)) is not None:
+        if kind_of(wanted.header) == INVALID:
+            fault, blamed = "invalid-block", wanted.source
+            node.condemned[turn.block_hash] = node.now
+        if turn.block_hash in node.sync._queue._wanted:
+            yield "a block that the node has refused stays queued"
+    given = [tuple(penalty) for penalty in turn.penalties if penalty.reason not in DISAPPOINTMENTS]
+    if given != ([(blamed, fault)] if fault else []):
+        yield f"the penalties are {given}; expected is {fault or 'none'}"
+    if node.sync.useful_answers - turn.useful_answers != _is_useful(node, turn):
+        yield "the count of useful answers is wrong"
+    yield from _check_imports(node, turn)
+
+
+def _read_headers(
+    node: SyncingNode, turn: Turn, answer: Headers, request: Request, download: HeaderDownload
+) -> tuple[list[tuple[Header, bytes]], str]:
+    """Return the items that can be judged and are valid, and the fault that ends them, if any."""
+    accepted: list[tuple[Header, bytes]] = []
+    if not answer.items:
+        return [], ""
+    first, held = answer.items[0][0].parent_hash, {header.hash: header for header, _ in download.held}
+    parent = held.get(first) or (turn.wanted[first].header if first in turn.wanted else node.chain.header(first))
+    if parent is None:
+        return [], "" if first in request.locator else "headers-unlinked"
+    if first in held and parent is not download.tip:
+        return [], "headers-unlinked"
+    for header, certificate in answer.items:
+        if header.parent_hash != parent.hash:
+            return accepted, "headers-unlinked"
+        if header.hash not in turn.wanted and header.hash not in node.chain.blocks:
+            fault = _objection(node, header, certificate, parent, is_fetch=bool(download.target))
+            if fault is not None:
+                return accepted, fault
+        accepted.append((header, certificate))
+        if node.rules.is_open_end(header) and (certificate or header.hash == node.rules.reset or not download.target):
+            break
+        parent = header
+    return accepted, ""
+
+
+def _objection(node: SyncingNode, header: Header, certificate: bytes, parent: Header, *, is_fetch: bool) -> str | None:
+    """Return the fault of a new header, "" if it cannot be judged, or None if it is acceptable."""
+    rules, limits, kind = node.rules, node.sync.limits, kind_of(header)
+    is_below_final = header.number <= node.chain.finalized.number
+    is_unjudged = rules.needs_certificate and not certificate and not is_fetch
+    is_remembered = header.hash in list(node.condemned)[-limits.bad_max :]
+    objections = (
+        (is_fetch and is_below_final, ""),
+        (not is_unjudged and is_remembered and node.now < node.condemned[header.hash] + limits.bad_age, "known-bad"),
+        (header.number != parent.number + 1, "header-number"),
+        (is_unjudged and (is_below_final or rules.ends_term is None), ""),
+        (is_below_final, "conflicts-with-final"),
+        (not is_unjudged and kind == UNSEALED, "bad-seal"),
+        (rules.is_open_end(parent) or (kind == EARLY and not rules.needs_certificate), ""),
+        (bool(certificate) and kind == FORGED, "bad-certificate"),
+    )
+    return next((fault for applies, fault in objections if applies), None)
+
+
+def _check_queued(
+    node: SyncingNode, turn: Turn, download: HeaderDownload, accepted: list[tuple[Header, bytes]]
+) -> Iterator[str]:
+    """Check that the new blocks of the queue are valid, and proven or heavier unless the engine wants them."""
+    rules, queue = node.rules, node.sync._queue._wanted
+    proofs = [header for header, certificate in accepted if certificate or header.hash == rules.reset]
+    node.proven = max([node.proven, *(header.number for header in proofs)])
+    shown = {header.hash: header for header, _ in (*download.held, *accepted)}
+    for header in (wanted.header for wanted in turn.queued):
+        if header.hash not in shown:
+            yield f"header {header.number} is queued, although it is invalid or cannot be judged yet"
+        elif rules.needs_certificate and not download.target and not _is_proven(node, header):
+            yield f"header {header.number} is queued, although no certificate proves it"
+    for header, certificate in accepted if rules.ends_term is not None else ():
+        if certificate and header.hash in queue and not queue[header.hash].certificate:
+            yield f"the certificate of the queued block {header.number} is dropped"
+    is_border_queued = proofs and rules.is_open_end(proofs[-1]) and proofs[-1].hash in queue
+    if is_border_queued and not node.awaits_border():
+        yield f"sync has not noticed that block {proofs[-1].number} ends the term"
+    if turn.queued and accepted and not (rules.needs_certificate or download.released or download.is_long):
+        yield from _check_weight(node, download, accepted[-1][0], shown)
+
+
+def _check_weight(
+    node: SyncingNode, download: HeaderDownload, header: Header, shown: dict[bytes, Header]
+) -> Iterator[str]:
+    """Check the first release of a download. A reorganisation outdates what it has weighed of the node's branch."""
+    chain, queue, gain = node.chain, node.sync._queue._wanted, 0
+    while header is not chain.canonical(header.number):
+        gain, parent = gain + header.difficulty, header.parent_hash
+        header = shown.get(parent) or (queue[parent].header if parent in queue else chain.blocks[parent].header)
+    is_deep = download.tip is None and header.number + LIGHT_FORK_MAX < chain.head.number
+    own = sum(ours.difficulty for ours in chain.branch[header.number + 1 :])
+    if gain <= own and (is_deep or not download.target) and not node.has_reorganised:
+        yield f"a branch is fetched that weighs {gain} above block {header.number}, where the node's weighs {own}"
+
+
+def _is_proven(node: SyncingNode, header: Header) -> bool:
+    return kind_of(header) == TRUE and header.number <= node.proven
+
+
+def _check_bodies(node: SyncingNode, turn: Turn, answer: Bodies, request: Request) -> Generator[str, None, str]:
+    """Check that sync keeps the true bodies before the first false one; return the fault of that one, if any."""
+    asked = set(request.hashes)
+    for block_hash, body in answer.items:
+        if block_hash not in asked:
+            return "unasked-body"
+        asked.remove(block_hash)
+        if block_hash in turn.lacking:
+            wanted = turn.wanted[block_hash]
+            if root_of(body) != wanted.header.transactions_root:
+                return "wrong-body"
+            if wanted.body != body:
+                yield f"the body of block {wanted.header.number} is dropped"
+    return ""
+
+
+def _is_useful(node: SyncingNode, turn: Turn) -> bool:
+    """Return whether the turn has brought headers of a better chain, or a body that a proof or work vouches for."""
+    if turn.download is not None:
+        return bool(turn.queued) and not turn.download.target
+    filled = (turn.wanted[one] for one in turn.lacking if turn.wanted[one].body)
+    return any(wanted.proven or wanted.certificate or not node.rules.needs_certificate for wanted in filled)
+
+
+def _check_imports(node: SyncingNode, turn: Turn) -> Iterator[str]:
+    limits, before = node.sync.limits, set[bytes]()
+    for block, certificate, peer, is_proven in turn.imports:
+        if block.parent_hash not in node.chain.blocks and block.parent_hash not in before:
+            yield f"block {block.number} is imported before its parent"
+        if root_of(block.transactions) != block.header.transactions_root:
+            yield f"block {block.number} is imported with a false body"
+        if certificate not in (b"", certificate_of(block.header)):
+            yield f"block {block.number} is imported with a false certificate"
+        if is_proven and not _is_proven(node, block.header):
+            yield f"block {block.number} is imported as decided, although nothing proves it"
+        before.add(block.hash)
+        if (wanted := node.sync._queue._wanted.get(block.hash)) is not None:
+            if node.imported >= limits.imports_at_once:
+                yield f"block {block.number} is imported after the work of {node.imported} blocks in one turn"
+            if peer != wanted.source or certificate != wanted.certificate:
+                yield f"block {block.number} is imported without the sender or certificate of its header"
+            node.imported += 1 + sum(map(len, block.transactions)) // limits.bytes_like_a_block

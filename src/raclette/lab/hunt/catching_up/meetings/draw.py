@@ -1,0 +1,207 @@
+"""Random meetings. Each has one theme, so that the rare states of that theme come often."""
+
+from collections.abc import Callable, Mapping
+from dataclasses import replace
+from typing import TypeAlias
+
+from raclette.lab.hunt.catching_up.faulty_responses import GONE, LATE, SILENT, FaultyResponse
+from raclette.lab.hunt.catching_up.meetings import schedule
+from raclette.lab.hunt.catching_up.meetings.blocks import BORDERS
+from raclette.lab.hunt.catching_up.meetings.schedule import (
+    BODILESS,
+    CERTIFICATES,
+    EARLY,
+    FALSE,
+    HEAVY,
+    HEIGHT_MAX,
+    INVALID,
+    LIGHT,
+    LINK,
+    TERMS,
+    TRUE,
+    WAYS,
+    WORK,
+    Branch,
+    Meeting,
+    Peer,
+    Step,
+)
+from raclette.primitives.randomness import Random
+from raclette.primitives.units import SECOND
+
+Theme: TypeAlias = Callable[[Meeting, Random], Meeting]
+
+# Each is lowered in half of the meetings, to one of its values.
+SMALL_LIMITS: Mapping[str, tuple[int, ...]] = {
+    "bodies_per_request": (1, 2, 3),
+    "bodies_ahead_max": (1, 2, 3, 5),
+    "bytes_ahead_max": (1, 16, 32),
+    "requests_per_peer": (1,),
+    "imports_at_once": (1, 2, 3),
+    "bytes_like_a_block": (16,),
+    "fetch_gap": (2, 4),
+    "fetch_headers_max": (2, 6),
+    "fetches_at_once": (1, 2),
+    "fetches_per_peer": (1, 2),
+    "fetches_max": (2, 3),
+    "fetch_peers_max": (2,),
+    "turn_headers": (4, 8),
+    "barren_max": (3, 6),
+    "waiting_max": (2,),
+    "rounds_max": (1, 2),
+    "patience_max": (2, 3),
+    "unheard_ticks": (2,),
+    "deadline": (SECOND, 3 * SECOND // 2),
+    "backoff_max": (3 * SECOND, 8 * SECOND),
+    "bad_age": (2 * SECOND,),
+}
+
+
+def draw_meeting(number: int, random: Random) -> Meeting:
+    """Draw a meeting; consecutive numbers go through the themes."""
+    rule, height = random.choice((TERMS, TERMS, TERMS, WORK, WORK, CERTIFICATES)), random.between(8, 22)
+    final = random.choice((0, random.below(height // 2)))
+    own = Branch(final + random.choice((0, 0, 1, 4)))
+    if rule == WORK and random.chance(1, 2):
+        own = Branch(random.between(final, height), LIGHT, final)
+    elif rule == TERMS:
+        own = Branch(min(own.height, *(end for end in (*BORDERS, height) if end > final)))
+    limits = {name: random.choice(values) for name, values in SMALL_LIMITS.items() if random.chance(1, 2)}
+    if random.chance(3, 4):
+        count = random.between(1, 4)
+        limits |= {"headers_per_request": count, "headers_max": count * random.choice((4, 4, 5))}
+    others = (Peer(Branch(random.choice((height, random.between(1, height))))) for _ in range(random.between(1, 3)))
+    peers = (Peer(Branch(height)), *others)
+    steps = tuple(Step(0, LINK, place) for place in random.sample(range(len(peers)), len(peers)))
+    meeting = Meeting(rule, own, _draw_branch(random, height, LIGHT), final, limits, peers, steps)
+    meeting = THEMES[number % len(THEMES)](meeting, random)
+    return replace(meeting, steps=tuple(sorted(meeting.steps, key=lambda step: step.after)))
+
+
+def _draw_branch(random: Random, height: int, kind: str) -> Branch:
+    fork = random.below(height)
+    return Branch(random.between(fork + 1, height + 3), kind, fork)
+
+
+def _with_peer(meeting: Meeting, place: int, peer: Peer) -> Meeting:
+    return replace(meeting, peers=(*meeting.peers[:place], peer, *meeting.peers[place + 1 :]))
+
+
+def _with_steps(meeting: Meeting, random: Random, *kinds: str, within: int = 12) -> Meeting:
+    """Add each of these steps in half of the cases."""
+    height, steps = meeting.peers[0].branch.height, []
+    for what in kinds:
+        if random.chance(1, 2):
+            branch = Branch(random.between(1, height) if what == schedule.RESET else 0)
+            steps.append(Step(random.below(within), what, random.below(len(meeting.peers)), branch))
+    return replace(meeting, steps=(*meeting.steps, *steps))
+
+
+def _with_late_honest_peer(meeting: Meeting, random: Random) -> Meeting:
+    """Leave the node with the other peers for a while."""
+    steps = [step for step in meeting.steps if step.peer or step.what != LINK]
+    return replace(meeting, steps=(*steps, Step(random.choice((0, 4, 12, 30)), LINK)))
+
+
+def _calm(meeting: Meeting, random: Random) -> Meeting:
+    every = random.choice((1, 3, HEIGHT_MAX)) if meeting.rule == TERMS else 1
+    return replace(meeting, peers=tuple(replace(peer, every=every) for peer in meeting.peers))
+
+
+def _false_answers(meeting: Meeting, random: Random) -> Meeting:
+    for place, peer in enumerate(meeting.peers[1:], 1):
+        answers = random.sample(tuple(WAYS), random.between(1, 2))
+        wrongs = (
+            FaultyResponse(one, random.choice(WAYS[one]), random.below(3), random.chance(1, 2)) for one in answers
+        )
+        every = random.choice((1, 1, HEIGHT_MAX))
+        meeting = _with_peer(meeting, place, replace(peer, every=every, wrongs=tuple(wrongs)))
+    return _with_late_honest_peer(_with_steps(meeting, random, schedule.REPEAT, schedule.REPEAT), random)
+
+
+def _false_branches(meeting: Meeting, random: Random) -> Meeting:
+    height = meeting.peers[0].branch.height
+    branch = _draw_branch(random, height, random.choice((*FALSE, BODILESS, INVALID, LIGHT, LIGHT, HEAVY, EARLY)))
+    # A known limit: two peers with a heavier branch without bodies can keep an honest one backed off, as it lacks them.
+    for place in range(1, 2 if branch.blocks == BODILESS else len(meeting.peers)):
+        meeting = _with_peer(meeting, place, Peer(branch, boast=random.choice((0, 0, 1, 50, 51))))
+    switch = Step(random.below(20), schedule.SWITCH, 1, replace(branch, height=branch.height + 1))
+    meeting = replace(meeting, steps=(*meeting.steps, switch))
+    return _with_late_honest_peer(_with_steps(meeting, random, *[schedule.REPEAT] * 3, within=20), random)
+
+
+def _slow_peers(meeting: Meeting, random: Random) -> Meeting:
+    for place, peer in enumerate(meeting.peers):
+        way, is_lasting = random.choice((SILENT, LATE, LATE, GONE)), place > 0 and random.chance(1, 2)
+        wrong = FaultyResponse(random.choice(tuple(WAYS)), way, random.below(3), is_lasting)
+        delay = random.choice((1, 1, 700, 1_000, 1_200)) if place else 1
+        meeting = _with_peer(meeting, place, replace(peer, delay_ms=delay, wrongs=(wrong,)))
+    return _with_late_honest_peer(_with_steps(meeting, random, schedule.QUEUE, schedule.QUEUE), random)
+
+
+def _pruned_peers(meeting: Meeting, random: Random) -> Meeting:
+    """Let peers prune near the node's head, claim more than they have, or leave."""
+    for place, peer in enumerate(meeting.peers[1:], 1):
+        first = random.choice((meeting.final, meeting.own.height, random.below(peer.branch.height))) + random.below(4)
+        meeting = _with_peer(meeting, place, replace(peer, first=first, boast=random.choice((0, 0, 0, 1, 2))))
+    meeting = _with_steps(meeting, random, schedule.UNLINK, schedule.GOSSIP, schedule.GOSSIP, schedule.REPEAT)
+    return _with_late_honest_peer(meeting, random)
+
+
+def _busy_node(meeting: Meeting, random: Random) -> Meeting:
+    """Let the node's chain change, or its engine refuse blocks, during the download."""
+    kinds = (schedule.RESET, schedule.REFUSE, schedule.UNLINK, LINK, *[schedule.GOSSIP] * 3)
+    return _with_steps(_calm(meeting, random), random, *kinds)
+
+
+def _long_runs(meeting: Meeting, random: Random) -> Meeting:
+    """Let branches be too long to hold, and change or stall during their second pass."""
+    height, count = meeting.peers[0].branch.height, random.between(1, 2)
+    limits = {**meeting.limits, "headers_per_request": count, "headers_max": 4 * count}
+    meeting = replace(meeting, limits=limits, rule=WORK if meeting.rule == WORK else TERMS, final=0, own=Branch(0))
+    if meeting.rule == WORK:
+        meeting = replace(meeting, own=Branch(height + random.below(height), LIGHT))
+    elif random.chance(2, 3):
+        limits["waiting_max"] = 1
+        height = random.between(BORDERS[0] + 4 * count + 1, BORDERS[1])
+        meeting = replace(meeting, limits=limits, own=Branch(BORDERS[0]), final=BORDERS[0])
+    meeting = _with_peer(meeting, 0, Peer(Branch(height), every=HEIGHT_MAX if meeting.rule == TERMS else 1))
+    second_pass = (height - meeting.final) // count
+    for place in range(1, len(meeting.peers)):
+        way = random.choice(("blank", "blank", LATE, "older", "cut"))
+        wrong = FaultyResponse("headers", way, random.between(second_pass // 2, second_pass + 2), way == "blank")
+        branch = random.choice((Branch(height), Branch(height), Branch(height + 3, LIGHT, meeting.final)))
+        meeting = _with_peer(meeting, place, Peer(branch, every=HEIGHT_MAX, boast=random.below(2), wrongs=(wrong,)))
+    switch = Step(second_pass + random.below(3), schedule.SWITCH, 1, _draw_branch(random, height, BODILESS))
+    steps = [step for step in meeting.steps if step.peer] + ([switch] if random.chance(1, 2) else [])
+    return replace(meeting, steps=(*steps, Step(random.choice((0, 3 * second_pass, 5 * second_pass)), LINK)))
+
+
+def _fetches(meeting: Meeting, random: Random) -> Meeting:
+    """Let the engine want true, side and unknown blocks, also from peers that fail."""
+    height, side, steps = meeting.peers[0].branch.height, meeting.side, []
+    if random.chance(1, 2):
+        side = replace(side, blocks=random.choice((*FALSE, HEAVY, EARLY)))
+    if random.chance(1, 2):
+        meeting = _false_answers(meeting, random)
+    if random.chance(1, 2):
+        # Nothing but the fetches makes the node download.
+        low = Branch(meeting.own.height if meeting.own.blocks == TRUE else meeting.final)
+        peers = (meeting.peers[0], *(replace(peer, branch=low) for peer in meeting.peers[1:]))
+        meeting = _with_late_honest_peer(replace(meeting, peers=peers), random)
+    for after in (0, random.below(6), random.below(12)):
+        for _ in range(random.between(1, 4)):
+            on_side = replace(side, height=random.between(side.fork + 1, side.height))
+            branch = random.choice(
+                (on_side, on_side, Branch(random.between(1, height)), _draw_branch(random, 4, HEAVY))
+            )
+            steps.append(Step(after, schedule.FETCH, random.below(len(meeting.peers)), branch))
+    peers = tuple(replace(peer, is_validator=random.chance(1, 2)) for peer in meeting.peers)
+    meeting = replace(meeting, side=side, peers=peers, steps=(*meeting.steps, *steps))
+    return _with_steps(meeting, random, schedule.UNLINK, schedule.REFUSE)
+
+
+THEMES: tuple[Theme, ...] = (
+    *(_false_answers, _false_branches, _long_runs, _fetches, _slow_peers),
+    *(_false_answers, _false_branches, _pruned_peers, _fetches, _busy_node, _calm),
+)

@@ -1,0 +1,289 @@
+"""Execution of a meeting: a stand-in for node and engine carries out the effects of a real `Sync`."""
+
+from collections import Counter, deque
+from collections.abc import Callable
+from functools import partial
+from heapq import heappop, heappush
+from itertools import count, takewhile
+from typing import cast
+
+from raclette.chain.block import Block
+from raclette.chain.header import Header
+from raclette.engine.contract import ChainView, Engine
+from raclette.engine.effects import SetTimer
+from raclette.lab.hunt.catching_up.faulty_responses import GONE, LATE, SILENT, TWICE
+from raclette.lab.hunt.catching_up.meetings import schedule
+from raclette.lab.hunt.catching_up.meetings.answers import check_answers
+from raclette.lab.hunt.catching_up.meetings.back_off import check_back_off
+from raclette.lab.hunt.catching_up.meetings.blocks import (
+    BORDERS,
+    HeaderRules,
+    StoredBlocks,
+    blocks_of,
+    kind_of,
+    root_of,
+)
+from raclette.lab.hunt.catching_up.meetings.peers import Answer, ScriptedPeer
+from raclette.lab.hunt.catching_up.meetings.requests import check_requests
+from raclette.lab.hunt.catching_up.meetings.schedule import INVALID, TERMS, TRUE, WORK, Branch, Meeting, Peer, Step
+from raclette.lab.hunt.catching_up.meetings.state import check_state
+from raclette.lab.hunt.catching_up.meetings.turn import SyncingNode, Turn
+from raclette.node.sync import Ask, Headers, Import, Sync, SyncEffect, SyncLimits
+from raclette.node.sync.machine import GO_ON
+from raclette.primitives.randomness import Random
+from raclette.primitives.units import MILLISECOND, MINUTE, SECOND
+from raclette.sim.harness.checker import Violation
+
+CHECKS = {
+    "sync-answers": check_answers,
+    "sync-state": check_state,
+    "sync-requests": check_requests,
+    "sync-back-off": check_back_off,
+}
+_STREAM = 117
+# A late answer misses one deadline. Frames stay queued at the gate, and the engine refuses blocks, for these times.
+LATE_NS, QUEUED_NS, REFUSED_NS = 6 * SECOND, 3 * SECOND, 1_200 * MILLISECOND
+REPEAT_NS = 5 * SECOND
+# Time to catch up after the last step: a few of the longest back-offs.
+LEVEL_NS = 10 * MINUTE
+# Several times the events in which every block is requested alone, from each peer.
+EVENTS_MAX = 3_000
+
+
+class MeetingRun:
+    """One meeting in virtual time. `happened` counts its turns, and the penalties by reason."""
+
+    def __init__(self, meeting: Meeting) -> None:
+        self.happened: Counter[str] = Counter()
+        self._meeting, random = meeting, Random(len(meeting.steps), _STREAM)
+        self._peers = {b"p%d" % place: ScriptedPeer(meeting, one, random) for place, one in enumerate(meeting.peers)}
+        own, is_mined = blocks_of(meeting.own), meeting.rule == WORK
+        self._chain = chain = StoredBlocks(own if is_mined else own[: meeting.final + 1], own)
+        chain.finalized = own[meeting.final].header
+        validators = tuple(name for name, peer in self._peers.items() if peer.plan.is_validator)
+        self._rules = rules = HeaderRules(meeting.rule, chain, validators)
+        limits = SyncLimits(**meeting.limits)
+        self._sync = Sync(cast(ChainView, chain), cast(Engine, rules), random, chain.weight, limits, root_of)
+        self.node = SyncingNode(self._sync, chain, rules, bare=0 if is_mined else meeting.own.height)
+        self._events: list[tuple[int, int, Callable[[], None]]] = []
+        self._order = count()
+        self._imports: deque[Import] = deque()
+        # The blocks that the engine has asked for, and their ancestors.
+        self._targets: set[bytes] = set()
+        self._wanted: set[bytes] = set()
+        self._queued_until: Counter[bytes] = Counter()
+        self._refuses_until = 0
+        # How often each header, and each body, has come.
+        self._received: Counter[object] = Counter()
+
+    def run(self) -> None:
+        """Play the steps; the node must then catch up, and keep nothing once its peers are gone. Raises Violation."""
+        node = self.node
+        self._call(Turn(node, "start"), self._sync.start(node.now, node.bare))
+        for step in self._meeting.steps:
+            while self.happened["events"] < step.after and self._advance():
+                pass
+            self._take(step)
+        self._link(b"p0")
+        end = node.now + LEVEL_NS
+        while not self._is_level():
+            if not self._advance():
+                node.now += REPEAT_NS
+                self._tell_status(b"p0")
+            if node.now > end:
+                heights = f"height {self._chain.head.number} of {self._peers[b'p0'].chain.head.number}"
+                raise Violation("catching-up", f"the node stays at {heights}, although p0 is honest")
+        self._check_calm()
+        for peer in list(self._sync._peers):
+            self._unlink(peer)
+        while self._advance():
+            pass
+        if left := {name: size for name, size in self._sync.stats().items() if size}:
+            raise Violation("left-over", f"without peers the node still keeps {left}")
+
+    def _is_level(self) -> bool:
+        theirs = self._peers[b"p0"].chain
+        if self._meeting.rule == WORK:
+            return self._chain.weight() >= theirs.weight()
+        return self._chain.finalized.number >= theirs.head.number
+
+    def _check_calm(self) -> None:
+        """Check that quick and honest peers cause no pause, and send nothing twice that needs no second pass."""
+        meeting = self._meeting
+        is_plain = all(peer == Peer(Branch(peer.branch.height), every=peer.every) for peer in meeting.peers)
+        if not is_plain or meeting.own.blocks != TRUE or any(step.what != schedule.LINK for step in meeting.steps):
+            return
+        if self.node.bare > meeting.final:
+            return  # it asks from its final block again until the stored ones are final
+        has_gaps = any(peer.every > 1 for peer in meeting.peers)
+        if has_gaps and not {"barren_max", "turn_headers"}.isdisjoint(meeting.limits):
+            return
+        # A header above a border is dropped once, before its two passes.
+        most = max(self._received.values(), default=0)
+        if self.node.now >= SECOND or most > (3 if has_gaps else 1):
+            detail = f"takes {self.node.now // MILLISECOND} ms, and gets a header or body {most} times"
+            Violation("sync-requests", f"among quick and honest peers the node {detail}").report()
+
+    def _plan(self, delay: int, action: Callable[[], None]) -> None:
+        heappush(self._events, (self.node.now + delay, next(self._order), action))
+
+    def _advance(self) -> bool:
+        """Run the next event; return False if there is none."""
+        if not self._events:
+            return False
+        self.happened["events"] += 1
+        if self.happened["events"] > EVENTS_MAX:
+            raise Violation("livelock", f"sync is still busy after {EVENTS_MAX} answers and timers")
+        self.node.now, _, action = heappop(self._events)
+        action()
+        return True
+
+    # Steps
+
+    def _take(self, step: Step) -> None:
+        node, name = self.node, b"p%d" % step.peer
+        match step.what:
+            case schedule.LINK:
+                self._link(name)
+            case schedule.UNLINK:
+                self._unlink(name)
+            case schedule.SWITCH:
+                self._peers[name].switch(step.branch)
+                self._tell_status(name)
+            case schedule.REPEAT:
+                self._tell_status(name)
+            case schedule.QUEUE:
+                self._queued_until[name] = node.now + QUEUED_NS
+            case schedule.REFUSE:
+                self._refuses_until = node.now + REFUSED_NS
+            case schedule.FETCH:
+                blocks = blocks_of(step.branch)
+                self._targets.add(target := blocks[-1].hash)
+                self._wanted.update(block.hash for block in blocks)
+                self._call(Turn(node, "fetch", name, block_hash=target), self._sync.fetch(node.now, name, target))
+            case schedule.GOSSIP:
+                block = blocks_of(Branch(self._chain.head.number + 1))[-1]
+                if block.parent_hash == self._chain.head.hash and self._store(block, is_decided=True):
+                    self._call(Turn(node, "imported"), self._sync.imported(node.now, block.hash))
+            case schedule.RESET if self._meeting.rule == TERMS and step.branch.height not in BORDERS:
+                self._rules.reset, node.proven = blocks_of(Branch(step.branch.height))[-1].hash, 0
+                self._call(Turn(node, "reset"), self._sync.retry(node.now))
+
+    def _link(self, name: bytes) -> None:
+        if name not in self._sync._peers:
+            self._peers[name].session += 1
+            self._call(Turn(self.node, "up", name), self._sync.up(self.node.now, name))
+            self._tell_status(name)
+
+    def _unlink(self, name: bytes) -> None:
+        self._peers[name].session += 1
+        self._call(Turn(self.node, "down", name), self._sync.down(self.node.now, name))
+
+    def _tell_status(self, name: bytes) -> None:
+        status = self._peers[name].status()
+        self._call(Turn(self.node, "status", name), self._sync.status(self.node.now, name, *status))
+        if (known := self._sync._peers.get(name)) is not None and (*(known.said or ()), known.first) != status:
+            Violation("sync-state", f"the status of {name!r} is not recorded").report()
+
+    # Effects
+
+    def _call(self, turn: Turn, effects: tuple[SyncEffect, ...]) -> None:
+        """Check a turn of sync, carry out its effects, and let the engine judge the imported blocks."""
+        self._carry(turn, effects)
+        while self._imports:
+            node, imports = self.node, list(self._imports)
+            self._imports.clear()
+            for one in imports:
+                self._judge(one)
+            hashes = dict.fromkeys(one.block.hash for one in imports)
+            if taken := [one for one in hashes if one in self._chain.blocks]:
+                self._carry(Turn(node, "imported"), self._sync.imported(node.now, *taken))
+            for block in (one.block for one in imports if one.block.hash not in self._chain.blocks):
+                reason = "invalid-block" if kind_of(block.header) == INVALID else None
+                self._carry(
+                    Turn(node, "failed", block_hash=block.hash), self._sync.failed(node.now, block.hash, reason)
+                )
+
+    def _carry(self, turn: Turn, effects: tuple[SyncEffect, ...]) -> None:
+        node = self.node
+        turn.end(node, effects)
+        node.owed[turn.peer] -= turn.answer is not None and not turn.is_unasked
+        node.owed.update(ask.peer for ask in turn.asks)
+        for timer in (effect for effect in effects if isinstance(effect, SetTimer)):
+            node.timers[timer.name] = node.now + timer.delay
+            self._plan(timer.delay, partial(self._fire, timer.name))
+        for name, check in CHECKS.items():
+            for wrong in check(node, turn):
+                Violation(name, f"{wrong} (turn `{turn.what}` at {node.now // MILLISECOND} ms)").report()
+        self.happened.update(f"penalty:{penalty.reason}" for penalty in turn.penalties)
+        self._imports.extend(turn.imports)
+        for ask in turn.asks:
+            self._ask(ask)
+
+    def _fire(self, name: str) -> None:
+        node = self.node
+        if node.timers.get(name) == node.now:
+            del node.timers[name]
+            node.imported = 0 if name == GO_ON else node.imported
+            unheard = [peer for peer, until in self._queued_until.items() if until > node.now]
+            self._call(Turn(node, name, unheard=unheard), self._sync.fired(node.now, name, unheard))
+
+    def _ask(self, ask: Ask) -> None:
+        peer = self._peers[ask.peer]
+        answer, way = peer.answer(ask.request)
+        delay = LATE_NS if way == LATE else peer.plan.delay_ms * MILLISECOND
+        delay = max(delay, self._queued_until[ask.peer] - self.node.now)
+        if way == GONE:
+            self._plan(delay, partial(self._unlink, ask.peer))
+            self._plan(delay + SECOND * (not self._is_level()), partial(self._relink, ask.peer))
+        for _ in range({SILENT: 0, GONE: 0, TWICE: 2}.get(way, 1)):
+            self._plan(delay, partial(self._deliver, ask.peer, peer.session, answer))
+
+    def _relink(self, name: bytes) -> None:
+        if not self._is_level():
+            self._link(name)
+
+    def _deliver(self, name: bytes, session: int, answer: Answer) -> None:
+        node = self.node
+        if session != self._peers[name].session:
+            return
+        if isinstance(answer, Headers):
+            answer = Headers(answer.request, tuple(takewhile(self._passes_gate, answer.items)))
+            self._received.update(header.hash for header, _ in answer.items)
+            self._call(Turn(node, "headers", name, answer=answer), self._sync.headers(node.now, name, answer))
+        else:
+            self._received.update(answer.items)
+            self._call(Turn(node, "bodies", name, answer=answer), self._sync.bodies(node.now, name, answer))
+
+    def _passes_gate(self, item: tuple[Header, bytes]) -> bool:
+        """Return False for a certificate of a term that the node does not know (TERM-35)."""
+        final, (header, certificate) = self._chain.finalized.number, item
+        return not (certificate and self._meeting.rule == TERMS and any(final < at < header.number for at in BORDERS))
+
+    # The engine
+
+    def _judge(self, one: Import) -> None:
+        """Store a block that is decided, mined or wanted. The engine has the votes for a true one that it asks for."""
+        block, rules = one.block, self._rules
+        is_decided = bool(one.certificate) or (one.is_proven and block.hash == rules.reset)
+        is_welcome = is_decided or one.is_proven or not rules.needs_certificate or block.hash in self._wanted
+        if is_welcome and self.node.now >= self._refuses_until:
+            has_votes = block.hash in self._targets and kind_of(block.header) == TRUE
+            self._store(block, is_decided=is_decided or has_votes)
+
+    def _store(self, block: Block, *, is_decided: bool) -> bool:
+        """Store a valid block and apply the fork choice; return whether it is stored."""
+        chain = self._chain
+        if block.parent_hash not in chain.blocks or kind_of(block.header) == INVALID:
+            return False
+        path, final = chain.path_to(block.header), chain.finalized.number
+        if len(path) <= final or path[final] is not chain.finalized or any(map(self._rules.is_open_end, path[:-1])):
+            return False
+        chain.blocks[block.hash] = block
+        if self._rules.needs_certificate:
+            if is_decided:
+                chain.branch, chain.finalized = path, block.header
+        elif sum(header.difficulty for header in path) > chain.weight():
+            self.node.has_reorganised = self.node.has_reorganised or chain.head.hash != block.parent_hash
+            chain.branch = path
+        return True

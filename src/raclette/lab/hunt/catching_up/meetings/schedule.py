@@ -1,0 +1,132 @@
+"""Schedule of one meeting: the node's chain and limits, its peers, and what happens meanwhile."""
+
+from collections.abc import Collection, Iterator, Mapping
+from dataclasses import dataclass, field, fields, replace
+
+from raclette.lab.hunt.catching_up.faulty_responses import GONE, LATE, OLDER, SILENT, TWICE, FaultyResponse
+from raclette.lab.hunt.tactic import format_pairs, with_one_key_removed, with_one_removed
+from raclette.node.sync import SyncLimits
+from raclette.primitives.errors import ConfigError
+
+# How blocks are decided: by weight, each by its own certificate, or also by a descendant's within a term.
+WORK, CERTIFICATES, TERMS = RULES = ("work", "certificates", "terms")
+
+# Kinds of blocks. Only true ones have certificates. Light and heavy ones are valid, and so are early ones, later.
+TRUE, LIGHT, HEAVY, EARLY = VALID = ("true", "light", "heavy", "early")
+# These fail in execution, have no body, or have a false seal, number or certificate.
+INVALID, BODILESS, UNSEALED, MISNUMBERED, FORGED = FALSE = ("invalid", "bodiless", "unsealed", "misnumbered", "forged")
+HEIGHT_MAX = 100
+
+# A peer connects, disconnects, changes to the step's branch, repeats its status, or has its frames queued at the gate.
+LINK, UNLINK, SWITCH, REPEAT, QUEUE = OF_PEERS = ("link", "unlink", "switch", "repeat", "queue")
+# The engine wants the branch's last block from the peer, gets the next true block by gossip, or refuses blocks for a
+# while; the operator orders a reset at the branch's height.
+FETCH, GOSSIP, REFUSE, RESET = OF_NODE = ("fetch", "gossip", "refuse", "reset")
+
+_ANY_ANSWER = (SILENT, GONE, LATE, TWICE, OLDER, "empty", "cut", "holed", "reversed", "repeated", "blank")
+# The faults that pass the gate, which verifies certificates.
+WAYS = {"headers": _ANY_ANSWER, "bodies": (*_ANY_ANSWER, "crossed", "renamed", "changed")}
+
+
+@dataclass(frozen=True)
+class Branch:
+    """The true blocks up to `fork`, then blocks of `blocks` up to `height`."""
+
+    height: int
+    blocks: str = TRUE
+    fork: int = 0
+
+    def __str__(self) -> str:
+        return f"height {self.height}" + ("" if self.blocks == TRUE else f", {self.blocks} above {self.fork}")
+
+
+@dataclass(frozen=True)
+class Peer:
+    """A peer that has pruned below `first`, shows every `every`-th certificate, and claims `boast` blocks too many."""
+
+    branch: Branch
+    first: int = 0
+    every: int = 1
+    boast: int = 0
+    delay_ms: int = 1
+    is_validator: bool = False
+    wrongs: tuple[FaultyResponse, ...] = ()
+
+    def __str__(self) -> str:
+        odd = {
+            one.name: getattr(self, one.name) for one in fields(self)[1:-1] if getattr(self, one.name) != one.default
+        }
+        return "; ".join(filter(None, (str(self.branch), format_pairs(odd), *map(str, self.wrongs))))
+
+
+@dataclass(frozen=True)
+class Step:
+    """What happens once `after` answers and timers have come, or earlier if sync has nothing to wait for."""
+
+    after: int
+    what: str
+    peer: int = 0
+    branch: Branch = Branch(0)
+
+    def __str__(self) -> str:
+        return f"after {self.after}: {self.what} p{self.peer}" + (f", {self.branch}" if self.branch.height else "")
+
+
+@dataclass(frozen=True)
+class Meeting:
+    """A node with the branch `own`, final up to `final`. It must catch up with peer 0, which connects in the end.
+
+    All peers also store the branch `side`. `limits` are fields of `SyncLimits`.
+    """
+
+    rule: str
+    own: Branch
+    side: Branch
+    final: int = 0
+    limits: Mapping[str, int] = field(default_factory=dict)
+    peers: tuple[Peer, ...] = ()
+    steps: tuple[Step, ...] = ()
+
+    def describe(self) -> list[str]:
+        """Describe the meeting in lines of text."""
+        return [
+            f"sync alone, by {self.rule}: {self.own}, final {self.final}; peers also store {self.side}",
+            "  limits " + (format_pairs(self.limits, ", ") or "by default"),
+            *(f"  p{place}: {peer}" for place, peer in enumerate(self.peers)),
+            *(f"  {step}" for step in self.steps),
+        ]
+
+    def simpler(self) -> Iterator["Meeting"]:
+        """Yield the meeting without one step, limit or peer's faults."""
+        yield from (replace(self, steps=steps) for steps in with_one_removed(self.steps))
+        yield from (replace(self, limits=limits) for limits in with_one_key_removed(self.limits))
+        for place, peer in enumerate(self.peers):
+            if peer != (plain := Peer(peer.branch)):
+                yield replace(self, peers=(*self.peers[:place], plain, *self.peers[place + 1 :]))
+
+    def check(self, path: str) -> None:
+        """Raise ConfigError for a value that no meeting can have."""
+        _check_among(self.rule, RULES, f"{path}.rule")
+        _check_among(self.final, range(self.own.height + 1), f"{path}.final")
+        _check_among(len(self.peers), range(1, 100), f"{path}.peers: their number")
+        for name, value in self.limits.items():
+            _check_among(name, [one.name for one in fields(SyncLimits)], f"{path}.limits")
+            _check_among(value, range(1, 1 << 62), f"{path}.limits.{name}")
+        for place, step in enumerate(self.steps):
+            _check_among(step.what, (*OF_PEERS, *OF_NODE), f"{path}.steps.{place}.what")
+            _check_among(step.peer, range(len(self.peers)), f"{path}.steps.{place}.peer")
+        for place, peer in enumerate(self.peers):
+            _check_among(peer.every, range(1, HEIGHT_MAX + 1), f"{path}.peers.{place}.every")
+            for wrong in peer.wrongs:
+                _check_among(wrong.answer, WAYS, f"{path}.peers.{place}.wrongs: answer")
+                _check_among(wrong.way, WAYS[wrong.answer], f"{path}.peers.{place}.wrongs: way")
+        for branch in (self.own, self.side, *(peer.branch for peer in self.peers), *(one.branch for one in self.steps)):
+            _check_among(branch.blocks, (*VALID, *FALSE), f"{path}: a branch's blocks")
+            _check_among(branch.height, range(HEIGHT_MAX + 1), f"{path}: a branch's height")
+            _check_among(branch.fork, range(HEIGHT_MAX + 1), f"{path}: a branch's fork")
+
+
+def _check_among(value: object, accepted: Collection[object], path: str) -> None:
+    if value not in accepted:
+        said = f"{accepted[0]} to {accepted[-1]}" if isinstance(accepted, range) else ", ".join(map(str, accepted))
+        raise ConfigError(f"{path}: {value!r}; accepted are {said}")

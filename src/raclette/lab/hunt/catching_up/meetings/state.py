@@ -1,0 +1,112 @@
+"""Checker `sync-state`: sync's counts are right, its queries true, and nothing waits without a timer."""
+
+from collections import Counter
+from collections.abc import Iterator
+
+from raclette.lab.hunt.catching_up.meetings.turn import SyncingNode, Turn
+from raclette.node.sync.download_scheduler import PUT_OFF
+from raclette.node.sync.machine import GO_ON, RETRY
+from raclette.node.sync.queue import State
+from raclette.node.sync.requests import LISTEN
+
+
+def check_state(node: SyncingNode, turn: Turn) -> Iterator[str]:
+    """Yield what is wrong with sync's state after the turn."""
+    yield from _check_queue(node)
+    yield from _check_downloads(node, turn)
+    yield from _check_queries(node)
+    yield from _check_timers(node, turn)
+
+
+def _check_queue(node: SyncingNode) -> Iterator[str]:
+    sync, queue = node.sync, node.sync._queue
+    requested = {one for request in sync._requests._open.values() for one in request.hashes}
+    ahead = asked = size = decided = 0
+    for one, wanted in queue._wanted.items():
+        state, header = wanted.state, wanted.header
+        ahead += state is State.ASKED or bool(wanted.body)
+        asked += state is State.ASKED
+        size += len(wanted.body[0]) if wanted.body else 0
+        decided += wanted.proven or bool(wanted.certificate)
+        is_above_stored = header.parent_hash in node.chain.blocks
+        if one in node.chain.blocks or not (is_above_stored or header.parent_hash in queue._wanted):
+            yield f"block {header.number} is queued, although it is stored or its parent is gone"
+        if (state is State.WAITING and one not in queue._todo) or (state is State.ASKED and one not in requested):
+            yield f"the body of block {header.number} is neither requested nor listed for a request"
+        if state is State.HERE and is_above_stored and GO_ON not in node.timers:
+            yield f"block {header.number} is ready, but its import is not due"
+        if wanted.rounds >= sync.limits.rounds_max:
+            yield f"the body of block {header.number} is requested in round {wanted.rounds + 1}"
+    if (counts := (queue._ahead, queue._asked, queue._bytes, queue.decided)) != (ahead, asked, size, decided):
+        yield f"the blocks ahead, asked, their bytes and the decided are {(ahead, asked, size, decided)}, not {counts}"
+    if sync.ceiling() != (node.chain.head.number + sync.limits.fetch_gap if decided > sync.limits.fetch_gap else None):
+        yield f"with {decided} decided blocks queued, votes are ignored above {sync.ceiling()}"
+
+
+def _check_downloads(node: SyncingNode, turn: Turn) -> Iterator[str]:
+    sync, limits, downloads = node.sync, node.sync.limits, node.sync._downloads
+    requests, queued = sync._requests._open, len(sync._queue._wanted)
+    counts = Counter(request.peer for request in requests.values())
+    for peer, known in sync._peers.items():
+        if (known.requests, known.owed, sync.is_owed(peer)) != (counts[peer], node.owed[peer], node.owed[peer] > 0):
+            yield f"{peer!r} has {counts[peer]} open requests and owes {node.owed[peer]} answers, but other counts"
+    active = [*([downloads.main] if downloads.main else []), *downloads.fetches.values()]
+    for download in active if not turn.given_up else ():
+        if download.request not in requests and not (download.paused and queued > limits.headers_max // 2):
+            yield f"the download from {download.peer!r} waits for nothing"
+    for download in (*active, *downloads.waiting.values()):
+        if download.peer not in sync._peers:
+            yield f"the download from {download.peer!r} outlasts its link"
+        if len(download.held) >= limits.headers_max or len(download.noted) > limits.notes_max + 1:
+            yield f"a download holds {len(download.held)} headers and {len(download.noted)} hashes"
+        if download.fork is not None and not download.target and not sync.awaits(download.fork.hash):
+            yield f"block {download.fork.number} may be deleted, although a download continues from it"
+    if queued > 2 * limits.headers_max + limits.headers_per_request:
+        yield f"{queued} headers are queued"
+    if sum(len(download.held) > 1 for download in downloads.waiting.values()) > limits.waiting_max:
+        yield "too many downloads wait with their headers"
+
+
+def _check_queries(node: SyncingNode) -> Iterator[str]:
+    sync, head, queue = node.sync, node.chain.head, node.sync._queue._wanted
+    highest = max((wanted.header.number for wanted in queue.values()), default=0)
+    main, progress = sync._downloads.main, sync.progress()
+    goal = max(highest, sync._peers[main.peer].height if queue and main is not None and main.released else 0)
+    if sync.highest() != highest or (progress and progress[1:]) != (
+        (head.number, goal) if goal > head.number else None
+    ):
+        yield f"at height {head.number} of {goal}, the progress is {progress} and the highest header {sync.highest()}"
+    if queue and not sync.awaits(next(iter(queue.values())).header.parent_hash):
+        yield "the parent of a queued block may be deleted"
+    better = {peer for peer, known in sync._peers.items() if node.is_better(known)}
+    validators = node.rules.validators()
+    voters = [peer for peer in sync._peers if peer in validators]
+    asked = voters if len(voters) > 1 else list(sync._peers)
+    if sync.is_behind(validators) != (bool(queue) or len(better.intersection(asked)) > max(1, len(asked) // 2)):
+        yield f"`is_behind` is wrong where {sorted(better)} of {asked} claim more"
+    if sync.may_be_shown_more() != any(not (sync._peers[one].failures or sync._peers[one].fruitless) for one in better):
+        yield f"`may_be_shown_more` is wrong where {sorted(better)} claim more"
+
+
+def _check_timers(node: SyncingNode, turn: Turn) -> Iterator[str]:
+    sync, limits, queue = node.sync, node.sync.limits, node.sync._queue
+    if sync._requests._open and LISTEN not in node.timers:
+        yield "open requests have no deadline"
+    if sync._downloads.put_off and PUT_OFF not in node.timers:
+        yield "deferred fetches have no timer"
+    due = [known.doubted_until for known in sync._peers.values() if known.doubted is not None]
+    has_room = len(queue._wanted) <= limits.headers_max // 2
+    if sync._downloads.main is None and has_room and not node.awaits_border() and not turn.given_up:
+        due += node.leaders().values()
+    waiting = (queue._wanted[one] for one in queue._todo if one in queue._wanted)
+    front = next((wanted for wanted in waiting if wanted.state is State.WAITING), None)
+    has_room = queue._ahead < limits.bodies_ahead_max and queue._bytes < limits.bytes_ahead_max
+    if front is not None and (has_room or not queue._asked):
+        holders = node.holders(front)
+        due += [at for at in holders.values() if at > node.now]
+        if not holders or not all(map(node.is_busy, node.preferred(holders))):
+            yield f"the body of block {front.header.number} is neither requested nor given up"
+    if due and min(due) <= node.now:
+        yield "a peer claims more and may be followed, but no download runs"
+    elif due and node.timers.get(RETRY, min(due) + 1) > min(due):
+        yield "no timer is set for the end of a back-off"
