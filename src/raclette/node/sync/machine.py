@@ -240,6 +240,7 @@ class Sync:
         for block_hash, body in answer.items:
             wanted = self._queue.get(block_hash)
             if block_hash not in asked:
+                mark("unasked-body")
                 self._punish(now, peer, "unasked-body")
                 break
             del asked[block_hash]
@@ -247,6 +248,7 @@ class Sync:
                 good += 1
                 continue  # it came by another way meanwhile
             if self._root(body) != wanted.header.transactions_root:
+                mark("wrong-body")
                 self._queue.put_back((block_hash,), peer)
                 self._punish(now, peer, "wrong-body")
                 break
@@ -292,6 +294,7 @@ class Sync:
             self._check.condemn(now, block_hash)
             self._punish(now, wanted.source, reason)
         elif wanted.source in self._peers:
+            mark("block-not-taken")
             self._peers[wanted.source].hold(now, self.limits)
         return self._turn(now)
 

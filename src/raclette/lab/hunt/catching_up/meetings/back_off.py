@@ -101,10 +101,10 @@ def _check_answered(
         lacking = (one for one in request.hashes if one in turn.lacking and turn.wanted[one].rounds == turn.rounds[one])
         if any(one in turn.asked and turn.peer not in turn.wanted[one].refused for one in lacking):
             yield "may be asked again for a body that it has refused in this round"
-    if not reasons and (request.late or (items if is_bodies else turn.queued and not request.download.target)):
-        is_lost = turn.download is not None and turn.download.target
-        if not is_lost and (known.failures or known.rest_until > max(node.now, known.held_until)):
-            yield "is still backed off after a delivery"
+    is_fetch = turn.download is not None and turn.download.target
+    has_delivered = not (reasons or is_fetch) and (request.late or (items if is_bodies else turn.queued))
+    if has_delivered and (known.failures or known.rest_until > max(node.now, known.held_until)):
+        yield "is still backed off after a delivery"
     batch = min(2 * before.batch, BODIES_MAX) if len(items) == len(request.hashes) else len(items)
     if is_bodies and items and not reasons and known.batch != batch:
         yield f"gets requests for {known.batch} bodies after {len(items)} of {len(request.hashes)}"
