@@ -6,7 +6,8 @@ each; elsewhere the second node has an old copy of the same chain. Then they are
 
 - `work-of-event`: one event of a node costs at most `EVENT_CALLS` calls, and `UNDO_CALLS` for each block of its branch
   that it may have to give up;
-- `work-of-return`: all events until the nodes agree cost at most `BLOCK_CALLS` calls for each block that they exchange;
+- `work-of-return`: all events until the nodes agree cost at most `BLOCK_CALLS` calls for each block that they exchange,
+  and the node with the heavier branch fetches no block of the other;
 - `catching-up`: they have the same head within `LEVEL_S` virtual seconds.
 
 If the adapter has a `shared_chain`, the second node then sends cheap messages about old blocks, each of which may cost
@@ -52,6 +53,8 @@ WAYS = ((0, 1), (1, 0))
 HEIGHTS = (1, 300, 600, 650)
 # Above what fork choice keeps in memory.
 HEIGHT = 660
+# The first node holds so few headers that the other branch counts as too long to hold.
+HEADERS_HELD = 16
 IDLE: Mapping[str, Any] = {"idle_interval_ms": 200}
 # Old blocks are drawn below this height, whose states a node no longer keeps; reading one costs over 10,000 calls.
 OLD_BELOW, OLD_BLOCKS, OLD_CALLS = 200, 4, 3_000
@@ -112,7 +115,8 @@ def _config(protocol: str) -> SimConfig:
     config = SimConfig(protocol=protocol, nodes=2, accounts=2, parameters=parameters, workload=Workload(count=0))
     # The calls of invariants around an engine would count as the node's work.
     # A restart of the engine would swallow its errors, and the violation that `Work` raises inside it.
-    return replace(config, checkers=("agreement",), settings=(Setting("restarts_engine", 0),))
+    settings = (Setting("restarts_engine", 0), Setting("sync.headers_max", HEADERS_HELD, 0))
+    return replace(config, checkers=("agreement",), settings=settings)
 
 
 @dataclass(frozen=True)
@@ -240,6 +244,7 @@ def play_long_chain(schedule: LongSchedule, tactic: str, sink: Sink | None = Non
     try:
         # The second node has the lighter branch, all of it its own.
         own = view_of(world.hosts[1]).head.number if mined else 0
+        lighter = view_of(world.hosts[1]).canonical(1) if mined else None
         work.watch(world, 0, EVENT_CALLS)
         work.watch(world, 1, EVENT_CALLS + UNDO_CALLS * own)
         world.unblock(WAYS)
@@ -251,6 +256,8 @@ def play_long_chain(schedule: LongSchedule, tactic: str, sink: Sink | None = Non
                 heights = " and ".join(str(view_of(host).head.number) for host in world.hosts)
                 raise Violation("catching-up", f"{LEVEL_S} s after they were linked, the nodes are at {heights}")
             world.run_until(world.kernel.now + LOOK_MS * MILLISECOND)
+        if lighter is not None and view_of(world.hosts[0]).header(lighter.hash) is not None:
+            raise Violation("work-of-return", f"it has fetched blocks of a lighter branch of {own:,}", 0)
         if shared := _shared(schedule.protocol):
             work.limits[0] = OLD_CALLS
             _send_about_old_blocks(simulation, shared, Random(schedule.seed, _STREAM_OLD))

@@ -11,7 +11,7 @@ from raclette.chain.archive import Archive
 from raclette.chain.ledger import StateReader, StateWriter
 from raclette.chain.validator_registry import ValidatorRegistry
 from raclette.lab.mutants.contract import ON_COMMITTEE, ON_STAKE, Mutant
-from raclette.lab.mutants.planting import PROGRESS, Swap, mutant
+from raclette.lab.mutants.planting import Swap, mutant
 from raclette.ledgers import kit
 from raclette.ledgers.coins.records import Unspent
 from raclette.ledgers.data import ledger as data_ledger
@@ -120,9 +120,8 @@ MUTANTS: tuple[Mutant, ...] = (
         ON_STAKE,
         "a full roll rejects every new entry: accounts without stake lock out all others",
         source="Raclette: 2,048 accounts without money filled the roll in three blocks",
-        invariants=PROGRESS,
+        invariants=("ledger-input",),
         swaps=(Swap(ValidatorRegistry, "_displace", _refuse_entry),),
-        test="test_entry_on_full_roll_displaces_least_stake",
     ),
     mutant(
         "C5",

@@ -194,6 +194,5 @@ MUTANTS: tuple[Mutant, ...] = (
         source="Bitcoin Core before 24.0.1: long chains of low-difficulty headers (disclosed in September 2024)",
         invariants=WORK,
         swaps=(Swap(HeaderCheck, "_release", _release_many),),
-        test="test_sync_asks_for_no_body_of_a_light_branch_however_long",
     ),
 )

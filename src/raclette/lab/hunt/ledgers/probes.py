@@ -1,7 +1,8 @@
 """Probes for missing limits: input that is cheap to send, but costly or fatal for a node.
 
-Each is a class of input with a size: deep values, odd numbers, tiny outputs, many elections, look-alike choices. The
-checks need no model: a ledger must accept or refuse, and a payment's writes must not depend on its receiver.
+Each is a class of input with a size: deep values, odd numbers, tiny outputs, many elections, look-alike choices, a
+full roll. The checks need no model: a ledger must accept or refuse, and a payment's writes must not depend on its
+receiver.
 """
 
 from collections.abc import Callable, Mapping
@@ -14,7 +15,11 @@ from raclette.chain.dict_state import DictState
 from raclette.chain.genesis import GAS_LIMIT_DEFAULT
 from raclette.chain.ledger import BlockContext, Ledger
 from raclette.chain.presets import sample_key
+from raclette.chain.transaction import sign_transaction
+from raclette.chain.validator_registry import MEMBERS_MAX
 from raclette.lab.hunt.ledgers.model import address, text_of
+from raclette.lab.hunt.ledgers.registers import ROLL, entry_data
+from raclette.ledgers.bank.bank import Bank
 from raclette.ledgers.coins.coins import Coins
 from raclette.ledgers.coins.execution import genesis_hash
 from raclette.ledgers.coins.script import lock_to
@@ -155,6 +160,19 @@ def _elections(size: int) -> None:
         raise Unbounded(f"{size} closed elections of one organiser keep another from opening one")
 
 
+def _full_roll(size: int) -> None:
+    """Enter the roll with the stake `size`, after accounts with the stake 1 have filled it."""
+    alloc: dict[str, Any] = {
+        f"0x{number:040x}": {"balance": 1, "node": f"0x{number:064x}"} for number in range(1, MEMBERS_MAX + 1)
+    }
+    ledger = Bank(CHAIN, parameters={"rollByStake": True})
+    state = DictState(ledger.genesis(alloc | {text_of(0): {"balance": size}}))
+    data = entry_data(0, address(0), CHAIN)
+    raw = sign_transaction(sample_key(0), chain_id=CHAIN, nonce=0, to=ROLL, data=data, gas=100_000)
+    if (enters := _decide(ledger, raw, state)) != (size > 1):
+        raise Unbounded(f"the stake {size} {'displaces' if enters else 'is locked out by'} a full roll of stakes of 1")
+
+
 # Changes that leave a word looking the same.
 _ALIKE: tuple[Callable[[str], str], ...] = (
     lambda text: text + " ",
@@ -188,6 +206,7 @@ PROBES: Mapping[str, Callable[[int], None]] = {
     "dust": _dust,
     "elections": _elections,
     "alike": _alike,
+    "roll": _full_roll,
 }
 
 
@@ -196,6 +215,8 @@ def draw_probe(random: Random) -> Probe:
     name = random.choice(tuple(PROBES))
     if name == "deep":
         return Probe(name, random.choice((1, 30, 150, 250, 1_000, 8_000)))
+    if name == "roll":
+        return Probe(name, random.choice((1, 2, MONEY)))
     if name == "dust":
         return Probe(name, random.between(1, 250))
     if name == "elections":

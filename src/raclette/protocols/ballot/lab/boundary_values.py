@@ -5,6 +5,7 @@ its parent and a block may change it.
 """
 
 from collections.abc import Mapping, Sequence
+from dataclasses import replace
 from fractions import Fraction
 from typing import Any
 
@@ -28,6 +29,7 @@ from raclette.lab.hunt.boundary_values.case import (
     verdict,
 )
 from raclette.primitives.errors import PeerFault
+from raclette.primitives.hashing import sha256
 from raclette.primitives.randomness import Random
 from raclette.primitives.units import MILLISECOND
 from raclette.protocols.ballot.certificate import encode_certificate, make_certificate
@@ -40,6 +42,10 @@ _STREAM = 123
 PEER = b"\x0c" * 32
 HEIGHTS, CANDIDATES = 2, 3
 TRANSACTIONS_MAX = 12
+# For later rounds: voters of equal weight, and quorums with `faults` that their votes can meet exactly.
+VOTERS, QUORUMS = 10, (("2/3", "1/10"), ("4/5", "1/5"))
+# BAL-59: the multiples of `LED` have a leader, which chooses at the third timer; without it others do at the sixth.
+LED, LEADER_TIMER, FOLLOWER_TIMER = 8, 3, 6
 
 
 class Poll:
@@ -94,10 +100,20 @@ class Poll:
 
     def vote(self, voter: bytes, block: Header) -> Vote:
         """Sign a vote of the electing round."""
-        made: Vote = self.engine.core.codec.make_vote(block.number, self.round, block.hash, voter, b"")
+        return self.vote_in(block.number, self.round, voter, block.hash)
+
+    def vote_in(self, height: int, round_number: int, voter: bytes, block_hash: bytes) -> Vote:
+        """Sign a vote of any round."""
+        made: Vote = self.engine.core.codec.make_vote(height, round_number, block_hash, voter, b"")
         signature = SIGNATURES.signer(voter).sign(made.claim.digest)
-        signed: Vote = self.engine.core.codec.make_vote(block.number, self.round, block.hash, voter, signature)
+        signed: Vote = self.engine.core.codec.make_vote(height, round_number, block_hash, voter, signature)
         return signed
+
+    def fire(self, timer: str, after_ms: int) -> list[Vote]:
+        """Fire a timer, and return the votes that the engine publishes."""
+        self.now += after_ms
+        effects = self.handle(TimerFired(self.now * MILLISECOND, timer))
+        return [one.message for one in effects if isinstance(one, Publish) and isinstance(one.message, Vote)]
 
 
 def draw_parameters(random: Random, nodes: int) -> dict[str, Any]:
@@ -114,6 +130,7 @@ def ask(case: Case) -> None:
         _ask_size(Poll(case))
     _ask_patience(Poll(case))
     _ask_choice(case, random)
+    _ask_later_choice(case, random)
     parent = GENESIS
     for height in range(1, HEIGHTS + 1):
         block = _ask_election(poll, parent, case.roll(height - 1), random)
@@ -197,11 +214,36 @@ def _ask_choice(case: Case, random: Random) -> None:
         block = poll.candidate(GENESIS, place, ago=random.choice((0, bound - 1, bound, bound + 1, 2 * bound)))
         claimed = int.from_bytes(block.header.extra_data[8:], "big")
         standing.append((0 if poll.by_stake else max(claimed, poll.now - bound), block.hash))
-    poll.now += poll.given.window_ms
-    effects = poll.handle(TimerFired(poll.now * MILLISECOND, "ballot/window"))
-    said = [effect.message for effect in effects if isinstance(effect, Publish) and isinstance(effect.message, Vote)]
-    chosen = [vote.block_hash for vote in said if vote.round == 0]
+    chosen = [vote.block_hash for vote in poll.fire("ballot/window", poll.given.window_ms) if vote.round == 0]
     expect(f"who is voted for, with a bound of {bound} ms", chosen, [min(standing)[1]])
+
+
+def _ask_later_choice(case: Case, random: Random) -> None:
+    """Check which candidate a voter chooses after a round without an election, and when (BAL-50, BAL-59)."""
+    quorum, faults = random.choice(QUORUMS)
+    given = {"voting_version": 2, "quorum": quorum, "faults": faults}
+    case = replace(case, nodes=VOTERS, parameters=given, stakes=(1,) * VOTERS, moved=())
+    number = random.choice((LED // 2, LED, 2 * LED))
+    total = int(sum(shares_of_roll(case.roll()).values()))
+    point = int.from_bytes(sha256(GENESIS.hash + number.to_bytes(8))) % total
+    leader = None if number % LED else case.ids[point * VOTERS // total]
+    me = leader if leader and random.chance(1, 4) else random.choice(case.ids)
+    poll, others = Poll(case, case.ids.index(me)), [voter for voter in case.ids if voter != me]
+    popular, confirmed, led = blocks = [poll.candidate(GENESIS, place).hash for place in range(1, CANDIDATES + 1)]
+    poll.fire("ballot/window", poll.given.window_ms)
+    confirmations, bound = random.below(VOTERS // 2), Fraction(faults) * VOTERS
+    for place, voter in enumerate(others):
+        poll.show(poll.vote_in(1, number - 2, voter, (popular, confirmed, popular, led)[place % 4]))
+        poll.show(poll.vote_in(1, number - 1, voter, confirmed if place < confirmations else GENESIS.hash))
+    due = 1 if leader is None else LEADER_TIMER if leader == me else FOLLOWER_TIMER
+    choice = confirmed if confirmations > bound else popular
+    if leader is not None and leader != me and random.chance(2, 3):
+        poll.show(poll.vote_in(1, number, leader, led))
+        due, choice = 1, confirmed if confirmations > 2 * bound else led
+    timers = ((timer, poll.fire("ballot/round", poll.given.round_ms)) for timer in range(1, due + 1))
+    cast = [(timer, blocks.index(vote.block_hash)) for timer, votes in timers for vote in votes if vote.round == number]
+    what = f"timer and candidate of the choice in round {number}, after {confirmations} confirmations of candidate 1"
+    expect(what, cast, [(due, blocks.index(choice))])
 
 
 def elected_by(

@@ -156,9 +156,8 @@ MUTANTS: tuple[Mutant, ...] = (
         "ballot",
         "a voter in a new round ignores the candidate confirmed in the previous one",
         source="catalogue I1: IBFT without carrying the lock (Saltini, arXiv 1901.07160)",
-        invariants=("rounds", *_CAUGHT),
+        invariants=("rules", "rounds", *_CAUGHT),
         swaps=(Swap(voter, "locked", _none_locked),),
-        test="test_voter_chooses_what_an_honest_voter_may_have_confirmed",
     ),
     mutant(
         "N1",
@@ -181,9 +180,8 @@ MUTANTS: tuple[Mutant, ...] = (
         "ballot",
         "no round has a leader, so a liar that times its votes keeps a balanced vote split",
         source="raclette docs ballot, BAL-59",
-        invariants=("liveness",),
+        invariants=("rules", "liveness"),
         swaps=(Swap(voter, "leader_of", _no_leader),),
-        test="test_height_elects_although_a_liar_keeps_the_vote_split",
     ),
     mutant(
         "R21",

@@ -214,8 +214,7 @@ MUTANTS: tuple[Mutant, ...] = (
         "hotstuff",
         "a replica locks on every certificate that it sees, so one liar wastes each view with that of the view before",
         source="raclette docs hotstuff, HS-21",
-        invariants=PROGRESS,
+        invariants=("rules", *PROGRESS),
         swaps=(_LOCK_ON_SIGHT,),
-        test="test_hotstuff_finalises_although_each_certificate_is_completed_late",
     ),
 )

@@ -5,11 +5,13 @@ entries with exactly enough seats or one less, ends and complaints.
 """
 
 from collections.abc import Sequence
-from typing import Any
+from dataclasses import replace
+from typing import Any, cast
 
+from raclette.chain.block import Block
 from raclette.chain.header import Header
 from raclette.engine.contract import Draft
-from raclette.engine.events import Pending
+from raclette.engine.events import Pending, Received, Started
 from raclette.lab.hunt.boundary_values.case import (
     CHAIN_ID,
     EARLY,
@@ -25,19 +27,24 @@ from raclette.lab.hunt.boundary_values.case import (
 from raclette.primitives.errors import InvalidBlock
 from raclette.primitives.randomness import Random
 from raclette.primitives.signing import SIGNATURE_BYTES, Claim
-from raclette.primitives.units import SECOND
+from raclette.primitives.units import KIBIBYTE, SECOND
+from raclette.protocols.hybrid import deep_branches
 from raclette.protocols.hybrid.committee_schedule import Entry, Rules, Schedule
+from raclette.protocols.hybrid.day import nonce_of
 from raclette.protocols.hybrid.fruit_pool import FruitRules
 from raclette.protocols.hybrid.fruits import MinerRecord
 from raclette.protocols.hybrid.lab.reference import Branch, Committee, End, Reference
-from raclette.protocols.hybrid.messages import Complaint
+from raclette.protocols.hybrid.messages import Complaint, SnailBlock
 from raclette.protocols.hybrid.records import Proof, encode_records
 from raclette.protocols.hybrid.snail_chain import SnailChain, snail_genesis
+from raclette.sim.harness.replica import feed
 
 _STREAM = 125
 BLOCKS = 60
 # Longer days than this would never end within so many blocks.
 STEPS_MAX = 20
+# Three such blocks exceed the mebibyte that is held of a deep branch (HYB-9).
+_LARGE_BODY = (bytes(400 * KIBIBYTE),)
 
 
 def draw_parameters(random: Random, nodes: int) -> dict[str, Any]:
@@ -60,6 +67,9 @@ def ask(case: Case) -> None:
     expect("rewards", [engine.reward(number) for number in (0, 1, 1 << 40)], [0, given.reward, given.reward])
     _ask_headers(engine, given, random)
     _ask_age(engine, given)
+    _ask_deep_branch(random)
+    if random.chance(1, 4):
+        _ask_recorded_proof(case, random)
     if max(given.committee_size, given.election_interval, given.stable_depth, given.patience) <= STEPS_MAX:
         _ask_days(case, given, random)
 
@@ -97,7 +107,7 @@ class Scribe:
         rules, fruit_rules = Rules(given, GENESIS.hash), FruitRules(0, given.freshness, SEAL)
         self.records: tuple[bytes, ...] = ()
         self.chain = SnailChain(CHAIN_ID, genesis, rules, fruit_rules, self._fill)
-        self._counter = 0
+        self._counter, self._difficulty = 0, given.initial_difficulty
 
     def _fill(self, schedule: Schedule, parent: Header) -> tuple[bytes, ...]:
         return self.records
@@ -106,7 +116,8 @@ class Scribe:
         """Append a block with these records; return False if the chain refuses it."""
         self._counter += 1
         self.records = encode_records(MinerRecord(miner, self.chain.head.hash, self._counter), proof, complaints, ())
-        block = self.chain.build(self.chain.head, Draft(self.chain.head.timestamp + 1))
+        built = self.chain.build(self.chain.head, Draft(self.chain.head.timestamp + 1, difficulty=self._difficulty))
+        block = Block(SEAL.seal(built.header), built.transactions)
         try:
             self.chain.check(block)
         except InvalidBlock:
@@ -139,6 +150,41 @@ def _ask_days(case: Case, given: Any, random: Random) -> None:
             expect("an entry is recorded once", scribe.write(miner, proof, ()), False)
         head = reference.branch(chain.head.hash, chain.block, CHAIN_ID, parameters)
         _compare(chain.schedule(), head)
+
+
+def _ask_recorded_proof(case: Case, random: Random) -> None:
+    """Check that the snail chain's record of a closed day finalises a block without another proof (HYB-25)."""
+    given = draw_parameters(random, case.nodes) | {"election_interval": 1, "difficulty_rule": "fixed", "fruits": 0}
+    case, reference = replace(case, parameters=given), Reference()
+    scribe, parameters, (engine, chain) = Scribe(case, case.read), case.read.model_dump(), case.engine(case.nodes)
+    head = reference.branch(scribe.chain.head.hash, scribe.chain.block, CHAIN_ID, parameters)
+    day = head.days[0]
+    block = chain.build(GENESIS, Draft(EPOCH_S, mix_hash=day.snail_hash, nonce=nonce_of(day.number)))
+    chain.check(block)
+    feed(engine, chain, Started(EPOCH_S * SECOND))
+    proof = Proof(Entry(day.number, 1, block.hash, False, day.snail_hash), _signers(day, random)[0])
+    while head.stable.end_of(day.number) is None:
+        scribe.write(case.ids[0], None if head.number else proof, ())
+        head = reference.branch(scribe.chain.head.hash, scribe.chain.block, CHAIN_ID, parameters)
+        news = SnailBlock(cast(Block, scribe.chain.block(head.hash)), ())
+        feed(engine, chain, Received(head.header.timestamp * SECOND, case.ids[0], news))
+    expect(f"the final block of a closed day at snail block {head.number}", chain.finalized.number, 1)
+
+
+def _ask_deep_branch(random: Random) -> None:
+    """Check that a deep branch of any length enters the tree, whole, exactly if it has more work (HYB-9)."""
+    blocks = [Block(GENESIS)]
+    for number in range(1, random.between(2, 10)):
+        blocks.append(Block(Header(blocks[-1].hash, number, EPOCH_S, difficulty=1), _LARGE_BODY))
+    length, peer = len(blocks) - 1, bytes(32)
+    ours, taken = length - random.below(2), list[Block]()
+    branches, branch = deep_branches.Branches(), deep_branches.Branch(GENESIS, 0)
+    for _ in range(2 * length):
+        if branch.tip.number == length or branches.add(peer, blocks[branch.tip.number + 1], branch) is None:
+            break
+        taken += branch.take(ours) or ()
+    wanted = range(1, length + 1) if length > ours else ()
+    expect(f"the blocks taken of a branch with work {length} against {ours}", [one.number for one in taken], [*wanted])
 
 
 def _signers(day: Committee, random: Random) -> tuple[tuple[tuple[bytes, bytes], ...], tuple[tuple[bytes, bytes], ...]]:

@@ -272,9 +272,8 @@ MUTANTS: tuple[Mutant, ...] = (
         "hybrid",
         "the proof of a block is accepted only from peers, although the snail chain has it",
         source="Pass & Shi 2017 (hybrid consensus), section 4: the log is what the snail chain confirms",
-        invariants=PROGRESS,
+        invariants=("rules", *PROGRESS),
         swaps=(Swap(Log, "_take_recorded", _reads_no_record),),
-        test="test_member_takes_the_proof_of_its_block_from_the_snail_chain",
     ),
     mutant(
         "R25",
@@ -364,8 +363,7 @@ MUTANTS: tuple[Mutant, ...] = (
         "hybrid",
         "a branch too long to buffer while its work is summed is discarded, even if it is the heaviest",
         source="the price of bounding parallel branches: Bitcoin Core on 'Chain width expansion' (October 2019)",
-        invariants=PROGRESS,
+        invariants=("rules", *PROGRESS),
         swaps=(Swap(Branches, "add", _forget_long),),
-        test="test_hybrid_node_leaves_a_false_snail_branch_for_a_heavier_one_however_long",
     ),
 )

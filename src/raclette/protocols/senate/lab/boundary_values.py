@@ -4,14 +4,15 @@ Source: spec/senate.md. Stakes change between blocks, which reveals the height f
 """
 
 from collections.abc import Sequence
-from itertools import combinations
+from dataclasses import replace
+from itertools import combinations, cycle, islice
 from math import log
 from typing import Any
 
 from raclette.chain.header import Header
 from raclette.chain.validator_registry import Member
-from raclette.engine.effects import Broadcast, Effect, SetTimer
-from raclette.engine.events import Received, Started
+from raclette.engine.effects import Broadcast, Effect, Send, SetTimer
+from raclette.engine.events import Received, Started, TimerFired
 from raclette.lab.hunt.boundary_values.case import (
     CHAIN_ID,
     EARLY,
@@ -26,11 +27,11 @@ from raclette.lab.hunt.boundary_values.case import (
 )
 from raclette.primitives.errors import InvalidCertificate
 from raclette.primitives.randomness import Random
-from raclette.primitives.signing import LOT_BYTES, SIGNATURE_BYTES, Lot, digest_of
+from raclette.primitives.signing import LOT_BYTES, SIGNATURE_BYTES, Claim, Lot, digest_of
 from raclette.primitives.units import MILLISECOND, SECOND
-from raclette.protocols.senate.lab.invariants import true_leader, true_seats, true_seed, true_weights
+from raclette.protocols.senate.lab.invariants import true_leader, true_seats, true_seed, true_turns, true_weights
 from raclette.protocols.senate.lottery import make_ticket
-from raclette.protocols.senate.messages import Timeout
+from raclette.protocols.senate.messages import Candidate, Inquiry, Timeout
 from raclette.protocols.senate.statements import Extra, read_extra
 from raclette.sim.harness.world import EngineWorld
 
@@ -38,6 +39,9 @@ _STREAM = 124
 OWNERS_MAX = 6
 ROUNDS = 6
 TICKETS = 20
+INQUIRIES = 6
+# SENATE-53
+EARLY_BLOCKS = 16
 # A world of its own decides a few blocks, at this pace.
 TIMING = {"round_timeout_ms": 400, "round_timeout_cap_ms": 800, "entry_window_ms": 60, "idle_interval_ms": 0}
 BLOCKS = 4
@@ -51,7 +55,10 @@ def ask(case: Case) -> None:
     _ask_numbers(case, engine, chain, seats)
     _ask_tickets(random)
     _ask_headers(case, engine, chain, random)
+    if random.chance(1, 4):
+        _ask_buffer(case, random)
     if seats:
+        _ask_inquiries(case, seats, random)
         _ask_certificates(case, engine, chain, seats, random)
         _ask_rounds(case, engine, chain, seats, random)
         if random.chance(1, 3) and sum(stake > 0 for stake in case.stakes) <= OWNERS_MAX:
@@ -155,6 +162,31 @@ def _ask_rounds(case: Case, engine: Any, chain: Any, seats: Sequence[bytes], ran
         round_number += 1
         leader = _leader(case, chain, seats, round_number)
         expect(f"who leads round {round_number}", engine.status()["leader"], leader)
+
+
+def _ask_inquiries(case: Case, seats: Sequence[bytes], random: Random) -> None:
+    """Check that a holder without news asks the other owners in the order of their turns (SENATE-54, SENATE-56)."""
+    me, now = random.choice(seats), EPOCH_S * SECOND
+    engine, chain = case.engine(case.ids.index(me))
+    engine.handle(Started(now))
+    effects = [effect for _ in range(INQUIRIES) for effect in engine.handle(TimerFired(now, "doubt"))]
+    asked = [effect.peer for effect in effects if isinstance(effect, Send) and isinstance(effect.message, Inquiry)]
+    turns = [node for node in true_turns(seats, true_seed(chain, GENESIS)) if node != me]
+    stretches = (list(islice(cycle(turns), first, first + INQUIRIES)) for first in range(len(turns) + 1))
+    expect(f"are the asked holders {list(map(case.ids.index, asked))} consecutive turns", asked in stretches, True)
+
+
+def _ask_buffer(case: Case, random: Random) -> None:
+    """Check that of too many candidates for the next height, those of the largest holders are kept (SENATE-53)."""
+    stakes = tuple(random.between(1, 9) for _ in range(EARLY_BLOCKS + random.between(1, 4)))
+    case, now = replace(case, nodes=len(stakes), parameters={}, stakes=stakes, moved=()), EPOCH_S * SECOND
+    engine, _ = case.engine(case.nodes)
+    engine.handle(Started(now))
+    for sender in case.ids:
+        claim, lot = Claim(sender, bytes(32), bytes(SIGNATURE_BYTES)), Lot(sender, b"", bytes(LOT_BYTES))
+        engine.handle(Received(now, sender, Candidate(Header(bytes(32), 2, EPOCH_S), sender, claim, (lot, lot))))
+    kept = sorted(stakes[case.ids.index(sender)] for _, sender in engine._early)
+    expect("the stakes behind the buffered candidates", kept, sorted(stakes)[-EARLY_BLOCKS:])
 
 
 def _is_timeout(effect: Effect, sender: bytes, round_number: int) -> bool:

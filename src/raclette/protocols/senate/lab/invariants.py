@@ -102,13 +102,17 @@ def true_leader(seats: Sequence[bytes], seed: bytes, round_number: int, draw: st
     if order == "draw":
         leaders = list(dict.fromkeys(seats)) if draw == "residual" else seats
         return leaders[round_number % len(leaders)]
+    return next(islice(true_turns(seats, seed), round_number % len(seats), None))
+
+
+def true_turns(seats: Sequence[bytes], seed: bytes) -> Iterator[bytes]:
+    """Return the owner of each turn, one for each seat (SENATE-64)."""
 
     def turns(node: bytes, count: int) -> Iterator[tuple[int, bytes]]:
         phase = int.from_bytes(sha256(b"turn" + seed + node)[:8], "big")
         return (((turn * 2**64 + phase) // count, node) for turn in range(count))
 
-    merged = merge(*(turns(node, count) for node, count in Counter(seats).items()))
-    return next(islice(merged, round_number % len(seats), None))[1]
+    return (node for _, node in merge(*(turns(node, count) for node, count in Counter(seats).items())))
 
 
 def _given(replica: Replica) -> Mapping[str, Any]:
