@@ -49,6 +49,11 @@ class Outbound:
         self._effects.append(Flush())
         self._undurable = False
 
+    def keep_promise(self) -> None:
+        """Add the barrier that a promise still waits for, although no frame follows."""
+        if self._undurable:
+            self.barrier()
+
     def transmit(self, peers: tuple[bytes, ...], lane: Lane, frame: bytes, kind: str) -> None:
         """Send a frame, behind a `Flush` if something was promised."""
         if not peers:
