@@ -5,9 +5,10 @@ from dataclasses import dataclass, replace
 from typing import Any
 
 from raclette.chain.block import Block
-from raclette.chain.header import Header
-from raclette.chain.storage_keys import code_key, is_code, is_slot, slot_key
+from raclette.chain.header import ADDRESS_BYTES, Header
+from raclette.chain.storage_keys import code_key, is_code, is_slot, slot_key, slots_of, with_root
 from raclette.chain.trie.bulk import root_of_state
+from raclette.chain.trie.persistent import trie_of_mapping
 from raclette.primitives import rlp
 from raclette.primitives.hashing import ZERO_HASH
 from raclette.primitives.randomness import Random
@@ -81,6 +82,12 @@ class Forger:
         yield "code under another hash", honest.put(Table.STATE, code_key(ZERO_HASH), b"\x01")
         for slot in [key for key in sorted(state) if is_slot(key)][:1]:
             yield "a missing slot", honest.without(Table.STATE, slot)
+            owner = slot[1 : 1 + ADDRESS_BYTES]
+            rooted = honest.put(Table.STATE, owner, with_root(state[owner], self._storage_root(owner)))
+            yield "a storage root in place of its slots", rooted.without(Table.STATE, *self._slots(owner))
+        if codes := [key for key in state if is_code(key) and any(one.endswith(key[1:]) for one in state.values())]:
+            yield "a missing code", honest.without(Table.STATE, codes[0])
+            yield "another code", honest.put(Table.STATE, codes[0], flipped(state[codes[0]]))
         richer = honest.put(Table.STATE, b"more", b"\x01")
         yield "a further key in its state", richer
         top = replace(self._top, state_root=root_of_state(richer[Table.STATE]))
@@ -89,6 +96,13 @@ class Forger:
             for table, rows in richer.tables.items()
         }
         yield "another state and its root", replace(honest, tables=tables).put(Table.HEADERS, top.hash, top.encoded)
+
+    def _slots(self, owner: bytes) -> list[bytes]:
+        return [key for key in self._honest[Table.STATE] if is_slot(key) and key.startswith(slots_of(owner))]
+
+    def _storage_root(self, owner: bytes) -> bytes:
+        state = self._honest[Table.STATE]
+        return trie_of_mapping({key[1 + ADDRESS_BYTES :]: state[key] for key in self._slots(owner)}).root_hash
 
     def _headers(self) -> Iterator[tuple[str, Offer]]:
         honest = self._honest
@@ -106,6 +120,8 @@ class Forger:
         unproven = honest.without(Table.CERTIFICATES, *list(certificates)[1:])
         if len(certificates) > 1:
             yield "a certificate of no block", unproven.put(Table.CERTIFICATES, ZERO_HASH, certificates[self._top.hash])
+        for other in list(certificates)[1:2]:
+            yield "another block's certificate", honest.put(Table.CERTIFICATES, self._top.hash, certificates[other])
         for block in self._line:
             if block.hash in certificates:
                 false = self._badly_signed(block.header, certificates[block.hash])

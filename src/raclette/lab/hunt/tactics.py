@@ -23,6 +23,7 @@ from raclette.lab.hunt.ledger_seeds import ledger_of_seed
 from raclette.lab.hunt.long_chain import LongSchedule, draw_long_chain, has_long_chain, play_long_chain
 from raclette.lab.hunt.nodes.changes import draw_changes
 from raclette.lab.hunt.operations.draw import draw_operations
+from raclette.lab.hunt.operations.one_node import draw_one_node
 from raclette.lab.hunt.outcome import Outcome
 from raclette.lab.hunt.reorganisations.run_schedule import draw_undo
 from raclette.lab.hunt.reorganisations.run_schedule import play as play_undo
@@ -33,7 +34,7 @@ from raclette.lab.hunt.terms.run_schedule import play_terms
 from raclette.lab.hunt.terms.schedule import TermSchedule
 from raclette.primitives.errors import ConfigError
 from raclette.primitives.spelling import accepted_are
-from raclette.protocols import find_protocol
+from raclette.protocols import PROTOCOLS, find_protocol
 from raclette.protocols.terms import has_terms
 from raclette.sim.harness.adapter import Adapter, find_adapter
 
@@ -122,6 +123,8 @@ _ALL = (
     Tactic("node-terms", draw_changes, nodes.play, nodes.NodeSchedule.from_json, _has_terms),
     # Whole nodes with small limits, whose operators prune, reset and change validators and permissions. About 1 s.
     Tactic("operations", draw_operations, nodes.play, nodes.NodeSchedule.from_json),
+    # The uses of `operations` that need no peer, on one node. A custom protocol may need more nodes. About 0.2 s.
+    Tactic("one-node", draw_one_node, nodes.play, nodes.NodeSchedule.from_json, PROTOCOLS.__contains__),
     # A schedule that `raclette lab explore` has found; no seed draws one.
     Tactic("explored", _draw_explored, _play_explored, _read_explored),
 )
@@ -139,6 +142,7 @@ SECOND_TACTICS = {
     38: "node-terms",
     **dict.fromkeys(MEETING_TURNS, "catching-up"),
     **dict.fromkeys((1, 3, 5, 7, 9, 11, 13, 15, 17, 19, 21, 24, 27, 29, 33, 36), "operations"),
+    **dict.fromkeys((4, 6, 12, 18, 25, 32, 37, 39), "one-node"),
 }
 # The turns of a ledger's own seeds (`ledger_seeds`): the tactics that run a ledger.
 LEDGER_TURNS = ("nodes", "ledger", "undo", "ledger", "nodes", "ledger", "undo", "catching-up")

@@ -1,11 +1,12 @@
-"""Bugs of pruning, snapshots and trusted blocks."""
+"""Bugs of pruning, snapshots, trusted blocks and durability."""
 
 from collections.abc import Container
 
 from raclette.chain.chain import Chain
 from raclette.lab.mutants.contract import Mutant
-from raclette.lab.mutants.planting import Swap, mutant
+from raclette.lab.mutants.planting import Swap, do_nothing, mutant
 from raclette.node import block_reads, snapshot, trusted_block
+from raclette.node.outbound import Outbound
 from raclette.node.pruning_handler import PruningHandler
 from raclette.node.trusted_block import PastProof
 
@@ -21,7 +22,7 @@ def _prune_anchors(self: Chain, below: int, anchors: Container[int] = ()) -> boo
 
 
 def _bug(id: str, checker: str, title: str, swap: Swap) -> Mutant:
-    source = "raclette docs storage" if checker == "storage" else "raclette docs join-and-tracker"
+    source = "raclette docs join-and-tracker" if checker in ("snapshots", "trust") else "raclette docs storage"
     return mutant(id, "pbft", title, source=source, invariants=(checker,), swaps=(swap,))
 
 
@@ -39,5 +40,7 @@ MUTANTS: tuple[Mutant, ...] = (
          Swap(PastProof, "allows", lambda proof, header: True)),
     _bug("R125", "trust", "consensus messages bring blocks to a node that awaits its trusted block",
          Swap(trusted_block, "bypasses_sync", lambda content: False)),
+    _bug("R150", "agreement", "a validator without peers reports a final block that a power cut can still undo",
+         Swap(Outbound, "keep_promise", do_nothing)),
 )
 # fmt: on

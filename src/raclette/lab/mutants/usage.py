@@ -78,8 +78,8 @@ def _accept_one_more(executor: Executor, block: Block, parent: Header) -> None:
         executor._limits = limits
 
 
-def _bug(id: str, title: str, source: str, checker: str, swap: Swap, test: str = "") -> Mutant:
-    return mutant(id, ON_COMMITTEE, title, source=source, invariants=(checker,), swaps=(swap,), test=test)
+def _bug(id: str, title: str, source: str, checker: str, swap: Swap) -> Mutant:
+    return mutant(id, ON_COMMITTEE, title, source=source, invariants=(checker,), swaps=(swap,))
 
 
 MUTANTS = (
@@ -89,7 +89,6 @@ MUTANTS = (
         _FAULT,
         "batching",
         Swap(BlockBatching, "fired", _look_delays_every_parent),
-        "tests/node/test_block_batching.py::test_look_for_a_large_parent_does_not_delay_the_child_of_a_small_one",
     ),
     _bug(
         "Q2",
@@ -111,7 +110,6 @@ MUTANTS = (
         _FAULT,
         "liveness",
         Swap(TransactionHandler, "fired", _sweep_waits_for_links),
-        "tests/node/test_promised_transactions.py::test_idle_node_without_peers_takes_back_an_evicted_transaction",
     ),
     _bug(
         "Q5",

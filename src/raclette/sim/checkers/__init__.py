@@ -95,13 +95,14 @@ def _of_usage(subject: Subject) -> list[RunChecker]:
 
 
 def _of_storage(subject: Subject) -> list[RunChecker]:
-    """Return the checkers for nodes that prune or join."""
+    """Return the checkers for nodes that prune or join. Without peers, only the checkers' own nodes can join."""
     config = subject.config
+    is_alone = config.nodes == 1 and config.rejoins
     prunes = any(setting.name == "keep_blocks" for setting in config.settings)
     return [
         *([Storage(subject)] if prunes or config.joins else []),
-        *([Snapshots(subject)] if any(join.snapshot for join in config.joins) else []),
-        *([Trust(subject)] if any(join.trust for join in config.joins) else []),
+        *([Snapshots(subject)] if is_alone or any(join.snapshot for join in config.joins) else []),
+        *([Trust(subject)] if is_alone or any(join.trust for join in config.joins) else []),
     ]
 
 

@@ -13,6 +13,7 @@ The checker stands in for `Node.batching`, and passes each call on to it.
 """
 
 from collections.abc import Callable
+from copy import copy
 from dataclasses import dataclass
 from functools import partial
 from typing import cast
@@ -102,6 +103,9 @@ class _WatchedNode:
                 if not wait.until and parent == head.hash and is_news:
                     self._untold = now
         self._policy.fired(name)
+        for over in filter(None, (node.chain.header(key) for key, wait in self._waits.items() if not wait.until)):
+            if copy(self._policy).holds(node.chain, over):
+                self._report(f"after a look, the block on {over.number} waits although its wait was over")
         # During a wait this question changes nothing in the node.
         is_held = self._waits.get(head.hash, _Wait()).until and len(node.mempool) < node.config.batching.enough
         if is_news and is_held and node.chain.has_pending(head):

@@ -69,19 +69,22 @@ class PermissionModel:
         """Return why a block on these lists may not contain the transaction; empty if it may."""
         sender, detail, line = transaction.sender, transaction.detail, line_of(transaction)
         if line is not None:
-            change = _parse(line)
-            if ("admin", sender) not in lists:
-                return NOT_PERMITTED
-            has_money = transaction.nonce is not None and detail.value > 0
-            if change is None or has_money or not set(change.names) <= set(self.names):
-                return MALFORMED
-            return OWN_ADMIN if not change.grants and "admin" in change.names and sender in change.subjects else ""
+            return self.refusal_of_change(lists, sender, line, 0 if transaction.nonce is None else detail.value)
         action = _action_of(transaction)
         role = "voter" if isinstance(action, Cast) else "trustee" * isinstance(action, Contribute | Decrypt | Publish)
         if not self.allows(lists, "send", sender) and (role, sender) not in lists:
             return NOT_PERMITTED
         deploys = transaction.nonce is not None and (detail.to is None or detail.authorizations)
         return NOT_PERMITTED if deploys and not self.allows(lists, "deploy", sender) else ""
+
+    def refusal_of_change(self, lists: Lists, sender: bytes, line: bytes, value: int) -> str:
+        """Return why the sender may not make this change with `value` wei; empty if it may."""
+        change = _parse(line)
+        if ("admin", sender) not in lists:
+            return NOT_PERMITTED
+        if change is None or value or not set(change.names) <= set(self.names):
+            return MALFORMED
+        return OWN_ADMIN if not change.grants and "admin" in change.names and sender in change.subjects else ""
 
     def execute(self, before: Lists, transactions: Iterable[Transaction]) -> tuple[Lists, dict[bytes, bool]]:
         """Return the lists after a valid block, and by hash whether its changes and calls of the factory succeed."""

@@ -7,15 +7,16 @@ from collections import Counter
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from dataclasses import replace
+from typing import Any
 
 from raclette.chain.genesis import GAS_LIMIT_DEFAULT
-from raclette.chain.ledger import StateReader, Transaction
+from raclette.chain.ledger import StateReader, Transaction, optional_members
 from raclette.chain.state import StateJournal
 from raclette.node.node import Node
 from raclette.primitives.errors import InvalidBlock, Refused
 from raclette.primitives.keys import ADDRESS_BYTES
 from raclette.primitives.randomness import Random
-from raclette.sim.checkers.permission_model import REASONS, ROLES, Lists, PermissionModel
+from raclette.sim.checkers.permission_model import REASONS, ROLES, Lists, PermissionModel, line_of
 from raclette.sim.usage.accounts import member_key, subject_text
 from raclette.sim.usage.attempts import draw_attempts, has_nonces, sign_attempt
 from raclette.sim.usage.plan import MEMBERS
@@ -25,6 +26,7 @@ _PREFIX = b"\x0e"
 _GROUPS = 3
 # Makes entries differ from those of the run.
 _FIRST_SALT = 1 << 32
+_SUBJECTS_MAX = 200
 
 
 def wrong_lists(state: StateReader, lists: Lists) -> Iterator[str]:
@@ -34,6 +36,17 @@ def wrong_lists(state: StateReader, lists: Lists) -> Iterator[str]:
     for key in sorted(stored ^ expected):
         name, _, subject = key[1:].partition(b"/")
         yield f"the state {'has' if key in stored else 'lacks'} {name.decode('latin-1')} for 0x{subject.hex()}"
+
+
+def _lines(name: str, own: str, other: str) -> Iterator[str]:
+    """Yield changes of one permission at the limits of their form. `own` names the sender, `other` another subject."""
+    for subjects in ([], [own], [other, own], [own, other], [other] * _SUBJECTS_MAX, [other] * (_SUBJECTS_MAX + 1)):
+        yield from (" ".join((verb, name, *subjects)) for verb in ("grant", "revoke"))
+    for wrong in (other[:-2], other + "00", "00" + other[2:], other[:-1] + "A", other[:-1] + "g", ""):
+        yield from (f"grant {name} {wrong} {other}", f"grant {name} {other} {wrong}")
+    for names in (f"{name},{name}", f"{name},", f"{name},connect", f"admin,{name}", f"{name},deploy", "revoked"):
+        yield from (f"revoke {names} {subject}" for subject in (own, other))
+    yield f"allow {name} {other}"
 
 
 class Trials:
@@ -57,6 +70,20 @@ class Trials:
                 expected = [name for name in model.names if name in kinds and model.allows(lists, name, subject)]
                 if (answer := self._ledger.query("permissions", [text], self._state)) != expected:
                     yield f"the query gives {text} the permissions {answer}; expected {expected}"
+
+    def forms(self, random: Random) -> Iterator[str]:
+        """Offer an administrator's changes, most of them malformed, to the rules alone: that needs no signature."""
+        rules: Any = optional_members(self._ledger).permission_rules
+        name = random.choice(self._model.names)
+        sender = random.choice(sorted(subject for held, subject in self._lists if held == "admin"))
+        for line in map(str.encode, _lines(name, "0x" + sender.hex(), subject_text(MEMBERS - 1, name))):
+            answer, expected = "", self._model.refusal_of_change(self._lists, sender, line, 0)
+            try:
+                rules.check_change(sender, line, 0, self._state)
+            except Refused as refusal:
+                answer = refusal.reason
+            if answer != expected:
+                yield f"the change {line!r:.120} of {len(line)} bytes gets {answer!r}; expected {expected!r}"
 
     def admission(self, transactions: Sequence[Transaction]) -> Iterator[str]:
         """Offer each transaction to `admit`."""
@@ -87,6 +114,9 @@ class Trials:
         for transaction, receipt in zip(built.included, built.receipts, strict=True):
             if succeeds.get(transaction.hash, receipt.succeeded) != receipt.succeeded:
                 yield f"in a trial block, {transaction.detail!s:.200} has succeeded={receipt.succeeded}"
+        for change in (one for one in built.included if line_of(one) is not None):
+            if self._ledger.execute(context, [change], journal, strict=False).included:
+                yield f"after a trial block, its change {change.detail!s:.200} is executed again"
         if forbidden:
             extra, reason = random.choice(forbidden)
             body = [one for one, wrong in zip(offered, reasons, strict=True) if not wrong or one is extra]

@@ -129,6 +129,7 @@ class PermissionRules(OnAnswers):
             self._tried.add(lists)
             trials = Trials(node, self._model, lists)
             yield from trials.queries()
+            yield from trials.forms(self._random)
             yield from trials.admission(list(map(node.decode, self._uninvited)))
             yield from chain.from_iterable(trials.block(self._random, self._usage.restricted) for _ in range(2))
 

@@ -11,8 +11,9 @@ from typing import cast
 
 from raclette.chain.archive import TREE_PREFIX
 from raclette.chain.block import Block
+from raclette.chain.header import ADDRESS_BYTES, EMPTY_ROOT
 from raclette.chain.indexing import REACHED_KEY
-from raclette.chain.storage_keys import code_key
+from raclette.chain.storage_keys import HAS_STORAGE, code_key, is_account, root_in, with_root
 from raclette.node.host import NewFinal, NewHead, Notice
 from raclette.node.node import Node
 from raclette.node.snapshot import ROW_OVERHEAD, Known, Moment, Snapshot, verify_snapshot
@@ -82,6 +83,10 @@ def _lowest_top(node: Node) -> int:
     return max(chain.oldest_state, has_headers, 1)
 
 
+def _is_plain_account(key: bytes, value: bytes) -> bool:
+    return len(key) == ADDRESS_BYTES and is_account(value) and root_in(value) == EMPTY_ROOT
+
+
 class _Trial:
     """One snapshot of `node`, and its receivers."""
 
@@ -115,6 +120,10 @@ class _Trial:
         padded = self._verified(self._honest.put(Table.STATE, code_key(keccak256(b"\xfe")), b"\xfe"), self._new)
         if isinstance(padded, PeerFault) or padded.state != snapshot.state:
             yield "code that no account has is not dropped from a snapshot"
+        for key in [key for key, value in snapshot.state.items() if _is_plain_account(key, value)][:1]:
+            marked = self._honest.put(Table.STATE, key, with_root(snapshot.state[key], HAS_STORAGE))
+            if isinstance(padded := self._verified(marked, self._new), PeerFault) or padded.state != snapshot.state:
+                yield "a placeholder of storage without slots is not dropped from a snapshot"
         for what, offer in Forger(self._honest, self._line, self._terms, self._random).forgeries():
             if isinstance(self._verified(offer, self._new), Snapshot):
                 yield f"a snapshot after block {self._top.number} with {what} is accepted"
@@ -216,4 +225,4 @@ class _Trial:
             yield f"after a snapshot with {installed}, the database has {audit.marks}"
         if cast(Terms, node.view.terms()).borders != self._terms.borders or node.sync.weight != top:
             yield f"a node that starts at the snapshot after block {top} has other terms or another weight"
-        yield from (f"after a snapshot, {problem}" for problem in audit.problems())
+        yield from (f"after a snapshot, {problem}" for problem in audit.problems_of_copy(self._verifier))

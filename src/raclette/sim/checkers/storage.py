@@ -76,7 +76,7 @@ class Storage(Base):
             keep = max(min(keeps), node.config.history, node.config.limits.retention.keep_min)
             config = replace(node.config, active=False, keep_blocks=keep)
             self._report(world, host, _refusals(config))
-            self._report(world, host, self._prune_copy(host, config, Random(world.seed, _STREAM)))
+            self._report(world, host, self._prune_copy(world, host, config))
 
     def _audit(self, host: Host, node: Node) -> StoredRows:
         self.view_of(host)
@@ -98,7 +98,7 @@ class Storage(Base):
             if header.number >= marks.header and node.store.get(Table.CERTIFICATES, header.hash) is None:
                 yield f"the certificate of block {header.number} is gone, though its header is kept"
 
-    def _prune_copy(self, host: Host, config: NodeConfig, random: Random) -> Iterator[str]:
+    def _prune_copy(self, world: World, host: Host, config: NodeConfig) -> Iterator[str]:
         store = copy_of(host.store)
         store.write(Batch((Table.META, contract.FORMAT_KEY, (1).to_bytes(4)), (Table.INDEX, _HOLDER, b"")))
         node = Node(config, store)
@@ -122,10 +122,10 @@ class Storage(Base):
         else:
             yield "pruning does not come to rest"
         audit = self._audit(host, node)
-        yield from audit.problems()
+        yield from audit.problems_of_copy(world.verifier)
         yield from audit.unindexed()
         yield from _at_rest(node, store, start, audit.marks)
-        yield from self._audit(host, Node(config, store.crash(random))).problems()
+        yield from self._audit(host, Node(config, store.crash(Random(world.seed, _STREAM)))).problems()
 
     def _step(self, node: Node, before: Marks, after: Marks) -> Iterator[str]:
         """Check that a step has deleted as many blocks as its limits allow."""

@@ -3,14 +3,19 @@
 from collections.abc import Callable, Collection, Iterator, Mapping
 from contextlib import suppress
 from functools import partial
-from typing import NamedTuple
+from typing import Any, NamedTuple, cast
 
 from raclette.chain import archive as records
 from raclette.chain.address_index import HAS_HAD, MARK, NUMBER_BYTES, PLACE_BYTES, ROW, SENT, Place
 from raclette.chain.block import Block
+from raclette.node import wire
+from raclette.node.database_check import CheckedChain, examine
+from raclette.node.host import Transmit
 from raclette.node.node import Node
+from raclette.node.sync import GetBodies, GetHeaders
 from raclette.primitives.errors import Pruned
 from raclette.primitives.hashing import HASH_BYTES
+from raclette.primitives.signing import Verifier
 from raclette.protocols.terms.record import BORDER
 from raclette.sim.block_archive import BlockArchive
 from raclette.sim.checkers.contract import Subject
@@ -81,6 +86,31 @@ class StoredRows:
         with suppress(ReplayFailed):  # `validity` reports it
             yield from self._states()
 
+    def problems_of_copy(self, verifier: Verifier) -> Iterator[str]:
+        """Also ask the node as its peers and `db check` do. That takes its effects, so it must not be part of a run."""
+        yield from self.problems()
+        yield from self._answers(verifier)
+        checked = CheckedChain(self._node.chain, self._node.store, self._node.engine, sides=False)
+        yield from (f"`db check` reports: {problem}" for problem in examine(checked, verifier))
+
+    def _answers(self, verifier: Verifier) -> Iterator[str]:
+        """Check that peers learn the first block, and are served from there on and not below."""
+        node, first = self._node, self.marks.first
+        if max(1, node.gate.open(wire.encode_status(node.sync.own_status()), verifier).content.first) != first:
+            yield f"its status does not name the first block, {first}"
+        for block in self._line[max(1, first - 1) : first + 1]:
+            is_kept = block.number >= first
+            for ask in (GetHeaders(1, (block.parent_hash,), 1), GetBodies(1, (block.hash,))):
+                if len(self._answer(ask, verifier).items) != is_kept:
+                    verb = "does not serve" if is_kept else "serves"
+                    yield f"it {verb} block {block.number} ({type(ask).__name__}); the first block is {first}"
+
+    def _answer(self, ask: GetHeaders | GetBodies, verifier: Verifier) -> Any:
+        node = self._node
+        node.out.begin(node.out.now)
+        node.sync.asked(node.node_id, ask)
+        return node.gate.open(cast(Transmit, node.out.take()[-1]).frame, verifier).content
+
     def _windows(self) -> Iterator[str]:
         marks, config, installed = self.marks, self._node.config, self._installed
         below = config.limits.retention.headers_below
@@ -127,7 +157,7 @@ class StoredRows:
 
     def _reads(self) -> Iterator[str]:
         first, node = self.marks.first, self._node
-        if max(1, node.sync.own_status().first) != first or max(1, node.view.first) != first:
+        if max(1, node.view.first) != first:
             yield f"it names another first block than its own, {first}"
         for number in {0, 1, first - 1, first, self.marks.head} & set(range(len(self._line))):
             yield from self._read(self._line[number])
@@ -142,6 +172,7 @@ class StoredRows:
         }
         if not is_pruned or number >= self.marks.header:  # an unknown hash has no number to compare
             reads["hash"] = lambda: view.header(block.hash) == block.header
+            reads["execution"] = lambda: self._node.chain.executed(block.hash).header == block.header
             reads["body"] = lambda: view.block(block.hash) == block
             reads["receipts"] = lambda: [one.encode() for one in view.receipts(block.hash) or ()] == receipts
         elif self._node.store.get(Table.HEADERS, block.hash) is None and self._node.chain.header(block.hash):
@@ -156,6 +187,8 @@ class StoredRows:
                 yield f"a read of block {number} ({name}) gives {found}; expected {expected}"
         if is_pruned and self._node.chain.block(block.hash) is not None:
             yield f"the chain still gives the pruned block {number}"
+        if is_pruned and view.oldest_state <= number:
+            yield f"it offers the state of the pruned block {number}"
         if any((view.locate(key) is None) != is_pruned for key in block.transaction_hashes[:1]):
             yield f"the search for a transaction of block {number} is wrong; the first block is {self.marks.first}"
 

@@ -18,7 +18,7 @@ from raclette.primitives.errors import StoreRefused
 from raclette.primitives.randomness import Random
 from raclette.primitives.signing import Signer, Verifier
 from raclette.primitives.units import MILLISECOND, SECOND
-from raclette.protocols.terms import Terms, TermsEngine
+from raclette.protocols.terms import TermRecord, Terms, TermsEngine
 from raclette.sim.checkers.contract import Base, Subject
 from raclette.sim.checkers.stored_rows import copy_of
 from raclette.sim.config import make_signers
@@ -71,7 +71,9 @@ class Trust(Base):
         passive = replace(source.config, active=False, trusted=None, keep_blocks=0)
         liar, honest = (replace(passive, signer=world.signatures.signer(bytes((name,)) * 32)) for name in (1, 2))
         signers = {signer.public_key: signer for signer in make_signers(self._subject.config)}
-        founders = [signers[node_id] for node_id in cast(Terms, source.view.terms()).all[0].record.validators]
+        terms = cast(Terms, source.view.terms()).all
+        founders = [signers[node_id] for node_id in terms[0].record.validators]
+        may_decide = any(_has_majority(founders[0].public_key, term.record) for term in terms)
         epoch = max(world.epoch + world.kernel.now, line[-1].header.timestamp * SECOND) + SECOND
         paid = [source.decode(raw) for block in line for raw in block.transactions][:1]
         yield from _opening(honest, source, line[-1])
@@ -85,6 +87,8 @@ class Trust(Base):
             if not source.chain.first - 1 <= final < line[-1].number:
                 continue
             trusted = self._random.choice([line[final + 1], line[-1], self._random.choice(line[final + 1 :])])
+            if may_decide:  # it could go on from an earlier block by itself
+                trusted = line[-1]
             true = [block.header for block in line[: trusted.number + 1]]
             told = History(MemoryStore()) if final or history is None else history
             signer = _CountingSigner(founders[0])
@@ -96,6 +100,11 @@ class Trust(Base):
                 side.submit(_VICTIM, transaction)
             who = f"a node at block {final} that trusts block {trusted.number} and meets a liar first"
             yield from (f"{who} {problem}" for problem in _catch_up(side, victim, signer, line))
+
+
+def _has_majority(node_id: bytes, record: TermRecord) -> bool:
+    seats = dict(zip(record.validators, record.weights, strict=True))
+    return 2 * seats.get(node_id, 0) > sum(seats.values())
 
 
 def _server(config: NodeConfig, source: Node, first: int) -> Node:

@@ -1,7 +1,5 @@
 """Schedules of the tactic `operations`: a small run of whole nodes with a random subset of uses."""
 
-from zlib import crc32
-
 from raclette.lab.hunt.nodes.draw import draw_network, fitted_to_slots
 from raclette.lab.hunt.nodes.schedule import NodeSchedule
 from raclette.lab.hunt.operations.catching_up import CATCHING_UP
@@ -11,11 +9,10 @@ from raclette.lab.hunt.operations.load import BATCHING, LOAD
 from raclette.lab.hunt.operations.resets import RESETS
 from raclette.lab.hunt.operations.settings import SETTINGS
 from raclette.lab.hunt.operations.storage import MINED_PRUNING, PRUNING, SHORT_WINDOWS, SNAPSHOTS, TRUST
-from raclette.lab.hunt.operations.use import Use
+from raclette.lab.hunt.operations.use import Use, with_uses
 from raclette.lab.hunt.operations.validators import CHANGES, FEW_VALIDATORS, IDLE_TERM
 from raclette.lab.hunt.operations.waiting_change import WAITING_CHANGE
 from raclette.lab.hunt.operations.weights import WEIGHTS
-from raclette.primitives.randomness import Random
 
 # In the order in which they are added; each must fit itself to those before it.
 USES: tuple[Use, ...] = (
@@ -49,10 +46,5 @@ USES: tuple[Use, ...] = (
 
 
 def draw_operations(protocol: str, seed: int) -> NodeSchedule:
-    """Draw the run of this seed. Each use has a random stream of its own."""
-    config = draw_network(protocol, seed, small=True)
-    for use in USES:
-        random = Random(seed, crc32(use.name.encode()))
-        if random.chance(1, use.one_in):
-            config = use.add(config, random)
-    return NodeSchedule(fitted_to_slots(config))
+    """Draw the run of this seed."""
+    return NodeSchedule(fitted_to_slots(with_uses(draw_network(protocol, seed, small=True), USES)))

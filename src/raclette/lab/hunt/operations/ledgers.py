@@ -49,8 +49,8 @@ def _tolerates_first(config: SimConfig) -> bool:
 
 
 def _add_ballots(config: SimConfig, random: Random) -> SimConfig:
-    """Use `community`, sometimes with a secret election. Each of its steps waits for finality, which mining lacks."""
-    config = _with_ledger(config, "community")
+    """Use a ledger of elections, mostly with a secret one. Each of its steps waits for finality, which mining lacks."""
+    config = _with_ledger(config, random.choice(("community", "community", "poll")))
     if ELECTIONS not in traits_of(config.ledger).capabilities or find_protocol(config.protocol).seals:
         return config
     variant = random.between(1, ELECTION_VARIANTS) if random.chance(2, 3) else 0
@@ -72,7 +72,7 @@ def _draw_revocation(config: SimConfig, random: Random, node: int) -> list[Attem
 
 
 def _add_permissions(config: SimConfig, random: Random) -> SimConfig:
-    if not traits_of(config.ledger).also:
+    if not (traits_of(config.ledger).also or config.usage.election):
         config = _with_ledger(config, random.choice(_WITH_SENDERS))
     traits = traits_of(config.ledger)
     if traits.model == "outputs":
