@@ -31,10 +31,10 @@ def print_report(functions: Sequence[Function], unreachable: dict[str, str]) -> 
     for package in (*PACKAGES, ""):
         parts = ([one for one in group if one.module.startswith(package)] for group in (functions, reachable))
         rows.append([package or "all", *map(share, parts)])
-    print_table(("package", "branches taken", "without unreachable code"), rows)
+    print_table("", ("package", "branches taken", "without unreachable code"), rows)
     worst = sorted(reachable, key=lambda one: -len(one.missed))[:WORST]
     print()
-    print_table(("function", "missed branches"), [[f"{one.module}::{one.name}", len(one.missed)] for one in worst])
+    print_table("", ("function", "missed branches"), [[f"{one.module}::{one.name}", len(one.missed)] for one in worst])
     for reason in dict.fromkeys(unreachable.values()):
         print(f"\nUnreachable: {reason}\n  " + "\n  ".join(key for key in unreachable if unreachable[key] == reason))
 
