@@ -2,8 +2,10 @@
 
 from collections.abc import Callable, Sequence
 
+from raclette.chain.block import Block
 from raclette.chain.ledger import Transaction
 from raclette.node.host import Accepted, NewHead, Notice
+from raclette.node.node import Node
 from raclette.node.view import NodeView
 from raclette.primitives.units import MILLISECOND
 from raclette.sim.config import Workload
@@ -47,6 +49,7 @@ class Clients:
         # Numbers of hasty clients' orders that no node has accepted yet.
         self._refused: dict[int, None] = {}
         world.observers.append(self)
+        world.on_boot.append(self._booted)
         times = workload.times(world.seed)[: len(self._orders)]
         for number, time in enumerate(_at_once(times) if workload.hasty else times):
             world.plan(time, Kind.CLIENT, number % len(world.hosts), number, self._submit, number)
@@ -106,15 +109,25 @@ class Clients:
             return
         view = self._view_of(host)
         for header in notice.added:
-            if not header.gas_used:
-                continue
-            block = view.block(header.hash)
-            for raw in block.transactions if block is not None else ():
-                order = self._by_raw.get(raw)
-                if order is not None and order.executed_at < 0:
-                    order.executed_at = world.kernel.now
+            if header.gas_used and (block := view.block(header.hash)) is not None:
+                self._record(block)
         if self._refused:
             self._ask_first(host)
+
+    def _booted(self, world: World, host: Host) -> None:
+        """Read a restarted node's chain: a crash can lose the notice of a block that the database has kept."""
+        if host.honest and host.crashes and isinstance(host.node, Node) and self.waiting:
+            view = self._view_of(host)
+            block = view.block(view.head.hash)
+            while block is not None and block.number:
+                self._record(block)
+                block = view.block(block.parent_hash)
+
+    def _record(self, block: Block) -> None:
+        for raw in block.transactions:
+            order = self._by_raw.get(raw)
+            if order is not None and order.executed_at < 0:
+                order.executed_at = self._world.kernel.now
 
     def sent(self, raw: bytes) -> bool:
         """Return whether a client made this transaction."""
