@@ -1,5 +1,6 @@
 """Tests of complete PBFT nodes: replication, durability across crashes, and rejection of invalid input."""
 
+from dataclasses import replace
 from typing import Any
 
 import pytest
@@ -82,6 +83,20 @@ def test_nothing_acknowledged_is_lost_when_the_entry_node_loses_power() -> None:
     cluster.start(3)
     cluster.run_until(lambda: all_executed(cluster, raws))
     assert not list(cluster.stores[3].scan(Table.OUTBOX))
+
+
+@pytest.mark.parametrize("observers", [0, 1])
+@pytest.mark.parametrize("protocol", ["pbft", "simplex", "hotstuff", "mysticeti"])
+def test_final_block_of_a_sole_validator_survives_a_power_cut(protocol: str, observers: int) -> None:
+    """The block is an idle one: a client's transaction would cause a sync of its own."""
+    cluster = Cluster(replicas=1, observers=observers, protocol=protocol)
+    parameters = {**cluster.genesis.protocol_parameters, "idle_interval_ms": 1_000}
+    cluster.genesis = replace(cluster.genesis, protocol_parameters=parameters)
+    cluster.start().run_until(lambda: cluster.node(0).chain.finalized.number > 0)
+    final = cluster.node(0).chain.finalized
+    cluster.crash(0)
+    cluster.run(5_000).start(0).run_until(lambda: cluster.node(0).chain.finalized.number > final.number)
+    assert cluster.node(0).chain.canonical(final.number) == final
 
 
 def test_a_vote_is_on_disk_before_it_leaves() -> None:

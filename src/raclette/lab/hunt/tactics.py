@@ -123,7 +123,7 @@ _ALL = (
     Tactic("node-terms", draw_changes, nodes.play, nodes.NodeSchedule.from_json, _has_terms),
     # Whole nodes with small limits, whose operators prune, reset and change validators and permissions. About 1 s.
     Tactic("operations", draw_operations, nodes.play, nodes.NodeSchedule.from_json),
-    # The uses of `operations` that need no peer, on one node. A custom protocol may need more nodes. About 0.2 s.
+    # The uses of `operations` that need no peer, on one node. A custom protocol may need more nodes. About 0.5 s.
     Tactic("one-node", draw_one_node, nodes.play, nodes.NodeSchedule.from_json, PROTOCOLS.__contains__),
     # A schedule that `raclette lab explore` has found; no seed draws one.
     Tactic("explored", _draw_explored, _play_explored, _read_explored),
@@ -142,7 +142,7 @@ SECOND_TACTICS = {
     38: "node-terms",
     **dict.fromkeys(MEETING_TURNS, "catching-up"),
     **dict.fromkeys((1, 3, 5, 7, 9, 11, 13, 15, 17, 19, 21, 24, 27, 29, 33, 36), "operations"),
-    **dict.fromkeys((4, 6, 12, 18, 25, 32, 37, 39), "one-node"),
+    **dict.fromkeys((6, 10, 18, 20, 25, 30, 37, 39), "one-node"),
 }
 # The turns of a ledger's own seeds (`ledger_seeds`): the tactics that run a ledger.
 LEDGER_TURNS = ("nodes", "ledger", "undo", "ledger", "nodes", "ledger", "undo", "catching-up")
