@@ -312,16 +312,20 @@ def test_commands_replace_no_database_and_no_other_file(shell: Shell) -> None:
     assert rows_of("data") == before
 
 
+@pytest.mark.parametrize("first", [{"first": 0}, {}], ids=["today", "before pruning"])
 @pytest.mark.parametrize(
     ("manifest", "said"),
     [
         ({"final": 4}, "up to 4, but the database only up to 3"),
         ({"final": 2}, "another final block 2"),
         ({"genesis": "0x" + "11" * 32}, "another chain"),
+        ({"head": 4}, "has blocks up to 4, but the database only up to 3"),
     ],
 )
-def test_backup_replaces_no_file_that_its_chain_does_not_continue(shell: Shell, manifest: dict, said: str) -> None:
-    rewrite({}, first=0, **manifest)
+def test_backup_replaces_no_file_that_its_chain_does_not_continue(
+    shell: Shell, first: dict, manifest: dict, said: str
+) -> None:
+    rewrite({}, **first, **manifest)
     before = Path("chain.backup").read_bytes()
     assert said in shell.refusal(3, "db", "backup", "data", "chain.backup")
     assert Path("chain.backup").read_bytes() == before
@@ -349,9 +353,9 @@ def test_backup_of_a_pruned_node_keeps_the_whole_history_once(shell: Shell) -> N
 
 
 def test_backup_of_a_node_that_joined_by_snapshot_loses_a_pruned_history() -> None:
-    pruned = Extent("", 5_000, 7_047, "")
-    assert loses_history(pruned, Extent("", 7_000, 7_255, ""))
-    assert not loses_history(pruned, Extent("", 90_000, 92_000, ""))
+    pruned = Extent("", 5_000, 7_047, "", 7_047)
+    assert loses_history(pruned, Extent("", 7_000, 7_255, "", 7_255))
+    assert not loses_history(pruned, Extent("", 90_000, 92_000, "", 92_000))
 
 
 def test_full_disk_keeps_the_earlier_backup(shell: Shell, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -8,21 +8,23 @@ from raclette.primitives.errors import StoreRefused
 
 
 class Extent(NamedTuple):
-    """The chain of a backup or snapshot, and its first and last final block. A snapshot counts as its last block."""
+    """The chain of a file, its first and last final block, and its head. A snapshot counts as its last block."""
 
     genesis: str
     first: int
     last: int
     last_hash: str
+    head: int
 
     @classmethod
     def of(cls, manifest: Mapping[str, Any]) -> Self | None:
         """Read a manifest of either kind; None if it lacks a value."""
         match manifest:
-            case {"genesis": str(genesis), "first": int(first), "final": int(last), "final_hash": str(last_hash)}:
-                return cls(genesis, max(first, 1), last, last_hash)
+            case {"genesis": str(genesis), "head": int(head), "final": int(last), "final_hash": str(last_hash)}:
+                first = manifest.get("first", 0)  # releases without pruning wrote none
+                return cls(genesis, max(first, 1), last, last_hash, head) if isinstance(first, int) else None
             case {"genesis": str(genesis), "block": int(last), "block_hash": str(last_hash)}:
-                return cls(genesis, last + 1, last, last_hash)
+                return cls(genesis, last + 1, last, last_hash, last)
         return None
 
     @property
@@ -37,6 +39,8 @@ def check_continues(file: Path, old: Extent, new: Extent, hash_at: Callable[[int
         problem = f"is of another chain, with block 0 {old.genesis:.66}"
     elif old.last > new.last:
         problem = f"has final blocks up to {old.last:,}, but the database only up to {new.last:,}"
+    elif old.head > new.head:  # under proof of work, no block may ever be final
+        problem = f"has blocks up to {old.head:,}, but the database only up to {new.head:,}"
     elif (found := hash_at(old.last)) is not None and f"0x{found.hex()}" != old.last_hash:
         problem = f"has another final block {old.last:,} than the database"
     else:

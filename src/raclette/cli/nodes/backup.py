@@ -54,7 +54,7 @@ def backup(
     """Write a node's chain and state into one file. The node may keep running.
 
     The file has no key and no votes. Keep node.key and genesis.json separately. Exit code 3 if the file is a backup of
-    another chain, or has final blocks that the database lacks. One with older history is kept under a new name.
+    another chain, or has later blocks than the database. One with older history is kept under a new name.
     """
     with progress_bar() as progress:
         bar = progress.add_task("copying records", total=None)
