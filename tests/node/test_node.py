@@ -11,7 +11,7 @@ from raclette.chain.presets import SAMPLE_BALANCE
 from raclette.chain.transaction import sign_transfer
 from raclette.engine.events import Pending, TimerFired
 from raclette.ledgers.bank.samples import sample_transfers
-from raclette.node.host import Drop, Flush, Transmit
+from raclette.node.host import Drop, Flush, NewFinal, NewHead, Transmit
 from raclette.node.sync_handler import WEIGHT_KEY, SyncHandler
 from raclette.primitives.errors import PeerFault, Refused
 from raclette.primitives.keys import checksum_address
@@ -97,6 +97,17 @@ def test_final_block_of_a_sole_validator_survives_a_power_cut(protocol: str, obs
     cluster.crash(0)
     cluster.run(5_000).start(0).run_until(lambda: cluster.node(0).chain.finalized.number > final.number)
     assert cluster.node(0).chain.canonical(final.number) == final
+
+
+@pytest.mark.parametrize("protocol", ["pbft", "simplex", "hotstuff", "mysticeti"])
+def test_sole_validator_syncs_before_it_reports_a_followers_payment_as_final(protocol: str) -> None:
+    cluster = Cluster(replicas=1, observers=1, protocol=protocol).start().run(500)
+    cluster.effects.clear()
+    raws = transfers(cluster, 1)
+    cluster.submit(1, raws[0])
+    cluster.run_until(lambda: cluster.node(0).chain.finalized.number > 0)
+    kinds = [type(effect) for sender, effect in cluster.effects if sender == 0]
+    assert Flush in kinds[kinds.index(NewHead) : kinds.index(NewFinal)]
 
 
 def test_a_vote_is_on_disk_before_it_leaves() -> None:

@@ -206,8 +206,8 @@ class EngineDriver:
 
     def _finalize(self, effect: effects.Finalize) -> None:
         if self._chain.finalize(effect.block_hash, effect.certificate):
-            if not len(self._links):  # it is a quorum by itself, and no frame has made its votes durable
-                self._out.keep_promise()
+            # A validator that is a quorum by itself may have sent no frame, which would have made its votes durable.
+            self._out.keep_promise()
             self._out.emit(NewFinal(self._chain.finalized))
         if effect.certificate:
             self._certified(effect.block_hash)
