@@ -29,6 +29,7 @@ from raclette.lab.hunt.reorganisations.run_schedule import draw_undo
 from raclette.lab.hunt.reorganisations.run_schedule import play as play_undo
 from raclette.lab.hunt.reorganisations.schedule import UndoSchedule
 from raclette.lab.hunt.tactic import Schedule, Sink, Tactic
+from raclette.lab.hunt.term_rules.schedule import RuleSchedule, draw_rules, play_rules
 from raclette.lab.hunt.terms.draw import draw_terms
 from raclette.lab.hunt.terms.run_schedule import play_terms
 from raclette.lab.hunt.terms.schedule import TermSchedule
@@ -90,6 +91,11 @@ def _has_terms(protocol: str) -> bool:
     return has_terms(find_protocol(protocol))
 
 
+def _is_built_in_with_terms(protocol: str) -> bool:
+    # The model of `term-rules` assumes that an idle node makes no block, which a custom protocol may do.
+    return find_protocol(protocol).own is None and _has_terms(protocol)
+
+
 _ALL = (
     # Whole nodes in the simulator: everything is real but time, wires and keys. About 0.1 s each.
     Tactic("nodes", nodes.draw_config, nodes.play, nodes.NodeSchedule.from_json),
@@ -119,6 +125,8 @@ _ALL = (
     _of_load("steady", draw_steady, play_steady),
     # Engines whose validators change, with the faults of `engines` and faults at borders. About 0.2 s.
     Tactic("terms", draw_terms, play_terms, TermSchedule.from_json, _has_terms),
+    # One such engine without peers, at the limits of the rules of approvals and borders. About 0.4 s.
+    Tactic("term-rules", draw_rules, play_rules, RuleSchedule.from_json, _is_built_in_with_terms),
     # The run of `nodes` with validator changes, so that gate and sync meet borders.
     Tactic("node-terms", draw_changes, nodes.play, nodes.NodeSchedule.from_json, _has_terms),
     # Whole nodes with small limits, whose operators prune, reset and change validators and permissions. About 1 s.
@@ -139,6 +147,7 @@ TURNS = (
 # Turns whose seeds run a second tactic, once their own has passed.
 SECOND_TACTICS = {
     **dict.fromkeys((14, 22, 26, 31, 35), "terms"),
+    **dict.fromkeys((4, 8, 16, 23, 28, 34), "term-rules"),
     38: "node-terms",
     **dict.fromkeys(MEETING_TURNS, "catching-up"),
     **dict.fromkeys((1, 3, 5, 7, 9, 11, 13, 15, 17, 19, 21, 24, 27, 29, 33, 36), "operations"),

@@ -1,0 +1,210 @@
+"""Comparison of a node's approvals, and of what it does with them, with the model's (TERM-12 to TERM-21)."""
+
+from collections.abc import Collection, Sequence
+from dataclasses import replace
+from functools import partial
+
+from raclette.engine.effects import Broadcast, Effect, Persist, Send
+from raclette.engine.events import Pending
+from raclette.engine.nesting import UNMARKED, Mark
+from raclette.lab.hunt.term_rules.approval_model import NEWCOMER_S, RECENT_S, WEEK_S, ApprovalModel
+from raclette.lab.hunt.term_rules.bench import ACCEPTED, GENESIS, POSTPONED, Bench, receivers, verdict
+from raclette.primitives.units import SECOND
+from raclette.protocols.terms.engine import APPROVED, TICK
+from raclette.protocols.terms.presence import SignsOfLife
+from raclette.protocols.terms.record import BORDER, Approvals, TermRecord
+from raclette.sim.harness.seats import faults_of, weigh
+
+
+class ApprovalChecks:
+    """Checks of the bench's node in term 0. Of the `records`, only the `usable` ones can count."""
+
+    def __init__(self, bench: Bench, records: Sequence[TermRecord], usable: Collection[TermRecord]) -> None:
+        self._bench, self._term, self._usable = bench, bench.first, usable
+        self._borders = {record: replace(GENESIS, number=1, nonce=BORDER, mix_hash=record.hash) for record in records}
+        self.model = ApprovalModel(self._term, usable, self._is_linked)
+
+    @property
+    def now(self) -> int:
+        """The node's time in seconds."""
+        return self._bench.now // SECOND
+
+    def _is_linked(self, node_id: bytes) -> bool:
+        bench = self._bench
+        return bench.setup.active if node_id == bench.own else node_id in bench.linked
+
+    def start(self) -> None:
+        """Start the node and check it. It knows only its records then, and reads them before it has a clock."""
+        bench, before = self._bench, self.model.held
+        self.model = ApprovalModel(self._term, self._usable, self._is_linked)
+        stored = [Approvals.decode(value) for key, value in sorted(bench.records.items()) if key.startswith(APPROVED)]
+        for approvals in stored:
+            self.model.keep(approvals, 0)
+        effects = bench.start()
+        # Stored approvals may add up to other complete ones than those that the node had.
+        self.model.held = self._complete(bench.engine.offers(bench.now))
+        bench.require(self.model.held.keys() >= before.keys(), "complete approvals are forgotten")
+        for record, approvals in self.model.held.items():
+            known = {one for each in stored if each.record == record for one in each.signed}
+            bench.require(known.issuperset(approvals.signed), "approvals that were not on disk are complete")
+            bench.require(approvals.encode() in bench.records.values(), "complete approvals are not on disk")
+        self.waited(effects)
+
+    def waited(self, effects: Sequence[Effect]) -> None:
+        """Check an event that has brought no approval."""
+        self._check_held(effects, ())
+        self._check_state()
+
+    def received(self, effects: Sequence[Effect], approvals: Approvals, *, is_local: bool) -> None:
+        """Check an event with approvals of a peer, or of a client."""
+        record, is_new = approvals.record, self.model.keep(approvals, self.now)
+        if is_local and is_new:
+            self._check_own(effects, approvals)
+        self._check_newcomer(effects, approvals)
+        given = Approvals(record, tuple(one for one in approvals.signed if one.expires))
+        is_complete = record in self._usable and self._term.suffice(record, given.signers)
+        self._check_held(effects, [given if is_complete else self._unexpired(record)])
+        self._check_state()
+
+    def ticked(self, effects: Sequence[Effect]) -> None:
+        """Check the repetition of each second (TERM-14, TERM-15, TERM-18)."""
+        bench, model = self._bench, self.model
+        sent = [effect.message for effect in effects if isinstance(effect, Broadcast)]
+        if bench.own in self._term.seats:
+            bench.require(all(held in sent for held in model.held.values()), "complete approvals are not repeated")
+        model.reconsider(self.now)
+        just_approved = self._check_newcomer(effects, None)
+        listed = model.listed(self.now)
+        kept = [(record, model.kept(record)) for record in listed]
+        counting = [(record, (one for one in signed if model.counting([one], self.now))) for record, signed in kept]
+        self._check_held(effects, [Approvals(record, tuple(signed)) for record, signed in counting])
+        for record, signers in model.listed(self.now).items():
+            is_due = bench.own not in signers and self._may_join(record, signers)
+            bench.require(not is_due, "the newcomer does not approve")
+        self._check_signs(effects, just_approved)
+        if model.held:
+            self._check_woken()
+        self._check_state()
+
+    def _complete(self, offers: Sequence[Approvals]) -> dict[TermRecord, Approvals]:
+        given = (offer for offer in offers if all(one.expires for one in offer.signed))
+        return {offer.record: offer for offer in given if self._term.suffice(offer.record, offer.signers)}
+
+    def _unexpired(self, record: TermRecord) -> Approvals:
+        return Approvals(record, tuple(one for one in self.model.kept(record) if self.now < one.expires))
+
+    def _check_own(self, effects: Sequence[Effect], approvals: Approvals) -> None:
+        bench = self._bench
+        members = set(self._term.members(approvals.record)) - {bench.own}
+        bench.expect(receivers(effects, approvals), members, "receivers of its own approval")
+        bench.require(approvals.encode() in bench.records.values(), "its own approval is not on disk")
+
+    def _may_join(self, record: TermRecord, signers: Collection[bytes]) -> bool:
+        bench, newcomers = self._bench, self._term.newcomers(record)
+        is_able = bench.setup.active and bench.is_ready and record.rules == 1
+        return is_able and bench.own in newcomers and self._term.suffice(record, {*signers, *newcomers})
+
+    def _check_newcomer(self, effects: Sequence[Effect], given: Approvals | None) -> list[TermRecord]:
+        """Check the approvals that the node has signed by itself (TERM-15), and return their records."""
+        bench, model, now = self._bench, self.model, self.now
+        sent = dict.fromkeys(effect.message for effect in effects if isinstance(effect, Send))
+        signed = [message for message in sent if type(message) is Approvals and message is not given]
+        for approvals in signed:
+            signers = model.counting(model.kept(approvals.record), now)
+            is_due = bench.own not in signers and self._may_join(approvals.record, signers)
+            bench.require(is_due, "the node approves by itself, which is not due")
+            dates = [one[:3] for one in approvals.signed]
+            bench.expect(dates, [(bench.own, now, now + NEWCOMER_S)], "a newcomer's approval")
+            self._check_own(effects, approvals)
+            model.keep(approvals, now)
+        return [approvals.record for approvals in signed]
+
+    def _check_held(self, effects: Sequence[Effect], available: Sequence[Approvals]) -> None:
+        """Check that the node keeps complete approvals, and none that are worse than the `available` ones (TERM-14)."""
+        bench, model, now = self._bench, self.model, self.now
+        offers = bench.engine.offers(bench.now)
+        held = self._complete(offers)
+        bench.require(held.keys() >= model.held.keys(), "complete approvals are forgotten")
+        for record, approvals in held.items():
+            if approvals != (before := model.held.get(record)):
+                shown = (one for each in (before, *available) if each and each.record == record for one in each.signed)
+                is_known = {*shown, *self._unexpired(record).signed}.issuperset(approvals.signed)
+                bench.require(is_known and record in self._usable, "approvals that do not count are complete")
+                is_better = before is None or model.worth(approvals, now) > model.worth(before, now)
+                bench.require(is_better, "complete approvals are replaced by others that are no better")
+                self._check_announced(effects, approvals)
+        for approvals in available:
+            if self._term.suffice(approvals.record, approvals.signers):
+                own = held.get(approvals.record)
+                is_kept = own is not None and model.worth(own, now) >= model.worth(approvals, now)
+                bench.require(is_kept, "complete approvals are not kept")
+        model.held = held
+        self._check_offers(offers)
+
+    def _check_announced(self, effects: Sequence[Effect], approvals: Approvals) -> None:
+        encoded = approvals.encode()
+        stored = [isinstance(effect, Persist) and effect.value == encoded for effect in effects]
+        sent = [isinstance(effect, Broadcast) and effect.message == approvals for effect in effects]
+        is_in_order = any(stored) and any(sent) and stored.index(True) < sent.index(True)
+        self._bench.require(is_in_order, "complete approvals are not written and then sent")
+        self._check_woken()
+
+    def _check_woken(self) -> None:
+        is_woken = any(isinstance(event, Pending) for event, _ in self._bench.inner)
+        self._bench.require(is_woken, "the instance is not told that a border may be due")
+
+    def _check_offers(self, offers: Sequence[Approvals]) -> None:
+        """Check what the node passes on, that it will repeat that, and that withdrawals are on disk (TERM-19)."""
+        bench, model, now = self._bench, self.model, self.now
+        latest = [withdrawal.approval for withdrawal in model.withdrawals.values()]
+        due = {one for one in latest if model.held or now < one.issued + WEEK_S}
+        bench.expect({one for offer in offers for one in offer.signed if not one.expires}, due, "offered withdrawals")
+        for one in latest:
+            is_stored = any(one.signature in value for value in bench.records.values())
+            bench.require(is_stored, "a withdrawal is not on disk")
+        offered = {(offer.record, offer.signers) for offer in offers}
+        for record, signers in model.listed(now).items():
+            is_offered = (record, frozenset(signers)) in offered or self._term.suffice(record, signers)
+            bench.require(is_offered, "the approvals of an open proposal are not passed on")
+        bench.require(not offers or bench.timers.get(TICK) == SECOND, "no repetition is due in a second")
+
+    def _check_signs(self, effects: Sequence[Effect], just_approved: Collection[TermRecord]) -> None:
+        """Check the signs of life of a tick. Those of a record that the node has `just_approved` may come later."""
+        bench, model, now = self._bench, self.model, self.now
+        messages = (effect.message for effect in effects if isinstance(effect, Send))
+        sent = {message.record: message for message in messages if isinstance(message, SignsOfLife)}
+        for record, held in model.held.items():
+            signs, members = sent.pop(record, None), self._term.members(record)
+            is_open = model.allow(held, now) and (signs is not None or record not in just_approved)
+            if is_open:
+                model.seen.update(dict.fromkeys(filter(self._is_linked, record.validators), now))
+            is_due = is_open and bench.setup.active and bench.own in members
+            expected = set(members) - {bench.own} if is_due else set()
+            bench.expect(receivers(effects, signs), expected, "receivers of signs of life")
+            if signs is not None:
+                known = model.signs.get(record, {})
+                recent = {node_id: known[node_id].issued for node_id in model.alive(known, now - RECENT_S)}
+                bench.expect(dict(one[:2] for one in signs.signed), recent | {bench.own: now}, "signs of life")
+                bench.expect(verdict(signs.claims), ACCEPTED, "the signatures of signs of life")
+        bench.require(not sent, "signs of life are sent without complete approvals")
+
+    def _check_state(self) -> None:
+        """Check the listed proposals, and the borders that the node would vote for and propose."""
+        bench, model, term, now = self._bench, self.model, self._term, self.now
+        listed, proposals = model.listed(now), bench.engine.proposals(bench.now)
+        expected = {record: frozenset(signers) for record, signers in listed.items()}
+        bench.expect({one.record: one.approvals.signers for one in proposals}, expected, "signers of proposals")
+        for proposal in proposals:
+            record = proposal.record
+            waits = not (term.suffice(record, listed[record]) and model.runs(record, now - RECENT_S))
+            bench.expect(bool(proposal.shortfall), waits, "whether a proposal is said to wait")
+        faults = faults_of(sum(term.seats.values()), lies=term.lies)
+        backed = (record for record, signers in listed.items() if weigh(term.seats, signers) > faults)
+        bench.expect(set(bench.engine.newcomers()), set().union(*map(term.newcomers, backed)), "newcomers with links")
+        frame = bench.inner_setup.frame
+        for record, border in self._borders.items():
+            found = verdict(partial(frame.check, border, GENESIS, bench.now))
+            bench.expect(found, ACCEPTED if model.may_vote(record, now) else POSTPONED, "a proposed border")
+        due = sorted(record.hash for record in model.held if model.may_propose(record, now))
+        bench.expect(frame.mark(GENESIS, bench.now), Mark(due[0], BORDER) if due else UNMARKED, "its next block's mark")
+        bench.expect(frame.wanted(GENESIS), bool(due), "whether it wants a block")

@@ -1,0 +1,179 @@
+"""The trial `approvals`: a node gets approvals, withdrawals and signs of life with dates at the limits of the rules."""
+
+from collections.abc import Sequence
+from dataclasses import replace
+
+from raclette.engine.events import Pending, Received
+from raclette.engine.message import is_closed
+from raclette.lab.hunt.term_rules.approval_checks import ApprovalChecks
+from raclette.lab.hunt.term_rules.approval_model import AHEAD_S, MARGIN_S, WEEK_S
+from raclette.lab.hunt.term_rules.bench import ACCEPTED, NODES, REFUSED, SIGNATURES, Bench, draw_seats, verdict
+from raclette.primitives.randomness import Random
+from raclette.primitives.signing import digest_of
+from raclette.primitives.units import SECOND
+from raclette.protocols.terms.engine import TICK
+from raclette.protocols.terms.lab.invariants import APPROVED
+from raclette.protocols.terms.messages import APPROVALS, SIGNS_OF_LIFE
+from raclette.protocols.terms.record import Approval, Approvals, TermRecord
+from raclette.sim.harness.adapter import Adapter
+from raclette.sim.harness.world import STRANGER
+
+# Seconds from now.
+_ODD_DATES = (-WEEK_S + 2, -AHEAD_S - 1, -AHEAD_S, -1, 1, AHEAD_S, AHEAD_S + 1, AHEAD_S + 2, AHEAD_S + MARGIN_S + 1)
+_SHORT_LIVES = (0, 1, 2, MARGIN_S, MARGIN_S + 1, MARGIN_S + 2, 2 * MARGIN_S, 2 * AHEAD_S)
+
+
+class ApprovalTrial:
+    """A node in term 0 that is no quorum by itself, so that the term goes on whatever it proposes."""
+
+    def __init__(self, adapter: Adapter, random: Random) -> None:
+        self._random, drawn = random, adapter.draw_parameters(random)
+        founders, seats = draw_seats(random, 3, 5), draw_seats(random, 1, 4)
+        own = random.choice((*seats, *seats, *founders, random.choice(NODES)))
+        self.bench = bench = Bench(APPROVED, adapter, drawn, founders | dict.fromkeys(founders.keys() & {own}, 1), own)
+        bench.setup = bench.setup._replace(active=random.chance(7, 8))
+        bench.linked.update(random.choice((NODES, NODES, ())))
+        self._term = bench.first
+        first, rival = (self._term.next_record(each, drawn) for each in (seats, draw_seats(random, 1, 4)))
+        unknown = replace(first, settings=b'{"unknown":1}')
+        usable = first, rival, replace(unknown, rules=2)
+        wrong = unknown, replace(first, previous=first.hash), replace(first, number=2)
+        self._records = (*[first] * 12, *[rival] * 3, usable[2], *wrong)
+        self._checks = ApprovalChecks(bench, (*usable, *wrong), usable)
+        self._sent: list[tuple[bytes, Approvals]] = []
+
+    def run(self, steps: int) -> None:
+        """Give the node so many drawn inputs. Raises Violation."""
+        inputs = (
+            *[self._single_approval, self._many_approvals, self._waiting, self._waiting] * 2,
+            *[self._withdrawal, self._signs_of_life] * 2,
+            *(self._own_approval, self._replay, self._change_of_links, self._restart),
+        )
+        self._checks.start()
+        for number in range(1, steps + 1):
+            give = self._random.choice(inputs)
+            self.bench.step = f"step {number} ({give.__name__.replace('_', ' ').strip()})"
+            give()
+
+    def _date(self, signer: bytes) -> int:
+        """Draw the present, a date at a limit, or one next to the signer's latest."""
+        random, now, known = self._random, self._checks.now, self._checks.model.latest.get(signer)
+        latest = now if known is None else known[1].issued
+        later = max(now, latest + 1) if latest <= now + AHEAD_S else now
+        return random.choice((later, later, later, latest + random.between(-1, 1), now + random.choice(_ODD_DATES)))
+
+    def _approval(self, record: TermRecord, signer: bytes, expires: int) -> Approval:
+        issued = self._date(signer)
+        digest = digest_of("raclette/terms/approval", record.hash, issued, expires)
+        return Approval(signer, issued, expires, SIGNATURES.signer(signer).sign(digest))
+
+    def _approvals(self, record: TermRecord, signers: Sequence[bytes]) -> Approvals:
+        """Sign approvals, about one of which is short-lived."""
+        random, now = self._random, self._checks.now
+        lives = [random.choice(_SHORT_LIVES) if random.chance(1, len(signers) + 1) else WEEK_S for _ in signers]
+        signed = (self._approval(record, signer, now + life) for signer, life in zip(signers, lives, strict=True))
+        return Approvals(record, tuple(signed))
+
+    def _others(self, nodes: Sequence[bytes]) -> list[bytes]:
+        """Return the nodes without this one, if that approves only by itself."""
+        return [node_id for node_id in nodes if node_id != self.bench.own or node_id in self._term.seats]
+
+    def _single_approval(self) -> None:
+        random = self._random
+        record = random.choice(self._records)
+        signer = random.choice(self._others([*self._term.members(record), random.choice(NODES)]))
+        self._deliver(APPROVALS, self._approvals(record, [signer]))
+
+    def _many_approvals(self) -> None:
+        """Send just enough approvals, one too few or too many, or the newcomers'; together or one by one."""
+        random = self._random
+        record = random.choice(self._records)
+        enough, members = self._term.just_enough(record, random), self._term.members(record)
+        fewer, more = random.sample(enough, len(enough) - 1), list(dict.fromkeys((*enough, random.choice(NODES))))
+        newcomers = sorted(self._term.newcomers(record))
+        signers = self._others(random.choice((enough, enough, enough, members, fewer, more, newcomers)))
+        for some in random.choice(([signers], [signers], [[signer] for signer in signers])) if signers else ():
+            self._deliver(APPROVALS, self._approvals(record, some))
+
+    def _withdrawal(self) -> None:
+        random, known = self._random, self._checks.model.withdrawals
+        record = random.choice(self._records)
+        signer = random.choice(self._others([*self._term.members(record), *known, *known]))
+        self._deliver(APPROVALS, Approvals(record, (self._approval(record, signer, 0),)))
+
+    def _own_approval(self) -> None:
+        bench, record = self.bench, self._random.choice(self._records)
+        expires = self._random.choice((0, *[self._checks.now + WEEK_S] * 2))
+        approvals = Approvals(record, (self._approval(record, bench.own, expires),))
+        if bench.own in self._term.seats and self._is_accepted(approvals):
+            self._checks.received(bench.handle(Received(bench.now, bench.own, approvals)), approvals, is_local=True)
+
+    def _signs_of_life(self) -> None:
+        random, now = self._random, self._checks.now
+        record = random.choice(self._records)
+        nodes = [node_id for node_id in self._term.members(record) if node_id != self.bench.own]
+        signed = []
+        for signer in random.choice((nodes, nodes, random.sample(nodes, 1), [STRANGER])):
+            issued = now + random.choice((0, random.choice(_ODD_DATES)))
+            signature = SIGNATURES.signer(signer).sign(digest_of("raclette/terms/life", record.hash, issued))
+            signed.append(Approval(signer, issued, 0, signature))
+        self._deliver(SIGNS_OF_LIFE, Approvals(record, tuple(signed)))
+
+    def _replay(self) -> None:
+        for kind, approvals in self._random.sample(self._sent, min(2, len(self._sent))):
+            self._deliver(kind, approvals)
+
+    def _change_of_links(self) -> None:
+        bench, random = self.bench, self._random
+        bench.linked.clear()
+        bench.linked.update(random.sample(NODES, random.choice((0, 0, 3, 5, len(NODES)))))
+        bench.is_ready = random.chance(2, 3)
+        self._wait_until(self._checks.now)
+
+    def _restart(self) -> None:
+        self._checks.start()
+
+    def _waiting(self) -> None:
+        """Go to the second before one of the next deadlines, and then to that deadline."""
+        now = self._checks.now
+        ahead = sorted({time for time in self._checks.model.deadlines() if time > now})
+        near = [time for time in ahead if time < now + WEEK_S // 2] or self._random.choice((ahead, [], []))
+        deadline = self._random.choice(near[:2] or [now + 1])
+        self._wait_until(deadline - 1)
+        self._wait_until(deadline)
+
+    def _wait_until(self, time: int) -> None:
+        bench = self.bench
+        bench.now = time * SECOND
+        if TICK in bench.timers and self._random.chance(2, 3):
+            self._checks.ticked(bench.fire(TICK))
+        else:
+            self._checks.waited(bench.handle(Pending(bench.now)))
+
+    def _is_accepted(self, approvals: Approvals) -> bool:
+        """Check and return the answer to a client that submits the approvals."""
+        bench, accepts = self.bench, self._checks.model.accepts(approvals, self._checks.now)
+        found = verdict(lambda: bench.engine.check_approvals(approvals, bench.now))
+        bench.expect(found, ACCEPTED if accepts else REFUSED, "a client's approvals")
+        return accepts
+
+    def _deliver(self, kind: bytes, approvals: Approvals) -> None:
+        """Send a frame, which the node must drop unverified exactly under TERM-10 and TERM-16."""
+        bench, checks, term, record = self.bench, self._checks, self._term, approvals.record
+        self._sent.append((kind, approvals))
+        is_next = (record.number, record.previous) == (term.number + 1, term.id)
+        is_of_members = approvals.signers.issubset(term.members(record))
+        is_read = is_next and is_of_members and (len(approvals.signed) == 1 or approvals.signers & term.seats.keys())
+        message = bench.engine.decode(kind + approvals.encode())
+        bench.expect(is_closed(message), not is_read, "whether the message is dropped unverified")
+        bench.expect(verdict(message.claims), ACCEPTED, "the message's signatures")
+        if kind == APPROVALS:
+            self._is_accepted(approvals)
+        # Approvals of another term may have been decoded before a border.
+        effects = bench.handle(Received(bench.now, STRANGER, message if is_next or kind != APPROVALS else approvals))
+        if is_read and kind == APPROVALS:
+            checks.received(effects, approvals, is_local=False)
+            return
+        if is_read:
+            checks.model.note_signs(approvals, checks.now)
+        checks.waited(effects)

@@ -1,0 +1,161 @@
+"""The host of one outer engine without peers: chain, records, clock and links."""
+
+from collections.abc import Callable, Iterable, Mapping
+from typing import Any, cast
+
+from raclette.chain.header import Header
+from raclette.engine.contract import Engine, EngineSetup
+from raclette.engine.effects import CancelTimer, Effect, Persist, Send, SetTimer
+from raclette.engine.events import Event, Started, TimerFired
+from raclette.engine.lightchain import LightChain
+from raclette.lab.hunt.engines.run_schedule import replica_id
+from raclette.lab.hunt.term_rules.spec_terms import SpecTerm
+from raclette.primitives.errors import NotYet, PeerFault, Refused
+from raclette.primitives.hashing import ZERO_HASH
+from raclette.primitives.randomness import Random
+from raclette.primitives.signing import Claim, IdealSignatures
+from raclette.primitives.units import SECOND
+from raclette.protocols import Protocol, find_protocol
+from raclette.protocols.terms import TermRecord, TermsEngine
+from raclette.protocols.terms.frame import TermView
+from raclette.protocols.terms.record import encode_parameters
+from raclette.sim.harness.adapter import Adapter
+from raclette.sim.harness.checker import Violation
+from raclette.sim.harness.replica import CHAIN_ID, apply_to_chain
+from raclette.sim.harness.world import EPOCH_S
+
+NODES = tuple(map(replica_id, range(7)))
+SIGNATURES = IdealSignatures(b"world")
+GENESIS = Header(parent_hash=ZERO_HASH, number=0, timestamp=EPOCH_S, extra_data=b"hunt")
+ACCEPTED, REFUSED, POSTPONED = "accepted", "refused", "postponed"
+
+
+def draw_seats(random: Random, least: int, most: int) -> dict[bytes, int]:
+    """Draw a set of validators, with or without weights."""
+    weights = random.choice(((1,), (1, 1, 2, 3)))
+    return {node_id: random.choice(weights) for node_id in random.sample(NODES, random.between(least, most))}
+
+
+def verdict(check: Callable[[], Iterable[Claim] | None]) -> str:
+    """Return the result of a check, with the signatures that it asks for."""
+    try:
+        return ACCEPTED if all(map(SIGNATURES.holds, check() or ())) else REFUSED
+    except NotYet:
+        return POSTPONED
+    except (PeerFault, Refused):
+        return REFUSED
+
+
+def receivers(effects: Iterable[Effect], message: object) -> set[bytes]:
+    """Return the peers to which the effects send this message."""
+    return {effect.peer for effect in effects if isinstance(effect, Send) and effect.message == message}
+
+
+class _Observed:
+    """A protocol whose instances show their setup, events and effects to the bench."""
+
+    def __init__(self, protocol: Protocol, bench: "Bench") -> None:
+        self._protocol, self._bench = protocol, bench
+
+    def __getattr__(self, name: str) -> Any:
+        return getattr(self._protocol, name)
+
+    def make(self, setup: EngineSetup) -> Engine:
+        engine, bench = self._protocol.make(setup), self._bench
+        handle = engine.handle
+
+        def record(event: Event) -> tuple[Effect, ...]:
+            bench.inner.append((event, handle(event)))
+            return bench.inner[-1][1]
+
+        if isinstance(setup.chain, TermView):
+            bench.inner_setup, engine.handle = setup, record  # type: ignore[method-assign]
+        return engine
+
+
+class Bench:
+    """The node `own` of a chain with these `founders`. Its violations are those of the invariant `name`.
+
+    `inner` has the instance's events and effects within the last event, and `inner_setup` the instance's arguments.
+    """
+
+    engine: TermsEngine
+    inner_setup: EngineSetup
+
+    def __init__(
+        self, name: str, adapter: Adapter, drawn: Mapping[str, Any], founders: Mapping[bytes, int], own: bytes
+    ) -> None:
+        self._name, self.own = name, own
+        self._protocol = find_protocol(adapter.protocol)
+        weights = tuple(founders.values())
+        parameters = adapter.parameters({**drawn, "weights": list(weights)}, list(founders))
+        record = TermRecord(0, ZERO_HASH, tuple(founders), weights, encode_parameters(parameters))
+        self.first = SpecTerm(record, GENESIS, CHAIN_ID, self._protocol.parameters.bears_liars)
+        self.chain = LightChain(CHAIN_ID, GENESIS)
+        self.setup = EngineSetup(parameters, self.chain, SIGNATURES.signer(own), own[:20], {})
+        self.now = EPOCH_S * SECOND
+        self.records: dict[bytes, bytes] = {}
+        # The delay of each timer that is set.
+        self.timers: dict[str, int] = {}
+        self.linked: set[bytes] = set()
+        self.is_ready = True
+        self.inner: list[tuple[Event, tuple[Effect, ...]]] = []
+        self.events = 0
+        # What the node was last given, for the text of a violation.
+        self.step = "its start"
+
+    def start(self) -> tuple[Effect, ...]:
+        """Start a new engine on the chain and the records."""
+        self.timers.clear()
+        self.engine = TermsEngine(
+            cast(Protocol, _Observed(self._protocol, self)),
+            self.setup._replace(records=dict(sorted(self.records.items()))),
+            is_ready=lambda record: self.is_ready,
+            is_linked=self.linked.__contains__,
+        )
+        return self.handle(Started(self.now))
+
+    def handle(self, event: Event) -> tuple[Effect, ...]:
+        """Pass an event to the engine, and execute the effects on records, timers and chain."""
+        self.events += 1
+        self.inner = []
+        effects = self.engine.handle(event)
+        for effect in effects:
+            if isinstance(effect, Persist):
+                self.records.pop(effect.key, None)
+                self.records.update({} if effect.value is None else {effect.key: effect.value})
+            elif isinstance(effect, SetTimer):
+                self.timers[effect.name] = effect.delay
+            elif isinstance(effect, CancelTimer):
+                self.timers.pop(effect.name, None)
+            else:
+                apply_to_chain(self.chain, effect)
+        return effects
+
+    def fire(self, name: str) -> tuple[Effect, ...]:
+        """Fire a timer that is set."""
+        del self.timers[name]
+        return self.handle(TimerFired(self.now, name))
+
+    def require(self, holds: object, fault: str) -> None:
+        """Report `fault` unless the condition holds."""
+        if not holds:
+            Violation(self._name, f"after {self.step}: {fault}", 0).report()
+
+    def expect(self, found: object, expected: object, what: str) -> None:
+        """Report a difference in `what`."""
+        if found != expected:
+            self.require(False, f"{what}: {_short(found)}; expected {_short(expected)}")
+
+
+def _short(value: object) -> str:
+    """Format a value with the beginnings of its hashes and ids."""
+    if isinstance(value, bytes):
+        return value.hex()[:8]
+    if isinstance(value, TermRecord):
+        return f"record {_short(value.hash)}"
+    if isinstance(value, Mapping):
+        return _short(set(value.items()))
+    if isinstance(value, set | frozenset):
+        return f"{{{', '.join(sorted(map(_short, value)))}}}"
+    return f"({', '.join(map(_short, value))})" if isinstance(value, list | tuple) else str(value)

@@ -1,0 +1,276 @@
+"""The trial `borders`: a node follows a history of borders and resets, by every way in which blocks reach it."""
+
+from collections.abc import Sequence
+from dataclasses import replace
+from functools import partial
+
+from raclette.chain.block import Block
+from raclette.chain.header import ZERO_NONCE, Header
+from raclette.engine.effects import TERMS, Effect, Fetch, Persist, Send
+from raclette.engine.events import AncestorReceived, BlockReceived, Received
+from raclette.engine.message import is_closed
+from raclette.engine.nesting import Mark
+from raclette.lab.hunt.term_rules.bench import ACCEPTED, NODES, POSTPONED, REFUSED, Bench, draw_seats, verdict
+from raclette.lab.hunt.term_rules.certificates import Case, cases_of, check_borders, check_case
+from raclette.lab.hunt.term_rules.history import Stage, approvals_of, draw_history
+from raclette.lab.hunt.term_rules.spec_terms import SpecTerm, label
+from raclette.primitives.randomness import Random
+from raclette.primitives.units import SECOND
+from raclette.protocols.terms.engine import APPROVED, BEGIN, TERMS_BEGUN
+from raclette.protocols.terms.instance import RECORDS
+from raclette.protocols.terms.lab.invariants import BORDERS
+from raclette.protocols.terms.messages import ENVELOPE, HANDOVER, Handover, Reset
+from raclette.protocols.terms.record import BORDER, FILLER, Border
+from raclette.sim.harness.adapter import Adapter
+from raclette.sim.harness.world import STRANGER
+
+# TERM-29: the least time before and between two answers to a validator of an earlier term.
+ANSWER_NS = 2 * SECOND
+
+
+class BorderTrial:
+    """A node that makes no block itself. `_final` is the height that it must have finalised."""
+
+    def __init__(self, adapter: Adapter, random: Random) -> None:
+        self._adapter, self._random, self._drawn = adapter, random, adapter.draw_parameters(random)
+        founders = draw_seats(random, 1, 3)
+        self.bench = bench = Bench(BORDERS, adapter, self._drawn, founders, random.choice((*founders, *NODES)))
+        bench.setup = bench.setup._replace(descendants_max=random.choice((0, 1, 2, bench.setup.descendants_max)))
+        bench.linked.update(NODES)
+        self._stages: Sequence[Stage] = ()
+        self._headers = {bench.first.base.hash: bench.first.base}
+        self._ordered: list[Border] = []
+        self._final = 0
+
+    def run(self, steps: int) -> None:
+        """Take the node through so many terms. Raises Violation."""
+        bench, random = self.bench, self._random
+        self._stages = draw_history(bench, self._adapter, self._drawn, random, steps)
+        for stage in self._stages:
+            self._headers |= {one.header.hash: one.header for one in (*stage.ordinary, stage.marked, *stage.above)}
+        bench.start()
+        check_borders(bench, self._stages, random)
+        if random.chance(1, 2):  # a node that joins has all files from its start
+            for stage in self._stages:
+                self._order(stage.end)
+        for stage in self._stages:
+            if self._terms()[-1] == stage.term:
+                bench.step = f"the start of term {stage.term.number}"
+                self._follow(stage)
+            self._check_ended(stage)
+
+    def _terms(self) -> list[SpecTerm]:
+        """Return the terms that the node must have begun."""
+        terms = [self.bench.first]
+        for end in (stage.end for stage in self._stages):
+            if end.header.number > self._final or (end.is_reset and end not in self._ordered):
+                break
+            terms.append(terms[-1].following(end))
+        return terms
+
+    # --- inputs -------------------------------------------------------------------------------------------------------
+
+    def _follow(self, stage: Stage) -> None:
+        bench, random, term, end = self.bench, self._random, stage.term, stage.end
+        if stage.is_stopped:
+            self._check_stopped(stage)
+        else:
+            self._check_running(stage)
+            self._approve(stage)
+        if random.chance(1, 2):
+            self._order(end)
+        for one in stage.ordinary[: end.header.number - term.base.number]:
+            is_reset_block = one.header == end.header
+            if is_reset_block and end in self._ordered:
+                above = next(
+                    other for other in (*stage.ordinary, stage.marked) if other.header.number > end.header.number
+                )
+                self._check_header("a header above a reset's block", above.header, POSTPONED)
+            if random.chance(1, 2) or (is_reset_block and end not in self._ordered):
+                self._offer("a certified block", one.block, term.certificate(one.inner), one.header.number)
+            else:
+                depth = 0 if is_reset_block else bench.setup.descendants_max
+                self._offer("an ancestor", one.block, None, one.header.number - depth)
+        if end.is_reset:
+            self._order(end)
+        else:
+            self._pass_border(stage)
+
+    def _approve(self, stage: Stage) -> None:
+        """Give the node approvals, and so records that must go with the term."""
+        bench, term, record = self.bench, stage.term, stage.end.record
+        if not term.is_quorum(term.seats, [bench.own]):
+            approvals = approvals_of(record, term.members(record), bench.now // SECOND)
+            bench.handle(Received(bench.now, STRANGER, approvals))
+
+    def _order(self, end: Border) -> None:
+        bench = self.bench
+        if end.is_reset:
+            bench.step = f"the reset to term {end.record.number}"
+            bench.expect(verdict(partial(bench.engine.check_reset, end)), ACCEPTED, "the reset")
+            self._ordered.append(end)
+            self._settle(bench.handle(Received(bench.now, bench.own, Reset(end))))
+
+    def _offer(self, what: str, block: Block, certificate: bytes | None, final: int = 0) -> None:
+        """Deliver a block, without a `certificate` as a proven ancestor. It must make the height `final` final."""
+        bench = self.bench
+        bench.step, self._final = f"{what} at height {block.number}", max(self._final, final)
+        kind = AncestorReceived if certificate is None else BlockReceived
+        self._settle(bench.handle(kind(bench.now, STRANGER, block, certificate or b"")))
+
+    def _pass_border(self, stage: Stage) -> None:
+        bench, random, end, block = self.bench, self._random, stage.end, stage.marked.block
+        handover = Received(bench.now, STRANGER, bench.engine.decode(HANDOVER + end.encode()))
+        if bench.chain.block(block.hash) is None:
+            bench.step = "a handover without its block"
+            bench.require(Fetch(STRANGER, block.hash) in bench.handle(handover), "the block is not fetched")
+        is_reset_block = any(reset.header == block.header for reset in self._ordered)
+        for one in (stage.marked, *stage.above[:3]) if random.chance(1, 2) and not is_reset_block else ():
+            self._offer("a false ancestor", one.block, None)
+        if random.chance(1, 2):
+            self._offer("a border", block, end.certificate, block.number)
+        else:
+            bench.chain.check(block)
+            bench.step, self._final = "a handover", block.number
+            self._settle(bench.handle(handover))
+
+    def _settle(self, effects: tuple[Effect, ...]) -> None:
+        """Let a term begin that is due, perhaps by a restart, and check the node."""
+        bench, terms = self.bench, self._terms()
+        bench.expect(bench.chain.finalized.number, self._final, "the last final block")
+        is_at_border = bench.chain.finalized.nonce == BORDER and bench.inner_setup.chain.genesis.number < self._final
+        if is_at_border and BEGIN in bench.timers:
+            self._check_nothing_deleted(effects)
+        begun = bench.start() if self._random.chance(1, 5) else None
+        while BEGIN in bench.timers:
+            begun = (*(begun or ()), *bench.fire(BEGIN))
+        found = [(term.record, term.base.hash, term.domain) for term in bench.engine.terms.all]
+        bench.expect(found, [(term.record, term.base.hash, term.domain) for term in terms], "the terms")
+        if begun is not None and len(terms) > 1:
+            self._check_handover(self._stages[len(terms) - 2], (*effects, *begun))
+        self._check_records(terms)
+
+    # --- checks -------------------------------------------------------------------------------------------------------
+
+    def _check_nothing_deleted(self, effects: Sequence[Effect]) -> None:
+        """Check that the event which ends a term deletes only what the instance has deleted (TERM-25)."""
+        inner = (effect for _, done in self.bench.inner for effect in done)
+        own = tuple(effect.key for effect in inner if isinstance(effect, Persist) and effect.value is None)
+        deleted = (effect.key for effect in effects if isinstance(effect, Persist) and effect.value is None)
+        self.bench.require(all(key.endswith(own) for key in deleted), "records are deleted before the term has ended")
+
+    def _check_handover(self, ended: Stage, effects: Sequence[Effect]) -> None:
+        """Check the handovers of a term's start (TERM-26)."""
+        bench, end, members = self.bench, ended.end, set(ended.term.members(ended.end.record))
+        is_due = bench.own in members and not end.is_reset and self._final == end.header.number
+        bench.expect(_handed(effects, end), members - {bench.own} if is_due else set(), "receivers of the handover")
+
+    def _check_records(self, terms: Sequence[SpecTerm]) -> None:
+        """Check that the node keeps its resets, and no record of an earlier term (TERM-25)."""
+        bench, records = self.bench, self.bench.records
+        bench.require(all(reset.encode() in records.values() for reset in self._ordered), "a reset is not on disk")
+        if any(not stage.end.is_reset for stage in self._stages[: len(terms) - 1]):
+            bench.require(TERMS_BEGUN in records, "earlier releases would still open the database")
+        for key, value in records.items() if len(terms) > 1 else ():
+            is_of_instance = key.startswith(RECORDS) or not key.startswith(TERMS)
+            bench.require(not is_of_instance or key.startswith(RECORDS + terms[-1].label), "an old record remains")
+            bench.require(not key.startswith(APPROVED) or terms[-1].id in value, "old approvals remain")
+
+    def _check_header(self, what: str, header: Header, expected: str) -> None:
+        bench, parent = self.bench, self._headers[header.parent_hash]
+        check = partial(bench.engine.check_header, header, parent, self._headers.get, bench.now)
+        bench.expect(verdict(check), expected, what)
+
+    def _check_running(self, stage: Stage) -> None:
+        """Check what the node accepts in a term that has just begun."""
+        bench, term, record = self.bench, stage.term, stage.end.record
+        current = bench.engine.terms.current
+        bench.expect(bench.engine.status().get("stopped"), None, "why the node has stopped")
+        successor = current.successor(record.seats).parameters.get("alternate")
+        alternate = term.record.parameters.get("alternate", max(record.weights) > 1 or None)
+        bench.expect(successor, alternate, "the parameter alternate of the next record")
+        for case in cases_of(stage, self._random):
+            check_case(bench, stage, case)
+        if not stage.end.is_reset:
+            for one in (*stage.ordinary, stage.marked, *stage.above[:1]):
+                self._check_header("a true header", one.header, ACCEPTED)
+            for one in stage.above[1:2]:
+                self._check_header("a filler of another border", one.header, REFUSED)
+            for later in self._stages[term.number + 1 :][:1]:
+                first = (*later.ordinary, later.marked)[0]
+                self._check_header("a header above a border that is not final", first.header, POSTPONED)
+                certificate = later.term.certificate(first.inner)
+                check_case(bench, later, Case("a certificate of the next term", first.header, certificate, POSTPONED))
+        self._check_frame(stage)
+
+    def _check_frame(self, stage: Stage) -> None:
+        """Check what the instance would build and vote for above a border (TERM-3, TERM-22)."""
+        bench, border, frame = self.bench, stage.marked.header, self.bench.inner_setup.frame
+        filler = replace(border, number=border.number + 1, nonce=FILLER, mix_hash=border.hash)
+        for parent in (border, filler):
+            bench.expect(frame.mark(parent, bench.now), Mark(border.hash, FILLER), "the mark above a border")
+            for header in (filler, border, replace(filler, nonce=ZERO_NONCE), replace(filler, mix_hash=filler.hash)):
+                found = verdict(partial(frame.check, header, parent, bench.now))
+                bench.expect(found, ACCEPTED if header is filler else REFUSED, "a proposal above a border")
+        found = verdict(partial(frame.check, filler, stage.term.base, bench.now))
+        bench.expect(found, REFUSED, "a filler without a border")
+        bench.expect([frame.worth(Block(one)) for one in (border, filler)], [True, False], "worth of border and filler")
+
+    def _check_stopped(self, stage: Stage) -> None:
+        """Check that the node accepts no block of a term that it cannot follow (TERM-40)."""
+        bench, first = self.bench, (*stage.ordinary, stage.marked)[0]
+        certificate = stage.term.certificate(first.inner)
+        bench.require("stopped" in bench.engine.status(), "the node does not say that it has stopped")
+        self._check_header("a header of unknown rules", first.header, POSTPONED)
+        check_case(bench, stage, Case("a certificate of unknown rules", first.header, certificate, POSTPONED))
+        bench.require(is_closed(bench.engine.decode(ENVELOPE + stage.term.label)), "a message of unknown rules is read")
+        self._offer("a block of unknown rules", first.block, certificate)
+        self._offer("an ancestor of unknown rules", first.block, None)
+
+    def _check_ended(self, stage: Stage) -> None:
+        """Check that the term's blocks stay valid, and that its validators can add none (TERM-32, TERM-34)."""
+        bench, term, end = self.bench, stage.term, stage.end
+        self._check_answers(stage)
+        blocks = (*stage.ordinary, stage.marked, *stage.above)
+        is_next_stopped = bool(bench.engine.terms.current.problem)
+        for one in blocks[: end.header.number - term.base.number + 1][-2:]:
+            certificate = term.certificate(one.inner)
+            if one.header == end.header:
+                true = Case("a term's last block", one.header, end.certificate or certificate, ACCEPTED)
+                check_case(bench, stage, true)
+                self._offer("a term's last block again", one.block, true.certificate)
+            elif one.header.number > end.header.number:
+                expected = POSTPONED if is_next_stopped else REFUSED
+                check_case(bench, stage, Case("a block of retired validators", one.header, certificate, expected))
+                self._offer("a block of retired validators", one.block, certificate)
+        for one in () if end.is_reset else stage.above[:1]:
+            self._check_header("a filler of a term that has ended", one.header, POSTPONED)
+
+    def _check_answers(self, ended: Stage) -> None:
+        """Check the answers to messages of other terms, from the start of a term on (TERM-7, TERM-29)."""
+        bench, current, began = self.bench, self._terms()[-1], self.bench.now
+        validator = ended.term.record.validators[0]
+
+        def answered(peer: bytes, term_label: bytes, after: int) -> set[bytes]:
+            bench.now, bench.step = began + after, f"a message of another term, {after} ns into term {current.number}"
+            message = bench.engine.decode(ENVELOPE + term_label + b"unread")
+            bench.require(is_closed(message), "it is read")
+            effects = bench.handle(Received(bench.now, peer, message))
+            bench.require(not any(isinstance(event, Received) for event, _ in bench.inner), "the instance gets it")
+            return _handed(effects, ended.end)
+
+        due = set() if ended.end.is_reset else {validator}
+        bench.expect(answered(STRANGER, ended.term.label, ANSWER_NS), set(), "receivers of the handover")
+        for after, expected in ((ANSWER_NS, due), (2 * ANSWER_NS - 1, set()), (2 * ANSWER_NS, due)):
+            bench.expect(answered(validator, ended.term.label, after), expected, "receivers of the handover")
+        bench.expect(bench.engine.peers_ahead, set(), "peers in a later term")
+        answered(validator, label(current.number + 1, 0, 0), 2 * ANSWER_NS)
+        bench.expect(bench.engine.peers_ahead, {validator}, "peers in a later term")
+        bench.require(bench.engine.heard_term > current.number, "the later term is not noted")
+        bench.engine.peers_ahead.clear()
+
+
+def _handed(effects: Sequence[Effect], border: Border) -> set[bytes]:
+    """Return the peers to which the effects send a handover of this border."""
+    sent = (effect for effect in effects if isinstance(effect, Send))
+    return {peer for peer, message in sent if isinstance(message, Handover) and message.border == border}

@@ -1,0 +1,149 @@
+"""A drawn history of terms. Each term's validators certify its blocks, and also blocks that no honest quorum would."""
+
+from collections.abc import Mapping, Sequence
+from dataclasses import replace
+from functools import partial
+from itertools import pairwise
+from typing import Any, NamedTuple
+
+from raclette.chain.block import Block
+from raclette.chain.header import ZERO_NONCE, Header
+from raclette.engine.lightchain import LightChain
+from raclette.engine.nesting import UNMARKED, Mark
+from raclette.lab.hunt.term_rules.bench import SIGNATURES, Bench, draw_seats
+from raclette.lab.hunt.term_rules.spec_terms import SpecTerm
+from raclette.primitives.randomness import Random
+from raclette.primitives.units import SECOND
+from raclette.protocols.terms.record import BORDER, FILLER, Approvals, Border, TermRecord, approve, encode_parameters
+from raclette.sim.harness.adapter import Adapter
+from raclette.sim.harness.checker import Violation
+from raclette.sim.harness.world import EngineWorld
+
+# Most actions of a world until it has certified a border, and for each block above: `mysticeti` makes none.
+ACTIONS_MAX, ACTIONS_ABOVE_MAX = 20_000, 50
+# A parameter that no protocol has.
+UNKNOWN = "unknown"
+
+
+class Certified(NamedTuple):
+    """A block with the protocol's own certificate."""
+
+    block: Block
+    inner: bytes
+
+    @property
+    def header(self) -> Header:
+        return self.block.header
+
+
+class Stage(NamedTuple):
+    """A term with its `ordinary` blocks, the `marked` block after them, and the blocks `above` that one.
+
+    It has its `end` at the marked block, or by a reset at or below the last ordinary one. A term that `is_stopped` has
+    unknown rules or parameters, and is reset at its base.
+    """
+
+    term: SpecTerm
+    ordinary: Sequence[Certified]
+    marked: Certified
+    above: Sequence[Certified]
+    end: Border
+    is_stopped: bool
+
+
+def approvals_of(record: TermRecord, signers: Sequence[bytes], now_s: int) -> Approvals:
+    """Return these signers' approvals of the record."""
+    return Approvals(record, tuple(approve(record, SIGNATURES.signer(signer), now_s).signed[0] for signer in signers))
+
+
+def foreign(record: TermRecord) -> TermRecord:
+    """Return the same record for another chain."""
+    return replace(record, previous=record.hash)
+
+
+class _Script:
+    """A frame that marks the first block above `height` as the record's border, and then makes `ABOVE` more blocks."""
+
+    ABOVE = 5
+
+    def __init__(self, record: TermRecord, height: int) -> None:
+        self._record, self._height = record, height
+        self._marks: dict[Mark, Mark] = {}
+
+    def mark(self, parent: Header, now: int) -> Mark:
+        record = self._record
+        if parent.number <= self._height and parent.mix_hash != record.hash:
+            return Mark(record.hash, BORDER) if parent.number == self._height else UNMARKED
+        own = Mark(parent.mix_hash, parent.nonce)
+        if own == (record.hash, BORDER):
+            # A true filler, a filler of another border, a block that only names the border, the same for the record,
+            # and the border of another chain's record.
+            marks = [own, Mark(parent.hash, FILLER), Mark(parent.parent_hash, FILLER), Mark(parent.hash, ZERO_NONCE)]
+            marks += Mark(record.hash, ZERO_NONCE), Mark(foreign(record).hash, BORDER), UNMARKED
+            self._marks.update(pairwise(marks))
+        # Where a block's mark is that of earlier proposals, the border may come late.
+        return self._marks.get(own, UNMARKED if self._marks else Mark(record.hash, BORDER))
+
+    def check(self, header: Header, parent: Header, now: int) -> None:
+        """Accept every mark."""
+
+    def worth(self, block: Block) -> bool:
+        return True
+
+    def wanted(self, parent: Header) -> bool:
+        return parent.number <= self._height + self.ABOVE
+
+
+def _certify(
+    bench: Bench, adapter: Adapter, term: SpecTerm, script: _Script, drawn: Mapping[str, Any]
+) -> list[Certified]:
+    """Let the term's validators follow the script, and return their certified blocks."""
+    parameters = {**drawn, **term.record.parameters}
+    parameters.pop(UNKNOWN, None)
+    make = adapter.factory()
+    world = EngineWorld(lambda setup: make(setup._replace(frame=script)), parameters, term.record.validators)
+    world.wire, world.now = False, bench.now
+    world.new_chain = lambda: LightChain(term.domain, term.base)  # type: ignore[method-assign]
+    world.start()
+    world.submit(b"term %d" % term.number)
+    chain, found = world[0].chain, list[Certified]()
+
+    def has_certified(above: int) -> bool:
+        """Return whether a border and so many blocks above it have certificates."""
+        while (header := chain.canonical(term.base.number + len(found) + 1)) and chain.certificate(header.hash):
+            found.append(Certified(chain.block(header.hash) or Block(header), chain.certificate(header.hash)))
+        return any(one.header.nonce == BORDER and place + above < len(found) for place, one in enumerate(found))
+
+    if not world.run_actions(ACTIONS_MAX, partial(has_certified, 0)):
+        raise Violation("liveness", f"the validators of term {term.number} certify no marked block")
+    for above in range(1, script.ABOVE + 1):
+        if not world.run_actions(ACTIONS_ABOVE_MAX, partial(has_certified, above)):
+            break
+    bench.now = world.now
+    return found
+
+
+def draw_history(bench: Bench, adapter: Adapter, drawn: Mapping[str, Any], random: Random, terms: int) -> list[Stage]:
+    """Draw so many terms that have ended, from the bench's first one on."""
+    stages, term, is_stopped = [], bench.first, False
+    for _ in range(terms):
+        record = term.next_record(draw_seats(random, 1, 3), drawn)
+        is_reset = is_stopped or random.chance(1, 3)
+        stops = not is_reset and random.chance(1, 5)
+        if stops:
+            record = random.choice(
+                (replace(record, rules=2), replace(record, settings=encode_parameters({UNKNOWN: 1})))
+            )
+        blocks = _certify(bench, adapter, term, _Script(record, term.base.number + random.between(1, 4)), drawn)
+        place = [one.header.nonce for one in blocks].index(BORDER)
+        ordinary, marked, above = blocks[:place], blocks[place], blocks[place + 1 :][: _Script.ABOVE]
+        if is_reset:
+            headers = [term.base, *(one.header for one in ordinary if not is_stopped)]
+            end = Border(random.choice(headers), record)
+        else:
+            approvals = approvals_of(record, term.just_enough(record, random), bench.now // SECOND)
+            proof = (above[0].inner, above[0].header) if above and random.chance(1, 3) else (marked.inner, None)
+            end = Border(marked.header, record, term.border_certificate(approvals, *proof))
+        stages.append(Stage(term, ordinary, marked, above, end, is_stopped))
+        term, is_stopped = term.following(end), stops
+    return stages

@@ -1,0 +1,85 @@
+"""Terms as the specification defines them (TERM-1 to TERM-11), computed without `protocols.terms.history`."""
+
+from collections.abc import Collection, Mapping
+from dataclasses import dataclass
+from functools import cached_property
+from typing import Any
+
+from raclette.chain.header import Header
+from raclette.primitives import rlp
+from raclette.primitives.randomness import Random
+from raclette.primitives.signing import digest_of
+from raclette.protocols.terms.record import Approvals, Border, TermRecord, encode_parameters
+from raclette.sim.harness.seats import quorum_of, weigh
+
+
+def label(number: int, base: int, domain: int) -> bytes:
+    """Return the label of TERM-6."""
+    return b"\x01" + number.to_bytes(4, "big") + base.to_bytes(8, "big") + domain.to_bytes(8, "big")
+
+
+@dataclass(frozen=True)
+class SpecTerm:
+    """The term above `base`. Quorums are majorities unless the protocol tolerates `lies`."""
+
+    record: TermRecord
+    base: Header
+    domain: int
+    lies: bool
+
+    @property
+    def number(self) -> int:
+        return self.record.number
+
+    @cached_property
+    def seats(self) -> dict[bytes, int]:
+        return self.record.seats
+
+    @cached_property
+    def id(self) -> bytes:
+        return digest_of("raclette/terms/id", self.domain, self.base.hash, self.record.hash if self.number else b"")
+
+    @property
+    def label(self) -> bytes:
+        return label(self.number, self.base.number, self.domain)
+
+    def next_record(self, seats: Mapping[bytes, int], parameters: Mapping[str, Any]) -> TermRecord:
+        """Return the record of a next term with rules 1 (TERM-9, TERM-10)."""
+        settings = {"alternate": True, **parameters} if max(seats.values()) > 1 else parameters
+        return TermRecord(self.number + 1, self.id, tuple(seats), tuple(seats.values()), encode_parameters(settings))
+
+    def following(self, border: Border) -> "SpecTerm":
+        """Return the term after the border (TERM-5)."""
+        digest = digest_of("raclette/terms/domain", border.record.hash, border.header.hash)
+        return SpecTerm(border.record, border.header, int.from_bytes(digest[:8], "big") | 1 << 63, self.lies)
+
+    def members(self, record: TermRecord) -> list[bytes]:
+        """Return the validators of this term and of the record."""
+        return list(dict.fromkeys((*self.seats, *record.validators)))
+
+    def newcomers(self, record: TermRecord) -> set[bytes]:
+        return set(record.validators).difference(self.seats)
+
+    def is_quorum(self, seats: Mapping[bytes, int], nodes: Collection[bytes]) -> bool:
+        return weigh(seats, nodes) >= quorum_of(sum(seats.values()), lies=self.lies)
+
+    def suffice(self, record: TermRecord, signers: Collection[bytes]) -> bool:
+        """Return whether approvals of these signers are complete (TERM-11)."""
+        has_quorums = self.is_quorum(self.seats, signers) and self.is_quorum(record.seats, signers)
+        return has_quorums and self.newcomers(record).issubset(signers)
+
+    def just_enough(self, record: TermRecord, random: Random) -> list[bytes]:
+        """Draw signers whose approvals are complete, and are not without any one of them."""
+        signers = self.members(record)
+        for node_id in random.sample(signers, len(signers)):
+            others = [other for other in signers if other != node_id]
+            signers = others if self.suffice(record, others) else signers
+        return signers
+
+    def certificate(self, inner: bytes) -> bytes:
+        """Return an ordinary block's certificate with the protocol's `inner` one (TERM-6)."""
+        return self.label + inner if self.number else inner
+
+    def border_certificate(self, approvals: Approvals, inner: bytes, witness: Header | None = None) -> bytes:
+        """Return a border's certificate; `inner` is that of the `witness` above it, if there is one (TERM-30)."""
+        return self.label + rlp.encode([approvals.encode(), witness.encoded if witness else b"", inner])
