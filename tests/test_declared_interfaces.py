@@ -25,6 +25,7 @@ OTHER_CHAINS = {
         "tests/protocols/nakamoto/test_nakamoto_finality.py",
         "tests/protocols/test_nesting.py",
     ),
+    "StoredBlocks, the stand-in for a chain in meetings": ("src/raclette/lab/hunt/catching_up/meetings/run.py",),
     "hybrid's proof-of-work chain": (
         "src/raclette/protocols/hybrid/engine.py",
         "src/raclette/protocols/hybrid/lab/adapter.py",
