@@ -13,6 +13,7 @@ from raclette.lab.compare import CASES, Comparison, FinalWatch, Row, run_compari
 from raclette.lab.compare.page import costs, figures, trouble, write_page
 from raclette.lab.compare.plan import Job, aftermath, case_of, lie_in, parameters_of
 from raclette.lab.compare.run import longest_pause, world_of
+from raclette.lab.compare.timeouts import timeout_of
 from raclette.lab.figures import Dots
 from raclette.primitives.errors import ConfigError
 from raclette.primitives.units import SECOND
@@ -182,3 +183,9 @@ def test_the_ledger_decides_what_is_sent() -> None:
 def test_a_comparison_without_protocols_is_refused() -> None:
     with pytest.raises(ConfigError, match="one at least"):
         run_comparison(Comparison(protocols=()))
+
+
+def test_reported_timeout_is_that_of_a_new_network() -> None:
+    assert timeout_of("hotstuff", {}) == (1_200, "4 x delta_ms")
+    assert timeout_of("senate", {}) == (2_450, "round_timeout_ms")
+    assert timeout_of("hotstuff", {"delta_ms": 500}) == (2_000, "4 x delta_ms")

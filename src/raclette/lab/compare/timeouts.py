@@ -13,14 +13,14 @@ _ENDINGS = ("timeout_ms", "patience_ms")
 def timeout_of(protocol: str, parameters: Mapping[str, Any]) -> tuple[float | None, str]:
     """Return the initial leader timeout in ms and the parameter that sets it, such as "3 x delta_ms".
 
-    `parameters` override the protocol's defaults. A protocol without such a parameter gives (None, "").
+    `parameters` override those of a new network. A protocol without such a parameter gives (None, "").
     """
     known = find_protocol(protocol)
     fields = known.parameters.model_fields
     key, times = known.declared.leader_timeout or (next((key for key in fields if key.endswith(_ENDINGS)), ""), 1)
     if not key:
         return None, ""
-    value = parameters.get(key, fields[key].default)
+    value = known.parameters.written_out(parameters).get(key, fields[key].default)
     if not isinstance(value, int | float):
         return None, ""
     return times * value, key if times == 1 else f"{times} x {key}"
