@@ -39,7 +39,7 @@ MUTANTS: tuple[Mutant, ...] = (
     _bug("R91", "pbft", "REP-2", "only validators get the repeated status: a follower misses the last block",
          Swap(SyncHandler, "_repeat", _repeat_to_validators)),
     _bug("R92", "pbft", "REP-3", "a link report is sent once",
-         Swap(VoteRelay, "repeated_report", do_nothing)),
+         Swap(VoteRelay, "repeated_report", do_nothing), test="test_bridge_gets_link_reports_that_it_has_lost"),
     _bug("R93", "ballot", "REP-4", "a vote crosses a node without a vote only once",
          Swap(ConsensusRelay, "repeat", do_nothing)),
     _bug("R94", "nakamoto", "REP-5", "an accepted transaction is dropped while a reorganisation has undone its funding",
