@@ -94,8 +94,8 @@ def test_warm_up_is_excluded_from_latency_but_not_from_the_pause() -> None:
 
 def test_timeouts_follow_the_parameters() -> None:
     assert {name: timeout_of(name, {})[0] for name in PROTOCOLS} == {
-        "nakamoto": None, "ballot": None, "pbft": 2_000, "hybrid": 2_000, "hotstuff": 2_000, "simplex": 1_500,
-        "mysticeti": 250, "senate": 10_000,
+        "nakamoto": None, "ballot": None, "pbft": 2_000, "hybrid": 2_000, "hotstuff": 1_200, "simplex": 1_500,
+        "mysticeti": 250, "senate": 2_450,
     }  # fmt: skip
     assert timeout_of("simplex", {"delta_ms": 100}) == (300, "3 x delta_ms")
 
