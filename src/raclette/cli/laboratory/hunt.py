@@ -309,7 +309,7 @@ def _show_replay(
 def mutants(
     protocol: Annotated[str, typer.Argument(help="Plant only the bugs of this protocol.")] = "",
     seeds: Annotated[int, typer.Option(min=1, help="Maximum number of seeds for each bug.")] = 2_000,
-    minutes: Annotated[float, typer.Option(min=0.01, help="Time limit for each bug; most need seconds.")] = 5.0,
+    minutes: Annotated[float, typer.Option(min=0.01, help="Time limit for each bug; most need seconds.")] = 20.0,
     first: Annotated[int, typer.Option(min=0, help="The first seed (default: 0).")] = 0,
     jobs: Jobs = 0,
     only: Annotated[list[str] | None, typer.Option("--only", help="Only this mutant (may be repeated).")] = None,
