@@ -15,7 +15,7 @@ itself.
 The nodes then run without their [self-checks](../../spec/self-checks.md), which would stop some bugs before an \
 invariant sees them.
 `raclette lab mutants` hunts all mutants, and `--page FILE` writes the results into this page.
-That takes over an hour. On one or two cores, `hybrid` S2, `mysticeti` G8 and `simplex` V1d need `--minutes 15`.
+That takes over an hour on two cores: most bugs need seconds, and those with seeds in the hundreds need minutes.
 
 A bug that was published for another protocol is planted as its counterpart here; see each protocol's `lab/bugs`.
 {ID_LETTERS}
