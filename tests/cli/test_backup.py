@@ -20,7 +20,15 @@ import pytest
 
 from cli.pages import ROOT, typed
 from cli.shell import Shell
-from raclette.chain.archive import FINALIZED_KEY, GENESIS_KEY, Archive, encode_receipts, put_block, read_kept
+from raclette.chain.archive import (
+    FINALIZED_KEY,
+    GENESIS_KEY,
+    Archive,
+    encode_receipts,
+    number_key,
+    put_block,
+    read_kept,
+)
 from raclette.chain.block import Block
 from raclette.chain.genesis import Genesis
 from raclette.chain.header import Header
@@ -338,6 +346,9 @@ def test_snapshot_replaces_no_later_one(shell: Shell) -> None:
     with Path("chain.snapshot").open("wb") as file:
         write_rows(file, manifest | {"block": 4}, ())
     assert "up to 4" in shell.refusal(3, "db", "snapshot", "data", "chain.snapshot")
+    with Path("chain.snapshot").open("wb") as file:
+        write_rows(file, manifest | {"snapshot_format": 99}, ())
+    assert "has snapshot_format 99" in shell.refusal(3, "db", "snapshot", "data", "chain.snapshot")
 
 
 def test_backup_of_a_pruned_node_keeps_the_whole_history_once(shell: Shell) -> None:
@@ -350,6 +361,54 @@ def test_backup_of_a_pruned_node_keeps_the_whole_history_once(shell: Shell) -> N
         done = shell("db", "backup", "data", "chain.backup")
         assert (done.code, done.err.strip().rpartition(": ")[2]) == (0, said)
     assert {file.name: file.read_bytes() for file in Path().glob("chain.backup.*")} == {"chain.backup.1-3": whole}
+
+
+def test_backup_of_a_pruned_node_keeps_a_history_without_final_blocks(shell: Shell) -> None:
+    genesis = rows_of("data")[Table.CANONICAL, number_key(0)]
+    rewrite({}, final=0, final_hash=f"0x{genesis.hex()}")  # as under nakamoto
+    whole = Path("chain.backup").read_bytes()
+    with closing(open_existing("data/db", read_only=False)[0]) as store:
+        prune_step(Archive(store), read_kept(store), 2, ())
+    assert shell("db", "backup", "data", "chain.backup", "--json").json["kept"] == "chain.backup.1-3"
+    assert Path("chain.backup.1-3").read_bytes() == whole
+
+
+@pytest.mark.parametrize(
+    ("row_format", "manifest", "said"),
+    [
+        (2, {}, "has format 2"),
+        (1, {"database_format": 99}, "has database_format 99"),
+        (1, {"head": {"number": 9}}, "does not say which blocks"),
+    ],
+)
+def test_backup_replaces_no_file_of_a_later_version(shell: Shell, row_format: int, manifest: dict, said: str) -> None:
+    rewrite({}, **manifest)
+    later = MAGIC + row_format.to_bytes(4) + Path("chain.backup").read_bytes()[len(MAGIC) + 4 :]
+    Path("chain.backup").write_bytes(later)
+    assert said in shell.refusal(3, "db", "backup", "data", "chain.backup")
+    assert Path("chain.backup").read_bytes() == later
+
+
+@pytest.mark.parametrize("size", [0, len(MAGIC) + 2, len(MAGIC) + 20, -50])
+def test_backup_replaces_a_truncated_file(shell: Shell, size: int) -> None:
+    Path("chain.backup").write_bytes(Path("chain.backup").read_bytes()[:size])
+    assert shell("db", "backup", "data", "chain.backup", "--json").json["kept"] is None
+    assert shell(*RESTORE).code == 0
+
+
+def test_backup_replaces_no_better_file_that_arrives_while_it_is_written() -> None:
+    with pytest.raises(backup.StoreRefused, match="has blocks up to 4"):
+        backup.write_backup(Path("data/db"), Path("chain.backup"), lambda *_: rewrite({}, head=4))
+    assert sorted(os.listdir()) == ["chain.backup", "data", "genesis.json"]
+
+
+def test_backup_replaces_no_history_that_it_has_kept(shell: Shell) -> None:
+    Path("chain.backup.1-3").write_bytes(b"kept")
+    with closing(open_existing("data/db", read_only=False)[0]) as store:
+        prune_step(Archive(store), read_kept(store), 2, ())
+    assert "chain.backup.1-3 exists" in shell.refusal(3, "db", "backup", "data", "chain.backup")
+    assert Path("chain.backup").read_bytes() == (FORMAT_1 / "chain.backup").read_bytes()
+    assert Path("chain.backup.1-3").read_bytes() == b"kept"
 
 
 def test_backup_of_a_node_that_joined_by_snapshot_loses_a_pruned_history() -> None:

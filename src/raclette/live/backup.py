@@ -25,7 +25,7 @@ from raclette.chain.indexing import REACHED_KEY
 from raclette.live.database_swap import finish_swap
 from raclette.live.folder_metadata import note_backup
 from raclette.live.open_database import FILE_KEY, FIRST_KEY
-from raclette.live.replaced_backups import Extent, check_continues, loses_history
+from raclette.live.replaced_backups import check_replaced
 from raclette.node.sync_handler import WEIGHT_KEY
 from raclette.primitives.errors import StoreRefused
 from raclette.primitives.hashing import HASH_BYTES
@@ -35,7 +35,7 @@ from raclette.store.failures import refusal_in
 from raclette.store.files import follow_link, make_folder, move_file, private, sync_file, sync_folder, temporary_in
 from raclette.store.locks import folder_locked, lock_holder
 from raclette.store.rocks import RocksStore
-from raclette.store.row_file import FRAME_BYTES, Row, RowReader, manifest_of, write_rows
+from raclette.store.row_file import FRAME_BYTES, Row, RowReader, write_rows
 from raclette.store.stats import table_stats
 from raclette.store.tables import StoreOptions
 
@@ -100,36 +100,21 @@ def write_row_file(file: Path, store: RocksStore, manifest: Mapping[str, Any], r
     target = follow_link(file)
     if target.resolve().parent == store.path.resolve():
         raise StoreRefused(f"{file}: is in the database's folder, whose files are the node's; name another")
-    old, new, kept = _replaced(file, manifest["kind"]), Extent.of(manifest), None
-    if old is not None and new is not None:
-        check_continues(file, old, new, Archive(store).canonical)
-        if loses_history(old, new):
-            kept = target.with_name(f"{target.name}.{old.first}-{old.last}")
-            if kept.exists():
-                raise StoreRefused(f"{file}: has blocks that the database lacks, and {kept} exists; move one away")
+    hash_at = Archive(store).canonical
+    check_replaced(file, target, manifest, hash_at)
     temporary = temporary_in(target.parent)
     try:
         with open(temporary, "xb", opener=private) as out:
             write_rows(out, manifest, rows)
             out.flush()
             sync_file(out.fileno())
+        kept = check_replaced(file, target, manifest, hash_at)  # another backup may have ended meanwhile
         if kept is not None:
             move_file(target, kept, replaces=False)
         move_file(temporary, target)
     finally:
         temporary.unlink(missing_ok=True)
     return kept
-
-
-def _replaced(file: Path, kind: str) -> Extent | None:
-    """Return what the file has; None if it is absent, empty or damaged. Raises StoreRefused for another kind."""
-    if not file.exists() or not file.stat().st_size:
-        return None
-    with file.open("rb") as old:
-        manifest = manifest_of(old)
-    if manifest is None or manifest.get("kind", kind) != kind:
-        raise StoreRefused(f"{file}: exists and is no {kind}; name another file")
-    return Extent.of(manifest)
 
 
 def _rows(store: RocksStore, progress: Progress) -> Iterator[Row]:

@@ -4,7 +4,13 @@ from collections.abc import Callable, Mapping
 from pathlib import Path
 from typing import Any, NamedTuple, Self
 
+from raclette.node import snapshot
 from raclette.primitives.errors import StoreRefused
+from raclette.store.database import FORMAT_VERSION
+from raclette.store.row_file import manifest_of
+
+# The keys of a manifest that name a format, each with the latest that this version knows.
+_FORMATS = {"database_format": FORMAT_VERSION, "snapshot_format": snapshot.FORMAT}
 
 
 class Extent(NamedTuple):
@@ -17,23 +23,61 @@ class Extent(NamedTuple):
     head: int
 
     @classmethod
-    def of(cls, manifest: Mapping[str, Any]) -> Self | None:
-        """Read a manifest of either kind; None if it lacks a value."""
-        match manifest:
-            case {"genesis": str(genesis), "head": int(head), "final": int(last), "final_hash": str(last_hash)}:
-                first = manifest.get("first", 0)  # releases without pruning wrote none
-                return cls(genesis, max(first, 1), last, last_hash, head) if isinstance(first, int) else None
+    def of(cls, file: Path, manifest: Mapping[str, Any]) -> Self:
+        """Read the manifest of a `file` of either kind. Raises StoreRefused if this version cannot compare it."""
+        for key, latest in _FORMATS.items():
+            if (found := manifest.get(key, latest)) not in range(1, latest + 1):
+                raise _refusal(file, f"has {key} {found!r:.20}, but this version reads up to {latest}")
+        match {"first": 0, **manifest}:  # releases without pruning wrote no `first`
+            case {
+                "genesis": str(genesis),
+                "first": int(first),
+                "final": int(last),
+                "final_hash": str(last_hash),
+                "head": int(head),
+            }:
+                return cls(genesis, max(first, 1), last, last_hash, head)
             case {"genesis": str(genesis), "block": int(last), "block_hash": str(last_hash)}:
                 return cls(genesis, last + 1, last, last_hash, last)
-        return None
+        raise _refusal(file, "does not say which blocks it has")
 
     @property
     def blocks(self) -> int:
-        """The number of final blocks after block 0."""
-        return self.last + 1 - self.first
+        """The number of blocks after block 0, final or not."""
+        return self.head + 1 - self.first
 
 
-def check_continues(file: Path, old: Extent, new: Extent, hash_at: Callable[[int], bytes | None]) -> None:
+def check_replaced(
+    file: Path, target: Path, manifest: Mapping[str, Any], hash_at: Callable[[int], bytes | None]
+) -> Path | None:
+    """Check that a file with this manifest may replace `target`, to which `file` leads. Raises StoreRefused, OSError.
+
+    Returns the name that `target` must get first, if it has history that the new file lacks.
+    """
+    new, old = Extent.of(file, manifest), _extent_of(file, manifest["kind"])
+    if old is None:
+        return None
+    _check_continues(file, old, new, hash_at)
+    if not loses_history(old, new):
+        return None
+    kept = target.with_name(f"{target.name}.{old.first}-{old.head}")
+    if kept.exists():
+        raise StoreRefused(f"{file}: has blocks that the database lacks, and {kept} exists; move one away")
+    return kept
+
+
+def _extent_of(file: Path, kind: str) -> Extent | None:
+    """Return what the file has; None if it is absent or empty, or its manifest is damaged."""
+    if not file.exists() or not file.stat().st_size:
+        return None
+    with file.open("rb") as old:
+        manifest = manifest_of(old, str(file))
+    if manifest is None or manifest.get("kind", kind) != kind:
+        raise StoreRefused(f"{file}: exists and is no {kind}; name another file")
+    return Extent.of(file, manifest) if manifest else None
+
+
+def _check_continues(file: Path, old: Extent, new: Extent, hash_at: Callable[[int], bytes | None]) -> None:
     """Raise StoreRefused unless the database's chain continues that of `file`. `hash_at` is None for pruned numbers."""
     if old.genesis != new.genesis:
         problem = f"is of another chain, with block 0 {old.genesis:.66}"
@@ -45,7 +89,11 @@ def check_continues(file: Path, old: Extent, new: Extent, hash_at: Callable[[int
         problem = f"has another final block {old.last:,} than the database"
     else:
         return
-    raise StoreRefused(f"{file}: {problem}, so it is not replaced; name another file, or move this one away")
+    raise _refusal(file, problem)
+
+
+def _refusal(file: Path, problem: str) -> StoreRefused:
+    return StoreRefused(f"{file}: {problem}, so it is not replaced; name another file, or move this one away")
 
 
 def loses_history(old: Extent, new: Extent) -> bool:

@@ -60,14 +60,20 @@ def _frames(manifest: Mapping[str, Any], rows: Iterable[Row]) -> Iterator[bytes]
     yield from (bytes(frame), b"")
 
 
-def manifest_of(file: BinaryIO) -> dict[str, Any] | None:
-    """Return a file's manifest; an empty one if that is unreadable, None if it is no file of rows."""
+def manifest_of(file: BinaryIO, name: str) -> dict[str, Any] | None:
+    """Return a file's manifest; an empty one if that is damaged, None if it is no file of rows.
+
+    Raises StoreRefused for a later format.
+    """
     if file.read(len(MAGIC)) != MAGIC:
         return None
+    is_later = int.from_bytes(file.read(4)) > FORMAT
     file.seek(0)
     try:
-        return RowReader(file, "", "").manifest
+        return RowReader(file, name, "").manifest
     except StoreRefused:
+        if is_later:
+            raise
         return {}
 
 
