@@ -107,9 +107,13 @@ def test_pages_show_nothing_that_the_groups_withhold(groups, tmp_path, monkeypat
 def test_page_names_the_group_of_every_method():
     rows = dict(re.findall(r"^\| `(\w+)` \| (.*?) \|", PAGE.read_text("utf-8"), re.M))
     assert set(rows) == set(GROUPS) == set(get_args(get_args(RpcSection.model_fields["methods"].annotation)[0]))
-    patterns = [(one, group) for group in GROUPS if group != "read" for one in re.findall("`(.+?)`", rows[group])]
-    shown = {name: next((group for one, group in patterns if fnmatchcase(name, one)), "read") for name in METHODS}
+    patterns = {one: group for group in GROUPS for one in re.findall("`(.+?)`", rows[group])}
+    shown = {name: patterns[max((one for one in patterns if fnmatchcase(name, one)), key=len)] for name in METHODS}
     assert shown == {name: group_of(name) for name in METHODS}, "list a new method in rpc/groups.py or on the page"
+
+
+def test_new_debug_method_is_in_the_group_trace():
+    assert [group_of(name) for name in ("debug_new", "debug_getRawNew", "raclette_new")] == ["trace", "read", "admin"]
 
 
 def test_clients_need_more_than_a_public_node_only_where_the_page_says_so():

@@ -6,10 +6,9 @@ from fnmatch import fnmatchcase
 # `raclette_*` method is not public by accident.
 _PATTERNS = {
     "send": "eth_send* raclette_send* raclette_faucet",
-    "trace": "debug_trace* debug_storageRangeAt debug_getBadBlocks trace_* ots_* raclette_proveCall",
+    "trace": "debug_* trace_* ots_* raclette_proveCall",
     "read": (
-        "eth_* net_* web3_* rpc_* txpool_* erigon_* parity_* debug_getRaw* "
-        "raclette_status raclette_supply raclette_consensusState "
+        "eth_* net_* web3_* rpc_* txpool_* erigon_* parity_* raclette_status raclette_supply raclette_consensusState "
         "raclette_votes raclette_leader raclette_certificate raclette_memos raclette_mempool raclette_evidence "
         "raclette_cautions raclette_query raclette_terms raclette_borders raclette_transactionsOf raclette_token* "
         "raclette_holdersOf raclette_history raclette_resolve raclette_genesis raclette_prove*"
@@ -21,5 +20,7 @@ GROUPS = (*_PATTERNS, ADMIN)
 
 def group_of(method: str) -> str:
     """Return the group of a node's method."""
+    if method.startswith("debug_getRaw"):  # the clients of secret elections read raw blocks
+        return "read"
     matching = (group for group, text in _PATTERNS.items() if any(fnmatchcase(method, one) for one in text.split()))
     return next(matching, ADMIN)
