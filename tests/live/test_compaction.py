@@ -3,15 +3,18 @@
 import asyncio
 import os
 import shutil
+import threading
 from contextlib import closing
 from types import SimpleNamespace
 
 import pytest
+from structlog.testing import capture_logs
 from waiting import until
 
 from raclette.live import compaction
 from raclette.store.contract import Batch, Table
 from raclette.store.rocks import RocksStore
+from raclette.store.stats import bytes_on_disk
 
 pytestmark = pytest.mark.slow
 KEYS = [bytes([byte]) * 32 for byte in range(40)]
@@ -56,7 +59,7 @@ def size_after(store, view, looks):
 
     asyncio.run(story())
     assert [key for key, _ in store.scan(Table.BODIES)] == KEYS[:1]
-    return int(store.property(Table.BODIES, "rocksdb.total-sst-files-size"))
+    return bytes_on_disk(store, Table.BODIES)
 
 
 def test_space_of_deleted_bodies_is_freed_once_pruning_rests(store):
@@ -69,4 +72,35 @@ def test_nothing_is_rewritten_while_pruning_catches_up(store):
 
 def test_nothing_is_rewritten_without_room_for_a_copy(store, monkeypatch):
     monkeypatch.setattr(shutil, "disk_usage", lambda _: SimpleNamespace(free=compaction.RESERVE_BYTES + 1_000_000))
-    assert size_after(store, View(200), looks=5) > 4_000_000
+    with capture_logs() as logged:
+        assert size_after(store, View(200), looks=5) > 4_000_000
+    assert [(line["event"], line["table"]) for line in logged] == [("compaction-waits", "bodies")]
+
+
+def test_space_is_freed_once_there_is_room_without_further_pruning(store, monkeypatch):
+    view = View(200)
+    monkeypatch.setattr(shutil, "disk_usage", lambda _: SimpleNamespace(free=0 if view.looks < 4 else 1 << 40))
+    assert size_after(store, view, looks=6) < 200_000
+
+
+def test_stop_waits_for_one_step_and_the_next_start_does_the_rest(store, monkeypatch):
+    begun, may_end, done, compact = threading.Event(), threading.Event(), [], store.compact
+
+    def held(table, start, stop):
+        begun.set()
+        may_end.wait(60)
+        compact(table, start, stop)
+        done.append(table)
+
+    async def story():
+        task = compaction.Compaction(SimpleNamespace(view=View(200), failure=None), store)
+        task.start()
+        await until(begun.is_set, "the first step")
+        asyncio.get_running_loop().call_soon(may_end.set)
+        await task.stop()
+        assert done == [Table.HEADERS]
+
+    monkeypatch.setattr(compaction, "TABLES", (Table.HEADERS, Table.BODIES))
+    monkeypatch.setattr(store, "compact", held)
+    asyncio.run(story())
+    assert size_after(store, View(200), looks=3) < 200_000

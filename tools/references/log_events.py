@@ -33,6 +33,7 @@ _MEANINGS = {
     "announcements-not-stored": "The tracker's outbox had no room for `count` announcements.",
     "bad-record": "The tracker sent an invalid peer record, which is ignored.",
     "compaction-stopped": "Freeing the space of pruned blocks failed. The node tries again at its next start.",
+    "compaction-waits": "The disk lacks the room to free the space of pruned blocks in `table`. Make room.",
     "condition-began": "The health state `name` began. Its level is info while the node joins.",
     "condition-ended": "The health state `name` ended after `after_s` seconds.",
     "database-end-dropped": "The database's unsynced last writes were dropped, as after a power cut.",

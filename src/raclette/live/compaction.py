@@ -14,6 +14,7 @@ from raclette.primitives.errors import RacletteError
 from raclette.primitives.units import MEBIBYTE
 from raclette.store.contract import Table
 from raclette.store.rocks import RocksStore
+from raclette.store.stats import bytes_on_disk
 
 if TYPE_CHECKING:
     from raclette.live.host import LiveHost
@@ -22,7 +23,7 @@ TABLES = (Table.BODIES, Table.RECEIPTS, Table.INDEX, Table.CERTIFICATES, Table.H
 LOOK_SECONDS = 5.0
 # The pause after a pass, as a multiple of its duration: a pass rewrites the tables.
 REST = 99
-# A stopping node waits for one step, which covers so many files of up to 64 MiB.
+# A step covers so many files of up to 64 MiB, and those that RocksDB merges with them. A stopping node waits for it.
 STEP_FILES = 8
 # A step needs room for a copy of the files that it merges: the whole table, but no more than RocksDB takes at once.
 STEP_BYTES_MAX = 2048 * MEBIBYTE
@@ -39,6 +40,8 @@ class Compaction:
         self._host, self._store = host, store
         self._stopping = asyncio.Event()
         self._task: asyncio.Task[None] | None = None
+        # The tables whose lack of room has been logged, until they have room again.
+        self._waiting: set[Table] = set()
 
     def start(self) -> None:
         """Start the task."""
@@ -70,9 +73,9 @@ class Compaction:
 
     async def _compact(self) -> bool:
         """Compact the tables for which the disk has room; return whether it had room for all."""
-        is_whole = True
+        is_whole, ranges = True, self._store.key_ranges(STEP_FILES)
         for table in TABLES:
-            for start, stop in self._store.key_ranges(STEP_FILES):
+            for start, stop in ranges:
                 if self._stopping.is_set() or not self._has_room(table):
                     is_whole = False
                     break
@@ -80,8 +83,14 @@ class Compaction:
         return is_whole
 
     def _has_room(self, table: Table) -> bool:
-        size = int(self._store.property(table, "rocksdb.total-sst-files-size"))
-        return shutil.disk_usage(self._store.path).free >= min(size, STEP_BYTES_MAX) + RESERVE_BYTES
+        needed = min(bytes_on_disk(self._store, table), STEP_BYTES_MAX) + RESERVE_BYTES
+        free = shutil.disk_usage(self._store.path).free
+        if free >= needed:
+            self._waiting.discard(table)
+        elif table not in self._waiting:
+            self._waiting.add(table)
+            _log.warning("compaction-waits", table=table.value, needed_bytes=needed, free_bytes=free)
+        return free >= needed
 
     async def _rest(self, seconds: float) -> bool:
         """Wait; return False if the task is to stop."""

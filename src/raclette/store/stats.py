@@ -66,6 +66,11 @@ def table_stats(store: RocksStore, *, quick: bool = False) -> list[TableStats]:
     ]
 
 
+def bytes_on_disk(store: RocksStore, table: Table) -> int:
+    """Return the size of a table's files."""
+    return _number(store.property(table, "rocksdb.total-sst-files-size"))
+
+
 def describe_storage(store: Store) -> dict[str, Any]:
     """Return the engine, the counters' start (Unix seconds) and quick table statistics as JSON data."""
     if not isinstance(store, RocksStore):
@@ -94,7 +99,7 @@ def check_table(store: RocksStore, table: Table) -> TableCheck:
 def _stats_of(
     store: RocksStore, table: Table, compression: Compression | None, counts: TableCounts | None, quick: bool
 ) -> TableStats:
-    disk_bytes = _number(store.property(table, "rocksdb.total-sst-files-size"))
+    disk_bytes = bytes_on_disk(store, table)
     contents = "" if quick else store.property(table, "rocksdb.aggregated-table-properties")
     events = "" if store.is_read_only else store.property(table, "rocksdb.cfstats-no-file-histogram")
     return TableStats(
