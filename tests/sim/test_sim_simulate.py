@@ -15,7 +15,7 @@ from raclette.sim.demo import demo_config
 from raclette.sim.faults import Crash, Impair, Partition
 from raclette.sim.liars import LiarSpec
 from raclette.sim.log import Entry
-from raclette.sim.simulate import SimReport, simulate
+from raclette.sim.simulate import SimReport, Simulation, simulate
 
 SHORT = Workload(count=40, interval=SECOND // 20, start=SECOND // 2)
 PROTOCOLS = ("pbft", "nakamoto")
@@ -68,6 +68,18 @@ def test_the_primary_crashes_and_the_others_go_on_and_wait_for_it() -> None:
     assert report.agreed, report.violations
     assert report.messages["view-change"] >= 3
     assert report.messages["new-view"] >= 2
+
+
+@pytest.mark.slow
+def test_clients_find_their_transactions_in_the_chain_of_a_restarted_node() -> None:
+    crash = Crash(at=2 * SECOND, node=1, mode="clean", lasting=SECOND // 2)
+    simulation = Simulation(SimConfig(accounts=20, workload=replace(SHORT, count=5), faults=(crash,)))
+    world, clients = simulation.world, simulation.clients
+    world.observers.remove(clients)  # every notice is lost
+    world.run_until(crash.at)
+    assert clients.executed == 0
+    world.run_until(3 * SECOND)
+    assert clients.executed == 5
 
 
 @pytest.mark.slow

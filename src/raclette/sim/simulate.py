@@ -190,7 +190,7 @@ class Simulation:
             self.world.hosts[index].honest = False
         if log is not None:
             EventLog(self.world, log)
-        self.clients = Clients(self.world, config.workload, self._transactions(decode), archive.view_of)
+        self.clients = Clients(self.world, config.workload, self._transactions(decode), archive)
         self.clients.stop_at = config.duration if config.core else None
         self.mischief = BadClients(
             self.world,

@@ -1,13 +1,13 @@
 """Simulated clients that submit transactions on a schedule and retry."""
 
-from collections.abc import Callable, Sequence
+from collections.abc import Sequence
 
 from raclette.chain.block import Block
 from raclette.chain.ledger import Transaction
 from raclette.node.host import Accepted, NewHead, Notice
 from raclette.node.node import Node
-from raclette.node.view import NodeView
 from raclette.primitives.units import MILLISECOND
+from raclette.sim.block_archive import BlockArchive
 from raclette.sim.config import Workload
 from raclette.sim.host import Host
 from raclette.sim.kernel import Kind
@@ -37,9 +37,9 @@ class Clients:
     """Clients of a run. An order counts as executed when an honest node first adopts a block with it."""
 
     def __init__(
-        self, world: World, workload: Workload, transactions: list[Transaction], view_of: Callable[[Host], NodeView]
+        self, world: World, workload: Workload, transactions: list[Transaction], archive: BlockArchive
     ) -> None:
-        self._view_of = view_of
+        self._archive = archive
         self._world = world
         self._workload = workload
         self._orders = [_Order(transaction) for transaction in transactions]
@@ -107,7 +107,7 @@ class Clients:
             return
         if not isinstance(notice, NewHead) or not host.honest:
             return
-        view = self._view_of(host)
+        view = self._archive.view_of(host)
         for header in notice.added:
             if header.gas_used and (block := view.block(header.hash)) is not None:
                 self._record(block)
@@ -117,11 +117,8 @@ class Clients:
     def _booted(self, world: World, host: Host) -> None:
         """Read a restarted node's chain: a crash can lose the notice of a block that the database has kept."""
         if host.honest and host.crashes and isinstance(host.node, Node) and self.waiting:
-            view = self._view_of(host)
-            block = view.block(view.head.hash)
-            while block is not None and block.number:
+            for block in self._archive.branch(self._archive.view_of(host).head):
                 self._record(block)
-                block = view.block(block.parent_hash)
 
     def _record(self, block: Block) -> None:
         for raw in block.transactions:
