@@ -23,7 +23,7 @@ from raclette.protocols.terms import TermsEngine
 from raclette.protocols.terms.record import BORDER
 from raclette.sim.harness.checker import Violation
 from raclette.sim.harness.replica import Replica, blocks_between
-from raclette.sim.harness.world import STRANGER, SYNC, EngineWorld
+from raclette.sim.harness.world import NON_VALIDATOR, SYNC, EngineWorld
 
 # Interval at which a replica polls its next peer.
 POLL_MS = 150
@@ -223,5 +223,5 @@ class TermWorld(EngineWorld):
             # An honest replica may hold a Byzantine proposal; it vouches only for what is certified.
             self._refuse(source if certificate else None, replica, f"block {block.number}", fault)
             return False
-        replica.handle(event(replica.clock, STRANGER if source is None else source.node_id, block, certificate))
+        replica.handle(event(replica.clock, NON_VALIDATOR if source is None else source.node_id, block, certificate))
         return chain.header(block.hash) is not None

@@ -37,8 +37,8 @@ _STREAM_LINKS = 1 << 20
 _STREAM_SEALING = 1 << 40
 # How often a proof-of-work node offers its head again, for the sync that is not here.
 GREETING_NS = SECOND
-# A non-voting peer that relays one in `STRANGER_ONE_IN` Byzantine messages. It never responds.
-STRANGER, STRANGER_ONE_IN = bytes((0xB1, 0)) * 16, 4
+# A non-voting peer that relays one in `NON_VALIDATOR_ONE_IN` Byzantine messages. It never responds.
+NON_VALIDATOR, NON_VALIDATOR_ONE_IN = bytes((0xB1, 0)) * 16, 4
 _MASK = (1 << 64) - 1
 
 
@@ -382,8 +382,8 @@ class EngineWorld:
             return
         low, high = self.delay
         # Any peer may relay a message that a Byzantine replica has signed.
-        is_relayed = sender.number in self.liars and (luck >> 40) % STRANGER_ONE_IN == 0
-        arrive = self.arrival(sender, receiver, message, STRANGER if is_relayed else sender.node_id)
+        is_relayed = sender.number in self.liars and (luck >> 40) % NON_VALIDATOR_ONE_IN == 0
+        arrive = self.arrival(sender, receiver, message, NON_VALIDATOR if is_relayed else sender.node_id)
         self.at(self._stretch(low, high, delay), arrive)
         if self.duplicate_percent and (luck >> 32) % 100 < self.duplicate_percent:
             self.at(self._stretch(low, 2 * high, mix64(delay)), self.arrival(sender, receiver, message))

@@ -16,7 +16,7 @@ from raclette.protocols.terms.lab.invariants import APPROVED
 from raclette.protocols.terms.messages import APPROVALS, SIGNS_OF_LIFE
 from raclette.protocols.terms.record import Approval, Approvals, TermRecord
 from raclette.sim.harness.adapter import Adapter
-from raclette.sim.harness.world import STRANGER
+from raclette.sim.harness.world import NON_VALIDATOR
 
 # Seconds from now.
 _ODD_DATES = (-WEEK_S + 2, -AHEAD_S - 1, -AHEAD_S, -1, 1, AHEAD_S, AHEAD_S + 1, AHEAD_S + 2, AHEAD_S + MARGIN_S + 1)
@@ -113,7 +113,7 @@ class ApprovalTrial:
         record = random.choice(self._records)
         nodes = [node_id for node_id in self._term.members(record) if node_id != self.bench.own]
         signed = []
-        for signer in random.choice((nodes, nodes, random.sample(nodes, 1), [STRANGER])):
+        for signer in random.choice((nodes, nodes, random.sample(nodes, 1), [NON_VALIDATOR])):
             issued = now + random.choice((0, random.choice(_ODD_DATES)))
             signature = SIGNATURES.signer(signer).sign(digest_of("raclette/terms/life", record.hash, issued))
             signed.append(Approval(signer, issued, 0, signature))
@@ -170,7 +170,9 @@ class ApprovalTrial:
         if kind == APPROVALS:
             self._is_accepted(approvals)
         # Approvals of another term may have been decoded before a border.
-        effects = bench.handle(Received(bench.now, STRANGER, message if is_next or kind != APPROVALS else approvals))
+        effects = bench.handle(
+            Received(bench.now, NON_VALIDATOR, message if is_next or kind != APPROVALS else approvals)
+        )
         if is_read and kind == APPROVALS:
             checks.received(effects, approvals, is_local=False)
             return

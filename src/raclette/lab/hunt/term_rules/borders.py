@@ -22,7 +22,7 @@ from raclette.protocols.terms.lab.invariants import BORDERS
 from raclette.protocols.terms.messages import ENVELOPE, HANDOVER, Handover, Reset
 from raclette.protocols.terms.record import BORDER, FILLER, Border
 from raclette.sim.harness.adapter import Adapter
-from raclette.sim.harness.world import STRANGER
+from raclette.sim.harness.world import NON_VALIDATOR
 
 # TERM-29: the least time before and between two answers to a validator of an earlier term.
 ANSWER_NS = 2 * SECOND
@@ -101,7 +101,7 @@ class BorderTrial:
         bench, term, record = self.bench, stage.term, stage.end.record
         if not term.is_quorum(term.seats, [bench.own]):
             approvals = approvals_of(record, term.members(record), bench.now // SECOND)
-            bench.handle(Received(bench.now, STRANGER, approvals))
+            bench.handle(Received(bench.now, NON_VALIDATOR, approvals))
 
     def _order(self, end: Border) -> None:
         bench = self.bench
@@ -116,14 +116,14 @@ class BorderTrial:
         bench = self.bench
         bench.step, self._final = f"{what} at height {block.number}", max(self._final, final)
         kind = AncestorReceived if certificate is None else BlockReceived
-        self._settle(bench.handle(kind(bench.now, STRANGER, block, certificate or b"")))
+        self._settle(bench.handle(kind(bench.now, NON_VALIDATOR, block, certificate or b"")))
 
     def _pass_border(self, stage: Stage) -> None:
         bench, random, end, block = self.bench, self._random, stage.end, stage.marked.block
-        handover = Received(bench.now, STRANGER, bench.engine.decode(HANDOVER + end.encode()))
+        handover = Received(bench.now, NON_VALIDATOR, bench.engine.decode(HANDOVER + end.encode()))
         if bench.chain.block(block.hash) is None:
             bench.step = "a handover without its block"
-            bench.require(Fetch(STRANGER, block.hash) in bench.handle(handover), "the block is not fetched")
+            bench.require(Fetch(NON_VALIDATOR, block.hash) in bench.handle(handover), "the block is not fetched")
         is_reset_block = any(reset.header == block.header for reset in self._ordered)
         for one in (stage.marked, *stage.above[:3]) if random.chance(1, 2) and not is_reset_block else ():
             self._offer("a false ancestor", one.block, None)
@@ -260,7 +260,7 @@ class BorderTrial:
             return _handed(effects, ended.end)
 
         due = set() if ended.end.is_reset else {validator}
-        bench.expect(answered(STRANGER, ended.term.label, ANSWER_NS), set(), "receivers of the handover")
+        bench.expect(answered(NON_VALIDATOR, ended.term.label, ANSWER_NS), set(), "receivers of the handover")
         for after, expected in ((ANSWER_NS, due), (2 * ANSWER_NS - 1, set()), (2 * ANSWER_NS, due)):
             bench.expect(answered(validator, ended.term.label, after), expected, "receivers of the handover")
         bench.expect(bench.engine.peers_ahead, set(), "peers in a later term")

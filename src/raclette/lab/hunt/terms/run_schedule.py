@@ -48,7 +48,7 @@ from raclette.protocols.terms.record import (
 )
 from raclette.sim.harness.adapter import Adapter, find_adapter
 from raclette.sim.harness.term_world import POLL_MS, TermReplica, TermWorld
-from raclette.sim.harness.world import STRANGER, EngineWorld, Replica, Violation
+from raclette.sim.harness.world import NON_VALIDATOR, EngineWorld, Replica, Violation
 
 _STREAM = 191
 
@@ -160,7 +160,7 @@ class TermRunner(StepRunner):
     def _inject(self, victim: Replica, payload: bytes, block: Block | None = None) -> None:
         """Deliver a frame of a non-validator."""
         if (message := self.world.decode(None, victim, payload, block)) is not None:
-            victim.handle(Received(victim.clock, STRANGER, message))
+            victim.handle(Received(victim.clock, NON_VALIDATOR, message))
 
     def _submit(self, replica: Replica, approvals: Approvals, step: Change) -> None:
         world = self.world

@@ -21,7 +21,7 @@ from raclette.protocols.hybrid.fruits import MinerRecord, body_root, is_block
 from raclette.protocols.hybrid.lab.reference import Reference
 from raclette.protocols.hybrid.messages import FreshFruit, Logged, Signed, SnailBlock
 from raclette.protocols.probabilities import by_reorganisation
-from raclette.sim.harness.world import STRANGER, Replica
+from raclette.sim.harness.world import NON_VALIDATOR, Replica
 
 Told = Mapping[int, Sequence[PlannedMessage]]
 YEAR_S = 365 * 86_400
@@ -55,7 +55,7 @@ class Stockpile:
 
     def __init__(self, replica: Replica, random: Random) -> None:
         self._replica, self._random = replica, random
-        self._peer = random.choice((STRANGER, replica.node_id))
+        self._peer = random.choice((NON_VALIDATOR, replica.node_id))
         self._size = random.choice(STOCKS)
         self._dates = [replica.world.now // SECOND + ahead for ahead in random.sample((YEAR_S, 600, 0, -YEAR_S), 2)]
         self._pause = random.choice((50, 200)) * MILLISECOND
