@@ -39,7 +39,7 @@ from raclette.chain.trie.bulk import nodes_of_rows, root_of_nodes, root_of_state
 from raclette.engine.effects import ARCHIVE
 from raclette.exams.store import batch_of
 from raclette.live import backup
-from raclette.live.folder_metadata import last_backup
+from raclette.live.folder_metadata import BACKUP_FILE, last_backup
 from raclette.live.open_database import FILE_KEY, open_origin
 from raclette.live.replaced_backups import Extent, loses_history
 from raclette.live.resets import write_reset
@@ -415,6 +415,15 @@ def test_backup_of_a_node_that_joined_by_snapshot_loses_a_pruned_history() -> No
     pruned = Extent("", 5_000, 7_047, "", 7_047)
     assert loses_history(pruned, Extent("", 7_000, 7_255, "", 7_255))
     assert not loses_history(pruned, Extent("", 90_000, 92_000, "", 92_000))
+
+
+def test_backup_is_dated_without_writing_to_an_earlier_mark_which_may_be_of_root(shell: Shell) -> None:
+    earlier = Path("earlier")
+    earlier.touch()
+    os.utime(earlier, (5, 5))
+    Path("data/db", BACKUP_FILE).hardlink_to(earlier)
+    assert shell("db", "backup", "data", "chain.backup").code == 0
+    assert last_backup(Path("data/db")) > earlier.stat().st_mtime == 5
 
 
 def test_full_disk_keeps_the_earlier_backup(shell: Shell, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -56,6 +56,7 @@ def write_past(folder: Path, past: FolderMetadata) -> None:
 def note_backup(database: Path) -> None:
     """Record that a backup of this database has just been completed."""
     with suppress(OSError):
+        (database / BACKUP_FILE).unlink(missing_ok=True)  # one that root has left could not be touched
         (database / BACKUP_FILE).touch()
 
 
