@@ -99,6 +99,31 @@ def test_one_honest_peer_among_liars_is_enough(lie: Behaviour, certificates: boo
     assert b"honest" not in blamed
 
 
+def silent_on_bodies(ask: GetHeaders | GetBodies, answer: Answer) -> Answer | None:
+    return None if isinstance(ask, GetBodies) else answer
+
+
+@pytest.mark.parametrize("lie", [no_bodies, silent_on_bodies])
+def test_peers_with_a_bodiless_branch_do_not_starve_an_honest_peer(lie: Behaviour) -> None:
+    """NAK-54: the honest peer is asked for those bodies too."""
+    world = World(limits=SyncLimits(headers_max=8))
+    for name in (b"liar1", b"liar2"):
+        world.serve(name, extend(GENESIS, 7, salt=b"withheld"), lie)
+    world.serve(b"honest", HISTORY[:12])
+    world.run(seconds=60)
+    assert world.chain.head == HISTORY[11].header
+    assert b"honest" not in {peer for peer, _ in world.penalties}
+
+
+def test_round_does_not_wait_for_a_silent_peer_that_need_not_have_the_body() -> None:
+    world = World()
+    world.serve(b"silent", HISTORY[:3], silent)
+    world.run(seconds=300)
+    world.serve(b"liar", extend(GENESIS, 3, salt=b"withheld"), no_bodies)
+    world.run(seconds=15)
+    assert (b"liar", "headers-without-bodies") in world.penalties
+
+
 def test_a_claim_of_a_huge_height_that_delivers_nothing_does_not_stop_us() -> None:
     world = World()
     world.serve(b"liar", [], silent, height=10**15, weight=10**30, head=b"\xff" * 32)
@@ -375,6 +400,21 @@ def test_blocks_that_a_crash_left_without_certificates_get_them_from_a_peer() ->
             world.chain.finalized = effect.block.header
     assert given == list(range(31, 41))
     assert sync.status(0, b"a", HISTORY[39].hash, 40, 40, 40) == ()
+
+
+def test_sync_pauses_while_the_engine_refuses_the_certificates_of_several_stored_blocks() -> None:
+    world = World(certificates=True, limits=SyncLimits(headers_per_request=1))
+    for block in HISTORY[:4]:
+        world.chain.insert(block)
+    world.chain.certificate = lambda block_hash: b""  # type: ignore[method-assign]
+    world.unwanted.update(block.hash for block in HISTORY[:4])
+    world.carry(world.sync.start(0, bare=4))
+    server = world.serve(b"a", HISTORY[:5], height=4, head=HISTORY[3].hash)
+    world.carry(world.sync.status(0, b"a", server.head, 4, 4, final=4))
+    world.run(seconds=10)
+    # Four requests, then half a second of rest.
+    assert 40 <= server.asked <= 4 * 21
+    assert world.penalties == []
 
 
 def test_late_answers_are_forgiven_unasked_ones_are_not_and_neither_changes_anything() -> None:

@@ -1,12 +1,13 @@
-"""Bugs of sync at blocks without certificates of their own, and in its back-off (TERM-35 to TERM-37)."""
+"""Bugs of sync at blocks without certificates of their own, and in its back-off (TERM-35 to TERM-37, NAK-54)."""
 
 from raclette.chain.header import Header
 from raclette.engine.contract import Lookup
 from raclette.lab.mutants.contract import Mutant
 from raclette.lab.mutants.planting import PROGRESS, Swap, do_nothing, mutant
 from raclette.node.sync.header_download import HeaderCheck, HeaderDownload
+from raclette.node.sync.machine import Sync
 from raclette.node.sync.peers import SyncPeer
-from raclette.node.sync.queue import BlockQueue
+from raclette.node.sync.queue import BlockQueue, Wanted
 
 _admits, _release = HeaderCheck._admits, HeaderCheck._release
 
@@ -21,9 +22,14 @@ def _release_whole_answer(self: HeaderCheck, download: HeaderDownload, proof: He
     _release(self, download, proof and download.tip)
 
 
+def _due_from_all(self: Sync, peer: bytes, wanted: Wanted) -> bool:
+    return True
+
+
 def _bug(id: str, protocol: str, rule: str, title: str, *swaps: Swap) -> Mutant:
-    invariants = ("sync-requests", *PROGRESS)
-    return mutant(id, protocol, title, source=f"raclette docs terms, {rule}", invariants=invariants, swaps=swaps)
+    invariants = ("sync-requests", "sync-back-off", "sync-state", *PROGRESS)
+    source = f"raclette docs {'terms' if rule.startswith('TERM') else 'nakamoto'}, {rule}"
+    return mutant(id, protocol, title, source=source, invariants=invariants, swaps=swaps)
 
 
 # fmt: off
@@ -34,5 +40,7 @@ MUTANTS: tuple[Mutant, ...] = (
          Swap(SyncPeer, "pause", do_nothing), Swap(SyncPeer, "fell_short", do_nothing)),
     _bug("R102", "pbft", "TERM-36", "a certificate also proves the headers that follow it in the answer",
          Swap(HeaderCheck, "_release", _release_whole_answer)),
+    _bug("R160", "nakamoto", "NAK-54", "sync backs off an honest peer that lacks the bodies of another peer's branch",
+         Swap(Sync, "_must_have", _due_from_all)),
 )
 # fmt: on

@@ -61,8 +61,8 @@ class Sync:
         self._room = self.limits.imports_at_once
         self._ready: dict[bytes, None] = {}
         self._starting: int | None = None
-        # The last stored block whose certificate a peer has sent.
-        self._proven = b""
+        # The height of the highest stored block whose certificate a peer has sent.
+        self._proven = 0
         # Answers with new headers of a better chain, or with a new body that a certificate or work vouches for.
         self.useful_answers = 0
 
@@ -203,9 +203,7 @@ class Sync:
                 mark("known-block-certified")
                 self._out.append(Import(block, certificate, peer, is_proven=True))
         if download.proven:
-            if download.proven[-1][0].hash == self._proven:
-                self._peers[peer].hold(now, self.limits)  # the engine did not take it the last time
-            self._proven = download.proven[-1][0].hash
+            self._note_proven(now, peer, download.proven[0][0].number, download.proven[-1][0].number)
         download.proven = []
         self.useful_answers += bool(download.queued) and not download.target
         for header in download.queued:
@@ -215,6 +213,12 @@ class Sync:
         if download is self._downloads.main or self._downloads.fetches.get(download.target) is download:
             self._downloads.go_on(now, download, useful, quickly=quickly)
         return self._turn(now)
+
+    def _note_proven(self, now: int, peer: bytes, first: int, last: int) -> None:
+        """Note certificates of stored blocks at these heights; pause the peer if the engine declined some before."""
+        if first <= self._proven:
+            self._peers[peer].hold(now, self.limits)
+        self._proven = max(self._proven, last)
 
     def _download_of(self, request: Request, download: HeaderDownload) -> HeaderDownload:
         """Return the download for an answer. A late answer gets a new one, which becomes the main one if none runs."""
@@ -263,7 +267,7 @@ class Sync:
         if good:
             known.delivered()
             known.gave_bodies(good, whole=not asked)
-        elif asked:
+        elif any(self._must_have(peer, wanted) for wanted in map(self._queue.get, asked) if wanted is not None):
             mark("no-bodies")
             self._out.append(Penalise(peer, "no-bodies"))
             known.failed(now, self.limits)
@@ -371,6 +375,11 @@ class Sync:
             and peer not in wanted.refused
         ]
 
+    def _must_have(self, peer: bytes, wanted: Wanted) -> bool:
+        """Return whether a peer of this height must have the body: it sent the header, or the block is decided."""
+        is_decided = self._engine.needs_certificate and (wanted.proven or bool(wanted.certificate))
+        return is_decided or peer == wanted.source
+
     def _has_faster(self, now: int, request: Request) -> bool:
         """Return whether a peer that was not slow recently can answer this request too."""
         if request.download is not None:
@@ -381,9 +390,12 @@ class Sync:
         return any(peer != request.peer and self._peers[peer].slow_until <= now for peer in able)
 
     def _next_round(self, now: int, wanted: Wanted) -> bool:
-        """Start a new round, or drop the block, once all peers have refused it. Return False to keep waiting."""
+        """Start a new round, or drop the block, once all peers have refused it. Return False to keep waiting.
+
+        A round does not wait for the back-off of a peer that need not have the body (NAK-54).
+        """
         others = [p for p, known in self._peers.items() if p == wanted.source or known.may_have(wanted.header.number)]
-        if any(p not in wanted.refused for p in others):
+        if self._able(now, wanted) or any(self._must_have(p, wanted) for p in others if p not in wanted.refused):
             return False  # some are only busy or resting
         wanted.refused.clear()
         wanted.rounds += 1

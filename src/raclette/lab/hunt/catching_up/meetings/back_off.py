@@ -6,7 +6,7 @@ from raclette.lab.hunt.catching_up.meetings.answers import DISAPPOINTMENTS
 from raclette.lab.hunt.catching_up.meetings.blocks import kind_of
 from raclette.lab.hunt.catching_up.meetings.schedule import INVALID
 from raclette.lab.hunt.catching_up.meetings.serving import BODIES_MAX, HEADERS_MAX
-from raclette.lab.hunt.catching_up.meetings.turn import PeerBefore, SyncingNode, Turn
+from raclette.lab.hunt.catching_up.meetings.turn import PeerBefore, SyncingNode, Turn, must_have
 from raclette.node.sync import Bodies
 from raclette.node.sync.header_download import HeaderDownload
 from raclette.node.sync.peers import HEADERS_FIRST, HEADERS_MIN, STALLS_PATIENT, SyncPeer
@@ -95,12 +95,20 @@ def _check_answered(
         times = 0 if request.late or items else before.failures
         if not known.failures or known.rest_until < _doubled(node, times):
             yield f"rests too briefly after {reasons}"
-    if is_bodies and not items and "no-bodies" not in reasons:
-        yield "is not noted for an answer without bodies"
+    if is_bodies and not items:
+        is_due = any(must_have(turn.peer, turn.wanted[one]) for one in request.hashes if one in turn.wanted)
+        if is_due != ("no-bodies" in reasons):
+            yield "is not noted for an answer without bodies that it must have, or is noted for others"
+        if not (reasons or request.late) and (known.failures, known.rest_until) != (before.failures, before.rest_until):
+            yield "is backed off for bodies that it need not have"
     if is_bodies and not items and not request.late:
         lacking = (one for one in request.hashes if one in turn.lacking and turn.wanted[one].rounds == turn.rounds[one])
         if any(one in turn.asked and turn.peer not in turn.wanted[one].refused for one in lacking):
             yield "may be asked again for a body that it has refused in this round"
+    stored = {one.block.hash for one in turn.imports if one.block.hash in node.chain.blocks}
+    if stored & node.certified and min(known.rest_until, known.held_until) < node.now + limits.untaken_rest:
+        yield "does not rest after a certificate that the engine has not taken the last time"
+    node.certified |= stored
     is_fetch = turn.download is not None and turn.download.target
     has_delivered = not (reasons or is_fetch) and (request.late or (items if is_bodies else turn.queued))
     if has_delivered and (known.failures or known.rest_until > max(node.now, known.held_until)):

@@ -122,8 +122,7 @@ def _false_answers(meeting: Meeting, random: Random) -> Meeting:
 def _false_branches(meeting: Meeting, random: Random) -> Meeting:
     height = meeting.peers[0].branch.height
     branch = _draw_branch(random, height, random.choice((*FALSE, BODILESS, INVALID, LIGHT, LIGHT, HEAVY, EARLY)))
-    # A known limit: two peers with a heavier branch without bodies can keep an honest one backed off, as it lacks them.
-    for place in range(1, 2 if branch.blocks == BODILESS else len(meeting.peers)):
+    for place in range(1, len(meeting.peers)):
         meeting = _with_peer(meeting, place, Peer(branch, boast=random.choice((0, 0, 1, 50, 51))))
     switch = Step(random.below(20), schedule.SWITCH, 1, replace(branch, height=branch.height + 1))
     meeting = replace(meeting, steps=(*meeting.steps, switch))

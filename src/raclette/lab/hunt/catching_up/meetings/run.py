@@ -85,10 +85,12 @@ class MeetingRun:
                 pass
             self._take(step)
         self._link(b"p0")
-        end = node.now + LEVEL_NS
+        end, repeat_at = node.now + LEVEL_NS, node.now + REPEAT_NS
         while not self._is_level():
             if not self._advance():
-                node.now += REPEAT_NS
+                node.now = repeat_at
+            if node.now >= repeat_at:
+                repeat_at = node.now + REPEAT_NS
                 self._tell_status(b"p0")
             if node.now > end:
                 heights = f"height {self._chain.head.number} of {self._peers[b'p0'].chain.head.number}"

@@ -3,7 +3,7 @@
 from collections import Counter
 from collections.abc import Iterator
 
-from raclette.lab.hunt.catching_up.meetings.turn import SyncingNode, Turn
+from raclette.lab.hunt.catching_up.meetings.turn import SyncingNode, Turn, must_have
 from raclette.node.sync.download_scheduler import PUT_OFF
 from raclette.node.sync.machine import GO_ON, RETRY
 from raclette.node.sync.queue import State
@@ -104,7 +104,8 @@ def _check_timers(node: SyncingNode, turn: Turn) -> Iterator[str]:
     if front is not None and (has_room or not queue._asked):
         holders = node.holders(front)
         due += [at for at in holders.values() if at > node.now]
-        if not holders or not all(map(node.is_busy, node.preferred(holders))):
+        ready = node.preferred(holders)
+        if not (all(map(node.is_busy, ready)) if ready else any(must_have(peer, front) for peer in holders)):
             yield f"the body of block {front.header.number} is neither requested nor given up"
     if due and min(due) <= node.now:
         yield "a peer claims more and may be followed, but no download runs"

@@ -36,6 +36,11 @@ class PeerBefore(NamedTuple):
 _READ_PEER = attrgetter(*PeerBefore._fields)
 
 
+def must_have(peer: bytes, wanted: Wanted) -> bool:
+    """Return whether a peer is at fault if it lacks the body (NAK-54)."""
+    return wanted.source == peer or wanted.certificate != b"" or wanted.proven
+
+
 @dataclass
 class SyncingNode:
     """The node around sync, and the facts that its checkers collect."""
@@ -54,6 +59,8 @@ class SyncingNode:
     proven: int = 0
     # Invalid blocks, each with the time of its failure.
     condemned: dict[bytes, int] = field(default_factory=dict)
+    # Stored blocks whose certificates sync has given to the engine.
+    certified: set[bytes] = field(default_factory=set)
     # Work of the imports since sync last let other events have a turn.
     imported: int = 0
     has_reorganised: bool = False
