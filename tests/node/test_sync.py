@@ -105,7 +105,7 @@ def silent_on_bodies(ask: GetHeaders | GetBodies, answer: Answer) -> Answer | No
 
 @pytest.mark.parametrize("lie", [no_bodies, silent_on_bodies])
 def test_peers_with_a_bodiless_branch_do_not_starve_an_honest_peer(lie: Behaviour) -> None:
-    """NAK-54: the honest peer is asked for those bodies too."""
+    """REP-6: the honest peer is asked for those bodies too."""
     world = World(limits=SyncLimits(headers_max=8))
     for name in (b"liar1", b"liar2"):
         world.serve(name, extend(GENESIS, 7, salt=b"withheld"), lie)

@@ -1,4 +1,4 @@
-"""Bugs of sync at blocks without certificates of their own, and in its back-off (TERM-35 to TERM-37, NAK-54)."""
+"""Bugs of sync at blocks without certificates of their own, and in its back-off (TERM-35 to TERM-37, REP-6)."""
 
 from raclette.chain.header import Header
 from raclette.engine.contract import Lookup
@@ -28,7 +28,7 @@ def _due_from_all(self: Sync, peer: bytes, wanted: Wanted) -> bool:
 
 def _bug(id: str, protocol: str, rule: str, title: str, *swaps: Swap) -> Mutant:
     invariants = ("sync-requests", "sync-back-off", "sync-state", *PROGRESS)
-    source = f"raclette docs {'terms' if rule.startswith('TERM') else 'nakamoto'}, {rule}"
+    source = f"raclette docs {'terms' if rule.startswith('TERM') else 'repetition'}, {rule}"
     return mutant(id, protocol, title, source=source, invariants=invariants, swaps=swaps)
 
 
@@ -40,7 +40,7 @@ MUTANTS: tuple[Mutant, ...] = (
          Swap(SyncPeer, "pause", do_nothing), Swap(SyncPeer, "fell_short", do_nothing)),
     _bug("R102", "pbft", "TERM-36", "a certificate also proves the headers that follow it in the answer",
          Swap(HeaderCheck, "_release", _release_whole_answer)),
-    _bug("R160", "nakamoto", "NAK-54", "sync backs off an honest peer that lacks the bodies of another peer's branch",
+    _bug("R160", "nakamoto", "REP-6", "sync backs off an honest peer that lacks the bodies of another peer's branch",
          Swap(Sync, "_must_have", _due_from_all)),
 )
 # fmt: on

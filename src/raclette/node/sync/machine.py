@@ -392,7 +392,7 @@ class Sync:
     def _next_round(self, now: int, wanted: Wanted) -> bool:
         """Start a new round, or drop the block, once all peers have refused it. Return False to keep waiting.
 
-        A round does not wait for the back-off of a peer that need not have the body (NAK-54).
+        A round does not wait for the back-off of a peer that need not have the body (REP-6).
         """
         others = [p for p, known in self._peers.items() if p == wanted.source or known.may_have(wanted.header.number)]
         if self._able(now, wanted) or any(self._must_have(p, wanted) for p in others if p not in wanted.refused):

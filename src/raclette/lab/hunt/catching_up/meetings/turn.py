@@ -37,7 +37,7 @@ _READ_PEER = attrgetter(*PeerBefore._fields)
 
 
 def must_have(peer: bytes, wanted: Wanted) -> bool:
-    """Return whether a peer is at fault if it lacks the body (NAK-54)."""
+    """Return whether a peer is at fault if it lacks the body (REP-6)."""
     return wanted.source == peer or wanted.certificate != b"" or wanted.proven
 
 
