@@ -5,10 +5,12 @@ from typing import Any
 
 import pytest
 from cluster import Cluster
+from short_windows import shorten
 
 from raclette.chain.genesis import sample_key
 from raclette.chain.presets import SAMPLE_BALANCE
 from raclette.chain.transaction import sign_transfer
+from raclette.engine.effects import SetTimer
 from raclette.engine.events import Pending, TimerFired
 from raclette.ledgers.bank.samples import sample_transfers
 from raclette.node.host import Drop, Flush, NewFinal, NewHead, Transmit
@@ -108,6 +110,20 @@ def test_sole_validator_syncs_before_it_reports_a_followers_payment_as_final(pro
     cluster.run_until(lambda: cluster.node(0).chain.finalized.number > 0)
     kinds = [type(effect) for sender, effect in cluster.effects if sender == 0]
     assert Flush in kinds[kinds.index(NewHead) : kinds.index(NewFinal)]
+
+
+def test_sole_validator_prunes_after_blocks_that_submissions_alone_have_made(monkeypatch: pytest.MonkeyPatch) -> None:
+    shorten(monkeypatch, keep_min=1, round_blocks=1)
+    cluster = Cluster(replicas=1)
+    cluster.more = {"keep_blocks": 2, "history": 0}
+    node = cluster.start().run(100).node(0)
+    for raw in transfers(cluster, 6):
+        cluster.effects.clear()
+        cluster.submit(0, raw)
+        timers = [effect.name for _, effect in cluster.effects if isinstance(effect, SetTimer)]
+        assert ("prune/step" in timers) == (node.chain.finalized.number >= 2)
+        cluster.run(200)
+    assert node.chain.finalized.number == 6
 
 
 def test_a_vote_is_on_disk_before_it_leaves() -> None:

@@ -353,6 +353,10 @@ class Node:
             self._deliver(event.peer, event.parcel.content)
         else:
             self._route(event)
+        return self._end_turn()
+
+    def _end_turn(self) -> tuple[HostEffect, ...]:
+        """Run the engine, follow the chain, and return the effects. Under a sole validator any input can add blocks."""
         self._drain_inbox()
         if self.awaited is not None:
             self._activate_if_reached(self.awaited)
@@ -410,8 +414,7 @@ class Node:
         """Submit a local client's transaction. Raises Refused."""
         self.out.begin(now)
         self.transactions.submit(transaction)
-        self._drain_inbox()
-        return self.out.take()
+        return self._end_turn()
 
     def submit_many(
         self, now: int, transactions: Sequence[Transaction]
@@ -419,8 +422,7 @@ class Node:
         """Submit transactions in order; return the effects and each one's refusal or None."""
         self.out.begin(now)
         refusals = self.transactions.submit_many(transactions)
-        self._drain_inbox()
-        return self.out.take(), refusals
+        return self._end_turn(), refusals
 
     def submit_approvals(
         self, now: int, approvals: Approvals, verifier: Verifier | None = None
@@ -431,8 +433,7 @@ class Node:
         """
         self.out.begin(now)
         self._need_terms().submit(approvals, verifier or self.config.verifier or Ed25519Verifier())
-        self._drain_inbox()
-        return self.out.take()
+        return self._end_turn()
 
     def reset_validators(self, now: int, border: Border) -> tuple[HostEffect, ...]:
         """Store a border without a certificate; its term begins once its block is the last final one here.
