@@ -95,8 +95,8 @@ def run_seed(
         outcome = run(first)
         for tactic in further:
             outcome = outcome if outcome.failed else outcome.followed_by(run(tactic))
-    if mutant and outcome.failed and run_seed(protocol, seed, tactics=tactics, without=without).failed:
-        # It also fails without the bug, so the mutant does not count as caught.
+    if mutant and outcome.failed and run_seed(protocol, seed, tactics=[outcome.tactic], without=without).failed:
+        # The same run also fails without the bug, so the mutant does not count as caught.
         return replace(outcome, breaches=(), happened={**outcome.happened, UNSOUND: 1})
     return outcome
 
