@@ -150,6 +150,8 @@ class Operators:
     def __init__(self, world: World, plan: Sequence[PlannedTerm], signers: Sequence[Signer], resets: "Resets") -> None:
         self._world, self._plan, self._signers, self._resets = world, plan, signers, resets
         self._ids = [signer.public_key for signer in signers]
+        # By a term and its place in the plan, the record that follows it: making one builds an engine.
+        self._records: dict[tuple[Term, int], TermRecord] = {}
         # The nodes that are lost, or have been validators and are none in the last term.
         self.removed = {
             node for term in plan for node in (*term.seats, *term.change.lost) if node not in plan[-1].seats
@@ -166,7 +168,7 @@ class Operators:
             if wanted.change.reset or self._resets.has_ended(term.number):
                 continue
             if wanted.change.at <= now and host.node_id in term.committee.numbers and isinstance(host.node, Node):
-                record = wanted.record_after(term, self._ids)
+                record = self._record_after(term, wanted)
                 held = [each.approvals for each in host.node.view.proposals() if each.record == record]
                 if not any(host.node_id in each.signers or not term.shortfall(record, each.signers) for each in held):
                     host.request(self._approval(host, host.node, term, record))
@@ -178,6 +180,12 @@ class Operators:
         """Return the planned term that follows this one; None after the last."""
         place = self._resets.place_of(term.number) + 1
         return self._plan[place] if place < len(self._plan) else None
+
+    def _record_after(self, term: Term, wanted: PlannedTerm) -> TermRecord:
+        key = term, self._resets.place_of(term.number)
+        if key not in self._records:
+            self._records[key] = wanted.record_after(term, self._ids)
+        return self._records[key]
 
     def _approval(
         self, host: Host, node: Node, term: Term, record: TermRecord
