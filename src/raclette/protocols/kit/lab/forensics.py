@@ -59,8 +59,10 @@ class KitForensics:
 
     def _note(self, message: Any) -> None:
         for word in words_in(message):
-            places = self._said.setdefault(word.sender, {})
-            places.setdefault((word.kind, word.round), {}).setdefault(word.claim.digest, word)
+            said = self._said.setdefault(word.sender, {}).setdefault((word.kind, word.round), {})
+            if said.get(word.claim.digest) is message:
+                return  # recorded for another receiver, which shares the decoded message
+            said.setdefault(word.claim.digest, word)
 
 
 def _beside(said: dict[tuple[str, int], dict[bytes, Word]]) -> Iterator[tuple[Word, Word]]:
