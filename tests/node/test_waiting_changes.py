@@ -121,6 +121,29 @@ def test_second_withdrawal_does_not_suspend_the_first() -> None:
         assert book.approved(now, to_vote=True) == [second.hash]
 
 
+def test_each_withdrawal_reaches_voters_after_its_own_margin() -> None:
+    cluster = TermCluster("pbft", 1, 1).start()
+    book, signer = ApprovalBook(cluster.term(0)), cluster.signers[0]
+    first, second = cluster.record([0]), cluster.record({0: 2})
+    book.add(approve(first, signer, 100), 100)
+    book.add(withdraw(first, signer, 101), 101)
+    book.add(approve(second, signer, 102), 102)
+    for now in range(110, 200):
+        book.add(withdraw(second, signer, now), now)
+        expected = [record.hash for record, got in ((first, 101), (second, 110)) if now < got + MARGIN_S]
+        assert book.approved(now, to_vote=True) == sorted(expected)
+    assert len(book._arrivals[signer.public_key]) == MARGIN_S + 1
+
+
+@pytest.mark.parametrize(("ahead", "is_kept"), [(DRIFT_S, True), (DRIFT_S + 1, False), (3_600, False)])
+def test_approval_that_is_dated_ahead_does_not_outlast_a_withdrawal(ahead: int, is_kept: bool) -> None:
+    cluster = TermCluster("pbft", 1, 1).start()
+    book, record, signer = ApprovalBook(cluster.term(0)), cluster.record([0]), cluster.signers[0]
+    book.add(approve(record, signer, 100 + ahead), 100)
+    book.add(withdraw(record, signer, 101), 101)
+    assert book.approved(100 + ahead) == [record.hash] * is_kept
+
+
 def test_backdated_withdrawal_is_passed_on_while_there_are_complete_approvals() -> None:
     cluster = TermCluster("pbft", 1, 1).start()
     book, record, signer = ApprovalBook(cluster.term(0)), cluster.record([0]), cluster.signers[0]
@@ -140,6 +163,7 @@ def test_leader_proposes_no_border_on_an_approval_that_voters_rank_below_a_withd
     cluster.run(MARGIN_S * 1_000)
     early = approve(record, liar, cluster.now // SECOND + DRIFT_S + MARGIN_S)
     both = Approvals(record, (*cluster.signed(record, 0).signed, *early.signed))
-    cluster.inject(0, 1, encode_engine(APPROVALS + both.encode(), None, public=False))
+    # As if the node had got them before its clock was set back.
+    cluster.node(0).engine.book.keep(both, cluster.now // SECOND)
     cluster.settle(1_000)
     assert cluster.term(0).number == 0

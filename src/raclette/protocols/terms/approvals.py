@@ -45,9 +45,8 @@ class ApprovalBook:
         self.term = term
         self.complete: dict[bytes, Approvals] = {}
         self.withdrawals: dict[bytes, Approvals] = {}
-        # When this node got each of them, and the earlier one that voters heeded at that time.
-        self._withdrawn_at: dict[bytes, int] = {}
-        self._former: dict[bytes, Approvals] = {}
+        # Each validator's withdrawals by the second in which this node got them, from the one that voters heed on.
+        self._arrivals: dict[bytes, dict[int, Approvals]] = {}
         self.version = 0
         # The latest approval of each validator, also if it has expired: an earlier one must not come back.
         self._latest: dict[bytes, tuple[TermRecord, Approval]] = {}
@@ -90,6 +89,12 @@ class ApprovalBook:
                 raise Refused("approval-parameters", str(error)) from None
 
     def add(self, approvals: Approvals, now: int) -> Approvals | None:
+        """As `keep`, but ignore a validator's approval that is dated ahead: it would outlast a withdrawal (TERM-12)."""
+        early = {one for one in approvals.signed if _is_early(one, now) and not one.is_withdrawal}
+        timely = (one for one in approvals.signed if one not in early or one.signer not in self.term.committee.numbers)
+        return self.keep(Approvals(approvals.record, tuple(timely)), now)
+
+    def keep(self, approvals: Approvals, now: int) -> Approvals | None:
         """Record verified approvals. Return the record's complete approvals if they are new, else None."""
         term, record = self.term, approvals.record
         if not term.precedes(record) or not self._is_usable(approvals):
@@ -117,10 +122,18 @@ class ApprovalBook:
             self._latest[signer] = record, approval
             self.version += 1
         if approval.is_withdrawal and (known is None or _outranks(approval, known.signed[0], now)):
-            if heeded := self._heeded(signer, now, to_vote=True):
-                self._former[signer] = heeded
-            self.withdrawals[signer], self._withdrawn_at[signer] = Approvals(record, (approval,)), now
+            self.withdrawals[signer] = Approvals(record, (approval,))
+            self._note_arrival(signer, now)
             self.version += 1
+
+    def _note_arrival(self, signer: bytes, now: int) -> None:
+        arrivals = self._arrivals.setdefault(signer, {})
+        for second in (*self._past_margin(signer, now)[:-1], now):
+            arrivals.pop(second, None)
+        arrivals[now] = self.withdrawals[signer]
+
+    def _past_margin(self, signer: bytes, now: int) -> list[int]:
+        return [second for second in self._arrivals.get(signer, ()) if abs(now - second) >= MARGIN_S]
 
     def _is_usable(self, approvals: Approvals) -> bool:
         """Return whether a validator backs the record, and the protocol accepts its parameters (TERM-13)."""
@@ -141,8 +154,10 @@ class ApprovalBook:
 
     def _heeded(self, signer: bytes, now: int, *, to_vote: bool) -> Approvals | None:
         """TERM-19: voters heed a withdrawal `MARGIN_S` later than leaders, so that its signer cannot waste turns."""
-        is_pending = to_vote and abs(now - self._withdrawn_at.get(signer, 0)) < MARGIN_S
-        return (self._former if is_pending else self.withdrawals).get(signer)
+        if not to_vote:
+            return self.withdrawals.get(signer)
+        seconds = self._past_margin(signer, now)
+        return self._arrivals[signer][seconds[-1]] if seconds else None
 
     def _is_withdrawn(self, approval: Approval, now: int, *, to_vote: bool) -> bool:
         known = self._heeded(approval.signer, now, to_vote=to_vote)

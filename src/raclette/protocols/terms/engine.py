@@ -136,7 +136,7 @@ class TermsEngine:
         approvals = Approvals.decode(value)
         if self.book.term.precedes(approvals.record):
             self._saved.add(key)
-            self.book.add(approvals, 0)
+            self.book.keep(approvals, 0)
 
     def _enter(self, terms: Terms) -> None:
         """Make the last of `terms` the current one. Its instance starts with the next event."""
@@ -242,7 +242,9 @@ class TermsEngine:
 
     def _on_approvals(self, approvals: Approvals, *, is_local: bool) -> None:
         version, withdrawals = self.book.version, dict(self.book.withdrawals)
-        complete = self.book.add(approvals, self._seconds(self._now))
+        # TERM-24: a certified border needs its approvals, whatever their dates.
+        is_decided = self.instance is not None and self.instance.decision is not None
+        complete = (self.book.keep if is_decided else self.book.add)(approvals, self._seconds(self._now))
         if self.book.version == version:
             return
         for signer, withdrawal in self.book.withdrawals.items():

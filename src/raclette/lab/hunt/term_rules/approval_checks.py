@@ -57,11 +57,12 @@ class ApprovalChecks:
 
     def received(self, effects: Sequence[Effect], approvals: Approvals, *, is_local: bool) -> None:
         """Check an event with approvals of a peer, or of a client."""
-        record, is_new = approvals.record, self.model.keep(approvals, self.now)
+        timely = self.model.timely(approvals, self.now)
+        record, is_new = approvals.record, self.model.keep(timely, self.now)
         if is_local and is_new:
             self._check_own(effects, approvals)
         self._check_newcomer(effects, approvals)
-        given = Approvals(record, tuple(one for one in approvals.signed if one.expires))
+        given = Approvals(record, tuple(one for one in timely.signed if one.expires))
         is_complete = record in self._usable and self._term.suffice(record, given.signers)
         self._check_held(effects, [given if is_complete else self._unexpired(record)])
         self._check_state()

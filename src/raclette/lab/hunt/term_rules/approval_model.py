@@ -12,11 +12,11 @@ AHEAD_S, MARGIN_S, RECENT_S, NEWCOMER_S, WEEK_S = 60, 20, 5, 300, 7 * 86_400
 
 
 class Withdrawal(NamedTuple):
-    """A validator's latest withdrawal, when the node got it, and the one that voters heeded then."""
+    """A validator's withdrawal, when the node got it, and the one that it had before."""
 
     approval: Approval
     got: int
-    earlier: Approval | None
+    earlier: "Withdrawal | None"
 
 
 def rank(approval: Approval, now: int) -> tuple[bool, int]:
@@ -38,6 +38,12 @@ class ApprovalModel:
         self.signs: dict[TermRecord, dict[bytes, Approval]] = {}
         self.seen: dict[bytes, int] = {}
         self._of_newcomers: dict[TermRecord, dict[bytes, Approval]] = {}
+
+    def timely(self, approvals: Approvals, now: int) -> Approvals:
+        """Return a message without the validators' approvals that are dated too far ahead (TERM-12)."""
+        ahead = {one for one in approvals.signed if one.expires and one.issued > now + AHEAD_S}
+        kept = (one for one in approvals.signed if one not in ahead or one.signer not in self._term.seats)
+        return Approvals(approvals.record, tuple(kept))
 
     def keep(self, approvals: Approvals, now: int) -> bool:
         """Take in a message; return whether one of its approvals is new."""
@@ -67,7 +73,7 @@ class ApprovalModel:
     def _keep_of_validator(self, record: TermRecord, one: Approval, now: int) -> bool:
         known = self.withdrawals.get(one.signer)
         if not one.expires and (known is None or rank(one, now) > rank(known.approval, now)):
-            self.withdrawals[one.signer] = Withdrawal(one, now, self._heeded(one.signer, now, is_voter=True))
+            self.withdrawals[one.signer] = Withdrawal(one, now, known)
         if is_later := self._is_later(one, now):
             self.latest[one.signer] = record, one
         return is_later
@@ -77,9 +83,9 @@ class ApprovalModel:
 
     def _heeded(self, signer: bytes, now: int, *, is_voter: bool) -> Approval | None:
         known = self.withdrawals.get(signer)
-        if known is None:
-            return None
-        return known.earlier if is_voter and now < known.got + MARGIN_S else known.approval
+        while known is not None and is_voter and now < known.got + MARGIN_S:
+            known = known.earlier
+        return None if known is None else known.approval
 
     def counting(self, signed: Iterable[Approval], now: int, *, is_voter: bool = False) -> set[bytes]:
         """Return the signers whose approvals have neither expired nor been withdrawn."""
@@ -156,6 +162,7 @@ class ApprovalModel:
         for one in (*held, *(one for record in self._of_newcomers for one in self.kept(record))):
             yield from (one.expires, one.expires - MARGIN_S, one.issued - AHEAD_S, one.issued - AHEAD_S - MARGIN_S)
         for withdrawal in self.withdrawals.values():
-            yield from (withdrawal.got + MARGIN_S, withdrawal.approval.issued + WEEK_S)
+            yield from (withdrawal.got + MARGIN_S, (withdrawal.earlier or withdrawal).got + MARGIN_S)
+            yield withdrawal.approval.issued + WEEK_S
         for seen in self.seen.values():
             yield from (seen + RECENT_S + 1, seen + RECENT_S + MARGIN_S + 1)
