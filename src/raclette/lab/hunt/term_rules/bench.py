@@ -65,6 +65,7 @@ class _Observed:
         handle = engine.handle
 
         def record(event: Event) -> tuple[Effect, ...]:
+            event, bench.instead = bench.instead or event, None
             bench.inner.append((event, handle(event)))
             return bench.inner[-1][1]
 
@@ -77,6 +78,7 @@ class Bench:
     """The node `own` of a chain with these `founders`. Its violations are those of the invariant `name`.
 
     `inner` has the instance's events and effects within the last event, and `inner_setup` the instance's arguments.
+    The instance gets the event `instead`, if there is one, in place of its next.
     """
 
     engine: TermsEngine
@@ -100,6 +102,7 @@ class Bench:
         self.linked: set[bytes] = set()
         self.is_ready = True
         self.inner: list[tuple[Event, tuple[Effect, ...]]] = []
+        self.instead: Event | None = None
         self.events = 0
         # What the node was last given, for the text of a violation.
         self.step = "its start"

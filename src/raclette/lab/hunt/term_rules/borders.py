@@ -7,12 +7,13 @@ from functools import partial
 from raclette.chain.block import Block
 from raclette.chain.header import ZERO_NONCE, Header
 from raclette.engine.effects import TERMS, Effect, Fetch, Persist, Send
-from raclette.engine.events import AncestorReceived, BlockReceived, Received
+from raclette.engine.events import AncestorReceived, BlockReceived, Pending, Received
 from raclette.engine.message import is_closed
 from raclette.engine.nesting import Mark
+from raclette.lab.hunt.term_rules.approval_model import WEEK_S
 from raclette.lab.hunt.term_rules.bench import ACCEPTED, NODES, POSTPONED, REFUSED, Bench, draw_seats, verdict
 from raclette.lab.hunt.term_rules.certificates import Case, cases_of, check_borders, check_case
-from raclette.lab.hunt.term_rules.history import Stage, approvals_of, draw_history
+from raclette.lab.hunt.term_rules.history import UNKNOWN, Stage, approvals_of, draw_history
 from raclette.lab.hunt.term_rules.spec_terms import SpecTerm, label
 from raclette.primitives.randomness import Random
 from raclette.primitives.units import SECOND
@@ -35,11 +36,13 @@ class BorderTrial:
         self._adapter, self._random, self._drawn = adapter, random, adapter.draw_parameters(random)
         founders = draw_seats(random, 1, 3)
         self.bench = bench = Bench(BORDERS, adapter, self._drawn, founders, random.choice((*founders, *NODES)))
-        bench.setup = bench.setup._replace(descendants_max=random.choice((0, 1, 2, bench.setup.descendants_max)))
+        bench.setup = bench.setup._replace(descendants_max=random.choice((0, 0, 1, 2, bench.setup.descendants_max)))
         bench.linked.update(NODES)
         self._stages: Sequence[Stage] = ()
         self._headers = {bench.first.base.hash: bench.first.base}
         self._ordered: list[Border] = []
+        # The certificates that the node has made for borders, by their hash.
+        self._made: dict[bytes, bytes] = {}
         self._final = 0
 
     def run(self, steps: int) -> None:
@@ -72,11 +75,15 @@ class BorderTrial:
 
     def _follow(self, stage: Stage) -> None:
         bench, random, term, end = self.bench, self._random, stage.term, stage.end
+        is_approved = False
         if stage.is_stopped:
             self._check_stopped(stage)
         else:
             self._check_running(stage)
-            self._approve(stage)
+            # Approvals leave records that must go with the term.
+            is_approved = not term.is_quorum(term.seats, [bench.own]) and random.chance(3, 4)
+        if is_approved:
+            self._approve(stage, bench.now // SECOND)
         if random.chance(1, 2):
             self._order(end)
         for one in stage.ordinary[: end.header.number - term.base.number]:
@@ -93,15 +100,36 @@ class BorderTrial:
                 self._offer("an ancestor", one.block, None, one.header.number - depth)
         if end.is_reset:
             self._order(end)
+        elif UNKNOWN not in end.record.parameters and random.chance(1, 2):  # TERM-13
+            self._decide(stage, is_approved=is_approved)
         else:
             self._pass_border(stage)
 
-    def _approve(self, stage: Stage) -> None:
-        """Give the node approvals, and so records that must go with the term."""
-        bench, term, record = self.bench, stage.term, stage.end.record
-        if not term.is_quorum(term.seats, [bench.own]):
-            approvals = approvals_of(record, term.members(record), bench.now // SECOND)
-            bench.handle(Received(bench.now, NON_VALIDATOR, approvals))
+    def _approve(self, stage: Stage, issued: int) -> tuple[Effect, ...]:
+        bench, record = self.bench, stage.end.record
+        return bench.handle(
+            Received(bench.now, NON_VALIDATOR, approvals_of(record, stage.term.members(record), issued))
+        )
+
+    def _decide(self, stage: Stage, *, is_approved: bool) -> None:
+        """Let the instance itself get the certificate of the border or of its filler (TERM-23, TERM-24)."""
+        bench, random, border = self.bench, self._random, stage.marked.header
+        witness = random.choice((stage.marked, *stage.above[:1] * 3))
+        bench.step = f"the instance's certificate of block {witness.header.number}"
+        bench.chain.check(stage.marked.block)
+        bench.instead = BlockReceived(bench.now, NON_VALIDATOR, witness.block, witness.inner)
+        effects = bench.handle(Pending(bench.now))
+        if not is_approved:
+            bench.require(bench.chain.head.number < border.number, "the term ends without approvals")
+            bench.handle(Pending(bench.now))
+            bench.require(not bench.inner, "the instance goes on")
+            # They may have expired, or be dated ahead: a quorum has voted.
+            effects = self._approve(stage, bench.now // SECOND + random.choice((0, -2 * WEEK_S, WEEK_S)))
+        self._final, certificate = border.number, bench.chain.certificate(border.hash)
+        bench.expect(bench.chain.head.number, border.number, "the head")
+        check_case(bench, stage, Case("the node's own certificate of the border", border, certificate, ACCEPTED))
+        self._made[border.hash] = certificate
+        self._settle(effects)
 
     def _order(self, end: Border) -> None:
         bench = self.bench
@@ -163,7 +191,9 @@ class BorderTrial:
         """Check the handovers of a term's start (TERM-26)."""
         bench, end, members = self.bench, ended.end, set(ended.term.members(ended.end.record))
         is_due = bench.own in members and not end.is_reset and self._final == end.header.number
-        bench.expect(_handed(effects, end), members - {bench.own} if is_due else set(), "receivers of the handover")
+        bench.expect(
+            self._handed(effects, end), members - {bench.own} if is_due else set(), "receivers of the handover"
+        )
 
     def _check_records(self, terms: Sequence[SpecTerm]) -> None:
         """Check that the node keeps its resets, and no record of an earlier term (TERM-25)."""
@@ -257,7 +287,7 @@ class BorderTrial:
             bench.require(is_closed(message), "it is read")
             effects = bench.handle(Received(bench.now, peer, message))
             bench.require(not any(isinstance(event, Received) for event, _ in bench.inner), "the instance gets it")
-            return _handed(effects, ended.end)
+            return self._handed(effects, ended.end)
 
         due = set() if ended.end.is_reset else {validator}
         bench.expect(answered(NON_VALIDATOR, ended.term.label, ANSWER_NS), set(), "receivers of the handover")
@@ -269,8 +299,8 @@ class BorderTrial:
         bench.require(bench.engine.heard_term > current.number, "the later term is not noted")
         bench.engine.peers_ahead.clear()
 
-
-def _handed(effects: Sequence[Effect], border: Border) -> set[bytes]:
-    """Return the peers to which the effects send a handover of this border."""
-    sent = (effect for effect in effects if isinstance(effect, Send))
-    return {peer for peer, message in sent if isinstance(message, Handover) and message.border == border}
+    def _handed(self, effects: Sequence[Effect], end: Border) -> set[bytes]:
+        """Return the peers to which the effects send a handover of this border."""
+        border = end._replace(certificate=self._made.get(end.header.hash, end.certificate))
+        sent = (effect for effect in effects if isinstance(effect, Send))
+        return {peer for peer, message in sent if isinstance(message, Handover) and message.border == border}

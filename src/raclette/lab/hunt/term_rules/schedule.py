@@ -50,7 +50,7 @@ class RuleSchedule(Schedule):
 
 def draw_rules(protocol: str, seed: int) -> RuleSchedule:
     """Return the schedule of this seed."""
-    plan = [("approvals", 40)] * 3 + [("borders", 3)]
+    plan = [("approvals", 40)] * 3 + [("borders", 3)] * 2
     return RuleSchedule(protocol, seed, tuple(Trial(name, place, steps) for place, (name, steps) in enumerate(plan)))
 
 

@@ -42,7 +42,7 @@ _decode, _encode, _end, _on_block = TermsEngine.decode, TermsEngine.encode, Term
 _on_finality, _open, _translated = Instance._on_finality, Instance._open, Instance._translated
 _read_approvals = TermsEngine._read_approvals
 _begin, _pass, _is_final = TermsEngine._begin, TermsEngine._pass, history._is_final
-_own, _term_of = Instance._own, Terms.term_of
+_own, _term_of, _note_arrival = Instance._own, Terms.term_of, ApprovalBook._note_arrival
 
 
 def _nothing(*arguments: Any) -> None:
@@ -140,6 +140,11 @@ def _skip_withdrawals(self: TermsEngine, key: bytes, value: bytes) -> None:
         _read_approvals(self, key, value)
 
 
+def _restart_margin(self: ApprovalBook, signer: bytes, now: int) -> None:
+    self._arrivals[signer] = {second: self._arrivals[signer][second] for second in self._past_margin(signer, now)}
+    _note_arrival(self, signer, now)
+
+
 def _bare_after_term_0(self: TermsEngine, message: Message) -> bytes:
     return _bare_marks(self, message) if self.terms.current.number else _encode(self, message)
 
@@ -172,6 +177,7 @@ def _bug(
         Pause.name,
         RunningQuorum.name,
         TermsKept.name,
+        "sync-answers",
         *SAFETY,
         *PROGRESS,
         *(["exception"] if raises else []),
@@ -199,8 +205,7 @@ MUTANTS: tuple[Mutant, ...] = (
     _bug("V3b", "simplex", "TERM-36", "uncertified blocks below a proven one are not imported",
          Swap(TermsEngine, "_on_block", _drop_ancestors)),
     _bug("V3c", "simplex", "TERM-35", "sync does not notice a border in a peer's headers",
-         Swap(HeaderCheck, "_is_last_of_term", lambda self, header: False),
-         test="test_simplex_ends_a_term_through_a_filler_that_never_becomes_final"),
+         Swap(HeaderCheck, "_is_last_of_term", lambda self, header: False)),
     _bug("V4", "pbft", "TERM-25", "the old term's votes are deleted before the border is final on disk",
          Swap(TermsEngine, "_end", _delete_first)),
     _bug("V4b", "pbft", "TERM-25", "a restart in a later term does not find the validator's votes",
@@ -293,6 +298,10 @@ MUTANTS: tuple[Mutant, ...] = (
          Swap(history, "_is_final", _is_below_final)),
     _bug("V44", "pbft", "TERM-1", "a new term's idle interval has no effect until a restart",
          Swap(IdleHandler, "set_interval", _nothing)),
+    _bug("V60", "pbft", "TERM-19", "a repeated withdrawal puts off the first one for voters",
+         Swap(ApprovalBook, "_note_arrival", _restart_margin)),
+    _bug("V61", "pbft", "TERM-12", "an approval that is dated ahead is kept, and later outranks a withdrawal",
+         Swap(ApprovalBook, "add", ApprovalBook.keep)),
     _bug("T7", "pbft", "TERM-13", "a change to parameters that the protocol refuses takes effect",
          Swap(Term, "check_parameters", _nothing), also="GHSA-qr8r-m495-7hc4"),
 )
