@@ -18,9 +18,9 @@ from raclette.lab.mutants import find_mutant
 from raclette.lab.mutants.planting import without_self_checks
 from raclette.sim.harness.checker import omitting
 
-# CPU seconds after which a run times out: thirty times the slowest correct run. Wall-clock time would cause false
-# failures on a busy machine.
-TRIAL_SECONDS_MAX = 60.0
+# CPU seconds after which a run times out: six times the slowest correct run, a long absence under `mysticeti`.
+# Wall-clock time would cause false failures on a busy machine.
+TRIAL_SECONDS_MAX = 180.0
 # Event name for a seed that fails both with and without the mutant.
 UNSOUND = "fails-without-the-mutant"
 # Innermost traceback frames that are kept.
