@@ -22,6 +22,7 @@ from raclette.sim.checkers.finality import FinalityKept
 from raclette.sim.checkers.forensics import Attending, Forensics, judge_of
 from raclette.sim.checkers.idle_blocks import IdleBlocks
 from raclette.sim.checkers.left_behind import LeftBehind
+from raclette.sim.checkers.link_reports import LinkReports
 from raclette.sim.checkers.liveness import Liveness
 from raclette.sim.checkers.market import Market
 from raclette.sim.checkers.memory import MemoryBounds
@@ -72,6 +73,7 @@ def make_checkers(subject: Subject) -> list[RunChecker]:
         *([IdleBlocks(subject)] if any(each.get("idle_interval_ms") for each in parameters) else []),
         *([Pause(subject)] if must_alternate(subject.config) else []),
         *([RunningQuorum(subject)] if subject.config.changes else []),
+        *([LinkReports(view_of)] if subject.config.core else []),
         LeftBehind(subject),
         MemoryBounds(subject),
         SyncRequests(view_of),
