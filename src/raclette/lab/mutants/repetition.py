@@ -25,9 +25,11 @@ def _drop_promises_too(self: TransactionHandler) -> None:
     self._promises.settle(item for item in pooled if item not in self._mempool)
 
 
-def _bug(id: str, protocol: str, rule: str, title: str, *swaps: Swap, test: str = "") -> Mutant:
+def _bug(id: str, protocol: str, rule: str, title: str, *swaps: Swap, checker: str = "") -> Mutant:
     source = f"raclette docs {'terms' if rule.startswith('TERM') else 'repetition'}, {rule}"
-    return mutant(id, protocol, title, source=source, invariants=PROGRESS, swaps=swaps, test=test)
+    return mutant(
+        id, protocol, title, source=source, invariants=(checker, *PROGRESS) if checker else PROGRESS, swaps=swaps
+    )
 
 
 _NO_ANSWER = Swap(TermsEngine, "_hand_over_again", do_nothing)
@@ -39,13 +41,12 @@ MUTANTS: tuple[Mutant, ...] = (
     _bug("R91", "pbft", "REP-2", "only validators get the repeated status: a follower misses the last block",
          Swap(SyncHandler, "_repeat", _repeat_to_validators)),
     _bug("R92", "pbft", "REP-3", "a link report is sent once",
-         Swap(VoteRelay, "repeated_report", do_nothing), test="test_bridge_gets_link_reports_that_it_has_lost"),
+         Swap(VoteRelay, "repeated_report", do_nothing), checker="link-reports"),
     _bug("R93", "ballot", "REP-4", "a vote crosses a node without a vote only once",
          Swap(ConsensusRelay, "repeat", do_nothing)),
     _bug("R94", "nakamoto", "REP-5", "an accepted transaction is dropped while a reorganisation has undone its funding",
-         Swap(TransactionHandler, "_clear_doubts", _drop_promises_too),
-         test="test_accepted_transaction_returns_when_its_funding_is_mined_again"),
+         Swap(TransactionHandler, "_clear_doubts", _drop_promises_too), checker="ledger-pool"),
     _bug("R95", "pbft", "TERM-29", "a message of an earlier term is not answered with the handover",
-         _NO_ANSWER, test="test_validator_of_earlier_term_gets_the_handover_again"),
+         _NO_ANSWER, checker="borders-of-terms"),
 )
 # fmt: on

@@ -7,13 +7,14 @@ from raclette.chain import mempool
 from raclette.chain.block import Block
 from raclette.chain.execution import Executor
 from raclette.chain.header import Header
-from raclette.chain.ledger import StateWriter, Transaction
+from raclette.chain.ledger import StateReader, StateWriter, Transaction
 from raclette.chain.mempool import Mempool
 from raclette.chain.mempool_lanes import lane_key
 from raclette.chain.mempool_order import Entry
 from raclette.lab.mutants.contract import ON_COMMITTEE, Mutant
 from raclette.lab.mutants.planting import Swap, mutant
 from raclette.ledgers import permissions
+from raclette.ledgers.community.community import Community
 from raclette.ledgers.poll.belenios.group import add
 from raclette.ledgers.poll.secret import execution
 from raclette.node.consensus.block_batching import BlockBatching
@@ -28,6 +29,7 @@ _check_lane = Mempool._check_lane
 _gives_way = mempool._gives_way
 _transactions_fired = TransactionHandler.fired
 _apply = permissions._apply
+_check_at = Community.check_at
 _check_form = Executor.check_form
 
 
@@ -48,6 +50,15 @@ def _share_refuses_missing_nonce(pool: Mempool, *arguments: Any) -> tuple[Entry 
 
 def _own_tail_stays(tail: Entry, transaction: Transaction, fee: int) -> bool:
     return tail.lane.key != lane_key(transaction) and _gives_way(tail, transaction, fee)
+
+
+def _only_cheaper_gives_way(tail: Entry, transaction: Transaction, fee: int) -> bool:
+    return _gives_way(tail, transaction, fee) and (tail.lane.key == lane_key(transaction) or tail.floor < fee)
+
+
+def _limit_needs_permissions(ledger: Community, transaction: Transaction, state: StateReader, timestamp: int) -> None:
+    if ledger.permission_rules is not None:
+        _check_at(ledger, transaction, state, timestamp)
 
 
 class _OnlyDuePromises(PromisedTransactions):
@@ -79,7 +90,9 @@ def _accept_one_more(executor: Executor, block: Block, parent: Header) -> None:
 
 
 def _bug(id: str, title: str, source: str, checker: str, swap: Swap) -> Mutant:
-    return mutant(id, ON_COMMITTEE, title, source=source, invariants=(checker,), swaps=(swap,))
+    # A model of the pool also runs without nodes, in the tactic `ledger`.
+    invariants = (checker, "ledger-pool") if checker == "mempool" else (checker,)
+    return mutant(id, ON_COMMITTEE, title, source=source, invariants=invariants, swaps=(swap,))
 
 
 MUTANTS = (
@@ -138,5 +151,19 @@ MUTANTS = (
         _EDIT,
         "liveness",
         Swap(execution, "subtract", add),
+    ),
+    _bug(
+        "R170",
+        "a mempool that is full of queued transactions refuses an executable one of the same fee",
+        _EDIT,
+        "mempool",
+        Swap(mempool, "_gives_way", _only_cheaper_gives_way),
+    ),
+    _bug(
+        "R171",
+        "on a `community` chain without permissions, no sender has a limit",
+        _EDIT,
+        "ledger-execution",
+        Swap(Community, "check_at", _limit_needs_permissions),
     ),
 )

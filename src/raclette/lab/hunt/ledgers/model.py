@@ -139,6 +139,10 @@ class Model(ABC):
         """Return the price per gas in the next block; None if that block cannot include the order at any fee."""
         return sent.reading.fee
 
+    def awaited(self, sent: Sent) -> bytes | None:
+        """Return the unconfirmed transaction for which an order without nonce must wait in the pool, if any."""
+        return None
+
     def records(self) -> Mapping[bytes, bytes | None]:
         """Return state entries whose format is documented; None marks a key that must be absent."""
         return {}

@@ -1,14 +1,29 @@
-"""Reference model of the mempool for ledgers with nonces: one list, from which everything else is recomputed.
+"""Reference model of the mempool: two lists, from which everything else is recomputed.
 
 Source: `chain/mempool.py` and the reasons that its limits give.
 """
 
-from typing import Any, NamedTuple
+from collections.abc import Callable, Iterable, Sequence
+from typing import Any, NamedTuple, Protocol
 
 from raclette.chain.mempool import MempoolLimits
-from raclette.lab.hunt.ledgers.model import Model, Sent, Standing, near
+from raclette.lab.hunt.ledgers.model import Sent, Standing, near
 from raclette.primitives.randomness import Random
 from raclette.primitives.units import SECOND
+
+
+class PoolRules(Protocol):
+    """The part of a ledger's `Model` that a pool depends on."""
+
+    base_fee: int
+
+    def next_nonce(self, account: bytes) -> int: ...
+
+    def price(self, sent: Sent) -> int | None: ...
+
+    def admit(self, sent: Sent) -> Standing | None: ...
+
+    def awaited(self, sent: Sent) -> bytes | None: ...
 
 
 class Waiting(NamedTuple):
@@ -20,36 +35,67 @@ class Waiting(NamedTuple):
     since: int
 
     @property
+    def sender(self) -> bytes:
+        return self.sent.reading.sender
+
+    @property
     def nonce(self) -> int:
         return self.sent.reading.nonce or 0
 
+    @property
+    def is_loose(self) -> bool:
+        """Whether the transaction has no nonce, and so a lane of its own."""
+        return self.sent.reading.nonce is None
+
+
+def size_of(transactions: Iterable[Waiting]) -> int:
+    """Return the bytes of these transactions."""
+    return sum(len(one.sent.raw) for one in transactions)
+
+
+def _without(transactions: Iterable[Waiting], gone: Iterable[Waiting]) -> list[Waiting]:
+    places = {one.place for one in gone}
+    return [one for one in transactions if one.place not in places]
+
+
+def _lane_of(member: Waiting, transactions: Iterable[Waiting]) -> dict[int, Waiting]:
+    if member.is_loose:
+        return {0: member}
+    return {one.nonce: one for one in transactions if one.sender == member.sender}
+
 
 class PoolModel:
-    """Mempool model on the chain of `model`."""
+    """Mempool model on the chain of `model`. `held` wait for others in the pool; `evicted` have made room."""
 
-    def __init__(self, limits: MempoolLimits, model: Model) -> None:
+    def __init__(self, limits: MempoolLimits, model: PoolRules) -> None:
         self._limits = limits
         self._model = model
         self.all: list[Waiting] = []
+        self.held: list[Waiting] = []
+        self.evicted: list[Waiting] = []
         self._arrivals = 0
         self._next: dict[bytes, int] = {}
 
-    def _lane(self, sender: bytes) -> dict[int, Waiting]:
-        return {one.nonce: one for one in self.all if one.sent.reading.sender == sender}
+    def __len__(self) -> int:
+        return len(self.all) + len(self.held)
 
-    def _end(self, sender: bytes) -> int:
+    def __contains__(self, raw: bytes | None) -> bool:
+        return any(one.sent.raw == raw for one in (*self.all, *self.held))
+
+    def end(self, sender: bytes) -> int:
         """Return the sender's first missing nonce."""
-        lane, end = self._lane(sender), self._model.next_nonce(sender)
-        while end in lane:
+        nonces, end = {one.nonce for one in self.all if one.sender == sender}, self._model.next_nonce(sender)
+        while end in nonces:
             end += 1
         return end
 
-    def _is_pending(self, one: Waiting) -> bool:
-        return one.nonce < self._end(one.sent.reading.sender)
+    def is_pending(self, one: Waiting) -> bool:
+        """Return whether no gap precedes the transaction."""
+        return one.is_loose or one.nonce < self.end(one.sender)
 
     def _floor(self, one: Waiting) -> int:
         """Return the lowest price among this transaction and its direct predecessors, which must be mined first."""
-        lane, nonce, floor = self._lane(one.sent.reading.sender), one.nonce, self._pays(one)
+        lane, nonce, floor = _lane_of(one, self.all), one.nonce, self._pays(one)
         while nonce in lane:
             floor = min(floor, self._pays(lane[nonce]))
             nonce -= 1
@@ -59,84 +105,142 @@ class PoolModel:
         price = self._model.price(one.sent)
         return -1 if price is None else price
 
-    def add(self, sent: Sent, standing: Standing | None, now: int) -> bool:
-        """Try to add a transaction; return whether it was accepted. `standing` is the result of `admit`."""
-        limits, fee, sender, nonce = self._limits, self._model.price(sent), sent.reading.sender, sent.reading.nonce or 0
-        lane = self._lane(sender)
-        if any(one.sent.raw == sent.raw for one in self.all) or standing is None:
+    # Adding
+
+    def add(self, sent: Sent, now: int, *, relayed: bool = False) -> bool:
+        """Try to add a transaction; return whether it was accepted."""
+        limits, fee, standing = self._limits, self._model.price(sent), self._model.admit(sent)
+        if sent.raw in self or len(sent.raw) > limits.transaction_bytes_max or standing is None:
             return False
-        if fee is None or fee < max(limits.fee_min, self._model.base_fee):
-            return False
-        if standing.futile or nonce > self._end(sender) + limits.gap_max:
-            return False
-        old = lane.pop(nonce, None)
-        if old is not None:
-            before = self._pays(old)
-            if fee <= before or 100 * fee < before * (100 + limits.price_bump):
-                return False
-        if sum(one.cost for one in lane.values()) + standing.cost > standing.funds:
-            return False
-        closes_gap = nonce == self._end(sender) and nonce < max(lane, default=nonce)
-        if len(lane) >= limits.sender_count_max:
-            if not closes_gap:
-                return False
-            old = lane[max(lane)]
-        if old is not None:
-            self.all.remove(old)
-        elif len(self.all) >= limits.count_max and not self._evict(sender, fee, closes_gap):
+        if fee is None or fee < max(limits.fee_min, 0 if relayed else self._model.base_fee):
             return False
         self._arrivals += 1
-        self.all.append(Waiting(sent, standing.cost, self._arrivals, now))
+        new = Waiting(sent, standing.cost, self._arrivals, now)
+        if self._model.awaited(sent) is not None:
+            return self._hold(new)
+        rivals = [one for one in self.all if _are_rivals(one, new)]
+        if (standing.futile and not relayed) or len(rivals) > 1 or not all(self._outbids(fee, one) for one in rivals):
+            return False
+        own = [one for one in _without(self.all, rivals) if one.sender == new.sender]
+        if not new.is_loose and not self._fits_lane(new, own, standing):
+            return False
+        displaced = self._displace(new, own)
+        evicted = None if displaced is None else self._evict(new, rivals, displaced)
+        if evicted is None:
+            return False
+        self.all = [*_without(self.all, (*rivals, *evicted)), new]
+        self.evicted += evicted
         return True
 
-    def _evict(self, sender: bytes, fee: int, closes_gap: bool) -> bool:
-        """Evict the worst transaction if it is not yet minable or pays less; the sender's own only to close a gap."""
-        tails = [self._lane(one.sent.reading.sender) for one in self.all]
-        worst = min(
-            (lane[max(lane)] for lane in tails), key=lambda one: (self._is_pending(one), self._floor(one), -one.place)
-        )
-        if worst.sent.reading.sender == sender and not closes_gap:
+    def _hold(self, new: Waiting) -> bool:
+        """Keep a transaction for a pooled one that it depends on. It evicts none."""
+        limits, held = self._limits, [*self.held, new]
+        if self._model.awaited(new.sent) not in self or self._overflows([*self.all, *held]):
             return False
-        if self._is_pending(worst) and self._floor(worst) >= fee:
+        if len(held) > limits.held_max or sum(one.sender == new.sender for one in held) > limits.held_sender_max:
             return False
-        self.all.remove(worst)
+        self.held = held
         return True
+
+    def _outbids(self, fee: int, rival: Waiting) -> bool:
+        return fee > self._pays(rival) and 100 * fee >= self._pays(rival) * (100 + self._limits.price_bump)
+
+    def _fits_lane(self, new: Waiting, own: Sequence[Waiting], standing: Standing) -> bool:
+        is_near = self._model.next_nonce(new.sender) <= new.nonce <= self.end(new.sender) + self._limits.gap_max
+        return is_near and sum(one.cost for one in (*own, new)) <= standing.funds
+
+    def _closes_gap(self, new: Waiting, later: Waiting) -> bool:
+        return not new.is_loose and self.end(new.sender) == new.nonce < later.nonce
+
+    def _displace(self, new: Waiting, own: Sequence[Waiting]) -> list[Waiting] | None:
+        """Return the sender's later nonces that leave its share to a missing one; None if the share is exceeded."""
+        staying, displaced = sorted(own, key=lambda one: one.nonce), []
+        while len(staying) >= self._limits.sender_count_max or size_of((*staying, new)) > self._limits.sender_bytes_max:
+            if not staying or not self._closes_gap(new, staying[-1]):
+                return None
+            displaced.append(staying.pop())
+        return displaced
+
+    def _overflows(self, transactions: Sequence[Waiting]) -> bool:
+        return len(transactions) > self._limits.count_max or size_of(transactions) > self._limits.bytes_max
+
+    def _evict(self, new: Waiting, rivals: Sequence[Waiting], displaced: Sequence[Waiting]) -> list[Waiting] | None:
+        """Return the displaced transactions and the worst tails that make room; None if one of those must stay."""
+        leaving, rest = list(displaced), self.all
+        while self._overflows([*_without(self.all, (*rivals, *leaving)), *self.held, new]):
+            tails = [one for one in rest if one.nonce == max(_lane_of(one, rest))]
+            worst = min(tails, key=lambda one: (self.is_pending(one), self._floor(one), -one.place), default=None)
+            if worst is None or worst in rivals or not self._gives_way(worst, new):
+                return None
+            rest = _without(rest, [worst])
+            leaving += [] if worst in leaving else [worst]
+        return leaving
+
+    def _gives_way(self, tail: Waiting, new: Waiting) -> bool:
+        """Return whether a tail is not yet minable or pays less; the sender's own gives way only to close a gap."""
+        if tail.sender == new.sender and not tail.is_loose:
+            return self._closes_gap(new, tail)
+        return not self.is_pending(tail) or self._floor(tail) < self._pays(new)
+
+    # Removing
+
+    def drop(self, is_gone: Callable[[Waiting], bool]) -> None:
+        """Forget the transactions that `is_gone` selects."""
+        self.all = [one for one in self.all if not is_gone(one)]
+        self.held = [one for one in self.held if not is_gone(one)]
 
     def expire(self, now: int) -> None:
         """Drop transactions older than `age_max`."""
-        self.all = [one for one in self.all if now - one.since <= self._limits.age_max]
+        self.drop(lambda one: now - one.since > self._limits.age_max)
 
     def remember(self) -> None:
         """Record each sender's next nonce before a block."""
-        senders = {one.sent.reading.sender for one in self.all}
-        self._next = {sender: self._model.next_nonce(sender) for sender in senders}
+        self._next = {one.sender: self._model.next_nonce(one.sender) for one in self.all if not one.is_loose}
 
-    def follow(self) -> None:
-        """After a block, drop stale nonces and recheck the first transaction of each sender whose nonce moved."""
-        for sender, before in self._next.items():
-            following = self._model.next_nonce(sender)
-            if following == before:
-                continue
-            lane = self._lane(sender)
-            gone = [one for nonce, one in lane.items() if nonce < following]
-            if following in lane and self._model.admit(lane[following].sent) is None:
-                gone.append(lane[following])
-            self.all = [one for one in self.all if one not in gone]
+    def follow(self, included: Iterable[bytes], spent: Iterable[bytes]) -> None:
+        """Drop a block's transactions and their rivals, and recheck the first one of each sender whose nonce moved."""
+        raws, keys = set(included), set(spent)
+        self.drop(lambda one: one.sent.raw in raws)
+        self.all = [one for one in self.all if keys.isdisjoint(one.sent.reading.conflicts) and not self._is_stale(one)]
+        self._release()
+
+    def _is_stale(self, one: Waiting) -> bool:
+        if one.is_loose or (following := self._model.next_nonce(one.sender)) == self._next[one.sender]:
+            return False
+        return one.nonce < following or (one.nonce == following and self._model.admit(one.sent) is None)
+
+    def _release(self) -> None:
+        """Offer each held transaction again whose dependency has left the pool."""
+        while ready := [one for one in self.held if self._model.awaited(one.sent) not in self]:
+            self.held = _without(self.held, ready)
+            for one in ready:
+                self.add(one.sent, one.since)
+
+    def revert(self, block: Sequence[Sent], now: int) -> None:
+        """Take back the transactions of an undone block; try those that found no room once more."""
+        refused = [sent for sent in block if not self.add(sent, now, relayed=True)]
+        self._release()
+        if refused and len(self) < self._limits.count_max:
+            for sent in [sent for sent in block if sent.raw not in self]:
+                self.add(sent, now, relayed=True)
 
     def order(self) -> list[bytes]:
         """Return the inclusion order: the best-paying executable transaction first, the older one on a tie."""
-        taken: list[Waiting] = []
-        while True:
-            reached = {one.sent.reading.sender: one.nonce + 1 for one in taken}
-            heads = [
-                one
-                for one in self.all
-                if one.nonce == reached.get(one.sent.reading.sender, self._model.next_nonce(one.sent.reading.sender))
-                and self._pays(one) >= self._model.base_fee
-            ]
-            if not heads:
-                return [one.sent.raw for one in taken]
-            taken.append(min(heads, key=lambda one: (-self._pays(one), one.place)))
+        rest = [one for one in self.all if self._pays(one) >= self._model.base_fee]
+        rest.sort(key=lambda one: (-self._pays(one), one.place))
+        due = {one.sender: self._model.next_nonce(one.sender) for one in rest if not one.is_loose}
+        taken: list[bytes] = []
+        while best := next((one for one in rest if one.is_loose or one.nonce == due[one.sender]), None):
+            rest.remove(best)
+            taken.append(best.sent.raw)
+            due[best.sender] = best.nonce + 1
+        return taken
+
+
+def _are_rivals(old: Waiting, new: Waiting) -> bool:
+    if new.is_loose:
+        return not set(old.sent.reading.conflicts).isdisjoint(new.sent.reading.conflicts)
+    return (old.sender, old.nonce) == (new.sender, new.nonce)
 
 
 def draw_limits(random: Random) -> dict[str, Any]:

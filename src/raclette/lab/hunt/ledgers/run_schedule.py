@@ -13,6 +13,7 @@ from raclette.lab.hunt.ledgers.model import FULL, REFUSED, Block, Done, Model, S
 from raclette.lab.hunt.ledgers.probes import run_probe
 from raclette.lab.hunt.ledgers.run_pool_schedule import PoolComparison
 from raclette.lab.hunt.ledgers.schedule import MODELS, LedgerCase, LedgerSchedule
+from raclette.lab.hunt.ledgers.trials import run_trial
 from raclette.lab.hunt.outcome import Breach, Outcome
 from raclette.lab.hunt.tactic import Sink
 from raclette.ledgers import LEDGERS
@@ -68,6 +69,10 @@ def play(schedule: LedgerSchedule, tactic: str, sink: Sink | None = None) -> Out
         happened["ledger-probed"] += 1
         if found_out := run_probe(probe):
             breaches.append(Breach("ledger-input", found_out, 0, 0))
+    for trial in schedule.trials:
+        happened[f"trial:{trial.name}"] += 1
+        if found_out := run_trial(trial):
+            breaches.append(Breach("ledger-pool", found_out, 0, 0))
     return Outcome(schedule.seed, tactic, tuple(breaches), dict(sorted(happened.items())), digest[:8].hex())
 
 
@@ -165,7 +170,9 @@ class _CaseRunner:
         for sent, transaction in known:
             self._admit(ledger, sent, transaction)
         if self._pool is not None:
+            self._pool.expire(self._state, context.timestamp * SECOND)
             self._pool.arrive(known, self._state, context.timestamp * SECOND)
+            self._pool.waiting.remember()
         before = dict(self._state.entries)
         transactions = [transaction for _, transaction in known]
         proposed = ledger.execute(context, transactions, self._state, strict=False)

@@ -5,22 +5,25 @@ from dataclasses import MISSING, dataclass, field, fields, replace
 from typing import Any, Self
 
 from raclette.lab.hunt import codec
-from raclette.lab.hunt.ledger_seeds import ledgers_for
+from raclette.lab.hunt.ledger_seeds import ledger_of_seed, ledgers_for
 from raclette.lab.hunt.ledgers.model import FULL, Block, Model, Sent, Setting, address
 from raclette.lab.hunt.ledgers.probes import PROBES, Probe, draw_probe
+from raclette.lab.hunt.ledgers.trials import TRIALS, Trial, draw_trials
 from raclette.lab.hunt.tactic import Schedule, format_pairs, with_one_key_removed, with_one_removed, with_one_replaced
-from raclette.ledgers import PerLedger, lab_of, traits_of
+from raclette.ledgers import BUILT_IN, PerLedger, lab_of, traits_of
 from raclette.primitives.errors import ConfigError
 from raclette.primitives.hashing import keccak256
 from raclette.primitives.randomness import Random
+from raclette.primitives.spelling import accepted_are
 
 MODELS: Mapping[str, type[Model]] = PerLedger(lambda name: lab_of(name, "model").MODEL)
-_STREAM, _STREAM_PROBE = 113, 134
+_STREAM, _STREAM_PROBE, _STREAM_COMBINED = 113, 134, 136
 BLOCKS_MAX = 4
 ORDERS_MAX = 9
 REWARDS = (0, 0, 1, 2, 10**18, 2**128)
 # Orders drawn for a block that is full already.
 _TOO_LATE = 2
+_COMBINED_CASES = 6
 
 
 @dataclass(frozen=True)
@@ -140,40 +143,43 @@ def _draw_orders(model: Model, random: Random) -> Iterator[Any]:
 
 @dataclass(frozen=True)
 class LedgerSchedule(Schedule):
-    """One case for each ledger, and probes. `protocol` only names the hunt."""
+    """One case for each ledger, probes, and trials of the mempool. `protocol` only names the hunt."""
 
     protocol: str
     seed: int
     stories: tuple[LedgerCase, ...]
     probes: tuple[Probe, ...] = ()
+    trials: tuple[Trial, ...] = ()
     uses_protocol = False
 
     @property
     def parts(self) -> Sequence[Any]:
-        """All orders, each with the indices of its case and block; and the probes."""
+        """All orders, each with the indices of its case and block; the probes and the trials."""
         orders = [(place, *part) for place, case in enumerate(self.stories) for part in case.orders]
-        return [*orders, *self.probes]
+        return [*orders, *self.probes, *self.trials]
 
     def with_parts(self, kept: Sequence[Any]) -> "LedgerSchedule":
         """Return a copy with only these parts; a case that lost all its orders is removed."""
         probes = tuple(part for part in kept if isinstance(part, Probe))
-        orders = [part for part in kept if not isinstance(part, Probe)]
+        trials = tuple(part for part in kept if isinstance(part, Trial))
+        orders = [part for part in kept if not isinstance(part, Probe | Trial)]
         stories = (
             case.with_orders([part[1:] for part in orders if part[0] == place])
             for place, case in enumerate(self.stories)
         )
         kept_cases = (new for new, old in zip(stories, self.stories, strict=True) if new.orders or not old.orders)
-        return replace(self, stories=tuple(kept_cases), probes=probes)
+        return replace(self, stories=tuple(kept_cases), probes=probes, trials=trials)
 
     def simpler(self) -> Iterator["LedgerSchedule"]:
-        """Yield each case alone, then the simplifications of each case."""
+        """Yield each case alone, then the simplifications of each case and trial."""
         if len(self.stories) > 1:
             yield from (replace(self, stories=(case,)) for case in self.stories)
         yield from (replace(self, stories=stories) for stories in with_one_replaced(self.stories, LedgerCase.simpler))
+        yield from (replace(self, trials=trials) for trials in with_one_replaced(self.trials, Trial.simpler))
 
     def describe(self) -> list[str]:
         lines = [line for case in self.stories for line in case.describe()]
-        return [*lines, *(probe.describe() for probe in self.probes)]
+        return [*lines, *(probe.describe() for probe in self.probes), *(trial.describe() for trial in self.trials)]
 
     @classmethod
     def from_json(cls, protocol: str, values: Mapping[str, Any], path: str) -> Self:
@@ -186,6 +192,9 @@ class LedgerSchedule(Schedule):
             if probe.name not in PROBES:
                 accepted = ", ".join(PROBES)
                 raise ConfigError(f"{path}.probes.{place}.name: {probe.name!r} is unknown; accepted are {accepted}")
+        for place, trial in enumerate(self.trials):
+            if trial.name not in TRIALS:
+                raise ConfigError(f"{path}.trials.{place}.name: {trial.name!r}; {accepted_are(trial.name, TRIALS)}")
 
 
 def draw_schedule(protocol: str, seed: int) -> LedgerSchedule:
@@ -194,4 +203,11 @@ def draw_schedule(protocol: str, seed: int) -> LedgerSchedule:
     probe = draw_probe(Random(own, _STREAM_PROBE))
     # The order is part of a seed's run: alphabetical, with the slow ledgers that run contracts last.
     ledgers = sorted(ledgers_for(seed, MODELS), key=lambda name: (traits_of(name).contracts, name))
-    return LedgerSchedule(protocol, seed, tuple(draw_case(ledger, own) for ledger in ledgers), (probe,))
+    cases = [draw_case(ledger, own) for ledger in ledgers]
+    if ledger_of_seed(seed):
+        return LedgerSchedule(protocol, seed, tuple(cases), (probe,))
+    # A ledger that combines others has no weight in runs of nodes, so its own rules get several cases here.
+    combining = [name for name in BUILT_IN if traits_of(name).also]
+    random = Random(own, _STREAM_COMBINED)
+    cases += [draw_case(name, random.below(1 << 32)) for name in combining for _ in range(_COMBINED_CASES)]
+    return LedgerSchedule(protocol, seed, tuple(cases), (probe,), draw_trials(own))

@@ -23,8 +23,9 @@ from raclette.ledgers import ledger_of
 from raclette.ledgers.samples import Demand, sample_transactions
 from raclette.node.config import node_config
 from raclette.node.decode_cache import DecodeMemo
-from raclette.node.host import Connected, Delivered, NodeStarted, Parcel
+from raclette.node.host import Connected, Delivered, Fired, NodeStarted, Parcel
 from raclette.node.node import Node
+from raclette.node.pool.transactions import OWNER, SWEEP_INTERVAL
 from raclette.node.wire import Transactions
 from raclette.primitives.errors import ConfigError, InvalidBlock, Refused
 from raclette.primitives.randomness import Random
@@ -175,6 +176,11 @@ class NodeSubject:
         self._now += MILLISECOND
         parcel = Parcel("transactions", Transactions(tuple(transactions)), 0)
         self.node.handle(Delivered(self._now, PEER, parcel))
+
+    def sweep(self) -> None:
+        """Let one interval of the mempool's periodic sweep pass."""
+        self._now += SWEEP_INTERVAL
+        self.node.handle(Fired(self._now, f"{OWNER}/sweep"))
 
     def offer(self, block: Block) -> None:
         self._puppet.refused = None

@@ -21,6 +21,7 @@ from raclette.lab.hunt.ledgers.model import (
     Standing,
     address,
     near,
+    text_of,
 )
 from raclette.ledgers.bank.lab.model import TRANSFER, BankModel, gas_of_bytes, to_the_border
 from raclette.ledgers.poll.lab.model import POLL, PollModel
@@ -48,6 +49,8 @@ class CommunityModel(BankModel):
     def __init__(self, setting: Setting) -> None:
         super().__init__(setting)
         rules = {**_ASSUMED, **setting.parameters}
+        # Genesis may restrict only `connect` here, so that administrators differ from others in the limit alone.
+        self.administrators = rules.pop("permissions", {}).get("admin", ())
         self.poll = PollModel(replace(setting, parameters=rules))
         self.refuses |= self.poll.refuses or not rules["keepFailed"]
         self.entries: list[tuple[bytes, bytes]] = []
@@ -89,7 +92,8 @@ class CommunityModel(BankModel):
         self.poll.begin(block)
 
     def take(self, sent: Sent) -> Done | str:
-        if self.gas_per_day and self.buckets.get(sent.order.sender, 0) >= self.gas_per_day:
+        is_limited = self.gas_per_day and checksum_address(sent.order.sender) not in self.administrators
+        if is_limited and self.buckets.get(sent.order.sender, 0) >= self.gas_per_day:
             return REFUSED
         return super().take(sent)
 
@@ -150,14 +154,19 @@ class CommunityModel(BankModel):
 
     @classmethod
     def draw_setting(cls, random: Random) -> Setting:
-        """Draw a genesis of `poll`, often with a limit that a few transactions reach exactly."""
+        """Draw a genesis of `poll`, often with a limit that a few transactions reach exactly, and an administrator."""
         setting = PollModel.draw_setting(random)
         rules = dict(setting.parameters)
-        if random.chance(1, 2):
-            rules["gasPerDay"] = near(random, 0, TRANSFER, 2 * TRANSFER, 100_000)
+        if random.chance(2, 3):
+            rules["gasPerDay"] = near(random, 0, TRANSFER, TRANSFER, 2 * TRANSFER, 100_000)
+            if random.chance(1, 2):
+                rules["permissions"] = {"admin": [text_of(random.below(2))], "connect": []}
         return replace(setting, parameters=rules)
 
     def draw_order(self, random: Random) -> Order:
+        if 0 < self.gas_per_day < GAS_PER_DAY and random.chance(1, 2):
+            signer = random.below(2)
+            return Order(signer, chain=self.setting.chain, nonce=self.nonces[address(signer)], to=address(2).hex())
         kind = random.choice((None, POLL, POLL, ENTRIES, NOTARY))
         if kind is None:
             return super().draw_order(random)

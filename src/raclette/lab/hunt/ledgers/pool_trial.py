@@ -1,0 +1,203 @@
+"""The trial `pool`: a mempool and its model on a toy ledger.
+
+Its transactions need no signature and have few different sizes, fees and costs, so each limit is often met exactly.
+"""
+
+from collections import Counter
+from collections.abc import Sequence
+from typing import NamedTuple, cast
+
+from raclette.chain import ledger
+from raclette.chain.dict_state import DictState
+from raclette.chain.header import Header
+from raclette.chain.ledger import BlockContext, Early, GasTerms, Ledger, StateReader, Transaction
+from raclette.lab.hunt.ledgers.model import Reading, Sent, Standing
+from raclette.lab.hunt.ledgers.run_pool_schedule import Claim, PoolComparison
+from raclette.primitives.errors import Refused
+from raclette.primitives.hashing import keccak256
+from raclette.primitives.randomness import Random
+
+_SENDERS = (b"a", b"b", b"c", b"d")
+_SIZES, _FEES, _COSTS = (4, 4, 5, 6, 9), (0, 1, 2, 2, 2, 3, 4, 6), (0, 1, 1, 2, 3, 4)
+# Coins that transactions without nonces compete for.
+_COINS = 10
+# A sender's funds vary by so much, as its transactions are confirmed.
+_FUNDS_SPREAD = 7
+_HEAD, _STATE = Header(bytes(32), 0, 0), DictState({})
+
+
+class _Order(NamedTuple):
+    """A toy transaction. A `futile` one would fail; one with a `parent` is valid only after that transaction."""
+
+    reading: Reading
+    size: int
+    cost: int
+    futile: bool
+    parent: bytes | None
+
+
+class _ToyRules:
+    """The state after the `confirmed` transactions. Implements `PoolRules`; its base fee is below `base_fees`."""
+
+    def __init__(self, funds: int, base_fees: int) -> None:
+        self._funds, self._base_fees = funds, base_fees
+        self.base_fee = 0
+        self.confirmed: set[bytes] = set()
+        self.spent: set[bytes] = set()
+        self._nonces, self._paid = Counter[bytes](), Counter[bytes]()
+
+    def toggle(self, sent: Sent) -> None:
+        """Confirm a transaction, or undo a confirmed one."""
+        sign = -1 if sent.raw in self.confirmed else 1
+        self.confirmed ^= {sent.raw}
+        self.base_fee = len(self.confirmed) % self._base_fees
+        self.spent ^= set(sent.reading.conflicts)
+        self._nonces[sent.reading.sender] += sign
+        self._paid[sent.reading.sender] += sign * sent.order.cost
+
+    def next_nonce(self, account: bytes) -> int:
+        return self._nonces[account]
+
+    def price(self, sent: Sent) -> int:
+        return sent.reading.fee
+
+    def admit(self, sent: Sent) -> Standing | None:
+        reading, order = sent.reading, sent.order
+        funds = self._funds - self._paid[reading.sender] % _FUNDS_SPREAD
+        if sent.raw in self.confirmed or order.cost > funds or not self.spent.isdisjoint(reading.conflicts):
+            return None
+        return Standing(
+            None if reading.nonce is None else self._nonces[reading.sender], funds, order.cost, order.futile
+        )
+
+    def awaited(self, sent: Sent) -> bytes | None:
+        parent: bytes | None = sent.order.parent
+        return None if parent in self.confirmed else parent
+
+    def is_executable(self, sent: Sent) -> bool:
+        standing = self.admit(sent)
+        return standing is not None and standing.next_nonce == sent.reading.nonce and self.awaited(sent) is None
+
+
+class _ToyLedger:
+    """The same rules, as far as a mempool asks a `Ledger`."""
+
+    def __init__(self, rules: _ToyRules) -> None:
+        self._rules = rules
+
+    def admit(self, transaction: Transaction, state: StateReader) -> ledger.Standing:
+        standing, parent = self._rules.admit(transaction.detail), self._rules.awaited(transaction.detail)
+        if standing is None:
+            raise Refused("invalid", "it is confirmed, or its funds or a coin are spent")
+        if parent is not None:
+            raise Early("early", "the parent is not confirmed", (keccak256(parent),))
+        futile = ("futile", "it would fail") if standing.futile else None
+        return ledger.Standing(standing.next_nonce, standing.funds, standing.cost, futile)
+
+    def query(self, path: str, arguments: Sequence[bytes], state: StateReader) -> int:
+        return self._rules.next_nonce(arguments[0])
+
+    def terms_after(self, parent: Header) -> GasTerms:
+        return GasTerms(self._rules.base_fee, parent.gas_limit)
+
+    def price_at(self, transaction: Transaction, base_fee: int) -> int:
+        return transaction.fee
+
+    def check_next(self, transaction: Transaction, context: BlockContext) -> None:
+        """Every block may contain every transaction."""
+
+
+def _decoded(sent: Sent) -> Transaction:
+    return Transaction(sent.raw, keccak256(sent.raw), *sent.reading, sent)
+
+
+def _draw_limits(random: Random, *, expires: bool) -> dict[str, int]:
+    """Draw most of the limits within reach; the others keep their defaults, so that they hide none."""
+    limits = {
+        "count_max": random.between(3, 7),
+        "bytes_max": random.between(14, 32),
+        "sender_count_max": random.between(2, 4),
+        "sender_bytes_max": random.between(9, 18),
+        "transaction_bytes_max": random.choice((6, 8, 9)),
+        "gap_max": random.below(4),
+        "held_max": random.between(1, 3),
+        "held_sender_max": random.between(1, 2),
+        "fee_min": random.below(3),
+        "price_bump": random.choice((0, 50, 100)),
+        **({"age_max": random.between(10, 30)} if expires else {}),
+    }
+    return {name: value for name, value in limits.items() if random.chance(2, 3)}
+
+
+class PoolTrial:
+    """Random arrivals, blocks, undone blocks and removals. Each step takes a nanosecond."""
+
+    def __init__(self, random: Random, claim: Claim) -> None:
+        self._random, self._now = random, 0
+        self._has_nonces = random.chance(3, 5)
+        self._has_parents = not self._has_nonces and random.chance(2, 3)
+        self._senders = _SENDERS[: random.between(2, len(_SENDERS))]
+        self._rules = _ToyRules(random.choice((_FUNDS_SPREAD, 100)), random.choice((1, 1, 4)))
+        # A released transaction keeps its age but not its place, so it may expire late.
+        limits = _draw_limits(random, expires=not self._has_parents)
+        self._both = PoolComparison(cast(Ledger, _ToyLedger(self._rules)), self._rules, limits, _HEAD, claim)
+        self._made: list[Sent] = []
+        self._blocks: list[list[Sent]] = []
+
+    def step(self) -> None:
+        """Make one random step."""
+        self._now += 1
+        random, both = self._random, self._both
+        match random.below(16):
+            case 0 | 1:
+                self._extend()
+            case 2 if self._blocks:
+                self._revert()
+            case 3:
+                both.expire(_STATE, self._now)
+            case 4 if self._made:
+                both.discard(_decoded(random.choice(self._made[-6:])), _STATE)
+            case 5 if self._made:
+                self._offer(random.choice(self._made[-6:]))
+            case _:
+                self._offer(self._make())
+
+    def _make(self) -> Sent:
+        """Make a transaction near its sender's first missing nonce, or one that spends some of a few coins."""
+        random, sender = self._random, self._random.choice(self._senders)
+        nonce, coins, parent = None, [], None
+        if self._has_nonces:
+            nonce = max(0, self._both.waiting.end(sender) + random.choice((-2, -1, 0, 0, 0, 0, 1, 1, 2, 3)))
+        else:
+            numbers = random.sample(range(_COINS), random.choice((0, 1, 1, 2)))
+            coins = [b"%d" % (len(self._rules.spent) + number) for number in numbers]
+        if self._has_parents and self._made and random.chance(1, 2):
+            pooled = (*self._both.waiting.all, *self._both.waiting.held)
+            parent = random.choice([self._made[-1], *(one.sent for one in pooled)]).raw
+        reading = Reading(sender, nonce, random.choice(_FEES), 1, tuple(coins))
+        order = _Order(reading, random.choice(_SIZES), random.choice(_COSTS), random.chance(1, 10), parent)
+        self._made.append(Sent(order, (b"%d" % len(self._made)).ljust(order.size), reading))
+        return self._made[-1]
+
+    def _offer(self, sent: Sent) -> None:
+        self._both.arrive([(sent, _decoded(sent))], _STATE, self._now, relayed=self._random.chance(1, 2))
+
+    def _extend(self) -> None:
+        """Add a block of a few recent transactions, which the pool may lack, and of its best ones."""
+        random, model = self._random, self._both.waiting
+        by_raw = {sent.raw: sent for sent in self._made}
+        recent = [sent for sent in self._made[-8:] if random.chance(1, 4)]
+        model.remember()
+        block = []
+        for sent in (*recent, *(by_raw[raw] for raw in model.order()[: random.below(4)])):
+            if self._rules.is_executable(sent):
+                self._rules.toggle(sent)
+                block.append(sent)
+        self._blocks.append(block)
+        self._both.follow(_HEAD, list(map(_decoded, block)), _STATE)
+
+    def _revert(self) -> None:
+        block = self._blocks.pop()
+        for sent in block:
+            self._rules.toggle(sent)
+        self._both.revert(_HEAD, [(sent, _decoded(sent)) for sent in block], _STATE, self._now)

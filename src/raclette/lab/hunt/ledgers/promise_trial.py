@@ -1,0 +1,101 @@
+"""The trial `promises`: a node keeps what it has accepted from a client, whatever its head is meanwhile (REP-5).
+
+Accounts without money get wages on one branch and not on another, and pay rent from them. The engine is scripted.
+"""
+
+from contextlib import suppress
+from functools import cache, partial
+from itertools import count
+
+from raclette.chain.block import Block
+from raclette.chain.ledger import Transaction
+from raclette.chain.limits import ChainLimits
+from raclette.chain.mempool import MempoolLimits
+from raclette.chain.presets import SAMPLE_ACCOUNTS, sample_key
+from raclette.chain.transaction import sign_transfer
+from raclette.exams.ledger.equivalence import Plan
+from raclette.lab.hunt.ledgers.run_pool_schedule import Claim
+from raclette.lab.hunt.reorganisations.world import NodeSubject, builder_of, fixture_of
+from raclette.ledgers import DEFAULT_LEDGER
+from raclette.primitives.errors import Refused
+from raclette.primitives.randomness import Random
+from raclette.store.memory import MemoryStore
+
+_TENANTS, _RENTS, _WAGES = 2, 2, 10**18
+# Sweeps of 10 s: one drops a transaction, and a minute is the longest wait until it is tried again.
+_SWEEPS = 7
+
+
+@cache
+def _payments(chain_id: int, tenant: int) -> tuple[bytes, bytes, tuple[bytes, ...]]:
+    """Return a tenant's wages, a dearer payment with the same nonce to another account, and the tenant's rents."""
+    rich, poor = sample_key(tenant), sample_key(SAMPLE_ACCOUNTS + tenant)
+    wages = sign_transfer(rich, chain_id=chain_id, nonce=0, to=poor.address, value=_WAGES)
+    rival = sign_transfer(rich, chain_id=chain_id, nonce=0, to=rich.address, value=1, fee=1)
+    # The rents of a later tenant pay more, and evict the others.
+    rent = partial(sign_transfer, poor, chain_id=chain_id, to=rich.address, value=1, fee=tenant)
+    return wages, rival, tuple(rent(nonce=nonce) for nonce in range(_RENTS))
+
+
+class PromiseTrial:
+    """Random submissions, branches, restarts and waits. No block becomes final."""
+
+    def __init__(self, random: Random, claim: Claim) -> None:
+        self._random, self._claim = random, claim
+        self._fixture = fixture = fixture_of(DEFAULT_LEDGER, False, False)
+        self._limits = MempoolLimits(count_max=random.choice((2, 2, 3, 100)))
+        self._builder = builder_of(fixture, ChainLimits())
+        self._subject = NodeSubject(fixture, ChainLimits(), self._limits, MemoryStore())
+        self._payments = [_payments(fixture.genesis.chain_id, tenant) for tenant in range(_TENANTS)]
+        self._promised: set[bytes] = set()
+        self._names = count()
+        # The head's branch, from block 0.
+        self._branch = [fixture.first]
+
+    def step(self) -> None:
+        """Move the head, and mostly let clients submit and time pass; sometimes restart the node."""
+        self._fork()
+        if self._random.chance(3, 4):
+            self._submit()
+        if self._random.chance(1, 8):
+            self._subject = NodeSubject(self._fixture, ChainLimits(), self._limits, self._subject.store)
+        if self._random.chance(3, 4):
+            self._wait()
+
+    def _submit(self) -> None:
+        """Submit the rents that the node has never accepted."""
+        for raw in [raw for _, _, rents in self._payments for raw in rents if raw not in self._promised]:
+            with suppress(Refused):
+                self._subject.submit(self._fixture.decode(raw))
+                self._promised.add(raw)
+
+    def _fork(self) -> None:
+        """Adopt a new block on the head or on block 0."""
+        random, offered = self._random, list[Transaction]()
+        for wages, rival, rents in self._payments:
+            paid = (wages, *rents[: random.choice((0, 0, 1, _RENTS))])
+            offered += map(self._fixture.decode, random.choice(((), (rival,), paid, paid, paid)))
+        if random.chance(1, 2):
+            del self._branch[1:]
+        block = self._builder.build(self._branch[-1], self._plan(self._branch[-1]), offered)
+        self._subject.offer(block)
+        self._subject.adopt(block.hash)
+        self._branch.append(block)
+
+    def _plan(self, parent: Block) -> Plan:
+        return Plan(parent.header.timestamp + 1, b"%d" % next(self._names))
+
+    def _wait(self) -> None:
+        """Let the node try a proposal and sweep; then each funded promise must be executed, or pooled if it fits."""
+        subject, head = self._subject, self._branch[-1]
+        subject.chain.build(head.header, self._plan(head))
+        for _ in range(_SWEEPS):
+            subject.sweep()
+        executed = {raw for block in self._branch for raw in block.transactions}
+        pooled = {transaction.raw for transaction, _ in subject.pool.waiting()}
+        for tenant, (wages, _, rents) in enumerate(self._payments):
+            lost = [nonce for nonce, raw in enumerate(rents) if raw in self._promised - executed - pooled]
+            is_kept = not lost or wages not in executed or len(pooled) == self._limits.count_max
+            self._claim(
+                is_kept, "ledger-pool", f"account {tenant} can pay its accepted nonces {lost}, but they are lost"
+            )

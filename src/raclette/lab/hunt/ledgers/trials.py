@@ -1,0 +1,60 @@
+"""Trials of the mempool: many random steps against small limits, which a seed and a count of steps determine."""
+
+from collections.abc import Callable, Iterator, Mapping
+from dataclasses import dataclass, replace
+
+from raclette.lab.hunt.ledgers.pool_trial import PoolTrial
+from raclette.lab.hunt.ledgers.promise_trial import PromiseTrial
+from raclette.lab.hunt.ledgers.run_pool_schedule import Claim
+from raclette.primitives.randomness import Random
+
+_STREAM = 135
+TRIALS: Mapping[str, Callable[[Random, Claim], PoolTrial | PromiseTrial]] = {
+    "pool": PoolTrial,
+    "promises": PromiseTrial,
+}
+# The trials of one seed, each with its steps.
+_PLAN = (*[("pool", 80)] * 10, *[("promises", 12)] * 3)
+
+
+@dataclass(frozen=True)
+class Trial:
+    """The first `steps` steps of one of `TRIALS`."""
+
+    name: str = "pool"
+    seed: int = 0
+    steps: int = 0
+
+    def simpler(self) -> Iterator["Trial"]:
+        """Yield copies with fewer steps."""
+        return (replace(self, steps=steps) for steps in (self.steps // 2, self.steps - 1) if steps > 0)
+
+    def describe(self) -> str:
+        """Describe the trial in one line."""
+        return f"trial {self.name}: {self.steps} steps of seed {self.seed}"
+
+
+class _Broken(Exception):
+    """A claim of a trial does not hold."""
+
+
+def _claim(holds: bool, checker: str, detail: str) -> None:
+    if not holds:
+        raise _Broken(detail)
+
+
+def draw_trials(seed: int) -> tuple[Trial, ...]:
+    """Draw the trials of a seed."""
+    random = Random(seed, _STREAM)
+    return tuple(Trial(name, random.below(1 << 32), steps) for name, steps in _PLAN)
+
+
+def run_trial(trial: Trial) -> str | None:
+    """Run a trial; return a description of its finding, or None."""
+    running = TRIALS[trial.name](Random(trial.seed, _STREAM), _claim)
+    for number in range(1, trial.steps + 1):
+        try:
+            running.step()
+        except _Broken as broken:
+            return f"trial {trial.name}, step {number}: {broken}"
+    return None
