@@ -12,9 +12,11 @@ from test_sim_audit import GENESIS, LEDGER, REWARD, TRANSFERS, FakeView, as_view
 
 from raclette.chain.header import Header
 from raclette.lab.mutants.planting import without_self_checks
+from raclette.node import sync_handler
 from raclette.node.gate import _TrueClaims
 from raclette.node.host import Accepted, NewFinal
 from raclette.node.node import Node
+from raclette.node.pool import transactions
 from raclette.node.pool.transactions import TransactionHandler
 from raclette.node.view import NodeView
 from raclette.primitives.errors import PeerFault, SelfCheckFailed
@@ -23,6 +25,7 @@ from raclette.primitives.units import MILLISECOND, SECOND
 from raclette.protocols.pbft import quorum as quorums
 from raclette.protocols.pbft import views
 from raclette.protocols.pbft.evidence import encode_evidence
+from raclette.protocols.pbft.finality import Finality
 from raclette.protocols.pbft.messages import NewView, Prepare
 from raclette.protocols.pbft.ordering import Ordering
 from raclette.protocols.pbft.statement import Statement
@@ -43,9 +46,10 @@ from raclette.sim.checkers import (
 from raclette.sim.checkers.bounded_views import CALM_NS, views_max
 from raclette.sim.checkers.memory import Size
 from raclette.sim.config import SimConfig, Workload, make_genesis
-from raclette.sim.faults import Crash, Impair, Partition, SlowProcessor
+from raclette.sim.faults import Crash, CutLink, Impair, Partition, SlowProcessor
 from raclette.sim.liars import LiarSpec
 from raclette.sim.replay import Property, Replayer, ReplayFailed
+from raclette.sim.settings import Setting
 from raclette.sim.simulate import Simulation, view_of
 from raclette.sim.topology import full_mesh
 from raclette.sim.world import World, WorldSetup
@@ -390,6 +394,42 @@ def test_only_checkers_that_need_messages_are_listeners() -> None:
     simulation = Simulation(QUICK)
     names = {cast(RunChecker, listener).name for listener in simulation.world.listeners}
     assert names == {"accountability", "evidence", "memory", "sync-requests"}
+
+
+@pytest.mark.slow
+def test_periodic_timers_reports_a_stopped_timer_and_a_long_period(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(sync_handler, "REPEAT_INTERVAL", 60 * SECOND)
+    monkeypatch.setattr(transactions, "SWEEP_INTERVAL", SECOND // 10)
+    monkeypatch.setattr(TransactionHandler, "fired", lambda *_: None)
+    simulation = Simulation(QUICK)
+    simulation.run()
+    late, stopped = found(simulation)["periodic-timers"][:2]
+    assert late.startswith("its timer sync/repeat is due in ")
+    assert stopped == "its timer transactions/sweep has stopped"
+
+
+@pytest.mark.slow
+def test_certificates_excuses_only_blocks_too_deep_for_their_own(monkeypatch: pytest.MonkeyPatch) -> None:
+    """A late observer's only peer shows just its head's certificate."""
+    config = replace(
+        QUICK,
+        nodes=6,
+        observers=2,
+        liars={5: LiarSpec.of("false-history", every=100, percent=0)},
+        faults=(Crash(1, 4, "lose", 3 * SECOND), *(CutLink(3 * SECOND, 4, other, 7 * SECOND) for other in range(4))),
+    )
+    simulation = Simulation(replace(config, settings=(Setting("sync.descendants_max", 1),)))
+    simulation.run()
+    assert not found(simulation)
+    finalize_one = Finality._finalize_one
+
+    def without_certificate(self: Any, step: Header, descendants: tuple[Header, ...], proof: Any) -> None:
+        finalize_one(self, step, descendants * 100, proof)
+
+    monkeypatch.setattr(Finality, "_finalize_one", without_certificate)
+    simulation = Simulation(config)
+    simulation.run()
+    assert "has no valid certificate" in found(simulation)["certificates"][0]
 
 
 # Catching up after downtime

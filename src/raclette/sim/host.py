@@ -158,6 +158,16 @@ class Host:
         drifted = sum((now - since) * ppm // MILLION for since, ppm in self.drifts) if self.drifts else 0
         return self._world.epoch + now + self.skew + drifted
 
+    @property
+    def is_idle(self) -> bool:
+        """Whether the node runs, and no local event or effect of it is waiting."""
+        has_events = self._inbox or (self.processor is not None and self.processor.has_own_events)
+        return self.alive and not (has_events or self._held)
+
+    def due_at(self, name: str) -> int | None:
+        """Return the virtual time at which a timer fires; None if it is not set."""
+        return self._timers[name][1] if name in self._timers else None
+
     # Events in
 
     def receive(self, frame: Frame) -> None:

@@ -91,6 +91,11 @@ class Processor:
         wake, self._wake = self._wake, None
         return wake
 
+    @property
+    def has_own_events(self) -> bool:
+        """Whether local events, such as fired timers, are queued."""
+        return bool(self._own)
+
     # Events in
 
     def adopt(self, waiting: Iterable["QueuedEvent"], free_at: int) -> None:

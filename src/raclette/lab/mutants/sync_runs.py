@@ -42,5 +42,7 @@ MUTANTS: tuple[Mutant, ...] = (
          Swap(HeaderCheck, "_release", _release_whole_answer)),
     _bug("R160", "nakamoto", "REP-6", "sync backs off an honest peer that lacks the bodies of another peer's branch",
          Swap(Sync, "_must_have", _due_from_all)),
+    _bug("R161", "pbft", "TERM-36", "sync keeps the blocks that it has proven when the operator orders a reset",
+         Swap(BlockQueue, "clear", do_nothing)),
 )
 # fmt: on

@@ -31,6 +31,7 @@ from raclette.sim.checkers.one_verdict import OneVerdict
 from raclette.sim.checkers.one_vote import OneVote
 from raclette.sim.checkers.outcomes import Outcomes
 from raclette.sim.checkers.pause import Pause, must_alternate
+from raclette.sim.checkers.periodic_timers import PeriodicTimers
 from raclette.sim.checkers.permissions import PermissionRules
 from raclette.sim.checkers.progress import Progress
 from raclette.sim.checkers.running_quorum import RunningQuorum
@@ -77,6 +78,7 @@ def make_checkers(subject: Subject) -> list[RunChecker]:
         LeftBehind(subject),
         MemoryBounds(subject),
         SyncRequests(view_of),
+        PeriodicTimers(view_of),
         NoFalseAccusationAttended(subject) if isinstance(judge, Attending) else NoFalseAccusation(subject),
         # Clients that stop may have reached only nodes outside the core.
         *([] if subject.config.core else [Progress(view_of)]),

@@ -15,6 +15,8 @@ def check_state(node: SyncingNode, turn: Turn) -> Iterator[str]:
     yield from _check_queue(node)
     yield from _check_downloads(node, turn)
     yield from _check_queries(node)
+    if turn.what == "reset":
+        yield from _check_reset(node, turn)
     yield from _check_timers(node, turn)
 
 
@@ -65,6 +67,15 @@ def _check_downloads(node: SyncingNode, turn: Turn) -> Iterator[str]:
         yield f"{queued} headers are queued"
     if sum(len(download.held) > 1 for download in downloads.waiting.values()) > limits.waiting_max:
         yield "too many downloads wait with their headers"
+
+
+def _check_reset(node: SyncingNode, turn: Turn) -> Iterator[str]:
+    """Check that sync has dropped what it had proven (TERM-36)."""
+    downloads = node.sync._downloads
+    if node.sync._queue._wanted:
+        yield "blocks stay queued after a reset"
+    if downloads.waiting or (turn.main is not None and downloads.main is turn.main):
+        yield "a download continues after a reset"
 
 
 def _check_queries(node: SyncingNode) -> Iterator[str]:

@@ -1,0 +1,45 @@
+"""Checker `periodic-timers`: the timers by which an honest node repeats its messages are always set (REP-1).
+
+A timer that has stopped does harm only in a run that also loses the last frames, which is rare.
+"""
+
+from raclette.node.node import Node
+from raclette.primitives.units import MILLISECOND, SECOND
+from raclette.sim.checkers.contract import Base, ViewOf
+from raclette.sim.host import Host
+from raclette.sim.world import World
+
+# The periods of `spec/repetition.md`, by the timer's name.
+PERIODS = {"sync/repeat": 5 * SECOND, "transactions/sweep": 10 * SECOND}
+
+
+class PeriodicTimers(Base):
+    """Check, at the end of a run, of the nodes that have no event or effect waiting."""
+
+    name = "periodic-timers"
+
+    def __init__(self, view_of: ViewOf) -> None:
+        super().__init__(view_of)
+        self._started: set[int] = set()
+
+    def booted(self, world: World, host: Host) -> None:
+        """Note that a node starts."""
+        self._started.add(host.index)
+
+    def finish(self, world: World) -> None:
+        for host in world.hosts:
+            if host.index in self._started and host.honest and host.is_idle and isinstance(host.node, Node):
+                self._check(world, host)
+
+    def _check(self, world: World, host: Host) -> None:
+        # A drifting clock and a suspension postpone timers.
+        is_punctual = not (host.drifts or host.still_until)
+        for name, period in PERIODS.items():
+            due = host.due_at(name)
+            if due is None:
+                self.report(world, host.index, f"its timer {name} has stopped")
+            elif is_punctual and due - world.kernel.now > period:
+                wait = (due - world.kernel.now) // MILLISECOND
+                self.report(
+                    world, host.index, f"its timer {name} is due in {wait} ms; its period is {period // SECOND} s"
+                )
