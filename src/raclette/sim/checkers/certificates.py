@@ -5,17 +5,23 @@ commits to the others. A certificate may follow its block by `MOMENT`. The valid
 signed it; that of a border also needs the approvals of the next term's record. Terms are those of
 `term_archive`, and no node's engine decodes their certificates.
 
-A descendant's certificate is enough in a run that lowers `descendants_max`, or in which a peer hides certificates.
+A block may lack a certificate only if it lies more than `descendants_max` blocks below its proof (TERM-36), below a
+border that a filler proves, or above the last certified block of a term that a reset ends (TERM-42).
 """
 
 from copy import copy
+from typing import NamedTuple, cast
 
 from raclette.chain.header import Header
+from raclette.engine.contract import DESCENDANTS_MAX
 from raclette.node.host import NewFinal, Notice
+from raclette.node.node import Node
+from raclette.node.view import NodeView
 from raclette.primitives.errors import InvalidCertificate
 from raclette.primitives.units import SECOND
 from raclette.protocols import find_protocol
 from raclette.protocols.committee import CommitteeParameters
+from raclette.protocols.parameters import parse_parameters
 from raclette.protocols.terms import Approvals, Term
 from raclette.protocols.terms.history import label_of, read_border, unlabelled
 from raclette.protocols.terms.record import BORDER
@@ -26,11 +32,19 @@ from raclette.sim.harness import invariants
 from raclette.sim.harness.checker import Violation
 from raclette.sim.harness.seats import quorum_of, weigh
 from raclette.sim.host import Host
-from raclette.sim.liars import false_history
 from raclette.sim.world import World
 
 # How long a certificate may take to follow its block: hops and repetitions, round the world.
 MOMENT = 5 * SECOND
+
+
+class _Owed(NamedTuple):
+    """A block that became final without a certificate at time `since`, when the host had blocks up to `stored`."""
+
+    host: Host
+    header: Header
+    since: int
+    stored: int
 
 
 def certificate_rule(protocol: str) -> invariants.Certificates | None:
@@ -50,10 +64,9 @@ class Certificates(OnReplicas):
         super().__init__(subject)
         self._rule, self._core = rule, subject.config.core
         self._archive = TermArchive(subject)
-        is_lowered = any(setting.name == "sync.descendants_max" for setting in subject.config.settings)
-        self._has_gaps = is_lowered or any(spec.name == false_history.NAME for spec in subject.config.liars.values())
-        # Final blocks that still lack a certificate, with their host and the time at which they became final.
-        self._owed: dict[tuple[int, bytes], tuple[Host, Header, int]] = {}
+        lowered = (setting.value for setting in subject.config.settings if setting.name == "sync.descendants_max")
+        self._descendants_max = min(lowered, default=DESCENDANTS_MAX)
+        self._owed: dict[tuple[int, bytes], _Owed] = {}
 
     @property
     def counted(self) -> int:
@@ -67,21 +80,38 @@ class Certificates(OnReplicas):
         if certificate:
             self._check(world, host, notice.header, certificate)
         elif not self._core or host.index in self._core:  # the others may never hear a quorum again
-            self._owed[host.index, notice.header.hash] = host, notice.header, world.kernel.now
+            chain = cast(Node, host.node).chain
+            stored = max(header.number for header in (chain.head, *chain.headers_beside()))
+            self._owed[host.index, notice.header.hash] = _Owed(host, notice.header, world.kernel.now, stored)
 
     def finish(self, world: World) -> None:
         """Check the blocks that have been final for longer than `MOMENT`, unless they are pruned."""
-        for host, header, since in self._owed.values():
+        for owed in self._owed.values():
+            host, header, since, _ = owed
             if host.alive and since + MOMENT < world.kernel.now and header.number >= self.view_of(host).first:
-                self._check(world, host, *self._proof_of(host, header))
+                self._check_owed(world, owed)
 
-    def _proof_of(self, host: Host, header: Header) -> tuple[Header, bytes]:
-        """Return the block with its certificate; where gaps are allowed, the first certified block from it on."""
-        view = self.view_of(host)
-        last = view.finalized.number if self._has_gaps and header.nonce != BORDER else header.number
-        above = filter(None, map(view.canonical, range(header.number, last + 1)))
-        proven = next((one for one in above if view.certificate(one.hash)), header)
-        return proven, view.certificate(proven.hash)
+    def _check_owed(self, world: World, owed: _Owed) -> None:
+        """Check the block's certificate; if it may lack one, that of the next certified block of its term."""
+        view, header = self.view_of(owed.host), owed.header
+        if view.terms() is not None and header.nonce != BORDER and not view.certificate(header.hash):
+            self._archive.follow(view, [each.node_id for each in world.hosts])
+            term = self._archive.at(header.number)
+            above = filter(None, map(view.canonical, range(header.number + 1, view.finalized.number + 1)))
+            proven = next((one for one in above if view.certificate(one.hash)), None)
+            if proven is None or self._archive.at(proven.number) is not term:
+                if self._archive.is_ended_by_reset(term):
+                    return
+            elif self._is_too_deep(owed, term, top := _top_of(view, proven)) or _is_proven_by_filler(view, top):
+                header = proven
+        self._check(world, owed.host, header, view.certificate(header.hash))
+
+    def _is_too_deep(self, owed: _Owed, term: Term, top: Header) -> bool:
+        """Return whether a certificate with the headers up to `top` would be too long; `pbft` allows its `window`."""
+        parameters = parse_parameters(term.protocol.parameters, term.record.parameters)
+        most = min(self._descendants_max, getattr(parameters, "window", DESCENDANTS_MAX))
+        # Sync imports ancestors before their proof. After a crash, the blocks above may get other certificates.
+        return max(top.number, owed.stored + 1) - owed.header.number > most
 
     def _check(self, world: World, host: Host, header: Header, certificate: bytes) -> None:
         replica, view = self.replicas[host.index], self.view_of(host)
@@ -89,8 +119,6 @@ class Certificates(OnReplicas):
             if view.terms() is not None:
                 self._archive.follow(view, [each.node_id for each in world.hosts])
                 term = self._archive.at(header.number)
-                if not certificate and self._archive.is_ended_by_reset(term):
-                    return
                 if certificate and label_of(certificate) != (term.number, term.base.number):
                     raise Violation(self.name, f"the certificate of block {header.number} names another term")
                 replica = copy(replica)
@@ -103,6 +131,19 @@ class Certificates(OnReplicas):
             self._rule.check(replica, header, certificate)
         except (Violation, InvalidCertificate) as broken:
             self.report(world, host.index, broken.detail)
+
+
+def _top_of(view: NodeView, header: Header) -> Header:
+    """Return the last canonical block whose header the block's certificate contains; else the block itself."""
+    certificate = view.certificate(header.hash)
+    while (child := view.canonical(header.number + 1)) is not None and child.encoded in certificate:
+        header = child
+    return header
+
+
+def _is_proven_by_filler(view: NodeView, header: Header) -> bool:
+    certificate = view.certificate(header.hash)
+    return header.nonce == BORDER and bool(certificate) and read_border(header, certificate).witness != header
 
 
 def _check_approvals(world: World, term: Term, border: Header, approvals: Approvals) -> None:
