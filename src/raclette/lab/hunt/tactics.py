@@ -125,7 +125,7 @@ _ALL = (
     _of_load("steady", draw_steady, play_steady),
     # Engines whose validators change, with the faults of `engines` and faults at borders. About 0.2 s.
     Tactic("terms", draw_terms, play_terms, TermSchedule.from_json, _has_terms),
-    # One such engine without peers, at the limits of the rules of approvals and borders. About 0.4 s.
+    # One such engine without peers, at the limits of the rules of approvals and borders. About 0.5 s.
     Tactic("term-rules", draw_rules, play_rules, RuleSchedule.from_json, _is_built_in_with_terms),
     # The run of `nodes` with validator changes, so that gate and sync meet borders.
     Tactic("node-terms", draw_changes, nodes.play, nodes.NodeSchedule.from_json, _has_terms),

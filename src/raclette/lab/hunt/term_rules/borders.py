@@ -114,7 +114,7 @@ class BorderTrial:
     def _decide(self, stage: Stage, *, is_approved: bool) -> None:
         """Let the instance itself get the certificate of the border or of its filler (TERM-23, TERM-24)."""
         bench, random, border = self.bench, self._random, stage.marked.header
-        witness = random.choice((stage.marked, *stage.above[:1] * 3))
+        witness = random.choice((stage.marked, *[*stage.above[:1]] * 3))
         bench.step = f"the instance's certificate of block {witness.header.number}"
         bench.chain.check(stage.marked.block)
         bench.instead = BlockReceived(bench.now, NON_VALIDATOR, witness.block, witness.inner)

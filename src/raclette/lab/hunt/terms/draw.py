@@ -27,7 +27,7 @@ from raclette.protocols.terms.lab.adversary import ABOVE_BORDER, FORGERIES, MARK
 from raclette.protocols.terms.record import LIFETIME_S
 from raclette.sim.harness.adapter import Adapter, find_adapter
 
-_STREAM = 190
+_STREAM, _SEALS_STREAM = 190, 193
 NODES = (2, 5, 5, 6, 8, 8, 9)
 VALIDATORS = (1, 2, 3, 4, 4, 4, 4, 5, 7)
 CHANGES_MAX = 4
@@ -45,6 +45,8 @@ FEATURES = (
 )
 # Shortest phase in ms: enough for a change without faults.
 PHASE_MS = 400
+# The messages that certify the blocks of `mysticeti`, which are final before that.
+SEALS = ("seal", "settled")
 
 
 class _Builder(SwarmBuilder):
@@ -53,6 +55,7 @@ class _Builder(SwarmBuilder):
     def __init__(self, adapter: Adapter, seed: int) -> None:
         super().__init__(adapter, seed)
         self.random = random = Random(seed, _STREAM)
+        self._of_seals = Random(seed, _SEALS_STREAM)
         self.nodes, self.observers = random.choice(NODES), 0
         self.liars = sorted(random.sample(range(self.nodes), random.between(0, min(2, adapter.liars_max(self.nodes)))))
         self.twins = [liar for liar in self.liars if "twins" in self.features and random.chance(1, 2)]
@@ -139,6 +142,14 @@ class _Builder(SwarmBuilder):
             if random.chance(1, 2):
                 self.changes.append(Marking(*self.window(length), place, random.choice(MARKINGS)))
 
+    def add_lost_seals(self, before: tuple[int, ...], change: Change) -> None:
+        """Let one validator finalise a block and the border above it without certificates (TERM-28)."""
+        honest = [node for node, weight in enumerate(before) if weight and node not in self.liars]
+        if SEALS[0] in self.adapter.phases and len(honest) > 1 and self._of_seals.chance(3, 4):
+            self.steps.append(KindLoss(change.at, PHASE_MS // 2, SEALS, (self._of_seals.choice(honest),)))
+            self.steps.append(Submit(change.at, self.submitted, tuple(range(self.places))))
+            self.submitted += 1
+
     def draw(self, seed: int) -> TermSchedule:
         random = self.random
         seats = founders = self.seats((0,) * self.nodes)
@@ -159,6 +170,7 @@ class _Builder(SwarmBuilder):
                 self.changes.append(replace(self.change(seats, length), at=change.at + random.below(20)))
             self.add_faults(length)
             self.add_border_faults(term, change, length)
+            self.add_lost_seals(seats, change)
             if self.has("load"):
                 self.add_load(length)
                 for _ in range(random.below(4)):

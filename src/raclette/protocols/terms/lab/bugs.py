@@ -163,13 +163,8 @@ def _is_below_final(chain: Any, header: Header) -> bool:
     return header.number < chain.finalized.number and _is_final(chain, header)
 
 
-def _bug(
-    id: str, protocol: str, rule: str, title: str, *swaps: Swap, also: str = "", raises: bool = False, **unhunted: Any
-) -> Mutant:
-    """Make the mutant that breaks `rule`. It was `also` published, or `raises` in an engine.
-
-    `unhunted` is the `test` that alone shows it, or why it has `no_effect`.
-    """
+def _bug(id: str, protocol: str, rule: str, title: str, *swaps: Swap, also: str = "", raises: bool = False) -> Mutant:
+    """Make the mutant that breaks `rule`. It was `also` published, or `raises` in an engine."""
     source = f"raclette docs {'mysticeti' if rule.startswith('MYS') else 'terms'}, {rule}" + (also and f"; {also}")
     invariants = (
         APPROVED,
@@ -182,7 +177,7 @@ def _bug(
         *PROGRESS,
         *(["exception"] if raises else []),
     )
-    return mutant(id, protocol, title, source=source, invariants=invariants, swaps=swaps, **unhunted)
+    return mutant(id, protocol, title, source=source, invariants=invariants, swaps=swaps)
 
 
 # fmt: off
@@ -200,8 +195,7 @@ MUTANTS: tuple[Mutant, ...] = (
     _bug("V2b", "simplex", "TERM-3", "no block may follow a border that is notarized only",
          Swap(TermFrame, "_check_filler", _reject_all), also="SeismicSystems/summit #76"),
     _bug("V3", "mysticeti", "TERM-28", "a peer's border does not certify the blocks below it",
-         Swap(MysticetiEngine, "on_block", Replica.on_block),
-         test="test_mysticeti_waits_for_the_seals_of_a_border_and_certifies_the_blocks_below"),
+         Swap(MysticetiEngine, "on_block", Replica.on_block)),
     _bug("V3b", "simplex", "TERM-36", "uncertified blocks below a proven one are not imported",
          Swap(TermsEngine, "_on_block", _drop_ancestors)),
     _bug("V3c", "simplex", "TERM-35", "sync does not notice a border in a peer's headers",

@@ -10,7 +10,7 @@ from typing import Any, cast
 
 from raclette.chain.block import Block
 from raclette.chain.header import Header
-from raclette.engine.effects import Accuse, Broadcast, Effect, SetTimer
+from raclette.engine.effects import Accuse, Broadcast, Effect, Finalize, SetTimer
 from raclette.engine.events import Event, Received, Started, TimerFired
 from raclette.engine.message import Message, author_of, block_of
 from raclette.primitives.errors import DecodeError, InvalidCertificate
@@ -190,6 +190,18 @@ class Changes(Checker):
                 self._check_recorded(replica, effect.message)
             elif isinstance(effect, Accuse) and effect.evidence:
                 _check_evidence(replica, effect)
+            elif isinstance(effect, Finalize):
+                self._check_below(replica, effect)
+
+    def _check_below(self, replica: Replica, effect: Finalize) -> None:
+        """Check that the certificate of a border has also certified the term's block below it (TERM-28)."""
+        header = replica.chain.header(effect.block_hash)
+        if header is None or header.nonce != BORDER or header.parent_hash == self._term_at(header.number).base.hash:
+            return
+        is_own = read_border(header, effect.certificate).witness == header
+        if is_own and not replica.chain.certificate(header.parent_hash):
+            detail = f"{replica.name} finalises border {header.number}; the block below it has no certificate"
+            raise Violation(BORDERS, detail, replica.number)
 
     def _check_recorded(self, replica: Replica, approvals: Approvals) -> None:
         """Check that complete approvals are on disk before they are sent (TERM-14)."""
