@@ -115,6 +115,16 @@ def test_peers_with_a_bodiless_branch_do_not_starve_an_honest_peer(lie: Behaviou
     assert b"honest" not in {peer for peer, _ in world.penalties}
 
 
+def test_peers_that_need_not_have_a_body_do_not_each_delay_it() -> None:
+    world = World()
+    for index in range(16):
+        liar = world.serve(b"liar%d" % index, [], height=100)
+        liar.pause = 200 * MILLISECOND
+    world.serve(b"honest", HISTORY[:12])
+    world.run(seconds=1)
+    assert world.chain.head == HISTORY[11].header
+
+
 def test_round_does_not_wait_for_a_silent_peer_that_need_not_have_the_body() -> None:
     world = World()
     world.serve(b"silent", HISTORY[:3], silent)

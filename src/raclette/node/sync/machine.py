@@ -362,6 +362,8 @@ class Sync:
         """Return the least busy peer that may have the body; a slow one only if no other is left."""
         able = self._able(now, wanted)
         quick = [peer for peer in able if self._peers[peer].slow_until <= now]
+        if wanted.refused and wanted.source in quick:
+            quick = [wanted.source]  # REP-6: otherwise each peer in turn could delay it by an empty answer
         free = [peer for peer in quick or able if not self._peers[peer].is_busy(self.limits)]
         return min(free, key=lambda peer: self._peers[peer].requests, default=None)
 

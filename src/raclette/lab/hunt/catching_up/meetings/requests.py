@@ -35,8 +35,8 @@ def _check_bodies(node: SyncingNode, turn: Turn, peer: bytes, ask: GetBodies) ->
     wanted = [queue._wanted[one] for one in ask.hashes]
     if not 0 < len(wanted) <= min(limits.bodies_per_request, node.sync._peers[peer].batch):
         yield f"{len(wanted)} bodies are requested at once"
-    elif peer not in node.preferred(node.holders(wanted[0])):
-        yield f"{peer!r} is asked for body {wanted[0].header.number}, although it lacks it, rests or is slow"
+    elif peer not in node.first_choices(wanted[0]):
+        yield f"{peer!r} is asked for body {wanted[0].header.number}, but lacks it, rests, is slow or is not next"
     if any(peer in one.refused or one.body for one in wanted):
         yield f"{peer!r} is asked for a body that it has refused, or that is here"
     if node.is_busy(peer, sent=1):

@@ -115,7 +115,7 @@ def _check_timers(node: SyncingNode, turn: Turn) -> Iterator[str]:
     if front is not None and (has_room or not queue._asked):
         holders = node.holders(front)
         due += [at for at in holders.values() if at > node.now]
-        ready = node.preferred(holders)
+        ready = node.first_choices(front)
         if not (all(map(node.is_busy, ready)) if ready else any(must_have(peer, front) for peer in holders)):
             yield f"the body of block {front.header.number} is neither requested nor given up"
     if due and min(due) <= node.now:

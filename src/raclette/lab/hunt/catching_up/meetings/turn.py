@@ -97,6 +97,12 @@ class SyncingNode:
         ready = [peer for peer, at in peers.items() if at <= self.now]
         return [peer for peer in ready if not self.is_slow(peer)] or ready
 
+    def first_choices(self, wanted: Wanted) -> list[bytes]:
+        """Return the peers to ask for the body: after a refusal only its source, unless that rests or is slow."""
+        ready = self.preferred(self.holders(wanted))
+        is_source_next = wanted.refused and wanted.source in ready and not self.is_slow(wanted.source)
+        return [wanted.source] if is_source_next else ready
+
     def is_slow(self, peer: bytes) -> bool:
         """Return whether the peer has recently kept the node waiting."""
         return self.sync._peers[peer].slow_until > self.now
