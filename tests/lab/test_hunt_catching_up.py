@@ -8,6 +8,8 @@ from raclette.lab.hunt.catching_up import draw_late, play
 from raclette.lab.hunt.catching_up import interceptor as between
 from raclette.lab.hunt.catching_up.draw import MEETING_TURNS, RETURNS, SEEDS_PER_TURN, TABLE
 from raclette.lab.hunt.catching_up.faulty_responses import FaultyResponse, ways_of
+from raclette.lab.hunt.catching_up.meetings.run import MeetingRun
+from raclette.lab.hunt.catching_up.meetings.schedule import Branch, Meeting, Peer, Step
 from raclette.lab.hunt.catching_up.schedule import ALONE, DOWN, FRESH, KINDS, LateSchedule, Return
 from raclette.lab.hunt.tactics import TURNS, tactic_of
 from raclette.node.gate import _TrueClaims
@@ -109,6 +111,31 @@ def test_meetings_survive_the_replay_file_and_find_a_missing_back_off(monkeypatc
     assert play(schedule, "catching-up").checkers == ()
     monkeypatch.setattr(SyncPeer, "failed", lambda *_: None)
     assert play(schedule, "catching-up").checkers == ("sync-back-off",)
+
+
+def test_sync_drops_a_branch_whose_source_keeps_failing_requests_for_headers() -> None:
+    """REP-6: each of its back-offs ends in a request for headers, so it never refuses the bodies."""
+    liars = (Peer(Branch(23, "bodiless", 7), boast=boast) for boast in (51, 1))
+    peers, steps = (Peer(Branch(20)), *liars), (Step(0, "link", 2), Step(0, "link", 1))
+    run = MeetingRun(
+        Meeting("work", Branch(2, "light"), Branch(10, "light", 5), 0, {"requests_per_peer": 1}, peers, steps)
+    )
+    run.run()
+    assert run.node.chain.head.number == 20
+
+
+def test_meeting_accepts_that_sync_ignores_a_stranger_after_it_has_dropped_a_branch() -> None:
+    limits = {
+        "bodies_ahead_max": 2,
+        "requests_per_peer": 1,
+        "rounds_max": 2,
+        "headers_per_request": 4,
+        "headers_max": 16,
+    }
+    peers, steps = (Peer(Branch(19)), Peer(Branch(21, "bodiless", 7))), (Step(0, "link", 1), Step(10, "repeat"))
+    run = MeetingRun(Meeting("work", Branch(15, "light", 3), Branch(17, "light", 5), 3, limits, peers, steps))
+    run.run()
+    assert run.node.chain.head.number == 19
 
 
 def test_a_replay_that_names_no_answer_is_refused() -> None:

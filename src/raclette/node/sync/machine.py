@@ -394,10 +394,12 @@ class Sync:
     def _next_round(self, now: int, wanted: Wanted) -> bool:
         """Start a new round, or drop the block, once all peers have refused it. Return False to keep waiting.
 
-        A round does not wait for the back-off of a peer that need not have the body (REP-6).
+        A round does not wait for the back-off of a peer that need not have the body, or that keeps failing (REP-6).
         """
         others = [p for p, known in self._peers.items() if p == wanted.source or known.may_have(wanted.header.number)]
-        if self._able(now, wanted) or any(self._must_have(p, wanted) for p in others if p not in wanted.refused):
+        failures_max = 2 * self.limits.rounds_max
+        awaited = (p for p in others if p not in wanted.refused and self._peers[p].failures < failures_max)
+        if self._able(now, wanted) or any(self._must_have(p, wanted) for p in awaited):
             return False  # some are only busy or resting
         wanted.refused.clear()
         wanted.rounds += 1

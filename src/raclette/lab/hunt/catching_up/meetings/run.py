@@ -207,6 +207,8 @@ class MeetingRun:
                 )
 
     def _carry(self, turn: Turn, effects: tuple[SyncEffect, ...]) -> None:
+        if turn.is_void and not effects:
+            return
         node = self.node
         turn.end(node, effects)
         node.owed[turn.peer] -= turn.answer is not None and not turn.is_unasked

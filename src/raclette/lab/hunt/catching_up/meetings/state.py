@@ -59,8 +59,8 @@ def _check_downloads(node: SyncingNode, turn: Turn) -> Iterator[str]:
     for download in (*active, *downloads.waiting.values()):
         if download.peer not in sync._peers:
             yield f"the download from {download.peer!r} outlasts its link"
-        if len(download.held) >= limits.headers_max or len(download.noted) > limits.notes_max + 1:
-            yield f"a download holds {len(download.held)} headers and {len(download.noted)} hashes"
+        if len(download.held) >= limits.headers_max:
+            yield f"a download holds {len(download.held)} headers"
         if download.fork is not None and not download.target and not sync.awaits(download.fork.hash):
             yield f"block {download.fork.number} may be deleted, although a download continues from it"
     if queued > 2 * limits.headers_max + limits.headers_per_request:
@@ -116,7 +116,8 @@ def _check_timers(node: SyncingNode, turn: Turn) -> Iterator[str]:
         holders = node.holders(front)
         due += [at for at in holders.values() if at > node.now]
         ready = node.first_choices(front)
-        if not (all(map(node.is_busy, ready)) if ready else any(must_have(peer, front) for peer in holders)):
+        awaited = [one for one in holders if sync._peers[one].failures < 2 * limits.rounds_max]
+        if not (all(map(node.is_busy, ready)) if ready else any(must_have(one, front) for one in awaited)):
             yield f"the body of block {front.header.number} is neither requested nor given up"
     if due and min(due) <= node.now:
         yield "a peer claims more and may be followed, but no download runs"

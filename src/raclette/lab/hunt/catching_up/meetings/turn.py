@@ -173,6 +173,13 @@ class Turn:
             roots = (wanted for wanted in gone.values() if wanted.header.parent_hash not in gone)
             self.given_up = [wanted for wanted in roots if wanted.header.hash != self.block_hash]
 
+    @property
+    def is_void(self) -> bool:
+        """Whether the call is about a peer or block that sync does not have, so that it need not act."""
+        if self.what == "failed":
+            return self.block_hash not in self.wanted
+        return self.what in ("status", "down") and self.peer not in self.peers
+
     def reasons(self, peer: bytes) -> list[str]:
         """Return the reasons for which the peer was penalised."""
         return [penalty.reason for penalty in self.penalties if penalty.peer == peer]
