@@ -1,4 +1,4 @@
-"""The trials of the mempool in the tactic `ledger`."""
+"""The trials of the mempool and of batching in the tactic `ledger`."""
 
 import json
 
@@ -12,11 +12,17 @@ from raclette.primitives.errors import ConfigError
 
 @pytest.mark.slow
 @pytest.mark.parametrize(
-    ("protocol", "bug", "name"),
-    [("pbft", "Q2", "pool"), ("pbft", "Q3", "pool"), ("pbft", "R170", "pool"), ("nakamoto", "R94", "promises")],
+    ("protocol", "bug", "name", "steps"),
+    [
+        ("pbft", "Q1", "batching", 300),
+        ("pbft", "Q2", "pool", 80),
+        ("pbft", "Q3", "pool", 80),
+        ("pbft", "R170", "pool", 80),
+        ("nakamoto", "R94", "promises", 12),
+    ],
 )
-def test_trials_fail_only_with_the_bug(protocol: str, bug: str, name: str) -> None:
-    trials = [Trial(name, seed, 80 if name == "pool" else 12) for seed in range(8)]
+def test_trials_fail_only_with_the_bug(protocol: str, bug: str, name: str, steps: int) -> None:
+    trials = [Trial(name, seed, steps) for seed in range(8)]
     assert not any(map(run_trial, trials))
     with planted(protocol, bug):
         assert any(map(run_trial, trials))

@@ -21,16 +21,16 @@ from typing import cast
 from raclette.chain.header import Header
 from raclette.chain.reads import ChainReads
 from raclette.engine.effects import SetTimer
-from raclette.node.consensus.block_batching import OWNER, TIMER, BlockBatching
+from raclette.node.consensus.block_batching import OWNER, TIMER, BatchingLimits, BlockBatching
 from raclette.node.node import Node
 from raclette.primitives.units import MILLISECOND
 from raclette.sim.checkers.contract import Base, Subject
 from raclette.sim.host import Host
 from raclette.sim.world import World
 
-_LOOK = SetTimer(f"{OWNER}/{TIMER}", 5 * MILLISECOND)
+LOOK_NS, PARENTS_MAX = 5 * MILLISECOND, 16
+_LOOK = SetTimer(f"{OWNER}/{TIMER}", LOOK_NS)
 _PATIENCE = 2
-_PARENTS_MAX = 16
 
 
 @dataclass
@@ -42,13 +42,46 @@ class _Wait:
     until: int = 0
 
 
+class BatchingModel:
+    """The rule, for the last `PARENTS_MAX` parents. A `version` changes whenever the pool does."""
+
+    def __init__(self, gather: int, limits: BatchingLimits) -> None:
+        self._gather, self._limits = gather, limits
+        self.waits: dict[bytes, _Wait] = {}
+        self._released = self._version = 0
+
+    @property
+    def held(self) -> list[bytes]:
+        """The parents whose child waits, as of the last question or look."""
+        return [parent for parent, wait in self.waits.items() if wait.until]
+
+    def holds(self, now: int, parent: bytes, size: int, waiting: int, version: int) -> bool:
+        """Return whether the child of a parent with `size` transactions waits, if so many are `waiting` for it."""
+        if parent not in self.waits and size >= self._limits.many and self._gather:
+            usual = now + min(self._gather, now - self._released)
+            self.waits[parent], self._version = _Wait(usual, now + _PATIENCE * self._gather, usual), version
+        wait = self.waits.setdefault(parent, _Wait())
+        if len(self.waits) > PARENTS_MAX:
+            del self.waits[next(iter(self.waits))]
+        if now >= wait.until or waiting >= self._limits.enough:
+            wait.until, self._released = 0, now
+        return wait.until > 0
+
+    def look(self, now: int, version: int, *, is_behind: bool) -> list[bytes]:
+        """Move the end of each wait; return the parents whose wait has ended."""
+        held, has_changed, self._version = self.held, version != self._version, version
+        for wait in map(self.waits.__getitem__, held):
+            until = wait.latest if is_behind else wait.usual if has_changed else 0
+            wait.until = until if now < until else 0
+        return [parent for parent in held if not self.waits[parent].until]
+
+
 class _WatchedNode:
     """The model of one node since its start."""
 
     def __init__(self, host: Host, node: Node, report: Callable[[str], None]) -> None:
         self._host, self._node, self._report = host, node, report
-        self._waits: dict[bytes, _Wait] = {}
-        self._released = self._version = 0
+        self._model = BatchingModel(node.config.gather, node.config.batching)
         # When a wait on the head ended, until the node asks again.
         self._untold: int | None = None
         self._policy = node.batching
@@ -59,26 +92,17 @@ class _WatchedNode:
         if self._untold is not None:
             self._untold = None
             self._report("a wait has ended, but the node has not looked for pending transactions")
-        if node._pending_told and not self._waits and not chain.due:
+        if node._pending_told and not self._model.waits and not chain.due:
             self._report("transactions are pending, but batching was never asked")
 
     def holds(self, chain: ChainReads, parent: Header) -> bool:
         """Compare the node's decision with the rule."""
-        node, config, now, effects = self._node, self._node.config, self._node.out.now, self._node.out.count
+        node, now, effects = self._node, self._node.out.now, self._node.out.count
         block = chain.block(parent.hash)
         size = 0 if block is None else len(block.transactions)
-        begins = parent.hash not in self._waits and size >= config.batching.many and config.gather > 0
-        if begins:
-            usual = now + min(config.gather, now - self._released)
-            self._waits[parent.hash] = _Wait(usual, now + _PATIENCE * config.gather, usual)
-            self._version = node.mempool.version
-        wait = self._waits.setdefault(parent.hash, _Wait())
-        if len(self._waits) > _PARENTS_MAX:
-            del self._waits[next(iter(self._waits))]
+        begins = parent.hash not in self._model.waits
         waiting = len(node.mempool) - (0 if chain.is_canonical(parent) else size)
-        expected = now < wait.until and waiting < config.batching.enough
-        if not expected:
-            wait.until, self._released = 0, now
+        expected = self._model.holds(now, parent.hash, size, waiting, node.mempool.version)
         if self._untold == now:
             self._untold = None
         decision = self._policy.holds(chain, parent)
@@ -92,25 +116,21 @@ class _WatchedNode:
     def fired(self, name: str) -> None:
         """Move the end of each wait, and check that the node looks again or tells its engine."""
         node, now, effects = self._node, self._node.out.now, self._node.out.count
-        is_behind, has_changed = bool(self._host._unheard()), node.mempool.version != self._version
-        self._version = node.mempool.version
+        ended = self._model.look(now, node.mempool.version, is_behind=bool(self._host._unheard()))
         head = node.chain.head
         is_news = len(node.mempool) and not node._pending_told and node.chain.due != head.hash
-        for parent, wait in self._waits.items():
-            if wait.until:
-                until = wait.latest if is_behind else wait.usual if has_changed else 0
-                wait.until = until if now < until else 0
-                if not wait.until and parent == head.hash and is_news:
-                    self._untold = now
+        if head.hash in ended and is_news:
+            self._untold = now
+        held = self._model.held
         self._policy.fired(name)
-        for over in filter(None, (node.chain.header(key) for key, wait in self._waits.items() if not wait.until)):
+        for over in filter(None, (node.chain.header(key) for key in self._model.waits if key not in held)):
             if copy(self._policy).holds(node.chain, over):
                 self._report(f"after a look, the block on {over.number} waits although its wait was over")
         # During a wait this question changes nothing in the node.
-        is_held = self._waits.get(head.hash, _Wait()).until and len(node.mempool) < node.config.batching.enough
+        is_held = head.hash in held and len(node.mempool) < node.config.batching.enough
         if is_news and is_held and node.chain.has_pending(head):
             self._report(f"transactions are pending on block {head.number} regardless of batching")
-        if any(wait.until for wait in self._waits.values()) and _LOOK not in node.out.since(effects):
+        if self._model.held and _LOOK not in node.out.since(effects):
             self._report("a block still waits, but no look is due in 5 ms")
 
 

@@ -71,8 +71,8 @@ def play(schedule: LedgerSchedule, tactic: str, sink: Sink | None = None) -> Out
             breaches.append(Breach("ledger-input", found_out, 0, 0))
     for trial in schedule.trials:
         happened[f"trial:{trial.name}"] += 1
-        if found_out := run_trial(trial):
-            breaches.append(Breach("ledger-pool", found_out, 0, 0))
+        if (breach := run_trial(trial)) is not None:
+            breaches.append(breach)
     return Outcome(schedule.seed, tactic, tuple(breaches), dict(sorted(happened.items())), digest[:8].hex())
 
 

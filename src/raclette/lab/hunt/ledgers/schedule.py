@@ -143,7 +143,7 @@ def _draw_orders(model: Model, random: Random) -> Iterator[Any]:
 
 @dataclass(frozen=True)
 class LedgerSchedule(Schedule):
-    """One case for each ledger, probes, and trials of the mempool. `protocol` only names the hunt."""
+    """One case for each ledger, probes, and trials. `protocol` only names the hunt."""
 
     protocol: str
     seed: int

@@ -1,20 +1,23 @@
-"""Trials of the mempool: many random steps against small limits, which a seed and a count of steps determine."""
+"""Trials of the mempool and of batching: many random steps against small limits, which a seed determines."""
 
 from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass, replace
 
+from raclette.lab.hunt.ledgers.batching_trial import BatchingTrial
 from raclette.lab.hunt.ledgers.pool_trial import PoolTrial
 from raclette.lab.hunt.ledgers.promise_trial import PromiseTrial
 from raclette.lab.hunt.ledgers.run_pool_schedule import Claim
+from raclette.lab.hunt.outcome import Breach
 from raclette.primitives.randomness import Random
 
 _STREAM = 135
-TRIALS: Mapping[str, Callable[[Random, Claim], PoolTrial | PromiseTrial]] = {
+TRIALS: Mapping[str, Callable[[Random, Claim], PoolTrial | PromiseTrial | BatchingTrial]] = {
     "pool": PoolTrial,
     "promises": PromiseTrial,
+    "batching": BatchingTrial,
 }
 # The trials of one seed, each with its steps.
-_PLAN = (*[("pool", 80)] * 10, *[("promises", 12)] * 3)
+_PLAN = (*[("pool", 80)] * 10, *[("promises", 12)] * 3, *[("batching", 300)] * 4)
 
 
 @dataclass(frozen=True)
@@ -35,12 +38,12 @@ class Trial:
 
 
 class _Broken(Exception):
-    """A claim of a trial does not hold."""
+    """A claim of a trial does not hold; the arguments are its invariant and what is wrong."""
 
 
 def _claim(holds: bool, checker: str, detail: str) -> None:
     if not holds:
-        raise _Broken(detail)
+        raise _Broken(checker, detail)
 
 
 def draw_trials(seed: int) -> tuple[Trial, ...]:
@@ -49,12 +52,13 @@ def draw_trials(seed: int) -> tuple[Trial, ...]:
     return tuple(Trial(name, random.below(1 << 32), steps) for name, steps in _PLAN)
 
 
-def run_trial(trial: Trial) -> str | None:
-    """Run a trial; return a description of its finding, or None."""
+def run_trial(trial: Trial) -> Breach | None:
+    """Run a trial; return its finding, or None."""
     running = TRIALS[trial.name](Random(trial.seed, _STREAM), _claim)
     for number in range(1, trial.steps + 1):
         try:
             running.step()
         except _Broken as broken:
-            return f"trial {trial.name}, step {number}: {broken}"
+            checker, detail = broken.args
+            return Breach(checker, f"trial {trial.name}, step {number}: {detail}", 0, 0)
     return None
