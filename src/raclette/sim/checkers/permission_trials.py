@@ -1,4 +1,4 @@
-"""Comparisons of a node's ledger with the model of permissions, on the state of its head. None changes the node.
+"""Comparisons of a ledger with the model of permissions, on one state. None changes that state.
 
 Honest pools keep most forbidden transactions from blocks, so trial blocks offer them to the ledger directly.
 """
@@ -7,12 +7,12 @@ from collections import Counter
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from dataclasses import replace
+from itertools import product
 from typing import Any
 
-from raclette.chain.genesis import GAS_LIMIT_DEFAULT
-from raclette.chain.ledger import StateReader, Transaction, optional_members
+from raclette.chain.genesis import GAS_LIMIT_DEFAULT, Genesis
+from raclette.chain.ledger import BlockContext, Ledger, StateReader, Transaction, optional_members
 from raclette.chain.state import StateJournal
-from raclette.node.node import Node
 from raclette.primitives.errors import InvalidBlock, Refused
 from raclette.primitives.keys import ADDRESS_BYTES
 from raclette.primitives.randomness import Random
@@ -50,11 +50,15 @@ def _lines(name: str, own: str, other: str) -> Iterator[str]:
 
 
 class Trials:
-    """Trials of one node, whose head has these lists. Each method yields what is wrong."""
+    """Trials on a state that has these lists, before a block with this context. Each method yields what is wrong."""
 
-    def __init__(self, node: Node, model: PermissionModel, lists: Lists) -> None:
-        self._node, self._model, self._lists = node, model, lists
-        self._ledger, self._state = node.ledger, node.chain.state(node.chain.head.hash)
+    def __init__(
+        self, genesis: Genesis, ledger: Ledger, state: StateReader, context: BlockContext, lists: Lists
+    ) -> None:
+        self._genesis, self._ledger, self._state, self._lists = genesis, ledger, state, lists
+        self._context = replace(context, gas_limit=GAS_LIMIT_DEFAULT)
+        self._model = PermissionModel(genesis)
+        self._rules: Any = optional_members(ledger).permission_rules
 
     def queries(self) -> Iterator[str]:
         """Ask for all holders, and for the permissions of each member and its node."""
@@ -73,28 +77,27 @@ class Trials:
 
     def forms(self, random: Random) -> Iterator[str]:
         """Offer an administrator's changes, most of them malformed, to the rules alone: that needs no signature."""
-        rules: Any = optional_members(self._ledger).permission_rules
         name = random.choice(self._model.names)
         sender = random.choice(sorted(subject for held, subject in self._lists if held == "admin"))
         for line in map(str.encode, _lines(name, "0x" + sender.hex(), subject_text(MEMBERS - 1, name))):
             answer, expected = "", self._model.refusal_of_change(self._lists, sender, line, 0)
             try:
-                rules.check_change(sender, line, 0, self._state)
+                self._rules.check_change(sender, line, 0, self._state)
             except Refused as refusal:
                 answer = refusal.reason
             if answer != expected:
                 yield f"the change {line!r:.120} of {len(line)} bytes gets {answer!r}; expected {expected!r}"
 
     def admission(self, transactions: Sequence[Transaction]) -> Iterator[str]:
-        """Offer each transaction to `admit`."""
-        for transaction in transactions:
+        """Offer each transaction to `admit`, and to the rules alone, by which a pool drops what a change forbids."""
+        for transaction, check in product(transactions, (self._ledger.admit, self._rules.check)):
             answer, expected = "", self._model.refusal(self._lists, transaction)
             try:
-                self._ledger.admit(transaction, self._state)
+                check(transaction, self._state)
             except Refused as refusal:
                 answer = refusal.reason if refusal.reason in REASONS else ""
             if answer != expected:
-                yield f"admit answers {answer!r} to {transaction.detail!s:.200}; expected {expected!r}"
+                yield f"{check.__name__} answers {answer!r} to {transaction.detail!s:.200}; expected {expected!r}"
 
     def block(self, random: Random, restricted: Sequence[str]) -> Iterator[str]:
         """Build a block from random attempts, and validate it with one forbidden transaction more."""
@@ -103,8 +106,7 @@ class Trials:
         reasons = [self._model.refusal(self._lists, one) for one in offered]
         permitted = [one for one, reason in zip(offered, reasons, strict=True) if not reason]
         forbidden = [(one, reason) for one, reason in zip(offered, reasons, strict=True) if reason]
-        context = replace(self._node.view.next_context(), gas_limit=GAS_LIMIT_DEFAULT)
-        journal = StateJournal(self._state)
+        context, journal = self._context, StateJournal(self._state)
         built = self._ledger.execute(context, offered, journal, strict=False)
         if (built.included, built.refused) != (permitted, forbidden):
             refused = [reason for _, reason in built.refused]
@@ -126,7 +128,7 @@ class Trials:
 
     def _draw(self, random: Random, restricted: Sequence[str]) -> list[Transaction]:
         """Sign attempts, each with the nonce that it needs if only the permitted ones before it are executed."""
-        genesis, used, offered = self._node.config.genesis, Counter[int](), list[Transaction]()
+        genesis, used, offered = self._genesis, Counter[int](), list[Transaction]()
         for attempt in (one for _ in range(_GROUPS) for one in draw_attempts(random, restricted, 0, 0)):
             nonce = _FIRST_SALT + len(offered)
             if has_nonces(genesis.ledger):

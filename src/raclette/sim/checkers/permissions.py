@@ -127,7 +127,9 @@ class PermissionRules(OnAnswers):
                 yield from self._forbidden_promises(node, lists)
         if lists not in self._tried:
             self._tried.add(lists)
-            trials = Trials(node, self._model, lists)
+            trials = Trials(
+                node.config.genesis, node.ledger, node.chain.state(head.hash), node.view.next_context(), lists
+            )
             yield from trials.queries()
             yield from trials.forms(self._random)
             yield from trials.admission(list(map(node.decode, self._uninvited)))

@@ -1,9 +1,10 @@
-"""Trials of the mempool and of batching: many random steps against small limits, which a seed determines."""
+"""Trials of mempool, batching and permissions: many random steps against small limits, which a seed determines."""
 
 from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass, replace
 
 from raclette.lab.hunt.ledgers.batching_trial import BatchingTrial
+from raclette.lab.hunt.ledgers.permission_trial import PermissionTrial
 from raclette.lab.hunt.ledgers.pool_trial import PoolTrial
 from raclette.lab.hunt.ledgers.promise_trial import PromiseTrial
 from raclette.lab.hunt.ledgers.run_pool_schedule import Claim
@@ -11,13 +12,14 @@ from raclette.lab.hunt.outcome import Breach
 from raclette.primitives.randomness import Random
 
 _STREAM = 135
-TRIALS: Mapping[str, Callable[[Random, Claim], PoolTrial | PromiseTrial | BatchingTrial]] = {
+TRIALS: Mapping[str, Callable[[Random, Claim], PoolTrial | PromiseTrial | BatchingTrial | PermissionTrial]] = {
     "pool": PoolTrial,
     "promises": PromiseTrial,
     "batching": BatchingTrial,
+    "permissions": PermissionTrial,
 }
 # The trials of one seed, each with its steps.
-_PLAN = (*[("pool", 80)] * 10, *[("promises", 12)] * 3, *[("batching", 300)] * 4)
+_PLAN = (*[("pool", 80)] * 10, *[("promises", 12)] * 3, *[("batching", 300)] * 4, ("permissions", 6))
 
 
 @dataclass(frozen=True)

@@ -1,4 +1,4 @@
-"""The trials of the mempool and of batching in the tactic `ledger`."""
+"""The trials of mempool, batching and permissions in the tactic `ledger`."""
 
 import json
 
@@ -17,6 +17,7 @@ from raclette.primitives.errors import ConfigError
         ("pbft", "Q1", "batching", 300),
         ("pbft", "Q2", "pool", 80),
         ("pbft", "Q3", "pool", 80),
+        ("pbft", "Q6", "permissions", 1),
         ("pbft", "R170", "pool", 80),
         ("nakamoto", "R94", "promises", 12),
     ],

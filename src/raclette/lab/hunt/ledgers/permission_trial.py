@@ -1,0 +1,50 @@
+"""The trial `permissions`: the trials of the checker `permissions` on block 0 of each ledger with senders, in turn."""
+
+from dataclasses import replace
+from itertools import chain, cycle
+
+from raclette.chain.dict_state import DictState
+from raclette.chain.header import Header
+from raclette.chain.next_block_fees import next_context
+from raclette.lab.hunt.ledgers.run_pool_schedule import Claim
+from raclette.ledgers import BUILT_IN, ledger_of, traits_of
+from raclette.ledgers.permissions import CONNECT, DEPLOY, SEND
+from raclette.ledgers.traits import CONTRACTS
+from raclette.primitives.randomness import Random
+from raclette.primitives.signing import NODE_ID_BYTES
+from raclette.sim.checkers.permission_model import PermissionModel
+from raclette.sim.checkers.permission_trials import Trials, wrong_lists
+from raclette.sim.config import SimConfig, make_genesis
+from raclette.sim.usage.plan import Usage
+
+# (ledger, whether its genesis turns on optional contracts)
+_CHAINS = (
+    *((name, False) for name in BUILT_IN if traits_of(name).model != "outputs"),
+    *((name, True) for name in BUILT_IN if traits_of(name).optional_contracts),
+)
+_BLOCKS = 2
+
+
+class PermissionTrial:
+    """A new genesis with random restrictions in each step."""
+
+    def __init__(self, random: Random, claim: Claim) -> None:
+        self._random, self._claim = random, claim
+        self._chains = cycle(_CHAINS)
+
+    def step(self) -> None:
+        """Try the next ledger."""
+        random, (name, adds_contracts) = self._random, next(self._chains)
+        known = [SEND, *([DEPLOY] if adds_contracts or traits_of(name).contracts else []), CONNECT]
+        restricted = tuple(one for one in known if random.chance(3, 4)) or (SEND,)
+        usage = Usage(restricted=restricted, by_alloc=random.chance(1, 2))
+        genesis = make_genesis(SimConfig(ledger=name, nodes=1, accounts=2, usage=usage), [bytes(NODE_ID_BYTES)])
+        if adds_contracts:
+            genesis = replace(genesis, ledger_parameters={**genesis.ledger_parameters, CONTRACTS: True})
+        ledger, lists = ledger_of(genesis), PermissionModel(genesis).first
+        state = DictState(ledger.genesis(genesis.alloc))
+        first = Header(bytes(32), 0, genesis.timestamp, gas_limit=genesis.gas_limit, base_fee=genesis.base_fee)
+        trials = Trials(genesis, ledger, state, next_context(ledger, first), lists)
+        blocks = (trials.block(random, restricted) for _ in range(_BLOCKS))
+        wrong = next(chain(wrong_lists(state, lists), trials.queries(), *blocks), "")
+        self._claim(not wrong, "permissions", f"{name}: {wrong}")
