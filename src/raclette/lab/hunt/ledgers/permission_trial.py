@@ -15,7 +15,8 @@ from raclette.primitives.signing import NODE_ID_BYTES
 from raclette.sim.checkers.permission_model import PermissionModel
 from raclette.sim.checkers.permission_trials import Trials, wrong_lists
 from raclette.sim.config import SimConfig, make_genesis
-from raclette.sim.usage.plan import Usage
+from raclette.sim.usage.attempts import sign_attempt
+from raclette.sim.usage.plan import CONTRACT_KINDS, MEMBERS, Attempt, Usage
 
 # (ledger, whether its genesis turns on optional contracts)
 _CHAINS = (
@@ -45,6 +46,9 @@ class PermissionTrial:
         state = DictState(ledger.genesis(genesis.alloc))
         first = Header(bytes(32), 0, genesis.timestamp, gas_limit=genesis.gas_limit, base_fee=genesis.base_fee)
         trials = Trials(genesis, ledger, state, next_context(ledger, first), lists)
+        kinds = CONTRACT_KINDS if DEPLOY in restricted else ()
+        attempts = (Attempt(0, 0, member, kind) for member in range(MEMBERS) for kind in kinds)
+        creations = [ledger.decode(sign_attempt(attempt, genesis, 0)) for attempt in attempts]
         blocks = (trials.block(random, restricted) for _ in range(_BLOCKS))
-        wrong = next(chain(wrong_lists(state, lists), trials.queries(), *blocks), "")
+        wrong = next(chain(wrong_lists(state, lists), trials.queries(), trials.admission(creations), *blocks), "")
         self._claim(not wrong, "permissions", f"{name}: {wrong}")
