@@ -124,6 +124,16 @@ def test_sync_drops_a_branch_whose_source_keeps_failing_requests_for_headers() -
     assert run.node.chain.head.number == 20
 
 
+def test_downloads_that_wait_in_their_second_pass_do_not_evict_each_other_for_ever() -> None:
+    """TERM-37: the answer whose certificate begins the second pass ends the count of answers without one."""
+    limits = {"turn_headers": 4, "barren_max": 6, "waiting_max": 1, "headers_per_request": 2, "headers_max": 8}
+    late = FaultyResponse("headers", "late", 2)
+    peers = (Peer(Branch(15), every=100), Peer(Branch(15), every=100, wrongs=(late,)))
+    run = MeetingRun(Meeting("terms", Branch(6), Branch(5, "light", 1), 6, limits, peers, (Step(0, "link", 1),)))
+    run.run()
+    assert run.node.chain.head.number == 15
+
+
 def test_meeting_accepts_that_sync_ignores_a_stranger_after_it_has_dropped_a_branch() -> None:
     limits = {
         "bodies_ahead_max": 2,

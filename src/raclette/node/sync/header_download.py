@@ -77,7 +77,7 @@ class HeaderDownload:
     # Blocks that we have, with the certificates that we lacked.
     proven: list[tuple[Header, bytes]] = field(default_factory=list)
     taken: int = 0
-    # Answers in a row that have brought neither a header for the queue nor a certificate.
+    # Answers in a row that have brought no header for the queue, no certificate, and no second pass.
     barren: int = 0
     # Headers taken when this peer's turn began, and the time.
     turn: int = 0
@@ -185,8 +185,10 @@ class HeaderCheck:
                 break
         download.taken += useful
         goes_on = before is None or download.tip is None or download.tip.number > before.number
+        download.barren += 1
         self._release(download, proof)
-        download.barren = 0 if download.queued or download.proven else download.barren + 1
+        if download.queued or download.proven:
+            download.barren = 0
         return useful if goes_on or (is_new and not elsewhere) else 0
 
     def _admits(
@@ -287,7 +289,7 @@ class HeaderCheck:
         mark("second-pass-of-headers")
         download.marks, download.certificate = deque((*download.noted, *ends)), download.held[count - 1][1]
         download.noted, download.held, download.released, download.ended = [], [], False, False
-        download.tip, download.gain = download.fork, download.fork_gain
+        download.tip, download.gain, download.barren = download.fork, download.fork_gain, 0
 
     def _match(self, download: HeaderDownload) -> None:
         """Queue the spans that end as noted (second pass). If the peer has changed its branch, weigh it anew."""

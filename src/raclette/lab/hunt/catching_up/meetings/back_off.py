@@ -132,7 +132,8 @@ def _check_followed(
     limits, downloads = node.sync.limits, node.sync._downloads
     before, known, is_certified = turn.peers[turn.peer], node.sync._peers[turn.peer], node.rules.needs_certificate
     has_news = turn.queued or any(one.block.hash in node.chain.blocks for one in turn.imports)
-    barren = 0 if has_news else was.barren + 1
+    begins_second_pass = download.marks and not was.marks
+    barren = 0 if has_news or begins_second_pass else was.barren + 1
     goes_on, waits = downloads.main is download, downloads.waiting.get(turn.peer) is download
     pause = node.now + (barren if is_certified else 1) * limits.backoff_first
     tip, has_many = download.tip, not download.released and download.taken - was.turn >= limits.turn_headers
