@@ -78,7 +78,7 @@ def make_checkers(subject: Subject) -> list[RunChecker]:
         LeftBehind(subject),
         MemoryBounds(subject),
         SyncRequests(view_of),
-        PeriodicTimers(view_of),
+        PeriodicTimers(subject),
         NoFalseAccusationAttended(subject) if isinstance(judge, Attending) else NoFalseAccusation(subject),
         # Clients that stop may have reached only nodes outside the core.
         *([] if subject.config.core else [Progress(view_of)]),

@@ -5,7 +5,8 @@ A timer that has stopped does harm only in a run that also loses the last frames
 
 from raclette.node.node import Node
 from raclette.primitives.units import MILLISECOND, SECOND
-from raclette.sim.checkers.contract import Base, ViewOf
+from raclette.sim.checkers.contract import Base, Subject
+from raclette.sim.faults import DriftClock
 from raclette.sim.host import Host
 from raclette.sim.world import World
 
@@ -18,8 +19,9 @@ class PeriodicTimers(Base):
 
     name = "periodic-timers"
 
-    def __init__(self, view_of: ViewOf) -> None:
-        super().__init__(view_of)
+    def __init__(self, subject: Subject) -> None:
+        super().__init__(subject.view_of)
+        self._has_drift = any(isinstance(fault, DriftClock) for fault in subject.config.faults)
         self._started: set[int] = set()
 
     def booted(self, world: World, host: Host) -> None:
@@ -32,8 +34,8 @@ class PeriodicTimers(Base):
                 self._check(world, host)
 
     def _check(self, world: World, host: Host) -> None:
-        # A drifting clock and a suspension postpone timers.
-        is_punctual = not (host.drifts or host.still_until)
+        # A drifting clock and a suspension postpone timers, also beyond their own end.
+        is_punctual = not (self._has_drift or host.still_until)
         for name, period in PERIODS.items():
             due = host.due_at(name)
             if due is None:
