@@ -215,7 +215,7 @@ def test_operators_learn_that_a_newcomer_is_not_active(pair):
 @pytest.mark.slow
 def test_command_replaces_an_approval_that_is_dated_ahead(pair):
     mistaken = approve(pair.term(0).successor({bytes.fromhex(GHOST[2:]): 1}), pair.signer(0), int(time.time()) + 3_600)
-    pair.running[0].host.node.engine.book.add(mistaken, 0)
+    pair.running[0].host.node.engine.book.keep(mistaken, 0)  # as before the clock was set back
     (signed,) = pair.agree([0], "add", GHOST, "--json")
     assert signed.json["warnings"][-1].startswith("this replaces your approval")
     assert len(pair.run(0, "--json").json["proposals"]) == 1
