@@ -43,6 +43,8 @@ class PermissionRules(OnAnswers):
         self._faults: list[str] = []
         # By hash, the transactions that clients have submitted.
         self._submitted: dict[str, Transaction] = {}
+        # By node, the head with which it last started, or which it adopted during that start.
+        self._started_at: dict[int, bytes] = {}
 
     def _lists_after(self, node: Node, head: Header) -> Lists:
         """Return the lists after a block of the archive; judge it and its ancestors once."""
@@ -69,11 +71,14 @@ class PermissionRules(OnAnswers):
         node = host.node
         if not (host.honest and isinstance(node, Node)):
             return
-        handler, grace_until = node.transactions, 0
+        self._started_at[host.index] = node.chain.head.hash
+        handler, grace_until, started = node.transactions, 0, world.kernel.now
         head_moved, blame = handler.head_moved, handler._blame
 
         def watched_head(returned: Sequence[Transaction], included: Sequence[Transaction]) -> None:
             nonlocal grace_until
+            if world.kernel.now == started:
+                self._started_at[host.index] = node.chain.head.hash
             if any(line_of(one) is not None for one in (*returned, *included)):
                 grace_until = node.out.now + MINUTE
             head_moved(returned, included)
@@ -122,8 +127,8 @@ class PermissionRules(OnAnswers):
         blocks = filter(None, (self._archive.blocks.get(header.hash) for header in (*notice.removed, *notice.added)))
         if any(line_of(node.decode(raw)) is not None for block in blocks for raw in block.transactions):
             yield from wrong_lists(node.chain.state(head.hash), lists)
-            # After a reorganisation the promise stays, since the grant may return.
-            if not notice.removed and notice.added[-1].hash == head.hash:
+            # REP-5: the promise stays after a reorganisation, since the grant may return, and at a start.
+            if not notice.removed and notice.added[-1].hash == head.hash != self._started_at[host.index]:
                 yield from self._forbidden_promises(node, lists)
         if lists not in self._tried:
             self._tried.add(lists)
