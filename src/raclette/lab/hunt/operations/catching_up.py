@@ -37,10 +37,14 @@ SMALL_LIMITS = {
 }
 
 
-def _small_limits(random: Random) -> list[Setting]:
+def _small_limits(config: SimConfig, random: Random) -> list[Setting]:
     """Draw limits for all nodes. The headers of one request fill a quarter of the queue at most, as by default."""
     limits = {name: random.choice(values) for name, values in SMALL_LIMITS.items() if random.chance(1, 2)}
-    limits["headers_per_request"] = count = random.choice((1, 2, 2, 3, 4))
+    count = random.choice((1, 2, 2, 3, 4))
+    if find_protocol(config.protocol).seals and config.network != "lan":
+        # Miners never pause, and can find more than one block in a round trip: sync must be faster than they are.
+        count = 4
+    limits["headers_per_request"] = count
     limits["headers_max"] = count * random.choice((4, 4, 4, 5))
     return [Setting(f"sync.{name}", value) for name, value in limits.items()]
 
@@ -118,7 +122,7 @@ def _with_long_gap(config: SimConfig, random: Random) -> SimConfig:
 
 def _add(config: SimConfig, random: Random) -> SimConfig:
     """Take an observer away, or a validator if the others are a quorum. Sparse networks only get the limits."""
-    config = replace(config, settings=(*config.settings, *_small_limits(random)))
+    config = replace(config, settings=(*config.settings, *_small_limits(config, random)))
     if config.topology != "full":
         return config
     is_certified = has_terms(find_protocol(config.protocol))
