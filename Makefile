@@ -12,6 +12,14 @@ JAVASCRIPT = PYTHONPATH=tools $(BIN)/python -m javascript $@ $(NPM)/node_modules
 CORES = $(shell getconf _NPROCESSORS_ONLN)
 # Two processes more than cores, since tests of real processes mostly wait.
 RUN_TESTS = $(BIN)/python -m pytest -n $(shell echo $$(($(CORES) + 2))) --dist worksteal
+RUN_SLOW_TESTS = $(RUN_TESTS) -m 'slow and not long'
+# The areas of the slow tests. `rest` has all that no other area names, so that every test is in one.
+AREAS := consensus lab cli node rest
+TESTS_consensus := $(addprefix tests/,protocols engine sim)
+TESTS_lab := tests/lab
+TESTS_cli := $(addprefix tests/,cli wallet)
+TESTS_node := $(addprefix tests/,node live chain store gossip deploy rpc ledgers)
+TESTS_rest := tests/ $(addprefix --ignore=,$(foreach area,$(filter-out rest,$(AREAS)),$(TESTS_$(area))))
 SEEDS ?= 1000
 PROTOCOL ?= pbft
 # The oldest commit whose nodes and data folders the current code is compatible with.
@@ -41,7 +49,7 @@ endef
 .PHONY: help setup demo test test-slow test-all long check lint types imports pages ci format hunt mutants experiments matrix kill soak upgrade
 .PHONY: evm-tests rpc-tests evm-fuzz web3-tests contracts clients browser operations belenios newest speed bench nightly protobuf docs site pictures
 .PHONY: requirements clean nightly-clients nightly-evm nightly-hunts nightly-soak nightly-speed lowest unusable-venv setup-javascript nodejs
-.PHONY: findings nightly-findings hunt-coverage
+.PHONY: findings nightly-findings hunt-coverage gate test-gate test-area
 
 # A stamp exists only while its step is complete.
 $(VENV)/run.stamp: $(shell .ci/venv check $(VENV) $(PYTHON) 2> /dev/null || echo unusable-venv)
@@ -97,9 +105,19 @@ clean: ## Remove what the other targets made
 
 ##@ Checks of every change
 
-check: lint types imports test-all ## Run all required checks: lint, types, import rules, tests
+gate: $(VENV)/dev.stamp setup-javascript ## Check a change: the quick tests, the slow ones of tests/gate.txt, lint, types, import rules
+	$(MAKE) test
+	$(MAKE) --jobs 2 test-gate lint types imports
 
-ci: check ## Run the checks of .ci/run
+test-gate: $(VENV)/dev.stamp
+	$(RUN_SLOW_TESTS) @tests/gate.txt
+
+test-area: $(VENV)/dev.stamp ## Run the slow tests of one AREA: consensus, lab, cli, node or rest
+	$(RUN_SLOW_TESTS) $(or $(TESTS_$(AREA)),$(error unknown AREA '$(AREA)': set it to one of $(AREAS)))
+
+check: lint types imports test-all ## Check a release: lint, types, import rules, the quick tests and all areas
+
+ci: check ## Run the checks that .ci/run makes of a release
 
 lint: $(VENV)/dev.stamp setup-javascript ## Check lint rules and format: Python with ruff, JavaScript with Biome
 	$(BIN)/ruff check .
@@ -119,8 +137,8 @@ format: $(VENV)/dev.stamp setup-javascript ## Format Python and JavaScript, and 
 
 setup-javascript: $(NPM)/npm.stamp ## Install Biome and tsc for lint, types and format (needs Node.js)
 
-test-slow: $(VENV)/dev.stamp ## Run the slow tests
-	$(RUN_TESTS) -m 'slow and not long'
+test-slow: $(VENV)/dev.stamp ## Run the slow tests of all areas
+	$(RUN_SLOW_TESTS)
 
 # Not as prerequisites: `make -j` would run both at once.
 test-all: $(VENV)/dev.stamp ## Run the quick tests, then the slow ones

@@ -17,7 +17,8 @@ from raclette.version import VERSION, fingerprint, software
 ROOT = Path(__file__).parents[1]
 CHAIN = ChainIdentity(1, bytes(32))
 _, *_PARTS = re.split(r"^## (.*)\n", (ROOT / "CHANGELOG.md").read_text("utf-8"), flags=re.MULTILINE)
-RELEASES = list(zip(_PARTS[::2], _PARTS[1::2], strict=True))
+_SECTIONS = list(zip(_PARTS[::2], _PARTS[1::2], strict=True))
+RELEASES = _SECTIONS[1:] if _SECTIONS[0][0] == "Unreleased" else _SECTIONS
 
 
 def test_package_metadata_and_citation_have_the_version_of_the_code():

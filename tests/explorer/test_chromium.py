@@ -15,7 +15,7 @@ ROOT = Path(__file__).parents[2]
 def programs(tmp_path, monkeypatch):
     """The only folder on the PATH. It has no browser and no apt-get."""
     (folder := tmp_path / "bin").mkdir()
-    for name in ("bash", "dirname", "id"):
+    for name in ("bash", "dirname", "grep", "id"):
         (folder / name).symlink_to(shutil.which(name))
     monkeypatch.setenv("PATH", str(folder))
     monkeypatch.delenv("REQUIRE_PROGRAMS", raising=False)
