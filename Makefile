@@ -183,7 +183,7 @@ lowest: ## Install the lower bounds of all requirements with the oldest supporte
 
 nightly: setup ## Run the checks that take hours, on an idle machine: hostile load, speed, long tests, matrix, upgrades, clients, hunts, soaks
 	$(BIN)/raclette lab bench hostile --seconds 10
-	$(MAKE) --keep-going nightly-speed site long kill matrix upgrade browser operations belenios newest lowest nightly-clients nightly-evm nightly-findings nightly-hunts hunt-coverage nightly-soak
+	$(MAKE) --keep-going nightly-speed site long kill matrix upgrade browser operations belenios newest lowest nightly-clients nightly-evm nightly-findings mutants nightly-hunts hunt-coverage nightly-soak
 
 nightly-speed:
 	$(MAKE) speed FROM=$(or $(COMPARED),$(PREVIOUS_RELEASE),$(error this clone has no earlier release: fetch its history, or set FROM=COMMIT))
@@ -234,7 +234,7 @@ hunt-coverage: $(VENV)/dev.stamp ## Report the branches of node, chain and terms
 mutants: setup ## Plant every known bug in turn: the hunt must find each
 	$(BIN)/raclette lab mutants
 
-findings: $(VENV)/dev.stamp ## Replace the stored seeds that no longer show their bug, in tests/findings.json and docs/project/planted-bugs.md, and the replay files of marks
+findings: $(VENV)/dev.stamp ## Replace the stored seeds that no longer show their bug, in tests/findings.json, and the replay files of marks
 	PYTEST_TIMEOUT=0 $(BIN)/python -m pytest -m '' -n 0 --findings renew
 
 experiments: setup ## Reproduce published results (about 30 minutes); writes docs/study/published-results.md and a report in build/experiments

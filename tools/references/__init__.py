@@ -4,6 +4,7 @@ from pkgutil import resolve_name
 
 # Each page, and the function that returns its text.
 PAGES = {
+    "docs/project/planted-bugs.md": "references.planted_bugs:page",
     "docs/reference/commands.md": "references.commands:page",
     "docs/reference/log-events.md": "references.log_events:page",
     "docs/reference/node-metrics.md": "references.node_metrics:page",

@@ -1,6 +1,6 @@
 """Known bugs (mutants) that are planted in the real code to test the hunt's ability to find them.
 
-docs/project/planted-bugs.md explains the ids, and lists what caught each bug and which bugs cannot be planted.
+docs/project/planted-bugs.md explains the ids, and lists the bugs that cannot be planted.
 """
 
 from raclette.lab.mutants.contract import Mutant

@@ -1,4 +1,4 @@
-"""Generator of planted-bugs.md (`raclette lab mutants --page`): planted bugs, their results, and unplanted bugs."""
+"""The page that `raclette lab mutants --page` writes: planted bugs, their results, and unplanted bugs."""
 
 from collections.abc import Iterable, Mapping
 from pathlib import Path
@@ -9,15 +9,7 @@ from raclette.lab.mutants.registry import built_in_mutants
 
 HEAD = f"""# Planted bugs
 
-A [mutant](../concepts/glossary.md#the-lab) is the real system with one known bug planted in it; it tests the hunt \
-itself.
-`raclette hunt PROTOCOL --mutant ID` must catch the bug with the same schedules and invariants as a normal hunt.
-The nodes then run without their [self-checks](../../spec/self-checks.md), which would stop some bugs before an \
-invariant sees them.
-`raclette lab mutants` hunts all mutants, and `--page FILE` writes the results into this page.
-That takes over an hour on two cores: most bugs need seconds, and those with seeds in the hundreds need minutes.
-
-A bug that was published for another protocol is planted as its counterpart here; see each protocol's `lab/bugs`.
+These are results of `raclette lab mutants`; `raclette docs planted-bugs` explains the method.
 {ID_LETTERS}
 
 ## Planted
@@ -56,12 +48,13 @@ def measured_in(page: str) -> dict[tuple[str, str], dict[str, str]]:
 
 def render(measured: Mapping[tuple[str, str], Mapping[str, str]]) -> str:
     """Return the text of the page."""
-    return (
-        HEAD
-        + _table(COLUMNS, _planted(measured))
-        + "\n## Not covered\n\nThese published bugs need a feature that Raclette does not have:\n\n"
-        + "".join(f"- {', '.join(ids)}: {feature}.\n" for ids, feature in NOT_COVERED.items())
-    )
+    return f"{HEAD}{_table(COLUMNS, _planted(measured))}\n{not_covered()}"
+
+
+def not_covered() -> str:
+    """Return the section on the published bugs that cannot be planted."""
+    items = "".join(f"- {', '.join(ids)}: {feature}.\n" for ids, feature in NOT_COVERED.items())
+    return f"## Not covered\n\nThese published bugs need a feature that Raclette does not have:\n\n{items}"
 
 
 def _planted(measured: Mapping[tuple[str, str], Mapping[str, str]]) -> Iterable[list[str]]:
