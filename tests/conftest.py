@@ -35,7 +35,7 @@ settings.load_profile("same")
 def pytest_addoption(parser: pytest.Parser) -> None:
     parser.addoption("--shuffle", type=int, metavar="SEED", help="run the tests in the random order of this seed")
     modes = ("replay", "renew", "search")
-    parser.addoption("--findings", choices=modes, default="replay", help="how tests get seeds: see tests/findings.py")
+    parser.addoption("--findings", choices=modes, default="replay", help="use of replay files: see tests/findings.py")
 
 
 def pytest_configure() -> None:

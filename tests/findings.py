@@ -1,64 +1,122 @@
-"""Stored findings: the seeds with which tests show a planted bug or a rare event, kept in findings.json.
+"""Stored findings: the schedules with which tests show a planted bug or a rare event, one file a test in replays/.
 
-A test gives the fixture `finding` a function that asserts what a seed must show. An ordinary run replays the stored
-seed. `make findings` replaces the seeds that no longer pass; `make nightly` searches without the stored ones.
+A test gives the fixture `finding` a function that asserts what a schedule must show, and the candidates to search:
+
+    finding(catches("P1"), drawn("pbft"))
+
+An ordinary run checks the test's file and draws nothing. `pytest PATH --findings renew` searches the candidates if the
+file is missing or fails, and writes it. `--findings search` ignores the files: it tests that the hunt still draws such
+schedules. A test that needs a seed, because it tests the draw or the hunt itself, calls `search`.
+
+Functions import the hunt themselves, since every test run imports this module.
 """
 
 import json
-from collections.abc import Callable, Sequence
-from contextlib import suppress
+import re
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from contextlib import AbstractContextManager, suppress
 from functools import partial
 from pathlib import Path
+from typing import TYPE_CHECKING, TypeVar
 
 import pytest
 
-FILE = Path(__file__).with_suffix(".json")
+from raclette.primitives.errors import ConfigError
+
+if TYPE_CHECKING:
+    from raclette.lab.hunt.finding import Replay
+    from raclette.lab.hunt.outcome import Outcome
+
+FOLDER = Path(__file__).with_name("replays")
 SEEDS = range(2_000)
-RENEW = "If the change is meant to alter what seeds do, run `make findings`."
+RENEW = "If the test is new or the change is meant to alter this run, use `--findings renew` or `make findings`."
 
-Check = Callable[[int], None]
-Finding = Callable[..., int]
+T = TypeVar("T")
+Check = Callable[["Replay"], None]
+Finding = Callable[[Check, Iterable["Replay"]], "Replay"]
 
 
-def catches(protocol: str, mutant: str) -> Check:
-    """Return the check that a seed fails only with the planted bug, and first by an invariant that the bug names."""
-    from raclette.lab.hunt.trial import run_seed  # not above: every test run imports this module
+def drawn(protocol: str, seeds: Iterable[int] = SEEDS, tactics: Sequence[str] = ()) -> Iterator["Replay"]:
+    """Yield the schedules that a hunt runs for these seeds, with all tactics by default."""
+    from raclette.lab.hunt.finding import Replay
+    from raclette.lab.hunt.tactics import tactics_of
+
+    for seed in seeds:
+        for tactic in tactics_of(protocol, seed, tactics):
+            yield Replay(tactic, tactic.draw(protocol, seed))
+
+
+def load(file: Path) -> "Replay":
+    """Read a replay file of any protocol. Raises OSError or ConfigError."""
+    from raclette.lab.hunt.finding import read_replay
+
+    return read_replay(file, json.loads(file.read_text())["protocol"])
+
+
+def run(replay: "Replay", mutant: str = "", without: Sequence[str] = ()) -> "Outcome":
+    """Run the schedule with this planted bug, and `without` these invariants."""
+    from raclette.lab.hunt.trial import run_schedule
+
+    return run_schedule(replay.tactic, replay.schedule, mutant, without=without)
+
+
+def catches(mutant: str) -> Check:
+    """Return the check that a schedule fails only with the planted bug, first by an invariant that the bug names."""
     from raclette.lab.mutants import find_mutant
 
-    def check(seed: int) -> None:
-        outcome = run_seed(protocol, seed, mutant)
+    def check(replay: "Replay") -> None:
+        outcome = run(replay, mutant)
         assert outcome.failed, f"{mutant} is not caught"
-        assert outcome.checkers[0] in find_mutant(protocol, mutant).invariants, outcome.checkers
+        assert outcome.checkers[0] in find_mutant(replay.schedule.protocol, mutant).invariants, outcome.checkers
+        _assert_passes(replay)
 
     return check
 
 
-def find(file: Path, name: str, mode: str, check: Check, seeds: Sequence[int] = SEEDS) -> int:
-    """Return one of `seeds` that passes `check`, or fail the test. `mode` is the value of `--findings`."""
-    stored = json.loads(file.read_text())
-    known = [stored[name]] if name in stored and stored[name] in seeds else []
+def caught_by(replay: "Replay", bug: AbstractContextManager[object]) -> tuple[str, ...]:
+    """Assert that the schedule fails only inside the context `bug`; return the checkers that fire there."""
+    with bug:
+        outcome = run(replay)
+    assert outcome.failed, "the bug is not caught"
+    _assert_passes(replay)
+    return outcome.checkers
+
+
+def _assert_passes(replay: "Replay") -> None:
+    outcome = run(replay)
+    assert not outcome.failed, f"the schedule fails without the bug: {outcome.breaches}"
+
+
+def search(check: Callable[[T], None], candidates: Iterable[T]) -> T:
+    """Return the first candidate that passes `check`, or fail the test. Put a seed that is known to pass first."""
+    failures = []
+    for candidate in candidates:
+        try:
+            check(candidate)
+        except AssertionError as error:
+            failures.append(str(error))
+        else:
+            return candidate
+    pytest.fail("\nThe first: ".join([f"none of {len(failures)} candidates passes the check.", *failures[:1]]))
+
+
+def find(file: Path, mode: str, check: Check, candidates: Iterable["Replay"]) -> "Replay":
+    """Return a schedule that passes `check`, or fail the test. `mode` is the value of `--findings`."""
+    unusable = (AssertionError, ConfigError, FileNotFoundError)
     if mode == "search":
-        return _search(check, seeds)
+        return search(check, candidates)
     if mode == "renew":
-        stored[name] = _search(check, [*known, *seeds])
-        file.write_text(json.dumps(stored, indent=1, sort_keys=True) + "\n")
-        return stored[name]
-    if not known:
-        pytest.fail(f"{file.name} has no seed for {name}: run `make findings`.")
+        with suppress(*unusable):
+            return find(file, "replay", check, ())
+        found = search(check, candidates)
+        file.parent.mkdir(parents=True, exist_ok=True)
+        file.write_text(json.dumps(found.to_json()) + "\n")
     try:
-        check(stored[name])
-    except AssertionError as error:
-        error.add_note(f"The stored seed {stored[name]} fails this check. {RENEW}")
+        check(replay := load(file))
+    except unusable as error:
+        error.add_note(f"The replay file is {file}. {RENEW}")
         raise
-    return stored[name]
-
-
-def _search(check: Check, seeds: Sequence[int]) -> int:
-    for seed in seeds:
-        with suppress(AssertionError):
-            check(seed)
-            return seed
-    pytest.fail(f"none of {len(seeds)} seeds passes the check")
+    return replay
 
 
 @pytest.fixture
@@ -69,5 +127,6 @@ def findings_mode(request: pytest.FixtureRequest) -> str:
 
 @pytest.fixture
 def finding(request: pytest.FixtureRequest, findings_mode: str) -> Finding:
-    """Return `find` for this test, which takes the check and optionally the seeds to search."""
-    return partial(find, FILE, f"{request.path.name}::{request.node.name}", findings_mode)
+    """Return `find` for this test's file, replays/MODULE/TEST-PARAMETERS.json. Call it once in a test."""
+    name = "-".join(re.findall(r"[\w.-]+", request.node.name))
+    return partial(find, FOLDER / request.path.stem / f"{name}.json", findings_mode)

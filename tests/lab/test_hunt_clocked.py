@@ -1,16 +1,17 @@
 """Tests of hunt and explore on protocols whose rounds follow the clock: no false alarms, planted bugs are found."""
 
 from collections.abc import Callable
+from dataclasses import replace
 from types import ModuleType
 
 import pytest
-from findings import Finding
+from findings import Finding, drawn, run
 from lab import metronome
 from lab.metronome import Metronome, Vote
 
 from raclette.engine.effects import Adopt, Finalize
 from raclette.lab.explore import ExploreConfig, explore
-from raclette.lab.hunt import run_seed
+from raclette.lab.hunt import Replay, run_seed
 from raclette.lab.hunt.boundary_values import committees
 from raclette.lab.hunt.boundary_values.case import Case
 from raclette.lab.hunt.engines.run_schedule import play
@@ -114,10 +115,11 @@ def test_hunt_finds_liveness_bug_of_clocked_protocol(install: Install) -> None:
 
 @pytest.mark.slow
 def test_hunt_finds_safety_bug_of_clocked_protocol(install: Install, finding: Finding) -> None:
-    def check(seed: int) -> None:
-        assert run_seed(install(Hasty), seed, tactics=["engines"]).checkers == ("agreement",)
+    def check(replay: Replay) -> None:
+        assert run(replay).checkers == ("agreement",)
+        assert play(replace(replay.schedule, protocol=install(Metronome)), "engines").breaches == ()
 
-    finding(check, range(10))
+    finding(check, drawn(install(Hasty), range(10), ["engines"]))
 
 
 def test_steady_delays_fit_into_a_slot(install: Install) -> None:

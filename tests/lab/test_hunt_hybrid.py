@@ -3,15 +3,16 @@
 from unittest.mock import patch
 
 import pytest
-from findings import Finding, catches
+from findings import Finding, catches, drawn, run
 
+from raclette.lab.hunt import Replay
 from raclette.lab.hunt.engines.draw import draw_swarm
 from raclette.lab.hunt.engines.lies import Plan
 from raclette.lab.hunt.engines.run_schedule import make_world
 from raclette.lab.hunt.engines.schedule import EngineSchedule
 from raclette.lab.hunt.engines.steps import Cut, StepRunner
-from raclette.lab.hunt.tactics import TACTICS, tactic_of
-from raclette.lab.hunt.trial import run_schedule, run_seed
+from raclette.lab.hunt.tactics import TACTICS
+from raclette.lab.hunt.trial import run_seed
 from raclette.lab.mutants import find_mutant
 from raclette.protocols.hybrid.lab.adapter import PARTED_MS_MAX
 from raclette.protocols.hybrid.lab.claim import AssumptionMonitor
@@ -66,12 +67,12 @@ def test_hybrid_tactics_without_plans_give_each_node_a_share_of_the_hash_power(t
 
 @pytest.mark.slow
 def test_some_schedules_archive_snail_blocks_early_and_are_clean(finding: Finding) -> None:
-    def check(seed: int) -> None:
+    def check(replay: Replay) -> None:
         with patch.object(SnailArchive, "add", autospec=True, side_effect=SnailArchive.add) as add:
-            assert run_seed("hybrid", seed).breaches == ()
+            assert run(replay).breaches == ()
         assert add.called
 
-    finding(check)
+    finding(check, drawn("hybrid"))
 
 
 def test_a_schedule_is_read_again_as_it_was_written() -> None:
@@ -82,23 +83,21 @@ def test_a_schedule_is_read_again_as_it_was_written() -> None:
 @pytest.mark.slow
 @pytest.mark.parametrize("id", QUICK)
 def test_the_hunt_catches_the_mutant(id: str, finding: Finding) -> None:
-    finding(catches("hybrid", id))
+    finding(catches(id), drawn("hybrid"))
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize("id", PLANNED)
 def test_planned_schedule_fails_only_with_the_mutant(id: str, finding: Finding) -> None:
-    def check(seed: int) -> None:
-        tactic = tactic_of("hybrid", seed)
-        schedule = tactic.draw("hybrid", seed)
-        planted = run_schedule(tactic, schedule, id)
+    def check(replay: Replay) -> None:
+        planted = run(replay, id)
         assert planted.failed
         assert planted.checkers[0] in find_mutant("hybrid", id).invariants
-        clean = run_schedule(tactic, schedule)
+        clean = run(replay)
         assert clean.breaches == ()
         assert "out-of-claim" not in clean.happened
 
-    finding(check)
+    finding(check, drawn("hybrid"))
 
 
 def follow(strategy: str, shares: list[int], seconds: int, **changed: int) -> tuple[EngineWorld, AssumptionMonitor]:

@@ -1,29 +1,33 @@
 """Tests of tactic `ledger`: correct ledgers match their models at boundary values, and off-by-one errors are found."""
 
 import json
+from pkgutil import resolve_name
+from unittest.mock import patch
 
 import pytest
+from findings import caught_by, drawn, run
 
-from raclette.lab.hunt import run_seed, tactic_of
+from raclette.lab.hunt import Replay
 from raclette.lab.hunt.ledgers import LedgerSchedule, draw_schedule, play
 from raclette.lab.hunt.ledgers.probes import Probe, run_probe
 from raclette.lab.hunt.ledgers.schedule import MODELS, draw_case
+from raclette.lab.hunt.outcome import EXCEPTION, TIMEOUT
 from raclette.lab.hunt.shrink import Shrinker
-from raclette.lab.hunt.tactics import TURNS
+from raclette.lab.hunt.tactics import TACTICS, TURNS
 from raclette.lab.mutants import find_mutant
 from raclette.primitives.errors import ConfigError
 
 SEED = TURNS.index("ledger")
 
 
-def run(ledger, seed):
-    return play(LedgerSchedule("pbft", seed, (draw_case(ledger, seed),)), "ledger")
+def cases(ledger, seeds):
+    return (Replay(TACTICS["ledger"], LedgerSchedule("pbft", seed, (draw_case(ledger, seed),))) for seed in seeds)
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize("ledger", MODELS)
 def test_a_sound_ledger_does_what_its_rules_say(ledger):
-    outcomes = [run(ledger, seed) for seed in range(12)]
+    outcomes = [run(replay) for replay in cases(ledger, range(12))]
     assert [outcome.breaches for outcome in outcomes] == [()] * len(outcomes)
     seen = set().union(*(outcome.happened for outcome in outcomes))
     assert seen >= {"ledger-included", "ledger-refused", "ledger-unreadable"}
@@ -41,13 +45,11 @@ def test_a_sound_ledger_does_what_its_rules_say(ledger):
         ("poll", "raclette.ledgers.poll.election.CHOICE_BYTES_MAX", 1),
     ],
 )
-def test_a_limit_that_is_off_by_one_is_found(ledger, rule, change, monkeypatch, finding):
-    def check(seed):
-        assert run(ledger, seed).failed
+def test_a_limit_that_is_off_by_one_is_found(ledger, rule, change, finding):
+    def check(replay):
+        assert not {EXCEPTION, TIMEOUT} & set(caught_by(replay, patch(rule, resolve_name(rule) + change)))
 
-    module, name = rule.rsplit(".", 1)
-    monkeypatch.setattr(rule, getattr(__import__(module, fromlist=[name]), name) + change)
-    finding(check, range(200))
+    finding(check, cases(ledger, range(200)))
 
 
 @pytest.mark.parametrize(
@@ -74,14 +76,14 @@ def test_sound_ledgers_accept_or_refuse_odd_values_and_refuse_lookalikes() -> No
 @pytest.mark.slow
 def test_ledger_finding_shrinks_and_replays(monkeypatch, finding):
     """A directory that takes less than it should."""
+    bug = ("raclette.ledgers.bank.directory.GAS_PER_REGISTRATION", 39_999)
 
-    def check(seed):
-        assert "ledger-form" in run_seed("pbft", seed).checkers
+    def check(replay):
+        assert "ledger-form" in caught_by(replay, patch(*bug))
 
-    monkeypatch.setattr("raclette.ledgers.bank.directory.GAS_PER_REGISTRATION", 39_999)
-    seed = finding(check, range(SEED, 4_000, 40))
-    tactic = tactic_of("pbft", seed)
-    schedule = tactic.draw("pbft", seed)
+    replay = finding(check, drawn("pbft", range(SEED, 4_000, 40), ["ledger"]))
+    tactic, schedule = replay.tactic, replay.schedule
+    monkeypatch.setattr(*bug)
     shrunk = Shrinker(lambda one: "ledger-form" in tactic.run(one).checkers, lambda: True).shrink(schedule).schedule
     assert [len(case.orders) for case in shrunk.stories] == [1]
     assert len(shrunk.describe()) <= 4

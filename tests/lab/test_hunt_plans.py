@@ -1,11 +1,10 @@
 """Tests that each planned schedule exposes the bugs that it was designed for."""
 
 import pytest
-from findings import Finding
+from findings import Finding, catches, drawn, run
 
+from raclette.lab.hunt import Replay
 from raclette.lab.hunt.tactics import tactic_of
-from raclette.lab.hunt.trial import run_schedule
-from raclette.lab.mutants import find_mutant
 from raclette.protocols.nakamoto.lab.plans import APART, OLD
 
 SHOWN = {"nakamoto": ("R28", "R50", "R51", "N23"), "senate": ("R29",), "ballot": ("N1", "H5"), "hybrid": ("S3b",)}
@@ -14,13 +13,7 @@ SHOWN = {"nakamoto": ("R28", "R50", "R51", "N23"), "senate": ("R29",), "ballot":
 @pytest.mark.slow
 @pytest.mark.parametrize(("protocol", "mutant"), [(protocol, id) for protocol in SHOWN for id in SHOWN[protocol]])
 def test_hunt_catches_the_planted_bug(protocol: str, mutant: str, finding: Finding) -> None:
-    def check(seed: int) -> None:
-        tactic = tactic_of(protocol, seed)
-        outcome = run_schedule(tactic, tactic.draw(protocol, seed), mutant)
-        assert outcome.failed
-        assert outcome.checkers[0] in find_mutant(protocol, mutant).invariants
-
-    finding(check)
+    finding(catches(mutant), drawn(protocol))
 
 
 def test_planned_schedule_keeps_its_parameters() -> None:
@@ -40,10 +33,8 @@ def test_planned_adversary_stops_progress_only_with_the_bug(
 ) -> None:
     """The attack itself succeeds, without the check that compares the engine with the specification."""
 
-    def check(seed: int) -> None:
-        tactic = tactic_of(protocol, seed)
-        schedule = tactic.draw(protocol, seed)
-        assert run_schedule(tactic, schedule, mutant, without=[rule]).checkers == ("liveness",)
-        assert run_schedule(tactic, schedule).breaches == ()
+    def check(replay: Replay) -> None:
+        assert run(replay, mutant, without=[rule]).checkers == ("liveness",)
+        assert run(replay).breaches == ()
 
-    finding(check)
+    finding(check, drawn(protocol))

@@ -5,9 +5,9 @@ import re
 from pathlib import Path
 
 import pytest
-from findings import Finding, catches
+from findings import Finding, catches, drawn, run
 
-from raclette.lab.hunt import HuntConfig, Replay, hunt, read_replay, run_schedule, run_seed, tactic_of, write_finding
+from raclette.lab.hunt import HuntConfig, Replay, hunt, read_replay, run_schedule, tactic_of, write_finding
 from raclette.lab.hunt.engines.schedule import EngineSchedule
 from raclette.lab.hunt.engines.steps import Crash, Cut, KindLoss, LinkFaults, Submit
 from raclette.lab.hunt.finding import DIAGRAM, REPLAY, TRANSCRIPT
@@ -89,11 +89,11 @@ def test_every_schedule_survives_being_written_down(protocol: str) -> None:
 @pytest.mark.parametrize("name", ["nodes", "engines", "twins", "phases"])
 def test_a_finding_leaves_a_replay_a_transcript_and_a_diagram(name: str, tmp_path: Path, finding: Finding) -> None:
     mutant = "P1"
-    seed = finding(catches("pbft", mutant), [seed for seed in range(40) if tactic_of("pbft", seed).name == name])
-    tactic = tactic_of("pbft", seed)
-    first = run_seed("pbft", seed, mutant)
+    seeds = [seed for seed in range(40) if tactic_of("pbft", seed).name == name]
+    found = finding(catches(mutant), drawn("pbft", seeds, [name]))
+    first = run(found, mutant)
     assert first.failed
-    write_finding(tmp_path / "a", Replay(tactic, tactic.draw("pbft", seed), mutant, first.checkers), ["seed"])
+    write_finding(tmp_path / "a", Replay(found.tactic, found.schedule, mutant, first.checkers), ["seed"])
     replay = read_replay(tmp_path / "a" / REPLAY, "pbft")
     again = run_schedule(replay.tactic, replay.schedule, replay.mutant)
     assert again == first

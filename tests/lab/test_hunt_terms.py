@@ -6,7 +6,7 @@ from dataclasses import replace
 from pathlib import Path
 
 import pytest
-from findings import Finding
+from findings import search
 
 from raclette.lab.hunt import TACTICS, HuntConfig, hunt, read_replay, run_schedule, run_seed, tactic_of
 from raclette.lab.hunt.checking import check_schedule
@@ -95,14 +95,12 @@ def test_invariants_of_the_protocol_apply_in_later_terms() -> None:
 
 @pytest.mark.slow
 @pytest.mark.parametrize(("tactic", "checker"), [("terms", "borders-of-terms"), ("node-terms", "terms")])
-def test_ordinary_hunt_finds_and_replays_a_bug_of_terms(
-    tactic: str, checker: str, tmp_path: Path, finding: Finding
-) -> None:
+def test_ordinary_hunt_finds_and_replays_a_bug_of_terms(tactic: str, checker: str, tmp_path: Path) -> None:
     def check(seed: int) -> None:
         report = hunt(HuntConfig("pbft", seeds=1, first=seed, mutant="V1b", jobs=1, out=tmp_path, shrink_seconds=0))
         assert [(one.seed, one.tactic, one.breach.checker) for one in report.findings] == [(seed, tactic, checker)]
 
-    seed = finding(check, [seed for seed in range(400) if SECOND_TACTICS.get(seed % len(TURNS)) == tactic])
+    seed = search(check, [seed for seed in range(400) if SECOND_TACTICS.get(seed % len(TURNS)) == tactic])
     replay = read_replay(tmp_path / REPLAY, "pbft")
     assert run_schedule(replay.tactic, replay.schedule, "V1b").checkers[0] == checker
     assert (tmp_path / DIAGRAM).is_file()

@@ -2,14 +2,15 @@
 
 import json
 from functools import partial
+from unittest.mock import patch
 
 import pytest
-from findings import Finding
+from findings import Finding, caught_by, drawn
 
 from raclette.chain.limits import ChainLimits
 from raclette.chain.mempool import Mempool, MempoolLimits
 from raclette.exams.ledger.branches import Adopt, Make, Restart, ScenarioRunner, Send
-from raclette.lab.hunt import run_seed
+from raclette.lab.hunt import Replay, run_seed
 from raclette.lab.hunt.reorganisations.world import NodeSubject, builder_of, fixture_of
 from raclette.lab.hunt.tactics import TACTICS, tactic_of
 from raclette.lab.hunt.trial import run_schedule
@@ -49,22 +50,20 @@ def test_undo_schedule_round_trips_and_refuses_unknown_step() -> None:
         UNDO.read("nakamoto", {**written, "steps": [{"kind": "dance"}]}, "schedule")
 
 
-def test_a_pool_that_takes_nothing_back_is_found(monkeypatch: pytest.MonkeyPatch, finding: Finding) -> None:
-    def check(seed: int) -> None:
-        assert run_schedule(UNDO, UNDO.draw("pbft", seed)).checkers == ("undo-pool",)
+def test_a_pool_that_takes_nothing_back_is_found(finding: Finding) -> None:
+    def check(replay: Replay) -> None:
+        assert caught_by(replay, patch.object(Mempool, "returned", lambda *_: [])) == ("undo-pool",)
 
-    monkeypatch.setattr(Mempool, "returned", lambda self, transactions, *rest: [])
-    finding(check, range(20))
+    finding(check, drawn("pbft", range(20), ["undo"]))
 
 
-def test_a_relay_that_looks_at_everything_once_only_is_found(monkeypatch: pytest.MonkeyPatch, finding: Finding) -> None:
+def test_a_relay_that_looks_at_everything_once_only_is_found(finding: Finding) -> None:
     """What came a block too early, or was driven out, is welcome when a peer repeats it."""
 
-    def check(seed: int) -> None:
-        assert "undo-pool" in run_schedule(UNDO, UNDO.draw("pbft", seed)).checkers
+    def check(replay: Replay) -> None:
+        assert "undo-pool" in caught_by(replay, patch.object(TransactionHandler, "_is_missing", lambda *_: False))
 
-    monkeypatch.setattr(TransactionHandler, "_is_missing", lambda *_: False)
-    finding(check, range(40))
+    finding(check, drawn("pbft", range(40), ["undo"]))
 
 
 @pytest.mark.parametrize(

@@ -1,7 +1,7 @@
 """Tests that the hunt catches a sample of planted bugs within its first seeds; `make mutants` hunts all of them."""
 
 import pytest
-from findings import Finding, catches
+from findings import Finding, catches, drawn
 
 from raclette.lab.hunt import trial
 from raclette.lab.hunt.outcome import Breach, Outcome
@@ -19,7 +19,8 @@ SEEDS = sorted(range(40), key=lambda seed: TURNS[seed] in SLOW)
 @pytest.mark.slow
 @pytest.mark.parametrize(("protocol", "mutant"), [(protocol, id) for protocol in QUICK for id in QUICK[protocol]])
 def test_the_hunt_catches_the_mutant_within_a_few_seeds(protocol: str, mutant: str, finding: Finding) -> None:
-    finding(catches(protocol, mutant), SEEDS)
+    """`--findings search` checks the number of seeds; an ordinary run replays the stored schedule."""
+    finding(catches(mutant), drawn(protocol, SEEDS))
 
 
 def test_a_seed_that_fails_without_the_bug_is_no_catch(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -1,10 +1,9 @@
 """Tests that the hunt finds Simplex's planted bugs within its first seeds, which the correct engine passes."""
 
 import pytest
-from findings import Finding, catches
+from findings import Finding, catches, drawn
 
 from raclette.lab.hunt.tactics import TURNS
-from raclette.lab.hunt.trial import run_seed
 
 # The mutants that show quickly; X9 and X10 take some seconds, X6 and X7 a leader who lies at the right moment.
 QUICK = ("X1", "X2", "X3", "X4", "X5")
@@ -15,5 +14,5 @@ SEEDS = sorted(range(40), key=lambda seed: TURNS[seed] in ("nodes", "catching-up
 @pytest.mark.slow
 @pytest.mark.parametrize("mutant", QUICK)
 def test_the_hunt_catches_the_mutant_within_a_few_seeds(mutant: str, finding: Finding) -> None:
-    seed = finding(catches("simplex", mutant), SEEDS)
-    assert not run_seed("simplex", seed).failed
+    """`--findings search` checks the number of seeds; an ordinary run replays the stored schedule."""
+    finding(catches(mutant), drawn("simplex", SEEDS))
