@@ -5,10 +5,12 @@ from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
+from findings import Finding, drawn, run
 
 from raclette import SimConfig, Workload, simulate
 from raclette.exams.engine.suite import check_engine
 from raclette.exams.ledgers import examine
+from raclette.lab.hunt import Replay
 from raclette.lab.hunt.nodes import draw_config
 from raclette.lab.hunt.tactics import find_tactic
 from raclette.lab.mutants import find_mutant
@@ -174,13 +176,17 @@ def test_hunt_respects_a_protocols_declared_fault_tolerance(here: Path) -> None:
 
 
 @pytest.mark.slow
-def test_hunt_accepts_majority_quorums_of_a_crash_fault_protocol(here: Path) -> None:
+def test_hunt_accepts_majority_quorums_of_a_crash_fault_protocol(here: Path, finding: Finding) -> None:
     text = Path(example.__file__).read_text().replace("    patience_ms", "    bears_liars = False\n    patience_ms")
     (here / "meek.py").write_text(text)
     borders = find_tactic("borders", "")
     assert [borders.run(borders.draw("meek", seed)).breaches for seed in (17, 18)] == [(), ()]
-    engines = find_tactic("engines", "")
-    assert engines.run(engines.draw("meek", 2)).breaches == (), "three of five make a block final"
+
+    def check(replay: Replay) -> None:
+        assert replay.schedule.nodes == 5
+
+    five = finding(check, drawn("meek", range(100), ["engines"]))
+    assert run(five).breaches == (), "three of five make a block final"
     three = {"validators": ["0x" + bytes((number,) * 32).hex() for number in range(3)]}
     assert find_protocol("meek").cautions(three) == []
     assert "one crash may stop the chain" in find_protocol("meek").cautions(three | {"weights": [1, 2, 1]})[0]

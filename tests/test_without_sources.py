@@ -1,6 +1,7 @@
 """Test of an installation that has only `.pyc` files without docstrings, as compiled images do."""
 
 import compileall
+import json
 import os
 import shutil
 import subprocess
@@ -8,6 +9,7 @@ import sys
 from pathlib import Path
 
 import pytest
+from findings import Finding, catches, drawn
 
 import raclette
 
@@ -48,7 +50,7 @@ assert "everything held" in run("sim --ledger evm --seconds 1 --transactions 2")
 measure.__kwdefaults__["loop_events"] = 2_000  # shortens the calibration
 assert '"reference"' in run("bench sim --nodes 20 --blocks 1 --json")
 run("hunt pbft --seeds 1 --jobs 1")
-assert "broken certificates" in run("hunt pbft --mutant P1 --replay 1")
+assert "broken certificates" in run("hunt pbft --replay replay.json")
 for line in ("new protocol agora", "new ledger visitors", "bench sim --kernel fast"):
     said = run(line, 2)
     assert ".py files" in said and said.count("\\n") == 1, said
@@ -72,7 +74,9 @@ asyncio.run(serve())
 
 @pytest.mark.slow
 @pytest.mark.live
-def test_installation_without_sources_works(tmp_path: Path) -> None:
+def test_installation_without_sources_works(tmp_path: Path, finding: Finding) -> None:
+    replay = finding(catches("P1"), drawn("pbft", range(40), ["engines"]))
+    (tmp_path / "replay.json").write_text(json.dumps(replay.to_json() | {"mutant": "P1"}))
     package = tmp_path / "installed" / "raclette"
     shutil.copytree(Path(raclette.__file__).parent, package, ignore=shutil.ignore_patterns("__pycache__", "*.pyi"))
     assert compileall.compile_dir(package, quiet=1, legacy=True, optimize=2)

@@ -5,6 +5,7 @@ import sys
 from pathlib import Path
 
 import pytest
+from findings import search
 
 from cli.shell import Shell
 from raclette.cli.benchmarks.simulator import measure
@@ -130,7 +131,11 @@ def test_explore_prints_the_page_path_without_a_browser(
     monkeypatch.chdir(tmp_path)
     monkeypatch.setattr("webbrowser.open", lambda address: sys.platform != "darwin")  # macOS is always asked
     none = dict.fromkeys(("DISPLAY", "WAYLAND_DISPLAY", "BROWSER"))
-    said = shell("hunt", "pbft", "--mutant", "P1", "--replay", "1", "--explore", **none)
-    assert "page: hunt-pbft-1.html (there is no browser here" in said.out
-    assert "decided by too few votes" in Path("hunt-pbft-1.html").read_text()
+
+    def check(seed: int) -> None:
+        said = shell("hunt", "pbft", "--mutant", "P1", "--replay", str(seed), "--explore", **none)
+        assert f"page: hunt-pbft-{seed}.html (there is no browser here" in said.out
+        assert "decided by too few votes" in Path(f"hunt-pbft-{seed}.html").read_text()
+
+    search(check, range(1, 100, 10))
     assert "accepted with it is --replay" in shell.refusal(2, "hunt", "pbft", "--explore")

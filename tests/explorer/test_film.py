@@ -6,10 +6,11 @@ from collections import Counter
 
 import pytest
 from chromium import Page
+from findings import drawn
 
 from raclette.explorer.film import FilmRecorder, draw_film, film_run
 from raclette.explorer.film.film_from_record import develop
-from raclette.lab.hunt import Replay, run_schedule, tactic_of
+from raclette.lab.hunt import run_schedule
 from raclette.lab.hunt.film import film_finding
 from raclette.lab.scenario import open_scenario, read_scenario, resolve, run_seed, to_config
 from raclette.primitives.units import SECOND
@@ -90,12 +91,15 @@ def test_film_shows_a_dag_as_the_resulting_chain():
 
 
 @pytest.mark.slow
-def test_film_narrates_an_equivocation_that_was_not_delivered():
+def test_film_narrates_an_equivocation_that_was_not_delivered(finding):
     """The hunt generates such runs; in this one the Byzantine node sends over a broken link."""
-    tactic = tactic_of("pbft", 3)
-    replay, recorder = Replay(tactic, tactic.draw("pbft", 123)), FilmRecorder()
-    film = film_finding(replay, run_schedule(tactic, replay.schedule, sink=recorder), recorder, "")
-    assert any("equivocates: it signs two conflicting messages" in step.text for step in film.steps)
+
+    def check(replay):
+        recorder = FilmRecorder()
+        film = film_finding(replay, run_schedule(replay.tactic, replay.schedule, sink=recorder), recorder, "")
+        assert any("equivocates: it signs two conflicting messages" in step.text for step in film.steps)
+
+    finding(check, drawn("pbft", tactics=["engines"]))
 
 
 def test_ten_thousand_nodes_are_shown_by_region_and_none_is_lost():

@@ -1,12 +1,15 @@
 """Tests of tactic `borders`: engines follow their rules at boundary values, and off-by-one errors are found."""
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
 from typing import Any
+from unittest.mock import patch
 
 import pytest
+from findings import Finding, caught_by, drawn
 
-from raclette.lab.hunt.boundary_values.run_schedule import draw_borders, has_borders, play_borders
-from raclette.lab.hunt.tactics import TACTICS
+from raclette.lab.hunt import Replay
+from raclette.lab.hunt.boundary_values.run_schedule import has_borders
 from raclette.lab.hunt.trial import run_schedule, run_seed
 from raclette.protocols import PROTOCOLS
 from raclette.protocols.ballot import rules as ballot_rules
@@ -48,18 +51,31 @@ _committee = Committee.__init__
     ],
 )
 def test_a_rule_that_is_off_by_one_is_found_out(
-    protocol: str, place: Any, name: str, wrong: Callable[..., object] | int, monkeypatch: pytest.MonkeyPatch
+    protocol: str, place: Any, name: str, wrong: Callable[..., object] | int, finding: Finding
 ) -> None:
     """2f + 1 is no quorum unless n = 3f + 1; stakes are not the parent's; and so on."""
-    monkeypatch.setattr(place, name, wrong)
-    found = [play_borders(draw_borders(protocol, seed), "borders").checkers for seed in range(5)]
-    assert ("rules",) in found
+
+    @contextmanager
+    def bug() -> Iterator[None]:
+        # Runs with and without the bug must not share cached medians.
+        with patch.object(place, name, wrong), patch.object(medians, "_medians", {}):
+            yield
+
+    def check(replay: Replay) -> None:
+        assert caught_by(replay, bug()) == ("rules",)
+
+    finding(check, drawn(protocol, range(5), ["borders"]))
 
 
-def test_a_finding_is_one_chain_with_few_parameters_and_can_be_read_again(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_finding_is_one_chain_with_few_parameters_and_can_be_read_again(
+    monkeypatch: pytest.MonkeyPatch, finding: Finding
+) -> None:
+    def check(replay: Replay) -> None:
+        assert caught_by(replay, patch.object(Committee, "__init__", _literature))
+
+    replay = finding(check, drawn("pbft", range(40), ["borders"]))
+    tactic, schedule = replay.tactic, replay.schedule
     monkeypatch.setattr(Committee, "__init__", _literature)
-    tactic = TACTICS["borders"]
-    schedule = tactic.draw("pbft", SEED)
     guilty = next(case for case in schedule.parts if run_schedule(tactic, schedule.with_parts([case])).failed)
     smaller = list(schedule.with_parts([guilty]).simpler())
     assert all(len(one.parts[0].parameters) < len(guilty.parameters) for one in smaller)

@@ -1,9 +1,12 @@
 """Tests of tactic `catching-up`, which gives a syncing node each kind of faulty response and checks its reaction."""
 
 import json
+from unittest.mock import patch
 
 import pytest
+from findings import Finding, caught_by, drawn
 
+from raclette.lab.hunt import Replay
 from raclette.lab.hunt.catching_up import draw_late, play
 from raclette.lab.hunt.catching_up import interceptor as between
 from raclette.lab.hunt.catching_up.draw import MEETING_TURNS, RETURNS, SEEDS_PER_TURN, TABLE
@@ -24,7 +27,7 @@ from raclette.primitives.errors import ConfigError
 FIRST = TURNS.index("catching-up")
 
 
-def drawn(seeds: int) -> set[FaultyResponse]:
+def drawn_responses(seeds: int) -> set[FaultyResponse]:
     """The wrong answers in a hunt of so many seeds."""
     ours = range(FIRST, seeds, SEEDS_PER_TURN)
     assert {tactic_of("pbft", seed).name for seed in ours} == {"catching-up"}
@@ -35,11 +38,11 @@ def test_a_minutes_hunt_goes_through_every_wrong_answer_that_matters() -> None:
     """Some 200 seeds, of which five are ours: no luck is needed."""
     assert len(TURNS) == SEEDS_PER_TURN
     asked = {("headers", way) for way in ways_of("headers")} | {("bodies", way) for way in ways_of("bodies")}
-    assert {(wrong.answer, wrong.way) for wrong in drawn(200)} >= asked
-    assert {(wrong.answer, wrong.way) for wrong in drawn(480)} == {
+    assert {(wrong.answer, wrong.way) for wrong in drawn_responses(200)} >= asked
+    assert {(wrong.answer, wrong.way) for wrong in drawn_responses(480)} == {
         (kind, way) for kind in KINDS for way in ways_of(kind)
     }
-    assert drawn(SEEDS_PER_TURN * (len(TABLE) // RETURNS + 1)) >= set(TABLE)
+    assert drawn_responses(SEEDS_PER_TURN * (len(TABLE) // RETURNS + 1)) >= set(TABLE)
 
 
 def told(*wrongs: FaultyResponse) -> tuple[str, ...]:
@@ -105,12 +108,13 @@ def test_a_certificate_of_another_block_must_not_be_kept(monkeypatch: pytest.Mon
 
 
 @pytest.mark.slow
-def test_meetings_survive_the_replay_file_and_find_a_missing_back_off(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_meetings_survive_the_replay_file_and_find_a_missing_back_off(finding: Finding) -> None:
+    def check(replay: Replay) -> None:
+        assert caught_by(replay, patch.object(SyncPeer, "failed", lambda *_: None)) == ("sync-back-off",)
+
     schedule = draw_late("pbft", MEETING_TURNS[0])
     assert LateSchedule.from_json("pbft", json.loads(json.dumps(schedule.to_json())), "") == schedule
-    assert play(schedule, "catching-up").checkers == ()
-    monkeypatch.setattr(SyncPeer, "failed", lambda *_: None)
-    assert play(schedule, "catching-up").checkers == ("sync-back-off",)
+    finding(check, drawn("pbft", MEETING_TURNS, ["catching-up"]))
 
 
 def test_sync_drops_a_branch_whose_source_keeps_failing_requests_for_headers() -> None:

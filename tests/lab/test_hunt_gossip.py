@@ -1,10 +1,13 @@
 """Tests of tactic `gossip`: announced items arrive although links break and some announcers never send them."""
 
 import json
+from unittest.mock import patch
 
 import pytest
+from findings import Finding, caught_by, drawn
 
 from raclette.gossip.missing import MissingItems
+from raclette.lab.hunt import Replay
 from raclette.lab.hunt.gossip.run_schedule import play
 from raclette.lab.hunt.gossip.schedule import Break, GossipSchedule, draw_gossip
 from raclette.primitives.errors import ConfigError
@@ -20,7 +23,7 @@ def test_gossip_requests_item_again_after_link_breaks() -> None:
     assert found(20) == set()
 
 
-def test_hunt_finds_gossip_that_asks_only_the_first_announcer(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_hunt_finds_gossip_that_asks_only_the_first_announcer(finding: Finding) -> None:
     once = MissingItems.due
 
     def due(self: MissingItems, now: int) -> dict[bytes, list[bytes]]:
@@ -28,8 +31,10 @@ def test_hunt_finds_gossip_that_asks_only_the_first_announcer(monkeypatch: pytes
         self._asked.clear()
         return grafts
 
-    monkeypatch.setattr(MissingItems, "due", due)
-    assert found(5) == {"gossip"}
+    def check(replay: Replay) -> None:
+        assert caught_by(replay, patch.object(MissingItems, "due", due)) == ("gossip",)
+
+    finding(check, drawn("pbft", range(5), ["gossip"]))
 
 
 def test_gossip_replay_refuses_unknown_links() -> None:

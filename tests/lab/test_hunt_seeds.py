@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 from elsewhere import elsewhere
-from findings import Finding, drawn, run
+from findings import Finding, drawn, load, run
 
 import raclette
 from raclette.lab.hunt import run_seed, tactic_of
@@ -30,6 +30,7 @@ TACTICS = sorted(set(TURNS) - {"long-chain"})
 SEEDS = [seed for seed in range(GLANCE_SEEDS + 1) if TURNS[seed % len(TURNS)] in TACTICS]
 # The first seed of each tactic.
 FIRSTS = [TURNS.index(tactic) for tactic in TACTICS]
+REGRESSIONS = Path(__file__).with_name("regressions")
 outcome_of = cache(run_seed)
 
 
@@ -82,11 +83,11 @@ def test_all_seeds_of_a_short_hunt_pass_and_reach_required_coverage(protocol: st
     assert (coverage.seeds, coverage.missing) == (GLANCE_SEEDS, [])
 
 
-@pytest.mark.parametrize("seed", [2007316, 2004229])
-def test_what_the_rules_allow_is_no_finding(seed: int) -> None:
+@pytest.mark.parametrize("name", ["slow-clock", "ghost-branches"])
+def test_what_the_rules_allow_is_no_finding(name: str) -> None:
     """A clock that is behind takes blocks beyond its bound (NAK-33). Under `ghost` two branches on which some blocks
     are known to one side only end when one outgrows the other, for which there must be something to mine."""
-    assert run_seed("nakamoto", seed).breaches == ()
+    assert run(load(REGRESSIONS / f"{name}.json")).breaches == ()
 
 
 def test_coverage_lists_missing_events_only_after_many_seeds() -> None:

@@ -2,10 +2,11 @@
 
 import json
 from functools import partial
+from pathlib import Path
 from unittest.mock import patch
 
 import pytest
-from findings import Finding, caught_by, drawn
+from findings import Finding, caught_by, drawn, load, run, search
 
 from raclette.chain.limits import ChainLimits
 from raclette.chain.mempool import Mempool, MempoolLimits
@@ -18,13 +19,14 @@ from raclette.node.pool.transactions import TransactionHandler
 from raclette.primitives.errors import ConfigError
 from raclette.protocols import PROTOCOLS
 
+REGRESSIONS = Path(__file__).with_name("regressions")
 UNDO = TACTICS["undo"]
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("seed", [51, 212], ids=["receipts of a left block", "receipts of a left block of coins"])
-def test_check_finds_each_changed_bit_that_the_hunt_has_found(seed: int) -> None:
-    assert run_schedule(UNDO, UNDO.draw("pbft" if seed % 2 == 0 else "nakamoto", seed)).breaches == ()
+@pytest.mark.parametrize("name", ["abandoned-receipts", "abandoned-receipts-of-coins"])
+def test_check_finds_each_changed_bit_that_the_hunt_has_found(name: str) -> None:
+    assert run(load(REGRESSIONS / f"{name}.json")).breaches == ()
 
 
 def test_every_protocol_is_hunted_with_undo() -> None:
@@ -67,14 +69,14 @@ def test_a_relay_that_looks_at_everything_once_only_is_found(finding: Finding) -
 
 
 @pytest.mark.parametrize(
-    ("seed", "story"),
+    ("name", "story"),
     [
-        (1_203_773, "a block lost, and what waited for others left room for one of its transactions"),
-        (1_200_113, "a peer brought what its sender wanted instead, and the node went down"),
+        ("returned-transaction", "a block lost, and what waited for others left room for one of its transactions"),
+        ("replaced-transaction", "a peer brought what its sender wanted instead, and the node went down"),
     ],
 )
-def test_undo_seeds_that_lost_a_transaction_stay_fixed(seed: int, story: str) -> None:
-    assert run_schedule(UNDO, UNDO.draw("nakamoto", seed)).breaches == (), story
+def test_undo_schedules_that_lost_a_transaction_stay_fixed(name: str, story: str) -> None:
+    assert run(load(REGRESSIONS / f"{name}.json")).breaches == (), story
 
 
 def test_accepted_transaction_survives_reorg_and_restart() -> None:
@@ -92,8 +94,13 @@ def test_accepted_transaction_survives_reorg_and_restart() -> None:
 @pytest.mark.slow
 def test_what_a_planted_bug_has_changed_is_computed_anew_without_it() -> None:
     """The bug takes transactions of other chains, so that a schedule has more clients to draw from."""
+    with_bug = {}
+
+    def check(seed: int) -> None:
+        fixture_of.cache_clear()
+        with_bug[seed] = run_seed("pbft", seed, "N8")
+        assert run_seed("pbft", seed) != with_bug[seed]
+
+    seed = search(check, range(2, 400, 40))
     fixture_of.cache_clear()
-    with_bug = run_seed("pbft", 2, "N8")
-    assert run_seed("pbft", 2) != with_bug
-    fixture_of.cache_clear()
-    assert run_seed("pbft", 2, "N8") == with_bug
+    assert run_seed("pbft", seed, "N8") == with_bug[seed]

@@ -3,11 +3,12 @@
 from dataclasses import replace
 
 import pytest
+from findings import Finding, drawn, run
 
+from raclette.lab.hunt import Replay
 from raclette.lab.hunt.engines.lies import Plan
 from raclette.lab.hunt.engines.schedule import EngineSchedule
 from raclette.lab.hunt.engines.steps import Crash, Cut
-from raclette.lab.hunt.long_chain import draw_long_chain
 from raclette.lab.hunt.tactics import TACTICS
 from raclette.lab.hunt.trial import run_schedule
 from raclette.protocols.ballot.lab.attacks import STOCKPILE, TIMED_VOTES
@@ -55,7 +56,9 @@ def test_fork_choice_check_reports_an_ignored_heavier_certificate() -> None:
 
 
 @pytest.mark.long
-def test_messages_about_old_blocks_cost_little_on_a_long_chain() -> None:
-    schedule = draw_long_chain("ballot", 0)
-    assert run_schedule(TACTICS["long-chain"], schedule).breaches == ()
-    assert run_schedule(TACTICS["long-chain"], schedule, "R21").checkers == ("work-of-event",)
+def test_messages_about_old_blocks_cost_little_on_a_long_chain(finding: Finding) -> None:
+    def check(replay: Replay) -> None:
+        assert run(replay).breaches == ()
+        assert run(replay, "R21").checkers == ("work-of-event",)
+
+    finding(check, drawn("ballot", range(3), ["long-chain"]))
