@@ -84,6 +84,13 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} lacks a reset that its peers have"
           description: "See `raclette docs troubleshooting#health-states`."
+      - alert: RacletteLostRecord
+        expr: raclette_condition{name="lost-record"} == 1
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} has lost its voting record and does not sign; `raclette status` there names the command to run"
+          description: "See `raclette docs troubleshooting#health-states`."
       - alert: RacletteNoQuorum
         expr: raclette_condition{name="no-quorum"} == 1
         for: 1m

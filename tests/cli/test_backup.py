@@ -111,7 +111,9 @@ def test_backup_has_the_chain_and_its_format_but_no_votes_or_key(shell: Shell, m
     assert shell("db", "backup", "data", "chain.backup", "--json").json["database_format"] == 3
     assert Path("chain.backup").stat().st_mode & 0o777 == 0o600
     assert shell(*RESTORE).code == 0
-    assert rows_of("new") == chain
+    restored, salt = rows_of("new"), (Table.META, b"node/record-lost")
+    assert restored.pop(salt) != chain.pop(salt)
+    assert restored == chain
 
 
 def test_only_records_without_promises_are_in_backups() -> None:

@@ -54,6 +54,8 @@ def test_network_continues_after_one_node_and_after_all_are_restored(
         shutil.rmtree(node.folder / "db")
         assert "has forgotten how" in (await run("db", "restore", file, str(node.folder)))["warnings"][0]
         assert (node.folder / "node.key").read_bytes() == key
+        signed = await run("db", "sign-again", str(node.folder), "--yes")
+        assert signed["status"] == ("already" if protocol == "nakamoto" else "changed")
 
     async def work() -> None:
         async with LocalNetwork(NetworkPlan(tmp_path / "net", nodes=3, protocol=protocol, accounts=10)) as network:
@@ -73,7 +75,9 @@ def test_network_continues_after_one_node_and_after_all_are_restored(
             store, _ = open_existing(first.folder / "db")
             left_out = {key for key, _ in store.scan(Table.META) if not belongs(Table.META, key)}
             store.close()
-            assert left_out <= {b"node/weight"}, "a new row of `meta`: decide whether backups need it"
+            assert left_out <= {b"node/weight", b"node/record-new"}, (
+                "a new row of `meta`: decide whether backups need it"
+            )
             for node in network.nodes:
                 await restore(node)
             if protocol == "mysticeti":  # no node has the vertices that the next round refers to

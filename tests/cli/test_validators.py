@@ -414,6 +414,7 @@ def test_reset_is_a_repetition_only_while_its_block_is_the_last_final_one(tmp_pa
             for folder in folders:
                 shutil.rmtree(folder / "db")
                 assert shell("db", "restore", backup, str(folder)).code == 0
+                assert shell("db", "sign-again", str(folder), "--yes").code == 0
             made = [one.json for one in net.agree([0, 0, 1], "reset", *ids, "--json")]
             assert [one["status"] for one in made] == ["changed", "already", "changed"]
             assert {(one["term"], one["id"]) for one in made} == {(term, made[0]["id"])}

@@ -53,6 +53,7 @@ WRONG: dict[str, dict[str, Any]] = {
     "wrong-genesis": {"peers": 0, "refusals": ("refused-wrong-genesis: theirs is 9f30, ours 16b6",)},
     "other-version": {"peers": 0, "refusals": ("refused-wrong-version: they speak 2, we 1",)},
     "isolated": {"peers": 0},
+    "lost-record": {"salt": "r00", "has_vote": False, "wants_vote": False},
     "no-quorum": {"peers": 1, "reach": 2, "unlinked": IDS[2:]},
     "disk-low": {"disk_free": 5_000_000},
     "clock-off": {"clock_offset": -600 * SECOND},

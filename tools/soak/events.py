@@ -1,11 +1,13 @@
 """What happens to a network during a soak. Each event ends with all nodes running; EVENTS lists them."""
 
 import asyncio
+import re
 import shutil
 from collections.abc import Awaitable, Callable, Coroutine, Sequence
 from typing import NamedTuple
 
 from raclette.chain.limits import RETENTION
+from raclette.node.consensus.lost_record import SALT_PATTERN
 from soak.network import Network, Node, SoakFailed, each
 from soak.run import Soak
 
@@ -182,7 +184,7 @@ async def prune(soak: Soak) -> None:
 
 
 async def restore(soak: Soak) -> None:
-    """A validator loses its database, gets another's backup, and votes again once it has caught up."""
+    """A validator loses its database, gets another's backup, and gets its vote back as its status advises."""
     network = soak.network
     lost, source = _draw(soak, 2)
     file = network.folder / "chain.backup"
@@ -192,12 +194,33 @@ async def restore(soak: Soak) -> None:
         shutil.rmtree(lost.data / "db")
         found = await network.command("db", "restore", file, lost.data)
         soak.say(f"  {lost.name} has {source.name}'s blocks {found['first']} to {found['head']}")
-        lost.configure(active=False)
         lost.is_recorded = True
         await lost.start()
         await soak.recover()
+        await _give_vote_back(soak, lost)
+
+
+async def _give_vote_back(soak: Soak, lost: Node) -> None:
+    network = soak.network
+
+    async def health() -> dict | None:
+        said = await lost.client.call("raclette_status")
+        return said if said["ready"] else None
+
+    conditions = (await lost.until(health, "the end of its sync"))["conditions"]
+    advice = " ".join(one["helps"] for one in conditions if one["name"] == "lost-record")
+    if code := re.search(SALT_PATTERN, advice):
+        ids = {node.id for node in network.validators}
+        for node in network.validators:
+            await node.terms(lambda said: ids <= {one["id"] for one in said["nodes"]}, "links to all validators")
+        network.term += 1
+        await _approve(network, _draw(soak, len(ids)), ["renew", code[0]])
+        for node in network.running:
+            await node.terms(lambda said: said["term"] == network.term, f"term {network.term}")
+        soak.say(f"  term {network.term} renews its seat")
+    elif advice:
         await retire(soak, [lost])
-        lost.configure(active=True)
+        await network.command("db", "sign-again", lost.data, "--yes")
         await lost.start()
 
 

@@ -103,6 +103,7 @@ SECTIONS: Mapping[str, Sequence[Entry]] = {
             "validators replace", "Approve that a node takes a validator's place", "nodes.validators.commands:replace"
         ),
         Entry("validators change", "Approve several changes, parameters or rules", "nodes.validators.commands:change"),
+        Entry("validators renew", "Approve that a restored validator votes again", "nodes.validators.commands:renew"),
         Entry("validators approve", "Approve an open proposal", "nodes.validators.commands:approve"),
         Entry("validators withdraw", "Withdraw your approval of a proposal", "nodes.validators.commands:withdraw"),
         Entry(
@@ -120,6 +121,7 @@ SECTIONS: Mapping[str, Sequence[Entry]] = {
         Entry("db check", "Verify every record and the chain", "nodes.db:check"),
         Entry("db backup", "Write the chain into one file, beside a running node", "nodes.backup:backup"),
         Entry("db restore", "Create a database from a backup, and verify it", "nodes.backup:restore"),
+        Entry("db sign-again", "Let a node vote without its lost voting record", "nodes.sign_again:sign_again"),
         Entry("db snapshot", "Write the latest state with its proof, for `join`", "nodes.backup:snapshot"),
         Entry("db index", "Complete the index of transactions by account", "nodes.db:index"),
         Entry("db alloc", "Export balances and names for a new network", "nodes.alloc:alloc"),

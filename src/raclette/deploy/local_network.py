@@ -13,7 +13,7 @@ import signal
 import sys
 import time
 from collections.abc import Mapping, Sequence
-from contextlib import suppress
+from contextlib import closing, suppress
 from dataclasses import dataclass, field, replace
 from itertools import islice
 from pathlib import Path
@@ -29,8 +29,10 @@ from raclette.ledgers import written_out
 from raclette.live.addresses import host_and_port
 from raclette.live.faucet.keys import load_or_create_account_key
 from raclette.live.keyfile import load_or_create_key
+from raclette.live.open_database import open_origin
 from raclette.live.process_usage import cpu_seconds_of, total
 from raclette.live.tracker.policy import NeighbourPolicy
+from raclette.node.consensus.lost_record import waive
 from raclette.primitives.defaults import DEFAULT_PROTOCOL
 from raclette.primitives.errors import ConfigError, RacletteError
 from raclette.primitives.hashing import sha256
@@ -237,8 +239,10 @@ class LocalNode(LocalProcess):
         self._arguments += ["--profile", str(path)]
 
     async def wipe(self) -> None:
-        """Delete the database. The node must not be running."""
+        """Empty the database of the stopped node. It then signs without its record, as after a simulated wipe."""
         shutil.rmtree(self.folder / "db", ignore_errors=True)
+        with closing(open_origin(self.folder.parent / "genesis.json", self.folder, with_chain=True).store) as store:
+            waive(store)
 
     async def start(self) -> None:
         """Start it and wait until it answers. Raises ProcessFailed."""

@@ -4,6 +4,7 @@ A backup has no key and no record of what its node has signed: an old voting rec
 another node's would be wrong. A restore builds and verifies the database beside its place, then renames it.
 """
 
+import os
 import re
 import shutil
 from collections.abc import Callable, Iterable, Iterator, Mapping
@@ -26,6 +27,7 @@ from raclette.live.database_swap import finish_swap
 from raclette.live.folder_metadata import note_backup
 from raclette.live.open_database import FILE_KEY, FIRST_KEY
 from raclette.live.replaced_backups import check_replaced
+from raclette.node.consensus.lost_record import RANDOM_BYTES, mark_lost
 from raclette.node.sync_handler import WEIGHT_KEY
 from raclette.primitives.errors import StoreRefused
 from raclette.primitives.hashing import HASH_BYTES
@@ -141,6 +143,7 @@ def restoring(data_dir: Path, options: StoreOptions) -> Iterator[RocksStore]:
                     shutil.rmtree(staging)  # of a restore that was killed
                 with closing(RocksStore(staging, options=options)) as store:
                     yield store
+                    mark_lost(store, os.urandom(RANDOM_BYTES))
                     store.sync()
                 _check_free(database)
                 staging.rename(database)  # fails if a node has just put files there

@@ -1,6 +1,6 @@
 """Metadata files in the data folder, which detect a replaced key or database, and date the last backup.
 
-They only serve to warn, so a missing, unreadable or unwritable file is ignored.
+A missing or unwritable file is no error.
 """
 
 from contextlib import suppress
@@ -27,9 +27,14 @@ class FolderMetadata(NamedTuple):
 
 def read_past(folder: Path, genesis_hash: bytes) -> FolderMetadata | None:
     """Read the folder's metadata; None if there is none for this chain."""
+    past = _read(folder)
+    return past if past is not None and past.genesis_hash == genesis_hash else None
+
+
+def _read(folder: Path) -> FolderMetadata | None:
     try:
         said = orjson.loads((folder / FILE).read_bytes())
-        past = FolderMetadata(
+        return FolderMetadata(
             bytes.fromhex(said["node_id"]),
             bytes.fromhex(said["genesis_hash"]),
             int(said["final"]),
@@ -37,7 +42,12 @@ def read_past(folder: Path, genesis_hash: bytes) -> FolderMetadata | None:
         )
     except (OSError, ValueError, TypeError, KeyError):
         return None
-    return past if past.genesis_hash == genesis_hash else None
+
+
+def has_run(folder: Path, genesis_hash: bytes) -> bool:
+    """Return whether a node of this chain may have run in the folder. A power cut can leave the file unreadable."""
+    past = _read(folder)
+    return (folder / FILE).exists() if past is None else past.genesis_hash == genesis_hash
 
 
 def write_past(folder: Path, past: FolderMetadata) -> None:

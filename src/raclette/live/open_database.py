@@ -7,6 +7,7 @@ existing chain continues.
 
 import gc
 import json
+import os
 import time
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
@@ -23,8 +24,10 @@ from raclette.chain.trie.bulk import nodes_of_state, root_of_nodes, root_of_stat
 from raclette.ledgers import ledger_of
 from raclette.live.database_swap import remove_leftovers
 from raclette.live.disk import DISK, Disk
+from raclette.live.folder_metadata import has_run
 from raclette.live.logs import Logger
 from raclette.live.transport.contract import ChainIdentity
+from raclette.node.consensus.lost_record import RANDOM_BYTES, is_marked, mark_lost, mark_new
 from raclette.primitives.error_collector import ErrorCollector
 from raclette.primitives.errors import ConfigError
 from raclette.primitives.hashing import HASH_BYTES, sha256
@@ -119,6 +122,7 @@ def _work_out(
     try:
         block = _claim(store, database, rules, block)
         if with_chain:
+            _mark_if_empty(store, database.parent, block.hash)
             begin(Archive(store), block, state, genesis.chain_id, nodes)
         batch = Batch()
         batch.put(Table.META, FILE_KEY, digest + json.dumps(rules.to_json()).encode())
@@ -128,6 +132,14 @@ def _work_out(
         store.close()
         raise
     return OpenDatabase(store, rules, ChainIdentity(genesis.chain_id, block.hash))
+
+
+def _mark_if_empty(store: Store, data_dir: Path, genesis_hash: bytes) -> None:
+    """Before block 0 is stored, mark the database as new, or its voting record as lost if a node has run here."""
+    if store.get(Table.META, GENESIS_KEY) is None and not is_marked(store):
+        mark = mark_lost if has_run(data_dir, genesis_hash) else mark_new
+        mark(store, os.urandom(RANDOM_BYTES))
+        store.sync()
 
 
 def _date(timestamp: int) -> str:

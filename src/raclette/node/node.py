@@ -52,6 +52,7 @@ from raclette.node.consensus.engine_blame import Muted, sender_of, suspect_of
 from raclette.node.consensus.engine_effects import EngineDriver
 from raclette.node.consensus.engine_records import load_records
 from raclette.node.consensus.engine_restart import can_take_over, is_from_peers, is_reproducible, report, take_over
+from raclette.node.consensus.lost_record import VotingRecord, claims_in
 from raclette.node.consensus.self_checks import SelfChecks, WatchedSigner
 from raclette.node.consensus.term_handler import TermHandler
 from raclette.node.consensus.vote_relay import VoteRelay
@@ -113,8 +114,11 @@ class Node:
         self.mempool.expect(self.chain.head)
         # The trusted block, until it is final here.
         self.awaited = self._unreached(config.trusted)
-        self._signer = WatchedSigner(config.signer)
+        self.record = VotingRecord(store, out, config.signer, find_protocol(config.genesis.protocol))
+        self._signer = WatchedSigner(self.record)
         self.engine = self._make_engine()
+        if self._notice_renewal():
+            self.engine = self._make_engine()
         self._checks = SelfChecks(self.engine, self._signer, chain, store)
         if optional_members(self.engine).gathers:
             self.batching.enable(config.gather)
@@ -196,15 +200,30 @@ class Node:
         return None if trusted is None or trusted.is_reached(self.chain) else trusted
 
     def _activate_if_reached(self, trusted: TrustedBlock) -> None:
-        """Restart the engine, which was passive, once the trusted block is final. It keeps its approvals."""
+        """Restart the engine, which was passive, once the trusted block is final."""
         if trusted.is_reached(self.chain) and isinstance(self.engine, TermsEngine):
-            self.awaited, offers = None, self.engine.offers(self.out.now)
+            self.awaited = None
             mark("trusted-block-reached")
             self.out.note("trust-reached", number=trusted.number)
-            self.restart_engine(Started(self.out.now))
-            for offer in offers:
-                self.enqueue(Received(self.out.now, self.node_id, offer))
-            self._drain_inbox()
+            self._switch_engine()
+
+    def _notice_renewal(self) -> bool:
+        return isinstance(self.engine, TermsEngine) and self.record.notice_renewal(self.engine.terms)
+
+    def _stop_if_signed_elsewhere(self, content: object) -> None:
+        """Make the engine passive if the frame has a signature that this key made with another database (TERM-53)."""
+        may_have_signed = self.terms is None or self.node_id in self.engine.validators()
+        if may_have_signed and can_take_over(self.engine) and self.record.notice_loss(claims_in(content, self.engine)):
+            self.out.note("own-signature-found")
+            self._switch_engine()
+
+    def _switch_engine(self) -> None:
+        """Restart the engine after the node has become active or passive. It keeps its approvals."""
+        offers = self.engine.offers(self.out.now) if isinstance(self.engine, TermsEngine) else ()
+        self.restart_engine(Started(self.out.now))
+        for offer in offers:
+            self.enqueue(Received(self.out.now, self.node_id, offer))
+        self._drain_inbox()
 
     def _make_engine(self) -> Engine:
         """Create the engine from its records. Raises ConfigError, StoreDamaged."""
@@ -215,7 +234,7 @@ class Node:
             signer=config.signer if config.byzantine else self._signer,
             beneficiary=config.beneficiary,
             records=load_records(self.store),
-            active=config.active and self.awaited is None,
+            active=config.active and self.awaited is None and not self.record.salt,
             frame=self._frame_of(config.genesis.protocol_parameters),
             archive=partial(self.store.get, Table.CONSENSUS),
             descendants_max=config.sync.descendants_max,
@@ -360,6 +379,9 @@ class Node:
         self._drain_inbox()
         if self.awaited is not None:
             self._activate_if_reached(self.awaited)
+        if self.record.salt and self._notice_renewal():
+            self.out.note("seat-renewed")
+            self._switch_engine()
         if self.config.keep_blocks:
             self._pruning.look()
         self.gate.ceiling = self.sync.ceiling() if self.sync.has_ceiling else None
@@ -462,6 +484,8 @@ class Node:
             )
         if not self.config.active:
             raise Refused("not-active", "this node does not mine: its configuration has node.active = false")
+        if self.record.salt:
+            raise Refused("not-active", "this node has lost its voting record: `raclette status` says what to do")
         if self.sync.progress() is not None or (self.view.syncing() is not None and self.sync.may_be_shown_more()):
             raise Refused("syncing", "this node is still fetching the chain: `raclette status` shows how far it is")
         self.out.begin(now)
@@ -588,6 +612,8 @@ class Node:
         self.links.heard[peer] = self.out.now
         if self.awaited is not None and trusted_block.bypasses_sync(content):
             return
+        if self.record.is_new:
+            self._stop_if_signed_elsewhere(content)
         kind = type(content)
         self._guarded(peer, self._served if kind in QUESTIONS else self._contents[kind], peer, content)
 

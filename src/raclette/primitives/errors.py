@@ -83,9 +83,8 @@ class StoreDamaged(RacletteError):
     """Corrupt data on disk. `what` names the table and key; the message adds recovery advice."""
 
     HELPS = (
-        "A node that never votes may delete the database and start again. A validator would forget its votes with it "
-        "and could vote twice: run it as an observer (node.active = false) until blocks made after its last vote are "
-        "final"
+        "Move the database away, keep the other files of its folder, and restore a backup or start again. A validator "
+        "loses its voting record with it and does not sign: `raclette status` then names the command to run"
     )
 
     def __init__(self, what: str) -> None:

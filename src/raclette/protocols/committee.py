@@ -212,6 +212,9 @@ class CommitteeParameters(ProtocolParameters):
         description="Leaders take turns evenly; false: each leads for as many turns in a row as it has seats. "
         "A new genesis or term with a weight above 1 gets true.",
     )
+    renewal: str = Field(
+        "", description="The codes of validators that have lost their voting record; `validators renew` sets it."
+    )
 
     @field_validator("weights")
     @classmethod

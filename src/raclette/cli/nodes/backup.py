@@ -39,8 +39,8 @@ from raclette.store.row_file import RowReader
 
 FORGOTTEN = (
     "A backup has no votes, peers or pending transactions. A validator that has voted with this key has forgotten how, "
-    "as with an empty disk, and counts as one of the tolerated faults: set active = false in node.toml until blocks "
-    "made after its last vote are final, or replace its key. See `raclette docs backup-and-upgrade`."
+    "and does not sign. Start the node: `raclette status` then names the command that gives it its vote back. "
+    "See `raclette docs backup-and-upgrade`."
 )
 
 

@@ -211,7 +211,8 @@ class RemoteNode(LocalNode):
         await self._there("CONT")
 
     async def wipe(self) -> None:
-        await self.word(f"rm -rf {self._home}/db")
+        program = remote_program(self._host.raclette)
+        await self.word(f"cd {self._home} && rm -rf db && export {_PATH} && {program} db sign-again . --yes")
 
     def cpu_seconds(self, *, alone: bool = False) -> float | None:
         """Return None: remote CPU time is not measured."""

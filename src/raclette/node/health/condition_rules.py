@@ -113,6 +113,22 @@ def _help_permission(facts: Facts) -> str | None:
     return "Ask for the permission that the reason names (raclette docs permissions); the node keeps dialling."
 
 
+def _lost_record(facts: Facts, past: FactHistory) -> str | None:
+    return "its database lacks the votes that its key may have cast, so it does not sign" if facts.salt else None
+
+
+def _help_renew(facts: Facts) -> str | None:
+    """Return the advice for a lost voting record where the other validators can renew the seat."""
+    if facts.role == "newcomer":
+        return "If its key has never been a validator's, stop it and run `raclette db sign-again data`."
+    if not facts.can_renew:
+        return None
+    return (
+        f"A quorum of the validators runs `raclette validators renew {facts.salt} --config node.toml`. "
+        "If no quorum has kept its database, see `raclette docs backup-and-upgrade#restore-all-nodes`."
+    )
+
+
 def _no_quorum(facts: Facts, past: FactHistory) -> str | None:
     # An isolated node cannot know the state of the others.
     if facts.reach < facts.quorum and (past.stands or not _is_alone(facts)):
@@ -327,6 +343,12 @@ RULES = (
         "Ask the other operators whether they have reset; if so, apply their file: `raclette validators reset --file`.",
     ),
     Rule(
+        "lost-record",
+        _lost_record,
+        "Let it catch up, stop it, and run `raclette db sign-again data`, which shows the risk and asks.",
+        advise=_help_renew,
+    ),
+    Rule(
         "no-quorum",
         _no_quorum,
         "Start the validators (or miners, where these elect) that are down, and see that they reach each other.",
@@ -344,7 +366,7 @@ RULES = (
     Rule(
         "lost-blocks",
         _lost_blocks,
-        "If it has a vote, do not let it vote before it has caught up: it may have voted on these blocks already.",
+        "Wait while it fetches them. If a validator's database is an old copy, stop it and restore a backup instead.",
     ),
     Rule(
         "forked",

@@ -21,14 +21,17 @@ def facts_of(node: "Node") -> Facts:
     mines_slowly, is_forked = words.get("current") is False, words.get("forked") is True
     words = words.get("inner") or words  # of an engine inside another, the inner one votes
     voters = engine.validators() if engine.needs_certificate else ()
-    has_vote = me in voters and node.config.active
+    has_vote = me in voters and node.config.active and not node.record.salt
     weights, alone = _weights(words)
     handler = node.terms
     term = None if handler is None else handler.engine.terms.current
     seats = {voter: weights.get(voter, alone) for voter in voters} if term is None else term.record.seats
     role = "" if handler is None else _role(handler.engine, me, node.out.now)
     is_excused = role in ("newcomer", "removed") or (role == "follower" and node.config.joined)
-    may_vote = bool(voters) and not is_excused
+    seals = find_protocol(node.config.genesis.protocol).seals
+    would_sign = node.config.active and (me in voters or role == "newcomer" or seals or not voters)
+    salt = node.record.salt if would_sign else ""
+    may_vote = bool(voters) and not is_excused and not salt
     return Facts(
         height=node.chain.head.number,
         final=node.chain.finalized.number,
@@ -42,7 +45,7 @@ def facts_of(node: "Node") -> Facts:
         draws="replica" not in words,
         has_vote=has_vote,
         # With drawn committees, having no seat at present is no problem.
-        wants_vote=node.config.active and may_vote and not find_protocol(node.config.genesis.protocol).seals,
+        wants_vote=node.config.active and may_vote and not seals,
         votes_cast=node.votes_cast,
         stands_aside=words.get("active") is False,
         mines_slowly=mines_slowly,
@@ -55,6 +58,8 @@ def facts_of(node: "Node") -> Facts:
         linked=frozenset(links.among(voters)),
         term=None if term is None else term.number,
         role=role,
+        salt=salt,
+        can_renew=term is not None and term.committee.seats - seats.get(me, 0) >= term.committee.quorum,
         stopped="" if term is None else term.problem,
         peers_ahead=frozenset() if handler is None else handler.peers_ahead(node.chain.finalized.number),
     )

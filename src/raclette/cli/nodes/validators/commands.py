@@ -1,4 +1,4 @@
-"""Commands `raclette validators`, and its `add`, `remove`, `replace`, `change`, `approve`, `withdraw` and `reset`.
+"""Command `raclette validators` and its subcommands.
 
 The other modules are imported by the commands: help needs none of them.
 """
@@ -136,6 +136,31 @@ def change(
         raise ConfigError("nothing to change; accepted: --add, --remove, --replace, --set or --rules")
     pairs = [(parse_id(old), parse_id(new)) for old, _, new in (pair.partition("=") for pair in replace or ())]
     wanted = Change(parse_seats(add or ()), [*map(parse_id, remove or ())], pairs, parse_settings(put or ()), rules)
+    Signing(config, rpc, yes, wait, json).change(wanted)
+
+
+@examples(f"raclette validators renew r{'c3' * 16} --config node.toml --wait")
+@one_line_errors
+def renew(
+    codes: Annotated[
+        list[str],
+        typer.Argument(metavar="CODE...", help="From `raclette status` at each node that has lost its record."),
+    ],
+    config: Config = None,
+    rpc: Rpc = None,
+    yes: Yes = False,
+    wait: Wait = False,
+    json: bool = Json,
+) -> None:
+    """Approve a new term with the same validators, in which one that has lost its voting record signs again.
+
+    It takes effect once a quorum of the validators has run the same command. A chain's first renewal exits with
+    code 5 unless all validators are linked and know renewals. See `raclette docs backup-and-upgrade`.
+    """
+    from raclette.cli.nodes.validators.changes import Change, parse_renewal
+    from raclette.cli.nodes.validators.signing import Signing
+
+    wanted = Change(parameters={"renewal": parse_renewal(codes)})
     Signing(config, rpc, yes, wait, json).change(wanted)
 
 

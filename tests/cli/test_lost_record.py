@@ -1,0 +1,129 @@
+"""Tests of what an operator does after a validator has lost its database: `validators renew` and `db sign-again`."""
+
+import re
+import shutil
+from unittest.mock import patch
+
+import pytest
+from waiting import eventually
+
+from cli.consortium import Consortium, founded
+from raclette.live.transport import tls_transport
+
+pytestmark = pytest.mark.slow
+CODE = "r" + "c3" * 16
+
+
+def data_of(net, index):
+    return net.settings(index).node.data_dir
+
+
+def advice_at(net, index):
+    """Wait until the node reports its lost record; return the advice."""
+
+    def found():
+        return [one.helps for one in net.running[index].host.watch.conditions.standing if one.name == "lost-record"]
+
+    eventually(found, "the state lost-record")
+    return found()[0]
+
+
+def lose(net, index, how):
+    """Stop the node, and take its database in one of the ways of an operator."""
+    data, backup = data_of(net, index), str(net.folder / "chain.backup")
+    eventually((data / "past.json").exists, "the folder's metadata")
+    net.stop(index)
+    assert net.shell("db", "backup", str(data), backup).code == 0
+    shutil.rmtree(data / "db")
+    if how == "power cut":
+        (data / "past.json").write_text("")
+    if how in ("new machine", "restore"):
+        (data / "past.json").unlink()
+    if how == "restore":
+        assert net.shell("db", "restore", backup, str(data)).code == 0
+
+
+@pytest.mark.parametrize("how", ["restore", "wipe", "power cut", "new machine"])
+def test_status_names_the_command_that_renews_the_seat(tmp_path, shell, how):
+    with founded(tmp_path, shell, 3) as net:
+        net.stop(1)
+        net.pay()
+        net.start(1)
+        net.level()
+        lose(net, 2, how)
+        net.start(2)
+        words = re.search(r"`raclette validators (renew \w+) --config node.toml`", advice_at(net, 2))[1].split()
+        assert words[1] in shell("status", "--rpc", net.url(2)).out
+        for index in range(2):
+            net.linked(index, 2)
+        assert "verifying wallets before release 0.14 stop" in net.agree([0, 1], *words)[0].out
+        net.await_term(1)
+        assert "already in effect" in net.agree([2], *words)[0].out
+        net.stop(1)
+        net.pay()
+
+
+def test_renewal_is_refused_unless_all_validators_are_known_to_understand_it(tmp_path, shell):
+    with founded(tmp_path, shell, 3) as net:
+        assert "is no code of a renewal" in net.run(0, "renew", net.id(2), "--yes").err
+        net.stop(2)
+        net.linked(0, 1)
+        absent = net.run(0, "renew", CODE, "--yes")
+        assert (absent.code, f"no link to {net.id(2)}" in absent.err) == (5, True)
+        with patch.object(tls_transport, "software", lambda: "0.13.1+00000000"):
+            net.start(2)
+        net.linked(0, 2)
+        for words in (("renew", CODE), ("change", "--set", f"renewal={CODE}")):
+            old = net.run(0, *words, "--yes")
+            assert (old.code, "0.13.1" in old.err, "validators replace" in old.err) == (5, True, True)
+        assert net.run(0, "--json").json["proposals"] == []
+
+
+def test_sign_again_shows_the_risk_and_asks(tmp_path, shell):
+    with founded(tmp_path, shell, 1) as net:
+        words = "db", "sign-again", str(data_of(net, 0))
+        net.pay()
+        final = net.running[0].node.chain.finalized
+        lose(net, 0, "restore")
+        for typed in ("n\n", ""):
+            declined = shell(*words, typed=typed)
+            assert (declined.code, f"1:0x{final.hash.hex()}" in declined.out, "fork" in declined.out) == (1, True, True)
+        net.start(0)
+        assert "`raclette db sign-again data`" in advice_at(net, 0)
+        assert shell(*words, "--yes").code == 3
+        net.stop(0)
+        assert shell(*words, "--json", typed="y\n").json["status"] == "changed"
+        assert shell(*words, "--json").json["status"] == "already"
+        net.start(0)
+        net.pay()
+
+
+@pytest.mark.parametrize("protocol", ["senate", "ballot", "hybrid", "nakamoto"])
+def test_every_protocol_that_votes_waits_for_sign_again_after_a_wipe(tmp_path, shell, protocol):
+    net = Consortium(tmp_path, shell, 4, protocol=protocol)
+    try:
+        net.start(0)
+        lose(net, 0, "wipe")
+        if protocol != "nakamoto":
+            net.start(0)
+            assert "db sign-again" in advice_at(net, 0)
+            assert net.running[0].node.votes_cast == 0
+            net.stop(0)
+        status = shell("db", "sign-again", str(data_of(net, 0)), "--yes", "--json").json["status"]
+        assert status == ("already" if protocol == "nakamoto" else "changed")
+        net.start(0)
+        assert not net.running[0].node.record.salt
+    finally:
+        net.close()
+
+
+def test_restored_follower_reports_the_loss_only_once_it_is_proposed(tmp_path, shell):
+    with founded(tmp_path, shell, 1) as net:
+        new = net.join()
+        net.start(new)
+        lose(net, new, "restore")
+        net.start(new)
+        eventually(lambda: net.running[new].host.watch.conditions.word == "level", "a healthy follower")
+        net.agree([0], "add", net.id(new))
+        assert "db sign-again" in advice_at(net, new)
+        assert f"no approval of {net.id(new)}" in net.run(0).out
