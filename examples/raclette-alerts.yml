@@ -75,7 +75,7 @@ groups:
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.instance }} has no peers"
+          summary: "{{ $labels.instance }} has no peers, or none that brings it blocks"
           description: "See `raclette docs troubleshooting#health-states`."
       - alert: RacletteResetMissing
         expr: raclette_condition{name="reset-missing"} == 1

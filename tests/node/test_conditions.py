@@ -17,6 +17,7 @@ HEALTHY = Facts(
     heard=True,
     peers=3,
     peers_expected=3,
+    linked=frozenset(IDS[1:]),
     disk_free=50 * GIBIBYTE,
     disk_size=100 * GIBIBYTE,
 )
@@ -302,3 +303,22 @@ def test_node_with_a_final_block_beside_the_proved_chain_is_forked_not_behind() 
 def test_not_voting_advises_to_enroll_where_stake_votes() -> None:
     life = Life(replace(VOTER, has_vote=False, reach=0, quorum=0, draws=True)).wait(5)
     assert life.conditions.standing[0].helps.startswith("Let an account vote through it: `raclette node enroll")
+
+
+FOLLOWER = replace(HEALTHY, voters=IDS, linked=frozenset())
+
+
+@pytest.mark.parametrize("due", ["is_block_due", "waits"])
+def test_follower_without_a_validator_is_isolated_while_a_block_is_overdue(due: str) -> None:
+    life = Life(FOLLOWER).wait(600).wait(15, **{due: True})
+    assert life.said == []
+    life.wait(10)
+    assert (life.word, life.conditions.is_ready) == ("isolated", False)
+    for height in range(101, 110):  # another follower relays blocks
+        life.wait(5, height=height, final=height, highest=height)
+    assert life.said == ["+isolated", "-isolated"]
+
+
+@pytest.mark.parametrize("contact", [{"linked": frozenset(IDS[:1])}, {"has_seat": True}, {"voters": ()}])
+def test_overdue_block_isolates_only_a_follower_without_a_validator(contact: dict) -> None:
+    assert Life(FOLLOWER).wait(60, is_block_due=True, **contact).conditions.is_ready

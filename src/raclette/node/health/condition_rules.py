@@ -99,8 +99,19 @@ def _other_version(facts: Facts, past: FactHistory) -> str | None:
     return _differs(facts, _OTHER_VERSION)
 
 
+def _cut_off(facts: Facts, past: FactHistory) -> str | None:
+    """Report a follower whose peers bring no blocks. Without a link to a validator it cannot know that none is made."""
+    if not facts.voters or facts.has_seat or facts.linked or past.overdue < RESTART:
+        return None
+    if any(names_cause(facts, past) for names_cause in (_too_far_behind, _upgrade_needed, _untrusted)):
+        return None
+    return f"no link to a validator, and block {facts.height + 1:,} is overdue by {past.overdue // SECOND} s"
+
+
 def _isolated(facts: Facts, past: FactHistory) -> str | None:
-    if not _is_alone(facts) or _differs(facts, _OTHER_CHAIN + _OTHER_VERSION):
+    if not _is_alone(facts):
+        return _cut_off(facts, past)
+    if _differs(facts, _OTHER_CHAIN + _OTHER_VERSION):
         return None
     why = f": {'; '.join(facts.refusals)}" if facts.refusals else ""
     return f"no link to any of {_count(facts.peers_expected, 'peer')}{why}"

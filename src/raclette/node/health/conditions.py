@@ -75,6 +75,8 @@ class Facts:
     tracker: str | None = None
     # Does a transaction wait that the next block could contain? Only where blocks are voted on.
     waits: bool = False
+    # Whether an empty block is due on the head: the chain has an idle interval, or its ledger awaits a block.
+    is_block_due: bool = False
     # Node ids of the validators (with `draws`, a committee is drawn for each block); whether this node is one, and
     # should be; votes it has sent.
     voters: tuple[bytes, ...] = ()
@@ -82,7 +84,8 @@ class Facts:
     has_vote: bool = False
     wants_vote: bool = False
     votes_cast: int = 0
-    # The seats of each validator, and which validators are linked.
+    # Whether this node has a seat, active or not; the seats of each validator; and which validators are linked.
+    has_seat: bool = False
     seats: Mapping[bytes, int] = field(default_factory=dict)
     linked: frozenset[bytes] = frozenset()
     # Where validators change by approvals: the term, one of `ROLES`, what to install if the node cannot follow the
@@ -125,7 +128,7 @@ class FactHistory(NamedTuple):
 
     `then`: facts of MEMORY ago, or the oldest (`is_long` is then false). `was_level`: the node was in sync once.
     `voted`: facts at its last vote; `unvoted`: evaluations since that saw new final blocks. `stands`: the rule is
-    active.
+    active. `overdue`: for how long a block has been due, or a transaction has waited, on the same head.
     """
 
     then: Facts
@@ -135,6 +138,7 @@ class FactHistory(NamedTuple):
     voted: Facts
     unvoted: int
     stands: bool
+    overdue: int = 0
 
 
 @dataclass(frozen=True, slots=True)
@@ -202,6 +206,7 @@ class Conditions:
         self._was_level = False
         self._voted = Facts()
         self._unvoted = 0
+        self._overdue = 0
 
     @property
     def names(self) -> tuple[str, ...]:
@@ -232,7 +237,7 @@ class Conditions:
         changes: list[Change] = []
         for rule, watched in self._rules:
             stands = watched.condition is not None
-            past = FactHistory(then, is_long, first, self._was_level, self._voted, self._unvoted, stands)
+            past = FactHistory(then, is_long, first, self._was_level, self._voted, self._unvoted, stands, self._overdue)
             told = rule.tell(facts, past)
             begins_after = 0 if rule.at_first and not self._was_level else rule.begins_after
             patience = begins_after if watched.condition is None else rule.ends_after
@@ -254,6 +259,8 @@ class Conditions:
             self._voted, self._unvoted = facts, 0
         elif facts.final > before.final:
             self._unvoted += 1
+        is_overdue = (facts.is_block_due or facts.waits) and facts.height == before.height
+        self._overdue = self._overdue + passed if is_overdue else 0
         self._time += passed
         self._first = self._first or facts
         self._facts.append((self._time, facts))
