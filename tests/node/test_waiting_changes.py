@@ -60,7 +60,6 @@ def test_sign_of_life_counts_once_and_only_if_recent() -> None:
     here.add(signs, 1_000)
     here.add(signs, 1_005)
     assert [bool(here.shortfall(record, now)) for now in (1_005, 1_006)] == [False, True]
-    assert [bool(here.shortfall(record, now, to_vote=True)) for now in (1_025, 1_026)] == [False, True]
 
 
 def test_signs_of_life_are_no_approvals_and_name_no_term_for_earlier_releases() -> None:
@@ -100,45 +99,20 @@ def test_withdrawal_that_was_dated_ahead_leaves_no_empty_proposal() -> None:
     assert (len(book.proposals(100)), book.proposals(200)) == (1, [])
 
 
-def test_withdrawal_stops_proposals_at_once_and_votes_after_the_margin() -> None:
+def test_withdrawal_stops_proposals_but_no_votes() -> None:
     cluster = TermCluster("pbft", 1, 1).start()
     book, record, signer = ApprovalBook(cluster.term(0)), cluster.record([0]), cluster.signers[0]
     book.add(approve(record, signer, 100), 100)
     book.add(withdraw(record, signer, 101), 200)
-    assert book.approved(200) == []
-    assert [book.approved(200 + MARGIN_S + late, to_vote=True) for late in (-1, 0)] == [[record.hash], []]
-
-
-def test_second_withdrawal_does_not_suspend_the_first() -> None:
-    cluster = TermCluster("pbft", 1, 1).start()
-    book, signer = ApprovalBook(cluster.term(0)), cluster.signers[0]
-    first, second = cluster.record([0]), cluster.record({0: 2})
-    book.add(approve(first, signer, 100), 100)
-    book.add(withdraw(first, signer, 101), 101)
-    book.add(approve(second, signer, 200), 200)
-    for now in (201, 202):
-        book.add(withdraw(second, signer, now), now)
-        assert book.approved(now, to_vote=True) == [second.hash]
-
-
-def test_each_withdrawal_reaches_voters_after_its_own_margin() -> None:
-    cluster = TermCluster("pbft", 1, 1).start()
-    book, signer = ApprovalBook(cluster.term(0)), cluster.signers[0]
-    first, second = cluster.record([0]), cluster.record({0: 2})
-    book.add(approve(first, signer, 100), 100)
-    book.add(withdraw(first, signer, 101), 101)
-    book.add(approve(second, signer, 102), 102)
-    for now in range(110, 200):
-        book.add(withdraw(second, signer, now), now)
-        expected = [record.hash for record, got in ((first, 101), (second, 110)) if now < got + MARGIN_S]
-        assert book.approved(now, to_vote=True) == sorted(expected)
-    assert len(book._arrivals[signer.public_key]) == MARGIN_S + 1
+    assert book.approved(200) == book.due(200) == []
+    assert [book.approved(100 + LIFETIME_S + late, to_vote=True) for late in (-1, 0)] == [[record.hash], []]
 
 
 @pytest.mark.parametrize(("ahead", "is_kept"), [(DRIFT_S, True), (DRIFT_S + 1, False), (3_600, False)])
 def test_approval_that_is_dated_ahead_does_not_outlast_a_withdrawal(ahead: int, is_kept: bool) -> None:
-    cluster = TermCluster("pbft", 1, 1).start()
+    cluster = TermCluster("pbft", 2, 2).start()
     book, record, signer = ApprovalBook(cluster.term(0)), cluster.record([0]), cluster.signers[0]
+    book.add(approve(record, cluster.signers[1], 100), 100)
     book.add(approve(record, signer, 100 + ahead), 100)
     book.add(withdraw(record, signer, 101), 101)
     assert book.approved(100 + ahead) == [record.hash] * is_kept
@@ -155,7 +129,7 @@ def test_backdated_withdrawal_is_passed_on_while_there_are_complete_approvals() 
 
 
 @pytest.mark.slow
-def test_leader_proposes_no_border_on_an_approval_that_voters_rank_below_a_withdrawal() -> None:
+def test_leader_proposes_no_border_on_an_approval_that_ranks_below_a_withdrawal() -> None:
     cluster = TermCluster("pbft", 2, 2).start().run(100)
     record, liar = cluster.record([0]), cluster.signers[1]
     cluster.hand_in(0, withdraw(record, liar, cluster.now // SECOND))

@@ -315,7 +315,7 @@ class MysticetiEngine(Replica):
         if not self.pace.allows(round):
             return
         raws = contents.transactions(self, round)
-        # MYS-36: a replica that holds the approvals of a validator change marks its vertices.
+        # MYS-36: a replica at which a border is due marks its vertices.
         mark = self.frame.mark(self.final, self.now)
         header = Header(
             parent_hash=ZERO_HASH,

@@ -11,6 +11,8 @@ from raclette.protocols.terms.record import LIFETIME_S, MARGIN_S, Approval, Appr
 DRIFT_S = 60
 # Records with unusable parameters that are remembered: any peer can replay them, and the check is expensive.
 UNUSABLE_MAX = 128
+# Ranks of complete approvals; each implies those before. They are unexpired, not withdrawn, and fit for a proposal.
+_UNEXPIRED, _STANDING, _DUE = 1, 2, 3
 
 
 class Proposal(NamedTuple):
@@ -45,16 +47,14 @@ class ApprovalBook:
         self.term = term
         self.complete: dict[bytes, Approvals] = {}
         self.withdrawals: dict[bytes, Approvals] = {}
-        # Each validator's withdrawals by the second in which this node got them, from the one that voters heed on.
-        self._arrivals: dict[bytes, dict[int, Approvals]] = {}
         self.version = 0
         # The latest approval of each validator, also if it has expired: an earlier one must not come back.
         self._latest: dict[bytes, tuple[TermRecord, Approval]] = {}
         # Record hash -> approvals of its newcomers, for records that are in `_latest`.
         self._joining: dict[bytes, dict[bytes, Approval]] = {}
         self._unusable: deque[bytes] = deque(maxlen=UNUSABLE_MAX)
-        # The last answers of `approved`, after their version and time: an instance asks at every event.
-        self._approved: dict[bool, tuple[int, int, list[bytes]]] = dict.fromkeys((False, True), (0, 0, []))
+        # The ranks of `complete`, after their version and time: an instance asks at every event.
+        self._ranks: tuple[int, int, dict[bytes, int]] = 0, 0, {}
 
     def check(self, approvals: Approvals, now: int) -> None:
         """Raise Refused, with the reason, unless `add` would keep each of these approvals. Ignores signatures."""
@@ -89,10 +89,17 @@ class ApprovalBook:
                 raise Refused("approval-parameters", str(error)) from None
 
     def add(self, approvals: Approvals, now: int) -> Approvals | None:
-        """As `keep`, but ignore a validator's approval that is dated ahead: it would outlast a withdrawal (TERM-12)."""
+        """As `keep`, but ignore a validator's approval that is dated ahead: it would outlast a withdrawal (TERM-12).
+
+        A complete message is kept whatever its dates, since a leader may propose its border (TERM-21).
+        """
+        return self.keep(approvals if self._suffice(approvals) else self._timely(approvals, now), now)
+
+    def _timely(self, approvals: Approvals, now: int) -> Approvals:
+        """Return the message without the validators' approvals that are dated ahead."""
         early = {one for one in approvals.signed if _is_early(one, now) and not one.is_withdrawal}
         timely = (one for one in approvals.signed if one not in early or one.signer not in self.term.committee.numbers)
-        return self.keep(Approvals(approvals.record, tuple(timely)), now)
+        return Approvals(approvals.record, tuple(timely))
 
     def keep(self, approvals: Approvals, now: int) -> Approvals | None:
         """Record verified approvals. Return the record's complete approvals if they are new, else None."""
@@ -123,17 +130,7 @@ class ApprovalBook:
             self.version += 1
         if approval.is_withdrawal and (known is None or _outranks(approval, known.signed[0], now)):
             self.withdrawals[signer] = Approvals(record, (approval,))
-            self._note_arrival(signer, now)
             self.version += 1
-
-    def _note_arrival(self, signer: bytes, now: int) -> None:
-        arrivals = self._arrivals.setdefault(signer, {})
-        for second in (*self._past_margin(signer, now)[:-1], now):
-            arrivals.pop(second, None)
-        arrivals[now] = self.withdrawals[signer]
-
-    def _past_margin(self, signer: bytes, now: int) -> list[int]:
-        return [second for second in self._arrivals.get(signer, ()) if abs(now - second) >= MARGIN_S]
 
     def _is_usable(self, approvals: Approvals) -> bool:
         """Return whether a validator backs the record, and the protocol accepts its parameters (TERM-13)."""
@@ -152,20 +149,13 @@ class ApprovalBook:
         known = self._latest.get(approval.signer)
         return known is None or _outranks(approval, known[1], now)
 
-    def _heeded(self, signer: bytes, now: int, *, to_vote: bool) -> Approvals | None:
-        """TERM-19: voters heed a withdrawal `MARGIN_S` later than leaders, so that its signer cannot waste turns."""
-        if not to_vote:
-            return self.withdrawals.get(signer)
-        seconds = self._past_margin(signer, now)
-        return self._arrivals[signer][seconds[-1]] if seconds else None
-
-    def _is_withdrawn(self, approval: Approval, now: int, *, to_vote: bool) -> bool:
-        known = self._heeded(approval.signer, now, to_vote=to_vote)
+    def _is_withdrawn(self, approval: Approval, now: int) -> bool:
+        known = self.withdrawals.get(approval.signer)
         return known is not None and _outranks(known.signed[0], approval, now)
 
-    def _counting(self, approvals: Approvals, now: int, *, to_vote: bool = False) -> Approvals:
+    def _counting(self, approvals: Approvals, now: int) -> Approvals:
         """Return the approvals that have neither expired nor been withdrawn."""
-        kept = (one for one in approvals.unexpired(now).signed if not self._is_withdrawn(one, now, to_vote=to_vote))
+        kept = (one for one in approvals.unexpired(now).signed if not self._is_withdrawn(one, now))
         return Approvals(approvals.record, tuple(kept))
 
     def _complete(self, approvals: Approvals, now: int) -> Approvals | None:
@@ -180,9 +170,13 @@ class ApprovalBook:
         return approvals
 
     def _rank(self, approvals: Approvals, now: int) -> int:
-        """Return 2 if the approvals allow proposing a border, 1 if only voting for it, else 0."""
-        may_vote = self._suffice(self._counting(approvals, now, to_vote=True))
-        return may_vote + self._suffice(self._counting(approvals, now + MARGIN_S))
+        """Return the highest rank that the approvals have now, or 0 if they have expired."""
+        standing = self._counting(approvals, now)
+        return sum(map(self._suffice, (approvals.unexpired(now), standing, self._proposable(standing, now))))
+
+    def _proposable(self, approvals: Approvals, now: int) -> Approvals:
+        """Return the approvals that are not dated ahead and outlast the margin (TERM-20)."""
+        return self._timely(approvals, now).unexpired(now + MARGIN_S)
 
     def _suffice(self, approvals: Approvals) -> bool:
         return not self.term.shortfall(approvals.record, approvals.signers)
@@ -191,13 +185,26 @@ class ApprovalBook:
         backing = [approval for known, approval in self._latest.values() if known.hash == record.hash]
         return Approvals(record, tuple(sorted([*backing, *self._joining.get(record.hash, {}).values()])))
 
+    def _ranked(self, least: int, now: int) -> list[bytes]:
+        if self._ranks[:2] != (self.version, now):
+            self._ranks = self.version, now, {key: self._rank(self.complete[key], now) for key in sorted(self.complete)}
+        return [key for key, rank in self._ranks[2].items() if rank >= least]
+
     def approved(self, now: int, *, to_vote: bool = False) -> list[bytes]:
-        """Return the hashes of the records whose approvals still suffice, ascending (TERM-20, TERM-21)."""
-        if self._approved[to_vote][:2] != (self.version, now):
-            counting = (self._counting(approvals, now, to_vote=to_vote) for approvals in self.complete.values())
-            found = [approvals.record.hash for approvals in counting if self._suffice(approvals)]
-            self._approved[to_vote] = self.version, now, sorted(found)
-        return list(self._approved[to_vote][2])
+        """Return the hashes of the records whose approvals suffice, ascending. Voters ignore withdrawals (TERM-21)."""
+        return self._ranked(_UNEXPIRED if to_vote else _STANDING, now)
+
+    def due(self, now: int) -> list[bytes]:
+        """Return the hashes of the records whose approvals let a leader propose the border, ascending (TERM-20)."""
+        return self._ranked(_DUE, now)
+
+    def misdated(self, approvals: Approvals, now: int) -> str:
+        """Return which of these complete approvals are dated ahead; empty if the others suffice."""
+        timely = self._timely(approvals, now)
+        if self._suffice(timely):
+            return ""
+        signers = ", ".join("0x" + signer.hex() for signer in sorted(approvals.signers - timely.signers))
+        return f"the approval of {signers} is dated ahead of this node's clock; correct the clocks and approve again"
 
     def proposals(self, now: int) -> list[Proposal]:
         """Return the records that have an unexpired approval of a validator, ordered by hash."""

@@ -25,7 +25,7 @@ from raclette.protocols import Protocol
 from raclette.protocols.blocks import import_block
 from raclette.protocols.records import read_records
 from raclette.protocols.terms.approvals import ApprovalBook, Proposal
-from raclette.protocols.terms.frame import ENDED, Unapproved
+from raclette.protocols.terms.frame import ENDED, BorderAttempts, Unapproved
 from raclette.protocols.terms.history import (
     LABEL,
     BorderProof,
@@ -142,6 +142,7 @@ class TermsEngine:
         """Make the last of `terms` the current one. Its instance starts with the next event."""
         self.terms, self.book = terms, ApprovalBook(terms.current)
         self._presence = Presence(terms.current, self._is_in_reach)
+        self.attempts = BorderAttempts(self._chain)
         self._saved: set[bytes] = set()
         self._greeted: set[bytes] = set()
         # When the term was entered, and when each validator of an earlier one was last answered with a handover.
@@ -163,21 +164,24 @@ class TermsEngine:
             return self.terms.all[0].judge
         if term.number and self._frame_of is not None:
             setup = setup._replace(frame=self._frame_of(term.record.parameters))
-        self.instance = Instance(term, setup, self._approved, self._reset_blocks)
+        self.instance = Instance(term, setup, self._approved, self._reset_blocks, self._on_border_built)
         return self.instance.engine
 
     def _seconds(self, now: int) -> int:
         return time_of_day(self._chain, now) // SECOND
 
-    def _approved(self, after_s: int) -> list[bytes]:
-        """Return the records whose border this node may vote for, or with a margin `after_s` may propose."""
+    def _approved(self, to_propose: bool) -> list[bytes]:
+        """Return the records whose border this node may propose (TERM-20), or else vote for (TERM-21)."""
         if not self.book.complete:
             return []
-        now, to_vote = self._seconds(self._now), not after_s
-        # An approval that is dated ahead may count only after the margin, so leaders also ask what voters accept now.
-        lasting = self.book.approved(now + after_s, to_vote=to_vote)
-        records = (self.book.complete[key].record for key in self.book.approved(now, to_vote=True) if key in lasting)
-        return [record.hash for record in records if not self._presence.shortfall(record, now, to_vote=to_vote)]
+        now = self._seconds(self._now)
+        if not to_propose:
+            return self.book.approved(now, to_vote=True)
+        records = (self.book.complete[key].record for key in self.book.due(now) if self.attempts.allows(key, now))
+        return [record.hash for record in records if not self._presence.shortfall(record, now)]
+
+    def _on_border_built(self, border: Header) -> None:
+        self.attempts.add(border, self._seconds(self._now))
 
     def _is_in_reach(self, node_id: bytes) -> bool:
         return self._setup.active if node_id == self._setup.signer.public_key else self._is_linked(node_id)
@@ -242,9 +246,7 @@ class TermsEngine:
 
     def _on_approvals(self, approvals: Approvals, *, is_local: bool) -> None:
         version, withdrawals = self.book.version, dict(self.book.withdrawals)
-        # TERM-24: a certified border needs its approvals, whatever their dates.
-        is_decided = self.instance is not None and self.instance.decision is not None
-        complete = (self.book.keep if is_decided else self.book.add)(approvals, self._seconds(self._now))
+        complete = self.book.add(approvals, self._seconds(self._now))
         if self.book.version == version:
             return
         for signer, withdrawal in self.book.withdrawals.items():
@@ -490,8 +492,8 @@ class TermsEngine:
         """Return the open proposals for the next term, each with what it waits for. `now` is an event's time."""
         seconds = self._seconds(now)
         return [
-            Proposal(approvals, shortfall or self._presence.shortfall(approvals.record, seconds))
-            for approvals, shortfall in self.book.proposals(seconds)
+            Proposal(held, lacks or self.book.misdated(held, seconds) or self._presence.shortfall(held.record, seconds))
+            for held, lacks in self.book.proposals(seconds)
         ]
 
     def offers(self, now: int) -> list[Approvals]:

@@ -8,15 +8,45 @@ from raclette.chain.header import Header
 from raclette.engine.contract import ChainView, Draft
 from raclette.engine.nesting import ALONE, Frame, Mark
 from raclette.primitives.errors import InvalidHeader, NotYet
-from raclette.protocols.terms.record import BORDER, FILLER, MARGIN_S
+from raclette.protocols.terms.record import BORDER, FILLER
 
 ENDED = frozenset({BORDER, FILLER})
-# Maps seconds from now to the hashes of the records that are still approved then, the preferred first.
-Approved = Callable[[int], Sequence[bytes]]
+# Maps a purpose to the hashes of the records whose border is allowed for it, the preferred first.
+Approved = Callable[[bool], Sequence[bytes]]
+TO_VOTE, TO_PROPOSE = False, True
+# TERM-20: seconds before a leader proposes a record's border again. They double with each attempt.
+# After shorter pauses, failed turns follow each other until the timeouts of `pbft` and `simplex` are at their caps.
+RETRY_S, RETRY_MAX_S = 60, 480
 
 
 class Unapproved(NotYet):
     """A border whose record this node does not know to be approved."""
+
+
+class BorderAttempts:
+    """The back-off of a leader that has built a border: if the term goes on, that border has failed (TERM-20).
+
+    Times are seconds since 1970. `height` is that of the last border built, or 0.
+    """
+
+    def __init__(self, chain: ChainView) -> None:
+        self._chain = chain
+        self.height = 0
+        # Record hash -> the time of the last attempt, and the pause after it.
+        self._pauses: dict[bytes, tuple[int, int]] = {}
+
+    def add(self, border: Header, now: int) -> None:
+        """Record a border that this node has built."""
+        _, pause = self._pauses.get(border.mix_hash, (0, 0))
+        self._pauses[border.mix_hash] = now, min(2 * pause or RETRY_S, RETRY_MAX_S)
+        self.height = border.number
+
+    def allows(self, record_hash: bytes, now: int) -> bool:
+        """Return whether the record's pause is over, and no transaction waits for the height of the last border."""
+        since, pause = self._pauses.get(record_hash, (0, 0))
+        final = self._chain.finalized
+        # A pause alone may be shorter than a rotation of leaders. `abs`: the clock may be set back.
+        return abs(now - since) >= pause and not (final.number < self.height and self._chain.has_pending(final))
 
 
 class TermFrame:
@@ -35,7 +65,7 @@ class TermFrame:
         """Return the mark of a filler above a border, else of a border if a record is approved (TERM-20)."""
         if self.has_ended(parent):
             return Mark(border_below(parent), FILLER)
-        approved = self._approved(MARGIN_S)
+        approved = self._approved(TO_PROPOSE)
         return Mark(approved[0], BORDER) if approved else self._around.mark(parent, now)
 
     def check(self, header: Header, parent: Header, now: int) -> None:
@@ -49,7 +79,7 @@ class TermFrame:
 
     def _check_border(self, header: Header) -> None:
         """TERM-21: a validator votes for a border only while it holds the approvals."""
-        if header.mix_hash not in self._approved(0):
+        if header.mix_hash not in self._approved(TO_VOTE):
             raise Unapproved("not-yet", f"block {header.number} names a record that is not approved here")
 
     def _check_filler(self, header: Header, parent: Header) -> None:
@@ -64,7 +94,7 @@ class TermFrame:
 
     def wanted(self, parent: Header) -> bool:
         """Return whether a border is due on `parent`, even without transactions (TERM-20)."""
-        return bool(self._approved(MARGIN_S)) and not self.has_ended(parent)
+        return bool(self._approved(TO_PROPOSE)) and not self.has_ended(parent)
 
 
 def border_below(header: Header) -> bytes:
@@ -73,12 +103,21 @@ def border_below(header: Header) -> bytes:
 
 
 class TermView:
-    """The chain as a term's instance sees it. `unlabel` removes the term's label from a certificate."""
+    """The chain as a term's instance sees it. `unlabel` removes the term's label from a certificate.
+
+    `on_border` is called with each border that the instance builds.
+    """
 
     def __init__(
-        self, chain: ChainView, base: Header, domain: int, frame: TermFrame, unlabel: Callable[[bytes], bytes]
+        self,
+        chain: ChainView,
+        base: Header,
+        domain: int,
+        frame: TermFrame,
+        unlabel: Callable[[bytes], bytes],
+        on_border: Callable[[Header], None] = lambda _: None,
     ) -> None:
-        self._chain, self._frame, self._unlabel = chain, frame, unlabel
+        self._chain, self._frame, self._unlabel, self._on_border = chain, frame, unlabel, on_border
         self.chain_id, self.genesis = domain, base
         # Bound once: an engine calls them at most events.
         self.header, self.block = chain.header, chain.block
@@ -103,4 +142,7 @@ class TermView:
         return not self._frame.has_ended(parent) and self._chain.has_pending(parent)
 
     def build(self, parent: Header, draft: Draft) -> Block:
-        return self._chain.build(parent, draft._replace(transactions=()) if self._frame.has_ended(parent) else draft)
+        block = self._chain.build(parent, draft._replace(transactions=()) if self._frame.has_ended(parent) else draft)
+        if draft.nonce == BORDER:
+            self._on_border(block.header)
+        return block

@@ -1,6 +1,6 @@
 """The protocol's instance for one term: translates its events and effects, and stops it at the border."""
 
-from collections.abc import Container, Mapping
+from collections.abc import Callable, Container, Mapping
 from typing import NamedTuple, cast
 
 from raclette.chain.header import Header
@@ -50,7 +50,14 @@ def announces_end(message: Message) -> bool:
 class Instance:
     """One term's engine. It gets no event once it `is_stopped`. `keys` are those of its records in the store."""
 
-    def __init__(self, term: Term, setup: EngineSetup, approved: Approved, resets: Container[bytes]) -> None:
+    def __init__(
+        self,
+        term: Term,
+        setup: EngineSetup,
+        approved: Approved,
+        resets: Container[bytes],
+        on_border: Callable[[Header], None] = lambda _: None,
+    ) -> None:
         """Restore the engine from its part of the records. `resets` are the hashes of blocks at which it must stop."""
         self.term = term
         self._chain, self._resets = setup.chain, resets
@@ -59,7 +66,7 @@ class Instance:
         self._timers = f"{TIMERS}{term.number}/" if term.number else ""
         records = self._own(setup.records)
         self.keys = {self._prefix + key for key in records}
-        view = cast(ChainView, TermView(setup.chain, term.base, term.domain, self.frame, unlabelled))
+        view = cast(ChainView, TermView(setup.chain, term.base, term.domain, self.frame, unlabelled, on_border))
         setup = setup._replace(chain=view, records=records, frame=self.frame)
         if term.number:
             setup = setup._replace(parameters=term.record.parameters, archive=None)

@@ -7,9 +7,9 @@ from typing import ClassVar
 from raclette.primitives.signing import Claim, Signer, digest_of
 from raclette.protocols.terms.approvals import DRIFT_S
 from raclette.protocols.terms.history import Term, seats_of
-from raclette.protocols.terms.record import MARGIN_S, Approval, Approvals, TermRecord
+from raclette.protocols.terms.record import Approval, Approvals, TermRecord
 
-# Seconds for which a sign of life lets a leader propose the border. Voters accept it `MARGIN_S` longer.
+# Seconds for which a sign of life lets a leader propose the border.
 RECENT_S = 5
 
 
@@ -57,17 +57,17 @@ class Presence:
         """Return this node's new signature, with the recent ones of other nodes."""
         own, known = signer.public_key, self._signed.setdefault(record.hash, {})
         known[own], self._seen[own] = Approval(own, now, 0, signer.sign(_digest(record, now))), now
-        recent = (one for one in known.values() if self._runs(one.signer, now, RECENT_S))
+        recent = (one for one in known.values() if self._runs(one.signer, now))
         return SignsOfLife(record, tuple(sorted(recent)))
 
-    def _runs(self, node_id: bytes, now: int, age_max: int) -> bool:
+    def _runs(self, node_id: bytes, now: int) -> bool:
         seen = self._seen.get(node_id)
-        return self._is_linked(node_id) or (seen is not None and abs(now - seen) <= age_max)
+        return self._is_linked(node_id) or (seen is not None and abs(now - seen) <= RECENT_S)
 
-    def shortfall(self, record: TermRecord, now: int, *, to_vote: bool = False) -> str:
+    def shortfall(self, record: TermRecord, now: int) -> str:
         """Return which signs of life a border to the record lacks; empty if a quorum of its seats has shown one."""
-        committee, age_max = self._term.committee_of(record), RECENT_S + MARGIN_S * to_vote
-        silent = [node_id for node_id in record.validators if not self._runs(node_id, now, age_max)]
+        committee = self._term.committee_of(record)
+        silent = [node_id for node_id in record.validators if not self._runs(node_id, now)]
         seats = committee.seats - seats_of(committee, silent)
         if seats >= committee.quorum:
             return ""

@@ -9,7 +9,7 @@ from rich.console import Console
 
 from raclette.cli.output import console, readable
 from raclette.protocols.terms import TermRecord
-from raclette.protocols.terms.record import MARGIN_S, encode_parameters
+from raclette.protocols.terms.record import encode_parameters
 from raclette.wallet.terms import KnownNode, Standing
 
 Json = Mapping[str, Any]
@@ -17,8 +17,9 @@ Json = Mapping[str, Any]
 ID_DIGITS = 32
 INACTIVE = "node.active is false, so this node neither approves by itself nor votes; set it to true and restart it"
 UNDER_WAY = (
-    f"the approvals were complete, so a border may be under way: validators vote for one for another {MARGIN_S} s, "
-    "and earlier releases until the approvals expire, which can stall the chain; check with `raclette validators`"
+    "the approvals were complete, so a border may be under way, and a withdrawal cannot stop it; until they expire, "
+    "a leader that lacks the withdrawal, runs an earlier release or is Byzantine can still complete the change; "
+    "check with `raclette validators`"
 )
 SYNCING = "the node is still syncing, so later terms may exist; repeat the command when it has caught up"
 

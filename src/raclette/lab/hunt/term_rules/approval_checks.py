@@ -57,12 +57,13 @@ class ApprovalChecks:
 
     def received(self, effects: Sequence[Effect], approvals: Approvals, *, is_local: bool) -> None:
         """Check an event with approvals of a peer, or of a client."""
-        timely = self.model.timely(approvals, self.now)
-        record, is_new = approvals.record, self.model.keep(timely, self.now)
+        is_whole = self._term.suffice(approvals.record, approvals.signers)
+        taken = approvals if is_whole else self.model.timely(approvals, self.now)
+        record, is_new = approvals.record, self.model.keep(taken, self.now)
         if is_local and is_new:
             self._check_own(effects, approvals)
         self._check_newcomer(effects, approvals)
-        given = Approvals(record, tuple(one for one in timely.signed if one.expires))
+        given = Approvals(record, tuple(one for one in taken.signed if one.expires))
         is_complete = record in self._usable and self._term.suffice(record, given.signers)
         self._check_held(effects, [given if is_complete else self._unexpired(record)])
         self._check_state()
@@ -157,7 +158,7 @@ class ApprovalChecks:
     def _check_offers(self, offers: Sequence[Approvals]) -> None:
         """Check what the node passes on, that it will repeat that, and that withdrawals are on disk (TERM-19)."""
         bench, model, now = self._bench, self.model, self.now
-        latest = [withdrawal.approval for withdrawal in model.withdrawals.values()]
+        latest = model.withdrawals.values()
         due = {one for one in latest if model.held or now < one.issued + WEEK_S}
         bench.expect({one for offer in offers for one in offer.signed if not one.expires}, due, "offered withdrawals")
         for one in latest:
@@ -197,7 +198,8 @@ class ApprovalChecks:
         bench.expect({one.record: one.approvals.signers for one in proposals}, expected, "signers of proposals")
         for proposal in proposals:
             record = proposal.record
-            waits = not (term.suffice(record, listed[record]) and model.runs(record, now - RECENT_S))
+            timely = model.timely(proposal.approvals, now).signers
+            waits = not (term.suffice(record, timely) and model.runs(record, now - RECENT_S))
             bench.expect(bool(proposal.shortfall), waits, "whether a proposal is said to wait")
         faults = faults_of(sum(term.seats.values()), lies=term.lies)
         backed = (record for record, signers in listed.items() if weigh(term.seats, signers) > faults)
@@ -206,6 +208,8 @@ class ApprovalChecks:
         for record, border in self._borders.items():
             found = verdict(partial(frame.check, border, GENESIS, bench.now))
             bench.expect(found, ACCEPTED if model.may_vote(record, now) else POSTPONED, "a proposed border")
+        for header in bench.built:
+            model.built.setdefault(header.mix_hash, []).append(now)
         due = sorted(record.hash for record in model.held if model.may_propose(record, now))
         bench.expect(frame.mark(GENESIS, bench.now), Mark(due[0], BORDER) if due else UNMARKED, "its next block's mark")
         bench.expect(frame.wanted(GENESIS), bool(due), "whether it wants a block")

@@ -1,22 +1,15 @@
 """What a node knows of approvals, withdrawals and signs of life, by TERM-12 to TERM-21. Times are seconds."""
 
 from collections.abc import Callable, Collection, Iterable, Iterator
-from typing import NamedTuple
 
 from raclette.lab.hunt.term_rules.spec_terms import SpecTerm
 from raclette.protocols.terms.record import Approval, Approvals, TermRecord
 
-# From the specification: the tolerated clock error, the voters' margin, the age of a leader's signs of life, the
+# From the specification: the tolerated clock error, a leader's margin, the age of a leader's signs of life, the
 # lifetime of a newcomer's approval, and the time for which a withdrawal is passed on.
 AHEAD_S, MARGIN_S, RECENT_S, NEWCOMER_S, WEEK_S = 60, 20, 5, 300, 7 * 86_400
-
-
-class Withdrawal(NamedTuple):
-    """A validator's withdrawal, when the node got it, and the one that it had before."""
-
-    approval: Approval
-    got: int
-    earlier: "Withdrawal | None"
+# A leader's first and longest pause after a border.
+RETRY_S, RETRY_MAX_S = 60, 480
 
 
 def rank(approval: Approval, now: int) -> tuple[bool, int]:
@@ -33,10 +26,12 @@ class ApprovalModel:
     def __init__(self, term: SpecTerm, usable: Collection[TermRecord], is_linked: Callable[[bytes], bool]) -> None:
         self._term, self._usable, self._is_linked = term, usable, is_linked
         self.latest: dict[bytes, tuple[TermRecord, Approval]] = {}
-        self.withdrawals: dict[bytes, Withdrawal] = {}
+        self.withdrawals: dict[bytes, Approval] = {}
         self.held: dict[TermRecord, Approvals] = {}
         self.signs: dict[TermRecord, dict[bytes, Approval]] = {}
         self.seen: dict[bytes, int] = {}
+        # By record hash: when the node has built its borders.
+        self.built: dict[bytes, list[int]] = {}
         self._of_newcomers: dict[TermRecord, dict[bytes, Approval]] = {}
 
     def timely(self, approvals: Approvals, now: int) -> Approvals:
@@ -72,8 +67,8 @@ class ApprovalModel:
 
     def _keep_of_validator(self, record: TermRecord, one: Approval, now: int) -> bool:
         known = self.withdrawals.get(one.signer)
-        if not one.expires and (known is None or rank(one, now) > rank(known.approval, now)):
-            self.withdrawals[one.signer] = Withdrawal(one, now, known)
+        if not one.expires and (known is None or rank(one, now) > rank(known, now)):
+            self.withdrawals[one.signer] = one
         if is_later := self._is_later(one, now):
             self.latest[one.signer] = record, one
         return is_later
@@ -81,15 +76,9 @@ class ApprovalModel:
     def _is_later(self, one: Approval, now: int) -> bool:
         return one.signer not in self.latest or rank(one, now) > rank(self.latest[one.signer][1], now)
 
-    def _heeded(self, signer: bytes, now: int, *, is_voter: bool) -> Approval | None:
-        known = self.withdrawals.get(signer)
-        while known is not None and is_voter and now < known.got + MARGIN_S:
-            known = known.earlier
-        return None if known is None else known.approval
-
-    def counting(self, signed: Iterable[Approval], now: int, *, is_voter: bool = False) -> set[bytes]:
+    def counting(self, signed: Iterable[Approval], now: int) -> set[bytes]:
         """Return the signers whose approvals have neither expired nor been withdrawn."""
-        pairs = ((one, self._heeded(one.signer, now, is_voter=is_voter)) for one in signed if now < one.expires)
+        pairs = ((one, self.withdrawals.get(one.signer)) for one in signed if now < one.expires)
         return {one.signer for one, heeded in pairs if heeded is None or rank(heeded, now) <= rank(one, now)}
 
     def kept(self, record: TermRecord) -> list[Approval]:
@@ -97,13 +86,20 @@ class ApprovalModel:
         of_validators = (one for named, one in self.latest.values() if named == record)
         return [*of_validators, *self._of_newcomers.get(record, {}).values()]
 
-    def allow(self, approvals: Approvals, now: int, *, is_voter: bool = False) -> bool:
+    def allow(self, approvals: Approvals, now: int) -> bool:
         """Return whether those of the approvals that count are complete."""
-        return self._term.suffice(approvals.record, self.counting(approvals.signed, now, is_voter=is_voter))
+        return self._term.suffice(approvals.record, self.counting(approvals.signed, now))
 
     def worth(self, approvals: Approvals, now: int) -> int:
-        """Return for how many of voter and leader the approvals suffice."""
-        return self.allow(approvals, now, is_voter=True) + self.allow(approvals, now + MARGIN_S)
+        """Return for how many of voting, listing and proposing the approvals suffice."""
+        return self._last(approvals, now) + self.allow(approvals, now) + self._are_due(approvals, now)
+
+    def _last(self, approvals: Approvals, now: int) -> bool:
+        return self._term.suffice(approvals.record, {one.signer for one in approvals.signed if now < one.expires})
+
+    def _are_due(self, approvals: Approvals, now: int) -> bool:
+        lasting = (one for one in self.timely(approvals, now).signed if now + MARGIN_S < one.expires)
+        return self._term.suffice(approvals.record, self.counting(lasting, now))
 
     def listed(self, now: int) -> dict[TermRecord, set[bytes]]:
         """Return the open proposals with their signers."""
@@ -148,21 +144,22 @@ class ApprovalModel:
 
     def may_vote(self, record: TermRecord, now: int) -> bool:
         """TERM-21."""
-        is_approved = record in self.held and self.allow(self.held[record], now, is_voter=True)
-        return is_approved and self.runs(record, now - RECENT_S - MARGIN_S)
+        return record in self.held and self._last(self.held[record], now)
 
     def may_propose(self, record: TermRecord, now: int) -> bool:
-        """TERM-20."""
-        is_approved = self.may_vote(record, now) and self.allow(self.held[record], now + MARGIN_S)
-        return is_approved and self.runs(record, now - RECENT_S)
+        """TERM-20, on an idle chain."""
+        is_due = self._are_due(self.held[record], now) and now >= self._retry_at(record.hash)
+        return is_due and self.runs(record, now - RECENT_S)
+
+    def _retry_at(self, record_hash: bytes) -> int:
+        times = self.built.get(record_hash)
+        return times[-1] + min(RETRY_S << (len(times) - 1), RETRY_MAX_S) if times else 0
 
     def deadlines(self) -> Iterator[int]:
         """Yield the times at which an answer may change."""
         held = (one for approvals in self.held.values() for one in approvals.signed)
         for one in (*held, *(one for record in self._of_newcomers for one in self.kept(record))):
-            yield from (one.expires, one.expires - MARGIN_S, one.issued - AHEAD_S, one.issued - AHEAD_S - MARGIN_S)
-        for withdrawal in self.withdrawals.values():
-            yield from (withdrawal.got + MARGIN_S, (withdrawal.earlier or withdrawal).got + MARGIN_S)
-            yield withdrawal.approval.issued + WEEK_S
-        for seen in self.seen.values():
-            yield from (seen + RECENT_S + 1, seen + RECENT_S + MARGIN_S + 1)
+            yield from (one.expires, one.expires - MARGIN_S, one.issued - AHEAD_S)
+        yield from (withdrawal.issued + WEEK_S for withdrawal in self.withdrawals.values())
+        yield from (seen + RECENT_S + 1 for seen in self.seen.values())
+        yield from map(self._retry_at, self.built)

@@ -47,7 +47,7 @@ class ApprovalTrial:
         inputs = (
             *[self._single_approval, self._many_approvals, self._waiting, self._waiting] * 2,
             *[self._withdrawal, self._signs_of_life] * 2,
-            *(self._own_approval, self._replay, self._change_of_links, self._restart, self._two_withdrawals),
+            *(self._own_approval, self._replay, self._change_of_links, self._restart),
         )
         self._checks.start()
         for number in range(1, steps + 1):
@@ -100,19 +100,6 @@ class ApprovalTrial:
         record = random.choice(self._records)
         signer = random.choice(self._others([*self._term.members(record), *known, *known]))
         self._deliver(APPROVALS, Approvals(record, (self._approval(record, signer, 0),)))
-
-    def _two_withdrawals(self) -> None:
-        """Let an approver withdraw, perhaps approve, and withdraw again before voters heed the first withdrawal."""
-        random, record, began = self._random, self._records[0], self._checks.now
-        signers, gap = self._others(self._term.just_enough(record, random)), random.choice((0, 1, MARGIN_S - 1))
-        signer = random.choice([node_id for node_id in signers if node_id in self._term.seats])
-        self._deliver(APPROVALS, self._approvals(record, signers))
-        self._deliver(APPROVALS, Approvals(record, (self._approval(record, signer, 0),)))
-        self._wait_until(began + gap)
-        if random.chance(1, 2):
-            self._deliver(APPROVALS, self._approvals(record, signers))
-        self._deliver(APPROVALS, Approvals(record, (self._approval(record, signer, 0),)))
-        self._wait_until(began + MARGIN_S)
 
     def _own_approval(self) -> None:
         bench, record = self.bench, self._random.choice(self._records)

@@ -3,8 +3,9 @@
 from collections.abc import Callable, Iterable, Mapping
 from typing import Any, cast
 
+from raclette.chain.block import Block
 from raclette.chain.header import Header
-from raclette.engine.contract import Engine, EngineSetup
+from raclette.engine.contract import Draft, Engine, EngineSetup
 from raclette.engine.effects import CancelTimer, Effect, Persist, Send, SetTimer
 from raclette.engine.events import Event, Started, TimerFired
 from raclette.engine.lightchain import LightChain
@@ -69,7 +70,15 @@ class _Observed:
             bench.inner.append((event, handle(event)))
             return bench.inner[-1][1]
 
+        build: Callable[[Header, Draft], Block]
+
+        def record_build(parent: Header, draft: Draft) -> Block:
+            block = build(parent, draft)
+            bench.built.append(block.header)
+            return block
+
         if isinstance(setup.chain, TermView):
+            build, setup.chain.build = setup.chain.build, record_build  # type: ignore[method-assign]
             bench.inner_setup, engine.handle = setup, record  # type: ignore[method-assign]
         return engine
 
@@ -102,6 +111,8 @@ class Bench:
         self.linked: set[bytes] = set()
         self.is_ready = True
         self.inner: list[tuple[Event, tuple[Effect, ...]]] = []
+        # The blocks that the instance has built within the last event.
+        self.built: list[Header] = []
         self.instead: Event | None = None
         self.events = 0
         # What the node was last given, for the text of a violation.
@@ -121,7 +132,7 @@ class Bench:
     def handle(self, event: Event) -> tuple[Effect, ...]:
         """Pass an event to the engine, and execute the effects on records, timers and chain."""
         self.events += 1
-        self.inner = []
+        self.inner, self.built = [], []
         effects = self.engine.handle(event)
         for effect in effects:
             if isinstance(effect, Persist):

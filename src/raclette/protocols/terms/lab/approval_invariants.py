@@ -120,8 +120,8 @@ class ApprovalRules(Checker):
     def _check_due(self, replica: Replica, known: _Known, listed: Sequence[Approvals], time: int) -> None:
         """Check that the replica would propose the lowest record whose listed approvals allow that (TERM-20)."""
         instance, now = replica.engine.instance, time // SECOND
-        if instance is None:
-            return
+        if instance is None or replica.engine.attempts.height:
+            return  # the tactic `term-rules` checks the back-off
         if any(one.issued > now + AHEAD_S for shown in known.shown.values() for one in shown):
             return  # their rank changes with time
         mark = instance.frame.mark(instance.term.base, time)

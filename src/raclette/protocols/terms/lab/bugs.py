@@ -23,7 +23,7 @@ from raclette.protocols.mysticeti.engine import MysticetiEngine
 from raclette.protocols.mysticeti.messages import Ref
 from raclette.protocols.mysticeti.order import Order
 from raclette.protocols.pbft.engine import PbftEngine
-from raclette.protocols.terms import engine, frame, history
+from raclette.protocols.terms import approvals, engine, history
 from raclette.protocols.terms.approvals import ApprovalBook
 from raclette.protocols.terms.engine import TermsEngine
 from raclette.protocols.terms.frame import TermFrame
@@ -42,7 +42,7 @@ _decode, _encode, _end, _on_block = TermsEngine.decode, TermsEngine.encode, Term
 _on_finality, _open, _translated = Instance._on_finality, Instance._open, Instance._translated
 _read_approvals = TermsEngine._read_approvals
 _begin, _pass, _is_final = TermsEngine._begin, TermsEngine._pass, history._is_final
-_own, _term_of, _note_arrival = Instance._own, Terms.term_of, ApprovalBook._note_arrival
+_own, _term_of = Instance._own, Terms.term_of
 
 
 def _nothing(*arguments: Any) -> None:
@@ -123,8 +123,8 @@ def _without_approvals(self: Term, header: Header, certificate: bytes, judge: An
 
 
 def _any_witness(header: Header, certificate: bytes) -> BorderProof:
-    approvals, shown, inner = map(as_bytes, rlp.decode_list(certificate[LABEL.size :], 3))
-    return BorderProof(Approvals.decode(approvals), Header.decode(shown) if shown else header, inner)
+    signed, shown, inner = map(as_bytes, rlp.decode_list(certificate[LABEL.size :], 3))
+    return BorderProof(Approvals.decode(signed), Header.decode(shown) if shown else header, inner)
 
 
 def _bare_evidence(self: Instance, effect: Effect) -> Effect | None:
@@ -138,11 +138,6 @@ def _bare_marks(self: TermsEngine, message: Message) -> bytes:
 def _skip_withdrawals(self: TermsEngine, key: bytes, value: bytes) -> None:
     if not Approvals.decode(value).signed[0].is_withdrawal:
         _read_approvals(self, key, value)
-
-
-def _restart_margin(self: ApprovalBook, signer: bytes, now: int) -> None:
-    self._arrivals[signer] = {second: self._arrivals[signer][second] for second in self._past_margin(signer, now)}
-    _note_arrival(self, signer, now)
 
 
 def _bare_after_term_0(self: TermsEngine, message: Message) -> bytes:
@@ -241,7 +236,7 @@ MUTANTS: tuple[Mutant, ...] = (
     _bug("V12", "hotstuff", "TERM-20", "an idle chain makes no border",
          Swap(TermFrame, "wanted", lambda self, parent: False)),
     _bug("V12b", "pbft", "TERM-20", "a leader proposes a border whose approvals are about to expire",
-         Swap(frame, "MARGIN_S", 0)),
+         Swap(approvals, "MARGIN_S", 0)),
     _bug("V12c", "pbft", "TERM-20", "a primary puts off a border with ordinary blocks",
          Swap(PbftEngine, "_omits_mark", lambda self: False)),
     _bug("V13", "pbft", "TERM-21", "validators vote for a border without its approvals",
@@ -277,9 +272,9 @@ MUTANTS: tuple[Mutant, ...] = (
     _bug("V30b", "simplex", "TERM-9", "weighted leaders of a new term lead all their turns in a row",
          Swap(history, "with_even_turns", dict)),
     _bug("V31", "pbft", "TERM-17", "a set that has approved takes over although it no longer runs",
-         Swap(Presence, "shortfall", lambda self, record, now, to_vote=False: "")),
+         Swap(Presence, "shortfall", lambda self, record, now: "")),
     _bug("V32", "pbft", "TERM-19", "a withdrawn approval still counts among complete ones",
-         Swap(ApprovalBook, "_is_withdrawn", lambda self, approval, now, to_vote: False)),
+         Swap(ApprovalBook, "_is_withdrawn", lambda self, approval, now: False)),
     _bug("V32b", "pbft", "TERM-19", "a restart forgets withdrawals",
          Swap(TermsEngine, "_read_approvals", _skip_withdrawals)),
     _bug("V40", "pbft", "TERM-8", "a validator that is a quorum by itself sends its border without a label",
@@ -292,8 +287,6 @@ MUTANTS: tuple[Mutant, ...] = (
          Swap(history, "_is_final", _is_below_final)),
     _bug("V44", "pbft", "TERM-1", "a new term's idle interval has no effect until a restart",
          Swap(IdleHandler, "set_interval", _nothing)),
-    _bug("V60", "pbft", "TERM-19", "a repeated withdrawal puts off the first one for voters",
-         Swap(ApprovalBook, "_note_arrival", _restart_margin)),
     _bug("V61", "pbft", "TERM-12", "an approval that is dated ahead is kept, and later outranks a withdrawal",
          Swap(ApprovalBook, "add", ApprovalBook.keep)),
     _bug("T7", "pbft", "TERM-13", "a change to parameters that the protocol refuses takes effect",
