@@ -234,7 +234,7 @@ hunt-coverage: $(VENV)/dev.stamp ## Report the branches of node, chain and terms
 mutants: setup ## Plant every known bug in turn: the hunt must find each
 	$(BIN)/raclette lab mutants
 
-findings: $(VENV)/dev.stamp ## Replace the stored seeds that no longer show their bug, in tests/findings.json, and the replay files of marks
+findings: $(VENV)/dev.stamp ## Rewrite the replay files of findings and marks that are missing or no longer pass
 	PYTEST_TIMEOUT=0 $(BIN)/python -m pytest -m '' -n 0 --findings renew
 
 experiments: setup ## Reproduce published results (about 30 minutes); writes docs/study/published-results.md and a report in build/experiments
