@@ -18,6 +18,7 @@ from raclette.lab.hunt.engines.steps import RoundCut
 from raclette.lab.hunt.finding import REPLAY, Replay, read_replay
 from raclette.lab.hunt.nodes.draw import draw_config, fitting_liars
 from raclette.lab.hunt.operations.draw import draw_operations
+from raclette.lab.hunt.operations.routines import draw_routines
 from raclette.lab.hunt.tactics import TURNS, tactics_of
 from raclette.primitives.units import SECOND
 from raclette.protocols.timeouts import SLOW_MAX
@@ -122,9 +123,10 @@ def test_replay_file_of_every_tactic_is_read_back(protocol: str, tmp_path: Path)
 def test_every_kind_of_fault_and_of_liar_that_there_is_gets_drawn() -> None:
     of_operations = {"join", "lose-frames", "skip-time"}
     assert of_operations <= {fault.kind for seed in range(40) for fault in draw_operations("pbft", seed).config.faults}
+    assert any(draw_routines("pbft", seed).config.restores for seed in range(40))
     for protocol in PROTOCOLS:
         drawn = [draw_config(protocol, seed).config for seed in range(800)]
-        assert {fault.kind for config in drawn for fault in config.faults} == set(FAULTS) - of_operations
+        assert {fault.kind for config in drawn for fault in config.faults} == set(FAULTS) - of_operations - {"restore"}
         lies = {spec.name for config in drawn for spec in config.liars.values()}
         assert lies == {kind.name for kind in fitting_liars(protocol)}
 

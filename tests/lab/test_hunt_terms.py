@@ -48,7 +48,9 @@ def test_seeds_keep_their_tactic_and_get_a_second_where_it_applies() -> None:
         first, *further = tactics_of("pbft", seed)
         second = [TACTICS[SECOND_TACTICS[seed]]] if seed in SECOND_TACTICS else []
         assert (first, further) == (tactic_of("pbft", seed), second)
-        without_terms = [tactic for tactic in second if tactic.name not in ("terms", "term-rules", "node-terms")]
+        without_terms = [
+            tactic for tactic in second if tactic.name not in ("terms", "term-rules", "node-terms", "routines")
+        ]
         assert tactics_of("nakamoto", seed) == (tactic_of("nakamoto", seed), *without_terms)
         assert tactics_of("pbft", seed, ["twins"]) == (TACTICS["twins"],)
     with pytest.raises(ConfigError, match="tactic 'terms' does not apply to nakamoto"):

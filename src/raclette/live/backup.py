@@ -5,7 +5,6 @@ another node's would be wrong. A restore builds and verifies the database beside
 """
 
 import os
-import re
 import shutil
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import closing, contextmanager, suppress
@@ -13,20 +12,18 @@ from pathlib import Path
 from typing import Any
 
 from raclette.chain.archive import (
-    BORROWED_KEY,
     FINALIZED_KEY,
     FIRST_BLOCK_KEY,
     GENESIS_KEY,
     HEAD_KEY,
-    TREE_PREFIX,
     Archive,
     read_kept,
 )
-from raclette.chain.indexing import REACHED_KEY
 from raclette.live.database_swap import finish_swap
 from raclette.live.folder_metadata import note_backup
-from raclette.live.open_database import FILE_KEY, FIRST_KEY
+from raclette.live.open_database import FILE_KEY
 from raclette.live.replaced_backups import check_replaced
+from raclette.node.backup_rows import belongs
 from raclette.node.consensus.lost_record import RANDOM_BYTES, mark_lost
 from raclette.node.sync_handler import WEIGHT_KEY
 from raclette.primitives.errors import StoreRefused
@@ -42,27 +39,11 @@ from raclette.store.stats import table_stats
 from raclette.store.tables import StoreOptions
 
 KIND, STAGING = "backup", "db.restoring"
-# The key prefixes that a backup has of these tables; see `belongs` for the others.
-_PARTS: dict[Table, tuple[bytes, ...]] = {
-    Table.META: (b"store/", b"chain/", TREE_PREFIX, FILE_KEY, FIRST_KEY, REACHED_KEY, WEIGHT_KEY),
-    Table.OUTBOX: (),
-    Table.PEERS: (),
-}
-# Matches the keys of the engine's records that belong to the chain and hold no promise of this node.
-# `hybrid` has the last two: its recent snail blocks, and a day's last certificate, without which no view changes.
-_CHAIN_RECORD = re.compile(rb"~archive/|~terms/(reset/|begun)|snail/|day/.{16}certified\Z", re.DOTALL)
 # Rows between two reports of progress, and most rows of one batch.
 _STEP = 10_000
 
 # Receives the work done and the estimated total.
 Progress = Callable[[int, int], None]
-
-
-def belongs(table: Table, key: bytes) -> bool:
-    """Return whether a backup has this row."""
-    if table is Table.CONSENSUS:
-        return _CHAIN_RECORD.match(key) is not None
-    return key.startswith(_PARTS.get(table, b"")) and (table, key) != (Table.META, BORROWED_KEY)
 
 
 def write_backup(database: Path, file: Path, progress: Progress) -> dict[str, Any]:

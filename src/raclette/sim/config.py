@@ -1,7 +1,7 @@
 """Configuration of a simulated run, and the genesis derived from it."""
 
 from collections.abc import Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from hashlib import sha256
 from typing import Any
 
@@ -13,6 +13,7 @@ from raclette.ledgers import traits_of, unknown_ledger, written_out
 from raclette.ledgers.evm.planned_calls import Call, built
 from raclette.ledgers.samples import ONE_OUTPUT, Demand, check_outputs, sample_parameters
 from raclette.ledgers.traits import CONTRACTS
+from raclette.node.consensus.lost_record import salt_of
 from raclette.primitives.defaults import DEFAULT_PROTOCOL
 from raclette.primitives.errors import ConfigError
 from raclette.primitives.randomness import Random
@@ -22,7 +23,7 @@ from raclette.protocols import PROTOCOLS, find_protocol, unknown_protocol
 from raclette.protocols.terms import Terms, has_terms
 from raclette.sim import fixed_point
 from raclette.sim.bad_clients import accounts_of, prepare
-from raclette.sim.faults import Fault, Join
+from raclette.sim.faults import Fault, Join, Restore
 from raclette.sim.hash_rates import Rate, split_power
 from raclette.sim.liars import LiarSpec, find_liar, front_run
 from raclette.sim.liars.private_chain import purses
@@ -162,6 +163,11 @@ class SimConfig:
         """The faults in which a node joins."""
         return [fault for fault in self.faults if isinstance(fault, Join)]
 
+    @property
+    def restores(self) -> list[Restore]:
+        """The faults in which a node loses its database and knows it, in the order of time."""
+        return sorted((fault for fault in self.faults if isinstance(fault, Restore)), key=lambda fault: fault.at)
+
     def validate(self) -> None:
         """Raise ConfigError for an invalid field, naming it and the accepted values."""
         if wrong := unknown_protocol(self.protocol):
@@ -204,6 +210,9 @@ class SimConfig:
         if (self.rejoins or self.joins) and not has_terms(find_protocol(self.protocol)):
             key = "rejoins" if self.rejoins else "faults"
             raise ConfigError(f"{key}: no node can join {self.protocol}; accepted are protocols with validator changes")
+        for restore in self.restores:
+            if not 0 <= restore.source < self.nodes:
+                raise ConfigError(f"faults: a restore has source {restore.source}; accepted are 0 to {self.nodes - 1}")
         check_settings(self.settings, self.nodes)
         planned_terms(self)
 
@@ -248,7 +257,18 @@ def planned_terms(config: SimConfig) -> list[PlannedTerm]:
     first = Terms.first(
         protocol, protocol_parameters(config, ids), CHAIN_ID_DEFAULT, LightChain(CHAIN_ID_DEFAULT).genesis
     )
-    return plan_terms(first.current, ids, config.changes, config.nodes - config.observers)
+    changes = [_with_salts(change, config.restores, f"changes[{at}]") for at, change in enumerate(config.changes)]
+    return plan_terms(first.current, ids, changes, config.nodes - config.observers)
+
+
+def _with_salts(change: ValidatorChange, restores: list[Restore], path: str) -> ValidatorChange:
+    """Return the change with the parameter `renewal` for the nodes that it renews. Raises ConfigError."""
+    salts = {restore.node: salt_of(restore.random) for restore in restores if restore.at <= change.at}
+    for node in change.renew:
+        if node not in salts:
+            raise ConfigError(f"{path}.renew: node {node} has its record; accepted are nodes after a fault `restore`")
+    renewal = ",".join(salts[node] for node in change.renew)
+    return replace(change, parameters={**change.parameters, "renewal": renewal}) if renewal else change
 
 
 def cautions(config: SimConfig) -> list[str]:

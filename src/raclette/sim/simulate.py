@@ -15,6 +15,7 @@ from raclette.chain.trie.bulk import root_of_state
 from raclette.ledgers import LEDGERS, ledger_of
 from raclette.ledgers.samples import sample_transactions
 from raclette.node.config import node_config
+from raclette.node.consensus.lost_record import mark_new
 from raclette.node.decode_cache import DecodeMemo
 from raclette.node.host import HostedNode
 from raclette.node.node import Node
@@ -170,6 +171,8 @@ class Simulation:
         self._first = make_genesis_block(self.genesis, ledger, root_of_state)
         self.decode = decode = DecodeMemo(ledger.decode)
         self._stores: dict[tuple[int, str], MemoryStore] = {}
+        # In a run with restores, databases begin as new ones, like deployed ones (TERM-53).
+        self._unmarked = set(config.honest if config.restores else ())
         self._shared_states: dict[LiarSpec, dict[str, Any]] = {}
         setup = WorldSetup(
             graph=make_topology(
@@ -204,7 +207,9 @@ class Simulation:
         )
         self.upkeep.plan(self.world)
         plan_faults(self.world, config.faults)
-        self._operators = Operators(self.world, self._terms, self._signers, self.resets)
+        self._operators = Operators(
+            self.world, self._terms, self._signers, self.resets, lambda: not self.clients.waiting
+        )
         replayer = Replayer(self.genesis, ledger, self._reward, decode)
         subject = Subject(
             config, self.genesis, archive.view_of, replayer, self._sent, self.missing, archive, self.resets, self.upkeep
@@ -369,6 +374,10 @@ class Simulation:
 
     def _make_honest(self, index: int, store: MemoryStore) -> Node:
         signer = self._signers[index]
+        if index in self._unmarked:
+            self._unmarked.remove(index)
+            mark_new(store, signer.public_key)
+            store.sync()
         config = node_config(
             self.genesis,
             signer,

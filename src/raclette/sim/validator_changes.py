@@ -11,6 +11,7 @@ from raclette.primitives.errors import ConfigError, Refused
 from raclette.primitives.signing import Signer
 from raclette.primitives.units import MILLISECOND, SECOND
 from raclette.protocols.terms import RULES_KNOWN, Term, TermRecord, Terms, approve
+from raclette.protocols.terms.approvals import DRIFT_S
 from raclette.protocols.terms.record import BORDER
 from raclette.sim.host import Host
 from raclette.sim.kernel import Kind
@@ -32,7 +33,7 @@ class ValidatorChange:
 
     Nodes are numbers. `replace` has (old, new) pairs, `weights` (node, seats) pairs of the resulting validators, and
     `parameters` overrides protocol parameters. `rules`, unless 0, is the number of the new term's rules; a
-    reset after that change waits for it.
+    reset after that change waits for it. `renew` names nodes that sign again after their last `Restore`.
 
     A `reset` needs no approvals and replaces the changes above it that are not complete (`sim.resets`). The `lost`
     nodes stop for good at that moment. `late` has (node, ns) pairs: nodes that run so long without the reset's file.
@@ -50,6 +51,7 @@ class ValidatorChange:
     lost: tuple[int, ...] = ()
     late: tuple[tuple[int, int], ...] = ()
     at_block: bool = False
+    renew: tuple[int, ...] = ()
 
     def apply(self, seats: Mapping[int, int], candidates: int, path: str) -> dict[int, int]:
         """Return the seats by node after this change; nodes below `candidates` can vote. Raises ConfigError."""
@@ -78,13 +80,13 @@ class ValidatorChange:
             result[node] = weight
         for key in {"validators", "weights"}.intersection(self.parameters):
             raise ConfigError(f"{path}.parameters.{key}: is set by add, remove, replace and weights")
-        if result == seats and not (self.parameters or self.rules or self.reset):
+        if result == seats and not (self.parameters or self.rules or self.reset or self.renew):
             raise ConfigError(f"{path}: changes nothing; accepted keys are add, remove, replace, weights, parameters")
         return result
 
     def check_reset(self, nodes: int, path: str) -> None:
         """Raise ConfigError for keys that do not fit the value of `reset`, or name none of the `nodes`."""
-        for key in ("parameters", "rules") if self.reset else ("lost", "late", "at_block"):
+        for key in ("renew", "parameters", "rules") if self.reset else ("lost", "late", "at_block"):
             if getattr(self, key):
                 raise ConfigError(f"{path}.{key}: is accepted only with reset = {str(not self.reset).lower()}")
         for key, named in (("lost", self.lost), ("late", dict(self.late))):
@@ -144,10 +146,19 @@ def latest_terms(world: World) -> Terms | None:
 class Operators:
     """The operators of the honest validators. Each submits its approval to its own node, again if that has lost it.
 
-    Byzantine validators never approve. Newcomers approve by themselves.
+    Byzantine validators never approve. Newcomers approve by themselves. An approval that a wrong clock has dated ahead
+    is repeated only once `is_paid()`, since no payment may depend on that.
     """
 
-    def __init__(self, world: World, plan: Sequence[PlannedTerm], signers: Sequence[Signer], resets: "Resets") -> None:
+    def __init__(
+        self,
+        world: World,
+        plan: Sequence[PlannedTerm],
+        signers: Sequence[Signer],
+        resets: "Resets",
+        is_paid: Callable[[], bool] = lambda: True,
+    ) -> None:
+        self._is_paid = is_paid
         self._world, self._plan, self._signers, self._resets = world, plan, signers, resets
         self._ids = [signer.public_key for signer in signers]
         # By a term and its place in the plan, the record that follows it: making one builds an engine.
@@ -170,7 +181,9 @@ class Operators:
             if wanted.change.at <= now and host.node_id in term.committee.numbers and isinstance(host.node, Node):
                 record = self._record_after(term, wanted)
                 held = [each.approvals for each in host.node.view.proposals() if each.record == record]
-                if not any(host.node_id in each.signers or not term.shortfall(record, each.signers) for each in held):
+                is_held = any(host.node_id in each.signers or not term.shortfall(record, each.signers) for each in held)
+                dates = [one.issued for each in held for one in each.signed if one.signer == host.node_id]
+                if not is_held or (max(dates, default=0) > host.now // SECOND + DRIFT_S and self._is_paid()):
                     host.request(self._approval(host, host.node, term, record))
         if pending or not all(host.alive for host in world.hosts):
             due = [term.change.at for term in self._plan if term.change.at > now]

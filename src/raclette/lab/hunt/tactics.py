@@ -24,6 +24,7 @@ from raclette.lab.hunt.long_chain import LongSchedule, draw_long_chain, has_long
 from raclette.lab.hunt.nodes.changes import draw_changes
 from raclette.lab.hunt.operations.draw import draw_operations
 from raclette.lab.hunt.operations.one_node import draw_one_node
+from raclette.lab.hunt.operations.routines import draw_routines
 from raclette.lab.hunt.outcome import Outcome
 from raclette.lab.hunt.reorganisations.run_schedule import draw_undo
 from raclette.lab.hunt.reorganisations.run_schedule import play as play_undo
@@ -133,6 +134,8 @@ _ALL = (
     Tactic("operations", draw_operations, nodes.play, nodes.NodeSchedule.from_json),
     # The uses of `operations` that need no peer, on one node. A custom protocol may need more nodes. About 0.5 s.
     Tactic("one-node", draw_one_node, nodes.play, nodes.NodeSchedule.from_json, PROTOCOLS.__contains__),
+    # Three or four whole validators, of which one is restored, or has a wrong clock during a change.
+    Tactic("routines", draw_routines, nodes.play, nodes.NodeSchedule.from_json, _is_built_in_with_terms),
     # A schedule that `raclette lab explore` has found; no seed draws one.
     Tactic("explored", _draw_explored, _play_explored, _read_explored),
 )
@@ -147,7 +150,8 @@ TURNS = (
 # Turns whose seeds run a second tactic, once their own has passed.
 SECOND_TACTICS = {
     **dict.fromkeys((14, 22, 26, 31, 35), "terms"),
-    **dict.fromkeys((4, 8, 16, 23, 28, 34), "term-rules"),
+    **dict.fromkeys((4, 8, 23, 28), "term-rules"),
+    **dict.fromkeys((0, 16, 34), "routines"),
     38: "node-terms",
     **dict.fromkeys(MEETING_TURNS, "catching-up"),
     **dict.fromkeys((1, 3, 5, 7, 9, 11, 13, 15, 17, 19, 21, 24, 27, 29, 33, 36), "operations"),

@@ -7,7 +7,7 @@ The module `lab.bugs` of a protocol or ledger exports its mutants as `MUTANTS`. 
 from dataclasses import replace
 from functools import cache
 
-from raclette.lab.mutants import ledger, ledger_limits, node_sync, repetition, storage, sync_runs, usage
+from raclette.lab.mutants import ledger, ledger_limits, node_sync, repetition, routines, storage, sync_runs, usage
 from raclette.lab.mutants.contract import Mutant
 from raclette.ledgers import BUILT_IN, lab_of
 from raclette.primitives.errors import ConfigError
@@ -30,7 +30,7 @@ def _collect(protocol: str) -> list[Mutant]:
     modules = (node_sync, ledger, ledger_limits, usage, *(lab_of(name, "bugs") for name in BUILT_IN))
     general = [mutant for module in modules if module is not None for mutant in module.MUTANTS]
     hosted = [replace(mutant, protocol=protocol) for mutant in general if mutant.protocol in getattr(bugs, "HOSTS", ())]
-    of_rules = (*term_bugs.MUTANTS, *repetition.MUTANTS, *sync_runs.MUTANTS, *storage.MUTANTS)
+    of_rules = (*term_bugs.MUTANTS, *repetition.MUTANTS, *sync_runs.MUTANTS, *storage.MUTANTS, *routines.MUTANTS)
     named = [mutant for mutant in of_rules if mutant.protocol == protocol]
     return [*getattr(bugs, "MUTANTS", ()), *hosted, *named]
 

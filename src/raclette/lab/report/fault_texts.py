@@ -23,6 +23,7 @@ _DETAIL = re.compile(r"(\w+)=(.*?)(?= \w+=|$)")
 _BEFALLS = {
     "crash": "lost power",
     "join": "stayed away",
+    "restore": "lost its database",
     "pause": "paused",
     "standstill": "paused",
     "slow-processor": "had a slow processor",

@@ -364,6 +364,9 @@ class Change(Section):
     remove: Annotated[tuple[Node, ...], Tuple] = Field(default=(), description="Validators that leave the set.")
     weights: dict[str, int] = Field(default_factory=dict, description="New seats by node number: `{ 0 = 2 }`.")
     parameters: dict[str, Any] = Field(default_factory=dict, description="New values of protocol parameters.")
+    renew: Annotated[tuple[Node, ...], Tuple] = Field(
+        default=(), description="Nodes that sign again after a fault `restore`, as by `raclette validators renew`."
+    )
     reset: bool = Field(default=False, description="Impose the change at `at`, as `raclette validators reset` does.")
     lost: Annotated[tuple[Node, ...], Tuple] = Field(default=(), description="With `reset`: nodes that stop for good.")
 
@@ -379,7 +382,15 @@ class Change(Section):
         """The simulator's object."""
         weights = tuple((int(node), seats) for node, seats in self.weights.items())
         return ValidatorChange(
-            self.at, self.add, self.remove, self.replace, weights, self.parameters, reset=self.reset, lost=self.lost
+            self.at,
+            self.add,
+            self.remove,
+            self.replace,
+            weights,
+            self.parameters,
+            reset=self.reset,
+            lost=self.lost,
+            renew=self.renew,
         )
 
 

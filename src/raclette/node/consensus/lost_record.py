@@ -44,10 +44,14 @@ def mark_new(store: Store, random: bytes) -> None:
     store.write(Batch((Table.META, NEW_KEY, random[:RANDOM_BYTES])))
 
 
+def salt_of(random: bytes) -> str:
+    """Return random bytes as a salt, which operators know as the code of a renewal."""
+    return "r" + random[:RANDOM_BYTES].hex()
+
+
 def mark_lost(store: Store, random: bytes) -> None:
     """Mark the record as lost, with bytes that were drawn after the loss. The caller syncs."""
-    salt = "r" + random[:RANDOM_BYTES].hex()
-    store.write(Batch((Table.META, LOST_KEY, salt.encode()), (Table.META, NEW_KEY, None)))
+    store.write(Batch((Table.META, LOST_KEY, salt_of(random).encode()), (Table.META, NEW_KEY, None)))
 
 
 def waive(store: Store) -> None:

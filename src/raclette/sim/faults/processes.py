@@ -1,10 +1,15 @@
-"""Process faults: crashes, joins, pauses, slow processors and churn."""
+"""Process faults: crashes, joins, restores, pauses, slow processors and churn."""
 
 from dataclasses import dataclass
 from typing import ClassVar, Literal
 
+from raclette.node.backup_rows import belongs
+from raclette.node.consensus.lost_record import mark_lost
+from raclette.primitives.signing import digest_of
 from raclette.sim.kernel import Kind
 from raclette.sim.world import World
+from raclette.store.contract import Batch, Table
+from raclette.store.memory import MemoryStore
 
 
 @dataclass(frozen=True, slots=True)
@@ -63,6 +68,46 @@ class Join:
 
     def end(self, world: World) -> None:
         world.restart(self.node)  # `sim.upkeep` has prepared its disk
+
+
+@dataclass(frozen=True, slots=True)
+class Restore:
+    """Loss of the database of `node`, which restarts after `lasting` from a backup of node `source` at the loss.
+
+    With `wipe` it gets an empty database instead. Unlike after a crash with `wipe`, the node knows that it has lost its
+    voting record, as a deployed one does, and does not sign until a change with `renew` names it.
+    """
+
+    kind: ClassVar[str] = "restore"
+    on_processes: ClassVar[bool] = False
+    at: int
+    node: int
+    lasting: int
+    source: int = 0
+    wipe: bool = False
+
+    @property
+    def involved(self) -> tuple[int, ...]:
+        return (self.node,)
+
+    @property
+    def random(self) -> bytes:
+        """The bytes that stand for the host's randomness: they differ for each loss."""
+        return digest_of("raclette/sim/restore", self.node, self.at)
+
+    def begin(self, world: World) -> None:
+        world.crash(self.node, "clean")
+        host, store = world.hosts[self.node], MemoryStore(crash_model=True)
+        if not self.wipe:
+            rows = ((table, *row) for table in Table for row in world.hosts[self.source].store.scan(table))
+            store.write(Batch(*(row for row in rows if belongs(*row[:2]))))
+        mark_lost(store, self.random)
+        store.sync()
+        store.full, host.store = host.disk_full > 0, store
+        world.note(self.node, "restore", {"wiped": self.wipe})
+
+    def end(self, world: World) -> None:
+        world.restart(self.node)
 
 
 @dataclass(frozen=True, slots=True)

@@ -54,7 +54,11 @@ class NodeSchedule(Schedule):
         errors = (part for part in kept if isinstance(part, EngineError))
         # A culprit that is no liar would be an honest node that gets muted.
         kept_errors = tuple(error for error in errors if error.how in TRANSIENT or error.node in liars)
-        return NodeSchedule(replace(self.config, faults=faults, liars=liars), kept_errors)
+        config = replace(self.config, faults=faults, liars=liars)
+        # A renewal is valid only after its restore.
+        if config.restores != self.config.restores:
+            config = replace(config, changes=tuple(change for change in config.changes if not change.renew))
+        return NodeSchedule(config, kept_errors)
 
     def simpler(self) -> Iterator["NodeSchedule"]:
         return (schedule for schedule in self._with_less() if is_valid(schedule.config))
@@ -106,7 +110,7 @@ class NodeSchedule(Schedule):
             return
         last = config.nodes - 1
         named = {node for fault in config.faults for node in fault.involved} | {error.node for error in self.errors}
-        named |= {setting.node for setting in config.settings}
+        named |= {setting.node for setting in config.settings} | {restore.source for restore in config.restores}
         if config.observers:
             yield self._with(observers=config.observers - 1)
         if last >= 4 and last not in named and last not in config.liars and len(config.liars) <= (last - 1) // 3:
