@@ -5,11 +5,15 @@ from dataclasses import replace
 import pytest
 from term_cluster import TermCluster
 
+from raclette import SimConfig, Workload
 from raclette.node.wire import encode_engine
 from raclette.primitives.units import SECOND
 from raclette.protocols.terms import Approvals, approve, withdraw
 from raclette.protocols.terms.frame import RETRY_MAX_S, RETRY_S, BorderAttempts
 from raclette.protocols.terms.messages import APPROVALS
+from raclette.sim.faults import Crash, SkewClock
+from raclette.sim.simulate import Simulation
+from raclette.sim.validator_changes import ValidatorChange
 
 WITH_VOTES = ["pbft", "simplex", "hotstuff"]
 
@@ -77,11 +81,31 @@ def test_leader_orders_payments_after_a_refused_border_and_retries_when_idle(pro
     spread(cluster, removal(cluster))
     for _ in range(4):
         cluster.run(3_000).settle()
+    assert not any(cluster.node(index).engine.instance.frame.wanted(cluster.term(0).base) for index in range(3))
     assert cluster.term(0).number == 0
     # The refuser now votes for borders, but proposes none.
     frame._approved = lambda to_propose: [] if to_propose else approved(to_propose)
     cluster.await_term(1, RETRY_MAX_S * 1_000)
     cluster.audit()
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("protocol", [*WITH_VOTES, "mysticeti"])
+def test_wrong_clock_during_a_change_neither_stops_payments_nor_dates_a_block(protocol: str) -> None:
+    config = SimConfig(
+        protocol,
+        nodes=4,
+        accounts=5,
+        workload=Workload(count=3, start=30 * SECOND, interval=SECOND),
+        checkers=("agreement",),
+        changes=(ValidatorChange(5 * SECOND, remove=(3,)),),
+        faults=(Crash(SECOND, 3), SkewClock(3 * SECOND, 1, 10 * SECOND, 7_200 * SECOND)),
+    )
+    run = Simulation(config)
+    run.world.run_until(60 * SECOND)
+    chain = run.world.hosts[0].node.chain
+    assert run.clients.executed == 3
+    assert chain.finalized.timestamp <= chain.genesis.timestamp + 60
 
 
 def test_pause_of_a_record_doubles_up_to_a_limit_and_ends_if_the_clock_is_set_back() -> None:

@@ -125,6 +125,8 @@ class Pace:
         return timely if committee.weigh([ref.author for ref in timely]) >= committee.quorum else said
 
     def _is_ahead(self, ref: Ref) -> bool:
+        """Return whether a round-1 vertex could date a block in the future. One without work makes no block."""
         core = self._core
-        shown = core.graph.vertices[ref.digest].header.timestamp
-        return shown > core.clock // SECOND + core.parameters.clock_drift_s
+        vertex = core.graph.vertices[ref.digest]
+        has_work = vertex.due or vertex.block is None or bool(vertex.block.transactions)
+        return has_work and vertex.header.timestamp > core.clock // SECOND + core.parameters.clock_drift_s
