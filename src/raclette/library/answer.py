@@ -3,6 +3,7 @@
 from dataclasses import dataclass, field
 from enum import StrEnum
 
+from raclette.library.hashes import Hash
 from raclette.primitives.errors import NotYet, PeerFault, Refused, UnknownParent
 
 
@@ -32,6 +33,9 @@ class Answer:
     status: Status
     reason: str = ""
     hash: bytes = field(default=b"", repr=False)
+
+    def __post_init__(self) -> None:
+        object.__setattr__(self, "hash", Hash(self.hash))
 
     def __bool__(self) -> bool:
         return self.status is Status.ACCEPTED

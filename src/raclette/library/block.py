@@ -6,6 +6,7 @@ from typing import Any
 from raclette.chain import block
 from raclette.chain.ledger import Transaction
 from raclette.ledgers.data import Entry
+from raclette.library.hashes import Hash
 from raclette.library.values import read_record
 
 
@@ -27,7 +28,12 @@ class Block(block.Block):
     @property
     def prev_hash(self) -> bytes:
         """Hash of the block before this one."""
-        return self.parent_hash
+        return Hash(self.parent_hash)
+
+    @property
+    def hash(self) -> bytes:
+        """Hash of this block."""
+        return Hash(self.header.hash)
 
     @property
     def nonce(self) -> int:
@@ -43,6 +49,11 @@ class Block(block.Block):
     def _value(self, raw: bytes) -> Any:
         detail = vars(self)["_decode"](raw).detail
         return read_record(detail).value if isinstance(detail, Entry) else raw
+
+    def __repr__(self) -> str:
+        data = self.data if "_decode" in vars(self) else self.transactions
+        hashes = f"hash={self.hash!r}, prev_hash={self.prev_hash!r}"
+        return f"Block(index={self.index}, data={data!r}, nonce={self.nonce}, {hashes})"
 
     def __getstate__(self) -> dict[str, Any]:
         """Replace the ledger, whose rule cannot be pickled, with the transactions that it decodes."""

@@ -16,6 +16,7 @@ from raclette.library import miner, reading, validation
 from raclette.library.answer import Answer, Status
 from raclette.library.block import Block
 from raclette.library.genesis import find_genesis, make_genesis, make_ledger
+from raclette.library.hashes import Hash, read_hash
 from raclette.library.identity import Identity
 from raclette.library.values import Record, Valid, as_repeat, encode_value
 from raclette.node.config import node_config
@@ -120,8 +121,8 @@ class Blockchain:
         return len(self)
 
     def get_last_hash(self) -> bytes:
-        """Return the hash of the newest block: 32 bytes."""
-        return self.head.hash
+        """Return the hash of the newest block: 32 bytes, which print as hexadecimal digits."""
+        return Hash(self.head.hash)
 
     @property
     def difficulty(self) -> int:
@@ -170,9 +171,9 @@ class Blockchain:
     @overload
     def mine_block(self) -> Block | None: ...
     @overload
-    def mine_block(self, data: Any, prev_hash: bytes = b"") -> Block: ...
+    def mine_block(self, data: Any, prev_hash: bytes | str = b"") -> Block: ...
 
-    def mine_block(self, data: Any = _WAITING, prev_hash: bytes = b"") -> Block | None:
+    def mine_block(self, data: Any = _WAITING, prev_hash: bytes | str = b"") -> Block | None:
         """Mine (or vote on) a block of the pending data and add it; None if none waits or votes are missing.
 
         With `data`, return a sealed block with this value on `prev_hash` (default: the head) for `add_block`, without
@@ -181,7 +182,7 @@ class Blockchain:
         without proof of work.
         """
         if data is not _WAITING:
-            return self._mine_on(data, prev_hash or self.head.hash)
+            return self._mine_on(data, read_hash(prev_hash or self.head.hash, "prev_hash"))
         with self._lock:
             return self._mine_waiting()
 
@@ -230,8 +231,9 @@ class Blockchain:
 
     def verify_block(self, block: chain_block.Block, certificate: bytes = b"") -> Answer:
         """Check everything about a block on its parent, and change nothing."""
+        plain = chain_block.Block(block.header, block.transactions)
         with self._lock:
-            return validation.verify(self._node, block, certificate, self._clock())
+            return validation.verify(self._node, plain, certificate, self._clock())
 
     def verify_chain(self) -> Answer:
         """Check the store's consistency, then replay all blocks on a new node."""

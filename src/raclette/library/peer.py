@@ -21,16 +21,18 @@ from raclette.library.background_loop import NotConnected, NotRunning
 from raclette.library.block import Block
 from raclette.library.blockchain import Blockchain
 from raclette.library.genesis import identity_of, make_genesis, make_ledger, recall_genesis
+from raclette.library.hashes import Hash, read_hash
 from raclette.library.identity import Identity
 from raclette.library.peer_links import Neighbour, PeerLinks
 from raclette.library.peer_node import PeerNode
 from raclette.library.peer_transport import CONNECT_SECONDS
 from raclette.library.values import Record, Valid, encode_value
+from raclette.live.addresses import parse_host_port
 from raclette.live.logs import Logger
 from raclette.live.transport.controls import check_name
 from raclette.node.config import node_config
 from raclette.primitives.errors import ConfigError, DecodeError, Misuse, Refused
-from raclette.primitives.signing import NODE_ID_BYTES, Ed25519Verifier
+from raclette.primitives.signing import Ed25519Verifier
 from raclette.protocols import find_protocol
 from raclette.store.contract import Store
 from raclette.store.database import open_store
@@ -141,7 +143,7 @@ class Peer:
     @property
     def node_id(self) -> bytes:
         """The node's public id: 32 bytes."""
-        return self.identity.node_id
+        return Hash(self.identity.node_id)
 
     @property
     def address(self) -> tuple[str, int]:
@@ -149,7 +151,7 @@ class Peer:
         return self._live.address
 
     def connect(
-        self, host: str = "", port: int = 0, node_id: bytes | None = None, *, timeout: float = CONNECT_SECONDS
+        self, host: str = "", port: int = 0, node_id: bytes | str | None = None, *, timeout: float = CONNECT_SECONDS
     ) -> str:
         """Link with the peer at `host` and `port`, and dial it again whenever the link is lost. Return its name.
 
@@ -158,13 +160,17 @@ class Peer:
         the address is taken for the right one, and no other from then on; only a tracker may then change its key.
         Raises NotConnected with the reason: no answer, another key, or a peer of another chain or rule.
 
+        It returns once it has fetched the peers' chain, or after `timeout` seconds. `host` may be an address of
+        `peer_list`, with its port.
+
         After `disconnect()` it also accepts links again; without address and tracker it does only that.
         """
-        if node_id is not None and len(node_id) != NODE_ID_BYTES:
-            raise Misuse(f"a node id has {NODE_ID_BYTES} bytes, not {len(node_id)}")
+        key = None if node_id is None else read_hash(node_id, "the node id")
+        if ":" in host and not port:
+            host, port = parse_host_port(host)
         if not host and not self._links.tracker_at and not self._links.is_offline:
             raise Misuse("connect: no address, and this peer has no tracker; accepted: host and port, or tracker=")
-        link = partial(self._links.connect, host, port, node_id, timeout)
+        link = partial(self._links.connect, host, port, key, timeout)
         return self._live.run(lambda background: background.run(link(), timeout + CONNECT_SECONDS))
 
     def disconnect(self, who: str | bytes | None = None) -> int:
@@ -192,9 +198,9 @@ class Peer:
     def add_data(self, value: Any, *, wait: bool | None = None, timeout: float = 30.0) -> Answer:
         """Sign a JSON value and broadcast it. Raises Misuse (not JSON; another ledger).
 
-        On return it is in the mempool, and on disk if there is a folder. RETRY: the mempool is full. INVALID: a
-        block has this value from this author, or the rule forbids it after the chain and the mempool. Repeating a
-        pending value is ACCEPTED and adds nothing.
+        On return it is in the mempool, and on disk if there is a folder. RETRY: the mempool is full, or the peer is
+        still fetching the chain. INVALID: a block has this value from this author, or the rule forbids it after the
+        chain and the mempool. Repeating a pending value is ACCEPTED and adds nothing.
 
         With `wait` (default: that of `Peer`), return the `outcome` once a block contains the value, a conflicting one
         has won, or `timeout` seconds have passed.
@@ -213,6 +219,8 @@ class Peer:
         return self._live.run(lambda background: background.run(self._submit(raw)))
 
     async def _submit(self, raw: bytes) -> Answer:
+        if not await self._links.catch_up(CONNECT_SECONDS):
+            return Answer(Status.RETRY, "syncing: this peer is still fetching the chain; repeat the call")
         objection = validation.objection_to(self._live.node, raw)
         if objection is not None:
             return objection
@@ -297,7 +305,7 @@ class Peer:
         return self._live.read(lambda: self._outcome(answer))
 
     def _outcome(self, answer: Answer) -> Answer:
-        view, transaction_hash = self._live.node.view, answer.hash
+        view, transaction_hash = self._live.node.view, bytes(answer.hash)
         if transaction_hash and (view.locate(transaction_hash) is not None or self._has_block(answer)):
             return Answer(Status.ACCEPTED, "", transaction_hash)
         if not answer and transaction_hash not in self._live.node.mempool:
@@ -310,7 +318,7 @@ class Peer:
 
     def _has_block(self, answer: Answer) -> bool:
         """Return whether this is an answer of `add_block` for a block that the node has."""
-        return bool(answer) and self._live.node.chain.header(answer.hash) is not None
+        return bool(answer) and self._live.node.chain.header(bytes(answer.hash)) is not None
 
     def wait_until(self, condition: Callable[[], bool], *, timeout: float = 30.0) -> bool:
         """Wait until `condition()` holds, checked after each new head. False on timeout (seconds) or close."""

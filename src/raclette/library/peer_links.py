@@ -1,17 +1,20 @@
 """The links of a `Peer`: dialling, disconnecting, and the tracker. Its choices outlast a restart of the node."""
 
 import asyncio
+import time
 from contextlib import AsyncExitStack
 from typing import NamedTuple
 
 from raclette.library.background_loop import NotConnected
+from raclette.library.hashes import Hash
 from raclette.library.identity import Identity
 from raclette.library.peer_tracker import TrackerMembership, tracker_address
 from raclette.library.peer_transport import POLL_SECONDS, PeerTransport, identify
+from raclette.live.addresses import host_and_port
 from raclette.live.connect_permission import node_admission
 from raclette.live.host import LiveHost
 from raclette.live.peer_exchange import PeerExchange
-from raclette.live.transport.contract import ChainIdentity, PeerAddress, Role
+from raclette.live.transport.contract import ChainIdentity, LinkStatus, PeerAddress, Role
 from raclette.node.node import Node
 from raclette.primitives.errors import PeerFault
 from raclette.primitives.units import HOUR
@@ -19,10 +22,15 @@ from raclette.store.contract import Store
 
 # Ban of a peer after `disconnect`, in effect until `connect` lifts it: peers redial the addresses that they know.
 DISCONNECT_BAN = 1_000_000 * HOUR
+# Longest wait for peers that are being dialled, or have not told their height.
+GREETING_SECONDS = 3.0
 
 
 class Neighbour(NamedTuple):
-    """A connected peer: its self-declared name, authenticated node id and address."""
+    """A connected peer: its self-declared name, authenticated node id, and the "host:port" at which it listens.
+
+    The address of a peer that listens on all interfaces and has dialled in is empty for its first second.
+    """
 
     name: str
     node_id: bytes
@@ -47,6 +55,7 @@ class PeerLinks:
 
     def new_transport(self, node: Node, listen: tuple[str, int]) -> PeerTransport:
         """Create the transport for the node's next run."""
+        self._node, self._has_caught_up = node, False
         self.transport = PeerTransport(self._identity.seed, self._chain, listen=listen, name=self._name)
         self.transport.is_offline = self.is_offline
         self.transport.admission = node_admission(node, self._named, lambda: self._membership.tracker_id)
@@ -66,10 +75,43 @@ class PeerLinks:
     def neighbours(self) -> list[Neighbour]:
         """Return the linked peers, without the tracker."""
         links = [link for link in self.transport.links() if link.hello.role is Role.NODE]
-        return [Neighbour(link.hello.name, link.hello.node_id, link.address) for link in links]
+        return [Neighbour(link.hello.name, Hash(link.hello.node_id), self._address_of(link)) for link in links]
+
+    def _address_of(self, link: LinkStatus) -> str:
+        """Return the address to dial, or "". A peer that has dialled in uses another port for that link."""
+        if link.dialled:
+            return link.address
+        said = self._exchange.record_of(link.hello.node_id) or link.hello
+        return host_and_port(said.host, said.port) if said.host else ""
 
     async def connect(self, host: str, port: int, node_id: bytes | None, timeout: float) -> str:
         """Go online and link with the peer at `host`, else with the tracker; return its name. Raises NotConnected."""
+        deadline = time.monotonic() + timeout
+        name = await self._link(host, port, node_id, timeout)
+        self._has_caught_up = False
+        await self.catch_up(deadline - time.monotonic())
+        return name
+
+    async def catch_up(self, timeout: float) -> bool:
+        """Wait until the node has had its peers' chain once since it connected; False after `timeout` seconds."""
+        node, began = self._node, time.monotonic()
+        while not self._has_caught_up:
+            waited = time.monotonic() - began
+            is_behind = node.sync.progress() is not None or node.sync.may_be_shown_more()
+            if not is_behind and not (waited < GREETING_SECONDS and self._awaits_greeting()):
+                # A peer that is alone may still be dialled by one with a longer chain.
+                self._has_caught_up = bool(node.links.told()) or waited >= GREETING_SECONDS
+                break
+            if waited >= timeout:
+                return False
+            await asyncio.sleep(POLL_SECONDS)
+        return True
+
+    def _awaits_greeting(self) -> bool:
+        is_dialling = "" in self.transport.obstacles().values()
+        return is_dialling or any(self._node.links.status(peer.node_id) is None for peer in self.neighbours())
+
+    async def _link(self, host: str, port: int, node_id: bytes | None, timeout: float) -> str:
         self.is_offline = self.transport.is_offline = False
         if host:
             return await self._dial(host, port, node_id, timeout)
@@ -118,7 +160,7 @@ class PeerLinks:
 
     def disconnect(self, who: str | bytes) -> int:
         """Ban the peers with this name or node id; return the number of links closed."""
-        cut = [peer.node_id for peer in self.neighbours() if who in (peer.name, peer.node_id)]
+        cut = [bytes(one.node_id) for one in self.neighbours() if who in (one.name, one.node_id, str(one.node_id))]
         # A peer that is discovered but not linked yet would be dialled within a second.
         for peer in {*cut, *self._exchange.named(who), *([who] if isinstance(who, bytes) else [])}:
             self._ban(peer)

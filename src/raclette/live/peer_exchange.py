@@ -73,6 +73,10 @@ class PeerExchange:
         """Return the node ids of the peers whose record has this name, linked or not."""
         return [node_id for node_id, record in self._records.items() if record.name == name]
 
+    def record_of(self, peer: bytes) -> PeerRecord | None:
+        """Return the peer's signed name and address, if it has announced them."""
+        return self._records.get(peer)
+
     def avoid(self, peer: bytes) -> None:
         """Do not dial this peer at a learned address."""
         self._avoided.add(peer)
