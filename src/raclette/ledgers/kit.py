@@ -54,7 +54,7 @@ from raclette.ledgers.steps import (
     spend,
     steps_for,
 )
-from raclette.ledgers.user_code import GuardedState, TooLarge, call_user_code, text_of
+from raclette.ledgers.user_code import GuardedState, TooLarge, call_user_code, describe_error, text_of
 from raclette.primitives.errors import Misuse, Refused, StoreDamaged, StoreRefused
 from raclette.primitives.keys import ADDRESS_BYTES, AccountKey, checksum_address
 from raclette.primitives.spelling import accepted_are
@@ -301,7 +301,7 @@ class OwnLedger(Accounts):
         except (KeyboardInterrupt, StoreDamaged, StoreRefused):
             raise
         except BaseException as error:
-            raise Misuse(f"query {path!r}: {type(error).__name__}: {text_of(error)}") from error
+            raise Misuse(f"query {path!r}: {describe_error(error)}") from error
 
     def _attempt(self, transaction: Transaction, state: StateWriter, steps: Steps) -> tuple[str, str] | None:
         """Run the action; return (reason code, message) if it is rejected, possibly after partial writes.
@@ -335,7 +335,7 @@ class OwnLedger(Accounts):
         except (TooLarge, MemoryError, RecursionError, StoreDamaged, StoreRefused):
             raise  # a local failure must not decide the outcome
         except Exception as error:
-            found = RAISED, f"{action}: {type(error).__name__}: {text_of(error)}"
+            found = RAISED, f"{action}: {describe_error(error)}"
         guarded.check()
         return found
 

@@ -5,6 +5,8 @@ a loop over an unchecked argument. They are no sandbox, and code can evade them.
 """
 
 from collections.abc import Callable
+from pathlib import PurePath
+from traceback import walk_tb
 from typing import TypeVar, cast
 
 from raclette.chain.ledger import StateReader, StateWriter
@@ -16,6 +18,8 @@ from raclette.primitives.text import sendable
 SPARE_BYTES = 64 * 1024 * 1024
 # Maximum characters kept of an exception message from user code.
 SAID_MAX = 500
+# The packages whose frames stand between a ledger and user code.
+_NOT_OF_USERS = ("raclette", "contextlib")
 
 Result = TypeVar("Result")
 
@@ -122,3 +126,17 @@ def text_of(error: BaseException) -> str:
     except Exception:
         return ""
     return sendable(said[:SAID_MAX])
+
+
+def describe_error(error: BaseException) -> str:
+    """Return an exception of user code for its author: type, text, and the last line that ran in the user's file.
+
+    Clients get this text, so it names the file without its folder.
+    """
+    places = [
+        (frame.f_code.co_filename, line)
+        for frame, line in walk_tb(error.__traceback__)
+        if str(frame.f_globals.get("__name__")).partition(".")[0] not in _NOT_OF_USERS
+    ]
+    own = [f" ({PurePath(file).name}, line {line})" for file, line in places if file == places[0][0]]
+    return f"{type(error).__name__}: {text_of(error)}{sendable(own[-1]) if own else ''}"

@@ -6,6 +6,7 @@ without a rule, white space after the JSON makes a repeated value a new entry.
 
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
+from inspect import signature
 from typing import Any, TypeAlias
 
 import orjson
@@ -14,7 +15,7 @@ from raclette.ledgers.data import Entry, Past
 from raclette.ledgers.data import Rule as RawRule
 from raclette.ledgers.size_probe import probe_sizes
 from raclette.ledgers.steps import STEPS_MAX
-from raclette.primitives.errors import Misuse
+from raclette.primitives.errors import ConfigError, Misuse
 from raclette.primitives.keys import checksum_address
 
 # Levels of lists and dictionaries that orjson writes.
@@ -114,8 +115,20 @@ def read_record(entry: Entry, block: int = -1) -> Record:
         return Record(checksum_address(entry.author), entry.data, block)
 
 
+def check_rule(valid: Valid) -> None:
+    """Raise ConfigError unless the rule can be called with a record and the past."""
+    try:
+        signature(valid, follow_wrapped=False).bind(None, None)
+    except TypeError as error:
+        accepted = "a function of two arguments, such as `def data_crit(record, past)`; `record.value` is the data"
+        raise ConfigError(f"valid: {error}; accepted: {accepted}") from None
+    except ValueError:
+        pass  # a compiled function may have no signature
+
+
 def raw_rule(valid: Valid) -> RawRule:
     """Adapt a program's rule to the ledger. Non-JSON data raises, which the ledger treats as invalid."""
+    check_rule(valid)
 
     def rule(entry: Entry, past: Past) -> bool:
         record = as_record(entry)

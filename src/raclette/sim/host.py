@@ -97,6 +97,7 @@ class Host:
         "processor",
         "promised",
         "ready_at",
+        "refusal_texts",
         "refused",
         "seals",
         "skew",
@@ -127,6 +128,8 @@ class Host:
         self.seals = 0
         self.syncs = 0
         self.refused: dict[str, int] = {}
+        # The first message of each reason for which a transaction was refused.
+        self.refusal_texts: dict[str, str] = {}
         self.misbehaved: dict[str, int] = {}
         self.processor: Processor | None = None
         self._count = 0
@@ -258,6 +261,7 @@ class Host:
             effects = self.node.submit(now, transaction)
         except Refused as refusal:
             self.refused[refusal.reason] = self.refused.get(refusal.reason, 0) + 1
+            self.refusal_texts.setdefault(refusal.reason, str(refusal))
             self._world.note(self.index, "refused", {"reason": refusal.reason, "transaction": transaction.hash.hex()})
             return ()
         except StoreRefused as refusal:

@@ -13,6 +13,7 @@ from raclette.chain.ledger import Transaction
 from raclette.chain.rewards import Reward
 from raclette.chain.trie.bulk import root_of_state
 from raclette.ledgers import LEDGERS, ledger_of
+from raclette.ledgers.kit import RAISED
 from raclette.ledgers.samples import sample_transactions
 from raclette.node.config import node_config
 from raclette.node.consensus.lost_record import mark_new
@@ -78,7 +79,7 @@ class SimReport:
     more liars than the protocol tolerates, on purpose. `verdict`: the culprits of a fork, or why none can be named.
     `attack`: the liars' mining revenue (see `revenue`). `trades`: the traders' slippage (see `trade_loss`). `digest`
     covers every event. `p50_ms` and `p99_ms` are latency percentiles of all submitted transactions; None if too few
-    were executed.
+    were executed. `ledger_error`: an exception that a custom ledger raised for a client's transaction.
     """
 
     protocol: str
@@ -113,6 +114,7 @@ class SimReport:
     verdict: str = ""
     attack: dict[str, Any] = field(default_factory=dict)
     trades: dict[str, Any] = field(default_factory=dict)
+    ledger_error: str = ""
 
     def to_json(self) -> dict[str, Any]:
         """Return a JSON object with a fixed key order."""
@@ -471,6 +473,7 @@ class Simulation:
             verdict=next((each.verdict for each in self.checkers if isinstance(each, Accountability)), ""),
             attack=self._revenue.report(world) if self._revenue is not None else {},
             trades=self._trades(self.archive.view_of(lowest)) if lowest is not None else {},
+            ledger_error=next((host.refusal_texts[RAISED] for host in world.hosts if RAISED in host.refusal_texts), ""),
         )
 
 

@@ -51,6 +51,7 @@ LEDGER = Template(
     "guestbook",
     ("exam {0}", "sim --ledger {0}", "up --ledger {0}", 'ledger send write "lovely cheese"', "ledger query lines"),
     "ledger",
+    "write-a-ledger",
 )
 Name = Annotated[str, typer.Argument(help="A Python module name; NAME.py is written to the current folder.")]
 

@@ -76,6 +76,8 @@ def answer(
         sentences += [*_borders(courses), *_given_up(ended[0], course), *_clients(ended, scenario)]
         sentences += [] if sentences else [*_pace(ended, courses)]
         sentences += _unfinished(ended, courses)
+    if error := next(filter(None, (report.get("ledger_error") for report in ended)), ""):
+        sentences.insert(0, f"The ledger's code failed: {error}.")
     several = len(reports) > 1
     watched = scenario.checkers if scenario is not None else ()
     return [*sentences, *(_broken(reports, several=several) or _held(ended, watched, several=several))]

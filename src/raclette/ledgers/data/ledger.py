@@ -34,7 +34,7 @@ from raclette.ledgers.permissions import (
 )
 from raclette.ledgers.step_budget import StepBudget, Undecided
 from raclette.ledgers.steps import STEP_LIMIT, STEPS_MAX, Steps, cautions_of_steps, check_steps_max, steps_for
-from raclette.ledgers.user_code import GuardedState, TooLarge, call_user_code
+from raclette.ledgers.user_code import GuardedState, TooLarge, call_user_code, describe_error
 from raclette.primitives.errors import (
     ConfigError,
     DecodeError,
@@ -241,8 +241,8 @@ class Data:
             return _UNDECIDED
         except TooLarge as wrong:
             is_valid, cause = False, f": it needs {wrong}"
-        except Exception:
-            is_valid = False
+        except Exception as error:
+            is_valid, cause = False, f": it raised {describe_error(error)}"
         guarded.check()
         return None if is_valid else ("rule", f"the rule of this chain does not allow it{cause}")
 
