@@ -146,6 +146,8 @@ class MarksDue(Checker):
     def __init__(self) -> None:
         # By place: the view for which its timer runs, and whether that had begun.
         self._running: dict[int, tuple[int, bool]] = {}
+        # By place: whether a block was wanted before the event, whose final block may end a back-off (TERM-20).
+        self._was_wanted: dict[int, bool] = {}
 
     def after(self, replica: Replica, event: Event, effects: tuple[Effect, ...]) -> None:
         if isinstance(event, Started) or (isinstance(event, TimerFired) and event.name == VIEW):
@@ -155,13 +157,16 @@ class MarksDue(Checker):
                 self._running.pop(replica.place, None)
             elif isinstance(effect, SetTimer) and effect.name == VIEW:
                 self._check_restart(replica, event.now)
+        core = replica.engine.core
+        self._was_wanted[replica.place] = core.frame.wanted(core.final)
 
     def _check_restart(self, replica: Replica, now: int) -> None:
         core = replica.engine.core
         before, self._running[replica.place] = self._running.get(replica.place), (core.view, core.active)
         final, frame = core.final, core.frame
         is_plain = before == (core.view, core.active) and (final.mix_hash, final.nonce) == UNMARKED
-        if is_plain and frame.wanted(final) and frame.mark(final, now) != UNMARKED:
+        is_wanted = self._was_wanted.get(replica.place) and frame.wanted(final)
+        if is_plain and is_wanted and frame.mark(final, now) != UNMARKED:
             detail = f"{replica.name} lets block {final.number} put off the marked block that is due"
             raise Violation("liveness", detail, replica.number)
 
