@@ -26,7 +26,7 @@ def test_query_commands_print_one_json_line_or_text(shell: Shell, node: World, c
 def test_protocols_that_count_votes_otherwise_say_so(
     shell: Shell, node: World, monkeypatch: pytest.MonkeyPatch, votes: int | None, told: str
 ) -> None:
-    monkeypatch.setattr(node.backend.view, "consensus", lambda: {"votes": votes})
+    monkeypatch.setattr(node.backend.view, "consensus", lambda: {"votes": votes, "protocol": "ballot"})
     assert told in shell("votes").out
 
 

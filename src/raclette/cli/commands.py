@@ -90,7 +90,7 @@ SECTIONS: Mapping[str, Sequence[Entry]] = {
         Entry("chain receipt", "Write or check a file that proves a transaction", "accounts.receipts:receipt"),
         Entry("chain peers", "List a node's peers", "nodes.inspection:peers", "peers"),
         Entry("chain leader", "Show the proposer of the next block", "nodes.inspection:leader", "leader"),
-        Entry("chain votes", "Show the votes for blocks that are not final yet", "nodes.inspection:votes", "votes"),
+        Entry("chain votes", "Show the open votes, and who elected past blocks", "nodes.inspection:votes", "votes"),
         Entry("chain mine", "Mine a block now", "nodes.mining:mine", "mine"),
         Entry("node", "Run a node or a tracker; enroll a node as a validator", "nodes.node:node"),
         Entry("node enroll", "Let a node vote with an account's stake", "nodes.enroll:enroll", "enroll"),

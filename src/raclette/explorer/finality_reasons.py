@@ -5,14 +5,12 @@ from math import exp
 from typing import Any, NamedTuple
 
 from raclette.chain.header import Header
-from raclette.explorer.protocol_texts import votes_for
 from raclette.explorer.reader import Reader
 from raclette.explorer.validator_changes import term_of
+from raclette.rpc.block_votes import Election, election_of
 
 # Most descendants searched for signers where there are no terms: certificates of earlier committees name none.
 ABOVE_MAX = 64
-# Most candidates without votes listed beside an elected block.
-CANDIDATES_MAX = 20
 # Attacker shares of the hash power, in per cent, for which a page shows the chance of success.
 SHARES = (10, 25, 40)
 
@@ -39,14 +37,6 @@ class Signed(NamedTuple):
     above: Header | None
 
 
-class Candidate(NamedTuple):
-    """A candidate block with its miner and its voters."""
-
-    hash: bytes
-    maker: str
-    voters: list[str]
-
-
 class Confirmations(NamedTuple):
     """The work on top of a block, and (attacker share in per cent, probability of reverting the block)."""
 
@@ -55,12 +45,12 @@ class Confirmations(NamedTuple):
     odds: list[tuple[int, float]]
 
 
-def find_grounds(reader: Reader, header: Header) -> Signed | Confirmations | list[Candidate] | None:
+def find_grounds(reader: Reader, header: Header) -> Signed | Confirmations | Election | None:
     """Return a block's finality evidence; None if it is not canonical or there are no votes and no work."""
     if not header.number or not reader.is_canonical(header):
         return None
     if reader.declared.election is not None:
-        return _candidates(reader, header)
+        return election_of(reader.view, reader.declared, header)
     if reader.voters:
         return _signed(reader, header)
     return _buried(reader, header) if "difficulty" in reader.consensus else None
@@ -70,18 +60,6 @@ def weights_of(consensus: Mapping[str, Any]) -> dict[bytes, int]:
     """Return the current voting weights by node id, if the engine reports them."""
     found = consensus["seats"] if isinstance(consensus.get("seats"), dict) else consensus.get("weights")
     return {bytes.fromhex(node[2:]): weight for node, weight in found.items()} if found else {}
-
-
-def _candidates(reader: Reader, header: Header) -> list[Candidate]:
-    """Return the candidates for the block's height, the elected one first."""
-    votes = votes_for(reader.declared, reader.view, header)
-    rivals = [other.hash for other in reader.view.beside() if other.parent_hash == header.parent_hash]
-    found = []
-    for block_hash in dict.fromkeys([header.hash, *votes, *rivals[:CANDIDATES_MAX]]):
-        block = reader.view.header(block_hash)
-        voters = [reader.node_name(voter) for voter in votes.get(block_hash, ())]
-        found.append(Candidate(block_hash, reader.maker(block) if block else "", voters))
-    return found
 
 
 def _signed(reader: Reader, header: Header) -> Signed | None:

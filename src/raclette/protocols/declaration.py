@@ -9,6 +9,7 @@ from dataclasses import dataclass, field
 from typing import Any, NamedTuple, TypeAlias
 
 from raclette.chain.header import Header
+from raclette.chain.validator_registry import Member
 from raclette.engine.contract import ChainView, Draft
 from raclette.primitives.signing import NODE_ID_BYTES
 
@@ -67,6 +68,8 @@ class Declaration:
             ids, for headers that hold only a prefix.
         election: `election(chain_id, header, certificate)` returns voters by block hash, where several blocks of one
             height get votes.
+        election_weights: `election_weights(consensus_state, members)` returns the weights by node id in such an
+            election, from the enrolled nodes at the parent.
         day: The number of the committee that ordered a block, where committees take turns; else 0.
         votes_needed: `votes_needed(consensus_state, header)` returns the votes that decide, or 0 if the current voters
             are not those of that block.
@@ -96,6 +99,7 @@ class Declaration:
     signing: str = "A block is final when a quorum has signed it; nodes do not wait for more signatures."
     proposer: Callable[[Header, Sequence[bytes]], bytes] = lambda header, known: b""
     election: Callable[[int, Header, bytes], dict[bytes, list[bytes]]] | None = None
+    election_weights: Callable[[Values, Sequence[Member]], Mapping[bytes, int]] = lambda state, members: {}
     day: Callable[[Header], int] = lambda header: 0
     votes_needed: Callable[[Values, Header], int] = lambda state, header: state.get("quorum", 0)
 

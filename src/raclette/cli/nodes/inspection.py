@@ -1,5 +1,6 @@
 """Commands `raclette status` and `raclette chain block`, `peers`, `votes` and `leader`: views of a running node."""
 
+from contextlib import suppress
 from string import hexdigits
 from time import time
 from typing import Annotated, Any
@@ -10,6 +11,7 @@ from rich.text import Text
 from raclette.cli.commands import examples, takes_numbers
 from raclette.cli.connection import at_node
 from raclette.cli.formatting import HASH_DIGITS, lasting, moment, term_in_figures, whose_turn
+from raclette.cli.nodes.block_votes import fetch_elections, print_elections
 from raclette.cli.output import (
     REFUSED,
     Json,
@@ -37,6 +39,7 @@ from raclette.wallet.rpc_errors import RpcError
 
 # The rate is that of so many seconds, or of so many blocks if they are more.
 RATE_S, RATE_BLOCKS_MAX = 60, 32
+ELECTIONS_SHOWN = 5
 
 _TAGS = ("latest", "safe", "finalized", "pending", "earliest")
 # Fields of a block that are hexadecimal numbers in JSON, and that no transfer ever sets.
@@ -264,17 +267,38 @@ def _stopped(rpc: str) -> str:
     return f"the node has stopped: {why}" if why else ""
 
 
-@examples("raclette chain votes", "raclette chain votes --json")
+@examples("raclette chain votes", "raclette chain votes 12", "raclette chain votes --last 20 --json")
 @one_line_errors
-def votes(rpc: Rpc = DEFAULT_RPC, json: bool = Json) -> None:
-    """Show the votes that a node has counted for blocks that are not final yet, by height."""
+def votes(
+    rpc: Rpc = DEFAULT_RPC,
+    json: bool = Json,
+    height: Annotated[int | None, typer.Argument(min=1, help="Show the election at this height.")] = None,
+    last: Annotated[int | None, typer.Option(min=1, max=1_000, help="Show the elections of so many heights.")] = None,
+) -> None:
+    """Show the votes that a node has counted for blocks that are not final yet, by height.
+
+    Where blocks are elected among rivals, as under ballot, it also shows candidates, voters, weights and winner of the
+    last five heights. With HEIGHT or --last it shows only such elections, and --json lists them.
+    """
+    if height or last:
+        elections = at_node(rpc, lambda client: fetch_elections(client, height, last or 1))
+        if json:
+            print_json(elections)
+        elif elections:
+            print_elections(elections)
+        else:
+            console.print("no block was elected among rivals: the chain has none yet, or its protocol has no elections")
+        return
     found = ask(rpc, "raclette_votes")
     if json:
         print_json(found)
     elif found is None:
         console.print(readable(_stopped(rpc) or "this protocol has no votes on individual blocks"), markup=False)
     elif isinstance(found, int):
-        console.print(f"{found} in the round that is open")
+        with suppress(RpcError):  # an earlier release lacks the method
+            if elections := at_node(rpc, lambda client: fetch_elections(client, None, ELECTIONS_SHOWN)):
+                print_elections(elections)
+        console.print(f"Votes: {found} in the round that is open")
     elif found:
         print_pairs("", found)
     else:

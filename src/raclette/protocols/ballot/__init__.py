@@ -23,6 +23,7 @@ from raclette.protocols.ballot.certificate import decode_certificate
 from raclette.protocols.ballot.engine import Ballot, make_engine
 from raclette.protocols.ballot.parameters import Parameters
 from raclette.protocols.ballot.rules import TAG_BYTES
+from raclette.protocols.ballot.weights import register_of
 from raclette.protocols.declaration import Declaration, at_most_one_in
 
 
@@ -51,6 +52,7 @@ DECLARATION = Declaration(
     claim=at_most_one_in(9, "voters", "a ninth of the weight", "with a quorum of two thirds (raclette docs ballot)"),
     proposer=_miner,
     election=_votes,
+    election_weights=lambda state, members: register_of(members, by_stake=state["by_stake"]).weights,
     effort=(3.0, 3),
     exam=[{"quorum": "2/3", "window_ms": 300, "claim_bound_ms": 100, "round_ms": 200}],
     explore={

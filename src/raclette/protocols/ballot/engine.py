@@ -349,6 +349,7 @@ class Ballot:
             "round": self.voter.round,
             "voters": register.size if register is not None else 0,
             "total_weight": register.total if register is not None else 0,
+            "by_stake": core.by_stake,
             "votes": len(votes),
             "candidates": len(self.polls.candidates(head.hash)),
             "mining": self._mining is not None,

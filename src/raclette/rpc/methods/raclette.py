@@ -17,6 +17,8 @@ from raclette.node.health.conditions import LEVEL
 from raclette.primitives.defaults import DEFAULT_PROTOCOL
 from raclette.primitives.errors import DecodeError, Refused
 from raclette.primitives.sealed_memos import MEMO_MAGIC, is_sealed
+from raclette.protocols import declaration_of
+from raclette.rpc.block_votes import election_of
 from raclette.rpc.errors import invalid_parameters
 from raclette.rpc.lookup import find_header, on_branch, require_header, up_to_certified
 from raclette.rpc.methods.state import ask_ledger, list_permissions
@@ -184,6 +186,37 @@ def votes(context: Context) -> Any:
     return plain(context.view.consensus().get("votes"))
 
 
+def block_votes(context: Context, ref: BlockRef) -> dict[str, Any] | None:
+    """Return the election of a block among rivals, as under `ballot`; null if it had none or is not on the chain.
+
+    Each of the `candidates` has `hash`, `miner`, `elected`, `weight` and the `voters` that the block's certificate has.
+    Nodes have an `id` and the `name` that they claim. Weights and `totalWeight` are null if the parent's state is gone.
+    """
+    view, host = context.view, context.backend.host_info()
+    header = require_header(view, ref)
+    election = election_of(view, declaration_of(view.consensus()["protocol"]), header)
+    if election is None or view.canonical(header.number) != header:
+        return None
+    names = {link["node_id"]: link["name"] for link in host.get("links", ())} | {
+        view.node_id.hex(): host.get("name", "")
+    }
+
+    def described(node_id: bytes) -> dict[str, Any]:
+        return {"id": hex_data(node_id), "name": names.get(node_id.hex(), "")}
+
+    candidates = [
+        {
+            "hash": hex_data(one.hash),
+            "miner": described(one.miner) if one.miner else None,
+            "elected": one.hash == header.hash,
+            "weight": election.weight_of(*one.voters),
+            "voters": [described(voter) | {"weight": election.weight_of(voter)} for voter in one.voters],
+        }
+        for one in election.candidates
+    ]
+    return {"number": header.number, "totalWeight": election.weight_of(*election.weights), "candidates": candidates}
+
+
 def leader(context: Context) -> Any:
     """Return the id of the current proposer; null if any node may propose."""
     return plain(context.view.consensus().get("leader"))
@@ -339,6 +372,7 @@ def register(table: MethodTable) -> None:
         example={"protocol": DEFAULT_PROTOCOL, "view": 0, "…": "…"},
     )(consensus_state)
     add("raclette_votes", Reads.NODE, returns="object or null", example={"17": {"prepares": 3, "commits": 1}})(votes)
+    add("raclette_blockVotes", Reads.NODE, block, returns="object or null")(block_votes)
     add("raclette_leader", Reads.NODE, returns="node id or null", example="0x" + "a1" * 32)(leader)
     add("raclette_certificate", Reads.NODE, block, returns="object or null")(certificate)
     add(

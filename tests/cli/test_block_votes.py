@@ -1,0 +1,43 @@
+"""Tests of `raclette chain votes` for the past elections of a simulated `ballot` chain."""
+
+import asyncio
+from types import SimpleNamespace
+
+import pytest
+
+from raclette.cli.nodes import inspection
+from raclette.rpc.methods.raclette import block_votes
+from raclette.rpc.parameter_types import KNOWN_BLOCK
+from raclette.sim.config import SimConfig, Workload
+from raclette.sim.simulate import Simulation, view_of
+
+
+@pytest.mark.slow
+def test_votes_shows_candidates_voters_weights_and_winner_of_past_heights(shell, monkeypatch):
+    stakes = tuple(share * 10**24 for share in (1, 2, 3, 4))
+    run = Simulation(SimConfig("ballot", accounts=4, balances=stakes, blocks=6, workload=Workload(count=1)))
+    run.run()
+    view = view_of(run.world.hosts[3])
+    context = SimpleNamespace(view=view, backend=SimpleNamespace(host_info=lambda: {"name": "[b]ann"}))
+
+    async def call(method, *given):
+        if method == "raclette_blockVotes":
+            return block_votes(context, KNOWN_BLOCK.read(*given))
+        return {"raclette_status": {"height": view.head.number}, "raclette_votes": 0}[method]
+
+    monkeypatch.setattr(inspection, "at_node", lambda rpc, work: asyncio.run(work(SimpleNamespace(call=call))))
+    elections = shell("chain", "votes", "4", "--last", "9", "--json").json
+    assert [one["number"] for one in elections] == [1, 2, 3, 4]
+    shares = {"0x" + host.node_id.hex(): (host.index + 1) / 10 for host in run.world.hosts}
+    for election in elections:
+        winner, *rivals = election["candidates"]
+        assert (winner["hash"], winner["elected"]) == ("0x" + view.canonical(election["number"]).hash.hex(), True)
+        assert all(not rival["elected"] and rival["weight"] <= winner["weight"] for rival in rivals)
+        assert winner["weight"] == sum(voter["weight"] for voter in winner["voters"]) > 0
+        for voter in winner["voters"]:
+            assert round(voter["weight"] / election["totalWeight"], 3) == shares[voter["id"]]
+    shown = shell("chain", "votes", COLUMNS="200").out
+    assert (shown.count("elected"), "[b]ann 40%" in shown) == (5, True), shown
+    assert shell("chain", "votes", "--json").json == 0
+    monkeypatch.setattr(view, "state", lambda block_hash: None)
+    assert "no longer has the state" in shell("chain", "votes", "2").out
