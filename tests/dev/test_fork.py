@@ -89,6 +89,9 @@ def test_database_check_accepts_a_fork_whose_code_is_remote(other, fork):
 def test_history_of_a_fork_says_where_it_begins(other, fork):
     last = fork.ask("raclette_history", SOMEBODY)["entries"][-1]
     assert (last["kind"], f"begins after block {fork.dev.chain.genesis.number}" in last["note"]) == ("note", True)
+    for method in ("raclette_transactionsOf", "raclette_tokenTransfersOf", "raclette_tokensOf"):
+        assert fork.ask(method, SOMEBODY)["first"] == fork.dev.chain.genesis.number + 1
+        assert "first" not in other.ask(method, SOMEBODY)
 
 
 def test_a_chain_can_go_on_from_the_very_first_block(other, tmp_path):

@@ -141,6 +141,7 @@ class DevBackend:
     def mine_every(self, seconds: float) -> None:
         """Turn automine off and mine a block every `seconds` (0: only on request)."""
         self.automine, self.interval = False, seconds
+        self.dev.clock.shares_seconds = 0 < seconds < 1
         if self._interval is not None:
             self._interval.cancel()
         self._interval = asyncio.get_running_loop().create_task(self._tick(seconds)) if seconds else None
@@ -167,6 +168,7 @@ class DevBackend:
     async def begin(self, dev: DevChain) -> None:
         """Replace the chain with `dev`."""
         origin = self.dev.origin
+        dev.clock.shares_seconds = self.dev.clock.shares_seconds
         self._stand_on(dev)
         self.on_begin()
         self._hub.publish(NewHead((), (dev.head,)))

@@ -14,6 +14,8 @@ class DevClock:
         self.fixed: int | None = None
         # Fixed seconds between block timestamps; 0: follow the clock.
         self.step = 0
+        # Whether blocks may have equal timestamps: timed blocks would otherwise outrun the clock.
+        self.shares_seconds = False
 
     def stop(self) -> None:
         """Freeze the wall clock; the offset can still change."""
@@ -29,10 +31,11 @@ class DevClock:
         self.shift = seconds - int(self._wall())
 
     def due(self, parent: int) -> int:
-        """Return the next block's timestamp, which is later than its parent's as contracts expect."""
+        """Return the next block's timestamp, later than its parent's unless `shares_seconds`."""
         if self.fixed is not None:
             return self.fixed
-        return parent + self.step if self.step else max(self.now(), parent + 1)
+        earliest = parent if self.shares_seconds else parent + 1
+        return parent + self.step if self.step else max(self.now(), earliest)
 
     def passed(self, timestamp: int) -> None:
         """Record a new block. If its timestamp was set, the clock continues from there."""

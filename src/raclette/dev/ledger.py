@@ -1,12 +1,12 @@
 """The development chain's EVM ledger, with direct state edits and impersonated senders."""
 
 from collections import OrderedDict
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from contextlib import suppress
 from copy import copy
 from typing import Any, NamedTuple
 
-from raclette.chain.genesis import Genesis
+from raclette.chain.genesis import Genesis, quantity
 from raclette.chain.header import Header
 from raclette.chain.impersonation import read_stamped
 from raclette.chain.ledger import BlockContext, Execution, GasTerms, StateReader, StateWriter, Transaction
@@ -15,7 +15,7 @@ from raclette.chain.state import StateJournal
 from raclette.chain.transaction import EthereumTransaction
 from raclette.dev.blobs import BLOBS_MAX, without_blobs
 from raclette.dev.console import CONSOLE
-from raclette.ledgers.evm.admission import blob_gas
+from raclette.ledgers.evm.admission import blob_gas, flaw
 from raclette.ledgers.evm.contract import (
     EMPTY_CODE_HASH,
     Changes,
@@ -41,7 +41,13 @@ DECODED_MAX = 64
 
 
 class LazyMachineFactory:
-    """Factory of the Python EVM until `best_machine` has loaded the native one, which may take seconds."""
+    """Factory of the Python EVM until `best_machine` has loaded the native one, which may take seconds.
+
+    With a `code_max` it stays with the Python one: the native one has Ethereum's limits compiled in.
+    """
+
+    def __init__(self, code_max: int = 0) -> None:
+        self._code_max = code_max
 
     def __call__(self, fork: Fork, environment: Environment, reader: Reader) -> Machine:
         return self._best(fork, environment, reader)
@@ -53,11 +59,11 @@ class LazyMachineFactory:
 
     @property
     def _best(self) -> MachineFactory:
-        return best_machine() if best_machine.cache_info().currsize else machine_called("plain")
+        return best_machine() if best_machine.cache_info().currsize and not self._code_max else machine_called("plain")
 
     def flaw(self, message: Message, fork: Fork) -> Refusal | None:
         """Return the current machine's static refusal of the message, if any; this also prepares it."""
-        return self._best.flaw(message, fork)
+        return flaw(message, fork, self._code_max) if self._code_max else self._best.flaw(message, fork)
 
 
 class Edits(NamedTuple):
@@ -78,13 +84,14 @@ class DevLedger(Evm):
 
     def __init__(self, genesis: Genesis) -> None:
         # Deterministic deployments use transactions without a chain id.
-        rules: Mapping[str, Any] = {**genesis.ledger_parameters, "allowUnprotected": True}
+        rules: dict[str, Any] = {**genesis.ledger_parameters, "allowUnprotected": True}
+        self.code_max = quantity(rules.pop("codeSizeLimit", 0), "codeSizeLimit")
         super().__init__(
             genesis.chain_id,
             base_fee=genesis.base_fee,
             gas_limit=genesis.gas_limit,
             parameters=rules,
-            machine=LazyMachineFactory(),
+            machine=LazyMachineFactory(self.code_max),
         )
         # Covers blocks made under any earlier limit; `DevChain.take` enforces the current one.
         self.gas_limit = GAS_LIMIT_MAX

@@ -41,6 +41,7 @@ class Plan:
     path: str = PATH
     gas_limit: int | None = None
     base_fee: int | None = None
+    code_size_limit: int | None = None
 
 
 def make_genesis(plan: Plan, saved: Saved | None = None) -> Genesis:
@@ -61,6 +62,7 @@ def make_genesis(plan: Plan, saved: Saved | None = None) -> Genesis:
             "fork": plan.hardfork or NEWEST.name.lower(),
             "movingBaseFee": plan.base_fee != 0,
             "burnBaseFee": True,
+            **({"codeSizeLimit": plan.code_size_limit} if plan.code_size_limit else {}),
         },
         alloc=alloc | known,
         timestamp=now if plan.timestamp is None else plan.timestamp,

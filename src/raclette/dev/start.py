@@ -141,7 +141,8 @@ def _is_same(plan: Plan, genesis: Genesis) -> bool:
         return _with_people_alone(make_genesis(replace(plan, timestamp=timestamp))) == _with_people_alone(genesis)
     planned = make_genesis(replace(plan, chain_id=plan.chain_id or place.chain_id))
     rich = [key.address for key in keys_of(planned)] == [key.address for key in keys_of(genesis)]
-    return rich and planned.chain_id == genesis.chain_id
+    has_limit = plan.code_size_limit in (None, genesis.ledger_parameters.get("codeSizeLimit"))
+    return rich and has_limit and planned.chain_id == genesis.chain_id
 
 
 def _with_people_alone(genesis: Genesis) -> Genesis:

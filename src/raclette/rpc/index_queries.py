@@ -133,7 +133,9 @@ async def find(
 
 def first_block(context: Context) -> dict[str, int]:
     """Return the member that marks an answer from the index as lacking the blocks below `first`; none if it has all."""
-    return {"first": context.view.first} if context.view.first else {}
+    forked_at = context.view.genesis.number
+    first = max(context.view.first, forked_at + 1 if forked_at else 0)
+    return {"first": first} if first else {}
 
 
 async def first_of(found: AsyncIterator[IndexHit]) -> IndexHit | None:

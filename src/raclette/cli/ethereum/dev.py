@@ -25,6 +25,8 @@ if TYPE_CHECKING:  # help needs none of it
     from raclette.rpc.http.server import RpcServer
 
 PORT = 8545
+# A limit of a contract's bytes that no block has the gas for.
+_NO_CODE_LIMIT = 2**31
 _COMPILE = (
     "from raclette.ledgers.evm.native.machine import kernels; "
     "from raclette.chain.compiled_functions import enable_compiled_functions; "
@@ -39,7 +41,9 @@ _BEGINNING = {
     "balance",
     "base_fee",
     "chain_id",
+    "code_size_limit",
     "derivation_path",
+    "disable_code_size_limit",
     "gas_limit",
     "hardfork",
     "mnemonic",
@@ -209,6 +213,20 @@ def dev(
             rich_help_panel=_ASKERS,
         ),
     ] = None,
+    code_size_limit: Annotated[
+        int | None,
+        typer.Option(
+            min=1,
+            max=_NO_CODE_LIMIT,
+            help="Largest contract (default: 24,576). With it, contracts run on the slower EVM in Python.",
+            metavar="BYTES",
+            rich_help_panel=_BLOCKS,
+        ),
+    ] = None,
+    disable_code_size_limit: Annotated[
+        bool,
+        typer.Option("--disable-code-size-limit", help="As the highest --code-size-limit.", rich_help_panel=_BLOCKS),
+    ] = False,
 ) -> None:
     """Start a development chain for contracts: ten funded accounts and an instant block for each transaction.
 
@@ -232,12 +250,15 @@ def dev(
         hide_argument(secret)
     if no_mining and block_time is not None:
         raise ConfigError("--no-mining and --block-time exclude each other")
+    if disable_code_size_limit and code_size_limit is not None:
+        raise ConfigError("--disable-code-size-limit and --code-size-limit exclude each other")
     if folder is not None and state is not None:
         raise ConfigError("--state is for chains without a --folder, which keeps everything")
     if folder is not None and init is not None:
         raise ConfigError("--init is for chains without a --folder, which goes on with its own accounts")
     chosen: dict[str, Any] = {"chain_id": chain_id, "accounts": accounts, "ether": balance, "timestamp": timestamp}
     chosen |= {"gas_limit": gas_limit, "base_fee": base_fee, "hardfork": hardfork.strip().lower() or None}
+    chosen |= {"code_size_limit": _NO_CODE_LIMIT if disable_code_size_limit else code_size_limit}
     chosen |= {"phrase": mnemonic} if mnemonic else {}
     chosen |= {"path": derivation_path} if derivation_path else {}
     is_chosen = bool(_BEGINNING & given(context))

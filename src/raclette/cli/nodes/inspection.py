@@ -287,7 +287,7 @@ def votes(
         elif elections:
             print_elections(elections)
         else:
-            console.print("no block was elected among rivals: the chain has none yet, or its protocol has no elections")
+            console.print("no block was elected among rivals: the chain is shorter, or its protocol has no elections")
         return
     found = ask(rpc, "raclette_votes")
     if json:

@@ -60,9 +60,9 @@ def most_wei(message: Message) -> int:
     return message.gas * message.max_fee + blob_gas(message) * message.max_blob_fee + message.value
 
 
-def flaw(message: Message, fork: Fork) -> Refusal | None:
-    """Return the reason code if the transaction is invalid in any state, else None."""
-    prices = prices_of(fork)
+def flaw(message: Message, fork: Fork, code_max: int = 0) -> Refusal | None:
+    """Return the reason code if the transaction is invalid in any state, else None. `code_max`: see `Environment`."""
+    prices = prices_of(fork, code_max)
     if message.nonce > NONCE_MAX:
         return "nonce-max"
     if message.max_priority_fee > message.max_fee:
@@ -111,9 +111,9 @@ def obstacle(
     return "insufficient-funds" if most_wei(message) > sender.balance else None
 
 
-def explain(reason: str, message: Message, fork: Fork) -> str:
+def explain(reason: str, message: Message, fork: Fork, code_max: int = 0) -> str:
     """Return geth's message for a reason code; wallets display it."""
-    prices = prices_of(fork)
+    prices = prices_of(fork, code_max)
     least = max(intrinsic_gas(message, fork), floor_gas(message, fork))
     words = {
         "nonce-max": "nonce has max value",

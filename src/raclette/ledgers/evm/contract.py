@@ -18,7 +18,8 @@ class Environment(NamedTuple):
     """Values of the block that contracts can read.
 
     `random` is PREVRANDAO (since Paris), which replaced `difficulty`; `blob_base_fee` is wei per blob gas. With `burns`
-    the base fee is burnt, as on Ethereum; otherwise the beneficiary gets it.
+    the base fee is burnt, as on Ethereum; otherwise the beneficiary gets it. `code_max`, unless 0, replaces the fork's
+    limit of a contract's bytes; only the plain machine of a development chain gets one.
     """
 
     number: int
@@ -31,6 +32,7 @@ class Environment(NamedTuple):
     chain_id: int = 1
     blob_base_fee: int = 1
     burns: bool = True
+    code_max: int = 0
 
 
 class Authorization(NamedTuple):

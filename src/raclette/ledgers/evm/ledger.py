@@ -205,7 +205,7 @@ class Evm(SimulatedCalls, Bank):
         find = flaw if self._make is None else self._make.flaw
         flaws = [find(message, fork) for fork in self._forks.forks]
         if flaws[0] is not None and all(flaws):
-            raise Refused(flaws[0], explain(flaws[0], message, self._forks.forks[0]))
+            raise Refused(flaws[0], explain(flaws[0], message, self._forks.forks[0], self.code_max))
         if detail.gas > self.gas_limit:
             raise Refused("gas-limit", f"exceeds block gas limit: gas {detail.gas}, limit {self.gas_limit}")
         fee = min(detail.max_fee, self.base_fee + detail.max_priority_fee)
@@ -333,6 +333,7 @@ class Evm(SimulatedCalls, Bank):
             chain_id=self.chain_id,
             blob_base_fee=context.blob_base_fee if isinstance(context, SimulatedContext) else 1,
             burns=self._burns,
+            code_max=self.code_max,
         )
 
     def terms_after(self, parent: Header) -> GasTerms:

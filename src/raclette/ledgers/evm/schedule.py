@@ -205,10 +205,10 @@ def opcodes_of(fork: Fork) -> tuple[Opcode | None, ...]:
 
 
 @cache
-def prices_of(fork: Fork) -> Prices:
-    """Return the prices and limits in force in this fork."""
+def prices_of(fork: Fork, code_max: int = 0) -> Prices:
+    """Return the prices and limits in force in this fork, or with another limit of a contract's bytes."""
     prices = Prices()
     for since, changed in _PRICES.items():
         if fork >= since:
             prices = prices._replace(**changed)
-    return prices
+    return prices._replace(code_max=code_max, initcode_max=2 * code_max) if code_max else prices

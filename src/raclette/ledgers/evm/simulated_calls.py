@@ -93,6 +93,8 @@ class SimulatedCalls(ABC):
     """Base of `Evm` with its call, simulation and replay methods."""
 
     permission_rules: Permissions | None
+    # See `Environment`.
+    code_max = 0
 
     @abstractmethod
     def machine(self, context: BlockContext, state: StateReader) -> Machine:
@@ -221,9 +223,9 @@ class SimulatedCalls(ABC):
     ) -> tuple[Result, Machine]:
         message = message._replace(free=True)
         fork = self.fork_of(context, state)
-        reason = flaw(message, fork)
+        reason = flaw(message, fork, self.code_max)
         if reason is not None:
-            raise Refused(reason, explain(reason, message, fork))
+            raise Refused(reason, explain(reason, message, fork, self.code_max))
         if not message.max_fee:
             context = replace(context, base_fee=0)
         elif message.max_fee < context.base_fee:

@@ -40,7 +40,7 @@ async def transactions_of(context: Context, address: bytes, cursor: bytes | None
     """List the transactions that involve the account, newest first, with `receipts` without logs.
 
     It counts as involved if it sent the transaction, was called or created, moved coins or emitted a log.
-    On a node that prunes, this and the other paged lists have `first`, the lowest block that they cover.
+    On a fork or a node that prunes, this and the other paged lists have `first`, the lowest block that they cover.
     """
     found, following = await page_of(context, (SENT, MET), address, cursor, count)
     shown = (transaction_json(each.transaction, each.block.header, each.place.position) for each in found)

@@ -193,9 +193,11 @@ def block_votes(context: Context, ref: BlockRef) -> dict[str, Any] | None:
     Nodes have an `id` and the `name` that they claim. Weights and `totalWeight` are null if the parent's state is gone.
     """
     view, host = context.view, context.backend.host_info()
-    header = require_header(view, ref)
+    header = find_header(view, ref)
+    if header is None or view.canonical(header.number) != header:
+        return None
     election = election_of(view, declaration_of(view.consensus()["protocol"]), header)
-    if election is None or view.canonical(header.number) != header:
+    if election is None:
         return None
     names = {link["node_id"]: link["name"] for link in host.get("links", ())} | {
         view.node_id.hex(): host.get("name", "")

@@ -49,7 +49,7 @@ class PlainMachine:
         if fork < Fork.LONDON:
             environment = environment._replace(base_fee=0)
         self._fork = fork
-        self._prices = prices_of(fork)
+        self._prices = prices_of(fork, environment.code_max)
         self._environment = environment
         self._reader = reader
         self._world = World(fork, reader)
@@ -62,7 +62,7 @@ class PlainMachine:
 
     def transact(self, message: Message) -> Result | Refusal:
         """Execute one transaction after those before it, its fee included."""
-        refusal = flaw(message, self._fork)
+        refusal = flaw(message, self._fork, self._environment.code_max)
         if refusal is not None:
             return refusal
         if self._is_interrupted:
