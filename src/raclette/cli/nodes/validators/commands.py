@@ -188,6 +188,9 @@ def approve(
 def withdraw(config: Config = None, rpc: Rpc = None, yes: Yes = False, json: bool = Json) -> None:
     """Withdraw your approvals of the next term. A border that is already under way cannot be stopped.
 
+    Once the approvals have been complete, a leader that is Byzantine, runs an old release or lacks the withdrawal can
+    still complete the change, until they expire.
+
     Exit code 0 if the node has stored the withdrawal, 1 if the term has begun meanwhile, and 5 if the node holds no
     approval of yours or is too old for withdrawals.
     """
