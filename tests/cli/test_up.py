@@ -197,7 +197,7 @@ def test_up_prints_commands_that_fit_its_wallet(tmp_path: Path) -> None:
         network = PersistentNetwork(plan(folder, accounts=accounts))
         return how_to_use(network, make_wallet(tmp_path / "wallet", accounts))
 
-    assert "raclette inbox --from alice" in asyncio.run(told(1)), "nobody else is there"
+    assert "raclette inbox alice" in asyncio.run(told(1)), "nobody else is there"
     text = asyncio.run(told(10))
     assert f"export RACLETTE_WALLET={tmp_path / 'wallet'}" in text
     assert "raclette send bob 1 --message hi" in text

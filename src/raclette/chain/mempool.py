@@ -35,7 +35,7 @@ from raclette.chain.next_block_fees import has_free_gas, next_context
 from raclette.chain.sampling import best_of_sample
 from raclette.primitives.errors import Misuse, Refused
 from raclette.primitives.randomness import Random
-from raclette.primitives.units import HOUR, KIBIBYTE, MEBIBYTE
+from raclette.primitives.units import HOUR, KIBIBYTE, MEBIBYTE, Nanoseconds
 
 # Earlier transactions of a sender that `check_after` replays before a new one, which bounds it to milliseconds. Beyond
 # that the check is skipped.
@@ -71,7 +71,7 @@ class MempoolLimits:
     # Percent by which a replacement must pay more (geth's PriceBump), so that replacing is never free relay.
     price_bump: int = 10
     # Nanoseconds after which a transaction is forgotten (geth's Lifetime is three hours).
-    age_max: int = 3 * HOUR
+    age_max: Nanoseconds = 3 * HOUR
     # If `sample` is not 0: a block takes the `keep` best of `sample` randomly drawn transactions.
     sample: int = 0
     keep: int = 0

@@ -13,7 +13,7 @@ from typer.main import get_command
 
 from raclette.cli import print_version
 from raclette.cli.argument_checks import check_arguments
-from raclette.cli.commands import ENTRIES, LISTING, OLD, Words, below, examples, find
+from raclette.cli.commands import ENTRIES, HABITS, LISTING, OLD, Words, below, examples, find
 from raclette.cli.help_text import help_of
 from raclette.primitives.errors import Misuse
 from raclette.primitives.gc_tuning import imported
@@ -123,7 +123,11 @@ def _refuse_unknown(path: Words, word: str) -> NoReturn:
     """Exit with the closest command: one of the group, else one with such a last word or old spelling."""
     known = {name: entry.name for name, entry in below(path).items()}
     if not path:
-        known = {words[-1]: " ".join(new) for words, new in (*((one, one) for one in ENTRIES), *OLD.items())} | known
+        known = (
+            {words[-1]: " ".join(new) for words, new in (*((one, one) for one in ENTRIES), *OLD.items())}
+            | HABITS
+            | known
+        )
     close = did_you_mean(word, known).partition('"')[2].partition('"')[0]
     guess = f'did you mean "{known[close]}"? ' if close else ""
     _refuse(f"unknown command {' '.join((*path, word))!r}: {guess}{_see_help(path)} lists the commands")

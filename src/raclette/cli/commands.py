@@ -26,6 +26,16 @@ class Entry(NamedTuple):
     old: str = ""
 
 
+# Words that users know from other tools, and the command that an error suggests for each.
+HABITS = {
+    "start": "up",
+    "run": "up",
+    "explorer": "up",
+    "pay": "send",
+    "transfer": "send",
+    "simulate": "sim",
+    "version": "--version",
+}
 SECTIONS: Mapping[str, Sequence[Entry]] = {
     "Get started": (
         Entry("demo", "Watch five nodes survive a crash, then simulate the same run", "nodes.demo:demo"),

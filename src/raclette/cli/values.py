@@ -104,6 +104,11 @@ def read_values(pairs: Sequence[str]) -> dict[str, Any]:
     return values
 
 
+def read_parameters(pairs: Sequence[str]) -> dict[str, Any]:
+    """Parse a protocol's parameters, also in a scenario's spelling `protocol.KEY=VALUE`. Raises ConfigError."""
+    return read_values([pair.removeprefix("protocol.") for pair in pairs])
+
+
 def read_value(text: str) -> Any:
     """Parse a value as a number, else as TOML, else as plain text."""
     number = parse_number(text)

@@ -14,7 +14,7 @@ from raclette.node.consensus.block_batching import BatchingLimits
 from raclette.node.sync.limits import SyncLimits
 from raclette.node.trusted_block import TrustedBlock
 from raclette.primitives.signing import Signer, Verifier
-from raclette.primitives.units import MILLISECOND, SECOND
+from raclette.primitives.units import MILLISECOND, SECOND, Nanoseconds
 
 # Longest batching delay of a block under load: hardly noticeable to users.
 GATHER = 200 * MILLISECOND
@@ -56,9 +56,9 @@ class NodeConfig:
     decode: Callable[[bytes], Transaction] | None = None
     history: int = HISTORY_DEFAULT
     limits: ChainLimits = field(default_factory=ChainLimits)
-    gather: int = 0
+    gather: Nanoseconds = 0
     verifier: Verifier | None = None
-    listen_first: int = 0
+    listen_first: Nanoseconds = 0
     restarts_engine: bool = False
     mines_on_request: bool = False
     trusted: TrustedBlock | None = None

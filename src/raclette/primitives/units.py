@@ -1,5 +1,10 @@
 """Units of time, size and money. The pure packages measure time in integer nanoseconds."""
 
+from typing import Annotated, TypeAlias
+
+# The type of a setting that users must write with its unit.
+Nanoseconds: TypeAlias = Annotated[int, "ns"]
+
 NANOSECOND = 1
 MICROSECOND = 1_000
 MILLISECOND = 1_000_000

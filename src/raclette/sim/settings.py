@@ -7,6 +7,7 @@ from typing import Any
 from raclette.node.config import NodeConfig
 from raclette.primitives.errors import ConfigError
 from raclette.primitives.spelling import accepted_are
+from raclette.primitives.units import Nanoseconds
 
 ALL_NODES = -1
 # Fields that are no settings: the run gives the first two, the third has no effect, and `history` overrides the last.
@@ -30,16 +31,16 @@ class Setting:
         return f"{self.name}={self.value}" + ("" if self.node == ALL_NODES else f" at n{self.node:02d}")
 
 
-def setting_names(holder: Any = NodeConfig) -> list[str]:
-    """Return the names that a `Setting` may have."""
+def setting_names(holder: Any = NodeConfig, types: tuple[object, ...] = (int, bool, Nanoseconds)) -> list[str]:
+    """Return the names that a `Setting` may have, of the fields with these types."""
     names = []
     for field in fields(holder):
         if field.name in _NO_SETTINGS:
             continue
-        if field.type in (int, bool):
+        if field.type in types:
             names.append(field.name)
         elif is_dataclass(field.type):
-            names += [f"{field.name}.{name}" for name in setting_names(field.type)]
+            names += [f"{field.name}.{name}" for name in setting_names(field.type, types)]
     return names
 
 

@@ -177,12 +177,20 @@ async def _funded(client: RpcClient, address: bytes, wei: int, name: str) -> dic
     return await awaited(client, await operations.fund(client, address, wei, name), is_funding=True)
 
 
-@examples("raclette inbox", "raclette inbox --from bob --json")
+@examples("raclette inbox", "raclette inbox bob --json")
 @one_line_errors
-def inbox(sender: From = None, rpc: Rpc = DEFAULT_RPC, wallet: Folder = None, json: bool = Json) -> None:
+def inbox(
+    sender: From = None,
+    rpc: Rpc = DEFAULT_RPC,
+    wallet: Folder = None,
+    json: bool = Json,
+    name: Annotated[str | None, typer.Argument(help="The account whose messages to read, as with --from.")] = None,
+) -> None:
     """Read the encrypted messages to and from an account of the wallet."""
+    if name and sender and name != sender:
+        raise ConfigError(f"{name!r} and --from {sender!r} both name the account that reads; accepted is one of them")
     user_wallet = Wallet(wallet)
-    key = unlocked(user_wallet, sender)
+    key = unlocked(user_wallet, name or sender)
     names = {checksum_address(account.address): account.name for account in user_wallet.accounts()}
 
     firsts: list[int] = []

@@ -45,7 +45,9 @@ Beyond = Annotated[
 ]
 Set = Annotated[
     list[str] | None,
-    typer.Option("--set", metavar="KEY=VALUE", help="Override a key or variable of the scenario; repeatable."),
+    typer.Option(
+        "--set", metavar="KEY=VALUE", help="A parameter of the protocol, or a scenario's key or variable; repeatable."
+    ),
 ]
 
 
@@ -97,11 +99,13 @@ def check(
 ) -> None:
     """Validate a scenario file without running it. Errors name the line, the key and the accepted values."""
     from raclette.lab.scenario import open_scenario, read_scenario, resolve
+    from raclette.lab.scenario.run import check_start
 
     opened = open_scenario(file)
     scenario = read_scenario(opened, read_values(put or []), beyond=beyond)
     _tell_tables(opened, put or [])
     resolved = resolve(scenario, scenario.seeds[0])
+    check_start(resolved, opened.folder)
     found = {
         "valid": True,
         "scenario": opened.name,

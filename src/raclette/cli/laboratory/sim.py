@@ -37,6 +37,7 @@ from raclette.cli.output import (
     said_by,
 )
 from raclette.cli.results import file_for
+from raclette.cli.values import read_parameters
 from raclette.primitives.defaults import DEFAULT_PROTOCOL
 from raclette.primitives.errors import ConfigError, Misuse
 from raclette.primitives.units import MILLISECOND, SECOND
@@ -190,7 +191,7 @@ def sim(
 
     from raclette.sim.config import cautions
 
-    config = _plain(protocol, ledger, nodes, seed, network, seconds, transactions, faults)
+    config = _plain(protocol, ledger, nodes, seed, network, seconds, transactions, faults, put or [])
     if not json:
         tell(cautions(config))
     screen = screen_for(f"{protocol}-{seed}", page, explore=explore)
@@ -201,11 +202,19 @@ def sim(
 
 # Options that make sense only without, or only with, a scenario file.
 _WITHOUT_FILE = frozenset({"protocol", "ledger", "nodes", "network", "seconds", "transactions", "faults"})
-_WITH_FILE = frozenset({"put", "seeds", "beyond", "out", "jobs", "kernel"})
+_WITH_FILE = frozenset({"seeds", "beyond", "out", "jobs", "kernel"})
 
 
 def _plain(
-    protocol: str, ledger: str, nodes: int, seed: int, network: str, seconds: float, transactions: int, faults: bool
+    protocol: str,
+    ledger: str,
+    nodes: int,
+    seed: int,
+    network: str,
+    seconds: float,
+    transactions: int,
+    faults: bool,
+    put: list[str],
 ) -> "SimConfig":
     """Build the run without a scenario file: transfers over four fifths of the time, and random faults if asked."""
     from raclette.sim.config import SimConfig, Workload
@@ -217,6 +226,7 @@ def _plain(
         nodes=nodes,
         seed=seed,
         network=network,
+        parameters=read_parameters(put),
         duration=int(seconds * SECOND),
         workload=Workload(count=transactions, interval=max(MILLISECOND, interval), start=SECOND),
     )

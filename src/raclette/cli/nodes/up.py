@@ -21,7 +21,7 @@ from raclette.cli.commands import examples
 from raclette.cli.nodes.screen import NodeSample, Rates, draw, sample
 from raclette.cli.nodes.tolerance import described_tolerance, told_tolerance
 from raclette.cli.output import Json, console, errors, one_line_errors, print_json
-from raclette.cli.values import read_values
+from raclette.cli.values import read_parameters
 from raclette.deploy.genesis_defaults import free_gas_notes, parse_restricted, with_contracts, with_free_gas
 from raclette.deploy.kept_network import FAUCET_COINS, PersistentNetwork, as_kept, claimed, with_wallet_page
 from raclette.deploy.lan import lan_address
@@ -175,7 +175,7 @@ def up(
             protocol=protocol,
             ledger=ledger,
             accounts=accounts,
-            parameters=read_values(put or []),
+            parameters=read_parameters(put or []),
             alloc=alloc,
             ledger_parameters=sample_parameters(ledger, accounts, accounts),
             chain_id=chain_id,

@@ -121,6 +121,16 @@ def run_light(resolved: Resolved) -> tuple[SimReport, RunRecord]:
     return report, record
 
 
+def prepare_light(resolved: Resolved) -> None:
+    """Build what a run at engine fidelity starts with. Raises ScenarioError as that run would."""
+    config = to_config(resolved)
+    if find_protocol(config.protocol).seals:
+        _hash_rates(resolved)
+        _wiring(resolved, config)
+    else:
+        _make_voters(resolved, config)
+
+
 def _new_record(config: SimConfig, power: Sequence[int], *, by_node: bool) -> RunRecord:
     model = make_model(config.network, config.nodes, config.seed)
     return RunRecord(
@@ -329,12 +339,12 @@ def _weights(relay: Relayed) -> list[int]:
 # Votes
 
 
-def _run_votes(resolved: Resolved, config: SimConfig) -> tuple[SimReport, RunRecord]:
+def _make_voters(resolved: Resolved, config: SimConfig) -> EnginesRun:
     load = resolved.scenario.workload
     blocks = config.blocks or BLOCKS_DEFAULT
     items = max(1, load.count // blocks)
     try:
-        run = EnginesRun(
+        return EnginesRun(
             protocol=config.protocol,
             nodes=config.nodes,
             observers=config.observers,
@@ -358,6 +368,10 @@ def _run_votes(resolved: Resolved, config: SimConfig) -> tuple[SimReport, RunRec
     except ConfigError as error:
         path, _, said = str(error).partition(": ")
         raise ScenarioError(path, said) from None
+
+
+def _run_votes(resolved: Resolved, config: SimConfig) -> tuple[SimReport, RunRecord]:
+    run = _make_voters(resolved, config)
     found = run.run()
     record = _votes_record(found, config, resolved.power)
     violations = _vote_violations(run, found)

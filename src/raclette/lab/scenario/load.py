@@ -67,6 +67,8 @@ def open_scenario(source: str | Path) -> ScenarioFile:
             text = read_text(path, size_max=FILE_BYTES_MAX)
         except TextError as error:
             raise ScenarioError("", error.said, str(source)) from None
+        if not any(line.partition("#")[0].strip() for line in text.splitlines()):
+            raise ScenarioError("", "is empty; `raclette scenarios` lists examples to start from", str(source))
         return ScenarioFile(path.stem, str(source), text, path.parent)
     name = str(source)
     if name in scenario_names():

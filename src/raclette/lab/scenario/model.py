@@ -6,7 +6,7 @@ Times are virtual nanoseconds, shares parts per million, rates bits per second; 
 from contextlib import suppress
 from typing import Annotated, Any, ClassVar, Literal, Self, TypeAlias
 
-from pydantic import BeforeValidator, ConfigDict, Field, model_validator
+from pydantic import BeforeValidator, ConfigDict, Field, ValidationInfo, model_validator
 
 from raclette.lab.scenario.attacker import Attacker
 from raclette.lab.scenario.contracts import Call, Contract
@@ -15,9 +15,9 @@ from raclette.lab.scenario.values import Duration, Rate, Seconds, Share, parse_d
 from raclette.ledgers.coins.limits import OUTPUTS_MAX
 from raclette.primitives.defaults import DEFAULT_PROTOCOL
 from raclette.primitives.spelling import quoted
-from raclette.primitives.units import HOUR, MICROSECOND, MILLISECOND, SECOND
+from raclette.primitives.units import HOUR, MICROSECOND, MILLISECOND, SECOND, Nanoseconds
 from raclette.sim.record import WarmUp
-from raclette.sim.settings import ALL_NODES, Setting
+from raclette.sim.settings import ALL_NODES, Setting, setting_names
 from raclette.sim.validator_changes import ValidatorChange
 
 # Nodes of the largest world that a kernel holds; whole nodes are bounded further, by the simulator's NODES_MAX.
@@ -79,12 +79,17 @@ def _read_slowness(value: Any) -> Any:
     )
 
 
-def _read_setting(value: Any) -> Any:
-    if isinstance(value, int) and value >= 0:
+def _read_setting(value: Any, info: ValidationInfo) -> Any:
+    """Read a value by the type of its setting. An unknown name is reported later, with the known ones."""
+    name = info.data.get("name")
+    is_time = name in setting_names(types=(Nanoseconds,))
+    if isinstance(value, int) and (value == 0 or (value > 0 and not is_time)):
         return int(value)
-    with suppress(ValueError):
-        return parse_duration(value)
-    raise ValueError(f'{quoted(value)}; accepted is an integer of at least 0, true, false or a duration such as "50ms"')
+    if isinstance(value, str) and name not in setting_names(types=(int, bool)):
+        with suppress(ValueError):
+            return parse_duration(value)
+    accepted = 'a time with its unit, such as "50ms"' if is_time else "an integer of at least 0, true or false"
+    raise ValueError(f"{quoted(value)}; accepted is {accepted}")
 
 
 def _read_warm_up(value: Any) -> Any:

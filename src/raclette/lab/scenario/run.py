@@ -8,12 +8,12 @@ from typing import Any, NamedTuple
 
 from raclette.lab.report.run_analysis import RunAnalysis, follow
 from raclette.lab.report.run_summary import answer
-from raclette.lab.scenario.engine import run_light
+from raclette.lab.scenario.engine import prepare_light, run_light
 from raclette.lab.scenario.instant import run_instant
 from raclette.lab.scenario.metrics import measure
 from raclette.lab.scenario.model import Scenario
 from raclette.lab.scenario.notes import notes
-from raclette.lab.scenario.resolve import refuse_beyond, resolve
+from raclette.lab.scenario.resolve import Resolved, refuse_beyond, resolve
 from raclette.lab.scenario.summary import summarise
 from raclette.lab.scenario.translate import to_config
 from raclette.lab.workers import Died, each
@@ -95,6 +95,14 @@ def run_seed(
     metrics = measure(scenario.metrics, report, kept, race=race) if kept is not None else {}
     course = follow(kept) if kept is not None and not race else RunAnalysis()
     return Outcome(seed, report, metrics, kept if record else None, course)
+
+
+def check_start(resolved: Resolved, folder: Path = Path()) -> None:
+    """Build a run without starting it, which is too costly for every reading of a file. Raises ConfigError."""
+    if resolved.scenario.fidelity == "engine":
+        prepare_light(resolved)
+    elif resolved.scenario.fidelity == "full":
+        Simulation(to_config(resolved, folder))
 
 
 def _broken(scenario: Scenario, seed: int, checker: str, detail: str) -> Outcome:

@@ -1,14 +1,16 @@
 """Line numbers of a scenario's keys, and substitution of variables and `--set` values before validation."""
 
 import re
-from collections.abc import Mapping
+from collections.abc import Container, Mapping
 from copy import deepcopy
 from typing import Any
 
 from raclette.lab.scenario.model import Scenario
 from raclette.lab.scenario.section import ScenarioError, Section, join
+from raclette.primitives.defaults import DEFAULT_PROTOCOL
 from raclette.primitives.spelling import did_you_mean, quoted
 from raclette.primitives.text import TextError, parse_toml
+from raclette.protocols import known_protocol
 
 # Longest file read: the library's largest is about 3 KB.
 FILE_BYTES_MAX = 1_048_576
@@ -95,12 +97,21 @@ def _place_of(path: str, keys: tuple[str, ...], raw: Mapping[str, Any]) -> list[
         return parts
     if _is_in(variables, parts):
         return ["variables", *parts]
+    if path in _parameters_of(raw):
+        return ["protocol", path]
     names = _names(variables)
     inside = [f"{key}.{path}" for key in keys if isinstance(raw.get(key), Mapping) and path in raw[key]]
     question = f'did you mean "{inside[0]}"? ' if inside else ""
     question = question or did_you_mean(path, names) or did_you_mean(str(parts[0]), keys)
     defined = f"variables are {', '.join(names)}" if names else "no variable is defined in [variables]"
     raise ScenarioError(path, f"is no key and no variable; {question}keys are {', '.join(keys)}; {defined}")
+
+
+def _parameters_of(raw: Mapping[str, Any]) -> Container[str]:
+    """Return the names of the parameters of the scenario's protocol; none if that is unknown."""
+    given = raw.get("protocol", {})
+    protocol = known_protocol(str(given.get("name", DEFAULT_PROTOCOL) if isinstance(given, Mapping) else given))
+    return () if protocol is None else protocol.parameters.model_fields
 
 
 def _is_in(tree: Any, parts: list[str | int]) -> bool:

@@ -13,7 +13,7 @@ traits = Traits(
     hunt_weight=6,
     open_registry=True,
     noun="payments",
-    examples=lambda _, people: [f"raclette send {people[-1]} 1 --message hi", f"raclette inbox --from {people[-1]}"],
+    examples=lambda _, people: [f"raclette send {people[-1]} 1 --message hi", f"raclette inbox {people[-1]}"],
 )
 
 __all__ = [

@@ -4,7 +4,7 @@ from dataclasses import dataclass
 
 from raclette.engine.contract import DESCENDANTS_MAX
 from raclette.node.sync.messages import BODIES_PER_REQUEST_MAX, HEADERS_PER_REQUEST_MAX
-from raclette.primitives.units import KIBIBYTE, MEBIBYTE, MILLISECOND, MINUTE, SECOND
+from raclette.primitives.units import KIBIBYTE, MEBIBYTE, MILLISECOND, MINUTE, SECOND, Nanoseconds
 
 
 @dataclass(frozen=True, slots=True)
@@ -12,27 +12,27 @@ class SyncLimits:
     """Limits of sync. Delays and ages are in nanoseconds."""
 
     # How long a peer may take to send headers or bodies: 2 MiB over a 10 Mbit/s link, with a slow round trip.
-    deadline: int = 4 * SECOND
+    deadline: Nanoseconds = 4 * SECOND
     # Deadlines are counted in ticks of this length, small enough that one more or less does not matter.
-    tick: int = SECOND // 2
+    tick: Nanoseconds = SECOND // 2
     # Most deadlines given to a peer that has shown that it answers after more than one.
     patience_max: int = 8
     # Ticks after which another peer is asked as well, if there is one that answers faster: imports go in order, so one
     # body that is missing holds up all behind it.
     overtake_ticks: int = 2
     # How long a peer that was overtaken is asked only if no faster one can be.
-    slow_rest: int = 2 * MINUTE
+    slow_rest: Nanoseconds = 2 * MINUTE
     # Most ticks ignored while the peer's frames are queued at our gate: a few full backlogs on a slow processor. The
     # limit keeps a flood from postponing the deadline for ever.
     unheard_ticks: int = 60
     # If headers take longer, our own work included, the batch stops growing and another peer may be asked.
-    slow: int = 1 * SECOND
+    slow: Nanoseconds = 1 * SECOND
     # Back-off after a failure, doubling with each consecutive one up to the maximum.
-    backoff_first: int = 1 * SECOND
-    backoff_max: int = 2 * MINUTE
+    backoff_first: Nanoseconds = 1 * SECOND
+    backoff_max: Nanoseconds = 2 * MINUTE
     # A peer whose block the engine did not take, without calling it invalid, is not asked again before this: what the
     # engine waits for (the time, another chain) takes longer than a round trip.
-    untaken_rest: int = 500 * MILLISECOND
+    untaken_rest: Nanoseconds = 500 * MILLISECOND
     # Headers and bodies in one request of ours; at most what peers accept.
     headers_per_request: int = HEADERS_PER_REQUEST_MAX
     bodies_per_request: int = BODIES_PER_REQUEST_MAX
@@ -48,7 +48,7 @@ class SyncLimits:
     # has its turn. A light branch may have any length.
     turn_headers: int = 16_384
     # The same by time, for headers that come in small portions: an honest and quick peer sends 10,000 within it.
-    turn_time: int = 2 * SECOND
+    turn_time: Nanoseconds = 2 * SECOND
     # With certificates: answers in a row that prove no block. The peer then rests `backoff_first` for each, and its run
     # of headers continues afterwards.
     barren_max: int = 32
@@ -70,7 +70,7 @@ class SyncLimits:
     # Beyond this lag in blocks, fetches are deferred: the main download brings their blocks.
     fetch_gap: int = 32
     # After this long one deferred fetch starts anyway: a stalled main download must not withhold what a vote needs.
-    fetch_pause: int = 1 * SECOND
+    fetch_pause: Nanoseconds = 1 * SECOND
     # Peers asked for a wanted block before it is given up.
     fetch_peers_max: int = 4
     # Headers followed for one wanted block: a longer gap is the main download's work, which weighs before it fetches.
@@ -78,7 +78,7 @@ class SyncLimits:
     # Blocks remembered as invalid, and for how long: they are not checked repeatedly, and a mistake of ours is not
     # permanent.
     bad_max: int = 1_024
-    bad_age: int = 1 * MINUTE
+    bad_age: Nanoseconds = 1 * MINUTE
     # Blocks imported per turn: 50 ms of work, and on a slow processor still less than a vote can wait.
     imports_at_once: int = 8
     # So many bytes of transactions are as much work as one more block: some seventy transfers.
@@ -89,4 +89,4 @@ class SyncLimits:
     orphans_max: int = 256
     orphan_bytes_max: int = 32 * MEBIBYTE
     orphans_per_peer: int = 32
-    orphan_age: int = 10 * MINUTE
+    orphan_age: Nanoseconds = 10 * MINUTE
