@@ -1,4 +1,4 @@
-"""Take README's picture of the explorer: a block that three of four nodes have signed. Needs Chromium.
+"""Take the manual's picture of the explorer: a block that three of four nodes have signed. Needs Chromium.
 
 Usage: python tools/explorer_picture.py FILE.png
 """
