@@ -17,6 +17,7 @@ OTHER_CHAINS = {
         "src/raclette/exams/engine/world.py",
         "src/raclette/lab/explore/single_replica.py",
         "src/raclette/lab/hunt/boundary_values/case.py",
+        "src/raclette/lab/hunt/term_rules/bench.py",
         "src/raclette/sim/fast/shared.py",
         "src/raclette/sim/harness/adapter.py",
         "tests/protocols/ballot/ballot_world.py",

@@ -23,6 +23,7 @@ from raclette.sim.faults import (
     LoseFrames,
     Partition,
     Pause,
+    Restore,
     SkewClock,
     SkipTime,
     SlowDisk,
@@ -58,6 +59,7 @@ EVERY: list[Fault] = [
     SlowProcessor(1, 2, 3, times=9),
     LoseFrames(1, 2, 3, from_border=True),
     SkipTime(1, 3, by_ns=9, nodes=(2,)),
+    Restore(1, 2, 3, source=1, wipe=True),
 ]
 
 

@@ -83,8 +83,8 @@ class StoreDamaged(RacletteError):
     """Corrupt data on disk. `what` names the table and key; the message adds recovery advice."""
 
     HELPS = (
-        "Move the database away, keep the other files of its folder, and restore a backup or start again. A validator "
-        "loses its voting record with it and does not sign: `raclette status` then names the command to run"
+        "A node that never votes may delete the database and start again. A validator would forget its votes with it, "
+        "and then does not sign: keep the folder's other files, and run the command that `raclette status` names"
     )
 
     def __init__(self, what: str) -> None:
