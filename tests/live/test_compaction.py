@@ -12,6 +12,7 @@ from structlog.testing import capture_logs
 from waiting import until
 
 from raclette.live import compaction
+from raclette.store import stats
 from raclette.store.contract import Batch, Table
 from raclette.store.rocks import RocksStore
 from raclette.store.stats import bytes_on_disk
@@ -37,7 +38,6 @@ class View:
 def store(tmp_path, monkeypatch):
     """A database with 4 MB of bodies, of which all but one are deleted."""
     monkeypatch.setattr(compaction, "LOOK_SECONDS", 0.001)
-    monkeypatch.setattr(compaction, "REST", 0)
     batch = Batch()
     for key in KEYS:
         batch.put(Table.BODIES, key, os.urandom(100_000))
@@ -50,7 +50,7 @@ def store(tmp_path, monkeypatch):
         yield second
 
 
-def size_after(store, view, looks):
+def follow(store, view, looks):
     async def story():
         task = compaction.Compaction(SimpleNamespace(view=view, failure=None), store)
         task.start()
@@ -58,6 +58,10 @@ def size_after(store, view, looks):
         await task.stop()
 
     asyncio.run(story())
+
+
+def size_after(store, view, looks):
+    follow(store, view, looks)
     assert [key for key, _ in store.scan(Table.BODIES)] == KEYS[:1]
     return bytes_on_disk(store, Table.BODIES)
 
@@ -70,8 +74,8 @@ def test_nothing_is_rewritten_while_pruning_catches_up(store):
     assert size_after(store, View(*range(1, 5_000)), looks=5) > 4_000_000
 
 
-def test_nothing_is_rewritten_without_room_for_a_copy(store, monkeypatch):
-    monkeypatch.setattr(shutil, "disk_usage", lambda _: SimpleNamespace(free=compaction.RESERVE_BYTES + 1_000_000))
+def test_nothing_is_rewritten_without_room_for_the_rows_that_stay(store, monkeypatch):
+    monkeypatch.setattr(shutil, "disk_usage", lambda _: SimpleNamespace(free=compaction.RESERVE_BYTES + 50_000))
     with capture_logs() as logged:
         assert size_after(store, View(200), looks=5) > 4_000_000
     assert [(line["event"], line["table"]) for line in logged] == [("compaction-waits", "bodies")]
@@ -79,7 +83,11 @@ def test_nothing_is_rewritten_without_room_for_a_copy(store, monkeypatch):
 
 def test_space_is_freed_once_there_is_room_without_further_pruning(store, monkeypatch):
     view = View(200)
-    monkeypatch.setattr(shutil, "disk_usage", lambda _: SimpleNamespace(free=0 if view.looks < 4 else 1 << 40))
+    monkeypatch.setattr(
+        shutil,
+        "disk_usage",
+        lambda _: SimpleNamespace(free=0 if view.looks < 4 else compaction.RESERVE_BYTES + 200_000),
+    )
     assert size_after(store, view, looks=6) < 200_000
 
 
@@ -98,9 +106,33 @@ def test_stop_waits_for_one_step_and_the_next_start_does_the_rest(store, monkeyp
         await until(begun.is_set, "the first step")
         asyncio.get_running_loop().call_soon(may_end.set)
         await task.stop()
-        assert done == [Table.HEADERS]
+        assert done == [Table.BODIES]
 
-    monkeypatch.setattr(compaction, "TABLES", (Table.HEADERS, Table.BODIES))
+    monkeypatch.setattr(store, "key_ranges", lambda files: [(b"\xff", None), (None, b"\xff")])
     monkeypatch.setattr(store, "compact", held)
     asyncio.run(story())
     assert size_after(store, View(200), looks=3) < 200_000
+
+
+def test_pass_that_frees_nothing_is_logged_and_not_repeated(store, monkeypatch):
+    monkeypatch.setattr(store, "compact", lambda table, start, stop: None)
+    with capture_logs() as logged:
+        size_after(store, View(200), looks=9)
+    assert [(line["event"], line["table"]) for line in logged] == [("compaction-freed-nothing", "bodies")]
+
+
+@pytest.mark.parametrize("sample", [50, 50_000])
+def test_table_is_rewritten_once_a_third_is_pruned_over_several_runs(tmp_path, monkeypatch, sample):
+    monkeypatch.setattr(compaction, "LOOK_SECONDS", 0.001)
+    monkeypatch.setattr(stats, "SAMPLE_ROWS", sample)
+    keys, passes = [os.urandom(32) for _ in range(1_000)], []
+    with closing(RocksStore(tmp_path)) as store:
+        store.write(Batch(*((Table.BODIES, key, os.urandom(2_000)) for key in keys)))
+        store.compact(Table.BODIES, None, None)
+    for first in range(0, 480, 120):
+        with closing(RocksStore(tmp_path)) as store, capture_logs() as logged:
+            store.write(Batch(*((Table.BODIES, key, None) for key in keys[first : first + 120])))
+            follow(store, View(first + 120), looks=4)
+        passes.append(logged)
+    assert list(map(len, passes)) == [0, 0, 1, 0]
+    assert passes[2][0]["kept_bytes"] <= 2 * passes[2][0]["freed_bytes"]

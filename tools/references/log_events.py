@@ -32,6 +32,8 @@ _MEANINGS = {
     "address-awaited": "The machine does not have the address of the setting `key` yet. The node listens once it has.",
     "announcements-not-stored": "The tracker's outbox had no room for `count` announcements.",
     "bad-record": "The tracker sent an invalid peer record, which is ignored.",
+    "compacted": "The node has rewritten a table without its pruned rows.",
+    "compaction-freed-nothing": "A table is no smaller after a rewrite: a reader holds its files, or RocksDB failed.",
     "compaction-stopped": "Freeing the space of pruned blocks failed. The node tries again at its next start.",
     "compaction-waits": "The disk lacks the room to free the space of pruned blocks in `table`. Make room.",
     "condition-began": "The health state `name` began. Its level is info while the node joins.",

@@ -233,7 +233,7 @@ class RocksStore:
 
 
 class _Cursor:
-    """A rocksdict iterator that scans in several threads may share. `user` is the scan that last positioned it."""
+    """A rocksdict iterator that scans in several threads may share. `user` marks the scan that last moved it."""
 
     def __init__(self, store: RocksStore, table: Table, native: Any) -> None:
         self.store, self.table, self.native = store, table, native
@@ -252,6 +252,8 @@ class _Scan:
     def __init__(self, cursor: _Cursor, start: bytes, stop: bytes | None, reverse: bool) -> None:
         self._cursor, self._start, self._stop, self._reverse = cursor, start, stop, reverse
         self._done = False
+        # Not the scan itself: a cycle would keep the iterator, and with it obsolete files, until a collection.
+        self._token = object()
 
     def __iter__(self) -> Self:
         return self
@@ -266,8 +268,8 @@ class _Scan:
             raise Misuse(f"scan of {self._cursor.table.value} after the store was closed")
         if self._done:
             raise StopIteration
-        if self._cursor.user is not self:
-            self._cursor.user = self
+        if self._cursor.user is not self._token:
+            self._cursor.user = self._token
             self._place(native)
         if not native.valid():
             self._check_status(native)

@@ -6,6 +6,7 @@ from itertools import islice
 from typing import Any
 
 from raclette.primitives.errors import StoreDamaged
+from raclette.primitives.units import MEBIBYTE
 from raclette.store.contract import Store, Table
 from raclette.store.counts import TableCounts
 from raclette.store.rocks import RocksStore
@@ -13,6 +14,10 @@ from raclette.store.tables import Compression, compression_in
 
 # Rows read where RocksDB has no estimate of their number.
 KEYS_COUNTED_MAX = 1_000
+# The most that `live_share` reads of a table.
+SAMPLE_ROWS, SAMPLE_BYTES = 50_000, 64 * MEBIBYTE
+# RocksDB's sizes count a sequence number with each key.
+_KEY_SUFFIX_BYTES = 8
 
 
 @dataclass(frozen=True, slots=True)
@@ -71,6 +76,30 @@ def bytes_on_disk(store: RocksStore, table: Table) -> int:
     return _number(store.property(table, "rocksdb.total-sst-files-size"))
 
 
+def live_share(store: RocksStore, table: Table) -> float:
+    """Estimate which part of a table's files holds rows that are not deleted, by their bytes: 0 to 1.
+
+    A small table is read whole. Of a large one the first rows are a sample, so its keys must be mostly hashes.
+    Raises StoreDamaged.
+    """
+    contents = store.property(table, "rocksdb.aggregated-table-properties")
+    rows = size = 0
+    for key, value in store.scan(table):
+        rows, size = rows + 1, size + len(key) + _KEY_SUFFIX_BYTES + len(value)
+        if rows >= SAMPLE_ROWS or size >= SAMPLE_BYTES:
+            # A deletion in a file is an entry itself, and hides another.
+            kept = _field(contents, r"# entries=(\d+)") - 2 * _field(contents, r"# deletions=(\d+)")
+            kept -= _number(store.property(table, "rocksdb.num-deletes-active-mem-table"))
+            size = size * max(kept, rows) // rows
+            break
+    stored = _raw_bytes(contents)
+    return size / stored if size < stored else 1.0
+
+
+def _raw_bytes(contents: str) -> int:
+    return _field(contents, r"raw key size=(\d+)") + _field(contents, r"raw value size=(\d+)")
+
+
 def describe_storage(store: Store) -> dict[str, Any]:
     """Return the engine, the counters' start (Unix seconds) and quick table statistics as JSON data."""
     if not isinstance(store, RocksStore):
@@ -106,9 +135,7 @@ def _stats_of(
         table=table.value,
         keys=_keys_of(store, table, disk_bytes, quick),
         disk_bytes=disk_bytes,
-        raw_bytes=None
-        if quick
-        else _field(contents, r"raw key size=(\d+)") + _field(contents, r"raw value size=(\d+)"),
+        raw_bytes=None if quick else _raw_bytes(contents),
         memory_bytes=None
         if store.is_read_only and not _has_buffered(store, table)
         else _number(store.property(table, "rocksdb.cur-size-all-mem-tables")),
