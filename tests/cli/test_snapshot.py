@@ -37,6 +37,7 @@ from raclette.live.transport.bootstrap import Bootstrap, SnapshotPart
 from raclette.live.transport.contract import ChainIdentity, PeerAddress, Role
 from raclette.live.transport.tls_transport import TlsTransport
 from raclette.node import snapshot
+from raclette.node.consensus.lost_record import LOST_KEY
 from raclette.node.database_check import open_subject
 from raclette.node.snapshot import Known, Moment, verify_snapshot
 from raclette.node.trusted_block import TrustedBlock
@@ -169,8 +170,8 @@ def server_of(source: Source) -> SnapshotServer:
     return SnapshotServer(node, source.built.store, source.folder)
 
 
-def join(shell: Shell, address: str, *options: str) -> dict:
-    outcome = shell("join", address, "--folder", "new", "--json", *RESET, *options)
+def join(shell: Shell, address: str, *options: str, way: tuple = ("--from-snapshot",)) -> dict:
+    outcome = shell("join", address, "--folder", "new", "--json", *RESET, *options, *way)
     assert outcome.code == 0, outcome.err
     return outcome.json["sync"]
 
@@ -326,8 +327,8 @@ def test_server_bounds_its_writes_and_keeps_a_file_that_is_fetched(source: Sourc
 
 def test_join_takes_the_servers_snapshot_which_is_that_of_db_snapshot(shell: Shell, source: Source) -> None:
     with served(source, server_of(source)) as address:
-        assert join(shell, address, "--full-history")["way"] == "blocks"
-        said = shell("join", address, "--folder", "new", "--no-start").out
+        assert join(shell, address, way=("--full-history",))["way"] == "blocks"
+        said = shell("join", address, "--folder", "new", "--no-start", "--from-snapshot").out
         assert f"Verified a snapshot of block 30 (from {address})" in said
         assert "has the next ones" in join(shell, address)["why"]
     assert_joined(shell, source)
@@ -346,6 +347,43 @@ def test_join_refuses_a_reset_that_its_user_has_not_given(shell: Shell, source: 
             said = shell.refusal(2, "join", address, "--folder", "new", "--json", *options)
             assert "get term-2.json from an operator that you trust, and add --reset FILE" in said
     assert (set(Path().rglob("*")), set(Path(shell.env["RACLETTE_WALLET"]).rglob("*"))) == before
+
+
+@pytest.mark.parametrize(
+    ("first", "keep_blocks", "way"), [(0, 0, "blocks"), (20, 0, "snapshot"), (0, 5000, "snapshot")]
+)
+def test_join_takes_the_history_unless_a_node_prunes(shell, source, first, keep_blocks, way):
+    with served(source, None) as address:
+        join(shell, address, way=())
+    config = Path("new/node.toml")
+    config.write_text(config.read_text().replace("[node]\n", f"[node]\nkeep_blocks = {keep_blocks}\n"))
+    with served(source, Fixed(source.file(), first=first)) as address:
+        assert join(shell, address, way=())["way"] == way
+
+
+def test_full_history_is_refused_unless_the_node_can_get_it(shell: Shell, source: Source) -> None:
+    words, pruned = ("--folder", "new", "--json", "--full-history", *RESET), Fixed(source.file(), first=20)
+    with served(source, pruned) as address:
+        assert "have pruned the blocks below 20" in shell.refusal(4, "join", address, *words)
+    with served(source, pruned, Fixed(source.file())) as address:
+        assert shell("join", address, *words).json["sync"]["way"] == "blocks"
+        join(shell, address)
+        assert "history begins at block 27" in shell.refusal(3, "join", address, *words)
+    assert_joined(shell, source)
+
+
+@pytest.mark.parametrize("is_validator", [False, True])
+def test_folder_without_a_database_joins_and_a_validator_does_not_sign(shell, source, monkeypatch, is_validator):
+    if is_validator:
+        monkeypatch.setattr("raclette.deploy.state_sync.Ed25519Signer", lambda seed: VALIDATORS[0])
+    with served(source, Fixed(source.file(), first=20)) as address:
+        join(shell, address, way=())
+        key = Path("new/data/node.key").read_bytes()
+        shutil.rmtree("new/data/db")
+        assert join(shell, address, way=())["way"] == "snapshot"
+    assert Path("new/data/node.key").read_bytes() == key
+    assert ((Table.META, LOST_KEY) in rows_of()) == is_validator
+    assert_joined(shell, source)
 
 
 def test_join_again_needs_the_reset_only_in_the_folder(shell: Shell, source: Source) -> None:

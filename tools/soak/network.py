@@ -189,7 +189,9 @@ class Network:
         """Create a node with `raclette join`, and start it."""
         self._joined += 1
         folder = self.folder / f"joined-{self._joined}"
-        made = await self.command("join", contact.address, "--folder", folder, "--name", folder.name, "--no-start")
+        made = await self.command(
+            "join", contact.address, "--folder", folder, "--name", folder.name, "--no-start", "--from-snapshot"
+        )
         node = Node(folder, free_port())
         node.way = (made.get("sync") or {}).get("way", "blocks")
         self._add(node)

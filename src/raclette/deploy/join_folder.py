@@ -26,7 +26,7 @@ from raclette.live.config import NodeConfigFile, load_config
 from raclette.live.database_swap import finish_swap
 from raclette.live.keyfile import load_key, load_or_create_key
 from raclette.live.logs import set_up_logs
-from raclette.live.open_database import OpenDatabase, open_origin, read_genesis
+from raclette.live.open_database import OpenDatabase, chain_identity, open_origin, read_genesis
 from raclette.live.resets import read_reset, stored_resets, write_reset
 from raclette.live.transport.contract import ChainIdentity, PeerAddress
 from raclette.live.transport.controls import check_name
@@ -157,8 +157,6 @@ def join_network(
 
 def _synced(joined: Joined, source: GenesisSource, options: SyncOptions, user: Dialogue) -> Joined:
     """Give the node a snapshot, if it can take one and that is the better way."""
-    if not joined.has_terms and options.file is None:
-        return joined
     named = _reachable((*source.first.nodes, *source.first.peers), is_here=is_loopback(source.ip))
     peers = _reachable((*named, *joined.config.peers), is_here=True)
     return joined._replace(synced=sync_state(joined.config, source, peers, options, user))
@@ -283,7 +281,7 @@ def _account(wallet: Wallet, name: str, user: Dialogue) -> Account:
 def _has_node(folder: Path, chain: ChainIdentity, where: str) -> bool:
     """Return whether the folder has a node of this chain; False if missing or empty.
 
-    Raises ConfigError, StoreRefused.
+    A node without a database gets an empty one. Raises ConfigError, StoreRefused.
     """
     if _is_vacant(folder):
         return False
@@ -291,7 +289,9 @@ def _has_node(folder: Path, chain: ChainIdentity, where: str) -> bool:
     data = load_config(NodeConfigFile, file).node.data_dir if file.is_file() else folder / DATA
     finish_swap(data)
     if not (data / "db" / "CURRENT").exists():
-        raise ConfigError(f"{folder} exists, and nothing is overwritten; name another folder with --folder")
+        if not file.is_file():
+            raise ConfigError(f"{folder} exists, and nothing is overwritten; name another folder with --folder")
+        _create_database(load_config(NodeConfigFile, file), chain, where)
     store, found = open_existing(data / "db")
     store.close()
     if (found.chain_id, found.genesis_hash) != chain:
@@ -302,6 +302,14 @@ def _has_node(folder: Path, chain: ChainIdentity, where: str) -> bool:
     if not file.is_file():
         raise ConfigError(f"{folder} has a database of this chain, but no {CONFIG}; name another folder with --folder")
     return True
+
+
+def _create_database(config: NodeConfigFile, chain: ChainIdentity, where: str) -> None:
+    """Give a configured node the empty database that its start would make. Raises ConfigError, StoreRefused."""
+    node = config.node
+    if chain_identity(read_genesis(node.genesis)) != chain:
+        raise StoreRefused(f"{node.genesis} is not the genesis of {where}'s chain; name another folder with --folder")
+    open_origin(node.genesis, node.data_dir, with_chain=True, options=config.storage.options()).store.close()
 
 
 def _existing(folder: Path, chain: ChainIdentity) -> Joined:

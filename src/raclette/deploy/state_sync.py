@@ -1,31 +1,39 @@
-"""State sync of `raclette join`: a stopped node gets the state of a recent block from a snapshot.
+"""The way by which `raclette join` gives a node the chain: all blocks, or the state of a recent one from a snapshot.
 
 Each step can be repeated after a kill: the download resumes, and the database is replaced at once or not at all.
 """
 
 import asyncio
+import os
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import AbstractContextManager, closing, contextmanager
 from pathlib import Path
 from typing import NamedTuple, Protocol
 
+from raclette.chain.archive import HEAD_KEY, Archive, read_kept
 from raclette.chain.limits import RETENTION
 from raclette.live.addresses import host_and_port
 from raclette.live.backup import explained
 from raclette.live.config import NodeConfigFile
 from raclette.live.database_swap import remove_leftovers, replacing
 from raclette.live.keyfile import load_key
-from raclette.live.open_database import open_origin
+from raclette.live.open_database import open_origin, read_genesis
 from raclette.live.resets import stored_resets
 from raclette.live.transport.contract import PeerAddress
 from raclette.live.transport.genesis_source import GenesisSource, contact
 from raclette.live.transport.limits import SNAPSHOT_PEERS_MAX
 from raclette.live.transport.snapshot_source import Download, discard_downloads
+from raclette.node.consensus.lost_record import RANDOM_BYTES, is_new, mark_lost
 from raclette.node.snapshot import KIND, Known, Snapshot, check_manifest, verify_snapshot
 from raclette.node.snapshot_install import install_snapshot, read_known
 from raclette.node.trusted_block import TrustedBlock
-from raclette.primitives.errors import PeerFault, StoreRefused
+from raclette.primitives.errors import ConfigError, PeerFault, StoreRefused
+from raclette.primitives.signing import Ed25519Signer
 from raclette.primitives.units import MEBIBYTE
+from raclette.protocols import find_protocol
+from raclette.protocols.terms import has_terms
+from raclette.store.contract import Table
+from raclette.store.database import open_existing
 from raclette.store.locks import folder_locked, lock_holder
 from raclette.store.row_file import RowReader
 
@@ -44,11 +52,12 @@ class Display(Protocol):
 
 
 class SyncOptions(NamedTuple):
-    """The user's choices: every block, or a snapshot in `file`; and the limit of a snapshot."""
+    """The user's choices: every block, a snapshot in `file`, or a peer's; and the limit of a snapshot."""
 
     full_history: bool = False
     file: Path | None = None
     mebibytes_max: int = MEBIBYTES_MAX
+    from_snapshot: bool = False
 
 
 class Synced(NamedTuple):
@@ -75,18 +84,16 @@ def check_file(file: Path, genesis_hash: bytes) -> None:
 def sync_state(
     config: NodeConfigFile, source: GenesisSource, peers: Sequence[PeerAddress], options: SyncOptions, user: Display
 ) -> Synced:
-    """Give a node of a protocol with terms a snapshot of `source` or else of `peers`, if that is the better way.
+    """Give a node a snapshot of `source` or else of `peers`, if the user asks, the node prunes or `source` has pruned.
 
-    A node that has blocks gets one only from a file, or if `source` has pruned those that it needs next.
-    Raises StoreRefused; PeerFault ("no-way") if it needs one and gets none. The database is then unchanged.
+    A node that has blocks gets one only from a file, or if `source` has pruned those that it needs next. Raises
+    ConfigError, StoreRefused; PeerFault ("no-way", "no-blocks") if it can get neither. The database is then unchanged.
     """
-    data_dir = config.node.data_dir
-    if options.full_history:
-        if source.first.first > 1:
-            user.say(
-                f"{_where(source.node)} has pruned the blocks below {source.first.first:,}; another peer must have them"
-            )
-        return Synced("blocks", "--full-history")
+    data_dir, protocol = config.node.data_dir, read_genesis(config.node.genesis).protocol
+    has_snapshots = has_terms(find_protocol(protocol))
+    if options.full_history or not (has_snapshots or options.file):
+        _check_blocks(config, source, peers, wants_all=options.full_history)
+        return Synced("blocks", "--full-history" if options.full_history else "the protocol has no snapshots")
     if options.file is None and lock_holder(data_dir / "db"):
         return Synced("blocks", "the node is running; stop it first if it needs one")
     with explained(data_dir), folder_locked(data_dir, "another join or restore is using this folder"):
@@ -96,22 +103,48 @@ def sync_state(
             with _naming(options.file):
                 snapshot = _verified(options.file, str(options.file), known, options, user)
             return _install(config, snapshot, known, user)._replace(why=str(options.file))
-        synced = _from_peers(config, _a_node(source, peers, load_key(config.key_path)), peers, options, user)
+        node = next(_nodes(source, peers, load_key(config.key_path)), source)
+        synced = _from_peers(config, node, peers, options, user)
         if synced.way == "snapshot" or not synced.failures:
             discard_downloads(data_dir)
         return synced
 
 
-def _a_node(source: GenesisSource, peers: Sequence[PeerAddress], seed: bytes) -> GenesisSource:
-    """Return `source`, or for a tracker the first of the nodes that answers."""
-    for peer in peers[:SNAPSHOT_PEERS_MAX] if source.is_tracker else ():
+def _check_blocks(
+    config: NodeConfigFile, source: GenesisSource, peers: Sequence[PeerAddress], *, wants_all: bool
+) -> None:
+    """Raise unless the node can get the blocks that it lacks: StoreRefused, PeerFault ("no-blocks")."""
+    store, _ = open_existing(config.node.data_dir / "db")
+    with closing(store):
+        archive = Archive(store)
+        first, head = read_kept(store).block, archive.need_header(archive.need_hash(Table.META, HEAD_KEY)).number
+    if wants_all and first > 1:
+        raise StoreRefused(
+            f"--full-history: this node's history begins at block {first:,}, and a node fetches no older blocks; "
+            "restore a backup of a node that has them (`raclette docs backup-and-upgrade`), or join with a new folder"
+        )
+    if wants_all and config.node.keep_blocks:
+        raise ConfigError(f"--full-history: node.keep_blocks is {config.node.keep_blocks}; set it to 0 first")
+    pruned = []
+    for node in _nodes(source, peers, load_key(config.key_path)):
+        if node.first.first <= head + 1:
+            return
+        pruned.append(node.first.first)
+    if pruned:
+        raise PeerFault("no-blocks", f"the blocks below {min(pruned):,}, and this node needs block {head + 1:,}")
+
+
+def _nodes(source: GenesisSource, peers: Sequence[PeerAddress], seed: bytes) -> Iterator[GenesisSource]:
+    """Yield `source` unless it is a tracker, then the nodes among `peers` that answer and have blocks of its chain."""
+    if not source.is_tracker:
+        yield source
+    for peer in peers[:SNAPSHOT_PEERS_MAX]:
         try:
             other = asyncio.run(contact(peer.host, peer.port, seed))
         except PeerFault:
             continue
         if other.first.chain == source.first.chain and other.first.final:
-            return other
-    return source
+            yield other
 
 
 def _from_peers(
@@ -126,6 +159,10 @@ def _from_peers(
     is_needed = first > known.final.number + 1
     if known.final.number and not is_needed:
         return Synced("blocks", f"the node has {known.final.number:,} blocks, and {where} has the next ones")
+    if not (is_needed or options.from_snapshot or config.node.keep_blocks):
+        return Synced("blocks", f"it keeps the whole history of {final:,} blocks; --from-snapshot is faster")
+    if is_needed:
+        user.say(f"{where} has pruned the blocks below {first:,}, so this node needs a snapshot")
     for peer in [source.node, *(peer for peer in peers if peer.node_id != source.node.node_id)][:SNAPSHOT_PEERS_MAX]:
         try:
             snapshot = _fetched(peer, config, known, options, user)
@@ -185,6 +222,11 @@ def _install(config: NodeConfigFile, snapshot: Snapshot, known: Known, user: Dis
     keep_as = f"db.until-{known.final.number}" if known.final.number and not config.node.keep_blocks else ""
     with user.progress("writing the database", None), replacing(data_dir, config.storage.options(), keep_as) as stores:
         install_snapshot(*stores, snapshot, known)
+        # TERM-53 cannot see signatures below a snapshot, so a validator's empty database counts as a lost one.
+        node_id = Ed25519Signer(load_key(config.key_path)).public_key
+        if not known.final.number and is_new(stores[0]) and node_id in snapshot.terms.current.record.validators:
+            mark_lost(stores[1], os.urandom(RANDOM_BYTES))
+            user.say("This validator has no voting record, and does not sign: `raclette status` will say what to do.")
     replaced = (data_dir / "db").resolve().with_name(keep_as) if keep_as else None
     return Synced("snapshot", "", snapshot.headers[0].number, snapshot.kept.block, replaced=replaced)
 

@@ -90,7 +90,7 @@ async def _measure(kept: Path, scratch: Path, blocks: int) -> dict[str, Any]:
     whole = _megabytes(kept / "data" / "db")
     server = await _started(scratch / "server", {"node": served}, port)
     try:
-        said, seconds, cpu = _run(scratch, "join", f"127.0.0.1:{port}", "--folder", str(joined))
+        said, seconds, cpu = _run(scratch, "join", f"127.0.0.1:{port}", "--folder", str(joined), "--from-snapshot")
         if said["sync"]["block"] != blocks:
             raise ProcessFailed(f"join took no snapshot of block {blocks}: {said['sync']}")
         size, starts = _megabytes(joined / "data" / "db"), [await _start_times(joined) for _ in range(1 + STARTS)][1:]

@@ -27,6 +27,7 @@ from raclette.wallet.pins import parse_fingerprint
 if TYPE_CHECKING:
     from raclette.deploy.join_folder import Joined
     from raclette.deploy.state_sync import Synced
+    from raclette.node.view import NodeView
 
 # Failures to fetch the genesis file: message and exit code.
 _CAUSES = {
@@ -61,13 +62,19 @@ _CAUSES = {
     "no-genesis": ("{} does not send its genesis file (network.share_genesis in its node.toml)", REFUSED),
     "not-permitted": ("{} refused (the wallet keeps this node's key for the next attempt): {}", REFUSED),
     "no-way": ("{} has pruned {}; repeat the command, name another node, or pass --snapshot FILE", UNREACHABLE),
+    "no-blocks": (
+        "{} and the nodes that it names have pruned {}; name a node that keeps them, or restore a backup",
+        UNREACHABLE,
+    ),
     "wrong-genesis": ("{}: {}", VERDICT_FAILED),
 }
+# Seconds between two lines of progress.
+PROGRESS_S = 2.0
 
 
 @examples(
     "raclette join 10.0.0.1",
-    "raclette join 10.0.0.1 --full-history",
+    "raclette join 10.0.0.1 --from-snapshot",
     "raclette join node.example:7046 --folder cheese --no-start",
     "raclette join 127.0.0.1:7044 --name ann --account ann --folder ann --no-mining",
     f"raclette join 10.0.0.1 --fingerprint 0x{'5a' * 32} --json",
@@ -110,7 +117,7 @@ def join(
         typer.Option(metavar="FILE", help="A file of `raclette validators reset`, if the chain had one; repeatable."),
     ] = None,
     full_history: Annotated[
-        bool, typer.Option("--full-history", help="Take no snapshot: the node fetches and executes every block.")
+        bool, typer.Option("--full-history", help="Never take a snapshot; fail if no peer has the blocks.")
     ] = False,
     snapshot: Annotated[
         Path | None, typer.Option(metavar="FILE", help="Take this file of `raclette db snapshot` instead of a peer's.")
@@ -119,13 +126,17 @@ def join(
         int, typer.Option(min=1, metavar="MIB", help="Largest snapshot, as a file and unpacked, in MiB.")
     ] = 512,
     json: bool = Json,
+    from_snapshot: Annotated[
+        bool, typer.Option("--from-snapshot", help="Begin at a peer's snapshot: faster, but without the history.")
+    ] = False,
 ) -> None:
     """Join a network: fetch its genesis file from a node or tracker, make keys and a folder, and start a node.
 
     Compare the fingerprint with `raclette chain block 0` on a machine of the network, or pass --fingerprint. The
     passphrase of a new account is asked for, or taken from $RACLETTE_PASSPHRASE. With --json the node is not started.
     A chain whose validators were reset is refused without the operators' file of each reset, as --reset.
-    On a long chain of a committee protocol, the node begins at a verified snapshot; repeat the command to resume.
+    The node fetches the whole history. It begins at a verified snapshot only if you ask for one, if it prunes, or if
+    the named node has pruned; repeat the command to resume.
     A folder that has a node of this chain keeps its key and votes, and gets a snapshot only if the blocks that it needs
     are pruned; options that differ from its node.toml are refused.
     """
@@ -137,8 +148,9 @@ def join(
 
     host, port = parse_host_port(with_peer_port(node))
     wanted = parse_fingerprint(fingerprint) if fingerprint else b""
-    if full_history and snapshot is not None:
-        raise ConfigError("--full-history and --snapshot exclude each other; pass one of them")
+    if full_history and (snapshot is not None or from_snapshot):
+        other = "--from-snapshot" if from_snapshot else "--snapshot"
+        raise ConfigError(f"--full-history and {other} exclude each other; pass one of them")
     where = host_and_port(host, port)
     try:
         joined = join_network(
@@ -150,7 +162,7 @@ def join(
             mines=not no_mining,
             trusted=TrustedBlock.parse(trust) if trust else None,
             reset_files=reset or (),
-            sync=SyncOptions(full_history, snapshot, snapshot_limit),
+            sync=SyncOptions(full_history, snapshot, snapshot_limit, from_snapshot),
             user=_Terminal(is_quiet=json),
         )
     except PeerFault as fault:
@@ -198,7 +210,21 @@ def _run(joined: "Joined") -> None:
     from raclette.live.logs import set_up_logs
 
     set_up_logs(joined.config.log.level, joined.config.log.format)
-    uvloop.run(run_node(joined.config))
+    uvloop.run(run_node(joined.config, beside=_show_progress))
+
+
+async def _show_progress(view: "NodeView") -> None:
+    """Print a line now and then while the node fetches blocks; a bar would mix with its log."""
+    import asyncio
+
+    was_syncing = False
+    while True:
+        await asyncio.sleep(PROGRESS_S)
+        if (progress := view.syncing()) is not None:
+            _say(f"Fetched {progress.current:,} of {progress.highest:,} blocks.")
+        elif was_syncing:
+            _say(f"The node has caught up with its peers, at block {view.head.number:,}.")
+        was_syncing = progress is not None
 
 
 def _described(joined: "Joined") -> dict[str, Any]:

@@ -1,7 +1,7 @@
 """Commands `raclette node` and `node tracker`, which each run one process of a network."""
 
 import json
-from collections.abc import AsyncIterator, Iterator
+from collections.abc import AsyncIterator, Callable, Coroutine, Iterator
 from contextlib import AsyncExitStack, asynccontextmanager, contextmanager
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated
@@ -19,6 +19,7 @@ if TYPE_CHECKING:
     from raclette.live.config import NodeConfigFile, RpcSection
     from raclette.live.disk import Disk
     from raclette.live.process import NodeProcess, PreparedProcess
+    from raclette.node.view import NodeView
     from raclette.rpc.config import RpcConfig
     from raclette.rpc.http.server import RpcServer
 
@@ -139,14 +140,25 @@ def _check_genesis(genesis: Path, config: Path | None, usual: str) -> None:
     )
 
 
-async def run_node(settings: "NodeConfigFile", end_with_input: bool = False) -> None:
-    """Run a node with its RPC until SIGINT, SIGTERM or the end of standard input. Re-raises the node's failure."""
+async def run_node(
+    settings: "NodeConfigFile",
+    end_with_input: bool = False,
+    beside: "Callable[[NodeView], Coroutine[None, None, None]] | None" = None,
+) -> None:
+    """Run a node with its RPC until SIGINT, SIGTERM or the end of standard input. Re-raises the node's failure.
+
+    `beside` runs as a task meanwhile.
+    """
+    import asyncio
+
     from raclette.live.disk import DISK
     from raclette.live.shutdown import end_when_told
     from raclette.live.systemd import report_ready
 
-    async with prepare_node(settings, DISK) as (process, start):
+    async with prepare_node(settings, DISK) as (process, start), AsyncExitStack() as ending:
         await start()
+        if beside is not None:
+            ending.callback(asyncio.create_task(beside(process.node.view)).cancel)
         end_when_told(process.host.end, with_input=end_with_input)
         report_ready()
         await process.host.wait()

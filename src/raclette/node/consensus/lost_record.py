@@ -39,6 +39,11 @@ def is_marked(store: Reader) -> bool:
     return any(store.get_many(Table.META, [LOST_KEY, NEW_KEY]))
 
 
+def is_new(store: Reader) -> bool:
+    """Return whether the database is marked as new."""
+    return store.get(Table.META, NEW_KEY) is not None
+
+
 def mark_new(store: Store, random: bytes) -> None:
     """Mark an empty database whose key may have signed on another machine. The caller syncs."""
     store.write(Batch((Table.META, NEW_KEY, random[:RANDOM_BYTES])))
