@@ -41,16 +41,7 @@ def test_validator_votes_again_after_a_snapshot(
             await laggard.kill()
             await pay(MISSED, source)
             assert (await asyncio.to_thread(shell, "db", "snapshot", str(source.folder), file)).code == 0
-            words = (
-                "join",
-                "--from-snapshot",
-                f"127.0.0.1:{source.port}",
-                "--folder",
-                str(laggard.folder),
-                "--snapshot",
-                file,
-                "--json",
-            )
+            words = ("join", f"127.0.0.1:{source.port}", "--folder", str(laggard.folder), "--snapshot", file, "--json")
             assert (await asyncio.to_thread(shell, *words)).json["sync"]["first"] > HEADERS + 3
             await other.stop()
             await laggard.start()

@@ -13,12 +13,13 @@ from raclette.ledgers.permissions import (
     ALLOC,
     CONNECT,
     DEPLOY,
+    ORGANISE,
     PERMISSIONS,
     SEND,
     format_subject,
     permissions_of,
 )
-from raclette.ledgers.traits import CONTRACTS
+from raclette.ledgers.traits import CONTRACTS, ELECTIONS
 from raclette.primitives.defaults import DEFAULT_PROTOCOL
 from raclette.primitives.errors import ConfigError
 from raclette.primitives.keys import parse_address
@@ -72,7 +73,7 @@ def free_gas_notes(genesis: Genesis) -> Iterator[str]:
 
 def parse_restricted(text: str) -> tuple[str, ...]:
     """Parse the option --permissions, such as "send,connect". Raises ConfigError."""
-    known, names = (SEND, DEPLOY, CONNECT), text.lower().replace(",", " ").split()
+    known, names = (SEND, DEPLOY, CONNECT, ORGANISE), text.lower().replace(",", " ").split()
     for name in names:
         if name not in known:
             raise ConfigError(f"--permissions: {name!r} is unknown; {accepted_are(name, known)}")
@@ -84,11 +85,15 @@ def with_permissions(
 ) -> Genesis:
     """Restrict these permissions: `send` to the accounts of genesis, `deploy` to `admins`, `connect` to `nodes`.
 
+    A ledger with elections also gets `organise`, for the accounts of genesis, unless it has fixed organisers.
     Raises ConfigError if the ledger cannot enforce them.
     """
     if not restricted:
         return genesis
-    first = {SEND: ALLOC, DEPLOY: [], CONNECT: list(map(format_subject, nodes))}
+    has_elections = ELECTIONS in traits_of(genesis.ledger, genesis.ledger_parameters).capabilities
+    if has_elections and "organisers" not in genesis.ledger_parameters:
+        restricted = [*restricted, ORGANISE]
+    first = {SEND: ALLOC, ORGANISE: ALLOC, DEPLOY: [], CONNECT: list(map(format_subject, nodes))}
     section = {ADMIN: list(map(format_subject, admins))} | {name: first[name] for name in restricted}
     genesis = replace(genesis, ledger_parameters={**genesis.ledger_parameters, PERMISSIONS: section})
     if permissions_of(ledger_of(genesis)) is None:

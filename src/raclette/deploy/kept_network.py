@@ -16,7 +16,7 @@ from raclette.deploy.links import LOOPBACK
 from raclette.deploy.local_network import LocalNetwork, LocalNode, NetworkPlan
 from raclette.deploy.ports import avoid_ports, free_port, hold_port
 from raclette.ledgers.bank.bank import FREE_GAS
-from raclette.ledgers.permissions import ADMIN, PERMISSIONS
+from raclette.ledgers.permissions import ADMIN, ORGANISE, PERMISSIONS
 from raclette.ledgers.traits import CONTRACTS
 from raclette.live.addresses import parse_host_port
 from raclette.live.keyfile import load_key
@@ -221,7 +221,8 @@ def _compare(plan: NetworkPlan, kept: Genesis) -> None:
         raise ConfigError(
             f"{plan.folder} has a network of chain id {kept.chain_id}; repeat or omit it, or name another --folder"
         )
-    if plan.restricted and {ADMIN, *plan.restricted} != set(kept.ledger_parameters.get(PERMISSIONS, ())):
+    restricted, wanted = set(kept.ledger_parameters.get(PERMISSIONS, ())), {ADMIN, *plan.restricted}
+    if plan.restricted and restricted not in (wanted, wanted | {ORGANISE}):
         raise ConfigError(
             f"{plan.folder} has a network with other permissions, which genesis fixes; omit --permissions, or name "
             "another --folder"

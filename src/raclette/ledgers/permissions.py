@@ -1,10 +1,12 @@
-"""Permissions in the state: which accounts may administer, send and deploy, and which nodes may connect.
+"""Permissions in the state: which accounts may administer, send, deploy and organise, and which nodes may connect.
 
 `config.ledger.permissions` names the first holders. A permission without a key there is unrestricted, for ever:
 
     {"admin": [address, ...], "send": [address, ...] or "alloc", "deploy": the same, "connect": [node id, ...]}
 
-An administrator may also send and deploy. It changes the lists by a transaction to `PERMISSIONS_ADDRESS` whose data is
+A ledger with elections also takes "organise", like "send"; without that key, genesis fixes its organisers.
+
+An administrator has the other permissions. It changes the lists by a transaction to `PERMISSIONS_ADDRESS` whose data is
 a line such as `grant send,deploy 0x… 0x…`. It cannot revoke its own `admin`, so at least one administrator remains, and
 that one has proved that it has its key.
 
@@ -40,7 +42,7 @@ from raclette.primitives.spelling import accepted_are, quoted
 PERMISSIONS = "permissions"
 # An address without a known private key.
 PERMISSIONS_ADDRESS = bytes(9) + b"permissions"
-ADMIN, SEND, DEPLOY, CONNECT = NAMES = ("admin", "send", "deploy", "connect")
+ADMIN, SEND, DEPLOY, CONNECT, ORGANISE = NAMES = ("admin", "send", "deploy", "connect", "organise")
 REVOKED = "revoked"
 # In genesis, instead of a list: every account of `alloc` that is no contract.
 ALLOC = "alloc"
@@ -138,15 +140,17 @@ class Permissions:
         contracts: bool,
         data_of: Callable[[Transaction], bytes | None],
         is_invited: Invitation | None = None,
+        elections: bool = False,
     ) -> None:
         """Parse `config.ledger.permissions`. `data_of` is the ledger's `change_data`. Raises ConfigError."""
-        path, accepted = f"config.ledger.{PERMISSIONS}", [name for name in NAMES if contracts or name != DEPLOY]
+        lacks = {DEPLOY: "" if contracts else "contracts", ORGANISE: "" if elections else "elections"}
+        path, accepted = f"config.ledger.{PERMISSIONS}", [name for name in NAMES if not lacks.get(name)]
         if not isinstance(section, Mapping) or not section.get(ADMIN) or len(section) < 2:
             example = '{"admin": [address], "send": []}'
             raise ConfigError(f"{path} is {section!r:.60}; accepted: administrators and a restriction, as in {example}")
         for name in section:
             if name not in accepted:
-                wrong = "needs a ledger with contracts" if name == DEPLOY else "is unknown"
+                wrong = f"needs a ledger with {lacks[name]}" if name in lacks else "is unknown"
                 raise ConfigError(f"{path}.{name} {wrong}; {accepted_are(name, accepted)}")
         self.names = tuple(name for name in NAMES if name in section)
         self.data_of = data_of
@@ -155,13 +159,14 @@ class Permissions:
 
     def genesis(self, alloc: Mapping[str, Any]) -> dict[bytes, bytes]:
         """Return the state entries of the first holders. The ledger has validated `alloc`."""
-        entries: dict[bytes, bytes] = {}
-        for name, holders in self._first.items():
-            if holders is None:
-                owners = zip(owners_of(alloc), alloc.values(), strict=True)
-                holders = [owner for owner, entry in owners if (entry.get("code") or "0x") == "0x"]
-            entries |= {_key(name, holder): b"\x01" for holder in holders}
-        return entries
+        return {_key(name, holder): b"\x01" for name in self.names for holder in self.first_holders(name, alloc)}
+
+    def first_holders(self, name: str, alloc: Mapping[str, Any]) -> list[bytes]:
+        """Return those whom genesis gives one of `names`."""
+        if (holders := self._first[name]) is not None:
+            return holders
+        owners = zip(owners_of(alloc), alloc.values(), strict=True)
+        return [owner for owner, entry in owners if (entry.get("code") or "0x") == "0x"]
 
     def allows(self, name: str, subject: bytes, state: StateReader) -> bool:
         """Return whether the subject has the permission: it is unrestricted, granted, or implied by `admin`."""
@@ -227,7 +232,7 @@ def _listing(name: str, state: StateReader) -> dict[str, Any]:
 
 def _first_holders(name: str, given: Any, path: str) -> list[bytes] | None:
     """Parse a list of genesis; None for `ALLOC`. Raises ConfigError."""
-    if given == ALLOC and name in (SEND, DEPLOY):
+    if given == ALLOC and name in (SEND, DEPLOY, ORGANISE):
         return None
     if not isinstance(given, list):
         kind = "node ids" if name == CONNECT else "addresses" if name == ADMIN else f'addresses, or "{ALLOC}"'
@@ -246,11 +251,14 @@ def read_permissions(
     contracts: bool = False,
     data_of: Callable[[Transaction], bytes | None] = change_data,
     is_invited: Invitation | None = None,
+    elections: bool = False,
 ) -> Permissions | None:
     """Return the rules in a ledger's parameters, or None if they have none. Raises ConfigError."""
     if PERMISSIONS not in parameters:
         return None
-    return Permissions(parameters[PERMISSIONS], contracts=contracts, data_of=data_of, is_invited=is_invited)
+    return Permissions(
+        parameters[PERMISSIONS], contracts=contracts, data_of=data_of, is_invited=is_invited, elections=elections
+    )
 
 
 def first_permissions(rules: Permissions | None, alloc: Mapping[str, Any]) -> dict[bytes, bytes]:

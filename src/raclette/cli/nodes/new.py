@@ -121,7 +121,7 @@ def network(
         str,
         typer.Option(
             metavar="NAMES",
-            help="Restrict any of send, deploy and connect, with commas between them: see `raclette docs permissions`.",
+            help="Restrict any of send, deploy, connect and organise, with commas: see `raclette docs permissions`.",
         ),
     ] = "",
     admin: Annotated[

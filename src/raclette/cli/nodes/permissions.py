@@ -17,6 +17,7 @@ from raclette.ledgers.permissions import (
     ADMIN,
     CONNECT,
     NAMES,
+    ORGANISE,
     PERMISSIONS,
     PERMISSIONS_ADDRESS,
     SUBJECTS_MAX,
@@ -39,7 +40,10 @@ Subjects = Annotated[
     list[str], typer.Argument(metavar="WHO...", help="Accounts, by name or address; for connect, node ids.")
 ]
 Names = Annotated[
-    str, typer.Argument(metavar="PERMISSIONS", help="admin, send or deploy, with commas between them; or connect.")
+    str,
+    typer.Argument(
+        metavar="PERMISSIONS", help="admin, send, deploy or organise, with commas between them; or connect."
+    ),
 ]
 
 
@@ -53,7 +57,7 @@ def permissions(
     wallet: Folder = None,
     json: bool = Json,
 ) -> None:
-    """List who may administer, send, deploy and connect. Permissions that genesis does not restrict are open to all.
+    """List who may administer, send, deploy, connect and organise elections, as far as genesis restricts these.
 
     See `raclette docs permissions`.
     """
@@ -111,7 +115,8 @@ async def _lines(client: RpcClient, wallet: Wallet, lists: dict[str, Any]) -> li
     lines = []
     for name in NAMES:
         if name not in lists:
-            lines.append(f"{name}: not restricted")
+            if name != ORGANISE:  # without it, genesis has fixed the organisers
+                lines.append(f"{name}: not restricted")
             continue
         count, holders = lists[name]["count"], lists[name]["holders"]
         implied = "" if name == ADMIN else f", and the {'validators' if name == CONNECT else 'administrators'}"

@@ -114,7 +114,7 @@ def up(
         str,
         typer.Option(
             metavar="NAMES",
-            help="Restrict any of send, deploy and connect, with commas between them; alice administers them. See "
+            help="Restrict any of send, deploy, connect and organise, with commas; alice administers them. See "
             "`raclette docs permissions`.",
         ),
     ] = "",

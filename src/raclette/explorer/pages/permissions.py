@@ -2,7 +2,7 @@
 
 from raclette.explorer.reader import NotFound, Reader
 from raclette.explorer.rendering import PageContent
-from raclette.ledgers.permissions import DEPLOY, NAMES, permissions_of
+from raclette.ledgers.permissions import ADMIN, CONNECT, DEPLOY, SEND, permissions_of
 from raclette.rpc.lookup import has_contracts
 from raclette.rpc.methods.state import list_permissions
 
@@ -16,7 +16,7 @@ async def show(reader: Reader) -> PageContent:
         raise NotFound("This chain's genesis has no permissions: every account may send.")
     # None: not restricted.
     lists: dict[str, tuple[int, list[bytes]] | None] = {
-        name: None for name in NAMES if name != DEPLOY or has_contracts(reader.view.ledger)
+        name: None for name in (ADMIN, SEND, DEPLOY, CONNECT) if name != DEPLOY or has_contracts(reader.view.ledger)
     }
     for name, found in (await list_permissions(reader.context, reader.view.head)).items():
         lists[name] = found["count"], [bytes.fromhex(holder[2:]) for holder in found["holders"][:ROWS_MAX]]

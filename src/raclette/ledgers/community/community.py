@@ -12,6 +12,7 @@ from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from typing import Any
 
 from raclette.chain.address_index import Mention
+from raclette.chain.dict_state import DictState
 from raclette.chain.genesis import GAS_LIMIT_DEFAULT, owners_of
 from raclette.chain.ledger import BlockContext, Execution, Standing, StateReader, StateWriter, Transaction
 from raclette.chain.receipt import Receipt
@@ -25,6 +26,7 @@ from raclette.ledgers.community.sender_limit import GAS_PER_DAY, SenderLimit
 from raclette.ledgers.permissions import ADMIN, PERMISSIONS, is_listed
 from raclette.ledgers.poll import POLL_ADDRESS, Poll
 from raclette.ledgers.poll.config import PARAMETERS as POLL_PARAMETERS
+from raclette.ledgers.poll.organisers import check_one_list, set_first_organisers, update_organisers
 from raclette.ledgers.traits import CONTRACTS
 from raclette.primitives.errors import ConfigError, InvalidBlock, Misuse, Refused
 
@@ -36,6 +38,7 @@ class Community(Bank):
     """`bank` with parts and a limit per sender. Implements `chain.ledger.Ledger`."""
 
     name = "community"
+    has_elections = True
     host_parameters: tuple[str, ...] = (FREE_GAS, "rollByStake", PERMISSIONS)
     host_queries: tuple[str, ...] = (*QUERIES, PERMISSIONS)
 
@@ -57,6 +60,7 @@ class Community(Bank):
         if base_fee:
             raise ConfigError(f"baseFeePerGas is {base_fee}; accepted: 0, since the ledger {self.name} has no fees")
         super().__init__(chain_id, gas_limit=gas_limit, parameters=_among(given, self.host_parameters))
+        check_one_list(self.permission_rules, given)
         self._limit = SenderLimit(given)
         self._poll = poll = Poll(chain_id, gas_limit=self.gas_limit, parameters=_among(given, of_poll))
         self.idle_seconds = poll.idle_seconds
@@ -72,7 +76,7 @@ class Community(Bank):
 
     def genesis(self, alloc: Mapping[str, Any]) -> dict[bytes, bytes]:
         """Build the host's state and the parts', whose members are the accounts without code. Raises ConfigError."""
-        state = super().genesis(alloc)
+        state = DictState(super().genesis(alloc))
         members: dict[str, Any] = {}
         for owner, (text, entry) in zip(owners_of(alloc), alloc.items(), strict=True):
             if (entry.get("code") or "0x") == "0x":
@@ -80,8 +84,9 @@ class Community(Bank):
             elif owner in self._parts:
                 raise ConfigError(f"alloc.{text}.code: the address is reserved for {self._parts[owner].ledger.name}")
         for part in self._parts.values():
-            state.update(part.genesis(members))
-        return state
+            state.entries.update(part.genesis(members))
+        set_first_organisers(self.permission_rules, alloc, state, self._elections.view(state))
+        return state.entries
 
     def decode(self, raw: bytes) -> Transaction:
         """Decode as the host does, and again as the recipient's part does, if there is one. Raises only Refused."""
@@ -165,6 +170,7 @@ class Community(Bank):
             succeeded |= part.execute(context, [one for one in actions.values() if one.detail.to == address], state)
         for place, action in actions.items():
             result.receipts[place] = result.receipts[place]._replace(succeeded=action.hash in succeeded)
+        update_organisers(self.permission_rules, result.included, state, self._elections.view(state))
         return result
 
     def query(self, path: str, arguments: Sequence[Any], state: StateReader) -> Any:

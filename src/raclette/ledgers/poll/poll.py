@@ -54,6 +54,7 @@ from raclette.ledgers.poll.config import (
 from raclette.ledgers.poll.election import check_choices, check_letters
 from raclette.ledgers.poll.execution import begin, find_obstacle, perform
 from raclette.ledgers.poll.limits import NEVER
+from raclette.ledgers.poll.organisers import check_one_list, set_first_organisers, update_organisers
 from raclette.ledgers.poll.queries import QUERIES
 from raclette.ledgers.poll.records import (
     COUNT_KEY,
@@ -123,7 +124,8 @@ class Poll(Accounts):
         self.idle_seconds = read_idle_seconds(parameters)
         self._has_secret_ballots = read_secret_ballots(parameters)
         self.queries = {**QUERIES, **SECRET_QUERIES} if self._has_secret_ballots else QUERIES
-        self.permission_rules = read_permissions(parameters, is_invited=self.is_invited)
+        self.permission_rules = read_permissions(parameters, is_invited=self.is_invited, elections=True)
+        check_one_list(self.permission_rules, parameters)
 
     def genesis(self, alloc: Mapping[str, Any]) -> dict[bytes, bytes]:
         """Build the state from `alloc` and the configured elections. Raises ConfigError with the path."""
@@ -138,7 +140,9 @@ class Poll(Accounts):
                 raise ConfigError(f"config.ledger.elections[{number}].id: {election.name.decode()!r} appears twice")
             begin(election, tuple(accounts) if voters is None else voters, state)
         write_height(state, 0)
-        return state.entries | genesis_roll(alloc) | first_permissions(self.permission_rules, alloc)
+        state.entries |= genesis_roll(alloc) | first_permissions(self.permission_rules, alloc)
+        set_first_organisers(self.permission_rules, alloc, state, state)
+        return state.entries
 
     @staticmethod
     def gas_for(to: bytes | None, data: bytes, access_list: AccessList = ()) -> int:
@@ -229,11 +233,18 @@ class Poll(Accounts):
             return secret_obstacle(action, transaction.sender, state)
         return find_obstacle(action, transaction.sender, state, height, self.chain_id)
 
-    @enforces_permissions
     def execute(
         self, context: BlockContext, transactions: Iterable[Transaction], state: StateWriter, *, strict: bool
     ) -> Execution:
         """Execute in order, pay the reward, store the height. With `strict`, the caller reverts on InvalidBlock."""
+        result = self._execute(context, transactions, state, strict=strict)
+        update_organisers(self.permission_rules, result.included, state, state)
+        return result
+
+    @enforces_permissions
+    def _execute(
+        self, context: BlockContext, transactions: Iterable[Transaction], state: StateWriter, *, strict: bool
+    ) -> Execution:
         if self._rules >= 3:
             advance_time(state, context.timestamp)
         result = run_in_order(context, transactions, lambda one: self._run(one, state, context.number), strict=strict)
