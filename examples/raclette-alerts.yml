@@ -24,7 +24,7 @@ groups:
           summary: "{{ $labels.instance }} has a mempool that is over 90 % full"
           description: "See `raclette docs troubleshooting`."
       - alert: RacletteBackupOld
-        expr: time() - max(raclette_backup_timestamp_seconds) > 2 * 86400
+        expr: time() - max by (job, chain) (max_over_time(raclette_backup_timestamp_seconds[2d])) > 2 * 86400
         for: 1h
         labels: {severity: warning}
         annotations:

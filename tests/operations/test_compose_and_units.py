@@ -69,6 +69,15 @@ def test_full_disk_leaves_no_network_so_that_the_command_can_be_repeated(tmp_pat
 
 
 @pytest.mark.long
+def test_new_node_joins_the_founders_network_on_the_next_ports(tmp_path):
+    compose = program("docker-compose")
+    files = [*create(tmp_path / "Cheese"), tmp_path / "Cheese/Cheese-new/compose.yaml"]
+    founders, new = (json.loads(output_of(compose, "-f", file, "config", "--format", "json")) for file in files)
+    assert new["networks"]["default"]["name"] == founders["networks"]["default"]["name"]
+    assert [port["published"] for port in new["services"]["cheese-new"]["ports"]] == ["8549", "9104"]
+
+
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("options", "published"),
     [

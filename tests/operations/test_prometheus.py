@@ -57,6 +57,10 @@ def test_promtool_accepts_the_files_and_every_alert_fires_on_its_series_alone(tm
     cases += [case("MempoolFull", healthy | {pending: 91})]
     ours, theirs = (f'raclette_backup_timestamp_seconds{{instance="{name}"}}' for name in "ab")
     cases += [case("BackupOld", healthy | {ours: 0}, 3000), case("", healthy | {ours: 0, theirs: 86400}, 3000)]
+    stopped = case("", healthy | {ours: 0}, 3000)
+    stopped["input_series"].append({"series": theirs, "values": "86400+0x1500 stale"})
+    other_chain = 'raclette_backup_timestamp_seconds{chain="brie"}'
+    cases += [stopped, case("BackupOld", healthy | {ours: 0, other_chain: 86400}, 3000)]
     cases += [case(name.title().replace("-", ""), healthy | {series: 1}) for name, series in states.items()]
     (tmp_path / "cases.yml").write_text(json.dumps({"rule_files": ["raclette-alerts.yml"], "tests": cases}))
     output_of(promtool, "test", "rules", "cases.yml", cwd=tmp_path)

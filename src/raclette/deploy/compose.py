@@ -6,6 +6,7 @@ The context holds this installation's code, its lock file and the Dockerfile. Ke
 import os
 import shutil
 from collections.abc import Sequence
+from dataclasses import replace
 from pathlib import Path
 
 from raclette.deploy.network_folders import CreatedNetwork, Machine, is_loopback
@@ -44,25 +45,50 @@ def check_compose(machines: Sequence[Machine], has_tracker: bool, manual: Path) 
             raise ConfigError(f"--compose: this installation lacks {manual / name}; install Raclette from its wheel")
 
 
-def write_compose(found: CreatedNetwork, machines: Sequence[Machine], manual: Path, *, is_one_machine: bool) -> None:
-    """Write one project for all nodes, or one into each machine's folder. Raises OSError."""
+def write_compose(
+    found: CreatedNetwork,
+    machines: Sequence[Machine],
+    manual: Path,
+    *,
+    is_one_machine: bool,
+    newcomer: Machine | None = None,
+) -> None:
+    """Write one project for all nodes, or one into each machine's folder; one more for the ports of `newcomer`.
+
+    Raises OSError.
+    """
     is_root = os.geteuid() == 0
     user = (IMAGE_USER, IMAGE_USER) if is_root else (os.geteuid(), os.getegid())
     services = []
     for number, (name, machine) in enumerate(zip(found.names, machines, strict=True)):
         folder = found.folder / name
-        make_folder(folder / "data")  # Docker would create it for root
-        if is_root:
-            for path in (folder, *folder.rglob("*")):
-                os.chown(path, *user)
+        _hand_over(folder, user)
         earlier = number if is_one_machine else sum(other.host == machine.host for other in machines[:number])
-        service = _service(name, machine, user, METRICS_INSIDE + earlier, is_one_machine)
+        mounted = f"./{name}" if is_one_machine else "."
+        service = _service(name, machine, user, METRICS_INSIDE + earlier, mounted, has_peer_port=not is_one_machine)
         if is_one_machine:
             services.append(service)
         else:
             _write_project(folder, name, [service], manual)
+    project = found.folder.resolve().name
     if is_one_machine:
-        _write_project(found.folder, found.folder.resolve().name, services, manual)
+        _write_project(found.folder, project, services, manual)
+    if newcomer is not None:
+        _hand_over(found.folder / found.newcomer, user)
+        # On the founders' machine it takes the next published ports, and joins their network.
+        earlier = len(machines) if is_one_machine else 0
+        newcomer = replace(newcomer, rpc_port=newcomer.rpc_port + earlier)
+        parts = [_service(found.newcomer, newcomer, user, METRICS_INSIDE + earlier, ".", has_peer_port=not earlier)]
+        parts += [f'networks: {{default: {{name: "{project.lower()}_default", external: true}}}}\n'] * is_one_machine
+        _write_project(found.folder / found.newcomer, found.newcomer, parts, manual)
+
+
+def _hand_over(folder: Path, user: tuple[int, int]) -> None:
+    """Give a node's folder its `data`, which Docker would create for root; as root, give both to the image's user."""
+    make_folder(folder / "data")
+    if os.geteuid() == 0:
+        for path in (folder, *folder.rglob("*")):
+            os.chown(path, *user)
 
 
 def _write_project(folder: Path, name: str, services: Sequence[str], manual: Path) -> None:
@@ -79,9 +105,10 @@ def _write_project(folder: Path, name: str, services: Sequence[str], manual: Pat
     write_file(folder / "compose.yaml", head + "".join(services), 0o600)
 
 
-def _service(name: str, machine: Machine, user: tuple[int, int], metrics_port: int, is_one_machine: bool) -> str:
-    folder = f"./{name}" if is_one_machine else "."
-    peer_port = "" if is_one_machine else f', "{machine.port}:{machine.port}"'
+def _service(
+    name: str, machine: Machine, user: tuple[int, int], metrics_port: int, folder: str, *, has_peer_port: bool
+) -> str:
+    peer_port = f', "{machine.port}:{machine.port}"' if has_peer_port else ""
     return f"""\
   "{name.lower()}":
     build: ./image

@@ -188,7 +188,10 @@ def network(
     )
     if alloc is not None:
         plan = replace(plan, alloc=read_alloc(alloc, ledger, alloc_cap and alloc_cap * ETHER, plan.ledger_parameters))
-    add_files = partial(write_compose, machines=machines, manual=manual.ROOT, is_one_machine=not hosts)
+    newcomer = Machine("0.0.0.0", plan.peer_port, plan.rpc_port)
+    add_files = partial(
+        write_compose, machines=machines, manual=manual.ROOT, is_one_machine=not hosts, newcomer=newcomer
+    )
     found = create_network(folder, plan, new_passphrase, add_files if compose else None)
     projects = [] if not compose else [folder / name for name in found.names] if hosts else [folder]
     cautions = find_protocol(protocol).cautions(found.genesis.protocol_parameters)
