@@ -24,6 +24,7 @@ from raclette.live.transport import tls_transport
 from raclette.primitives.signing import Ed25519Signer
 from raclette.protocols.terms import approve
 from raclette.rpc.http.server import RpcServer
+from raclette.rpc.methods import method_table
 
 
 class Consortium(Meeting):
@@ -59,7 +60,8 @@ class Consortium(Meeting):
             settings, stack = self.settings(index), self._stacks.setdefault(index, AsyncExitStack())
             with patch.object(tls_transport, "RULES_KNOWN", 0 if is_old else tls_transport.RULES_KNOWN):
                 self.running[index] = process = self._do(stack.enter_async_context(open_process(settings)))
-            server = RpcServer(process.host, replace(_rpc_config(settings.rpc), files=None), site=Explorer())
+            config = replace(_rpc_config(settings.rpc), files=None)
+            server = RpcServer(process.host, config, method_table(settings.rpc.methods), Explorer())
             self._do(server.start())
             stack.push_async_callback(server.stop)
 

@@ -13,6 +13,11 @@ class RpcError(RacletteError):
         self.code = code
         self.data = data
 
+    @property
+    def is_unknown_method(self) -> bool:
+        """Whether the node lacks the method, as an old one does. A node that withholds it names its setting."""
+        return self.code == -32601 and "rpc.methods" not in str(self)
+
 
 class Unreachable(RacletteError):
     """No node answers at this address. `may_have_arrived`: the request was sent, and only its answer is missing."""

@@ -14,7 +14,6 @@ from raclette.primitives.errors import ConfigError, PeerFault, Refused
 from raclette.primitives.signing import Ed25519Verifier
 from raclette.protocols import find_protocol
 from raclette.protocols.terms import Approvals, Border, Proposal, Term, Terms, has_terms
-from raclette.rpc.errors import METHOD_NOT_FOUND
 from raclette.rpc.methods.terms import describe_term, no_terms
 from raclette.wallet.client import RpcClient
 from raclette.wallet.rpc_errors import FalseAnswer, RpcError
@@ -31,17 +30,19 @@ class KnownNode(NamedTuple):
 
 
 class Standing(NamedTuple):
-    """Verified terms, proposals and a recent final block. `nodes` (by id) and `is_syncing` are the node's claims."""
+    """Verified terms, proposals and a recent final block. The fields from `nodes` (by id) on are the node's claims."""
 
     terms: Terms
     proposals: list[Proposal]
     certified: Header
     nodes: dict[bytes, KnownNode]
     is_syncing: bool
+    keep_history: tuple[bytes, ...] = ()
 
     def described(self) -> dict[str, Any]:
         """Return the same keys as `raclette_terms`, without `proof`."""
         claims = {"syncing": self.is_syncing, "nodes": [node._asdict() for node in self.nodes.values()]}
+        claims["keep_history"] = ["0x" + node_id.hex() for node_id in self.keep_history]
         return describe_term(self.terms, self.proposals, self.certified) | claims
 
 
@@ -61,7 +62,7 @@ async def ask_terms(client: RpcClient) -> dict[str, Any]:
     try:
         said: dict[str, Any] = await client.call("raclette_terms")
     except RpcError as error:
-        if error.code != METHOD_NOT_FOUND:
+        if not error.is_unknown_method:
             raise
         raise Refused("too-old", f"the node at {client.url} is too old for validator changes: upgrade it") from None
     return said
@@ -120,9 +121,8 @@ class TermReader:
         ]
         claimed = {read_bytes(one["id"]): str(one["lacks"] or "") for one in said["proposals"]}
         proposals = [self._proposal(term, approvals, claimed.get(approvals.record.hash, "")) for approvals in offered]
-        return Standing(
-            self._terms, proposals, header, {read_bytes(one.id): one for one in nodes}, bool(said["syncing"])
-        )
+        by_id, keep_history = {read_bytes(one.id): one for one in nodes}, map(read_bytes, said.get("keep_history", ()))
+        return Standing(self._terms, proposals, header, by_id, bool(said["syncing"]), tuple(keep_history))
 
     def _proposal(self, term: Term, approvals: Approvals, claimed: str) -> Proposal:
         """Verify a proposal. What it waits for besides approvals is only `claimed` by the node."""

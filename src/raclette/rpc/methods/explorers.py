@@ -97,12 +97,18 @@ async def page_of(
 
 
 async def tokens_of(context: Context, holder: bytes, cursor: bytes | None, count: int) -> dict[str, Any]:
-    """List the account's token balances by contract, and by `id` for ERC-1155."""
+    """List the account's token balances by contract, and by `id` for ERC-1155.
+
+    With `first`, the list may lack tokens that the account received only below that block.
+    """
     return await _holdings(context, HAS_HAD, holder, cursor, count)
 
 
 async def holders_of(context: Context, token: bytes, cursor: bytes | None, count: int) -> dict[str, Any]:
-    """List the token's current holders by address, and by `id` for ERC-1155."""
+    """List the token's current holders by address, and by `id` for ERC-1155.
+
+    With `first`, the list may lack holders that received the token only below that block.
+    """
     return await _holdings(context, WAS_HAD_BY, token, cursor, count)
 
 

@@ -116,14 +116,22 @@ def _last_certified(view: NodeView, base: Header) -> Header:
     return base
 
 
+def _keeping_history(view: NodeView) -> list[bytes]:
+    """Return this node and those of its peers that have block 1; all of them on a chain without blocks."""
+    head = view.head.number
+    nodes = [(view.node_id, view.first, head), *((peer.node_id, peer.first, peer.height) for peer in view.peers())]
+    return [node_id for node_id, first, height in nodes if first <= 1 and (height or not head)]
+
+
 def terms(context: Context) -> dict[str, Any]:
     """Return the current term: number, validators with weights, quorum, rules, parameters and open proposals.
 
     The term began `above` that block. `stopped` says what to install if the node cannot follow it. `trust` names a
     recent final block, or on a chain of more than 2,048 blocks the one above which the term began; `resets` names the
     terms that began without approvals. Each proposal says what it `lacks`: approvals or signs of life. `nodes` has
-    this node and its peers, each with the highest `rules` that it knows (0: too old for validator changes). `proof` has
-    the signed data behind these values, for clients that verify them. Error `reason`: `no-terms`.
+    this node and its peers, each with the highest `rules` that it knows (0: too old for validator changes);
+    `keep_history` has the ids of those that claim block 1. `proof` has the signed data behind the terms, for clients
+    that verify them. Error `reason`: `no-terms`.
     """
     view = context.view
     known, proposals = _need_terms(view), view.proposals()
@@ -138,6 +146,7 @@ def terms(context: Context) -> dict[str, Any]:
         "nodes": [
             {"id": "0x" + node["node_id"], **{key: node[key] for key in ("name", "version", "rules")}} for node in nodes
         ],
+        "keep_history": [hex_data(node_id) for node_id in _keeping_history(view)],
         "proof": {
             "genesis": hex_data(view.genesis.hash),
             "genesisHeader": hex_data(view.genesis.encoded),

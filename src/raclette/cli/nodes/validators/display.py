@@ -21,6 +21,10 @@ UNDER_WAY = (
     "a leader that lacks the withdrawal, runs an earlier release or is Byzantine can still complete the change; "
     "check with `raclette validators`"
 )
+NO_HISTORY = (
+    "no validator of the new set is known to have block 1; before you retire the others, make sure that a node or a "
+    "backup keeps the old blocks, or they are lost: see `raclette docs join-and-tracker`"
+)
 SYNCING = "the node is still syncing, so later terms may exist; repeat the command when it has caught up"
 
 
@@ -120,6 +124,9 @@ def warnings_about(standing: Standing, record: TermRecord) -> Iterator[str]:
         yield SYNCING
     if then < now:
         yield f"the change lowers the tolerance: {now} may be offline now, {then} afterwards"
+    remaining = set(record.validators)
+    if not remaining.issuperset(term.record.validators) and remaining.isdisjoint(standing.keep_history):
+        yield NO_HISTORY
     known = set(term.protocol.cautions(term.record.parameters))
     yield from (caution for caution in term.protocol.cautions(record.parameters) if caution not in known)
     for other in (proposal.record for proposal in standing.proposals):

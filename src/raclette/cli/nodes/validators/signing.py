@@ -35,7 +35,6 @@ from raclette.primitives.signing import Ed25519Signer
 from raclette.protocols.terms import RULES_KNOWN, Approval, Approvals, Term, TermRecord, approve, withdraw
 from raclette.protocols.terms.approvals import DRIFT_S
 from raclette.protocols.terms.history import seats_of
-from raclette.rpc.errors import METHOD_NOT_FOUND
 from raclette.rpc.methods.terms import describe_record
 from raclette.version import VERSION, software
 from raclette.wallet.client import RpcClient
@@ -163,7 +162,7 @@ class Signing:
         try:
             at_node(self._url, lambda client: client.call(method, "0x" + signed.encode().hex()))
         except RpcError as error:
-            if error.code == METHOD_NOT_FOUND:
+            if error.is_unknown_method:
                 raise Refused("too-old", f"the node at {self._url} is too old for {method}: upgrade it") from None
             if error.data != {"reason": "approval-term"}:  # else the term has ended meanwhile
                 raise
