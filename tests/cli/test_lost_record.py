@@ -127,3 +127,39 @@ def test_restored_follower_reports_the_loss_only_once_it_is_proposed(tmp_path, s
         net.agree([0], "add", net.id(new))
         assert "db sign-again" in advice_at(net, new)
         assert f"no approval of {net.id(new)}" in net.run(0).out
+
+
+def test_key_of_a_validator_does_not_sign_with_the_database_of_a_follower(tmp_path, shell):
+    with founded(tmp_path, shell, 3) as net:
+        spare = net.join()
+        net.start(spare)
+        net.pay()
+        net.level()
+        eventually((data_of(net, spare) / "past.json").exists, "the folder's metadata")
+        net.stop(2, spare)
+        shutil.copy(net.settings(2).key_path, net.settings(spare).key_path)
+        net.start(spare)
+        net.linked(spare, 2)
+        net.pay()
+        net.level()
+        assert net.running[spare].node.votes_cast == 0
+        code = re.search(r"validators renew (\w+)", advice_at(net, spare))[1]
+        net.agree([0, 1], "renew", code)
+        net.await_term(1)
+        net.stop(1, spare)
+        net.start(spare)
+        net.pay()
+
+
+def test_key_that_returns_to_its_own_folder_signs(tmp_path, shell):
+    with founded(tmp_path, shell, 1) as net:
+        key, past = net.settings(0).key_path, data_of(net, 0) / "past.json"
+        eventually(past.exists, "the folder's metadata")
+        net.stop(0)
+        kept = key.rename(tmp_path / "kept.key")
+        net.start(0)
+        eventually(lambda: net.id(0)[2:] in past.read_text(), "the new key in the metadata")
+        net.stop(0)
+        kept.replace(key)
+        net.start(0)
+        net.pay()

@@ -3,11 +3,13 @@
 RPC is a higher layer, so the command line starts it on the result of `prepare_process`.
 """
 
+import os
 import sys
 from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import AsyncExitStack, asynccontextmanager
 from dataclasses import dataclass, replace
 from functools import partial
+from pathlib import Path
 from typing import NamedTuple
 
 from raclette.chain.indexing import Index
@@ -18,6 +20,7 @@ from raclette.live.config import NodeConfigFile, TrackerConfigFile
 from raclette.live.connect_permission import node_admission, tracker_admission
 from raclette.live.disk import DISK, Disk
 from raclette.live.faucet import Faucet, GrantBook, load_account_key
+from raclette.live.folder_metadata import read_past
 from raclette.live.host import HostSettings, LiveHost, stop_and_flush
 from raclette.live.indexing import Indexing
 from raclette.live.keyfile import load_or_create_key
@@ -40,7 +43,8 @@ from raclette.live.transport.contract import PeerAddress, Role
 from raclette.live.transport.limits import GENESIS_PEERS_MAX
 from raclette.live.transport.tls_transport import TlsTransport
 from raclette.live.validator_addresses import ValidatorAddresses
-from raclette.node.config import node_config
+from raclette.node.config import NodeConfig, node_config
+from raclette.node.consensus.lost_record import RANDOM_BYTES, mark_lost
 from raclette.node.node import Node, open_node
 from raclette.node.trusted_block import TrustedBlock
 from raclette.primitives.errors import ConfigError
@@ -150,6 +154,17 @@ async def open_process(config: NodeConfigFile) -> AsyncIterator[NodeProcess]:
         yield prepared.process
 
 
+def _open_in_folder(config: NodeConfig, store: Store, data_dir: Path) -> Node:
+    """Open the node. Mark the voting record as lost if a validator's key is new in another node's folder (TERM-50)."""
+    node = open_node(config, store)
+    past = read_past(data_dir, node.chain.genesis.hash)
+    if past is None or node.node_id in (past.node_id, past.former_id) or node.node_id not in node.engine.validators():
+        return node
+    mark_lost(store, os.urandom(RANDOM_BYTES))
+    store.sync()
+    return open_node(config, store)
+
+
 @asynccontextmanager
 async def prepare_process(
     config: NodeConfigFile, disk: Disk = DISK, *, serves_clients: bool = False
@@ -189,7 +204,7 @@ async def prepare_process(
             trusted=TrustedBlock.parse(config.node.trust) if config.node.trust else None,
             joined=config.node.joined,
         )
-        node = open_node(chosen, store)
+        node = _open_in_folder(chosen, store, config.node.data_dir) if disk.is_written else open_node(chosen, store)
         resets = follow_resets(node, config.node.data_dir)
         transport = TlsTransport(
             seed,
