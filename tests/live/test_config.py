@@ -137,7 +137,8 @@ def test_tables_of_the_database_have_settings_and_keep_the_others(
 
 
 def test_the_example_of_the_page_about_storage_loads(tmp_path: Path) -> None:
-    examples = re.findall("```toml\n(.*?)```", (PAGE.parents[1] / "operate" / "storage.md").read_text(), re.DOTALL)
+    text = "".join((PAGE.parents[1] / page).read_text() for page in ("operate/storage.md", "reference/database.md"))
+    examples = re.findall("```toml\n(.*?)```", text, re.DOTALL)
     config = load(tmp_path, "".join(examples))
     storage = config.storage
     assert config.node.keep_blocks == 100_000

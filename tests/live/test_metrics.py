@@ -85,7 +85,7 @@ def test_metrics_have_reads_and_writes_of_each_table(tmp_path: Path) -> None:
     for line in ("writes_total{%s} 2.0", "deletes_total{%s} 1.0", "reads_total{%s} 1.0", "keys{%s} 1.0"):
         assert f"raclette_table_{line}\n" % 'table="bodies"' in page
     assert 'raclette_table_writes_total{table="trie"} 0.0\n' in page
-    documented = (Path(__file__).parents[2] / "docs" / "operate" / "storage.md").read_text()
+    documented = (Path(__file__).parents[2] / "docs" / "reference" / "database.md").read_text()
     pattern = r"\b(raclette_table_\w+)"
     assert set(re.findall(pattern + "{", page)) == set(re.findall(pattern, documented))
     store.close()

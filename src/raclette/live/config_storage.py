@@ -54,7 +54,7 @@ class StorageSection(Section):
     """The node's RocksDB database.
 
     Every setting can be changed at any start, also for an existing database, and affects no result.
-    [Storage](../operate/storage.md) explains each one.
+    [Database](database.md#settings-of-each-table) explains each one.
     """
 
     cache_mib: int = Field(
