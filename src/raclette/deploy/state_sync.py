@@ -162,7 +162,8 @@ def _from_peers(
     if not (is_needed or options.from_snapshot or config.node.keep_blocks):
         return Synced("blocks", f"it keeps the whole history of {final:,} blocks; --from-snapshot is faster")
     if is_needed:
-        user.say(f"{where} has pruned the blocks below {first:,}, so this node needs a snapshot")
+        user.say(f"{where} has pruned the blocks below {first:,}, so this node takes a snapshot")
+        user.say("To get the blocks from its peers instead, join with --full-history.")
     for peer in [source.node, *(peer for peer in peers if peer.node_id != source.node.node_id)][:SNAPSHOT_PEERS_MAX]:
         try:
             snapshot = _fetched(peer, config, known, options, user)
