@@ -3,6 +3,7 @@
 import asyncio
 import csv
 import json
+import re
 import stat
 import subprocess
 import sys
@@ -13,10 +14,12 @@ from typing import Any
 
 import httpx
 import pytest
-from voter_lists import WITH_SUMS, WITHOUT_SUMS
+from expected_voters import EXPECTED, FOLDER, LISTS
 
 from cli import pages
 from cli.shell import Shell, up_here
+from raclette.cli import prompts
+from raclette.cli.elections.secret.preview import read_members
 from raclette.cli.elections.secret.secret_input import secret_in
 from raclette.cli.elections.secret.voter import selection_of
 from raclette.cli.nodes import up
@@ -44,7 +47,9 @@ blank = true
 [[question]]
 text = "Raise the fee?"
 """
-OPEN = ("election", "open", "board", "Board", "--voters=members.csv", "--lasting=1h", "--page=https://vote.example.org")
+# Cy and Di share an address.
+LISTED = ("--voters=members.csv", "--accept-lines=5")
+OPEN = ("election", "open", "board", "Board", *LISTED, "--lasting=1h", "--page=https://vote.example.org")
 THREE = ("--trustee=Tea", "--trustee=Tom", "--trustee=Tu")
 
 
@@ -110,7 +115,7 @@ def test_commands_run_a_weighted_election(chain: Shell, monkeypatch: pytest.Monk
     done(chain, "election", "replace", "board", "di")
     assert "replaced" in chain.refusal(REFUSED, "vote", di, "Cy", "no")
     done(chain, "vote", *links("voters-2"), "blank", "abstain")
-    assert done(chain, "election", "add-voters", "board", "--voters=members.csv", "-v", "Eve <eve@x.org>")["new"] == 1
+    assert done(chain, "election", "add-voters", "board", *LISTED, "-v", "Eve <eve@x.org>")["new"] == 1
     people = done(chain, "election", "turnout", "board")["people"]
     assert [one["voted"] for one in people] == [True, True, False, True, False]
     assert "has not closed" in chain.refusal(REFUSED, "election", "decrypt", "board", "--secret=tea")
@@ -184,7 +189,7 @@ def test_repeated_commands_neither_cancel_nor_double_links(chain: Shell) -> None
     assert done(chain, *replace, "Cy", "--again")["replaced"] == 2
     for person in ("ann müller", "Ann Müller <new@x.org>", "Ann Mueller <ann@x.org>"):
         assert "second vote" in chain.refusal(USAGE, *add, "-v", person)
-    assert done(chain, *add, "--voters=members.csv", "-v", "Ed <family@x.org>")["new"] == 1
+    assert done(chain, *add, *LISTED, "-v", "Ed <family@x.org>")["new"] == 1
     Path("board-links/voters-4.html").unlink()  # as after a crash that followed the enrolment
     repeated = done(chain, *add, "-v", "Ed <family@x.org>")
     assert (repeated["new"], repeated["files"][1]) == (0, "board-links/voters-4.html")
@@ -233,15 +238,36 @@ def test_open_refuses_bad_terms_before_it_saves_links(
     ],
 )
 def test_voter_list_is_read(text: str, members: list[Member]) -> None:
-    assert [one._replace(more=()) for one in members_in(text).items] == members
+    assert [one._replace(more=()) for one in members_in(text, decide=print).items] == members
 
 
-def test_voter_list_refuses_a_row_of_sums_in_any_place() -> None:
-    for text in WITH_SUMS:
-        with pytest.raises(TextError, match="looks like a row of sums"):
-            members_in(text)
-    for text, voters in WITHOUT_SUMS.items():
-        assert [list(member[:3]) for member in members_in(text).items] == voters
+@pytest.mark.parametrize("name", LISTS)
+def test_voter_list_is_read_as_by_the_page(name: str) -> None:
+    try:
+        found = [list(member[:3]) for member in read_members(FOLDER / name, None, "")]
+    except TextError as error:
+        found = [*map(int, re.findall(r"line (\d+):", str(error)))]
+    assert found == EXPECTED[name]
+
+
+def test_options_decide_only_the_doubts_that_they_name() -> None:
+    for column, weights in (("anteile", [10, 200, 3]), ("3", [10, 200, 3]), ("none", [1, 1, 1])):
+        assert [one.weight for one in read_members(FOLDER / "unread-numbers.csv", column, "")] == weights
+    with pytest.raises(TextError, match="no column 'Shares'"):
+        read_members(FOLDER / "unread-numbers.csv", "Shares", "")
+    with pytest.raises(TextError, match="Anzahl"):
+        read_members(FOLDER / "headings.csv", None, "2")
+    assert len(read_members(FOLDER / "headings.csv", None, "2,7")) == 5
+
+
+def test_terminal_shows_doubts_ballot_and_every_voter_before_links_are_made(shell, tmp_path, monkeypatch) -> None:
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.setattr(prompts, "is_terminal", lambda: True)
+    Path("members.csv").write_text(MEMBERS, "utf-8")
+    declined = shell(*OPEN, *THREE, "--accept-lines=2", typed="y\nn\n")
+    for text in ("line 5: 'Di' has the same mail", "Di <family@x.org> (weight 5)", "total weight of 11", "[ ] Abstain"):
+        assert text in declined.err
+    assert (declined.code != 0, Path("board-links").exists()) == (True, False)
 
 
 def test_voter_list_refuses_two_addresses_in_a_row() -> None:
@@ -250,8 +276,7 @@ def test_voter_list_refuses_two_addresses_in_a_row() -> None:
 
 
 def test_mail_merge_file_keeps_the_other_columns(tmp_path: Path) -> None:
-    found = members_in('Vorname;Name;Mail;Link;;Street\nAnn;Meier;a@x.org;=1;x;"Weg 1\nBern"\nBo;Meier;A@x.org\n')
-    assert found.summary[-1] == "addresses that get several links: a@x.org"
+    found = members_in('Vorname;Name;Mail;Link;;Street\nAnn;Meier;a@x.org;=1;x;"Weg 1\nBern"\nBo;Meier;b@x.org\n')
     LinkFiles(tmp_path, "board", VOTER).add([*found.items, Member("Cy")], "https://x.org")
     again = LinkFiles(tmp_path, "board", VOTER)
     again.add([again.batches[1][0].member], "https://x.org")  # as `replace` does
@@ -267,9 +292,7 @@ def test_typed_name_with_a_comma_is_not_taken_for_two_voters(text: str) -> None:
         members_of(text)
 
 
-@pytest.mark.parametrize(
-    "rest", ["Bo,1.5", "Bo,0", "Bo,", "ANN,1", ",1", "Bo,1.000", 'Bo,"1,000"', "Bo,=1+1", "Total:,1"]
-)
+@pytest.mark.parametrize("rest", ["Bo,1.5", "Bo,0", "Bo,", "ANN,1", ",1", "Bo,1.000", 'Bo,"1,000"', "Bo,=1+1"])
 def test_voter_list_names_the_bad_line(rest: str) -> None:
     with pytest.raises(TextError) as error:
         members_in(f"name,weight\nAnn,1\n{rest}\n")

@@ -68,6 +68,8 @@ class Elector(Member):
         self.choose("Kind", 2)
         self.type({"Minimum of ballots": "2", "Names of the trustees": "\n".join(TRUSTEES)})
         self.look("new")
+        self.use("Preview the ballot", "as voters will see it", *CANDIDATES, *TRUSTEES)
+        self.look("ballot-preview")
         self.use("Open election", "Next: the key ceremony")
 
     def choose(self, label, place):

@@ -5,14 +5,15 @@ import copy
 import csv
 import json
 import os
+import re
 import threading
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 
 import pytest
 from chromium import INSECURE_HOST
+from expected_voters import EXPECTED, FOLDER, LISTS
 from members import Member
-from voter_lists import WITH_SUMS, WITHOUT_SUMS
 
 from raclette.ledgers.poll.belenios import ballots, group
 from raclette.ledgers.poll.belenios.proofs import proof_json, sign_message
@@ -176,9 +177,22 @@ def test_trustee_decrypts_one_total_only(page):
 
 def _read(page, data):
     return page.run(
-        """const rows = m.parseTable(m.decode(Uint8Array.from(given))), status = { id: "a", uuid: "a", weight: 0 };
+        """const rows = await m.readFile(Uint8Array.from(given)), status = { id: "a", uuid: "a", weight: 0 };
         return m.readVoters(status, rows, m.guessLayout(rows)).voters.map(one => [one.name, one.email, one.weight]);""",
         list(data),
+    )
+
+
+@pytest.mark.parametrize("name", LISTS)
+def test_voter_list_is_read_as_by_the_command(page, name):
+    found = page.run(
+        """const rows = await m.readFile(Uint8Array.from(given)), status = { id: "a", uuid: "a", weight: 0 };
+        const { voters, doubts } = m.readVoters(status, rows, m.guessLayout(rows));
+        return doubts.length ? doubts.map(one => one.line) : voters.map(one => [one.name, one.email, one.weight]);""",
+        list((FOLDER / name).read_bytes()),
+    )
+    assert ([*map(int, re.findall(r"[Rr]ow (\d+)", found))] if isinstance(found, str) else found) == EXPECTED[name], (
+        found
     )
 
 
@@ -197,11 +211,8 @@ def test_voter_list_is_read_in_each_encoding(page, encoding):
         ("name\nJo\n\njo\n", "Rows 2 and 4 name the same voter"),
         ('name,email\n"Jo,j@x.ch\n', "Row 2 has a quotation mark"),
         ("PK\3\4", "choose Save As"),
-        ("Name;Shares\nJo;2\nAl;3\nTotal;5\n", 'Row 4 ("Total") looks like a row of sums'),
-        *((text, "looks like a row of sums") for text in WITH_SUMS),
-        *WITHOUT_SUMS.items(),
         ("Name;Town\nJo;Bern\nName;Town\n", "Row 3 looks like the names of columns"),
-        ("Members 2027\nName;Email\nJo;j@x.ch\n", "Row 2 looks like the names of columns"),
+        ("Members 2027\nName;Email\nJo;j@x.ch\n", [["Jo", "j@x.ch", 1]]),
         ("Name\nMeier, Ann\nMeier, Bo\n", [["Meier, Ann", "", 1], ["Meier, Bo", "", 1]]),
         ("Name,Email\nMeier, Ann,a@x.ch\n", "Row 2 has 3 cells"),
         ("Name,Email,\nAnn,a@x.ch,paid\n", [["Ann", "a@x.ch", 1]]),

@@ -204,7 +204,21 @@ def parse_table(
     `is_header` recognises a header by its column names. A row with a cell for which `is_item` holds is data, and so
     are all rows below it. With `needs_label`, any other header must have a usual column name.
     """
-    rows, delimiter, notes = _split(text)
+    table = _with_header(*_split(text), is_header, is_item, needs_label)
+    if table.header and len(table.header.cells) > 1 and table.delimiter != " " and "#" in text:
+        # A spreadsheet does not quote `#`, so below such a header it is text.
+        return _with_header(*_split(text, table), is_header, is_item, needs_label)
+    return table
+
+
+def _with_header(
+    rows: list[Row],
+    delimiter: str,
+    notes: list[str],
+    is_header: Callable[[list[str]], bool],
+    is_item: Callable[[str], bool],
+    needs_label: bool,
+) -> Table:
     start = next((place for place, row in enumerate(rows) if any(map(is_item, row.cells))), len(rows))
     head = rows[: min(start, _HEAD_ROWS)]
     named = [row for row in head if is_header([column_name(cell) for cell in row.cells])]
@@ -241,10 +255,27 @@ def _is_phrase(row: Row) -> bool:
     return len(row.cells) > 1 or re.search(r"[\s,;]", row.cells[0]) is not None
 
 
-def _split(text: str) -> tuple[list[Row], str, list[str]]:
+def _without_comments(text: str, known: Table | None) -> str:
+    """Remove comments; below the header of a `known` table, only whole lines that have no cells. Raises TextError."""
+    body = len("\n".join(text.split("\n")[: known.header.line])) if known and known.header else len(text)
+
+    def kept(found: re.Match[str]) -> str:
+        if found[1] or known is None or found.start() < body:
+            return found[1] or ""
+        if text[text.rfind("\n", 0, found.start()) : found.start()].strip(" \n") or found[0][1:2].isdigit():
+            return found[0]
+        if known.delimiter in found[0].rstrip(known.delimiter):
+            said = f"{quoted(found[0])} may be a row or a comment; delete the line or its #, or quote the cell"
+            raise TextError(said, text.count("\n", 0, found.start()) + 1)
+        return ""
+
+    return _QUOTED_OR_COMMENT.sub(kept, text)
+
+
+def _split(text: str, known: Table | None = None) -> tuple[list[Row], str, list[str]]:
     """Return the rows that are not empty, the delimiter, and notes on comments and on cells with line breaks."""
     written = text.split("\n")
-    text = _QUOTED_OR_COMMENT.sub(lambda found: found[1] or "", text)
+    text = _without_comments(text, known)
     lines = text.split("\n")
     comments = [number for number, line in enumerate(lines, 1) if not line.strip() and "#" in written[number - 1]]
     notes = [f"comment lines: {listing(comments)}"] if comments else []

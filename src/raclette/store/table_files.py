@@ -1,5 +1,6 @@
 """Reading of a table's file: text, or a workbook (.xlsx), which is converted to CSV with one line for each row."""
 
+import codecs
 import csv
 import io
 import warnings
@@ -26,17 +27,33 @@ _EXACT_END = 10**15
 _SAVE = "save it as CSV"
 
 
-def read_table(path: Path, parse: Callable[[str], Reading[T]]) -> Reading[T]:
-    """Return what `parse` makes of a file's text. Raises OSError, or TextError; errors and summary name the file."""
+def read_table(path: Path, parse: Callable[[str], Reading[T]], *, windows_1252: bool = False) -> Reading[T]:
+    """Return what `parse` makes of a file's text. Raises OSError, or TextError; errors and summary name the file.
+
+    With `windows_1252`, text that is no Unicode is read in that encoding, in which Excel saves CSV.
+    """
+    notes = []
     try:
         data = read_bytes(path)
         if data.startswith(_OLD_OFFICE):
             raise TextError(f"is an .xls or an encrypted workbook; {_SAVE} or .xlsx")
+        if windows_1252 and (converted := _from_windows_1252(data)):
+            data, notes = converted, ["read as Windows-1252; if a name looks wrong, save the file as UTF-8"]
         found = parse(_workbook_as_csv(data) if data.startswith(_ZIP) else decode(data))
     except TextError as error:
         raise error.within(str(path)) from None
-    first, *others = found.summary
+    first, *others = found.summary + notes
     return replace(found, summary=[f"{path}: {first}", *(f"  {line}" for line in others)])
+
+
+def _from_windows_1252(data: bytes) -> bytes | None:
+    """Return the text in UTF-8; None if the data is binary or Unicode, or has bytes that Windows-1252 lacks."""
+    if b"\0" in data or data.startswith(codecs.BOM_UTF8) or data.decode(errors="ignore").encode() == data:
+        return None
+    try:
+        return data.decode("cp1252").encode()
+    except UnicodeDecodeError:
+        return None
 
 
 def _workbook_as_csv(data: bytes) -> str:

@@ -21,7 +21,9 @@ PACKAGES = {
     "@scure/base": "scure-base-2.4.0",
     "@scure/bip32": "scure-bip32-2.4.0",
     "@scure/bip39": "scure-bip39-2.4.0",
+    "fflate": "fflate-0.8.4",
     "qr": "qr-0.7.2",
+    "saxen": "saxen-11.2.0",
 }
 _IMPORTS = {
     name + end: f"/vendor/{folder}/{file}"

@@ -24,7 +24,7 @@ from raclette.cli.elections.election_deadline import (
     parse_duration,
     schedule_of,
 )
-from raclette.cli.elections.secret import organiser, results, terms
+from raclette.cli.elections.secret import organiser, preview, results, terms
 from raclette.cli.elections.secret.secret_input import read_link
 from raclette.cli.elections.secret.voter import vote_secret
 from raclette.cli.elections.voters import Voters, VotersFile, addresses_of, listed_voters
@@ -56,7 +56,8 @@ from raclette.wallet.sending import Keeper
 _STANDINGS = {"enrolled": "it has not voted", "cast": "its vote counts", "revealed": "its vote counts"}
 # Options that only one kind of election has. Commands for secret ballots always wait, and can always be repeated.
 _SENDING = {"wait": "--no-wait", "again": "--again", "payment_id": "--id"}
-_OF_SECRET = {"threshold", "minimum", "until", "up_to", "blank", "questions", "page", "links"}
+_OF_LISTS = {"links", "weights", "accept_lines", "yes"}
+_OF_SECRET = {"threshold", "minimum", "until", "up_to", "blank", "questions", "page", *_OF_LISTS}
 Named = Annotated[str, typer.Argument(metavar="ELECTION", help="Name of the election: see `raclette election list`.")]
 
 
@@ -402,6 +403,9 @@ def open_election(
     rpc: Rpc = DEFAULT_RPC,
     wallet: Folder = None,
     json: bool = Json,
+    weights: preview.Weights = None,
+    accept_lines: preview.AcceptLines = "",
+    yes: preview.Yes = False,
 ) -> None:
     """Open an election, as one of the chain's organisers.
 
@@ -418,10 +422,10 @@ def open_election(
         )
         closes, address = terms.end_of(lasting, until), terms.page_of(page)
         organiser.open_secret(
-            organiser.Desk(election, links, sender, rpc, wallet),
+            organiser.Desk(election, links, sender, rpc, wallet, yes),
             question,
             asked,
-            organiser.listed_members(voter, voters),
+            organiser.listed_members(voter, voters, weights, accept_lines),
             closes=closes,
             names=trustee,
             threshold=threshold,
@@ -478,6 +482,9 @@ def add_voters(
     rpc: Rpc = DEFAULT_RPC,
     wallet: Folder = None,
     json: bool = Json,
+    weights: preview.Weights = None,
+    accept_lines: preview.AcceptLines = "",
+    yes: preview.Yes = False,
 ) -> None:
     """Enrol more voters in an election that you have opened.
 
@@ -486,10 +493,11 @@ def add_voters(
     """
     if at_node(rpc, lambda client: _ask_secret(client, "election", election)) is not None:
         _refuse_sending(context)
-        members = organiser.listed_members(voter, voters)
-        organiser.add_secret(organiser.Desk(election, links, sender, rpc, wallet), members, json)
+        members = organiser.listed_members(voter, voters, weights, accept_lines)
+        organiser.add_secret(organiser.Desk(election, links, sender, rpc, wallet, yes), members, json)
         return
-    refuse(given(context) & {"links"}, f"is for secret ballots, which {election} does not have")
+    misplaced = [name.replace("_", "-") for name in given(context) & _OF_LISTS]
+    refuse(misplaced, f"is for secret ballots, which {election} does not have")
     listed = listed_voters(voter, voters)
     sending = Sender("add-voters", wallet, wait, again, payment_id)
 

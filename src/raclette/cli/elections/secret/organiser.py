@@ -11,13 +11,14 @@ import typer
 
 from raclette.cli.commands import examples
 from raclette.cli.connection import at_node
+from raclette.cli.elections.election_deadline import format_time
+from raclette.cli.elections.secret.preview import ballot_lines, confirm_links, read_members
 from raclette.cli.elections.secret.results import Named, next_step, report, turnout_of
 from raclette.cli.elections.secret.terms import Links, Threshold, Trustees
 from raclette.cli.keystores import unlocked
 from raclette.cli.output import Json, one_line_errors, print_json, print_table
 from raclette.cli.progress_bars import progress_bar
 from raclette.cli.shared_options import DEFAULT_RPC, Csv, Folder, From, Rpc
-from raclette.cli.summaries import tell_summary
 from raclette.cli.verified import warn
 from raclette.ledgers.poll.belenios.ballots import VERSION, Question
 from raclette.ledgers.poll.limits import WEIGHT_MAX
@@ -29,14 +30,13 @@ from raclette.primitives.spelling import did_you_mean, same_text
 from raclette.primitives.tables import listing
 from raclette.store.files import write_file
 from raclette.store.spreadsheets import to_csv
-from raclette.store.table_files import read_table
 from raclette.wallet import operations
 from raclette.wallet.client import RpcClient
 from raclette.wallet.folder import Wallet
 from raclette.wallet.secret_elections import organiser
 from raclette.wallet.secret_elections.link_files import Invitation, LinkFiles
 from raclette.wallet.secret_elections.links import TRUSTEE, VOTER, Link
-from raclette.wallet.secret_elections.members import Member, member_of, members_in, members_of, plain
+from raclette.wallet.secret_elections.members import Member, member_of, members_of, plain
 from raclette.wallet.secret_elections.session import Session
 
 R = TypeVar("R")
@@ -53,6 +53,7 @@ class Desk:
     sender: str | None
     rpc: str
     wallet: Path | None
+    yes: bool = False
 
     def files(self, role: str, *, must_exist: bool = True) -> LinkFiles:
         """Read the saved links. Raises ConfigError."""
@@ -79,13 +80,15 @@ class Desk:
         return at_node(self.rpc, settled, wallet.folder)
 
 
-def listed_members(typed: Sequence[str] | None, file: Path | None) -> list[Member]:
+def listed_members(
+    typed: Sequence[str] | None, file: Path | None, weights: str | None = None, accept_lines: str = ""
+) -> list[Member]:
     """Return the people of `--voter` and `--voters`. Raises ConfigError."""
     members = [member for several in typed or () for member in members_of(several)]
     if file is not None:
-        found = read_table(file, members_in)
-        tell_summary(found.summary)
-        members += found.items
+        members += read_members(file, weights, accept_lines)
+    elif weights is not None or accept_lines:
+        raise ConfigError("--weights and --accept-lines describe a list; add --voters FILE")
     if not members:
         raise ConfigError("no voters; accepted: --voter NAME, or --voters FILE")
     if len({member.identity for member in members}) < len(members):
@@ -154,6 +157,9 @@ def open_secret(
         if saved.batches and not _are_for(saved.batches.get(1, []), lists[role], page):
             said = f"{saved.path(1)} has links for other people, weights or another --page"
             raise ConfigError(f"{said}; accepted: the same as before, another --links, or `election add-voters`")
+    about = [f"trustees: {', '.join(names)}; {threshold} of them can decrypt"]
+    about += [f"end: {format_time(closes)}; minimum of ballots: {least}"]
+    confirm_links(members, [*ballot_lines(title, questions), *about], yes=desk.yes)
 
     async def work(session: Session, key: AccountKey) -> tuple[dict[str, Any], int]:
         known = await session.ask("election")
@@ -228,6 +234,8 @@ def add_secret(desk: Desk, members: Sequence[Member], json: bool) -> None:
         if member.identity in history and (saved := history[member.identity][0].member).weight != member.weight:
             raise ConfigError(f"{member} has a link of weight {saved.weight}; a weight cannot change")
     _refuse_second_links([links[0].member for links in history.values()], members)
+    if new := [member for member in members if member.identity not in history]:
+        confirm_links(new, yes=desk.yes)
     unfinished = {one for number, batch in files.batches.items() if not files.is_finished(number) for one in batch}
 
     async def work(session: Session, key: AccountKey) -> tuple[dict[str, Any], int, list[Path]]:
@@ -236,7 +244,7 @@ def add_secret(desk: Desk, members: Sequence[Member], json: bool) -> None:
         earlier = [history[member.identity] for member in members if member.identity in history]
         waiting = [links[0] for links in earlier if len(links) == 1 and _account(links[0]) not in roll]
         waiting = [one for one in waiting if not status["replaced"] or not await session.ask("voter", _account(one))]
-        if new := [member for member in members if member.identity not in history]:
+        if new:
             if (weight := status["weight"] + sum(member.weight for member in new)) > WEIGHT_MAX:
                 raise ConfigError(f"all weights would add up to {weight}; accepted: at most {WEIGHT_MAX}")
             waiting += files.add(new, next(iter(history.values()))[0].page)

@@ -36,7 +36,8 @@ def _blank_words(question: Question) -> list[str]:
     return [word for word in ("blank", "(blank)") if word not in map(str.casefold, question.answers)]
 
 
-def _rule(question: Question) -> str:
+def rule_of(question: Question) -> str:
+    """Describe how many answers a voter chooses."""
     count = str(question.most) if question.least == question.most else f"{question.least} to {question.most}"
     blank = _blank_words(question)[:1] if question.blank or not question.least else []
     return ", or ".join([f"choose {count}" + ", separated by commas" * (question.most > 1), *blank])
@@ -73,7 +74,7 @@ def selection_of(typed: Sequence[str], question: Question) -> list[int]:
     if len(set(numbers)) < len(numbers):
         raise Refused("bad-choice", f"{question.text!r}: a choice is named twice; accepted: each once")
     if not question.least <= len(numbers) <= question.most and (numbers or not question.blank):
-        raise Refused("bad-choice", f"{question.text!r}: {len(numbers)} chosen; {_rule(question)}")
+        raise Refused("bad-choice", f"{question.text!r}: {len(numbers)} chosen; {rule_of(question)}")
     return sorted(numbers)
 
 
@@ -90,7 +91,7 @@ def _choose(questions: Sequence[Question], choices: Sequence[str]) -> list[list[
         has_numbers = _has_numbers(question)
         answers = (f"  {f'{at}.' if has_numbers else '-'} {one}" for at, one in enumerate(question.answers, 1))
         errors.print("\n".join(map(readable, (question.text, *answers))), markup=False, soft_wrap=True)
-        selected.append(selection_of([ask(_rule(question).capitalize())], question))
+        selected.append(selection_of([ask(rule_of(question).capitalize())], question))
     return selected
 
 

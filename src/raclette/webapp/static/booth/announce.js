@@ -1,7 +1,7 @@
 // The organiser's form for a new election.
 import { NAME_RULE, isName } from "../lib/actions.js";
 import { utf8 } from "../lib/bytes.js";
-import { field, form } from "../lib/components.js";
+import { banner, facts, field, form, sheet } from "../lib/components.js";
 import { h } from "../lib/dom.js";
 import { query } from "../lib/rpc.js";
 import * as actions from "./actions.js";
@@ -10,8 +10,9 @@ import { demand } from "./belenios/group.js";
 import { LATEST, ask, submit } from "./chain.js";
 import { committeeFields, readCommittee, readLines, readNumber } from "./committee.js";
 import { manage } from "./organiser.js";
-import { button, card, frame, labelled, linesOf, show, textButton, tick, title } from "./parts.js";
+import { button, card, frame, labelled, linesOf, show, textButton, tick, title, when } from "./parts.js";
 import { signIn } from "./signin.js";
+import { questionPart } from "./voter.js";
 
 const QUESTIONS_MAX = 16, CIPHERTEXTS_MAX = 100, WEEK_MS = 7 * 86_400_000;
 const KINDS = { one: "One of several", some: "Up to a number of several", motion: "Yes, no or abstain" };
@@ -72,7 +73,7 @@ export async function start() {
     naming.querySelector("input").defaultValue = plain.slice(0, 32).replace(/^-|-$/g, "");
   };
 
-  async function announce(values, say) {
+  async function review(values) {
     const name = values.name.trim(), heading = readText(values.title, "The title", 1, 256), closes = Math.floor(new Date(values.end) / 1000);
     demand(isName(name), `The short name is "${name}"; accepted: ${NAME_RULE}.`);
     const description = readText(values.description, "The description", 0, 1024), questions = editors.map((editor, i) => editor.read(values, i + 1));
@@ -82,16 +83,27 @@ export async function start() {
     const minimum = readNumber(values.minimum, "The minimum of ballots", 10 ** 9);
     demand(!(await ask(LATEST, "election", name)) && !(await query("election", name)), `There is an election "${name}" already. Choose another short name.`);
     const terms = { title: heading, description, questions, closes_at: closes, minimum, ...readCommittee(values) };
-    say("Opening…");
-    await submit(key, () => actions.announce(name, terms));
-    history.replaceState(null, "", `/elections/${name}/organiser`);
-    manage(name, key);
+    const announce = async (_, say) => {
+      say("Opening…");
+      await submit(key, () => actions.announce(name, terms));
+      opened.close();
+      history.replaceState(null, "", `/elections/${name}/organiser`);
+      manage(name, key);
+    };
+    const trustees = terms.trustees.map(trustee => trustee.name).join(", ");
+    const opened = sheet("The ballot as voters will see it",
+      h("h3.text", heading),
+      description && h("p.muted.text", description),
+      questions.map((question, place) => questionPart(question, place).element),
+      facts(["End", when(closes)], ["Minimum of ballots", minimum], ["Trustees", trustees], ["Needed to decrypt", terms.threshold]),
+      form("Open election", announce, banner("warn", "None of this can be changed later.")),
+      textButton("Back to the form", () => opened.close()));
   }
 
   add();
   const local = new Date(end - 60_000 * end.getTimezoneOffset()).toISOString().slice(0, 11) + "18:00";
   show("new", () => [title("New election"), h("p.muted", "Everything here becomes public, and cannot be edited later. You add the voters next."),
-    form("Open election", announce,
+    form("Preview the ballot", review,
       card("Election", field("Title", { name: "title", autocapitalize: "sentences", oninput: suggest }), naming, field("Description (optional)", { name: "description", autocapitalize: "sentences" })),
       list, adding,
       card("End", field("End of voting", { name: "end", type: "datetime-local", value: local }, `In your time zone, ${Intl.DateTimeFormat().resolvedOptions().timeZone}.`),

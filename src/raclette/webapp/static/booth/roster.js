@@ -3,19 +3,20 @@
 import * as storage from "../lib/storage.js";
 import * as actions from "./actions.js";
 import { LATEST, ask, pagesAt, rest, resume, submit } from "./chain.js";
+import { doubtsAbout, hasNumbers, wordsOf } from "./doubts.js";
 import { isSecret, linkKey, linkUrl, newLink } from "./links.js";
 import { formatTable } from "./spreadsheet.js";
 
 const WEIGHT_MAX = 10 ** 9, COLUMNS_MAX = 100;
+// Rows among which the header is searched.
+const HEAD_ROWS = 12;
 const WEIGHT = /^(weights?|votes|shares|gewicht|stimmen|poids|voix)$/i;
 const FIRST = /^(first|given|fore|vor)[ _-]?names?$|^pr[ée]nom$/i, LAST = /^(last|family|sur|nach)[ _-]?name$/i;
 const FULL = /^((full|member|voter)[ _-]?)?name$|^(nom|nombre|nome|naam)$/i;
-const TOTAL = /^((grand |sub ?|sous )?totals?|sum|(zwischen|gesamt)?summe|gesamt|somme|totale)$/;
 const EMAIL = /^(e-?mail|mail|courriel)([ _-]?add?resse?)?$/i;
 
 const isTitle = cell => [WEIGHT, FIRST, LAST, FULL, EMAIL].some(pattern => pattern.test(cell));
 const identity = ({ name, email }) => JSON.stringify([name, email]).normalize().toLowerCase();
-const wordsOf = name => name.normalize().toLowerCase().split(/[\s,]+/).sort().join(" ");
 const keyOf = status => `election/${status.uuid}/roster`;
 export const loadRoster = status => storage.load(keyOf(status)) ?? [];
 export const forgetRoster = status => storage.remove(keyOf(status));
@@ -30,46 +31,63 @@ function change(status, edit) {
   storage.save(keyOf(status), roster);
 }
 
-/** Guess whether a table has a header, and which column has weights (-1: none). */
-export function guessLayout([{ cells }, second]) {
-  const hasAddress = row => row.some(cell => cell.includes("@"));
-  return { hasHeader: !hasAddress(cells) && (cells.some(isTitle) || hasAddress(second?.cells ?? [])), weightAt: cells.findIndex(cell => WEIGHT.test(cell)) };
+/** Guess whether a table has a header, its place below any titles, and which column has weights (-1: none). */
+export function guessLayout(rows) {
+  const start = rows.findIndex(row => row.cells.some(cell => cell.includes("@")));
+  const head = rows.slice(0, start < 0 ? HEAD_ROWS : Math.min(start, HEAD_ROWS));
+  const headerAt = Math.max(0, head.findIndex(row => row.cells.length > 1 && row.cells.some(isTitle)));
+  const { cells } = rows[headerAt];
+  const hasHeader = start === 1 || (start !== 0 && cells.some(isTitle));
+  // Without a header, the columns are name, email and weight.
+  const isPlain = start === 0 && cells.length === 3 && cells[1].includes("@") && hasNumbers([cells[2]]);
+  return { hasHeader, headerAt, weightAt: isPlain ? 2 : cells.findIndex(cell => WEIGHT.test(cell)) };
 }
 
 /** Return the names of a table's columns. */
-export function columnsOf(rows, { hasHeader }) {
+export function columnsOf(rows, { hasHeader, headerAt }) {
   const width = rows.reduce((most, row) => Math.max(most, row.cells.length), 0);
   if (width > COLUMNS_MAX) throw new Error(`The list has ${width} columns; accepted: ${COLUMNS_MAX}.`);
-  return Array.from({ length: width }, (_, i) => (hasHeader && rows[0].cells[i]) || `column ${i + 1}`);
+  return Array.from({ length: width }, (_, i) => (hasHeader && rows[headerAt].cells[i]) || `column ${i + 1}`);
 }
 
 function weightOf(text = "", line) {
   const weight = Number(/^(\d+)([.,]00?)?$/.exec(text.replace(/(?<=\d)[\s'’](?=\d{3})/g, ""))?.[1]);
   if (weight >= 1 && weight <= WEIGHT_MAX) return weight;
-  throw new Error(`Row ${line} has the weight "${text.slice(0, 30)}"; accepted: a whole number from 1, without separators.`);
+  throw new Error(`Row ${line} has the weight "${text.slice(0, 30)}"; accepted: a whole number from 1, without separators. For fractions, multiply all weights by 10 or 100.`);
 }
 
 /** Return the columns that make up a name, as `wallet/secret_elections/members.py` does. A mail-merge file has it whole. */
-function nameColumns(columns, others) {
+function nameColumns(columns, others, numeric) {
   if (columns.slice(0, 4).join() === "name,email,weight,link") return [0];
   const found = [FIRST, LAST, FULL].flatMap(pattern => others.find(i => pattern.test(columns[i])) ?? []).slice(0, 2);
-  return found.length ? found : others;
+  if (found.length) return found;
+  const wordy = others.filter(i => !numeric.includes(i));
+  const vague = others.filter(i => /^(voter|member)$/i.test(columns[i])).slice(0, 1);
+  return [vague, wordy].find(some => some.length) ?? (others.length === columns.length ? others : []);
 }
 
-/** Return the label of a row of sums, as `wallet/secret_elections/members.py` does. */
-function sumLabel(cells, name) {
-  if (cells.some(cell => cell.includes("@"))) return;
-  const isSum = word => TOTAL.test(word.toLowerCase().match(/[\p{L}\p{N}]+/gu)?.join(" ") ?? "");
-  return [[name], cells.filter(cell => /\p{L}/u.test(cell))].find(words => words.length && words.every(isSum))?.[0];
+/** Return what may be wrong with the header or the column of weights. `numeric` are the unread columns of numbers. */
+function layoutDoubts(rows, layout, numeric) {
+  const { hasHeader, headerAt, weightAt } = layout;
+  const columns = columnsOf(rows, layout);
+  const { line, cells } = rows[hasHeader ? headerAt : 0];
+  const texts = [];
+  if (hasHeader && !cells.some(isTitle)) texts.push(`"${cells.join(" ")}" is read as the header, but may be a voter`);
+  if (!hasHeader && !cells.join().includes("@")) texts.push(`"${cells.join(" ")}" is read as a voter, but may be the header`);
+  for (const name of numeric.map(i => columns[i])) {
+    if (weightAt < 0) texts.push(`column "${name}" has numbers, but each voter would get one vote; if they are weights, choose it above`);
+    else if (WEIGHT.test(name)) texts.push(`columns "${columns[weightAt]}" and "${name}" could each hold the weight`);
+  }
+  return texts.map(text => ({ line, text }));
 }
 
 /** Return the rows of voters. Throws for a row of another kind, and for one that was split at a comma in a cell. */
-function bodyOf(rows, { hasHeader }) {
-  const width = hasHeader ? rows[0].width : Infinity;
-  return rows.slice(hasHeader ? 1 : 0).map(({ line, cells }) => {
+function bodyOf(rows, { hasHeader, headerAt }) {
+  const width = hasHeader ? rows[headerAt].width : Infinity;
+  return rows.slice(hasHeader ? headerAt + 1 : 0).map(({ line, cells }) => {
     const hasAddress = cells.some(cell => cell.includes("@"));
-    if (cells.filter(isTitle).length >= 2 || (hasHeader && cells.join() === rows[0].cells.join())) {
-      throw new Error(`Row ${line} looks like the names of columns. They must be in the first row only.`);
+    if (cells.filter(isTitle).length >= 2 || (hasHeader && cells.join() === rows[headerAt].cells.join())) {
+      throw new Error(`Row ${line} looks like the names of columns. They must stand once, above the voters.`);
     }
     if (cells.length <= width) return { line, cells };
     if (width === 1 && !hasAddress) return { line, cells: [cells.join(", ")] };
@@ -89,34 +107,37 @@ function doubtAbout(voters, absent, unknown) {
 }
 
 /**
- * Return what a table adds to the list: {voters, known, doubt}, where `known` rows are there already. Throws for a faulty row.
+ * Return what a table adds to the list: {voters, known, doubt, doubts}, where `known` rows are there already. Throws for a faulty row.
+ * `doubt` concerns earlier voters, and `doubts` the table's own rows.
  * A row with a link of this election, as in the mail-merge file, brings that link back.
  */
 export function readVoters(status, rows, layout) {
   const columns = columnsOf(rows, layout), body = bodyOf(rows, layout), { weightAt } = layout;
   const linkAt = columns.findIndex(name => /^link$/i.test(name)), named = columns.findIndex(name => EMAIL.test(name));
   const emailAt = named >= 0 ? named : columns.findIndex((_, i) => body.some(row => row.cells[i]?.includes("@")));
-  const others = [...columns.keys()].filter(i => ![linkAt, emailAt, weightAt].includes(i)), naming = nameColumns(columns, others);
+  const others = [...columns.keys()].filter(i => ![linkAt, emailAt, weightAt].includes(i));
+  const numeric = others.filter(i => hasNumbers(body.map(row => row.cells[i])));
+  const naming = nameColumns(columns, others, numeric), entries = [];
   const kept = layout.hasHeader ? others.filter(i => !/^(name|email|weight)$/i.test(columns[i])) : [];
   const listed = new Map(loadRoster(status).map(voter => [identity(voter), voter])), lines = new Map(), voters = [];
   for (const { line, cells } of body) {
     const cell = i => (cells[i] ?? "").replace(/(^|;)'(?=[\s"]*[-=+@\uff1d\uff0b\uff0d\uff20])/g, "$1"), email = cell(emailAt);
     const name = naming.map(cell).join(" ").replace(/\s+/g, " ").trim(), id = identity({ name, email });
-    const label = sumLabel(cells, name);
-    if (label) throw new Error(`Row ${line} ("${label}") looks like a row of sums. Keep only voters.`);
     if (!name && !email) throw new Error(`Row ${line} has neither a name nor an email address.`);
     if (lines.has(id)) throw new Error(`Rows ${lines.get(id)} and ${line} name the same voter. Delete one, or make their names differ.`);
     lines.set(id, line);
     const weight = weightAt < 0 ? 1 : weightOf(cells[weightAt], line), secret = cells[linkAt]?.split(`/elections/${status.id}/vote#`)[1];
     if (secret !== undefined && !isSecret(secret)) throw new Error(`The link in row ${line} is incomplete.`);
     if (weightAt >= 0 && (listed.get(id)?.weight ?? weight) !== weight) throw new Error(`Row ${line} changes the weight of a listed voter, which is not possible.`);
+    entries.push({ line, cells, name, email, weight });
     if (secret || !listed.has(id)) voters.push({ name, email, weight, more: kept.map(i => [columns[i], cell(i)]), secret });
   }
   const weight = voters.reduce((all, voter) => all + (voter.secret ? 0 : voter.weight), status.weight);
   if (weight > WEIGHT_MAX) throw new Error(`The weights add up to ${weight}; accepted: ${WEIGHT_MAX}.`);
   const absent = [...listed].flatMap(([id, voter]) => (lines.has(id) ? [] : [voter])), fresh = voters.filter(voter => !voter.secret);
   const unknown = status.voters - listed.size - voters.filter(voter => voter.secret && !listed.has(identity(voter))).length;
-  return { voters, known: lines.size - voters.length, doubt: doubtAbout(fresh, absent, unknown) };
+  const doubts = fresh.length ? [...layoutDoubts(rows, layout, numeric.filter(i => !naming.includes(i))), ...doubtsAbout(entries)] : [];
+  return { voters, known: lines.size - voters.length, doubt: doubtAbout(fresh, absent, unknown), doubts };
 }
 
 /** Draw links for the `voters` of `readVoters`, and store them. Throws for a link that the election never had. */

@@ -1,6 +1,6 @@
 // Tables as spreadsheets save, copy and open them.
 export const FILE_BYTES_MAX = 5_000_000;
-const WORKBOOK = "This is a workbook or another binary file. In Excel or LibreOffice, choose Save As and the type CSV; or copy the cells and paste them here.";
+const WORKBOOK = "This file is neither text nor an .xlsx workbook. In Excel or LibreOffice, choose Save As and the type CSV; or copy the cells and paste them here.";
 
 /** Return the text of a file in UTF-8, UTF-16 or Windows-1252. Throws for a workbook. */
 export function decode(bytes) {
@@ -42,6 +42,12 @@ export function parseTable(text) {
   const broken = rows.find(row => row.problem);
   if (broken) throw new Error(broken.problem);
   return rows;
+}
+
+/** Return the rows of a text file or of an .xlsx workbook, as `parseTable` does. */
+export async function readFile(bytes) {
+  const isArchive = [0x50, 0x4b, 3, 4].every((mark, i) => bytes[i] === mark);
+  return isArchive ? (await import("./workbook.js")).readWorkbook(bytes) : parseTable(decode(bytes));
 }
 
 /** Return CSV with a byte order mark. Text that a spreadsheet would evaluate as a formula gets an apostrophe, as in `store/spreadsheets.py`. */

@@ -125,7 +125,7 @@ export function start(name) {
 }
 
 /** Return a question's `element`, and `selected()`, which throws if the answers break its rule. */
-function questionPart(question, place) {
+export function questionPart(question, place) {
   const { answers, min, max, blank } = question, isSingle = max === 1, name = `question-${place}`;
   const option = (label, value) => tick(label, { type: isSingle ? "radio" : "checkbox", name, value });
   const checked = () => [...element.querySelectorAll(":checked")].map(input => Number(input.value));
