@@ -15,6 +15,7 @@ from typing import Any
 import httpx
 import pytest
 from expected_voters import EXPECTED, FOLDER, LISTS
+from members import network_up
 
 from cli import pages
 from cli.shell import Shell, up_here
@@ -24,6 +25,7 @@ from raclette.cli.elections.secret.secret_input import secret_in
 from raclette.cli.elections.secret.voter import selection_of
 from raclette.cli.nodes import up
 from raclette.cli.output import REFUSED, USAGE, VERDICT_FAILED
+from raclette.deploy.kept_network import has_secret_election
 from raclette.explorer import Explorer
 from raclette.explorer.transaction_summaries import _SECRET_VERBS, as_attempt
 from raclette.ledgers.poll.belenios.ballots import Question
@@ -103,7 +105,8 @@ def test_commands_run_a_weighted_election(chain: Shell, monkeypatch: pytest.Monk
     assert {stat.S_IMODE(Path(path).stat().st_mode) for path in (*opened["files"], "tea")} == {0o600}
 
     first = chain("vote", ann, "Cy", "no")
-    assert "your vote is counted" in first.out
+    assert "your vote is recorded" in first.out
+    assert "not for real elections" in first.err
     assert "Any 2 of the trustees (Tea, Tom, Tu) together could read it" in first.err
     kept = done(chain, "vote", "-", typed=f"{ann}\n1, 2\nyes\n")["credential_file"]
     assert "already used" in chain.refusal(REFUSED, "vote", ann, "Cy", "no", "--wallet=elsewhere")
@@ -178,6 +181,17 @@ def test_interrupted_commands_continue_with_the_saved_links(chain: Shell, monkey
     assert "accepted: a file" in chain.refusal(USAGE, *solo, "--secret=-")
     assert "not for this link" in chain.refusal(USAGE, *solo, "--secret=members.csv")
     assert [done(chain, *solo, "--secret=s")["phase"] for _ in range(2)] == ["voting"] * 2
+
+
+@pytest.mark.slow
+@pytest.mark.live
+def test_stopped_network_is_worth_keeping_once_it_has_a_secret_election(tmp_path, monkeypatch) -> None:
+    monkeypatch.chdir(tmp_path)
+    Path("members.csv").write_text(MEMBERS, "utf-8")
+    for words, is_kept in ((("election", "list"), False), ((*OPEN, *THREE), True)):
+        with network_up(tmp_path / "network", "--ledger=community", "-n1") as network:
+            network.run(*words)
+        assert has_secret_election(tmp_path / "network") == is_kept
 
 
 @pytest.mark.slow
@@ -324,7 +338,7 @@ def test_manual_runs_an_election_on_a_real_node(
 ) -> None:
     monkeypatch.chdir(tmp_path)
     page, raclette = pages.ROOT / "docs/use/secret-elections.md", (sys.executable, "-m", "raclette")
-    Path("members.csv").write_text(pages.BLOCK.findall(page.read_text("utf-8"))[0], "utf-8")
+    Path("members.csv").write_text(pages.BLOCK.findall(page.read_text("utf-8"))[1], "utf-8")
     with ExitStack() as stack:
 
         def start(*words: str, **options: Any) -> subprocess.Popen[str]:
@@ -338,6 +352,8 @@ def test_manual_runs_an_election_on_a_real_node(
         shell.env |= {"RACLETTE_RPC": rpc, "RACLETTE_WALLET": "network/wallet", "RACLETTE_PASSPHRASE": up.PASSPHRASE}
         real = {"https://vote.example.org": ready["wallet_page"], "http://127.0.0.1:8545": rpc}
         for line in pages.typed(page):
+            if line.words[1] != "election":  # test_election_recipe.py sets up the server
+                continue
             words = [real.get(word, word) for word in line.words[1:]]
             if words[1] == "ceremony":
                 trustees = []
@@ -347,10 +363,10 @@ def test_manual_runs_an_election_on_a_real_node(
                     trustees.append(start(*words, cwd=name, stdin=stack.enter_context(Path(name, "link").open())))
                 assert [one.wait(600) for one in trustees] == [0] * 3
             elif words[1] == "vote":
-                assert "is counted" in shell(*words, typed=f"{links('voters-1')[0]}\n1,3\n", RACLETTE_RPC=None).out
+                assert "is recorded" in shell(*words, typed=f"{links('voters-1')[0]}\n1,3\n", RACLETTE_RPC=None).out
             elif words[1] == "close":
                 for link in (*links("voters-2"), *links("voters-3")):
-                    assert "is counted" in shell("election", "vote", link, "Kim", RACLETTE_RPC=None).out
+                    assert "is recorded" in shell("election", "vote", link, "Kim", RACLETTE_RPC=None).out
                 done(shell, *words)
             elif words[1] == "decrypt":
                 for name in ("dora", "fay"):

@@ -4,6 +4,7 @@ import csv
 from typing import NamedTuple
 
 from members import Member
+from waiting import eventually
 
 from raclette.chain.presets import sample_key
 
@@ -132,5 +133,47 @@ class Elector(Member):
         """Vote on the open ballot, and return the receipt."""
         self.mark(candidates, motion)
         self.look("ballot")
-        self.use("Cast my vote", "Your vote is counted")
+        self.use("Cast my vote", "Your vote is recorded")
         return self.code()
+
+
+def hold_ceremony(browser):
+    """Run the ceremony from the organiser's tab, with a reload in it, and return the trustees."""
+    office, trustees = browser.tab, []
+    for link in browser.trustee_links():
+        trustees.append(browser.join_ceremony(link))
+        if len(trustees) == 1:
+            browser.reload()
+            browser.sees("Leave this page open", "Step 1 of 3")
+            browser.look("trustee-waiting")
+    for one in trustees:
+        browser.tab = one.tab
+        browser.sees("The key is made")
+        browser.look("trustee-ready")
+        browser.open("about:blank")
+    browser.tab = office
+    browser.sees("The key is made")
+    return trustees
+
+
+def close_and_decrypt(browser, office, trustees, patience=120):
+    """Close, and decrypt without the second trustee; the third has only its secret. End on the result."""
+    browser.tab = office
+    browser.use("Close voting now", "cannot be undone")
+    browser.use("Close voting", "Next: decryption")
+    browser.open("about:blank")
+    browser.tab = trustees[0].tab
+    browser.visit(trustees[0].link, "Voting has ended", "Closed early Yes")
+    browser.look("trustee-decrypt")
+    browser.use("Check ballots and decrypt")
+    browser.tab = trustees[2].tab
+    browser.visit(trustees[2].link.partition("#")[0], "Enter your secret")
+    browser.look("trustee-enter")
+    browser.enter({"Your secret": trustees[2].secret}, "Voting has ended")
+    browser.use("Check ballots and decrypt")
+    eventually(lambda: "The result is published" in browser.text(), "the result", seconds=patience, every=0.25)
+    browser.look("trustee-done")
+    browser.use("See the result", "Print result", "Result published")
+    browser.look("result")
+    browser.use("Save as CSV")
+    return read_table(browser.downloaded("*-result.csv"))

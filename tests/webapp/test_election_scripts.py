@@ -18,6 +18,7 @@ from members import Member
 from raclette.ledgers.poll.belenios import ballots, group
 from raclette.ledgers.poll.belenios.proofs import proof_json, sign_message
 from raclette.ledgers.poll.secret.claims import binding_text
+from raclette.ledgers.poll.secret.standings import standings_of
 from raclette.primitives import rlp
 from raclette.primitives.keys import parse_address
 from raclette.rpc.http.site import PageRequest
@@ -26,7 +27,9 @@ from raclette.webapp.site import StaticSite
 
 pytestmark = pytest.mark.slow
 VECTORS = json.loads((Path(__file__).parents[1] / "ledgers" / "secret_vectors.json").read_text(encoding="utf-8"))
-MODULES = "belenios/group belenios/ballots belenios/ceremony audit links spreadsheet roster trustee ../lib/bytes"
+MODULES = (
+    "belenios/group belenios/ballots belenios/ceremony audit links spreadsheet roster standings trustee ../lib/bytes"
+)
 SEEDED = """const { shake256 } = await import("@noble/hashes/sha3.js"); let i = 0;
     const draw = () => m.reduced(m.toNumber(shake256(m.utf8(`ballot|${i++}`), { dkLen: 64 })));"""
 LIST = 'Name;E-Mail;Weight\r\n"Müller; ""Jörg""";j@x.ch;2\r\n;;\r\nŠárka, Ó;s@x.ch;1 000\r\n'
@@ -45,6 +48,7 @@ class _Files(BaseHTTPRequestHandler):
         self.server.asked.append(asked)
         queries, name = self.server.queries, asked["method"] == "raclette_query" and asked["params"][0]
         answer = {"result": queries[name]} if name in queries else {"error": {"message": "unanswered"}}
+        answer = {"result": False} if asked["method"] == "page_isSample" else answer
         self.reply(json.dumps(answer).encode(), "")
 
     def reply(self, body, kind):
@@ -282,6 +286,47 @@ def test_pages_check_each_status_that_they_show(page, role, lie):
         page.sees(status["title"])
         lie(status)
         page.sees("differs from the one computed here")
+    finally:
+        page.open(start)
+        page.sees("No elections yet")
+
+
+@pytest.mark.parametrize(
+    ("question", "counts", "lines", "ties"),
+    [
+        (
+            {"answers": ["Yes", "No", "Abstain"], "max": 1},
+            [1, 2, 2],
+            [["No", 2, "40.0 %", "66.7 %"], ["Yes", 1, "20.0 %", "33.3 %"], ["Abstain", 2, "40.0 %", ""]],
+            [],
+        ),
+        (
+            {"answers": ["A", "B", "C"], "max": 2, "blank": True},
+            [1, 2, 4, 2],
+            [
+                ["B", 4, "80.0 %", "100.0 %"],
+                ["A", 2, "40.0 %", "50.0 %"],
+                ["C", 2, "40.0 %", "50.0 %"],
+                ["(blank)", 1, "20.0 %", ""],
+            ],
+            ["Tie for place 2: A and C."],
+        ),
+    ],
+)
+def test_page_and_command_sort_the_result_and_name_ties(page, question, counts, lines, ties):
+    shown = page.run("return m.standingsOf(...given, 5, '(blank)')", [question, counts])
+    (printed,) = standings_of({"questions": [question | {"question": "?"}], "result": [counts], "voted_weight": 5})
+    assert (shown["lines"], shown["ties"]) == ([*map(list, printed.lines)], printed.ties) == (lines, ties)
+
+
+def test_voter_of_a_void_election_is_told_so(page):
+    queries = copy.deepcopy(VECTORS["two_of_three"]["queries"])
+    status = queries["secret_election"] | {"phase": "void", "result": None}
+    page.node.queries |= queries | {"secret_election": status, "secret_voter": {"ballots": 1, "receipt": "r"}}
+    start = page.ask("location.origin") + "/elections"
+    try:
+        page.open(f"{start}/{status['id']}/vote#" + "2" * 22)
+        page.sees("This election is void", "below its minimum")
     finally:
         page.open(start)
         page.sees("No elections yet")

@@ -11,9 +11,8 @@ import signal
 from pathlib import Path
 
 import pytest
-from electors import CANDIDATES, MARKUP, MOTION, NAME, TITLE, TRUSTEES, Elector, read_table
+from electors import CANDIDATES, MARKUP, MOTION, NAME, TITLE, TRUSTEES, Elector, close_and_decrypt, hold_ceremony
 from members import network_up
-from waiting import eventually
 
 from raclette.wallet.client import RpcClient
 from raclette.wallet.secret_elections import voter
@@ -46,48 +45,6 @@ def checker(findings, screens=None):
     return look
 
 
-def hold_ceremony(browser):
-    """Run the ceremony from the organiser's tab, with a reload in it, and return the trustees."""
-    office, trustees = browser.tab, []
-    for link in browser.trustee_links():
-        trustees.append(browser.join_ceremony(link))
-        if len(trustees) == 1:
-            browser.reload()
-            browser.sees("Leave this page open", "Step 1 of 3")
-            browser.look("trustee-waiting")
-    for one in trustees:
-        browser.tab = one.tab
-        browser.sees("The key is made")
-        browser.look("trustee-ready")
-        browser.open("about:blank")
-    browser.tab = office
-    browser.sees("The key is made")
-    return trustees
-
-
-def close_and_decrypt(browser, office, trustees, patience=120):
-    """Close, and decrypt without the second trustee; the third has only its secret. End on the result."""
-    browser.tab = office
-    browser.use("Close voting now", "cannot be undone")
-    browser.use("Close voting", "Next: decryption")
-    browser.open("about:blank")
-    browser.tab = trustees[0].tab
-    browser.visit(trustees[0].link, "Voting has ended", "Closed early Yes")
-    browser.look("trustee-decrypt")
-    browser.use("Check ballots and decrypt")
-    browser.tab = trustees[2].tab
-    browser.visit(trustees[2].link.partition("#")[0], "Enter your secret")
-    browser.look("trustee-enter")
-    browser.enter({"Your secret": trustees[2].secret}, "Voting has ended")
-    browser.use("Check ballots and decrypt")
-    eventually(lambda: "The result is published" in browser.text(), "the result", seconds=patience, every=0.25)
-    browser.look("trustee-done")
-    browser.use("See the result", "Print result", "Result published")
-    browser.look("result")
-    browser.use("Save as CSV")
-    return read_table(browser.downloaded("*-result.csv"))
-
-
 def short_election(network, browser, folder):
     (folder / "members.csv").write_bytes(MEMBERS.encode("cp1252"))
     browser.announce(network.page)
@@ -105,10 +62,10 @@ def short_election(network, browser, folder):
     browser.tab = trustees[0].tab
     browser.visit(rows[2]["link"], "This link was replaced")
     browser.look("replaced")
-    browser.visit(rows[0]["link"], "Any 2 of the 3 trustees", *TRUSTEES, MARKUP, "weight 3")
+    browser.visit(rows[0]["link"], "Any 2 of the 3 trustees", *TRUSTEES, MARKUP, "weight 3", "a sample account")
     receipt = browser.vote([0, 4], 2)
     browser.look("counted")
-    browser.use("Find it on the election's page", "The ballot with this receipt is counted", receipt)
+    browser.use("Find it on the election's page", "The ballot with this receipt is recorded", receipt)
     browser.look("public")
     browser.visit(replacement)
     browser.vote([], 0)
@@ -117,7 +74,7 @@ def short_election(network, browser, folder):
     expected = [*zip((*CANDIDATES, "(blank)", "Yes", "No", "Abstain"), "300032203", strict=True)]
     assert [(row["choice"], row["votes"]) for row in counts] == expected
     assert counts[-1]["question"] == "'" + MOTION
-    browser.visit(rows[1]["link"], "Voting has ended", "No ballot of this link was counted")
+    browser.visit(rows[1]["link"], "Voting has ended", "No ballot of this link was recorded")
     browser.look("late")
     assert run(network.ready["nodes"][0]["rpc"], verify).board.status["result"] == [[2, 3, 0, 0, 0, 3], [2, 0, 3]]
 
@@ -125,7 +82,11 @@ def short_election(network, browser, folder):
 @pytest.mark.parametrize(
     ("ledger", "screens"),
     [
-        pytest.param("poll", ("new", "ballot", "counted", "trustee-secret", "result"), marks=pytest.mark.slow),
+        pytest.param(
+            "poll",
+            ("new", "ballot-preview", "preview", "ballot", "counted", "trustee-secret", "result"),
+            marks=pytest.mark.slow,
+        ),
         pytest.param("community", None, marks=pytest.mark.long),
     ],
     ids=["poll", "community"],
@@ -147,7 +108,7 @@ def vote_again(browser, other, link, candidates, motion):
     other.visit(link, "This link is already used")
     other.look("used")
     other.enter({"Voting code": "2" * 22}, "does not belong to this link")
-    other.enter({"Voting code": code}, "Your vote is counted", first)
+    other.enter({"Voting code": code}, "Your vote is recorded", first)
     other.use("Vote again", "replaces your earlier one")
     last = other.vote(candidates, motion)
     browser.visit(link.replace("/vote#" + link[-22:], "#" + first), "was replaced by a later one")

@@ -45,7 +45,7 @@ def test_package_data_covers_every_file():
 
 def test_port_has_exactly_the_methods_that_the_scripts_call():
     scripts = "".join(file.read_text(encoding="utf-8") for file in OWN if file.suffix == ".js")
-    assert set(re.findall(r'\bcall\("(\w+)"', scripts)) == {*ALLOWED, "page_chain"}
+    assert set(re.findall(r'\bcall\("(\w+)"', scripts)) == {*ALLOWED, "page_chain", "page_isSample"}
 
 
 @needs_other_loopback

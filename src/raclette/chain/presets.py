@@ -4,7 +4,7 @@ An account's key is a hash of its index. Balances are multiples of ether (10**18
 """
 
 from collections.abc import Mapping
-from functools import lru_cache
+from functools import cache, lru_cache
 from typing import Any
 
 from raclette.primitives.errors import ConfigError
@@ -23,6 +23,16 @@ def sample_key(index: int) -> AccountKey:
     """Return the publicly known key of sample account `index`."""
     seed = keccak256(b"raclette sample account" + index.to_bytes(8))
     return AccountKey((int.from_bytes(seed) % (CURVE_ORDER - 1) + 1).to_bytes(32))
+
+
+def is_sample(address: bytes) -> bool:
+    """Return whether this is one of the first 100 sample accounts, which include all of `raclette up`'s wallet."""
+    return address in _sample_addresses()
+
+
+@cache
+def _sample_addresses() -> frozenset[bytes]:
+    return frozenset(sample_key(index).address for index in range(100))
 
 
 def sample_name(index: int) -> str:

@@ -182,6 +182,19 @@ def _later_term(plan: NetworkPlan, kept: Genesis) -> Term | None:
     return max(terms, key=lambda term: term.number, default=None)
 
 
+def has_secret_election(folder: Path) -> bool:
+    """Return whether any stopped node of the network in `folder` has one on its chain."""
+    for database in folder.glob("node-*/db/CURRENT"):
+        with suppress(RacletteError, OSError):
+            if not read_genesis(folder / "genesis.json").ledger_parameters.get("secretBallots"):
+                return False
+            signer = Ed25519Signer(load_key(database.parents[1] / "node.key"))
+            with stopped_node(folder / "genesis.json", database.parents[1], signer, HISTORY_ALL) as node:
+                if node.chain.ledger.query("secret_elections", [0], node.chain.state(node.chain.head.hash))["entries"]:
+                    return True
+    return False
+
+
 def _share_resets(plan: NetworkPlan) -> list[str]:
     """Give each node the others' resets, or it would continue the abandoned term; return notes. Raises ConfigError."""
     notes = []

@@ -1,4 +1,4 @@
-"""Temporary folder of a local network, which is preserved if it holds keys that the user made."""
+"""Temporary folder of a local network, which is preserved if it holds keys that the user made or a secret election."""
 
 import shutil
 import tempfile
@@ -6,6 +6,7 @@ from collections.abc import Collection, Iterable
 from contextlib import suppress
 from pathlib import Path
 
+from raclette.deploy.kept_network import has_secret_election
 from raclette.primitives.errors import ConfigError
 from raclette.store.files import make_folder
 from raclette.store.paths import parse_path
@@ -19,8 +20,8 @@ KEPT = "~/.raclette/networks"
 class TemporaryNetwork:
     """Context manager for a network's folder, which is deleted on exit unless its wallet has keys not in `known`.
 
-    Such a folder is moved to KEPT, or stays in place if that fails. `kept` is its final path, `own_keys` those key
-    files.
+    Such a folder, or one whose chain has a secret election, is moved to KEPT, or stays in place if that fails. `kept`
+    is its final path, `own_keys` those key files.
     """
 
     def __init__(self, known: Iterable[bytes]) -> None:
@@ -34,7 +35,7 @@ class TemporaryNetwork:
 
     def __exit__(self, *_: object) -> None:
         self.own_keys = find_own_keys(self.folder / "wallet", self._known)
-        if self.own_keys:
+        if self.own_keys or has_secret_election(self.folder):
             self.kept = _moved(self.folder)
         else:
             shutil.rmtree(self.folder)
@@ -45,7 +46,8 @@ class TemporaryNetwork:
         if self.kept is None:
             return "its chain and its wallet are deleted; --folder NAME keeps them"
         names = ", ".join(path.stem for path in self.own_keys)
-        return f"kept, since the wallet has keys that you made ({names}): raclette up --folder {self.kept}"
+        cause = f"the wallet has keys that you made ({names})" if names else "the chain has a secret election"
+        return f"kept, since {cause}: raclette up --folder {self.kept}"
 
 
 def find_own_keys(wallet: Path, known: Collection[bytes]) -> list[Path]:

@@ -4,11 +4,12 @@ import time
 from contextlib import suppress
 from typing import Any
 
+from raclette.chain.presets import is_sample
 from raclette.ledgers import capabilities_of
 from raclette.ledgers.permissions import SEND, permissions_of
 from raclette.primitives.errors import Pruned
 from raclette.rpc.methods import method_table
-from raclette.rpc.parameter_types import COUNT, HASH
+from raclette.rpc.parameter_types import ADDRESS, COUNT, HASH
 from raclette.rpc.render import hex_data
 from raclette.rpc.table import Context, MethodTable, Parameter, Reads
 
@@ -28,6 +29,11 @@ ALLOWED = (
 )
 # Needed by commands that take an election's link, and so this port as their node.
 FOR_LINKS = ("eth_chainId",)
+
+
+def _is_sample(context: Context, address: bytes) -> bool:
+    """Return whether the account is a sample account, whose key is public."""
+    return is_sample(address)
 
 
 def page_methods(genesis_hash: bytes) -> MethodTable:
@@ -63,4 +69,5 @@ def page_methods(genesis_hash: bytes) -> MethodTable:
     table.add("page_chain", Reads.NODE, Parameter("number", COUNT, 0), Parameter("hash", HASH, None), returns="object")(
         chain
     )
+    table.add("page_isSample", Reads.NODE, Parameter("address", ADDRESS), returns="boolean")(_is_sample)
     return table

@@ -39,6 +39,7 @@ from raclette.deploy.network_folders import (
     parse_tracker,
     start_line,
 )
+from raclette.deploy.public_page import SCRIPT, page_host, write_page
 from raclette.live.addresses import host_and_port
 from raclette.live.open_database import chain_identity, read_genesis
 from raclette.primitives.defaults import DEFAULT_PROTOCOL
@@ -152,6 +153,12 @@ def network(
         ),
     ] = False,
     json: bool = Json,
+    page: Annotated[
+        str | None,
+        typer.Option(
+            metavar="URL", help="Let the first machine serve the wallet and election pages at this https:// address."
+        ),
+    ] = None,
 ) -> None:
     """Write the genesis file of a new chain, and a folder for each machine that runs it.
 
@@ -192,7 +199,11 @@ def network(
     add_files = partial(
         write_compose, machines=machines, manual=manual.ROOT, is_one_machine=not hosts, newcomer=newcomer
     )
-    found = create_network(folder, plan, new_passphrase, add_files if compose else None)
+    if page and compose:
+        raise ConfigError("--page and --compose exclude each other; for containers, see `raclette docs public-rpc`")
+    if page:
+        add_files = partial(write_page, plan=plan, host=page_host(page, plan), home=folder)
+    found = create_network(folder, plan, new_passphrase, add_files if compose or page else None)
     projects = [] if not compose else [folder / name for name in found.names] if hosts else [folder]
     cautions = find_protocol(protocol).cautions(found.genesis.protocol_parameters)
     for note in (*_notes_on(protocol), *cautions, *free_gas_notes(found.genesis), *beneficiary_notes(plan)):
@@ -207,6 +218,8 @@ def network(
         if tolerance is not None:
             console.print(told_tolerance(tolerance), markup=False, soft_wrap=True)
         told = _how_to_compose(found, plan, projects) if compose else _how_to_start(found, plan)
+        if page:
+            told = _how_to_publish(found, plan, told)
         console.print(told, markup=False, soft_wrap=True)
 
 
@@ -305,6 +318,15 @@ def _how_to_start(found: CreatedNetwork, plan: Plan) -> str:
     if plan.machines:
         lines += [*_how_to_start_nodes(found, plan.machines), "", f"Or copy {found.folder / found.newcomer} to it."]
     return "\n".join([*lines, "More: raclette docs create-a-network"])
+
+
+def _how_to_publish(found: CreatedNetwork, plan: Plan, starting: str) -> str:
+    """Return the instructions for --page. A sole node on this machine needs no others for `starting`."""
+    first = plan.machines[0]
+    script = Path(found.folder if is_loopback(first.host) else "", found.names[0], SCRIPT)
+    lines = [] if is_loopback(first.host) and len(plan.machines) == 1 and not plan.tracker else [starting, ""]
+    lines += [f"On {first.host}, this starts the node and adds its pages to Caddy, with sudo:", ""]
+    return "\n".join([*lines, f"  sh {shlex.quote(str(script))}", "", "More: raclette docs secret-elections"])
 
 
 def _how_to_compose(found: CreatedNetwork, plan: Plan, projects: Sequence[Path]) -> str:

@@ -403,6 +403,8 @@ def on_exit(plan: NetworkPlan) -> str:
         return "Ctrl-C stops it; the chain is kept."
     if find_own_keys(plan.folder / "wallet", _sample_addresses()):
         return "Ctrl-C stops it; the chain is kept, since you have added a key to its wallet."
+    if ELECTIONS in traits_of(plan.ledger).capabilities and plan.wallet_page:
+        return "Ctrl-C stops and deletes it, unless it has a secret election (--folder NAME keeps it)."
     return "Ctrl-C stops and deletes it (--folder NAME keeps it)."
 
 

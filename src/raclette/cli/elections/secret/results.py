@@ -7,6 +7,7 @@ from typing import Annotated, Any
 
 import typer
 
+from raclette.chain.presets import is_sample
 from raclette.cli.commands import examples
 from raclette.cli.elections.election_deadline import format_time
 from raclette.cli.output import Json, console, fail, one_line_errors, print_json, print_pairs, print_table, readable
@@ -14,7 +15,9 @@ from raclette.cli.progress_bars import progress_bar
 from raclette.cli.shared_options import DEFAULT_RPC, Folder, Rpc
 from raclette.cli.verified import Fingerprint, Reader, Verify, warn
 from raclette.ledgers.poll.secret.records import CEREMONY, CLOSED, VOID, VOTING
+from raclette.ledgers.poll.secret.standings import standings_of
 from raclette.primitives.errors import Refused
+from raclette.primitives.keys import parse_address
 from raclette.store.files import write_file
 from raclette.store.spreadsheets import secret_counts
 from raclette.wallet.secret_elections import verification
@@ -26,8 +29,15 @@ Named = Annotated[str, typer.Argument(metavar="ELECTION", help="Name of an elect
 Check = Callable[[Session, Callable[[int, int], None]], Awaitable[Audit]]
 
 
+def mark_sample(status: dict[str, Any]) -> None:
+    """Warn if the election's organiser is a sample account."""
+    if "organiser" in status and is_sample(parse_address(status["organiser"])):
+        warn("not for real elections: the organiser is a sample account, whose key is public")
+
+
 def report(result: dict[str, Any], lines: Iterable[str], json: bool) -> None:
-    """Print the result as JSON, or else the lines that are not empty."""
+    """Print the result as JSON, or else the lines that are not empty. An election's status gets `mark_sample`."""
+    mark_sample(result)
     if json:
         print_json(result)
         return
@@ -45,11 +55,12 @@ def next_step(status: dict[str, Any]) -> str:
     """Describe what the election waits for; empty once it is counted."""
     lacking = status["threshold"] - sum(one["decrypted"] for one in status["trustees"])
     closes = f"closes at {format_time(status['closes_at'])}"
+    early = f"below its minimum of {status['minimum']} ballots" if status["election"] else "before its key was made"
     return {
         CEREMONY: f"voting begins when the trustees have made the key, and {closes}",
         VOTING: f"voting {closes}",
         CLOSED: f"{max(1, lacking)} more of the trustees must run: raclette election decrypt {status['id']}",
-        VOID: f"there is no count: the minimum was {status['minimum']} ballots",
+        VOID: f"the election is void, and there is no count: it ended {early}",
     }.get(status["phase"], "")
 
 
@@ -65,7 +76,11 @@ def print_trustees(status: dict[str, Any]) -> None:
 
 def print_status(status: dict[str, Any]) -> None:
     """Print questions, counts, trustees, turnout and the organiser's changes."""
-    for text, rows in secret_counts(status):
+    numbers = ("votes", "share", "without abstentions")
+    for text, lines, ties in standings_of(status):
+        print_table(text, ("choice", *numbers), lines, numbers=numbers)
+        report({}, ties, json=False)
+    for text, rows in () if status["result"] else secret_counts(status):
         print_table(text, ("choice", "votes"), rows, numbers=("votes",))
     print_trustees(status)
     pairs = {"phase": status["phase"], "turnout": turnout_of(status), "minimum": status["minimum"]}
@@ -120,7 +135,7 @@ def verify(
         reader.print_json(result)
         return
     print_status(result)
-    report(result, [line], json)
+    report({}, [line], json)
     reader.print_block()
 
 

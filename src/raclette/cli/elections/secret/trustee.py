@@ -100,4 +100,4 @@ def decrypt(
     status = at_node(rpc, work)
     if not json:
         print_status(status)
-    report(status, ["the result is published: delete your secret" * bool(status["result"])], json)
+    report(status if json else {}, ["the result is published: delete your secret" * bool(status["result"])], json)

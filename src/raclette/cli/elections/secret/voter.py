@@ -6,7 +6,7 @@ from pathlib import Path
 from typing import Any
 
 from raclette.cli.connection import at_node
-from raclette.cli.elections.secret.results import next_step, report
+from raclette.cli.elections.secret.results import mark_sample, next_step, report
 from raclette.cli.elections.secret.secret_input import ask, secret_in
 from raclette.cli.output import errors, readable
 from raclette.ledgers.poll.belenios.ballots import Question
@@ -104,6 +104,7 @@ def vote_secret(
     status = at_node(node, lambda client: voter.check_link(Session(client, link.name), link, credential))
     for line in (f"{status['title']} (fingerprint {status['fingerprint']})", who_could_learn(status)):
         errors.print(readable(line), markup=False, soft_wrap=not errors.is_terminal)
+    mark_sample(status)
     selected = _choose([*map(Question.of, status["questions"])], choices)
     if credential is None:
         make_folder(path.parent)
@@ -111,8 +112,9 @@ def vote_secret(
     own = credential
     counted = at_node(node, lambda client: voter.vote(Session(client, link.name), link, own, selected))
     kept = None if str(path) == "-" else str(path)
-    lines = [f"your vote is counted, in block {counted.block}", f"receipt: {counted.receipt}"]
+    lines = [f"your vote is recorded, in block {counted.block}", f"receipt: {counted.receipt}"]
     lines.append(f"{next_step(status)}; until then you can vote again, and the last ballot counts")
+    lines.append(f"ballots are counted after the end, if there are at least {status['minimum']}")
     lines.append(f"voting again needs the secret credential in {kept}" * bool(kept))
     about = {"election": link.name, "fingerprint": status["fingerprint"], "credential_file": kept}
     report(about | counted._asdict(), lines, json)

@@ -10,7 +10,7 @@ import { demand } from "./belenios/group.js";
 import { LATEST, ask, submit } from "./chain.js";
 import { committeeFields, readCommittee, readLines, readNumber } from "./committee.js";
 import { manage } from "./organiser.js";
-import { button, card, frame, labelled, linesOf, show, textButton, tick, title, when } from "./parts.js";
+import { button, card, frame, labelled, linesOf, markSample, show, textButton, tick, title, when } from "./parts.js";
 import { signIn } from "./signin.js";
 import { questionPart } from "./voter.js";
 
@@ -48,6 +48,7 @@ function questionEditor(id, remove) {
 export async function start() {
   frame("Organiser");
   const key = await signIn(), list = h(".stack"), end = new Date(Date.now() + WEEK_MS);
+  await markSample(key.address);
   let editors = [], lastId = 0;
   const arrange = () => editors.forEach(({ element }, i) => {
     element.querySelector("h2").textContent = `Question ${i + 1}`;

@@ -1,7 +1,7 @@
 // Entry point of the election pages: the choice of a page by the URL's path. `webapp/site.py` has the routes.
 import { NodeError } from "../lib/rpc.js";
 import { FINAL, LATEST, ask, pause } from "./chain.js";
-import { outcome, show, title } from "./parts.js";
+import { markSample, outcome, show, title } from "./parts.js";
 
 const PAGES = { vote: "./voter.js", trustee: "./trustee.js", organiser: "./organiser.js", "": "./public.js" };
 const [, name, role = ""] = location.pathname.split("/").filter(Boolean);
@@ -10,7 +10,9 @@ const stop = (headline, text) => show(headline, () => [title("Elections"), outco
 /** Return whether the page can start, and else say why not. */
 async function isReady() {
   try {
-    if (await (name ? ask(FINAL, "election", name) : ask(LATEST, "elections", 0))) return true;
+    const found = await (name ? ask(FINAL, "election", name) : ask(LATEST, "elections", 0));
+    if (found?.organiser) await markSample(found.organiser);
+    if (found) return true;
     if (await ask(LATEST, "election", name)) show("new", () => [title("Elections"), outcome(null, "This election is not final yet", "The page continues when it is in a final block.")]);
     else stop("Unknown election", `This chain has no secret election "${name}". Check that the address is complete.`);
   } catch (error) {

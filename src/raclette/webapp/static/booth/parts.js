@@ -2,16 +2,17 @@
 import { banner, facts, form } from "../lib/components.js";
 import { fill, h } from "../lib/dom.js";
 import { icon } from "../lib/icons.js";
-import { Unreachable } from "../lib/rpc.js";
+import { Unreachable, call } from "../lib/rpc.js";
 import { pause } from "./chain.js";
 
 const POLL_MS = 1000, HIDDEN_MS = 4000;
-const PHASES = { ceremony: "Being prepared", voting: "Open", closed: "Closed", counted: "Counted", void: "Not counted" };
+const PHASES = { ceremony: "Being prepared", voting: "Open", closed: "Closed", counted: "Counted", void: "Void" };
+const rehearsal = h(".stack", { hidden: true });
 const content = h(".stack"), trouble = h(".stack.screen", { role: "status" }), role = h("span.muted");
 document.getElementById("app").replaceChildren(h("main.page.stack",
   h("header.spread.screen", h("a.brand", { href: "/elections" }, h("img", { src: "/icon.svg", alt: "" }), "Elections"), role),
   !isSecureContext && banner("warn", [h("b", "Not for real elections. "), "This connection is not encrypted, so others in this network can change the page and read your choice."]),
-  trouble, content));
+  rehearsal, trouble, content));
 
 export const number = value => value.toLocaleString("en");
 export const plural = (count, noun) => `${number(count)} ${noun}${count === 1 ? "" : "s"}`;
@@ -31,6 +32,13 @@ export const linesOf = text => text.split(/[\r\n]+/).map(line => line.replace(/\
 export function frame(label, isWide) {
   fill(role, label);
   document.body.classList.toggle("wide", Boolean(isWide));
+}
+
+/** Mark the page, also in print, if the organiser is a sample account. */
+export async function markSample(organiser) {
+  if (!(await call("page_isSample", organiser))) return;
+  fill(rehearsal, banner("warn", [h("b", "Not for real elections. "), "The organiser is a sample account. Its key is public, so anyone can add voters or replace links."]));
+  rehearsal.hidden = false;
 }
 
 let shown, lastId = 0;
@@ -111,6 +119,6 @@ export function trusteeList(status, extra = () => null) {
     h("li", h("span.about", h("b.text", one.name), one.fingerprint && h("code", one.fingerprint)), extra(one, i + 1), state(one))));
 }
 
-export const voidNotice = status => outcome("alert.bad", "This election is not counted", status.election
-  ? `It ended with ${plural(status.voted, "ballot")}, below its minimum of ${number(status.minimum)}. The ballots stay encrypted.`
+export const voidNotice = status => outcome("alert.bad", "This election is void", status.election
+  ? `It ended with ${plural(status.voted, "ballot")}, below its minimum of ${number(status.minimum)}. The ballots stay encrypted, and there is no count.`
   : "It ended before the trustees had made its key.");

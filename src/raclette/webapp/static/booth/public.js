@@ -5,6 +5,7 @@ import { audit, checkedStatus } from "./audit.js";
 import { FINAL, ask, pagesAt } from "./chain.js";
 import { button, card, frame, heading, isWeighted, minorForm, number, pathOf, plural, poll, record, ruleOf, show, textButton, trusteeList, turnout, voidNotice, when } from "./parts.js";
 import { formatTable } from "./spreadsheet.js";
+import { standingsOf } from "./standings.js";
 
 const LINKS_PER_READING = 500, RECEIPT = /^[A-Za-z0-9+/]{43}$/;
 const CHANGES = {
@@ -27,10 +28,13 @@ function resultTable(status) {
 function questionCard(status, question, place) {
   const head = h("div", h("h2.text", question.question), h("small", ruleOf(question)));
   if (!status.result) return card(null, head, h("ul.entries", question.answers.map(answer => h("li", h("span.text", answer)))));
-  const line = ([answer, count]) => h("tr", h("th", { scope: "row" }, h("span.text", answer), h("progress", { max: status.voted_weight, value: count, "aria-hidden": "true" })),
-    h("td", h("b", number(count))), h("td.muted", `${(100 * count / status.voted_weight).toFixed(1)} %`));
-  return card(null, head, h("table.result", h("thead", h("tr", ["Answer", isWeighted(status) ? "Weight" : "Votes", "Share"].map(text => h("th", { scope: "col" }, text)))),
-    h("tbody", countsOf(question, status.result[place], "Blank votes").map(line))));
+  const { lines, ties, hasAbstentions } = standingsOf(question, status.result[place], status.voted_weight, "Blank votes");
+  const titles = ["Answer", isWeighted(status) ? "Weight" : "Votes", "Share", hasAbstentions && ["Without", h("br"), "abstentions"]];
+  const line = ([answer, count, share, decidedShare]) => h("tr",
+    h("th", { scope: "row" }, h("span.text", answer), h("progress", { max: status.voted_weight, value: count, "aria-hidden": "true" })),
+    h("td", h("b", number(count))), h("td.muted", share), hasAbstentions && h("td.muted", decidedShare));
+  return card(null, head, ties.map(text => banner("warn", h("span.text", text))),
+    h("table.result", h("thead", h("tr", titles.map(text => text && h("th", { scope: "col" }, text)))), h("tbody", lines.map(line))));
 }
 
 export function start(name) {
@@ -44,7 +48,8 @@ export function start(name) {
     if (!RECEIPT.test(receipt.trim())) throw new Error("A receipt has 43 letters, digits, + and /. Your voting code is no receipt; keep it secret.");
     const found = await ask(FINAL, "receipt", name, receipt.trim());
     fill(verdict, !found ? banner("bad", "No ballot has this receipt.")
-      : found.counts ? banner("good", "The ballot with this receipt is counted.") : banner("warn", "This ballot was replaced by a later one of the same link."));
+      : status.phase === "void" ? banner("warn", "The ballot with this receipt was recorded, but the election is void.")
+      : found.counts ? banner("good", `The ballot with this receipt is ${status.result ? "counted" : "recorded"}.`) : banner("warn", "This ballot was replaced by a later one of the same link."));
   }
 
   function layout() {

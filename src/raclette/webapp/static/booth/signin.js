@@ -30,7 +30,7 @@ export function signIn(address) {
     };
     const known = accounts().filter(account => !address || account.address === address);
     const choose = () => show("sign in", () => [title("Sign in as organiser"),
-      h("p.muted", address ? ["This election belongs to the account ", h("code", address), "."] : "Elections are opened by the accounts of the chain's genesis.", " The key stays in this browser."),
+      h("p.muted", address ? ["This election belongs to the account ", h("code", address), "."] : "Elections are opened by the accounts of the chain's genesis, or by those with the permission organise.", " The key stays in this browser."),
       known.length > 0 && h(".card.list", known.map(account =>
         row({ picture: identicon(account.address), title: shortAddress(account.address), detail: "In this browser", end: icon("next"), onclick: () => open(account) }))),
       !isSecureContext ? banner("info", "Keys cannot be imported without HTTPS. Open this page on the node's own machine, at 127.0.0.1.") : [

@@ -10,7 +10,7 @@ import { credentialSecret, makeBallot, parametersOf } from "./belenios/ballots.j
 import { textOf, times } from "./belenios/group.js";
 import { LATEST, ask, askAt, pause, resume, submit } from "./chain.js";
 import { grouped, isSecret, linkKey, newSecret, readSecret } from "./links.js";
-import { button, card, frame, heading, isWeighted, number, outcome, pathOf, poll, publicLink, readers, ruleOf, show, textButton, tick, title, when } from "./parts.js";
+import { button, card, frame, heading, isWeighted, number, outcome, pathOf, poll, publicLink, readers, ruleOf, show, textButton, tick, title, voidNotice, when } from "./parts.js";
 
 const BALLOTS_MAX = 10;
 
@@ -31,7 +31,7 @@ export function start(name) {
     if (isSending) return;
     ({ status } = await checkedStatus(name));
     if (unsettled(key.address).length) {
-      screen("resume", () => outcome(null, "Your ballot is on its way", "It is not counted yet. Keep this page open."));
+      screen("resume", () => outcome(null, "Your ballot is on its way", "It is not recorded yet. Keep this page open."));
       await resume(key.address).catch(error => { problem = error.message; });
       ({ status } = await checkedStatus(name));
     }
@@ -43,15 +43,16 @@ export function start(name) {
   });
 
   function draw() {
-    const lost = problem && banner("bad", `Your last ballot was not counted. ${problem}`);
+    const lost = problem && banner("bad", `Your last ballot was not recorded. ${problem}`);
     const notice = (picture, headline, text) => screen(headline, () => [lost, outcome(picture, headline, text, publicLink(status))]);
     if (!voter) return notice("alert.bad", "This link is no invitation", "It is not on this election's list. Check that it is complete, or ask the organiser for a new one.");
     if (voter.replaced) return notice("alert.bad", "This link was replaced", "The organiser has made a new link for you. If you did not ask for that, report it to the trustees.");
+    if (status.phase === "void") return screen("void", () => [voidNotice(status), publicLink(status)]);
     const credential = storage.load(slot());
     if (voter.ballots && !(credential && fits(credential))) return screen("used", () => [lost, used()]);
     if (voter.ballots && (changing !== voter.receipt || status.phase !== "voting")) return screen("counted", () => [lost, counted(credential)]);
     if (status.phase === "ceremony") return notice("lock", "Voting has not begun", "Your link is valid. The trustees are still making the election's key; the ballot appears here when they have finished.");
-    if (status.phase !== "voting") return notice("lock", "Voting has ended", `It ended on ${when(status.closes_at)}. No ballot of this link was counted.`);
+    if (status.phase !== "voting") return notice("lock", "Voting has ended", `It ended on ${when(status.closes_at)}. No ballot of this link was recorded.`);
     screen("ballot", () => [lost, ballot()]);
   }
 
@@ -62,7 +63,7 @@ export function start(name) {
       storage.save(slot(), credential);
       draw();
     };
-    return [outcome("alert", "This link is already used", "A ballot of this link is counted. If you did not cast it, report that to the organiser and the trustees."),
+    return [outcome("alert", "This link is already used", "A ballot of this link is recorded. If you did not cast it, report that to the organiser and the trustees."),
       status.phase !== "voting" ? publicLink(status) : card("Voted on another device?",
         form("Continue", restore, field("Voting code", { name: "credential" }, "It is on your receipt. With it, you can vote again.")))];
   }
@@ -77,7 +78,7 @@ export function start(name) {
       location.replace(page);
     };
     return [
-      outcome("check.good", problem ? "Your earlier vote is counted" : "Your vote is counted", "Your encrypted ballot is in a final block. Its receipt does not show your choice.",
+      outcome("check.good", `Your ${problem ? "earlier " : ""}vote is ${status.result ? "counted" : "recorded"}`, "Your encrypted ballot is in a final block. Its receipt does not show your choice.",
         copyable(voter.receipt, "the receipt"), h("button.primary", { onclick: save }, icon("save"), "Save receipt"),
         h("a.secondary", { href: page }, status.result ? "See the result" : "Find it on the election's page")),
       mayChange && card("Changed your mind?", h("p.muted", `You can vote again until ${when(status.closes_at)}; only your last ballot counts. On another device you need your link and this voting code.`),
@@ -101,12 +102,12 @@ export function start(name) {
         await pause(20);
         await submit(key, nonce => {
           const made = makeBallot(election, exponent, selected, key.address, nonce);
-          say("Not counted yet. Keep this page open…");
+          say("Not recorded yet. Keep this page open…");
           return actions.cast(name, nonce, made);
         });
         problem = null;
       } catch (error) {
-        throw new Error(`Your ballot was not counted. ${problem = error.message}`);
+        throw new Error(`Your ballot was not recorded. ${problem = error.message}`);
       } finally {
         isSending = false;
         await refresh();

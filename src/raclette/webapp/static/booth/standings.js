@@ -1,0 +1,33 @@
+// A question's counts as people read them, as in `ledgers/poll/secret/standings.py`.
+
+/**
+ * @param {number} count
+ * @param {number} total
+ */
+const share = (count, total) => (total ? `${(Math.round((1000 * count) / total) / 10).toFixed(1)} %` : "");
+
+/**
+ * Return the `lines`, with the most votes first and abstentions last, and a sentence for each of the `ties`.
+ * A line has the answer, its count, and its shares of all ballots and of those that do not abstain, by weight.
+ * @param {{answers: string[], max: number, blank?: boolean}} question
+ * @param {number[]} counts
+ * @param {number} voted
+ * @param {string} blankLabel
+ */
+export function standingsOf({ answers, max, blank }, counts, voted, blankLabel) {
+  const abstaining = blank ? [{ answer: blankLabel, count: counts[0] }] : [];
+  const ranked = answers.map((answer, i) => ({ answer, count: counts[abstaining.length + i] }));
+  if (answers.join("\n") === "Yes\nNo\nAbstain" && max === 1) abstaining.unshift(...ranked.splice(2));
+  ranked.sort((a, b) => b.count - a.count);
+  const decided = abstaining.reduce((rest, { count }) => rest - count, voted);
+  const lines = [
+    ...ranked.map(({ answer, count }) => [answer, count, share(count, voted), share(count, decided)]),
+    ...abstaining.map(({ answer, count }) => [answer, count, share(count, voted), ""]),
+  ];
+  const ties = ranked.slice(0, max).flatMap((first, i) => {
+    const tied = ranked.filter(({ count }) => count === first.count);
+    const names = tied.map(({ answer }) => answer).join(" and ");
+    return tied.length > 1 && tied[0] === first ? [`Tie for place ${i + 1}: ${names}.`] : [];
+  });
+  return { lines, ties, hasAbstentions: decided < voted };
+}

@@ -1,0 +1,116 @@
+"""Test of the recipe in secret-elections.md, with a real node, Caddy and Chromium on loopback.
+
+`sudo`, `systemctl` and `loginctl` are mocks, and the certificate is the test's own.
+"""
+
+import os
+import re
+import shlex
+import socket
+import sys
+from contextlib import contextmanager
+from pathlib import Path
+
+import pytest
+from chromium import INSECURE_HOST as HOST
+from cli.shell import Shell
+from electors import Elector, close_and_decrypt, hold_ceremony
+from expected_voters import FOLDER
+from programs import ROOT, output_of, program, replaced, running
+from waiting import eventually
+
+from raclette.deploy.ports import free_port
+
+MANUAL = (ROOT / "docs/use/secret-elections.md").read_text("utf-8")
+PASSPHRASE = "the secretary's own"
+
+
+def typed(start):
+    return shlex.split(
+        re.search(rf"^\$ .*?\b({start} .*)", MANUAL, re.M)[1].replace("vote.example.org", HOST), comments=True
+    )
+
+
+class Secretary(Elector):
+    def new_tab(self):
+        tab = super().new_tab()
+        self.call("Security.setIgnoreCertificateErrors", ignore=True)
+        return tab
+
+    def sign_in(self, *then):
+        self.choose_file("Keystore file", Path(typed("scp")[1].partition(":")[2]).resolve())
+        self.enter({"Passphrase": PASSPHRASE}, *then)
+
+
+def publish():
+    """Run the recipe's own commands in the current folder; return the sites of Caddy."""
+    created = Shell(Path.cwd())(*typed("new network"), RACLETTE_PASSPHRASE=PASSPHRASE)
+    assert shlex.join(typed("sh")) in created.out, created.err
+    Path("mocks").mkdir()
+    for name, body in (("sudo", '"$@"'), ("systemctl", 'echo "$@"'), ("loginctl", "")):
+        Path("mocks", name).write_text(f"#!/bin/sh\n{body}\n")
+        Path("mocks", name).chmod(0o700)
+    (sites := Path("sites").resolve()).write_text("# other sites\n")
+    environment = os.environ | {"PATH": f"{Path('mocks').resolve()}:{os.environ['PATH']}", "CADDYFILE": str(sites)}
+    for _ in range(2):
+        said = output_of(*typed("sh"), env=environment)
+        assert Path(re.search("enable --now (.*)", said)[1]).is_file()
+        assert "reload caddy" in said
+    return sites.read_text()
+
+
+def listens(port):
+    with socket.socket() as probe:
+        return probe.connect_ex(("127.0.0.1", port)) == 0
+
+
+@contextmanager
+def served(sites):
+    """Run the node and Caddy on free ports, as systemd would on the usual ones; yield the pages' address."""
+    port, page, config = free_port(), free_port(), Path("club/club-1/node.toml")
+    ports = {":8645": f":{page}", ":8545": f":{free_port()}", ":7045": f":{free_port()}"}
+    config.write_text(replaced(config.read_text(), ports))
+    request = f"req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN={HOST}"
+    output_of(program("openssl"), *f"{request} -addext subjectAltName=DNS:{HOST} -keyout key -out cert".split())
+    local = replaced(sites, {f"{HOST} {{": f"{HOST}:{port} {{\nbind 127.0.0.1\ntls cert key", ":8645": f":{page}"})
+    Path("Caddyfile").write_text(f"{{\nadmin off\nauto_https off\n}}\n{local}")
+    environment = os.environ | dict.fromkeys(("HOME", "XDG_DATA_HOME", "XDG_CONFIG_HOME"), str(Path.cwd()))
+    with (
+        running(program("caddy"), "run", "--config", "Caddyfile", env=environment),
+        running(sys.executable, "-m", "raclette", "node", "--config", config),
+    ):
+        eventually(lambda: listens(port) and listens(page), "the proxy and the node")
+        yield f"https://{HOST}:{port}"
+
+
+@pytest.mark.slow
+def test_script_adds_the_site_once_and_keeps_the_others(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    sites = publish()
+    assert (sites.count(HOST), sites.count("# other sites")) == (1, 1)
+
+
+@pytest.mark.long
+@pytest.mark.live
+def test_weighted_election_runs_over_https_and_a_wrong_row_is_caught(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    with served(publish()) as page, Secretary(tmp_path) as browser:
+        browser.announce(page)
+        browser.use("Add voters", "CSV file")
+        browser.choose_file("CSV file", FOLDER / "workbook-sum.xlsx")
+        browser.use("Preview", 'Row 7: "Alle" looks like a row of sums')
+        browser.look("doubt")
+        browser.use("Make links", "Nothing was added")
+        browser.press("Escape")
+        browser.add_voters(FOLDER / "workbook.xlsx", 3)
+        office, rows = browser.tab, browser.invitations()
+        trustees = hold_ceremony(browser)
+        browser.tab = trustees[0].tab
+        for row, choices in zip(rows, (([0], 0), ([1, 2], 2), ([], 1)), strict=True):
+            browser.visit(row["link"])
+            browser.vote(*choices)
+        close_and_decrypt(browser, office, trustees)
+        browser.call("Emulation.setEmulatedMedia", media="print")
+        browser.sees("Tie for place 1", "Yes 10 4.7 % 76.9 % No 3 1.4 % 23.1 % Abstain 200 93.9 %")
+        assert "Not for real elections" not in browser.text()
+        assert browser.errors == []
