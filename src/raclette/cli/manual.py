@@ -30,7 +30,7 @@ _LINK = re.compile(
 _ENTRY = re.compile(r"- \[.+?\]\((\S+)\): (.+)")
 _EXCERPT_CHARACTERS = 160
 # Former topics that keep working, and their pages.
-_RENAMED = {"ballots": "belenios"}
+_RENAMED = {"ballots": "belenios", "election-pages": "secret-elections"}
 
 
 class Entry(NamedTuple):
