@@ -420,7 +420,7 @@ def test_reset_is_a_repetition_only_while_its_block_is_the_last_final_one(tmp_pa
             assert {(one["term"], one["id"]) for one in made} == {(term, made[0]["id"])}
             net.start(0, 1)
             net.pay()
-        net.stop(0)
+        net.stop(0, 1)  # a running node would log into the commands' standard error
         assert net.agree([0], "reset", "--file", made[0]["file"], "--json")[0].json["status"] == "already"
         assert "to reset again, omit --yes" in refusal(net, 0, 5, "reset", *ids, "--yes")
         assert not (folders[0] / "resets" / "term-3.json").exists()
