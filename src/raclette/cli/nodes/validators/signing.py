@@ -36,7 +36,7 @@ from raclette.protocols.terms import RULES_KNOWN, Approval, Approvals, Term, Ter
 from raclette.protocols.terms.approvals import DRIFT_S
 from raclette.protocols.terms.history import seats_of
 from raclette.rpc.methods.terms import describe_record
-from raclette.version import VERSION, software
+from raclette.version import VERSION
 from raclette.wallet.client import RpcClient
 from raclette.wallet.rpc_errors import RpcError
 from raclette.wallet.terms import KnownNode, Standing, TermReader
@@ -312,7 +312,7 @@ def _check_upgraded(standing: Standing, record: TermRecord) -> None:
 
 def _knows_renewals(node: KnownNode) -> bool:
     release = re.match(r"([0-9]{1,9})\.([0-9]{1,9})\.", node.version)
-    return node.version == software() or (release is not None and tuple(map(int, release.groups())) >= RENEWALS_SINCE)
+    return release is not None and tuple(map(int, release.groups())) >= RENEWALS_SINCE
 
 
 def _check_renewal(standing: Standing, record: TermRecord) -> list[str]:
