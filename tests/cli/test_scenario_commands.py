@@ -149,9 +149,10 @@ def test_set_values_are_parsed_by_one_rule() -> None:
     assert list(read_values(typed).values()) == [0.5, 5, 1000, [1, 2], "pbft", "1", True, 1000, "５"]
 
 
-def test_sim_suggests_the_missing_table_or_suffix(shell: Shell, tmp_path: Path, monkeypatch) -> None:
+def test_sim_suggests_the_missing_suffix_and_needs_no_table(shell: Shell, tmp_path: Path, monkeypatch) -> None:
     monkeypatch.chdir(tmp_path)
     Path("crash.toml").write_text(shell("scenarios", "show", "pbft-crash").out)
     assert 'did you mean "crash.toml"?' in shell.refusal(2, "sim", "crash")
-    said = shell.refusal(2, "sim", "crash.toml", "--set", "view_timeout_ms=500")
-    assert 'did you mean "protocol.view_timeout_ms"?' in said
+    for key in ("view_timeout_ms", "protocol.view_timeout_ms"):
+        assert "view_timeout_ms" in shell.refusal(2, "sim", "crash.toml", "--set", f"{key}=-1")
+    assert shell("sim", "crash.toml", "--set", "view_timeout_ms=500").code == 0
