@@ -256,11 +256,14 @@ def _is_phrase(row: Row) -> bool:
 
 
 def _without_comments(text: str, known: Table | None) -> str:
-    """Remove comments; below the header of a `known` table, only whole lines that have no cells. Raises TextError."""
+    """Remove comments; below the header of a `known` table, only those that cannot be cells. Raises TextError."""
     body = len("\n".join(text.split("\n")[: known.header.line])) if known and known.header else len(text)
 
+    # No cell continues behind its closing quote.
+    quote_ends = {found.end() for found in _QUOTED_OR_COMMENT.finditer(text) if found[1]} if known else set()
+
     def kept(found: re.Match[str]) -> str:
-        if found[1] or known is None or found.start() < body:
+        if found[1] or known is None or found.start() < body or found.start() in quote_ends:
             return found[1] or ""
         if text[text.rfind("\n", 0, found.start()) : found.start()].strip(" \n") or found[0][1:2].isdigit():
             return found[0]
