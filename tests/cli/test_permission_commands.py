@@ -20,6 +20,9 @@ NODE = "0x" + "5a" * 32
 @pytest.mark.parametrize("ledger", ["bank", "evm", "poll", "data"])
 def test_permissions_are_listed_granted_and_revoked(ledger: str, shell: Shell, tmp_path: Path) -> None:
     with up_here(ledger, tmp_path / "up", shell, "send,connect"):
+        if ledger == "poll":
+            revoked = shell("permissions", "revoke", "bob", "organise", "--json")
+            assert revoked.json["permissions"] == {BOB: ["send"]}
         for verb, held in (("revoke", []), ("grant", ["send"]), ("revoke", [])):
             assert shell("permissions", verb, "bob", "send", "--json").json["permissions"] == {BOB: held}
         assert shell("permissions", "--of", "bob").out == "bob has no permission\n"
