@@ -167,7 +167,9 @@ class PeerNode:
             return self._news.wait_for(lambda: self._seen != seen, seconds)
 
     async def _tell_news(self) -> None:
-        async for _ in self.host.subscribe(NewHead):
+        heads = self.host.subscribe(NewHead)
+        self._tell()  # the node has started earlier, and may have mined meanwhile
+        async for _ in heads:
             self._tell()
 
     def _tell(self) -> None:
