@@ -5,7 +5,7 @@ from collections.abc import Iterator, Sequence
 from raclette.lab.hunt.forks.schedule import (
     DECISION,
     FOREVER,
-    NOBODY,
+    NO_LIAR,
     NODES,
     Delay,
     ForkSchedule,
@@ -33,7 +33,7 @@ def has_forks(protocol: str) -> bool:
 def draw_forks(protocol: str, seed: int) -> ForkSchedule:
     """Draw the schedule of this seed."""
     random, adapter = Random(seed, _STREAM), find_adapter(protocol)
-    liar = random.below(NODES) if adapter.liars_max(NODES) and random.chance(4, 5) else NOBODY
+    liar = random.below(NODES) if adapter.liars_max(NODES) and random.chance(4, 5) else NO_LIAR
     honest = tuple(place for place in range(NODES) if place != liar)
     first = random.choice((1, 1, 2, 3, 4))
     troubled = range(first, first + random.choice((0, 1, 1, 2, 2, 2, 3, 4, 5)))
@@ -48,7 +48,7 @@ def draw_forks(protocol: str, seed: int) -> ForkSchedule:
         steps.append(
             Restart(random.between(first, troubled.stop), random.choice(adapter.phases), _some(random, honest))
         )
-    for round in range(1, rounds + 1) if liar != NOBODY else ():
+    for round in range(1, rounds + 1) if liar != NO_LIAR else ():
         some = _some(random, honest) if round in troubled and random.chance(1, 4) else honest
         groups = some, tuple(place for place in honest if place not in some)
         steps += [Propose(round, random.below(1 << 16), group) for group in groups if group]

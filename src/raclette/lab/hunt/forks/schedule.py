@@ -11,7 +11,7 @@ from raclette.primitives.spelling import accepted_are
 from raclette.sim.harness.adapter import find_adapter
 
 NODES, ROUNDS_MAX = 4, 64
-NOBODY = -1
+NO_LIAR = -1
 # Values of `Delay.until` and `Restart.round` that are no round.
 FOREVER, DECISION = 0, -1
 
@@ -81,7 +81,7 @@ class ForkSchedule(Schedule):
     seed: int
     rounds: int
     decides: int = 1
-    liar: int = NOBODY
+    liar: int = NO_LIAR
     hides: bool = False
     steps: tuple[Step, ...] = field(default=(), metadata={codec.FAMILY: STEPS})
     parts_field = "steps"
@@ -92,11 +92,11 @@ class ForkSchedule(Schedule):
 
     @property
     def lies(self) -> Mapping[int, str]:
-        return {} if self.liar == NOBODY else {self.liar: "liar"}
+        return {} if self.liar == NO_LIAR else {self.liar: "liar"}
 
     def simpler(self) -> Iterator["ForkSchedule"]:
         if self.lies:
-            yield replace(self, liar=NOBODY)
+            yield replace(self, liar=NO_LIAR)
         if self.hides:
             yield replace(self, hides=False)
         if self.decides > 1:
@@ -119,8 +119,8 @@ class ForkSchedule(Schedule):
     def check(self, path: str) -> None:
         if not 1 <= self.rounds <= ROUNDS_MAX:
             raise ConfigError(f"{path}.rounds: {self.rounds}; accepted are 1 to {ROUNDS_MAX}")
-        if not NOBODY <= self.liar < NODES:
-            raise ConfigError(f"{path}.liar: {self.liar}; accepted are 0 to {NODES - 1}, and {NOBODY} for none")
+        if not NO_LIAR <= self.liar < NODES:
+            raise ConfigError(f"{path}.liar: {self.liar}; accepted are 0 to {NODES - 1}, and {NO_LIAR} for none")
         phases = find_adapter(self.protocol).phases
         for number, step in enumerate(self.steps):
             if not set(step.places) <= set(range(NODES)):
