@@ -117,6 +117,8 @@ class LocalProcess:
         self.log = folder / "log"
         self._arguments = arguments
         self._prefix = prefix
+        # False: start a new interpreter, as a service manager would.
+        self.forks = not prefix
         self._process: asyncio.subprocess.Process | ForkedProcess | None = None
         self._cpu_before: float | None = 0.0
 
@@ -140,7 +142,7 @@ class LocalProcess:
     async def spawn(self) -> None:
         """Start the process: as a fork of the launcher if possible, otherwise as a new interpreter."""
         arguments = [*self._arguments, "--end-with-input"]
-        launcher = None if self._prefix else shared_launcher()
+        launcher = shared_launcher() if self.forks else None
         with self.log.open("ab") as log:
             forked = await launcher.fork(self.name, arguments, log.fileno()) if launcher else None
             self._process = forked or await asyncio.create_subprocess_exec(

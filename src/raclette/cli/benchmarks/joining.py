@@ -130,6 +130,7 @@ async def _started(folder: Path, sections: dict[str, Any], port: int = 0) -> "Lo
 
     folder.mkdir(exist_ok=True)
     node = LocalNode(folder.name, folder, bytes(32), "127.0.0.1")
+    node.forks = False  # an operator's start includes the imports
     network = sections.get("network", {}) | {"listen": f"127.0.0.1:{port}"}
     write_toml(folder / "node.toml", sections | {"network": network, "rpc": {"listen": f"127.0.0.1:{node.rpc_port}"}})
     try:
