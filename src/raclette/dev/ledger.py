@@ -4,7 +4,8 @@ from collections import OrderedDict
 from collections.abc import Iterable, Iterator, Sequence
 from contextlib import suppress
 from copy import copy
-from typing import Any, NamedTuple
+from functools import cache
+from typing import Any, ClassVar, NamedTuple
 
 from raclette.chain.genesis import Genesis, quantity
 from raclette.chain.header import Header
@@ -40,11 +41,24 @@ from raclette.primitives.hashing import keccak256
 DECODED_MAX = 64
 
 
+@cache
+def load_cached_machine() -> bool:
+    """Load the native EVM if it is compiled at the first call; return whether it was."""
+    from raclette.ledgers.evm.native.machine import is_compiled
+
+    if found := is_compiled():
+        best_machine()
+    return found
+
+
 class LazyMachineFactory:
     """Factory of the Python EVM until `best_machine` has loaded the native one, which may take seconds.
 
     With a `code_max` it stays with the Python one: the native one has Ethereum's limits compiled in.
     """
+
+    # Whether the first use in this process loads the native EVM, if that is compiled already.
+    loads_on_use: ClassVar[bool] = False
 
     def __init__(self, code_max: int = 0) -> None:
         self._code_max = code_max
@@ -59,6 +73,8 @@ class LazyMachineFactory:
 
     @property
     def _best(self) -> MachineFactory:
+        if self.loads_on_use:
+            load_cached_machine()
         return best_machine() if best_machine.cache_info().currsize and not self._code_max else machine_called("plain")
 
     def flaw(self, message: Message, fork: Fork) -> Refusal | None:

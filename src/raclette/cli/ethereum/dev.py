@@ -36,6 +36,9 @@ _COMPILE = (
 # CPU seconds after which an uncached EVM is compiled: as long as compiling takes. Short test suites on CI machines
 # without a cache finish before that.
 _COMPILE_AFTER_S = 10.0
+# Seconds after the start at which a cached EVM is loaded, unless a transaction or call has needed it before. Loading
+# blocks the event loop for 50 ms, and clients that wait for the start send their first requests at once.
+_LOAD_AFTER_S = 0.25
 # Options that apply only to a new chain.
 _BEGINNING = {
     "accounts",
@@ -326,6 +329,7 @@ def _write(state: Path, chain: "DevChain", began: str) -> Path:
 async def _run(
     backend: "DevBackend", server: "RpcServer", block_time: float | None, seconds: float | None, screen: "Screen"
 ) -> None:
+    from raclette.dev.ledger import LazyMachineFactory
     from raclette.live.addresses import host_and_port
 
     task = asyncio.current_task()
@@ -336,6 +340,7 @@ async def _run(
         host, taken = await server.start()
     except ConfigError as wrong:
         raise ConfigError(f"{wrong}; --port names another, and 0 any free one") from None
+    LazyMachineFactory.loads_on_use = True
     quicken = asyncio.create_task(_quicken())
     try:
         if block_time is not None:
@@ -344,6 +349,7 @@ async def _run(
         await (asyncio.Event().wait() if seconds is None else asyncio.sleep(seconds))
     finally:
         quicken.cancel()
+        LazyMachineFactory.loads_on_use = False
         backend.close()
         screen.catch_up()
         await asyncio.gather(server.stop(), quicken, return_exceptions=True)
@@ -352,19 +358,22 @@ async def _run(
 
 
 async def _quicken() -> None:
-    """Load the native EVM, compiling it if needed. Until then contracts run in plain Python."""
+    """Load the native EVM, compiling it if needed. Until it is compiled, contracts run in plain Python."""
+    await asyncio.sleep(_LOAD_AFTER_S)
     from raclette.chain.compiled_functions import enable_compiled_functions
     from raclette.compiler.machine_code import why_unavailable
+    from raclette.dev.ledger import load_cached_machine
     from raclette.ledgers.evm.ledger import best_machine
     from raclette.ledgers.evm.native.machine import is_compiled
     from raclette.live.compiler_process import run_in_subprocess
 
     if why_unavailable():
         return
-    if not is_compiled():
+    if not load_cached_machine():
         while time.process_time() < _COMPILE_AFTER_S:
             await asyncio.sleep(1)
         await run_in_subprocess(_COMPILE)
-    if is_compiled():
+        if not is_compiled():
+            return
         best_machine()
-        enable_compiled_functions()
+    enable_compiled_functions()
