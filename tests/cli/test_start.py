@@ -6,6 +6,7 @@ from pathlib import Path
 
 import pytest
 
+from raclette.ledgers.evm.native.machine import kernels
 from raclette.version import VERSION
 
 # Modules that the command list and the help of common commands must not import.
@@ -64,13 +65,25 @@ def test_version_imports_no_argument_parser(tmp_path: Path) -> None:
 
 
 @pytest.mark.slow
-def test_dev_imports_neither_protobuf_nor_structlog(tmp_path: Path) -> None:
+def test_dev_starts_without_modules_that_only_some_requests_need(tmp_path: Path) -> None:
     program = "import atexit, sys; atexit.register(lambda: print(*sys.modules)); from raclette.cli import main; main()"
-    command = [sys.executable, "-c", program, "dev", "--port", "0", "--seconds", "0.1"]
+    command = [sys.executable, "-c", program, "dev", "--port", "0", "--seconds", "0"]
     done = subprocess.run(command, capture_output=True, text=True, check=True, cwd=tmp_path)
     modules = set(done.stdout.splitlines()[-1].split())
     assert "raclette.rpc.http.server" in modules
-    assert not {"google.protobuf", "structlog"} & modules
+    assert not {"cryptography", "gmpy2", "google.protobuf", "llvmlite", "pydantic", "raclette.protocols"} & modules
+    assert not {"rich.table", "rocksdict", "structlog", "websockets"} & modules
+
+
+@pytest.mark.slow
+def test_dev_runs_its_first_call_on_the_cached_native_evm(tmp_path: Path) -> None:
+    kernels()
+    program = (
+        "from raclette.cli import main; from raclette.cli.ethereum.dev_screen import Screen; "
+        "Screen.begin = lambda self, chain, *_: print(chain.ledger.is_quick); main()"
+    )
+    command = [sys.executable, "-c", program, "dev", "--json", "--port", "0", "--seconds", "0"]
+    assert subprocess.check_output(command, text=True, cwd=tmp_path) == "True\n"
 
 
 @pytest.mark.slow

@@ -16,11 +16,9 @@ from typing import Any, NoReturn, ParamSpec, TypeVar
 
 import orjson
 import typer
-from rich.box import SIMPLE_HEAD
 from rich.cells import cell_len
 from rich.console import Console, ConsoleDimensions, ConsoleOptions, RenderableType
 from rich.segment import Segment
-from rich.table import Table
 from rich.text import Text
 
 from raclette.cli.extras import is_of_lab, missing
@@ -174,6 +172,9 @@ def print_table(
 
     On a terminal, cells wrap between words. If whole words do not fit, each row is printed as name-value pairs.
     """
+    from rich.box import SIMPLE_HEAD
+    from rich.table import Table
+
     if title:
         console.print(Text(readable(title), style="italic"))
     heads = list(columns)

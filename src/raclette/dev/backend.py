@@ -4,7 +4,7 @@ import asyncio
 import time
 from collections.abc import Callable, Sequence
 from contextlib import suppress
-from typing import Any, NamedTuple, TypeVar
+from typing import TYPE_CHECKING, Any, NamedTuple, TypeVar
 
 from raclette.chain.header import Header
 from raclette.chain.indexing import Index
@@ -15,9 +15,10 @@ from raclette.dev.view import DevView
 from raclette.live.notices import NoticeHub, Subscription
 from raclette.node.host import Accepted, NewHead
 from raclette.primitives.errors import Refused
-from raclette.protocols.terms import Approvals
 from raclette.rpc.methods.terms import no_terms
-from raclette.store.stats import describe_storage
+
+if TYPE_CHECKING:  # a development chain loads no protocol
+    from raclette.protocols.terms import Approvals
 
 T = TypeVar("T")
 
@@ -203,7 +204,7 @@ class DevBackend:
         await self.mine()
         return head
 
-    async def submit_approvals(self, approvals: Approvals) -> None:
+    async def submit_approvals(self, approvals: "Approvals") -> None:
         raise no_terms(self.dev.genesis.protocol)
 
     def host_info(self) -> dict[str, Any]:
@@ -217,4 +218,6 @@ class DevBackend:
         return None
 
     def storage(self) -> dict[str, Any]:
+        from raclette.store.stats import describe_storage
+
         return describe_storage(self.dev.store)

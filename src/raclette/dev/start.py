@@ -19,7 +19,6 @@ from raclette.dev.plan import PROTOCOL, Plan, keys_of, make_genesis
 from raclette.dev.state_files import Saved, read, restore
 from raclette.primitives.errors import ConfigError
 from raclette.store.contract import Store
-from raclette.store.database import open_store
 from raclette.store.files import create_file, make_folder
 from raclette.store.text_files import read_bytes, read_text
 
@@ -121,6 +120,8 @@ async def _in_folder(options: StartOptions, folder: Path, tell: Tell) -> DevChai
 
 
 def _open(genesis: Genesis, folder: Path, origin: Origin | None) -> DevChain:
+    from raclette.store.database import open_store  # a chain in memory needs no RocksDB
+
     with ExitStack() as opened:
 
         def open_kept(genesis_hash: bytes) -> Store:

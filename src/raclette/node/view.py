@@ -2,7 +2,7 @@
 
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
-from typing import Any, NamedTuple, Protocol, runtime_checkable
+from typing import TYPE_CHECKING, Any, NamedTuple, Protocol, runtime_checkable
 
 from raclette.chain.block import Block
 from raclette.chain.header import Header
@@ -11,7 +11,9 @@ from raclette.chain.mempool import Mempool
 from raclette.chain.receipt import Receipt
 from raclette.chain.rewards import Reward
 from raclette.node.health.conditions import Facts
-from raclette.protocols.terms import Proposal, Terms
+
+if TYPE_CHECKING:  # a development chain loads no protocol
+    from raclette.protocols.terms import Proposal, Terms
 
 
 @dataclass(frozen=True, slots=True)
@@ -138,10 +140,10 @@ class NodeView(Protocol):
     def consensus(self) -> dict[str, Any]:
         """Return the engine's `status()`, with protocol name, validators and head."""
 
-    def terms(self) -> Terms | None:
+    def terms(self) -> "Terms | None":
         """Return the validator sets from genesis to the last final block; None if the protocol has no terms."""
 
-    def proposals(self) -> Sequence[Proposal]:
+    def proposals(self) -> "Sequence[Proposal]":
         """Return the open proposals for the next term."""
 
     def syncing(self) -> SyncProgress | None:

@@ -37,10 +37,11 @@ _QUOTED = {
     "JSON": r'"(?:[^"\\]++|\\.)*+"?',
     "shell": r'"(?:[^"\\]++|\\.)*+"?|' r"'[^']*+'?",
 }
-_ODD = {syntax: re.compile(f"({quoted})|([{_ODD_SPACES}])", re.DOTALL) for syntax, quoted in _QUOTED.items()}
+# This pattern and `_TYPOGRAPHY` are compiled on use: every command imports this module.
+_ODD = {syntax: f"(?s)({quoted})|([{_ODD_SPACES}])" for syntax, quoted in _QUOTED.items()}
 _CURLY = "“”„‟‘’‚‛«»"
 # Words in plain quotes stay as they are; then words in curly ones, of which one may be plain; then an option's dash.
-_TYPOGRAPHY = re.compile(
+_TYPOGRAPHY = (
     r"""(?<!\S)(?:"(?:[^"\\]|\\.)*"|'[^']*')(?!\S)"""
     r"""|(?<!\S)[“”„‟«»](?P<double>[^“”„‟«»]*)[“”‟«»](?!\S)"""
     r"""|(?<!\S)["“”„‟«»](?P<mixed>[^"“”„‟«»]*)["“”‟«»](?!\S)"""
@@ -211,14 +212,14 @@ def with_plain_spaces(text: str, syntax: str) -> str:
     """Replace Unicode spaces outside quotes with plain ones. `syntax` is TOML, JSON or shell."""
     if text.isascii():
         return text
-    return _ODD[syntax].sub(lambda found: found[1] or _PLAIN_SPACE.get(found[2], " "), text)
+    return re.sub(_ODD[syntax], lambda found: found[1] or _PLAIN_SPACE.get(found[2], " "), text)
 
 
 def with_plain_signs(line: str) -> str:
     """Replace the typographic quotes and dashes in a pasted shell line with ASCII ones."""
     if line.isascii():
         return line
-    return _TYPOGRAPHY.sub(_as_typed, with_plain_spaces(line, "shell"))
+    return re.sub(_TYPOGRAPHY, _as_typed, with_plain_spaces(line, "shell"))
 
 
 def _as_typed(found: re.Match[str]) -> str:

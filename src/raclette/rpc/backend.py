@@ -2,13 +2,15 @@
 
 from collections.abc import AsyncIterator
 from pathlib import Path
-from typing import Any, Protocol
+from typing import TYPE_CHECKING, Any, Protocol
 
 from raclette.chain.header import Header
 from raclette.node.host import Notice
 from raclette.node.view import NodeView
 from raclette.primitives.errors import Refused
-from raclette.protocols.terms import Approvals
+
+if TYPE_CHECKING:  # a development chain loads no protocol
+    from raclette.protocols.terms import Approvals
 
 
 class NoticeStream(Protocol):
@@ -42,7 +44,7 @@ class Backend(Protocol):
     async def request_block(self, *, client: str) -> Header:
         """Start mining a block; return its parent. Raises Refused, also for an unauthorised `client`."""
 
-    async def submit_approvals(self, approvals: Approvals) -> None:
+    async def submit_approvals(self, approvals: "Approvals") -> None:
         """Give the node signed approvals of the next term; return once they are durable. Raises Refused."""
 
     def subscribe(self, *kinds: type) -> NoticeStream:

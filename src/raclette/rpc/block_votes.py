@@ -1,12 +1,14 @@
 """The election of a block among rival candidates, for RPC and the explorer."""
 
 from collections.abc import Mapping
-from typing import NamedTuple
+from typing import TYPE_CHECKING, NamedTuple
 
 from raclette.chain.header import Header
 from raclette.chain.validator_registry import Member, read_roll
 from raclette.node.view import NodeView
-from raclette.protocols import Declaration
+
+if TYPE_CHECKING:  # a development chain loads no protocol
+    from raclette.protocols import Declaration
 
 # Most candidates without votes listed beside an elected block.
 CANDIDATES_MAX = 20
@@ -31,7 +33,7 @@ class Election(NamedTuple):
         return sum(self.weights.get(voter, 0) for voter in voters) if self.weights else None
 
 
-def election_of(view: NodeView, declared: Declaration, header: Header) -> Election | None:
+def election_of(view: NodeView, declared: "Declaration", header: Header) -> Election | None:
     """Return the votes in the block's certificate, and the rivals that the node has; None without an election."""
     if declared.election is None or not header.number:
         return None

@@ -7,12 +7,11 @@ reading. These subclasses abort such connections. `connection` throttles input b
 import asyncio
 import logging
 from asyncio.transports import BaseTransport
+from functools import cache
 from typing import Any, cast
 
 from uvicorn.protocols.http.httptools_impl import HttpToolsProtocol, RequestResponseCycle
 from uvicorn.protocols.utils import ClientDisconnected
-from uvicorn.protocols.websockets.websockets_sansio_impl import WebSocketsSansIOProtocol
-from websockets.frames import Frame
 
 from raclette.rpc.config import RpcLimits
 from raclette.rpc.http.connection import Connection
@@ -210,7 +209,14 @@ def bounded_http(limits: RpcLimits, responder: Responder) -> type[asyncio.Protoc
 
 
 def bounded_websocket(limits: RpcLimits) -> type[asyncio.Protocol]:
-    """Return a WebSocket protocol class with these limits."""
+    """Return a factory of WebSocket protocols with these limits. Its first call imports the library, in 15 ms."""
+    load = cache(lambda: _websocket_class(limits))
+    return cast(type[asyncio.Protocol], lambda **arguments: load()(**arguments))
+
+
+def _websocket_class(limits: RpcLimits) -> type[asyncio.Protocol]:
+    from uvicorn.protocols.websockets.websockets_sansio_impl import WebSocketsSansIOProtocol
+    from websockets.frames import Frame
 
     class BoundedWebSocket(WebSocketsSansIOProtocol):
         def connection_made(self, transport: BaseTransport) -> None:

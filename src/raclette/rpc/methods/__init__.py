@@ -62,7 +62,8 @@ def method_table(groups: Collection[str] = GROUPS) -> MethodTable:
         mining,
     ):
         room.register(table)
-    table.withheld = frozenset(name for name in table.methods if group_of(name) not in groups)
+    if set(groups) != set(GROUPS):  # compiling the groups' patterns takes longer than the rest
+        table.withheld = frozenset(name for name in table.methods if group_of(name) not in groups)
     for name in table.withheld:
         del table.methods[name]
     return table

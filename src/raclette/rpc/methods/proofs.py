@@ -5,7 +5,7 @@ from collections.abc import Mapping
 from contextlib import suppress
 from functools import lru_cache
 from pathlib import Path
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from raclette.chain.header import Header
 from raclette.chain.proofs import RecordedState, prove_item, slot_parts
@@ -14,7 +14,6 @@ from raclette.node.view import NodeView
 from raclette.primitives.errors import Misuse, Pruned, Refused
 from raclette.primitives.text import TextError, decode
 from raclette.primitives.units import MEBIBYTE
-from raclette.protocols.terms import Terms
 from raclette.rpc.errors import refusal
 from raclette.rpc.lookup import SLOTS_PER_TURN, require_contracts, require_header, state_not_kept, up_to_certified
 from raclette.rpc.methods.raclette import ARGUMENTS
@@ -23,6 +22,9 @@ from raclette.rpc.read_only_calls import call_in_python
 from raclette.rpc.render import hex_data
 from raclette.rpc.state_snapshots import StateSnapshot
 from raclette.rpc.table import Context, MethodTable, Parameter, Reads
+
+if TYPE_CHECKING:  # a development chain loads no protocol
+    from raclette.protocols.terms import Terms
 
 RECEIPT_KIND, RECEIPT_FORMAT = "raclette-receipt", 1
 # Bytes of the genesis file in one answer.
@@ -38,7 +40,7 @@ def not_verifiable(protocol: str) -> Refused:
     )
 
 
-def _need_terms(view: NodeView) -> Terms:
+def _need_terms(view: NodeView) -> "Terms":
     found = view.terms()
     if found is None:
         raise refusal(not_verifiable(view.consensus()["protocol"]))

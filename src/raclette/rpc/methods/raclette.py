@@ -16,8 +16,6 @@ from raclette.live.addresses import is_local
 from raclette.node.health.conditions import LEVEL
 from raclette.primitives.defaults import DEFAULT_PROTOCOL
 from raclette.primitives.errors import DecodeError, Refused
-from raclette.primitives.sealed_memos import MEMO_MAGIC, is_sealed
-from raclette.protocols import declaration_of
 from raclette.rpc.block_votes import election_of
 from raclette.rpc.errors import invalid_parameters
 from raclette.rpc.lookup import find_header, on_branch, require_header, up_to_certified
@@ -192,6 +190,8 @@ def block_votes(context: Context, ref: BlockRef) -> dict[str, Any] | None:
     Each of the `candidates` has `hash`, `miner`, `elected`, `weight` and the `voters` that the block's certificate has.
     Nodes have an `id` and the `name` that they claim. Weights and `totalWeight` are null if the parent's state is gone.
     """
+    from raclette.protocols import declaration_of
+
     view, host = context.view, context.backend.host_info()
     header = find_header(view, ref)
     if header is None or view.canonical(header.number) != header:
@@ -294,6 +294,8 @@ async def memos(context: Context, address: bytes, start: BlockRef, stop: BlockRe
 
 
 async def _memos_of(context: Context, block: Block, address: bytes) -> list[dict[str, Any]]:
+    from raclette.primitives.sealed_memos import MEMO_MAGIC, is_sealed
+
     found = []
     await asyncio.sleep(0)  # yield to other requests
     for index, raw in enumerate(block.transactions):

@@ -1,20 +1,21 @@
 """RPC methods for validator changes. They never sign: RPC has no authentication."""
 
 from collections.abc import Sequence
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from raclette.chain.header import Header
 from raclette.chain.limits import RETENTION
 from raclette.node.view import NodeView
 from raclette.primitives.errors import DecodeError, Refused
 from raclette.primitives.hashing import sha256
-from raclette.protocols import known_protocol
-from raclette.protocols.terms import RULES_KNOWN, Approvals, Border, Proposal, Term, TermRecord, Terms
 from raclette.rpc.errors import invalid_parameters, refusal
 from raclette.rpc.parameter_types import COUNT, DATA, HASH
 from raclette.rpc.render import hex_data
 from raclette.rpc.table import Context, MethodTable, Parameter, Reads
 from raclette.version import software
+
+if TYPE_CHECKING:  # a development chain loads no protocol
+    from raclette.protocols.terms import Border, Proposal, Term, TermRecord, Terms
 
 # Bytes of borders after which an answer ends; the caller continues at `next`.
 BORDER_BYTES_MAX = 256 * 1_024
@@ -25,6 +26,8 @@ RESET_ID_BYTES = 16
 
 def no_terms(name: str) -> Refused:
     """Return the refusal for a protocol without terms, with what to do there instead."""
+    from raclette.protocols import known_protocol
+
     protocol = known_protocol(name)
     if protocol is None:
         instead = "one process makes every block; `raclette up` starts a network with validators"
@@ -37,7 +40,7 @@ def no_terms(name: str) -> Refused:
     return Refused("no-terms", f"the protocol {name} has no set of validators that approvals change; {instead}")
 
 
-def describe_record(term: Term, record: TermRecord) -> dict[str, Any]:
+def describe_record(term: "Term", record: "TermRecord") -> dict[str, Any]:
     """Return a record as JSON data, with its quorum under the protocol of `term`."""
     committee = term.committee_of(record)
     return {
@@ -51,17 +54,17 @@ def describe_record(term: Term, record: TermRecord) -> dict[str, Any]:
     }
 
 
-def reset_id(reset: Border) -> str:
+def reset_id(reset: "Border") -> str:
     """Return the hash by which operators compare a reset."""
     return hex_data(sha256(reset.encode())[:RESET_ID_BYTES])
 
 
-def describe_resets(borders: Sequence[Border]) -> list[dict[str, Any]]:
+def describe_resets(borders: "Sequence[Border]") -> list[dict[str, Any]]:
     """Return the resets among these borders as JSON data."""
     return [{"term": one.record.number, "id": reset_id(one)} for one in borders if one.is_reset]
 
 
-def describe_term(terms: Terms, proposals: Sequence[Proposal], certified: Header) -> dict[str, Any]:
+def describe_term(terms: "Terms", proposals: "Sequence[Proposal]", certified: Header) -> dict[str, Any]:
     """Return the current term and its open proposals as JSON data. `certified` is a recent final block."""
     term = terms.current
     return describe_record(term, term.record) | {
@@ -97,7 +100,7 @@ def summarise_term(view: NodeView) -> dict[str, Any] | None:
     }
 
 
-def _need_terms(view: NodeView) -> Terms:
+def _need_terms(view: NodeView) -> "Terms":
     found = view.terms()
     if found is None:
         raise refusal(no_terms(view.consensus()["protocol"]))
@@ -133,6 +136,8 @@ def terms(context: Context) -> dict[str, Any]:
     `keep_history` has the ids of those that claim block 1. `proof` has the signed data behind the terms, for clients
     that verify them. Error `reason`: `no-terms`.
     """
+    from raclette.protocols.terms import RULES_KNOWN
+
     view = context.view
     known, proposals = _need_terms(view), view.proposals()
     base, host = known.current.base, context.backend.host_info()
@@ -190,6 +195,8 @@ async def withdraw(context: Context, data: bytes) -> str:
 
 
 async def _submit(context: Context, data: bytes, *, is_withdrawal: bool) -> str:
+    from raclette.protocols.terms import Approvals
+
     _need_terms(context.view)
     try:
         approvals = Approvals.decode(data)

@@ -3,15 +3,24 @@
 Short input is padded with zeros, but only after the call has been paid for.
 """
 
-from raclette.ledgers.evm.precompiles.contract import numbers
+from collections.abc import Callable
+from functools import cache
+from typing import SupportsInt, cast
 
-try:
-    from gmpy2 import powmod
-except ImportError:  # in an environment older than this requirement: ten times as slow
-    powmod = pow
+from raclette.ledgers.evm.precompiles.contract import numbers
 
 # EIP-7823: since Osaka none of the three may be longer, in bytes.
 _LENGTH_MAX = 1024
+
+
+@cache
+def _powmod() -> Callable[[int, int, int], SupportsInt]:
+    """Return GMP's modular power. Its import takes 15 ms, and few chains call this contract."""
+    try:
+        from gmpy2 import powmod
+    except ImportError:  # in an environment older than this requirement: ten times as slow
+        return pow
+    return cast(Callable[[int, int, int], SupportsInt], powmod)
 
 
 def power(data: bytes) -> bytes:
@@ -22,7 +31,7 @@ def power(data: bytes) -> bytes:
     base = _number(data, 96, base_size)
     exponent = _number(data, 96 + base_size, exponent_size)
     modulus = _number(data, 96 + base_size + exponent_size, modulus_size)
-    return int(powmod(base, exponent, modulus)).to_bytes(modulus_size) if modulus else bytes(modulus_size)
+    return int(_powmod()(base, exponent, modulus)).to_bytes(modulus_size) if modulus else bytes(modulus_size)
 
 
 def power_osaka(data: bytes) -> bytes | None:
