@@ -68,14 +68,16 @@ class Cluster:
         self._timers: dict[tuple[int, str], int] = {}
         self._index = {signer.public_key: index for index, signer in enumerate(self.signers)}
 
-    def start(self, *indexes: int) -> "Cluster":
-        """Create and connect these nodes (all by default)."""
+    def start(self, *indexes: int, resets: tuple = ()) -> "Cluster":
+        """Create and connect these nodes (all by default); `resets` are in their data folders."""
         for index in indexes or range(len(self.signers)):
             beneficiary = sha256(self.signers[index].public_key)[:20]
             config = NodeConfig(
                 self.genesis, self.signers[index], beneficiary, gather=self.gather, verifier=self.verifier, **self.more
             )
             node = Node(config, self.stores[index])
+            for reset in resets:
+                node.reset_validators(0, reset)
             self.nodes[index] = node
             self._do(index, node.handle(NodeStarted(self.now)))
             for other, peer in enumerate(self.nodes):

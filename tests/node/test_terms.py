@@ -395,3 +395,15 @@ def test_database_gets_format_3_with_the_first_approval() -> None:
     assert cluster.stores[0].get(Table.META, FORMAT_KEY)[-1] == 1
     cluster.approve(cluster.record([0]), 0)
     assert cluster.stores[0].get(Table.META, FORMAT_KEY)[-1] == 3
+
+
+def test_node_that_starts_with_a_reset_file_passes_on_its_stored_approval(protocol: str) -> None:
+    cluster = TermCluster(protocol, 1, 2).start(0).run(100)
+    cluster.settle()
+    reset = cluster.term(0).reset_at(cluster.node(0).chain.finalized, {cluster.ids[0]: 1})
+    cluster.reset(0, reset)
+    cluster.settle()
+    cluster.approve(cluster.record([0, 1]), 0)
+    cluster.crash(0, keep=ALL_WRITES)
+    cluster.start(0, 1, resets=(reset,)).await_term(2)
+    cluster.audit()

@@ -25,7 +25,7 @@ from raclette.chain.ledger import optional_members as optional_ledger_members
 from raclette.chain.mempool import Mempool
 from raclette.chain.trie.bulk import root_of_state
 from raclette.engine.contract import Engine, EngineSetup, optional_members, payments_of, time_of_day
-from raclette.engine.effects import Effect
+from raclette.engine.effects import CancelTimer, Effect, SetTimer
 from raclette.engine.events import (
     AncestorReceived,
     BlockReceived,
@@ -126,6 +126,8 @@ class Node:
         # Events for the engine, and hashes of blocks in our store that it is to look at again; True for a message that
         # came straight from a peer, not by gossip.
         self._inbox: deque[tuple[Event | bytes, bool]] = deque()
+        # Timers from before the start, when no host takes effects; None after it.
+        self._early_timers: list[SetTimer | CancelTimer] | None = []
         self.muted = Muted(self.node_id, lambda: self.engine.validators())
         # Blocks of our store that have raised an error in the engine.
         self._unfit: set[bytes] = set()
@@ -460,14 +462,17 @@ class Node:
     def reset_validators(self, now: int, border: Border) -> tuple[HostEffect, ...]:
         """Store a border without a certificate; its term begins once its block is the last final one here.
 
-        Only for the node's operator: nothing proves it. Works before the start too.
+        Only for the node's operator: nothing proves it. Works before the start too, which then repeats its timers.
         Raises Refused: "no-terms", "reset-…".
         """
         self.out.begin(now)
         self._need_terms().reset(border)
         self._drain_inbox()
         self.sync.retry()
-        return self.out.take()
+        effects = self.out.take()
+        if self._early_timers is not None:
+            self._early_timers += (effect for effect in effects if isinstance(effect, SetTimer | CancelTimer))
+        return effects
 
     def _need_terms(self) -> TermHandler:
         if self.terms is None:
@@ -665,6 +670,9 @@ class Node:
             self.penalties.fault(peer, fault.reason, fault.detail)
 
     def _started(self) -> None:
+        for timer in self._early_timers or ():
+            self.out.emit(timer)
+        self._early_timers = None
         self._engine_driver.start()
         if self._start_engine():
             self._drain_inbox()
