@@ -24,7 +24,7 @@ UNDO = TACTICS["undo"]
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("name", ["abandoned-receipts", "abandoned-receipts-of-coins"])
+@pytest.mark.parametrize("name", ["abandoned-receipts", "abandoned-receipts-of-coins", "reward-in-undo-record"])
 def test_check_finds_each_changed_bit_that_the_hunt_has_found(name: str) -> None:
     assert run(load(REGRESSIONS / f"{name}.json")).breaches == ()
 

@@ -46,6 +46,7 @@ def _copy(store: MemoryStore) -> MemoryStore:
 
 def _problems(make: MakeSubject, store: MemoryStore) -> list[str]:
     try:
-        return list(make(store).chain.verify())
+        chain = make(store).chain
+        return list(chain.verify(chain.reward_of))
     except StoreDamaged as damage:
         return [damage.what]

@@ -51,6 +51,8 @@ from raclette.sim.harness.term_world import POLL_MS, TermReplica, TermWorld
 from raclette.sim.harness.world import NON_VALIDATOR, EngineWorld, Replica, Violation
 
 _STREAM = 191
+# TERM-20: a node whose border has failed does not propose the same record for this long.
+_BACK_OFF_MS = 60_000
 
 
 class TermRunner(StepRunner):
@@ -234,18 +236,19 @@ class TermRunner(StepRunner):
         """Check liveness: all honest nodes catch up, a change completes on the idle chain, and the chain goes on."""
         terms = self.changes.terms
         self._await("after everything healed", len(terms))
-        wanted = len(terms) + 1
+        wanted, earlier = len(terms) + 1, len(self.changes.proposed)
         self._propose(Change(0, self._schedule.last, tuple(replica.place for replica in self.world.replicas)))
-        self._await("after all honest validators approved a change", wanted)
+        is_repeated = len(self.changes.proposed) == earlier
+        self._await("after all honest validators approved a change", wanted, _BACK_OFF_MS if is_repeated else 0)
         self.world.submit(LAST)
         self._await("after a transaction in the last term", wanted)
 
-    def _await(self, since: str, terms: int) -> None:
+    def _await(self, since: str, terms: int, pause_ms: int = 0) -> None:
         world, began = self.world, self.world.elapsed_ms
         while lacking := self._lacking(terms):
             # The protocol may need its time in the old term and in the new one; sync polls each peer in turn.
             patience = max(self.adapter.patience_ms(cast(EngineWorld, scope)) for scope in self.changes.terms)
-            if (waited := world.elapsed_ms - began) >= 2 * (patience + POLL_MS * len(world.instances)):
+            if (waited := world.elapsed_ms - began) >= pause_ms + 2 * (patience + POLL_MS * len(world.instances)):
                 raise Violation("liveness", f"{waited:,} ms {since}: {lacking}")
             world.run_for(LOOK_MS)
 
