@@ -72,7 +72,8 @@ def test_dev_starts_without_modules_that_only_some_requests_need(tmp_path: Path)
     modules = set(done.stdout.splitlines()[-1].split())
     assert "raclette.rpc.http.server" in modules
     assert not {"cryptography", "gmpy2", "google.protobuf", "llvmlite", "pydantic", "raclette.protocols"} & modules
-    assert not {"rich.table", "rocksdict", "structlog", "websockets"} & modules
+    assert not {"rich.table", "rocksdict", "sqlite3", "structlog", "websockets"} & modules
+    assert not {"raclette.dev.fork.forwarding", "raclette.node.health.conditions"} & modules
 
 
 @pytest.mark.slow

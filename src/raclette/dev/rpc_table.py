@@ -11,7 +11,6 @@ from raclette.dev.backend import DevBackend
 from raclette.dev.block_building import Drafting
 from raclette.dev.controls import Controls
 from raclette.dev.editing import Editing
-from raclette.dev.fork.forwarding import Past
 from raclette.dev.info_methods import About
 from raclette.dev.method_prefixes import lend_names
 from raclette.dev.plan import LIMITS, Plan, keys_of, make_genesis
@@ -36,7 +35,12 @@ def methods_of(
 
     def fit() -> None:
         origin = backend.dev.origin
-        table.methods.update(own if origin is None else Past(origin).methods(own))
+        if origin is None:
+            table.methods.update(own)
+            return
+        from raclette.dev.fork.forwarding import Past
+
+        table.methods.update(Past(origin).methods(own))
 
     backend.on_begin = fit
     fit()

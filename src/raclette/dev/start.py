@@ -10,7 +10,6 @@ from typing import NamedTuple
 from raclette.chain.genesis import Genesis
 from raclette.deploy.foreign_state import unpack
 from raclette.dev.chain import DevChain
-from raclette.dev.fork.disk_cache import Memory, shared_file
 from raclette.dev.fork.fork_block import place_in
 from raclette.dev.fork.genesis import begin
 from raclette.dev.fork.node import OtherNode
@@ -161,6 +160,8 @@ async def _go_on(options: StartOptions, genesis: Genesis, file: Path | None, tel
         return None
     if options.block not in (None, place.number):
         raise ConfigError(f"the stored chain continues {place.said}, not {options.block}")
+    from raclette.dev.fork.disk_cache import Memory, shared_file
+
     file = file or shared_file(place.chain_id, place.number, place.hash)
     origin = Origin(place, Memory(file, tell), OtherNode(options.url, tell) if options.url else None, tell)
     if options.url is not None:

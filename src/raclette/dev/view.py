@@ -2,7 +2,7 @@
 
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from raclette.chain.header import Header
 from raclette.chain.ledger import BlockContext, Ledger, StateReader, Transaction
@@ -12,8 +12,10 @@ from raclette.chain.state_snapshots import FrozenState, PastState
 from raclette.dev.chain import DevChain
 from raclette.dev.ledger import DevLedger
 from raclette.node.block_reads import BlockReads
-from raclette.node.health.conditions import Facts
 from raclette.node.view import PeerInfo, SyncProgress
+
+if TYPE_CHECKING:
+    from raclette.node.health.conditions import Facts
 
 
 class DevView(BlockReads):
@@ -121,7 +123,9 @@ class DevView(BlockReads):
     def syncing(self) -> SyncProgress | None:
         return None
 
-    def facts(self) -> Facts:
+    def facts(self) -> "Facts":
+        from raclette.node.health.conditions import Facts
+
         return Facts(height=self.head.number, final=self.head.number)
 
     def evidence(self) -> Sequence[dict[str, Any]]:

@@ -10,9 +10,9 @@ from raclette.chain.ledger import BlockContext, Ledger, StateReader, Transaction
 from raclette.chain.mempool import Mempool
 from raclette.chain.receipt import Receipt
 from raclette.chain.rewards import Reward
-from raclette.node.health.conditions import Facts
 
-if TYPE_CHECKING:  # a development chain loads no protocol
+if TYPE_CHECKING:  # a development chain starts without these
+    from raclette.node.health.conditions import Facts
     from raclette.protocols.terms import Proposal, Terms
 
 
@@ -149,7 +149,7 @@ class NodeView(Protocol):
     def syncing(self) -> SyncProgress | None:
         """Return the sync progress; None when not behind."""
 
-    def facts(self) -> Facts:
+    def facts(self) -> "Facts":
         """Return the node's inputs to the health checks."""
 
     def evidence(self) -> Sequence[dict[str, Any]]:

@@ -7,7 +7,6 @@ from typing import Any
 
 from raclette.chain.genesis import GAS_LIMIT_MIN, Genesis
 from raclette.chain.header import ADDRESS_BYTES
-from raclette.dev.fork.disk_cache import Memory, shared_file
 from raclette.dev.fork.fork_block import KEY, Place
 from raclette.dev.fork.node import OtherNode
 from raclette.dev.fork.remote_state import Origin
@@ -50,6 +49,8 @@ async def begin(
     tell: Callable[[str], None] = lambda line: None,
 ) -> tuple[Genesis, Origin]:
     """Fork after `block` (a number or one of TAGS). `file` replaces the shared cache. Raises Elsewhere, ConfigError."""
+    from raclette.dev.fork.disk_cache import Memory, shared_file
+
     chain_id, found = await node.ask_all(
         [("eth_chainId", ()), ("eth_getBlockByNumber", (hex(block) if isinstance(block, int) else block, False))]
     )

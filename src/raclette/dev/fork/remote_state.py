@@ -10,10 +10,9 @@ from contextlib import contextmanager
 from dataclasses import dataclass, field
 from inspect import isawaitable
 from threading import local
-from typing import Any, Final, TypeVar, cast
+from typing import TYPE_CHECKING, Any, Final, TypeVar, cast
 
 from raclette.chain.storage_keys import code_key, is_slot, slot_key
-from raclette.dev.fork.disk_cache import Memory
 from raclette.dev.fork.fork_block import Place
 from raclette.dev.fork.node import Call, Declined, Elsewhere, OtherNode
 from raclette.ledgers.bank.account import encode_integer
@@ -23,6 +22,9 @@ from raclette.ledgers.evm.records import decode_account, encode_account
 from raclette.primitives.errors import RacletteError
 from raclette.primitives.hashing import HASH_BYTES, keccak256
 from raclette.primitives.keys import ADDRESS_BYTES
+
+if TYPE_CHECKING:  # only a fork needs SQLite
+    from raclette.dev.fork.disk_cache import Memory
 
 T = TypeVar("T")
 
@@ -68,7 +70,7 @@ class Origin:
     def __init__(
         self,
         place: Place,
-        memory: Memory,
+        memory: "Memory",
         node: OtherNode | None,
         tell: Callable[[str], None] = lambda line: None,
         *,

@@ -7,7 +7,6 @@ from contextlib import closing, suppress
 from dataclasses import replace
 from typing import Any, TypeAlias
 
-from raclette.node.health.conditions import LEVEL
 from raclette.primitives.units import MEBIBYTE
 from raclette.rpc.backend import Backend
 from raclette.rpc.config import RpcConfig, RpcLimits
@@ -165,6 +164,8 @@ class RpcApp:
 
     def _life(self, path: str) -> tuple[int, bytes]:
         """Return status and body of a liveness probe, or of the readiness probe at `/ready`. Raises BadRequest."""
+        from raclette.node.health.conditions import LEVEL
+
         if path in ("/", "/live"):
             return 200, b""
         if path != "/ready":

@@ -13,7 +13,6 @@ from raclette.chain.transaction import EthereumTransaction
 from raclette.ledgers import capabilities_of
 from raclette.ledgers.permissions import PERMISSIONS, permissions_of
 from raclette.live.addresses import is_local
-from raclette.node.health.conditions import LEVEL
 from raclette.primitives.defaults import DEFAULT_PROTOCOL
 from raclette.primitives.errors import DecodeError, Refused
 from raclette.rpc.block_votes import election_of
@@ -62,6 +61,8 @@ def status(context: Context) -> dict[str, Any]:
     `capabilities` lists what the ledger offers: `payments`, `names`, `messages`, `elections`, `entries`, `stamps`,
     `contracts`, and the format `accounts` (Ethereum's transactions) or `outputs`.
     """
+    from raclette.node.health.conditions import LEVEL
+
     view = context.view
     head, progress = view.head, view.syncing()
     host = _host_info(context)
