@@ -12,13 +12,14 @@ from raclette.node.host import HostEffect, NewFinal, Noted, Notice
 from raclette.primitives.errors import Refused
 from raclette.primitives.units import SECOND
 from raclette.sim.checkers.contract import Subject
+from raclette.sim.config import EPOCH_S
 from raclette.sim.faults import quiet_from
 from raclette.sim.host import Host
 from raclette.sim.kernel import Kind
 from raclette.sim.usage.accounts import member_key, payer_key
 from raclette.sim.usage.attempts import has_nonces, sign_attempt
 from raclette.sim.usage.election import script_of
-from raclette.sim.usage.plan import Attempt, Payment
+from raclette.sim.usage.plan import DEADLINE_S, Attempt, Payment
 from raclette.sim.world import World
 
 RETRY_NS = SECOND
@@ -48,7 +49,7 @@ class UsageClients:
         usage = subject.config.usage
         self._steps = list(script_of(usage.election, subject.genesis.chain_id).steps) if usage.election else []
         self._payers = {payer_key(payment.payer).address for payment in usage.payments}
-        self._step: tuple[bytes, ...] = ()
+        self._step: tuple[bytes, ...] | None = None
         for payment in usage.payments:
             self._plan(payment.at, partial(self._pay, payment))
         for number, attempt in enumerate(usage.attempts):
@@ -132,9 +133,9 @@ class UsageClients:
         """Record acknowledgements and stated drops, and begin the election's next step when the last one is final."""
         if not host.honest:
             return
-        if isinstance(notice, NewFinal) and self._steps and self._step:
-            if set(self._step) <= set(self._executed(notice.header)):
-                self._step = ()
+        if isinstance(notice, NewFinal) and self._steps and self._step is not None:
+            if self._is_over(self._step, notice.header):
+                self._step = None
                 self._plan(world.kernel.now, self._next_step)
         elif isinstance(notice, Noted) and notice.what == _ACKNOWLEDGED:
             order = self._orders[bytes.fromhex(notice.detail["raw"])]
@@ -147,6 +148,9 @@ class UsageClients:
                     # A payment stays valid until its nonce is used, so only its age releases the node (REP-5).
                     is_owed = order.transaction.sender in self._payers and notice.detail["reason"] != "too-old"
                     order.promiser = host if is_owed else None
+
+    def _is_over(self, step: tuple[bytes, ...], final: Header) -> bool:
+        return set(step) <= set(self._executed(final)) if step else final.timestamp >= EPOCH_S + DEADLINE_S
 
     def _executed(self, head: Header) -> Iterable[bytes]:
         branch = self._subject.archive.branch(head)

@@ -13,22 +13,24 @@ from raclette.primitives import rlp
 from raclette.primitives.hashing import keccak256
 from raclette.primitives.keys import AccountKey
 from raclette.primitives.randomness import Random
+from raclette.sim.config import EPOCH_S
 from raclette.sim.usage.accounts import member_key, organiser_key
-from raclette.sim.usage.plan import MEMBERS
+from raclette.sim.usage.plan import DEADLINE_S, MEMBERS, TIMED_ELECTION
 
 NAME = b"board"
 _QUESTION = ballots.Question("Chair?", ("Ann", "Bo"))
 _WEIGHTS = (1, 3)
 # Of each variant, the ballots in order as (voter, answer). A voter's last one counts.
-_BALLOTS = (((0, 0), (1, 1), (1, 0)), ((0, 1), (0, 0), (1, 1)))
+_BALLOTS = (((0, 0), (1, 1), (1, 0)), ((0, 1), (0, 0), (1, 1)), ((0, 0), (1, 1)))
 # Later than any run: the organiser closes the election.
 _CLOSES = 2_000_000_000
 _TRUSTEE_SECRET = "simulated trustee"
 
 
 class Script(NamedTuple):
-    """`steps` are sent in order, each after the one before is final. `counts` is the result.
+    """`steps` are sent in order, each after the one before is final. An empty one waits for the deadline.
 
+    `counts` is the result.
     `uninvited` are actions outside their senders' roles, for which the election does not replace the permission `send`.
     """
 
@@ -47,7 +49,9 @@ def script_of(variant: int, chain_id: int) -> Script:
         return sign_action(key, chain_id=chain_id, nonce=nonce, action=action)
 
     trustees = (("Trustee", trustee.address),)
-    announce = actions.Announce(NAME, ballots.VERSION, "Board", "", (_QUESTION,), _CLOSES, len(voters), 1, trustees)
+    is_timed = variant == TIMED_ELECTION
+    closes = EPOCH_S + DEADLINE_S if is_timed else _CLOSES
+    announce = actions.Announce(NAME, ballots.VERSION, "Board", "", (_QUESTION,), closes, len(voters), 1, trustees)
     invite = actions.Invite(NAME, tuple((key.address, weight) for key, weight in zip(voters, _WEIGHTS, strict=True)))
     message = ceremony.make_message(ceremony.Ceremony(1, (("",),)), 1, _TRUSTEE_SECRET, entropy)
     held = ceremony.Ceremony(1, ((message,),))
@@ -76,7 +80,7 @@ def script_of(variant: int, chain_id: int) -> Script:
         (sign(organiser, 0, announce), sign(organiser, 1, invite)),
         (sign(trustee, 0, actions.Contribute(NAME, 1, 1, 1, message, trustee.address)),),
         tuple(casts),
-        (sign(organiser, 2, actions.Close(NAME)),),
+        () if is_timed else (sign(organiser, 2, actions.Close(NAME)),),
         (sign(trustee, 1, decrypt),),
         (sign(trustee, 2, publish),),
     )

@@ -15,6 +15,8 @@ KINDS = ("send", "create", "create-by-call", "delegate", "grant", "revoke", "pai
 CONTRACT_KINDS = KINDS[1:4]
 # Different secret elections; each is computed once in a process.
 ELECTION_VARIANTS = 2
+# One more, which no organiser closes. Its ballots must be final before its deadline, in seconds of the run.
+TIMED_ELECTION, DEADLINE_S = 3, 10
 
 
 @dataclass(frozen=True, slots=True)
@@ -76,8 +78,8 @@ class Usage:
             raise ConfigError(f"usage.payments: the ledger {ledger} has no transfers between accounts")
         if self.election and ELECTIONS not in traits.capabilities:
             raise ConfigError(f"usage.election: the ledger {ledger} has no elections")
-        if not 0 <= self.election <= ELECTION_VARIANTS:
-            raise ConfigError(f"usage.election: {self.election}; accepted are 0 to {ELECTION_VARIANTS}")
+        if not 0 <= self.election <= TIMED_ELECTION:
+            raise ConfigError(f"usage.election: {self.election}; accepted are 0 to {TIMED_ELECTION}")
         for place, attempt in enumerate(self.attempts):
             if attempt.action not in KINDS:
                 raise ConfigError(f"usage.attempts.{place}.action: {attempt.action!r}; accepted are {', '.join(KINDS)}")

@@ -210,18 +210,14 @@ PROBES: Mapping[str, Callable[[int], None]] = {
 }
 
 
-def draw_probe(random: Random) -> Probe:
-    """Draw a probe with a size near the limits."""
-    name = random.choice(tuple(PROBES))
-    if name == "deep":
-        return Probe(name, random.choice((1, 30, 150, 250, 1_000, 8_000)))
-    if name == "roll":
-        return Probe(name, random.choice((1, 2, MONEY)))
-    if name == "dust":
-        return Probe(name, random.between(1, 250))
-    if name == "elections":
-        return Probe(name, random.choice((1, 2, 3, ELECTIONS_MAX)))
-    return Probe(name, random.below(1 << 16))
+def draw_probes(random: Random, turn: int) -> tuple[Probe, ...]:
+    """Draw the cheap probes, and the costly one of this turn, with sizes near the limits."""
+    deep = Probe("deep", random.choice((1, 30, 150, 250, 1_000, 8_000)))
+    cheap = (deep, *(Probe(name, random.below(1 << 16)) for name in ("odd", "odd", "alike")))
+    dust, roll = Probe("dust", random.between(1, 100)), Probe("roll", random.choice((1, 2, MONEY)))
+    few, all_allowed = Probe("elections", random.between(1, 3)), Probe("elections", ELECTIONS_MAX)
+    costly = (roll, dust, few, roll, dust, few, roll, dust, few, few, all_allowed)
+    return (*cheap, costly[turn % len(costly)])
 
 
 def run_probe(probe: Probe) -> str | None:

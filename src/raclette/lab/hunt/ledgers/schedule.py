@@ -5,10 +5,11 @@ from dataclasses import MISSING, dataclass, field, fields, replace
 from typing import Any, Self
 
 from raclette.lab.hunt import codec
-from raclette.lab.hunt.ledger_seeds import ledger_of_seed, ledgers_for
+from raclette.lab.hunt.ledger_seeds import ledger_of_seed
 from raclette.lab.hunt.ledgers.model import FULL, Block, Model, Sent, Setting, address
-from raclette.lab.hunt.ledgers.probes import PROBES, Probe, draw_probe
+from raclette.lab.hunt.ledgers.probes import PROBES, Probe, draw_probes
 from raclette.lab.hunt.ledgers.trials import TRIALS, Trial, draw_election, draw_trials
+from raclette.lab.hunt.shares import turn_of
 from raclette.lab.hunt.tactic import Schedule, format_pairs, with_one_key_removed, with_one_removed, with_one_replaced
 from raclette.ledgers import BUILT_IN, PerLedger, lab_of, traits_of
 from raclette.ledgers.traits import ELECTIONS
@@ -18,13 +19,14 @@ from raclette.primitives.randomness import Random
 from raclette.primitives.spelling import accepted_are
 
 MODELS: Mapping[str, type[Model]] = PerLedger(lambda name: lab_of(name, "model").MODEL)
-_STREAM, _STREAM_PROBE, _STREAM_COMBINED = 113, 134, 136
+_STREAM, _STREAM_PROBE, _STREAM_CASES = 113, 134, 136
 BLOCKS_MAX = 4
 ORDERS_MAX = 9
 REWARDS = (0, 0, 1, 2, 10**18, 2**128)
 # Orders drawn for a block that is full already.
 _TOO_LATE = 2
-_COMBINED_CASES = 6
+# Cases of each ledger in one run.
+_CASES = 2
 
 
 @dataclass(frozen=True)
@@ -144,7 +146,7 @@ def _draw_orders(model: Model, random: Random) -> Iterator[Any]:
 
 @dataclass(frozen=True)
 class LedgerSchedule(Schedule):
-    """One case for each ledger, probes, and trials. `protocol` only names the hunt."""
+    """Cases for each ledger, probes, and trials. `protocol` only names the hunt."""
 
     protocol: str
     seed: int
@@ -201,15 +203,13 @@ class LedgerSchedule(Schedule):
 def draw_schedule(protocol: str, seed: int) -> LedgerSchedule:
     """Draw the cases of this seed; they differ by protocol, so that hunts do not repeat each other."""
     own = seed + (int.from_bytes(keccak256(protocol.encode())[:4]) << 32)
-    probe = draw_probe(Random(own, _STREAM_PROBE))
-    # The order is part of a seed's run: alphabetical, with the slow ledgers that run contracts last.
-    ledgers = sorted(ledgers_for(seed, MODELS), key=lambda name: (traits_of(name).contracts, name))
-    cases = [draw_case(ledger, own) for ledger in ledgers]
+    turn, random = turn_of("ledger", seed), Random(own, _STREAM_CASES)
     if only := ledger_of_seed(seed):
-        trials = (draw_election(own),) if ELECTIONS in traits_of(only).capabilities else ()
-        return LedgerSchedule(protocol, seed, tuple(cases), (probe,), trials)
-    # A ledger that combines others has no weight in runs of nodes, so its own rules get several cases here.
-    combining = [name for name in BUILT_IN if traits_of(name).also]
-    random = Random(own, _STREAM_COMBINED)
-    cases += [draw_case(name, random.below(1 << 32)) for name in combining for _ in range(_COMBINED_CASES)]
-    return LedgerSchedule(protocol, seed, tuple(cases), (probe,), draw_trials(own))
+        ledgers = [only]
+        trials: tuple[Trial, ...] = (draw_election(own),) if ELECTIONS in traits_of(only).capabilities else ()
+    else:
+        # The order is part of a seed's run: alphabetical, with the slow ledgers that run contracts last.
+        ledgers = sorted(BUILT_IN, key=lambda name: (traits_of(name).contracts, name))
+        trials = draw_trials(own, turn)
+    cases = tuple(draw_case(name, random.below(1 << 32)) for name in ledgers for _ in range(_CASES))
+    return LedgerSchedule(protocol, seed, cases, draw_probes(Random(own, _STREAM_PROBE), turn), trials)

@@ -1,9 +1,10 @@
-"""Trials of mempool, batching, permissions and elections: random steps, which a seed determines."""
+"""Trials of blocks, mempool, batching, permissions and elections: random steps, which a seed determines."""
 
 from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass, replace
 
 from raclette.lab.hunt.ledgers.batching_trial import BatchingTrial
+from raclette.lab.hunt.ledgers.block_trial import BlockTrial
 from raclette.lab.hunt.ledgers.election_trial import ElectionTrial
 from raclette.lab.hunt.ledgers.permission_trial import PermissionTrial
 from raclette.lab.hunt.ledgers.pool_trial import PoolTrial
@@ -13,8 +14,9 @@ from raclette.lab.hunt.outcome import Breach
 from raclette.primitives.randomness import Random
 
 _STREAM, _STREAM_ELECTION = 135, 767
-_Running = PoolTrial | PromiseTrial | BatchingTrial | PermissionTrial | ElectionTrial
+_Running = BlockTrial | PoolTrial | PromiseTrial | BatchingTrial | PermissionTrial | ElectionTrial
 TRIALS: Mapping[str, Callable[[Random, Claim], _Running]] = {
+    "blocks": BlockTrial,
     "pool": PoolTrial,
     "promises": PromiseTrial,
     "batching": BatchingTrial,
@@ -22,7 +24,9 @@ TRIALS: Mapping[str, Callable[[Random, Claim], _Running]] = {
     "election": ElectionTrial,
 }
 # The trials of one seed, each with its steps.
-_PLAN = (*[("pool", 80)] * 10, *[("promises", 12)] * 3, *[("batching", 300)] * 4, ("permissions", 6))
+_PLAN = (("blocks", 1), *[("pool", 80)] * 4, *[("promises", 12)] * 2, *[("batching", 300)] * 2, ("permissions", 3))
+# An election costs more than all other trials together, so only one turn in so many has it.
+_ELECTION_ONE_IN = 3
 
 
 @dataclass(frozen=True)
@@ -51,10 +55,11 @@ def _claim(holds: bool, checker: str, detail: str) -> None:
         raise _Broken(checker, detail)
 
 
-def draw_trials(seed: int) -> tuple[Trial, ...]:
-    """Draw the trials of a seed."""
+def draw_trials(seed: int, turn: int = 0) -> tuple[Trial, ...]:
+    """Draw the trials of a seed, which is the tactic's run number `turn`."""
     random = Random(seed, _STREAM)
-    return (*(Trial(name, random.below(1 << 32), steps) for name, steps in _PLAN), draw_election(seed))
+    trials = tuple(Trial(name, random.below(1 << 32), steps) for name, steps in _PLAN)
+    return trials if turn % _ELECTION_ONE_IN else (*trials, draw_election(seed))
 
 
 def draw_election(seed: int) -> Trial:

@@ -3,6 +3,7 @@
 from collections import Counter
 
 from raclette.lab.hunt.nodes.engine_errors import FailingEngines
+from raclette.lab.hunt.nodes.penalties import PenaltyWatch
 from raclette.lab.hunt.nodes.schedule import NodeSchedule
 from raclette.lab.hunt.outcome import Breach, Outcome
 from raclette.lab.hunt.tactic import Sink
@@ -43,8 +44,8 @@ class ForkCounter:
 def play(schedule: NodeSchedule, tactic: str, sink: Sink | None = None) -> Outcome:
     """Run the schedule in the simulator."""
     simulation = FailingEngines(schedule.config, schedule.errors, sink)
-    seen = ForkCounter()
-    simulation.world.observers.append(seen)
+    seen, penalties = ForkCounter(), PenaltyWatch(schedule.config)
+    simulation.world.observers += seen, penalties
     report = _run(simulation)
     seen.counts.update(simulation.upkeep.counts)
     seen.counts["pruned-blocks"] = sum(node.chain.first for _, node in running_nodes(simulation.world))
@@ -55,7 +56,9 @@ def play(schedule: NodeSchedule, tactic: str, sink: Sink | None = None) -> Outco
         Breach(found["checker"], found["detail"], found["time_ms"] * MILLISECOND, found["node"])
         for found in report.violations
     )
-    return Outcome(schedule.seed, tactic, breaches, _happened(schedule, report, seen), report.digest)
+    return Outcome(
+        schedule.seed, tactic, breaches + penalties.breaches, _happened(schedule, report, seen), report.digest
+    )
 
 
 def _run(simulation: Simulation) -> SimReport:

@@ -97,7 +97,7 @@ def _can_do_without(config: SimConfig, absent: Collection[int]) -> bool:
     return not too_many(config.protocol, faulty, nodes - config.observers, power or (1,) * nodes, config.parameters)
 
 
-def _bridged(config: SimConfig, random: Random) -> SimConfig | None:
+def bridged(config: SimConfig, random: Random) -> SimConfig | None:
     """Link the nodes only through one, which loses frames for a while. None if no node can relay."""
     protocol, bridges = find_protocol(config.protocol), []
     if has_terms(protocol):
@@ -120,8 +120,8 @@ def _add_core(config: SimConfig, random: Random) -> SimConfig:
     if any(change.reset for change in config.changes):
         # Operators must reach every node that is not lost, to find the highest final block.
         return replace(config, core=tuple(config.honest))
-    if random.chance(1, 3) and (bridged := _bridged(config, random)) is not None:
-        return replace(bridged, core=tuple(range(config.nodes)))
+    if random.chance(1, 3) and (star := bridged(config, random)) is not None:
+        return replace(star, core=tuple(range(config.nodes)))
     absent: list[int] = []
     faults: list[Fault] = []
     for node in random.sample(config.honest, len(config.honest)):

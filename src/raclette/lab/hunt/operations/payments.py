@@ -1,13 +1,14 @@
 """Schedules of the tactic `payments`: an accepted payment is executed without being sent again.
 
-One node makes all blocks, and clients pay at followers up to two hops away. So each payment needs gossip, and no
-workload, retry or change of leader hides a lost one. The checker is `liveness`.
+One node makes all blocks, and clients pay up to two hops away. So each payment and block needs gossip, and no
+workload, retry or change of leader hides a lost one. The checkers are `liveness` and `honest-blamed`.
 """
 
 from dataclasses import replace
 
 from raclette.lab.hunt.nodes.schedule import NodeSchedule
 from raclette.lab.hunt.operations.load import draw_burst
+from raclette.lab.hunt.shares import turn_of
 from raclette.primitives.randomness import Random
 from raclette.primitives.units import MINUTE, SECOND
 from raclette.protocols import find_protocol
@@ -25,6 +26,7 @@ _NODES, _DEGREE, _PROPOSER = 4, 2, 0
 _PROMPTLY = 5 * SECOND
 _EVENTUALLY = 10 * MINUTE
 _FAULT_AT, _PAID_AT = SECOND // 2, SECOND
+_AT_PROPOSER_ONE_IN = 3
 # Each with about what one payment takes of it.
 _POOL_LIMITS = (("count_max", 1), ("count_max", 1), ("bytes_max", 150), ("sender_count_max", 1))
 
@@ -52,6 +54,8 @@ def draw_payments(protocol: str, seed: int) -> NodeSchedule:
     usage = Usage(payments=tuple(replace(one, node=entries[one.node]) for one in bursts))
     faults = _draw_outage(random, far, relays) if random.chance(1, 2) else ()
     config = replace(config, usage=usage, faults=faults, settle=_EVENTUALLY)
+    if turn_of("payments", seed) % _AT_PROPOSER_ONE_IN == 1:
+        return NodeSchedule(_at_proposer(config, random))
     if random.chance(2, 5):
         return NodeSchedule(config if find_protocol(protocol).seals else replace(config, settle=_PROMPTLY))
     if random.chance(1, 3):
@@ -61,6 +65,16 @@ def draw_payments(protocol: str, seed: int) -> NodeSchedule:
     small = random.choice(([_PROPOSER], [_PROPOSER], [_PROPOSER, far], [far], list(range(_NODES))))
     settings = tuple(Setting(f"mempool.{name}", random.between(2, 4) * unit, node) for node in small)
     return NodeSchedule(replace(config, settings=settings))
+
+
+def _at_proposer(config: SimConfig, random: Random) -> SimConfig:
+    """Pay at the proposer. One follower misses the blocks, or all lack room for their transactions and must ask."""
+    payments = tuple(replace(one, node=_PROPOSER) for one in config.usage.payments)
+    config, follower = replace(config, usage=Usage(payments=payments), faults=()), random.between(1, _NODES - 1)
+    if random.chance(1, 2):
+        return replace(config, faults=(LoseFrames(_FAULT_AT, follower, 3 * SECOND),))
+    small = tuple(Setting("mempool.count_max", 1, node) for node in range(1, _NODES))
+    return replace(config, network="wan", settings=(*small, Setting("limits.transactions_max", 2)))
 
 
 def _draw_outage(random: Random, far: int, relays: list[int]) -> tuple[Fault, ...]:

@@ -1,23 +1,27 @@
-"""Schedules of the tactic `routines`: a restore of a validator, or a wrong clock during a change of validators.
+"""Schedules of the tactic `routines`: one event in the life of a small network, without other faults to hide it.
 
-Both matter most when a quorum needs every remaining validator, so the runs have few and no Byzantine ones.
+Most matter when a quorum needs every remaining validator, so the runs have few and no Byzantine ones.
 """
 
 from dataclasses import replace
 
 from raclette.lab.hunt.nodes.draw import fitted_to_slots
 from raclette.lab.hunt.nodes.schedule import NodeSchedule
+from raclette.lab.hunt.operations.liveness import bridged
+from raclette.lab.hunt.shares import turn_of
 from raclette.primitives.randomness import Random
-from raclette.primitives.units import HOUR, MINUTE, SECOND
+from raclette.primitives.units import HOUR, MICROSECOND, MINUTE, SECOND
 from raclette.sim.config import SimConfig, Workload
 from raclette.sim.faults import Crash, Fault, Restore, SkewClock, quiet_from
 from raclette.sim.harness.adapter import find_adapter
+from raclette.sim.usage.plan import DEADLINE_S, TIMED_ELECTION, Usage
 from raclette.sim.validator_changes import AWAITED_IDLE_MS, ValidatorChange
 
 _STREAM = 765
 # Steps of a clock. Most date an approval so far ahead that the run does not reach that time.
 _SKEWS = (30 * SECOND, 10 * MINUTE, HOUR, 2 * HOUR, 12 * HOUR, 24 * HOUR, -2 * MINUTE, -2 * HOUR)
 _PAYMENTS = 10
+_POWER_CUTS, _SLOW_SYNC_US = 4, 10_000
 
 
 def draw_routines(protocol: str, seed: int) -> NodeSchedule:
@@ -26,10 +30,15 @@ def draw_routines(protocol: str, seed: int) -> NodeSchedule:
     nodes, network = random.choice((3, 3, 4)), random.choice(("lan", "wan", "internet-2019"))
     parameters = find_adapter(protocol).draw_node_parameters(random, plain=True)
     config = SimConfig(protocol, nodes=nodes, seed=seed, network=network, parameters=parameters, accounts=5)
-    config = random.choice((_with_restore, _with_clock_step))(config, random)
+    config = _ROUTINES[turn_of("routines", seed) % len(_ROUTINES)](config, random)
+    return NodeSchedule(fitted_to_slots(replace(config, settle=2 * MINUTE)))
+
+
+def _with_payments(config: SimConfig, random: Random) -> SimConfig:
+    """Let clients pay until a few seconds after the last fault."""
     end = quiet_from(config.faults) + 4 * SECOND
     load = Workload(count=_PAYMENTS, start=random.below(SECOND), interval=end // (_PAYMENTS - 1))
-    return NodeSchedule(fitted_to_slots(replace(config, workload=load, duration=end, settle=2 * MINUTE)))
+    return replace(config, workload=load, duration=end)
 
 
 def _span(random: Random) -> int:
@@ -52,7 +61,7 @@ def _with_restore(config: SimConfig, random: Random) -> SimConfig:
     # The last term makes no block unless the restored validator votes again.
     others = tuple(node for node in range(config.nodes) if node not in (lost, witness))
     proof = ValidatorChange(renewal.at, remove=others, parameters={"idle_interval_ms": AWAITED_IDLE_MS})
-    return replace(config, faults=tuple(faults), changes=(renewal, proof))
+    return _with_payments(replace(config, faults=tuple(faults), changes=(renewal, proof)), random)
 
 
 def _with_clock_step(config: SimConfig, random: Random) -> SimConfig:
@@ -65,4 +74,34 @@ def _with_clock_step(config: SimConfig, random: Random) -> SimConfig:
     faults: list[Fault] = [SkewClock(at - random.below(SECOND), wrong, _span(random), random.choice(_SKEWS))]
     if random.chance(7, 8):
         faults.append(Crash(random.below(at), leaving))
-    return replace(config, faults=tuple(faults), changes=(ValidatorChange(at, add=added, remove=(leaving,)),))
+    change = ValidatorChange(at, add=added, remove=(leaving,))
+    return _with_payments(replace(config, faults=tuple(faults), changes=(change,)), random)
+
+
+def _with_power_cuts(config: SimConfig, random: Random) -> SimConfig:
+    """Cut the power of some validators or all, again and again, while their slow disks record a payment's votes."""
+    load = Workload(count=_POWER_CUTS + 1, start=SECOND // 2, interval=SECOND)
+    faults: list[Fault] = []
+    for paid in load.times(config.seed)[:_POWER_CUTS]:
+        at = paid + random.below(5 * _SLOW_SYNC_US * MICROSECOND)
+        struck = random.sample(range(config.nodes), random.between(1, config.nodes))
+        faults += (Crash(at, node, "lose", SECOND // 10) for node in struck)
+    config = replace(config, network="lan", fsync_us=_SLOW_SYNC_US)
+    return replace(config, faults=tuple(faults), workload=load, duration=load.end(config.seed))
+
+
+def _with_bridge(config: SimConfig, random: Random) -> SimConfig:
+    """Link the validators only through one, which must relay their votes."""
+    config = replace(config, workload=Workload(count=3, interval=SECOND), duration=3 * SECOND)
+    return replace(bridged(config, random) or config, core=tuple(range(config.nodes)))
+
+
+def _with_deadline(config: SimConfig, random: Random) -> SimConfig:
+    """Hold an election that must close on an idle chain. All validators may restart shortly before that."""
+    at = (DEADLINE_S - 2) * SECOND
+    restarts = tuple(Crash(at, node, "lose", _span(random) // 2) for node in range(config.nodes))
+    config = replace(config, ledger="poll", network="lan", workload=Workload(count=0), duration=DEADLINE_S * SECOND)
+    return replace(config, usage=Usage(election=TIMED_ELECTION), faults=restarts if random.chance(1, 3) else ())
+
+
+_ROUTINES = (_with_restore, _with_clock_step, _with_power_cuts, _with_bridge, _with_deadline)

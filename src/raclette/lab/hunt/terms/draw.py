@@ -28,7 +28,7 @@ from raclette.protocols.terms.record import LIFETIME_S
 from raclette.sim.harness.adapter import Adapter, find_adapter
 
 _STREAM, _SEALS_STREAM = 190, 193
-NODES = (2, 5, 5, 6, 8, 8, 9)
+NODES = (2, 3, 4, 4, 4, 5, 5, 5, 5, 6, 8, 9)
 VALIDATORS = (1, 2, 3, 4, 4, 4, 4, 5, 7)
 CHANGES_MAX = 4
 FEATURES = (

@@ -1,0 +1,31 @@
+"""Invariant `honest-blamed` on whole nodes: slow and broken links alone cost no peer a penalty point.
+
+A short run seldom collects the points for a ban, which a deployed node would.
+"""
+
+from raclette.lab.hunt.outcome import Breach
+from raclette.node.host import Noted, Notice
+from raclette.node.peers.scores import price_of
+from raclette.protocols import PROTOCOLS
+from raclette.sim.config import SimConfig
+from raclette.sim.faults import CutLink, LoseFrames, SlowLink
+from raclette.sim.host import Host
+from raclette.sim.world import World
+
+
+class PenaltyWatch:
+    """An observer that records the first penalty of a run in which no node has a reason for suspicion."""
+
+    def __init__(self, config: SimConfig) -> None:
+        self.breaches: tuple[Breach, ...] = ()
+        only_links = all(isinstance(fault, CutLink | LoseFrames | SlowLink) for fault in config.faults)
+        has_suspects = config.liars or config.changes or config.workload.mischief or config.usage.attempts
+        self._applies = config.protocol in PROTOCOLS and only_links and not has_suspects
+
+    def observe(self, world: World, host: Host, notice: Notice) -> None:
+        """Record a node's note of a fault that costs points."""
+        if self._applies and not self.breaches and isinstance(notice, Noted) and notice.what == "fault":
+            reason = notice.detail["reason"]
+            if price_of(reason):
+                detail = f"an honest peer gets penalty points for {reason}"
+                self.breaches = (Breach("honest-blamed", detail, world.kernel.now, host.index),)
