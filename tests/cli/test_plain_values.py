@@ -3,12 +3,14 @@
 from typing import Any
 
 import pytest
+import typer
 from references.commands import commands
 from typer.core import TyperCommand
 
 from raclette.cli.app import load
-from raclette.cli.plain_values import parse_plain
+from raclette.cli.plain_values import COMPARED, parse_plain
 
+pytestmark = pytest.mark.skipif(not typer.__version__.startswith(COMPARED), reason="this Typer converts all values")
 TEXTS = ("0", "1", "007", "0.5", "2.0", "-1", "65536", "9" * 18, "1e3", "\u0663", " a b ", "")
 
 

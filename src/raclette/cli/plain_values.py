@@ -7,6 +7,11 @@ value, such as a path or a choice, and reports all wrong values.
 import re
 from typing import Any, get_type_hints
 
+import typer
+
+# The releases with which the tests compare this module. Typer's parameters change between releases, so any other
+# parses everything itself.
+COMPARED = "0.29."
 _KINDS = {hint: kind for kind in (bool, int, float, str) for hint in (kind, kind | None)}
 _NUMBERS = {int: r"[0-9]{1,18}", float: r"[0-9]{1,15}(\.[0-9]{1,15})?"}
 
@@ -17,6 +22,8 @@ class _NotPlain(Exception):
 
 def parse_plain(context: Any, words: list[str]) -> bool:
     """Fill the parameters of a command's context from `words`; return False if Typer must parse them instead."""
+    if not typer.__version__.startswith(COMPARED):
+        return False
     command = context.command
     if any(one.callback or getattr(one, "prompt", None) for one in command.params):
         return False
@@ -42,8 +49,7 @@ def _convert(parameter: Any, kind: type | None, value: Any) -> Any:
     if kind in (bool, str) and type(value) is kind:
         return value
     if kind in _NUMBERS and re.fullmatch(_NUMBERS[kind], str(value)):
-        limits = parameter if hasattr(parameter, "min") else parameter.type  # Typer 0.26 has them in the type
-        number, low, high = kind(value), getattr(limits, "min", None), getattr(limits, "max", None)
+        number, low, high = kind(value), parameter.min, parameter.max
         if (low is None or low <= number) and (high is None or number <= high):
             return number
     raise _NotPlain
