@@ -3,14 +3,18 @@
 from pathlib import Path
 
 import pytest
-from findings import Finding, catches, drawn
+from findings import Finding, catches, caught_by, drawn, search
 
+from raclette.chain.execution import Executor
 from raclette.lab.hunt import read_replay, run_schedule
 from raclette.lab.hunt.finding import Replay
 from raclette.lab.hunt.ledger_seeds import first_seed_of
 from raclette.lab.hunt.ledgers import LedgerSchedule, draw_schedule
-from raclette.lab.hunt.ledgers.trials import draw_election
+from raclette.lab.hunt.ledgers.trials import Trial, draw_election, run_trial
 from raclette.lab.hunt.tactics import TACTICS
+from raclette.lab.mutants.planting import Swap, do_nothing, swapped
+from raclette.node.consensus import idle
+from raclette.node.consensus.consensus_relay import ConsensusRelay
 
 
 @pytest.mark.slow
@@ -37,3 +41,36 @@ def test_ledger_seeds_hold_an_election_where_they_can(ledger: str, count: int) -
 def test_pool_full_of_gaps_requests_the_missing_nonces() -> None:
     replay = read_replay(Path(__file__).with_name("pool_full_of_gaps.json"), "nakamoto")
     assert run_schedule(replay.tactic, replay.schedule).breaches == ()
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("mutant", "tactic"), [("Q7", "ledger"), ("C5", "ledger"), ("R91", "payments"), ("R92", "routines")]
+)
+def test_first_runs_of_a_tactic_find_the_bug(mutant: str, tactic: str) -> None:
+    search(catches(mutant), drawn("pbft", range(20), [tactic]))
+
+
+@pytest.mark.slow
+def test_true_chains_pass_the_block_trial_on_every_ledger_and_size() -> None:
+    assert not any(run_trial(Trial("blocks", seed, 1)) for seed in range(150))
+
+
+def owe_one_answer(relay, peer, answers, owe=ConsensusRelay._owe):
+    owe(relay, peer, min(answers, 1))
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("bug", "tactic", "checker"),
+    [
+        (Swap(ConsensusRelay, "_owe", owe_one_answer), "routines", "honest-blamed"),
+        (Swap(idle, "deadline_after", do_nothing), "routines", "liveness"),
+        (Swap(Executor, "check_form", do_nothing), "ledger", "validity"),
+    ],
+)
+def test_hunt_finds_an_unjust_penalty_a_missed_deadline_and_a_forged_block(bug, tactic, checker) -> None:
+    def check(replay: Replay) -> None:
+        assert checker in caught_by(replay, swapped(bug))
+
+    search(check, drawn("pbft", range(30), [tactic]))

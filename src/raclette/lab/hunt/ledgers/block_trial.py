@@ -51,8 +51,9 @@ def _forgeries(block: Block) -> Iterator[tuple[str, Block]]:
         false = true + 1 if name in _NUMBERS else true[:-1] + bytes([true[-1] ^ 1])
         yield f"a false {name}", Block(replace(header, **{name: false}), body)
     yield "a missing transaction", Block(header, body[:-1])
-    yield "a repeated transaction", Block(header, (*body[:-1], body[0]))
-    yield "reordered transactions", Block(header, body[::-1])
+    if len(body) > 1:
+        yield "a repeated transaction", Block(header, (*body[:-1], body[0]))
+        yield "reordered transactions", Block(header, body[::-1])
 
 
 def _accepts(chain: Chain, block: Block) -> bool:

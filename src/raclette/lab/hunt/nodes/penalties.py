@@ -5,7 +5,6 @@ A short run seldom collects the points for a ban, which a deployed node would.
 
 from raclette.lab.hunt.outcome import Breach
 from raclette.node.host import Noted, Notice
-from raclette.node.peers.scores import price_of
 from raclette.protocols import PROTOCOLS
 from raclette.sim.config import SimConfig
 from raclette.sim.faults import CutLink, LoseFrames, SlowLink
@@ -23,9 +22,7 @@ class PenaltyWatch:
         self._applies = config.protocol in PROTOCOLS and only_links and not has_suspects
 
     def observe(self, world: World, host: Host, notice: Notice) -> None:
-        """Record a node's note of a fault that costs points."""
+        """Record a node's note of a fault; it notes only those that cost points."""
         if self._applies and not self.breaches and isinstance(notice, Noted) and notice.what == "fault":
-            reason = notice.detail["reason"]
-            if price_of(reason):
-                detail = f"an honest peer gets penalty points for {reason}"
-                self.breaches = (Breach("honest-blamed", detail, world.kernel.now, host.index),)
+            detail = f"an honest peer gets penalty points for {notice.detail['reason']}"
+            self.breaches = (Breach("honest-blamed", detail, world.kernel.now, host.index),)

@@ -26,7 +26,7 @@ _NODES, _DEGREE, _PROPOSER = 4, 2, 0
 _PROMPTLY = 5 * SECOND
 _EVENTUALLY = 10 * MINUTE
 _FAULT_AT, _PAID_AT = SECOND // 2, SECOND
-_AT_PROPOSER_ONE_IN = 3
+_AT_PROPOSER_ONE_IN = 5
 # Each with about what one payment takes of it.
 _POOL_LIMITS = (("count_max", 1), ("count_max", 1), ("bytes_max", 150), ("sender_count_max", 1))
 
@@ -68,13 +68,10 @@ def draw_payments(protocol: str, seed: int) -> NodeSchedule:
 
 
 def _at_proposer(config: SimConfig, random: Random) -> SimConfig:
-    """Pay at the proposer. One follower misses the blocks, or all lack room for their transactions and must ask."""
+    """Pay at the proposer while a follower loses all frames. No later block tells it what it has missed."""
     payments = tuple(replace(one, node=_PROPOSER) for one in config.usage.payments)
-    config, follower = replace(config, usage=Usage(payments=payments), faults=()), random.between(1, _NODES - 1)
-    if random.chance(1, 2):
-        return replace(config, faults=(LoseFrames(_FAULT_AT, follower, 3 * SECOND),))
-    small = tuple(Setting("mempool.count_max", 1, node) for node in range(1, _NODES))
-    return replace(config, network="wan", settings=(*small, Setting("limits.transactions_max", 2)))
+    deaf = LoseFrames(_FAULT_AT, random.between(1, _NODES - 1), 3 * SECOND)
+    return replace(config, usage=Usage(payments=payments), faults=(deaf,))
 
 
 def _draw_outage(random: Random, far: int, relays: list[int]) -> tuple[Fault, ...]:

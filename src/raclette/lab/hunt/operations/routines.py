@@ -10,11 +10,12 @@ from raclette.lab.hunt.nodes.schedule import NodeSchedule
 from raclette.lab.hunt.operations.liveness import bridged
 from raclette.lab.hunt.shares import turn_of
 from raclette.primitives.randomness import Random
-from raclette.primitives.units import HOUR, MICROSECOND, MINUTE, SECOND
+from raclette.primitives.units import HOUR, MICROSECOND, MILLISECOND, MINUTE, SECOND
 from raclette.sim.config import SimConfig, Workload
 from raclette.sim.faults import Crash, Fault, Restore, SkewClock, quiet_from
 from raclette.sim.harness.adapter import find_adapter
-from raclette.sim.usage.plan import DEADLINE_S, TIMED_ELECTION, Usage
+from raclette.sim.settings import Setting
+from raclette.sim.usage.plan import DEADLINE_S, TIMED_ELECTION, Payment, Usage
 from raclette.sim.validator_changes import AWAITED_IDLE_MS, ValidatorChange
 
 _STREAM = 765
@@ -104,4 +105,20 @@ def _with_deadline(config: SimConfig, random: Random) -> SimConfig:
     return replace(config, usage=Usage(election=TIMED_ELECTION), faults=restarts if random.chance(1, 3) else ())
 
 
-_ROUTINES = (_with_restore, _with_clock_step, _with_power_cuts, _with_bridge, _with_deadline)
+def _with_missing_transactions(config: SimConfig, random: Random) -> SimConfig:
+    """Pay at one validator faster than blocks become final. The others lack room, and must request its transactions."""
+    apart = random.between(10, 40) * MILLISECOND
+    stream = tuple(Payment(SECOND + nonce * apart, 0, 0, nonce) for nonce in range(_PAYMENTS))
+    small = tuple(Setting("mempool.count_max", 1, node) for node in range(1, config.nodes))
+    config = replace(config, network="internet-2019", workload=Workload(count=0), duration=2 * SECOND)
+    return replace(config, usage=Usage(payments=stream), settings=small)
+
+
+_ROUTINES = (
+    _with_restore,
+    _with_clock_step,
+    _with_power_cuts,
+    _with_bridge,
+    _with_deadline,
+    _with_missing_transactions,
+)
