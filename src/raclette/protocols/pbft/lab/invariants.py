@@ -166,7 +166,9 @@ class MarksDue(Checker):
         final, frame = core.final, core.frame
         is_plain = before == (core.view, core.active) and (final.mix_hash, final.nonce) == UNMARKED
         is_wanted = self._was_wanted.get(replica.place) and frame.wanted(final)
-        if is_plain and is_wanted and frame.mark(final, now) != UNMARKED:
+        # A primary that has proposed one marked block puts off nothing, even if another record is due as well.
+        has_proposed = core.is_primary and core.tip is not None and (core.tip.mix_hash, core.tip.nonce) != UNMARKED
+        if is_plain and is_wanted and not has_proposed and frame.mark(final, now) != UNMARKED:
             detail = f"{replica.name} lets block {final.number} put off the marked block that is due"
             raise Violation("liveness", detail, replica.number)
 
