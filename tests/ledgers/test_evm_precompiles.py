@@ -2,6 +2,8 @@
 
 import hashlib
 import struct
+import subprocess
+import sys
 from random import Random
 
 import pytest
@@ -87,6 +89,18 @@ def test_modexp_matches_known_results():
     assert ask(5, words(1, 1, 1) + b"\3\2\0")[1] == b"\0"
     assert ask(5, b"") == (500, b"")
     assert ask(5, words(1025, 1, 1))[1] is None
+
+
+def test_modexp_works_without_free_file_descriptors_and_loads_gmp_later():
+    program = """
+import resource, sys
+from raclette.ledgers.evm.precompiles.modexp import power
+soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
+for limit in (0, soft):
+    resource.setrlimit(resource.RLIMIT_NOFILE, (limit, hard))
+    print(power((1).to_bytes(32) * 3 + bytes([3, 5, 7])).hex(), "gmpy2" in sys.modules)
+"""
+    assert subprocess.check_output([sys.executable, "-c", program], text=True) == "05 False\n05 True\n"
 
 
 def test_modexp_is_priced_before_its_operands_are_read():

@@ -31,7 +31,11 @@ def power(data: bytes) -> bytes:
     base = _number(data, 96, base_size)
     exponent = _number(data, 96 + base_size, exponent_size)
     modulus = _number(data, 96 + base_size + exponent_size, modulus_size)
-    return int(_powmod()(base, exponent, modulus)).to_bytes(modulus_size) if modulus else bytes(modulus_size)
+    try:
+        powmod = _powmod()
+    except OSError:  # a lack of file descriptors must not stop the node; the next call repeats the import
+        powmod = pow
+    return int(powmod(base, exponent, modulus)).to_bytes(modulus_size) if modulus else bytes(modulus_size)
 
 
 def power_osaka(data: bytes) -> bytes | None:
