@@ -45,7 +45,8 @@ def test_pool_full_of_gaps_requests_the_missing_nonces() -> None:
 
 @pytest.mark.slow
 @pytest.mark.parametrize(
-    ("mutant", "tactic"), [("Q7", "ledger"), ("C5", "ledger"), ("R91", "payments"), ("R92", "routines")]
+    ("mutant", "tactic"),
+    [("Q7", "ledger"), ("C5", "ledger"), ("Q4", "payments"), ("R91", "payments"), ("R92", "routines")],
 )
 def test_first_runs_of_a_tactic_find_the_bug(mutant: str, tactic: str) -> None:
     search(catches(mutant), drawn("pbft", range(20), [tactic]))

@@ -34,7 +34,7 @@ SHARES: Mapping[str, Share] = {
     "borders": Share(1_300, built_in=2, custom=1),
     "undo": Share(1_400, built_in=4, ledger=15),
     "gossip": Share(900, built_in=2),
-    "payments": Share(1_300, built_in=6),
+    "payments": Share(1_000, built_in=6),
     "ledger": Share(5_500, built_in=13, ledger=60),
     "terms": Share(3_200, built_in=8, custom=3),
     "term-rules": Share(4_000, built_in=5),

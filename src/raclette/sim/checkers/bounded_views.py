@@ -13,13 +13,11 @@ Views restart at each border, and the bound is that of the latest term.
 from typing import Any
 
 from raclette.chain.genesis import Genesis
-from raclette.node.host import NewFinal, Notice
 from raclette.primitives.units import SECOND
 from raclette.protocols import find_protocol
 from raclette.protocols.parameters import parse_parameters
 from raclette.sim.checkers.contract import Base, Subject, on_nodes
 from raclette.sim.faults import quiet_from
-from raclette.sim.host import Host
 from raclette.sim.validator_changes import latest_terms
 from raclette.sim.world import CONNECT_NS, DETECT_NS, World
 from raclette.sim.wrapped_engine import genesis_of
@@ -52,11 +50,6 @@ class BoundedViews(Base):
         self._since = -1
         self._genesis, self._term = subject.genesis, 0
 
-    def observe(self, world: World, host: Host, notice: Notice) -> None:
-        if isinstance(notice, NewFinal) and host.honest and notice.header.number > self._height:
-            self._height = notice.header.number
-            self._since = -1
-
     def look(self, world: World) -> None:
         if world.kernel.now < self._quiet:
             return
@@ -64,7 +57,11 @@ class BoundedViews(Base):
         if terms is not None and terms.current.number > self._term:
             self._term, self._since = terms.current.number, -1
             self.bound = views_max(genesis_of(self._genesis, terms.current))
-        states = [self.view_of(host).consensus() for host in world.hosts if host.honest and host.alive]
+        nodes = [self.view_of(host) for host in world.hosts if host.honest and host.alive]
+        # Height and view are read together: the notice of a final block waits for the disk, and the view does not.
+        if (height := max((node.finalized.number for node in nodes), default=0)) > self._height:
+            self._height, self._since = height, -1
+        states = [node.consensus() for node in nodes]
         states = [state for state in states if "stopped" not in state]
         highest = max((int(state["view"]) for state in states if state.get("term", 0) == self._term), default=0)
         if self._since < 0:

@@ -216,7 +216,7 @@ def draw_probes(random: Random, turn: int) -> tuple[Probe, ...]:
     cheap = (deep, *(Probe(name, random.below(1 << 16)) for name in ("odd", "odd", "alike")))
     dust, roll = Probe("dust", random.between(1, 100)), Probe("roll", random.choice((1, 2, MONEY)))
     few, all_allowed = Probe("elections", random.between(1, 3)), Probe("elections", ELECTIONS_MAX)
-    costly = (roll, dust, few, roll, dust, few, roll, dust, few, few, all_allowed)
+    costly = (roll, dust, few, roll, dust, few, dust, all_allowed)
     return (*cheap, costly[turn % len(costly)])
 
 

@@ -26,7 +26,6 @@ _NODES, _DEGREE, _PROPOSER = 4, 2, 0
 _PROMPTLY = 5 * SECOND
 _EVENTUALLY = 10 * MINUTE
 _FAULT_AT, _PAID_AT = SECOND // 2, SECOND
-_AT_PROPOSER_ONE_IN = 5
 # Each with about what one payment takes of it.
 _POOL_LIMITS = (("count_max", 1), ("count_max", 1), ("bytes_max", 150), ("sender_count_max", 1))
 
@@ -54,8 +53,8 @@ def draw_payments(protocol: str, seed: int) -> NodeSchedule:
     usage = Usage(payments=tuple(replace(one, node=entries[one.node]) for one in bursts))
     faults = _draw_outage(random, far, relays) if random.chance(1, 2) else ()
     config = replace(config, usage=usage, faults=faults, settle=_EVENTUALLY)
-    if turn_of("payments", seed) % _AT_PROPOSER_ONE_IN == 1:
-        return NodeSchedule(_at_proposer(config, random))
+    if variant := _VARIANTS.get(turn_of("payments", seed) % _TURNS):
+        return NodeSchedule(variant(config, random))
     if random.chance(2, 5):
         return NodeSchedule(config if find_protocol(protocol).seals else replace(config, settle=_PROMPTLY))
     if random.chance(1, 3):
@@ -72,6 +71,17 @@ def _at_proposer(config: SimConfig, random: Random) -> SimConfig:
     payments = tuple(replace(one, node=_PROPOSER) for one in config.usage.payments)
     deaf = LoseFrames(_FAULT_AT, random.between(1, _NODES - 1), 3 * SECOND)
     return replace(config, usage=Usage(payments=payments), faults=(deaf,))
+
+
+def _alone(config: SimConfig, random: Random) -> SimConfig:
+    """Pay at a proposer without peers, so that only its own record can bring back what its small pool evicts."""
+    name, unit = random.choice(_POOL_LIMITS)
+    small = Setting(f"mempool.{name}", random.between(2, 4) * unit)
+    return replace(_at_proposer(config, random), nodes=1, observers=0, topology="full", faults=(), settings=(small,))
+
+
+# Of so many turns, these have a variant.
+_TURNS, _VARIANTS = 7, {1: _at_proposer, 4: _alone}
 
 
 def _draw_outage(random: Random, far: int, relays: list[int]) -> tuple[Fault, ...]:
