@@ -14,7 +14,7 @@ from raclette.chain.header import Header
 from raclette.lab.mutants.planting import without_self_checks
 from raclette.node import sync_handler
 from raclette.node.gate import _TrueClaims
-from raclette.node.host import Accepted, NewFinal
+from raclette.node.host import Accepted
 from raclette.node.node import Node
 from raclette.node.pool import transactions
 from raclette.node.pool.transactions import TransactionHandler
@@ -156,10 +156,11 @@ def test_what_is_missing_at_the_end_breaks_liveness() -> None:
 
 
 class Restless:
-    """Shows a view number that a test sets."""
+    """Shows a view number and a final block that a test sets."""
 
     def __init__(self) -> None:
         self.number = 0
+        _, self.finalized = make_chain([])
 
     def consensus(self) -> dict[str, int]:
         return {"view": self.number}
@@ -192,7 +193,7 @@ def test_every_decision_begins_the_count_anew() -> None:
     for number in (0, 3):
         view.number = number
         checker.look(world)
-    checker.observe(world, world.hosts[0], NewFinal(head))
+    view.finalized = head
     for number in (3, 6):
         view.number = number
         checker.look(world)
