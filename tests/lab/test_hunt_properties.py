@@ -57,6 +57,12 @@ def test_true_chains_pass_the_block_trial_on_every_ledger_and_size() -> None:
     assert not any(run_trial(Trial("blocks", seed, 1)) for seed in range(150))
 
 
+@pytest.mark.slow
+def test_proposer_requests_a_payment_that_its_returning_promise_has_evicted() -> None:
+    replay = read_replay(Path(__file__).with_name("regressions") / "evicted-in-a-sweep.json", "pbft")
+    assert run_schedule(replay.tactic, replay.schedule).breaches == ()
+
+
 def owe_one_answer(relay, peer, answers, owe=ConsensusRelay._owe):
     owe(relay, peer, min(answers, 1))
 

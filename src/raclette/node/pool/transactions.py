@@ -303,6 +303,8 @@ class TransactionHandler:
                 raw = self._promises.raw(item)
                 if raw is not None:
                     self._take_back(raw)
+        # A returning promise and a reorganisation evict too, and gossip requests only what it knows to be lacking.
+        self._gossip.lacks(Topic.TRANSACTIONS, self._mempool.take_evicted())
         # Also withheld ones: this node may be behind without knowing it. Its neighbours apply their own states.
         for frame, kind in self._payloads(due):
             self._out.transmit(self._links.all(), Lane.TRANSACTIONS, frame, kind)
