@@ -87,13 +87,22 @@ def test_all_seeds_of_a_short_hunt_pass_and_reach_required_coverage(protocol: st
 
 
 @pytest.mark.parametrize(
-    "name", ["slow-clock", "ghost-branches", "failed-border", "two-records-due", "views-before-the-disk"]
+    "name",
+    [
+        "slow-clock",
+        "ghost-branches",
+        "failed-border",
+        "two-records-due",
+        "views-before-the-disk",
+        "approvals-replaced-in-one-event",
+    ],
 )
 def test_what_the_rules_allow_is_no_finding(name: str) -> None:
     """A clock that is behind takes blocks beyond its bound (NAK-33). Under `ghost` two branches on which some blocks
     are known to one side only end when one outgrows the other, for which there must be something to mine.
     A record whose border has failed waits for a minute (TERM-20), and a primary proposes only one of two.
-    A single validator decides many views while its first block waits for the disk."""
+    A single validator decides many views while its first block waits for the disk. A node repeats stored
+    approvals, and then stores better ones."""
     assert run(load(REGRESSIONS / f"{name}.json")).breaches == ()
 
 

@@ -185,10 +185,12 @@ class Changes(Checker):
         self._check_passed(replica, event)
         for inner in cast(TermReplica, replica).running.handled:
             self._in_term(replica, "after", *inner)
+        # The disk is read after the event, in which a record's later approvals may have replaced those sent first.
+        sent = (effect.message for effect in effects if isinstance(effect, Broadcast))
+        for approvals in {one.record: one for one in sent if isinstance(one, Approvals)}.values():
+            self._check_recorded(replica, approvals)
         for effect in effects:
-            if isinstance(effect, Broadcast) and isinstance(effect.message, Approvals):
-                self._check_recorded(replica, effect.message)
-            elif isinstance(effect, Accuse) and effect.evidence:
+            if isinstance(effect, Accuse) and effect.evidence:
                 _check_evidence(replica, effect)
             elif isinstance(effect, Finalize):
                 self._check_below(replica, effect)
