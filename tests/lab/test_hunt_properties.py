@@ -15,6 +15,8 @@ from raclette.lab.hunt.tactics import TACTICS
 from raclette.lab.mutants.planting import Swap, do_nothing, swapped
 from raclette.node.consensus import idle
 from raclette.node.consensus.consensus_relay import ConsensusRelay
+from raclette.node.pool.transactions import TransactionHandler
+from raclette.protocols.pbft.engine import PbftEngine
 
 
 @pytest.mark.slow
@@ -63,6 +65,10 @@ def test_proposer_requests_a_payment_that_its_returning_promise_has_evicted() ->
     assert run_schedule(replay.tactic, replay.schedule).breaches == ()
 
 
+def drop_replacements(handler, replaced):
+    handler._promises.settle([new.hash for _, new in replaced])
+
+
 def owe_one_answer(relay, peer, answers, owe=ConsensusRelay._owe):
     owe(relay, peer, min(answers, 1))
 
@@ -73,10 +79,12 @@ def owe_one_answer(relay, peer, answers, owe=ConsensusRelay._owe):
     [
         (Swap(ConsensusRelay, "_owe", owe_one_answer), "routines", "honest-blamed"),
         (Swap(idle, "deadline_after", do_nothing), "routines", "liveness"),
+        (Swap(PbftEngine, "_omits_transactions", do_nothing), "routines", "liveness"),
+        (Swap(TransactionHandler, "_hand_on", drop_replacements), "ledger", "ledger-pool"),
         (Swap(Executor, "check_form", do_nothing), "ledger", "validity"),
     ],
 )
-def test_hunt_finds_an_unjust_penalty_a_missed_deadline_and_a_forged_block(bug, tactic, checker) -> None:
+def test_hunt_reports_the_property_that_a_bug_breaks(bug, tactic, checker) -> None:
     def check(replay: Replay) -> None:
         assert checker in caught_by(replay, swapped(bug))
 

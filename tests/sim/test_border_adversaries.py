@@ -115,5 +115,5 @@ def test_more_sybil_identities_than_honest_nodes_do_not_delay_payments() -> None
 
 
 def test_no_seed_draws_border_adversaries() -> None:
-    placed_by_uses = {"lawless", "false-history"}
+    placed_by_uses = {"censor", "lawless", "false-history"}
     assert {name for name, kind in LIARS.items() if not kind.drawn} == {*KINDS, "adversary", "policy", *placed_by_uses}

@@ -110,7 +110,8 @@ class SimConfig:
     default ones). `slowness` multiplies each node's CPU costs (0 or empty: work is free; see `processor`). `contracts`
     is the creation data of the contracts in genesis. `changes` change the validators, in order. Nodes have the settings
     of a deployed node, except for `settings`. `usage` adds clients beside the workload.
-    With `rejoins`, the operator of a node that is too far behind gives it a snapshot.
+    With `rejoins`, the operator of a node that is too far behind gives it a snapshot. With `new_databases`, or if a
+    node is restored, databases begin by noting their signatures, as deployed ones do (TERM-53).
 
     The run lasts at least `duration` ns. With `blocks` (or `final_blocks`) it continues until every honest head (or
     final block) has that height, for at most `limit` ns, and then until it has settled, for at most `settle` ns.
@@ -152,6 +153,7 @@ class SimConfig:
     rejoins: bool = False
     core: tuple[int, ...] = ()
     usage: Usage = NO_USAGE
+    new_databases: bool = False
 
     @property
     def honest(self) -> list[int]:

@@ -173,8 +173,7 @@ class Simulation:
         self._first = make_genesis_block(self.genesis, ledger, root_of_state)
         self.decode = decode = DecodeMemo(ledger.decode)
         self._stores: dict[tuple[int, str], MemoryStore] = {}
-        # In a run with restores, databases begin as new ones, like deployed ones (TERM-53).
-        self._unmarked = set(config.honest if config.restores else ())
+        self._unmarked = set(config.honest if config.restores or config.new_databases else ())
         self._shared_states: dict[LiarSpec, dict[str, Any]] = {}
         setup = WorldSetup(
             graph=make_topology(

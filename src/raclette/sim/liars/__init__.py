@@ -10,6 +10,7 @@ from raclette.sim.liars import (
     adversary,
     balance,
     bodies,
+    censor,
     cheap_requests,
     delay,
     eclipse,
@@ -75,6 +76,7 @@ _KINDS = (
     bodies.KIND,
     front_run.KIND,
     lawless.KIND,
+    censor.KIND,
 )
 LIARS: Mapping[str, LiarKind] = {kind.name: kind for kind in _KINDS}
 

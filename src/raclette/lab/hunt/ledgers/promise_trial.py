@@ -24,6 +24,8 @@ from raclette.store.memory import MemoryStore
 _TENANTS, _RENTS, _WAGES = 2, 2, 10**18
 # Sweeps of 10 s: one drops a transaction, and a minute is the longest wait until it is tried again.
 _SWEEPS = 7
+# A pool that evicts nothing.
+_ROOMY = 100
 
 
 @cache
@@ -43,11 +45,13 @@ class PromiseTrial:
     def __init__(self, random: Random, claim: Claim) -> None:
         self._random, self._claim = random, claim
         self._fixture = fixture = fixture_of(DEFAULT_LEDGER, False, False)
-        self._limits = MempoolLimits(count_max=random.choice((2, 2, 3, 100)))
+        self._limits = MempoolLimits(count_max=random.choice((2, 2, 3, _ROOMY)))
         self._builder = builder_of(fixture, ChainLimits())
         self._subject = NodeSubject(fixture, ChainLimits(), self._limits, MemoryStore())
         self._payments = [_payments(fixture.genesis.chain_id, tenant) for tenant in range(_TENANTS)]
         self._promised: set[bytes] = set()
+        # Versions of one more payment, each of which replaces the one before. No block takes it.
+        self._versions: list[bytes] = []
         self._names = count()
         # The head's branch, from block 0.
         self._branch = [fixture.first]
@@ -57,6 +61,8 @@ class PromiseTrial:
         self._fork()
         if self._random.chance(3, 4):
             self._submit()
+        if self._limits.count_max == _ROOMY and self._random.chance(1, 2):
+            self._raise_fee()
         if self._random.chance(1, 8):
             self._subject = NodeSubject(self._fixture, ChainLimits(), self._limits, self._subject.store)
         if self._random.chance(3, 4):
@@ -68,6 +74,12 @@ class PromiseTrial:
             with suppress(Refused):
                 self._subject.submit(self._fixture.decode(raw))
                 self._promised.add(raw)
+
+    def _raise_fee(self) -> None:
+        """Submit the next version, for twice the fee."""
+        key, chain_id, fee = sample_key(_TENANTS), self._fixture.genesis.chain_id, 1 << len(self._versions)
+        self._versions.append(sign_transfer(key, chain_id=chain_id, nonce=0, to=key.address, value=1, fee=fee))
+        self._subject.submit(self._fixture.decode(self._versions[-1]))
 
     def _fork(self) -> None:
         """Adopt a new block on the head or on block 0."""
@@ -93,6 +105,7 @@ class PromiseTrial:
             subject.sweep()
         executed = {raw for block in self._branch for raw in block.transactions}
         pooled = {transaction.raw for transaction, _ in subject.pool.waiting()}
+        self._claim(pooled.issuperset(self._versions[-1:]), "ledger-pool", "an accepted replacement is lost")
         for tenant, (wages, _, rents) in enumerate(self._payments):
             lost = [nonce for nonce, raw in enumerate(rents) if raw in self._promised - executed - pooled]
             is_kept = not lost or wages not in executed or len(pooled) == self._limits.count_max

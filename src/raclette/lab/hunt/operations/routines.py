@@ -1,6 +1,6 @@
 """Schedules of the tactic `routines`: one event in the life of a small network, without other faults to hide it.
 
-Most matter when a quorum needs every remaining validator, so the runs have few and no Byzantine ones.
+Most matter when a quorum needs every remaining validator, so the runs have few.
 """
 
 from dataclasses import replace
@@ -12,8 +12,9 @@ from raclette.lab.hunt.shares import turn_of
 from raclette.primitives.randomness import Random
 from raclette.primitives.units import HOUR, MICROSECOND, MILLISECOND, MINUTE, SECOND
 from raclette.sim.config import SimConfig, Workload
-from raclette.sim.faults import Crash, Fault, Restore, SkewClock, quiet_from
+from raclette.sim.faults import Crash, CutLink, Fault, Restore, SkewClock, quiet_from
 from raclette.sim.harness.adapter import find_adapter
+from raclette.sim.liars import LiarSpec, censor
 from raclette.sim.settings import Setting
 from raclette.sim.usage.plan import DEADLINE_S, TIMED_ELECTION, Payment, Usage
 from raclette.sim.validator_changes import AWAITED_IDLE_MS, ValidatorChange
@@ -22,6 +23,10 @@ _STREAM = 765
 # Steps of a clock. Most date an approval so far ahead that the run does not reach that time.
 _SKEWS = (30 * SECOND, 10 * MINUTE, HOUR, 2 * HOUR, 12 * HOUR, 24 * HOUR, -2 * MINUTE, -2 * HOUR)
 _PAYMENTS = 10
+# Shorter than most timeouts of a view.
+_IDLE_MS = 300
+# Validators in a line: each quorum has two that are three links apart.
+_LINE = 5
 _POWER_CUTS, _SLOW_SYNC_US = 4, 10_000
 
 
@@ -30,9 +35,11 @@ def draw_routines(protocol: str, seed: int) -> NodeSchedule:
     random = Random(seed, _STREAM)
     nodes, network = random.choice((3, 3, 4)), random.choice(("lan", "wan", "internet-2019"))
     parameters = find_adapter(protocol).draw_node_parameters(random, plain=True)
-    config = SimConfig(protocol, nodes=nodes, seed=seed, network=network, parameters=parameters, accounts=5)
+    config = SimConfig(
+        protocol, nodes=nodes, seed=seed, network=network, parameters=parameters, accounts=5, settle=2 * MINUTE
+    )
     config = _ROUTINES[turn_of("routines", seed) % len(_ROUTINES)](config, random)
-    return NodeSchedule(fitted_to_slots(replace(config, settle=2 * MINUTE)))
+    return NodeSchedule(fitted_to_slots(config))
 
 
 def _with_payments(config: SimConfig, random: Random) -> SimConfig:
@@ -87,13 +94,18 @@ def _with_power_cuts(config: SimConfig, random: Random) -> SimConfig:
         at = paid + random.below(5 * _SLOW_SYNC_US * MICROSECOND)
         struck = random.sample(range(config.nodes), random.between(1, config.nodes))
         faults += (Crash(at, node, "lose", SECOND // 10) for node in struck)
-    config = replace(config, network="lan", fsync_us=_SLOW_SYNC_US)
+    parameters = find_adapter(config.protocol).draw_node_parameters(random, plain=False)
+    config = replace(config, network="lan", parameters=parameters, fsync_us=_SLOW_SYNC_US, new_databases=True)
     return replace(config, faults=tuple(faults), workload=load, duration=load.end(config.seed))
 
 
 def _with_bridge(config: SimConfig, random: Random) -> SimConfig:
-    """Link the validators only through one, which must relay their votes."""
+    """Link the validators in a line or only through one, so that their votes must be relayed."""
     config = replace(config, workload=Workload(count=3, interval=SECOND), duration=3 * SECOND)
+    if random.chance(1, 2):
+        line = random.sample(range(_LINE), _LINE)
+        cuts = tuple(CutLink(0, a, b, 0) for place, a in enumerate(line) for b in line[place + 2 :])
+        return replace(config, nodes=_LINE, network="lan", faults=cuts, core=tuple(range(_LINE)))
     return replace(bridged(config, random) or config, core=tuple(range(config.nodes)))
 
 
@@ -111,7 +123,15 @@ def _with_missing_transactions(config: SimConfig, random: Random) -> SimConfig:
     stream = tuple(Payment(SECOND + nonce * apart, 0, 0, nonce) for nonce in range(_PAYMENTS))
     small = tuple(Setting("mempool.count_max", 1, node) for node in range(1, config.nodes))
     config = replace(config, network="internet-2019", workload=Workload(count=0), duration=2 * SECOND)
-    return replace(config, usage=Usage(payments=stream), settings=small)
+    # If another validator takes over, its pool gets one payment with each repetition, which comes once a minute.
+    return replace(config, usage=Usage(payments=stream), settings=small, settle=_PAYMENTS * MINUTE)
+
+
+def _with_censor(config: SimConfig, random: Random) -> SimConfig:
+    """Let the first of four validators propose only empty blocks, on a chain that makes them when it is idle."""
+    parameters = {**config.parameters, "idle_interval_ms": _IDLE_MS}
+    config = replace(config, nodes=4, network="lan", parameters=parameters, liars={0: LiarSpec.of(censor.NAME)})
+    return replace(config, workload=Workload(count=1, start=random.below(SECOND)), duration=SECOND)
 
 
 _ROUTINES = (
@@ -121,4 +141,5 @@ _ROUTINES = (
     _with_bridge,
     _with_deadline,
     _with_missing_transactions,
+    _with_censor,
 )
