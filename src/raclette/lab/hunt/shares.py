@@ -35,16 +35,16 @@ SHARES: Mapping[str, Share] = {
     "undo": Share(1_400, built_in=4, ledger=15),
     "gossip": Share(900, built_in=2),
     "payments": Share(1_000, built_in=6),
-    "ledger": Share(5_500, built_in=13, ledger=60),
+    "ledger": Share(5_500, built_in=12, ledger=60),
     "terms": Share(3_200, built_in=8, custom=3),
     "term-rules": Share(4_000, built_in=5),
     "meetings": Share(6_000, built_in=3),
     "one-node": Share(4_000, built_in=6),
     "operations": Share(8_000, built_in=9, custom=2),
-    "routines": Share(2_400, built_in=5),
+    "routines": Share(2_700, built_in=7),
     "node-terms": Share(7_000, built_in=1, custom=1),
     "catching-up": Share(16_000, built_in=2, custom=2, ledger=5),
-    "long-chain": Share(16_000, built_in=2),
+    "long-chain": Share(8_000, built_in=1),
 }
 # Events after which the turns repeat.
 CYCLE_EVENTS = 800_000
