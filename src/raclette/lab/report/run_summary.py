@@ -48,6 +48,7 @@ DEEDS = {
     "false-history": "served headers without certificates, and invented ones",
     "bodies": "sent blocks whose transactions do not match the header",
     "lawless": "proposed blocks with forbidden transactions, or above the limits",
+    "censor": "refused all transactions",
     "front-run": "front-ran other traders",
 }
 # Decimals after the second.
