@@ -1,6 +1,7 @@
 """Tests that the hunt varies every setting of a node and of a run, or that a reason says why it does not."""
 
 from dataclasses import fields
+from itertools import product
 
 import pytest
 
@@ -58,7 +59,7 @@ def varied_in(config: SimConfig) -> set[str]:
 @pytest.mark.slow
 def test_every_setting_is_either_drawn_or_listed_as_fixed() -> None:
     drawn: set[str] = set()
-    for tactic in ("operations", "nodes"):
-        for protocol in ("pbft", "nakamoto"):
+    for tactic, protocol in product(("operations", "nodes", "routines"), ("pbft", "nakamoto")):
+        if TACTICS[tactic].applies(protocol):
             drawn = drawn.union(*(varied_in(TACTICS[tactic].draw(protocol, seed).config) for seed in SEEDS))
     assert all_names() - drawn == {name for names in FIXED.values() for name in names}
