@@ -72,6 +72,7 @@ def test_a_relay_that_looks_at_everything_once_only_is_found(finding: Finding) -
     ("name", "story"),
     [
         ("returned-transaction", "a block lost, and what waited for others left room for one of its transactions"),
+        ("replaced-parent", "a relayed parent replaced its rival, so the pool changed without growing"),
         ("replaced-transaction", "a peer brought what its sender wanted instead, and the node went down"),
     ],
 )

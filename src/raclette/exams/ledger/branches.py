@@ -213,11 +213,12 @@ class ScenarioRunner:
             self._tell("sent", transaction=transaction.hash.hex()[:12], answer=answer)
 
     def _relay(self, transactions: Sequence[Transaction]) -> None:
-        """Relay the transactions until the pool stops growing, since some depend on others."""
-        pool, before = self._subject.pool, -1
-        evicted = pool.stats()["evicted"]
-        while len(pool) != before:
-            before = len(pool)
+        """Relay the transactions until the pool gains no other, since some depend on others."""
+        pool = self._subject.pool
+        evicted, seen = pool.stats()["evicted"], set(pool.hashes())
+        self._subject.relay(transactions)
+        while not seen.issuperset(pool.hashes()):
+            seen.update(pool.hashes())
             self._subject.relay(transactions)
         self._tell("relayed", transactions=[transaction.hash.hex()[:12] for transaction in transactions])
         self._claim_nothing_lost(transactions, evicted)
