@@ -135,6 +135,20 @@ def test_downloads_that_wait_in_their_second_pass_do_not_evict_each_other_for_ev
     assert run.node.chain.head.number == 15
 
 
+def test_a_peer_pauses_when_its_waiting_download_is_dropped() -> None:
+    """TERM-37: otherwise it is asked for the same headers again at once."""
+    limits = {"turn_headers": 4, "barren_max": 6, "waiting_max": 1, "headers_per_request": 2}
+    peers = (
+        Peer(Branch(17), every=100),
+        Peer(Branch(17), every=100, wrongs=(FaultyResponse("headers", "cut", 4),)),
+        Peer(Branch(17), every=100, boast=1, wrongs=(FaultyResponse("headers", "late", 7),)),
+    )
+    steps = (Step(0, "link", 1), Step(0, "link", 2), Step(15, "link", 0))
+    run = MeetingRun(Meeting("terms", Branch(6), Branch(17, "light", 12), 6, limits, peers, steps))
+    run.run()
+    assert run.node.chain.head.number == 17
+
+
 def test_meeting_accepts_that_sync_ignores_a_stranger_after_it_has_dropped_a_branch() -> None:
     limits = {
         "bodies_ahead_max": 2,

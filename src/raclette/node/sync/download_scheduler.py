@@ -181,11 +181,11 @@ class DownloadScheduler:
                 known.pause(now, download.barren, self._limits)
                 mark("barren-run-paused")
                 download.barren = 0
-                self._wait(download)
+                self._wait(now, download)
             elif self._is_over(now, download) and download.released:
                 self.main, self._last = None, download.peer  # the next one goes on from what is in the queue
             elif self._is_over(now, download):
-                self._wait(download)
+                self._wait(now, download)
             elif quickly or not download.released:
                 self._continue(now, download)
             else:
@@ -236,7 +236,7 @@ class DownloadScheduler:
             return self._better(now) if download is self.main else []
         return [p for p, known in self._requests.peers.items() if p not in download.tried and known.rest_until <= now]
 
-    def _wait(self, download: HeaderDownload) -> None:
+    def _wait(self, now: int, download: HeaderDownload) -> None:
         """Suspend the main download, keeping its weights, so that another gets a turn."""
         self.main, self._last = None, download.peer
         span = self._limits.headers_max // 2
@@ -250,6 +250,8 @@ class DownloadScheduler:
                 least.fold(span, keep=1)
             else:
                 del self.waiting[least.peer]
+                # Its next download begins anew, and so does the count of its barren answers (TERM-37).
+                self._requests.peers[least.peer].pause(now, 1, self._limits)
 
     def holding(self) -> list[HeaderDownload]:
         """Return the waiting downloads that hold more than their last header."""
@@ -271,7 +273,7 @@ class DownloadScheduler:
     def give_up(self, now: int, download: HeaderDownload) -> None:
         """Handle a download's timeout; a fetch continues with another peer."""
         if download is self.main and download.is_long:
-            self._wait(download)
+            self._wait(now, download)
         elif download is self.main:
             self.main, download.held = None, []  # a late answer begins anew
         elif self.fetches.get(download.target) is download:

@@ -128,7 +128,7 @@ class SyncPeer:
 
     def pause(self, now: int, answers: int, limits: SyncLimits) -> None:
         """Postpone the next main download by one back-off for each of the `answers` that brought nothing."""
-        self.follow_from = self.paused_until = now + answers * limits.backoff_first
+        self.follow_from = self.paused_until = max(self.paused_until, now + answers * limits.backoff_first)
 
     def fell_short(self, now: int, limits: SyncLimits) -> None:
         """Postpone the next main download, twice as long each time that the same claim is not fulfilled."""
