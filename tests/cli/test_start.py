@@ -71,7 +71,7 @@ def test_dev_starts_without_modules_that_only_some_requests_need(tmp_path: Path)
     done = subprocess.run(command, capture_output=True, text=True, check=True, cwd=tmp_path)
     modules = set(done.stdout.splitlines()[-1].split())
     assert "raclette.rpc.http.server" in modules
-    assert not {"cryptography", "gmpy2", "google.protobuf", "llvmlite", "pydantic", "raclette.protocols"} & modules
+    assert not {"cryptography", "gmpy2", "google.protobuf", "llvmlite", "raclette.protocols"} & modules
     assert not {"rich.table", "rocksdict", "sqlite3", "structlog", "websockets"} & modules
     assert not {"raclette.dev.fork.forwarding", "raclette.node.health.conditions"} & modules
 

@@ -15,7 +15,6 @@ from raclette.cli import print_version
 from raclette.cli.argument_checks import check_arguments
 from raclette.cli.commands import ENTRIES, HABITS, LISTING, OLD, Words, below, examples, find
 from raclette.cli.help_text import help_of
-from raclette.cli.plain_values import parse_plain
 from raclette.primitives.errors import Misuse
 from raclette.primitives.gc_tuning import imported
 from raclette.primitives.spelling import did_you_mean
@@ -33,7 +32,7 @@ class Command(TyperCommand):
         """Parse the arguments; see `commands.takes_numbers` for negative numbers."""
         if hasattr(self.callback, "takes_numbers"):
             ctx.ignore_unknown_options = any(re.match(r"-[.,]?\d", word) for word in args)
-        return [] if parse_plain(ctx, args) else super().parse_args(ctx, args)
+        return super().parse_args(ctx, args)
 
     def shell_complete(self, ctx: Any, incomplete: str) -> Any:
         """Complete an option, or a command below this one, as in `node enroll`."""
