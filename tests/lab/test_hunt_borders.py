@@ -17,6 +17,8 @@ from raclette.protocols.ballot.fractions import Fraction
 from raclette.protocols.committee import Committee
 from raclette.protocols.hybrid.committee_schedule import Rules
 from raclette.protocols.nakamoto import medians
+from raclette.protocols.pbft.checkpoints import Checkpoints
+from raclette.protocols.pbft.view_change import ViewChanging
 from raclette.protocols.senate.core import Core as SenateCore
 
 SEED = 17
@@ -28,6 +30,16 @@ def test_engines_follow_their_rules_at_boundary_values(protocol: str) -> None:
     assert outcome.tactic == "borders"
     assert outcome.breaches == ()
     assert outcome.happened["rules-asked"] > 5
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("place", "name", "checker"), [(ViewChanging, "proves", "view-quorum"), (Checkpoints, "repeat_own", "liveness")]
+)
+def test_a_missing_step_of_view_change_or_recovery_is_found(place: type, name: str, checker: str) -> None:
+    with patch.object(place, name, return_value=True):
+        breaches = (one for seed in range(100) for one in run_seed("pbft", seed, tactics=["borders"]).breaches)
+        assert next(breaches).checker == checker
 
 
 def _literature(self: Committee, ids: Any, chain_id: int, weights: Any = (), *, alternate: bool = False) -> None:

@@ -2,23 +2,24 @@
 
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
-from functools import partial
 from typing import Any
 
 from raclette.chain.header import Header
 from raclette.engine.message import Message
 from raclette.lab.hunt.boundary_values import committees
-from raclette.lab.hunt.boundary_values.case import expect
+from raclette.lab.hunt.boundary_values.case import Case, expect
 from raclette.lab.hunt.boundary_values.committees import SHORT_CHAIN, TIMEOUT_MS, UNSIGNED, Dialect
 from raclette.primitives.randomness import Random
 from raclette.primitives.signing import SIGNATURE_BYTES
 from raclette.protocols.pbft.lab.invariants import Patience
+from raclette.protocols.pbft.lab.view_trials import ask_new_views, ask_recovery
 from raclette.protocols.pbft.messages import Prepare, PrePrepare
 from raclette.protocols.pbft.statement import Statement
 from raclette.sim.harness.world import EngineWorld
 
 # Blocks to make after leaders were lost, if the log's window is too long to fill.
 BLOCKS = 3
+_STREAM = 769
 
 
 class PbftDialect(Dialect):
@@ -70,4 +71,11 @@ def draw_parameters(random: Random, nodes: int) -> dict[str, Any]:
     return {**weights, "checkpoint_interval": interval, "window": 2 * interval + random.below(3)}
 
 
-ask = partial(committees.ask_in_dialect, PbftDialect())
+def ask(case: Case) -> None:
+    """Check the rules of committees, then views and recovery. Raises Violation."""
+    committees.ask_in_dialect(PbftDialect(), case)
+    random = Random(case.seed, _STREAM)
+    if case.nodes > 1:
+        ask_new_views(case, random)
+    if random.chance(1, 3):
+        ask_recovery(case, random)

@@ -1,0 +1,98 @@
+"""Cases of PBFT's view change and recovery that random faults seldom reach, for the tactic `borders`."""
+
+from collections.abc import Iterator, Sequence
+from typing import NamedTuple
+
+from raclette.engine.events import Received, Started
+from raclette.lab.hunt.boundary_values.case import EPOCH_S, Case
+from raclette.lab.hunt.boundary_values.committees import TIMEOUT_MS
+from raclette.primitives.randomness import Random
+from raclette.primitives.signing import SIGNATURE_BYTES
+from raclette.primitives.units import SECOND
+from raclette.protocols.pbft.quorum import Certificate
+from raclette.protocols.pbft.statement import Statement
+from raclette.sim.harness.adapter import find_adapter
+from raclette.sim.harness.quorum_rules import quorum_of, turns_of
+from raclette.sim.harness.world import EngineWorld, Violation
+
+_NOW, _SIGNATURE = EPOCH_S * SECOND, bytes(SIGNATURE_BYTES)
+_LOSSES = (("prepare",), ("commit",), ("checkpoint",), ("commit", "view-change"), ("commit", "new-view"))
+
+
+class _Change(NamedTuple):
+    """A VIEW-CHANGE; `prepared` is the view and height of its certificate."""
+
+    sender: int
+    view: int
+    prepared: tuple[int, int] | None
+
+
+def ask_new_views(case: Case, random: Random) -> None:
+    """Check that only a whole proof begins a view, on its highest prepared block, and once (PBFT-32, 34, 38)."""
+    weights, view = list(case.read.weights) or [1] * case.nodes, random.between(2, 5)
+    turns = turns_of(weights, alternate=case.read.alternate)
+    primary = turns[view % len(turns)]
+    engine, _ = case.engine((primary + 1) % case.nodes)
+    engine.handle(Started(_NOW))
+    codec, votes = engine.core.codec, tuple((number, _SIGNATURE) for number in range(case.nodes))
+
+    def view_and_base_after(changes: Sequence[_Change]) -> tuple[int, int]:
+        proof = []
+        for sender, wanted, prepared in sorted(changes, key=lambda change: change.sender):
+            shown = prepared and Certificate(Statement(*prepared, bytes(prepared) * 16), votes)
+            proof.append(codec.make_view_change(wanted, None, shown, sender, _SIGNATURE))
+        engine.handle(Received(_NOW, case.ids[primary], codec.make_new_view(view, tuple(proof), _SIGNATURE)))
+        status = engine.status()
+        return status["view"], status["base"]
+
+    true = _draw_quorum(weights, view, random)
+    for flaw, changes in _flawed(true):
+        if view_and_base_after(changes) != (0, 0):
+            raise Violation("view-quorum", f"a replica enters view {view} by a NEW-VIEW with {flaw}")
+    shown = [change.prepared for change in true if change.prepared]
+    _, base = max(shown, default=(0, 0))
+    if (found := view_and_base_after(true)) != (view, base):
+        raise Violation("view-base", f"NEW-VIEW {view} shows {shown} as prepared, but view and base become {found}")
+    if view_and_base_after(_draw_quorum(weights, view, random)) != (view, base):
+        raise Violation("view-base", f"a second NEW-VIEW changes the base of view {view}")
+
+
+def _draw_quorum(weights: Sequence[int], view: int, random: Random) -> list[_Change]:
+    """Draw VIEW-CHANGEs of which only the last completes a quorum."""
+    senders, changes = random.sample(range(len(weights)), len(weights)), list[_Change]()
+    while sum(weights[change.sender] for change in changes) < quorum_of(sum(weights)):
+        prepared = (random.below(view - 1), random.between(1, 4)) if random.chance(3, 4) else None
+        changes.append(_Change(senders.pop(), view, prepared))
+    return changes
+
+
+def _flawed(quorum: Sequence[_Change]) -> Iterator[tuple[str, Sequence[_Change]]]:
+    *others, last = quorum
+    yield "too few seats", others
+    yield "each sender twice", others * 2
+    yield "a VIEW-CHANGE for an earlier view", [*others, last._replace(view=last.view - 1)]
+    yield "a VIEW-CHANGE for a later view", [*others, last._replace(view=last.view + 1)]
+    yield "a block prepared in that same view", [*others, last._replace(prepared=(last.view, 1))]
+
+
+def ask_recovery(case: Case, random: Random) -> None:
+    """Check that a bare quorum goes on after lost messages have stalled it, and some or all of it has restarted."""
+    adapter, lost = find_adapter(case.protocol), random.choice(_LOSSES)
+    timing = {"view_timeout_ms": TIMEOUT_MS, "view_timeout_cap_ms": 2 * TIMEOUT_MS}
+    small = Case(case.protocol, case.seed, 4, {**timing, "checkpoint_interval": 1, "window": 2})
+    world = EngineWorld(small.factory(), small.complete, small.ids, seed=case.seed, checkers=adapter.checkers())
+    world.wire = False
+    world.start()
+    absent, *running = random.sample(range(small.nodes), small.nodes)
+    world.crash(absent)
+    world.withhold(*lost)
+    for number in range(small.read.window + 1):
+        world.submit(b"stalled %d" % number)
+        world.run_for(TIMEOUT_MS)
+    restarted = running[: random.below(small.nodes)]
+    for place in restarted:
+        world.crash(place)
+    world.settle(absent=(absent,))
+    if not world.run_until(lambda: world.included_everywhere(world.submitted), adapter.patience_ms(world)):
+        cause = f"the loss of each {' and '.join(lost)}, and a restart of {restarted}"
+        raise Violation("liveness", f"replicas {running} of {small.nodes} stall after {cause}")
