@@ -15,8 +15,10 @@ from raclette.lab.hunt.tactics import TACTICS
 from raclette.lab.mutants.planting import Swap, do_nothing, swapped
 from raclette.node.consensus import idle
 from raclette.node.consensus.consensus_relay import ConsensusRelay
+from raclette.node.peers.scores import Scores
 from raclette.node.pool.transactions import TransactionHandler
 from raclette.protocols.pbft.engine import PbftEngine
+from raclette.protocols.terms.instance import Instance
 
 
 @pytest.mark.slow
@@ -48,7 +50,14 @@ def test_pool_full_of_gaps_requests_the_missing_nonces() -> None:
 @pytest.mark.slow
 @pytest.mark.parametrize(
     ("mutant", "tactic"),
-    [("Q7", "ledger"), ("C5", "ledger"), ("Q4", "payments"), ("R91", "payments"), ("R92", "routines")],
+    [
+        ("Q7", "ledger"),
+        ("C5", "ledger"),
+        ("Q4", "payments"),
+        ("R91", "payments"),
+        ("R92", "routines"),
+        ("P16", "routines"),
+    ],
 )
 def test_first_runs_of_a_tactic_find_the_bug(mutant: str, tactic: str) -> None:
     search(catches(mutant), drawn("pbft", range(20), [tactic]))
@@ -69,6 +78,10 @@ def drop_replacements(handler, replaced):
     handler._promises.settle([new.hash for _, new in replaced])
 
 
+def forget_later_terms(instance, records, own=Instance._own):
+    return {} if instance.term.number else own(instance, records)
+
+
 def owe_one_answer(relay, peer, answers, owe=ConsensusRelay._owe):
     owe(relay, peer, min(answers, 1))
 
@@ -82,6 +95,9 @@ def owe_one_answer(relay, peer, answers, owe=ConsensusRelay._owe):
         (Swap(PbftEngine, "_omits_transactions", do_nothing), "routines", "liveness"),
         (Swap(TransactionHandler, "_hand_on", drop_replacements), "ledger", "ledger-pool"),
         (Swap(Executor, "check_form", do_nothing), "ledger", "validity"),
+        (Swap(idle, "PATIENCE", 10**9), "routines", "liveness"),
+        (Swap(Scores, "_load", lambda *_: []), "ledger", "bans"),
+        (Swap(Instance, "_own", forget_later_terms), "terms", "equivocation"),
     ],
 )
 def test_hunt_reports_the_property_that_a_bug_breaks(bug, tactic, checker) -> None:

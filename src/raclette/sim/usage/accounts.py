@@ -49,6 +49,8 @@ def with_usage(genesis: Genesis, usage: Usage, unfunded: Iterable[bytes]) -> Gen
     parameters = dict(genesis.ledger_parameters)
     if usage.election:
         parameters |= {"secretBallots": True, "corrections": True}
+    if not usage.deadline_blocks:
+        parameters.pop("deadlineBlocks", None)
     if usage.restricted:
         strangers = list(map(_text, unfunded))
         parameters[PERMISSIONS] = _lists(usage.restricted, [*alloc, *strangers], usage.by_alloc and not strangers)

@@ -56,6 +56,7 @@ class Usage:
 
     `gas_limit` is that of a block (0: the default). `restricted` names the permissions that genesis restricts, by a
     list or, with `by_alloc`, by the word "alloc". `election` is the variant of the secret election, from 1 (0: none).
+    Without `deadline_blocks`, the chain makes empty blocks until a timed election ends, as older chains do.
     """
 
     payments: tuple[Payment, ...] = ()
@@ -64,6 +65,7 @@ class Usage:
     by_alloc: bool = False
     attempts: tuple[Attempt, ...] = ()
     election: int = 0
+    deadline_blocks: bool = True
 
     @property
     def end(self) -> int:
@@ -105,7 +107,7 @@ class Usage:
         if self.payments:
             lines.append(f"{len(self.payments)} payments from {min(one.at for one in self.payments) / SECOND:g} s on")
         if self.election:
-            lines.append(f"secret election {self.election}")
+            lines.append(f"secret election {self.election}" + ("" if self.deadline_blocks else ", no deadlineBlocks"))
         if self.restricted:
             lines.append(f"genesis restricts {', '.join(self.restricted)}")
         for one in self.attempts:

@@ -1,8 +1,9 @@
-"""Trials of blocks, mempool, batching, permissions and elections: random steps, which a seed determines."""
+"""Trials of blocks, mempool, batching, bans, permissions and elections: random steps, which a seed determines."""
 
 from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass, replace
 
+from raclette.lab.hunt.ledgers.ban_trial import BanTrial
 from raclette.lab.hunt.ledgers.batching_trial import BatchingTrial
 from raclette.lab.hunt.ledgers.block_trial import BlockTrial
 from raclette.lab.hunt.ledgers.election_trial import ElectionTrial
@@ -14,17 +15,25 @@ from raclette.lab.hunt.outcome import Breach
 from raclette.primitives.randomness import Random
 
 _STREAM, _STREAM_ELECTION = 135, 767
-_Running = BlockTrial | PoolTrial | PromiseTrial | BatchingTrial | PermissionTrial | ElectionTrial
+_Running = BlockTrial | PoolTrial | PromiseTrial | BatchingTrial | BanTrial | PermissionTrial | ElectionTrial
 TRIALS: Mapping[str, Callable[[Random, Claim], _Running]] = {
     "blocks": BlockTrial,
     "pool": PoolTrial,
     "promises": PromiseTrial,
     "batching": BatchingTrial,
+    "bans": BanTrial,
     "permissions": PermissionTrial,
     "election": ElectionTrial,
 }
 # The trials of one seed, each with its steps.
-_PLAN = (("blocks", 1), *[("pool", 80)] * 4, *[("promises", 12)] * 2, *[("batching", 300)] * 2, ("permissions", 3))
+_PLAN = (
+    ("blocks", 1),
+    *[("pool", 80)] * 4,
+    *[("promises", 12)] * 2,
+    *[("batching", 300)] * 2,
+    ("permissions", 3),
+    ("bans", 100),
+)
 # An election costs more than all other trials together, so only one turn in so many has it.
 _ELECTION_ONE_IN = 3
 

@@ -110,11 +110,28 @@ def _with_bridge(config: SimConfig, random: Random) -> SimConfig:
 
 
 def _with_deadline(config: SimConfig, random: Random) -> SimConfig:
-    """Hold an election that must close on an idle chain. All validators may restart shortly before that."""
+    """Hold an election that must close on an idle chain. Shortly before, all validators restart or the first dies."""
     at = (DEADLINE_S - 2) * SECOND
-    restarts = tuple(Crash(at, node, "lose", _span(random) // 2) for node in range(config.nodes))
     config = replace(config, ledger="poll", network="lan", workload=Workload(count=0), duration=DEADLINE_S * SECOND)
-    return replace(config, usage=Usage(election=TIMED_ELECTION), faults=restarts if random.chance(1, 3) else ())
+    config = replace(config, usage=Usage(election=TIMED_ELECTION, deadline_blocks=random.chance(1, 2)))
+    if random.chance(1, 2):
+        return _without_first(config, at)
+    restarts = tuple(Crash(at, node, "lose", _span(random) // 2) for node in range(config.nodes))
+    return replace(config, faults=restarts if random.chance(1, 2) else ())
+
+
+def _with_relief(config: SimConfig, random: Random) -> SimConfig:
+    """Let the first of four validators die, so that the quorum needs one that came late and one that has restarted."""
+    late, restarted = random.sample(range(1, 4), 2)
+    load = Workload(count=4, start=SECOND // 2, interval=SECOND)
+    faults = Crash(0, late, "lose", 2 * SECOND), Crash(3 * SECOND, restarted, "lose", SECOND // 10)
+    config = replace(config, faults=faults, workload=load, duration=4 * SECOND, new_databases=True)
+    return _without_first(config, 3 * SECOND + random.below(SECOND // 2))
+
+
+def _without_first(config: SimConfig, at: int) -> SimConfig:
+    """Return the run with four validators, of which the first dies at that time."""
+    return replace(config, nodes=4, faults=(*config.faults, Crash(at, 0)), core=(1, 2, 3))
 
 
 def _with_missing_transactions(config: SimConfig, random: Random) -> SimConfig:
@@ -142,4 +159,5 @@ _ROUTINES = (
     _with_deadline,
     _with_missing_transactions,
     _with_censor,
+    _with_relief,
 )

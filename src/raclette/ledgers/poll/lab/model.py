@@ -335,6 +335,8 @@ class PollModel(Accounts):
     def _draw_deed(self, random: Random) -> tuple[int, tuple[Any, ...]]:
         """Draw a signer and an action, usually one that suits an election's phase at or near this height."""
         accounts = range(ACCOUNTS)
+        if self.sent and self.sent[-1].action and random.chance(1, 4):
+            return self.sent[-1].signer, self.sent[-1].action  # the same again, with the next nonce
         if not self.elections or random.chance(1, 5):
             able = [place for place in accounts if address(place) in self.organisers]
             return _one_of(random, able), self._draw_opening(random)

@@ -16,6 +16,7 @@ from raclette.protocols.pbft.lab.invariants import (
     MarksDue,
     NewViews,
     Patience,
+    Recall,
     sizes,
 )
 from raclette.protocols.pbft.messages import NewView, PrePrepare, ViewChange, Vote
@@ -94,6 +95,7 @@ class Pbft(LeaderTurns):
             SignedBlock("commit"),
             Certificates(),
             Honesty(),
+            Recall(),
             Evidence(),
             NewViews(),
             Company(),

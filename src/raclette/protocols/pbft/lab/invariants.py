@@ -16,6 +16,7 @@ from raclette.protocols.pbft.engine import PbftEngine
 from raclette.protocols.pbft.messages import Commit, NewView, Prepare, PrePrepare, ViewChange, Vote
 from raclette.protocols.pbft.ordering import ACCUSED_MAX
 from raclette.protocols.pbft.parameters import Parameters
+from raclette.protocols.pbft.quorum import Certificate
 from raclette.protocols.pbft.timers import VIEW
 from raclette.sim.harness import invariants, quorum_rules
 from raclette.sim.harness.quorum_rules import faults_of, is_quorum, require_turn, weigh, weights_of
@@ -82,6 +83,41 @@ class Honesty(Checker):
             if self.bases.setdefault((replica.number, vote.view), base) != base:
                 detail = f"{replica.name} votes in view {vote.view} on two bases, the second block {base[0]}"
                 raise Violation("view-base", detail, replica.number)
+
+
+class Recall(Checker):
+    """Invariant: a replica knows its highest PREPARE and COMMIT, also after a restart (PBFT-14, PBFT-21).
+
+    One that forgets them causes a fork only in the rare run that also offers it a rival block.
+    """
+
+    def __init__(self) -> None:
+        # By place: the highest view and height of its own votes.
+        self._prepares: dict[int, tuple[int, int]] = {}
+        self._commits: dict[int, tuple[int, int]] = {}
+
+    def said(self, replica: Replica, message: Message) -> None:
+        vote = message.vote if isinstance(message, PrePrepare) else message
+        if isinstance(vote, (Prepare, Commit)):
+            highest = self._prepares if isinstance(vote, Prepare) else self._commits
+            highest[replica.place] = max((vote.view, vote.height), highest.get(replica.place, (0, 0)))
+        elif isinstance(message, ViewChange):
+            self._check_lock(replica, message.prepared)
+
+    def after(self, replica: Replica, event: Event, effects: tuple[Effect, ...]) -> None:
+        if not isinstance(event, Started) or not replica.honest or replica.place not in self._prepares:
+            return
+        core, (view, height) = replica.engine.core, self._prepares[replica.place]
+        if core.view < view or (core.view == view and height > core.final.number and height not in core.voted):
+            detail = f"{replica.name} restarts without its PREPARE for view {view}, height {height}"
+            raise Violation("equivocation", detail, replica.number)
+        self._check_lock(replica, core.prepared)
+
+    def _check_lock(self, replica: Replica, prepared: Certificate | None) -> None:
+        view, height = self._commits.get(replica.place, (0, 0))
+        if height and (prepared is None or (prepared.view, prepared.height) < (view, height)):
+            detail = f"{replica.name} has lost the certificate behind its COMMIT for view {view}, height {height}"
+            raise Violation("view-base", detail, replica.number)
 
 
 class NewViews(Checker):

@@ -1,0 +1,70 @@
+"""The trial `bans`: peer scores alone, over the days and repeated bans that no run of nodes reaches."""
+
+from raclette.lab.hunt.catching_up.meetings.answers import DISAPPOINTMENTS
+from raclette.lab.hunt.ledgers.run_pool_schedule import Claim
+from raclette.node.peers.scores import ScoreLimits, Scores
+from raclette.primitives.randomness import Random
+from raclette.primitives.units import HOUR, MINUTE, SECOND
+from raclette.store.memory import MemoryStore
+
+_BANS = "bans"
+_LIMITS = ScoreLimits()
+_PEERS = (b"\x01" * 32, b"\xff" * 32)
+# What an honest peer may cause at any rate, what it causes seldom, and what it never does.
+_HARMLESS = (*DISAPPOINTMENTS, "not-yet", "unknown-parent", "conflicts-with-final", "pbft-kind")
+_UNPROVEN = ("flood", "unasked-answer", "wrong-body", "bad-transaction")
+_PROVEN = ("bad-signature", "equivocation-commit")
+
+
+class BanTrial:
+    """Random faults of peers, waits and restarts."""
+
+    def __init__(self, random: Random, claim: Claim) -> None:
+        self._random, self._claim = random, claim
+        self._store = MemoryStore()
+        self._scores, self._now = Scores(self._store), 1_700_000_000 * SECOND
+        self._banned_until = dict.fromkeys(_PEERS, 0)
+
+    def step(self) -> None:
+        """Make one random step; each ban must last exactly as long as announced."""
+        match self._random.below(8):
+            case 0:
+                self._store.write(self._scores.take_batch())
+                self._scores = Scores(self._store)
+            case 1:
+                self._now += self._random.choice((SECOND, MINUTE, 10 * MINUTE, HOUR))
+            case 2:
+                self._now += _LIMITS.ban_max
+                self._claim(not any(map(self._score, _PEERS)), _BANS, "a score does not recover within the longest ban")
+                self._claim(not self._penalise(_PEERS[0], "flood"), _BANS, "one suspicion bans a recovered peer")
+            case _:
+                self._misbehave(self._random.choice(_PEERS))
+        for peer, until in self._banned_until.items():
+            left, announced = self._scores.banned_for(self._now, peer), max(0, until - self._now)
+            self._claim(left == announced, _BANS, f"a ban ends in {left // SECOND} s, not in {announced // SECOND} s")
+
+    def _misbehave(self, peer: bytes) -> None:
+        """Report a burst of faults, as of frames that are in flight; a banned peer has no link."""
+        if self._banned_until[peer] > self._now:
+            return
+        reason = self._random.choice(self._random.choice((_HARMLESS, _UNPROVEN, _PROVEN)))
+        before, is_needed = self._score(peer), self._random.chance(1, 2)
+        bans = [self._penalise(peer, reason, needed=is_needed) for _ in range(1 if reason in _PROVEN else 12)]
+        if reason in _HARMLESS:
+            self._claim(not any(bans) and self._score(peer) == before, "honest-blamed", f"{reason} costs points")
+        elif is_needed and reason in _UNPROVEN:
+            self._claim(not any(bans), _BANS, f"a needed peer is banned without proof, for {reason}")
+        else:
+            self._claim(self._banned_until[peer] > self._now, _BANS, f"{len(bans)} times {reason} bring no ban")
+
+    def _penalise(self, peer: bytes, reason: str, *, needed: bool = False) -> int:
+        """Report a fault, and return the nanoseconds of the ban that it begins."""
+        ban = self._scores.penalise(self._now, peer, reason, needed=needed).ban
+        if ban:
+            self._claim(self._banned_until[peer] <= self._now, _BANS, "a fault during a ban prolongs it")
+            self._claim(_LIMITS.ban_first <= ban <= _LIMITS.ban_max, _BANS, f"a ban lasts {ban // SECOND} s")
+            self._banned_until[peer] = self._now + ban
+        return ban
+
+    def _score(self, peer: bytes) -> int:
+        return self._scores.score(self._now, peer)
