@@ -149,6 +149,19 @@ def test_a_peer_pauses_when_its_waiting_download_is_dropped() -> None:
     assert run.node.chain.head.number == 17
 
 
+def test_late_answer_to_a_waiting_download_keeps_the_limit_of_waiting_downloads() -> None:
+    limits = {"turn_headers": 2, "barren_max": 6, "waiting_max": 1, "headers_per_request": 2}
+    late = (
+        Peer(Branch(17), every=100, boast=boast, wrongs=(FaultyResponse("headers", "late", place),))
+        for boast, place in ((1, 7), (9, 2), (9, 5))
+    )
+    peers = (Peer(Branch(17), every=100), *late)
+    steps = (Step(0, "link", 1), Step(0, "link", 2), Step(3, "link", 3), Step(27, "link", 0))
+    run = MeetingRun(Meeting("terms", Branch(6), Branch(17, "light", 12), 6, limits, peers, steps))
+    run.run()
+    assert run.node.chain.head.number == 17
+
+
 def test_meeting_accepts_that_sync_ignores_a_stranger_after_it_has_dropped_a_branch() -> None:
     limits = {
         "bodies_ahead_max": 2,

@@ -243,11 +243,15 @@ class DownloadScheduler:
         if not download.marks:
             download.fold(span, keep=span)
         self.waiting[download.peer] = download
+        self.limit_waiting(now)
+
+    def limit_waiting(self, now: int) -> None:
+        """Shrink or drop a waiting download if more than `waiting_max` hold headers."""
         if len(holding := self.holding()) > self._limits.waiting_max:
             least = min(holding, key=lambda one: (bool(one.marks), one.gain))
             if self._engine.needs_certificate and not least.marks:
                 # Unproven headers are free, so invented runs must not displace a true one.
-                least.fold(span, keep=1)
+                least.fold(self._limits.headers_max // 2, keep=1)
             else:
                 del self.waiting[least.peer]
                 # Its next download begins anew, and so does the count of its barren answers (TERM-37).

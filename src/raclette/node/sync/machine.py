@@ -212,6 +212,8 @@ class Sync:
                 self._import_ready(header.parent_hash)
         if download is self._downloads.main or self._downloads.fetches.get(download.target) is download:
             self._downloads.go_on(now, download, useful, quickly=quickly)
+        else:
+            self._downloads.limit_waiting(now)  # a late answer may have extended a waiting download
         return self._turn(now)
 
     def _note_proven(self, now: int, peer: bytes, first: int, last: int) -> None:
