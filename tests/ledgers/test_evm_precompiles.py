@@ -225,6 +225,28 @@ def test_p256_precompile_verifies_signatures():
     assert ask(0x100, b"\5" * 32 + words(r, s, 0, 0))[1] == b""
 
 
+@pytest.mark.slow
+def test_p256_without_free_file_descriptors_raises_but_works_in_a_node_process():
+    """A failed import must not count as a false signature. A node imports all that is needed at its start."""
+    point = ec.derive_private_key(1, ec.SECP256R1()).public_key().public_numbers()
+    data = words(5, point.x, point.x + 5, point.x, point.y)  # key and nonce are 1
+    program = f"""
+import resource
+from raclette.ledgers.evm.precompiles.signatures import verify_p256
+soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
+for _ in range(2):
+    resource.setrlimit(resource.RLIMIT_NOFILE, (0, hard))
+    try:
+        print(int.from_bytes(verify_p256({data!r})))
+    except OSError:
+        print("raised")
+    resource.setrlimit(resource.RLIMIT_NOFILE, (soft, hard))
+    from raclette.live.process import _tune_interpreter
+    _tune_interpreter()
+"""
+    assert subprocess.check_output([sys.executable, "-c", program], text=True) == "raised\n1\n"
+
+
 def test_sums_products_and_pairings_on_bls12_381():
     """EIP-2537: each number of the field has 16 zeros before it."""
 

@@ -12,6 +12,9 @@ from functools import partial
 from pathlib import Path
 from typing import NamedTuple
 
+from cryptography.hazmat.primitives.asymmetric.ec import ECDSA
+from cryptography.hazmat.primitives.hashes import SHA256
+
 from raclette.chain.indexing import Index
 from raclette.compiler.machine_code import disable_compiled_code, why_unavailable
 from raclette.live.addresses import parse_host_port, parse_peer
@@ -143,6 +146,7 @@ def _tune_interpreter() -> None:
 
     sys.setswitchinterval(THREAD_SWITCH_SECONDS)
     enable_compiled_functions()
+    ECDSA(SHA256())  # imports a backend, which the P-256 precompile would otherwise need a file descriptor for
     collect_seldom()
 
 

@@ -23,7 +23,7 @@ def recover(data: bytes) -> bytes:
 
 def verify_p256(data: bytes) -> bytes:
     """Return the word 1 for a valid secp256r1 signature, else empty bytes (EIP-7951)."""
-    # Imported on first use, since that takes 20 ms and few chains need it.
+    # Imported on first use, since that takes 20 ms and few chains need it. A failed import must raise.
     from cryptography.exceptions import InvalidSignature
     from cryptography.hazmat.primitives.asymmetric import ec, utils
     from cryptography.hazmat.primitives.hashes import SHA256
