@@ -1,5 +1,6 @@
 """Tests of the data ledger: a list of signed entries, validated by a rule that all peers share."""
 
+import errno
 from typing import Any
 
 import pytest
@@ -12,7 +13,15 @@ from raclette.ledgers import user_code
 from raclette.ledgers.data import DATA_BYTES_MAX, Data, Entry, Past, Rule, sign_entry
 from raclette.ledgers.data.lab.exam import once_each
 from raclette.primitives import rlp
-from raclette.primitives.errors import ConfigError, InvalidBlock, Misuse, Refused, StoreDamaged, StoreRefused
+from raclette.primitives.errors import (
+    ConfigError,
+    InvalidBlock,
+    MachineRefuses,
+    Misuse,
+    Refused,
+    StoreDamaged,
+    StoreRefused,
+)
 from raclette.primitives.keys import CURVE_ORDER, checksum_address
 
 CHAIN = 7
@@ -158,6 +167,14 @@ def test_data_ledger_reports_a_process_without_memory(monkeypatch: pytest.Monkey
     ledger = make(reads)
     with pytest.raises(MemoryError):
         ledger.execute(CONTEXT, [ledger.decode(signed(ALICE, b"x"))], DictState({}), strict=True)
+
+
+def test_data_ledger_reports_a_process_without_file_descriptors() -> None:
+    def imports(entry: Entry, past: Past) -> bool:
+        raise OSError(errno.EMFILE, "Too many open files")
+
+    with pytest.raises(MachineRefuses):
+        run(make(imports), signed(ALICE, b"x"))
 
 
 def test_authors_and_chains_cannot_be_exchanged() -> None:

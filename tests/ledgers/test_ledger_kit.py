@@ -1,5 +1,6 @@
 """Tests of the kit for custom ledgers: atomic actions, queries, and deterministic handling of errors and limits."""
 
+import errno
 import sys
 from argparse import ArgumentParser
 from concurrent.futures import ThreadPoolExecutor
@@ -19,7 +20,7 @@ from raclette.exams.ledger.suite import LedgerSamples, check_ledger
 from raclette.ledgers.kit import ACTIONS, Book, OpenBook, OwnLedger, sign_action
 from raclette.ledgers.steps import Steps
 from raclette.ledgers.user_code import TooLarge, call_user_code
-from raclette.primitives.errors import ConfigError, InvariantBroken, Misuse, Refused, StoreRefused
+from raclette.primitives.errors import ConfigError, InvariantBroken, MachineRefuses, Misuse, Refused, StoreRefused
 
 CHAIN = 7
 ALICE, BOB = sample_key(0), sample_key(1)
@@ -207,6 +208,16 @@ def test_own_ledger_reports_failure_of_the_store_that_an_action_has_caught() -> 
     sent = ledger.decode(sign_action(ALICE, chain_id=CHAIN, nonce=0, action=["catch"]))
     with pytest.raises(StoreRefused):
         ledger.execute(CONTEXT, [sent], Failing({}), strict=True)
+
+
+@pytest.mark.parametrize("code", [errno.EMFILE, errno.ENFILE])
+def test_own_ledger_reports_a_process_without_file_descriptors(code: int, monkeypatch: pytest.MonkeyPatch) -> None:
+    def imports(self: Counter, book: OpenBook, who: str, number: int) -> None:
+        raise OSError(code, "Too many open files")
+
+    monkeypatch.setattr(Counter, "do_add", imports)
+    with pytest.raises(MachineRefuses):
+        run(add(5))
 
 
 def test_user_code_has_the_same_room_in_each_thread() -> None:

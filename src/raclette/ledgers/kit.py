@@ -55,7 +55,7 @@ from raclette.ledgers.steps import (
     steps_for,
 )
 from raclette.ledgers.user_code import GuardedState, TooLarge, call_user_code, describe_error, text_of
-from raclette.primitives.errors import Misuse, Refused, StoreDamaged, StoreRefused
+from raclette.primitives.errors import MachineRefuses, Misuse, Refused, StoreDamaged, StoreRefused
 from raclette.primitives.keys import ADDRESS_BYTES, AccountKey, checksum_address
 from raclette.primitives.spelling import accepted_are
 
@@ -332,7 +332,7 @@ class OwnLedger(Accounts):
             call_user_code(act, steps=steps)
         except Refused as refused:
             found = refused.reason, text_of(refused)
-        except (TooLarge, MemoryError, RecursionError, StoreDamaged, StoreRefused):
+        except (TooLarge, MachineRefuses, MemoryError, RecursionError, StoreDamaged, StoreRefused):
             raise  # a local failure must not decide the outcome
         except Exception as error:
             found = RAISED, f"{action}: {describe_error(error)}"

@@ -4,6 +4,7 @@ User code is trusted: it runs in the node's process with the node's rights. The 
 a loop over an unchecked argument. They are no sandbox, and code can evade them.
 """
 
+import errno
 from collections.abc import Callable
 from pathlib import PurePath
 from traceback import walk_tb
@@ -11,7 +12,7 @@ from typing import TypeVar, cast
 
 from raclette.chain.ledger import StateReader, StateWriter
 from raclette.ledgers.steps import RUNNING, STEPS_OF_ACCESS, Steps, make_room, spend
-from raclette.primitives.errors import StoreDamaged, StoreRefused
+from raclette.primitives.errors import MachineRefuses, StoreDamaged, StoreRefused
 from raclette.primitives.text import sendable
 
 # If a node can still allocate this many bytes after a MemoryError, the call is at fault and not the node.
@@ -89,7 +90,7 @@ def call_user_code(function: Callable[..., Result], *arguments: object, steps: S
     """Call `function` within the limits of `steps`. Its own exceptions propagate.
 
     Raises TooLarge if it exceeds those or the memory, and EndsProgram if it exits. Raises MemoryError or RecursionError
-    if the process itself is out of memory or stack.
+    if the process itself is out of memory or stack, and MachineRefuses if it is out of file descriptors.
     """
     make_room()
     try:
@@ -110,6 +111,10 @@ def _call(function: Callable[..., Result], arguments: tuple[object, ...], steps:
         cause = f"more than {steps.calls} nested calls"
     except MemoryError:
         cause = "more memory than there is"
+    except OSError as error:
+        if error.errno in (errno.EMFILE, errno.ENFILE):  # even pure code opens files: `strptime` imports on first use
+            raise MachineRefuses("too many open files to run the ledger's code: raise the limit (ulimit -n)") from error
+        raise
     except (Exception, KeyboardInterrupt):
         raise
     except BaseException as error:

@@ -39,6 +39,7 @@ from raclette.primitives.errors import (
     ConfigError,
     DecodeError,
     InvalidBlock,
+    MachineRefuses,
     Misuse,
     Refused,
     StoreDamaged,
@@ -235,7 +236,7 @@ class Data:
         try:
             with self._step_budget.run(transaction.hash, steps):
                 is_valid = call_user_code(self._rule, entry, Past(guarded), steps=steps)
-        except (MemoryError, RecursionError, StoreDamaged, StoreRefused):
+        except (MachineRefuses, MemoryError, RecursionError, StoreDamaged, StoreRefused):
             raise  # a local failure must not decide validity
         except Undecided:
             return _UNDECIDED
