@@ -1,5 +1,6 @@
 """Tests that the hunt finds lost payments, forbidden actions and wrong counts within a few seeds."""
 
+from dataclasses import replace
 from pathlib import Path
 
 import pytest
@@ -19,6 +20,7 @@ from raclette.node.peers.scores import Scores
 from raclette.node.pool.transactions import TransactionHandler
 from raclette.protocols.pbft.engine import PbftEngine
 from raclette.protocols.terms.instance import Instance
+from raclette.sim.settings import Setting
 
 
 @pytest.mark.slow
@@ -72,6 +74,13 @@ def test_true_chains_pass_the_block_trial_on_every_ledger_and_size() -> None:
 def test_proposer_requests_a_payment_that_its_returning_promise_has_evicted() -> None:
     replay = read_replay(Path(__file__).with_name("regressions") / "evicted-in-a-sweep.json", "pbft")
     assert run_schedule(replay.tactic, replay.schedule).breaches == ()
+
+
+@pytest.mark.slow
+def test_payments_behind_gaps_do_not_starve_a_proposer_with_room_for_one() -> None:
+    replay = read_replay(Path(__file__).with_name("regressions") / "evicted-in-a-sweep.json", "pbft")
+    config = replace(replay.schedule.config, settings=(Setting("mempool.count_max", 1, 0),))
+    assert run_schedule(replay.tactic, replace(replay.schedule, config=config)).breaches == ()
 
 
 def drop_replacements(handler, replaced):

@@ -77,11 +77,14 @@ class MempoolLimits:
     keep: int = 0
 
 
-def _gives_way(tail: Entry, transaction: Transaction, fee: int) -> bool:
-    """Return whether a full pool evicts a tail: if it is queued or pays less, but its own sender's only for a gap."""
+def _gives_way(tail: Entry, transaction: Transaction, fee: int, is_queued: bool) -> bool:
+    """Return whether a full pool evicts a tail: if it is queued or pays less, but its own sender's only for a gap.
+
+    A transaction that `is_queued` evicts no pending one, since it may never pay the fee that it offers.
+    """
     if tail.lane.key == lane_key(transaction):
         return transaction.nonce == tail.lane.end and not is_pending(tail)
-    return not is_pending(tail) or tail.floor < fee
+    return not is_pending(tail) or (tail.floor < fee and not is_queued)
 
 
 class Mempool:
@@ -392,7 +395,7 @@ class Mempool:
                 self._try_after(self._check_after, transaction, transaction.nonce, state)
         count = len(self._entries) + len(held.waiters)
         if displaced or count >= limits.count_max or self._waiting.bytes + held.bytes + size > limits.bytes_max:
-            self._make_room(transaction, fee, replaced, displaced)
+            self._make_room(transaction, standing, fee, replaced, displaced)
         if replaced is not None:
             self._waiting.remove(replaced)
             self._replaced += 1
@@ -483,8 +486,13 @@ class Mempool:
         if held > self.limits.sender_bytes_max:
             raise Refused("account-limit", f"account limit exceeded: pooled {held} bytes")
 
-    def _make_room(self, transaction: Transaction, fee: int, replaced: Entry | None, displaced: list[Entry]) -> None:
+    def _make_room(
+        self, transaction: Transaction, standing: Standing, fee: int, replaced: Entry | None, displaced: list[Entry]
+    ) -> None:
         """Evict the `displaced` entries, and the worst tails as needed. Raises Refused(pool-full): then all stay."""
+        lane = self._lanes.get(transaction.sender)
+        end = (standing.next_nonce or 0) if lane is None else lane.end
+        is_queued = transaction.nonce is not None and transaction.nonce > end
         leaving = dict.fromkeys(displaced)
         gone = displaced if replaced is None else [replaced]
         many = len(self) + 1 - len(gone) - self.limits.count_max
@@ -493,7 +501,7 @@ class Mempool:
         tails = (entry for entry in self._ranking.worst_first() if entry not in leaving)
         while many > 0 or much > 0:
             worst = next(tails, None)
-            if worst is None or worst is replaced or not _gives_way(worst, transaction, fee):
+            if worst is None or worst is replaced or not _gives_way(worst, transaction, fee, is_queued):
                 raise Refused("pool-full", "txpool is full")
             leaving[worst] = None
             many, much = many - 1, much - worst.transaction.size

@@ -57,12 +57,14 @@ def _share_refuses_missing_nonce(pool: Mempool, *arguments: Any) -> tuple[Entry 
     return replaced, displaced
 
 
-def _own_tail_stays(tail: Entry, transaction: Transaction, fee: int) -> bool:
-    return tail.lane.key != lane_key(transaction) and _gives_way(tail, transaction, fee)
+def _own_tail_stays(tail: Entry, transaction: Transaction, fee: int, is_queued: bool) -> bool:
+    return tail.lane.key != lane_key(transaction) and _gives_way(tail, transaction, fee, is_queued)
 
 
-def _only_cheaper_gives_way(tail: Entry, transaction: Transaction, fee: int) -> bool:
-    return _gives_way(tail, transaction, fee) and (tail.lane.key == lane_key(transaction) or tail.floor < fee)
+def _only_cheaper_gives_way(tail: Entry, transaction: Transaction, fee: int, is_queued: bool) -> bool:
+    return _gives_way(tail, transaction, fee, is_queued) and (
+        tail.lane.key == lane_key(transaction) or tail.floor < fee
+    )
 
 
 def _limit_needs_permissions(ledger: Community, transaction: Transaction, state: StateReader, timestamp: int) -> None:

@@ -177,10 +177,11 @@ class PoolModel:
         return leaving
 
     def _gives_way(self, tail: Waiting, new: Waiting) -> bool:
-        """Return whether a tail is not yet minable or pays less; the sender's own gives way only to close a gap."""
+        """Return whether a tail is not minable, or pays less than a minable one; the sender's own only for a gap."""
         if tail.sender == new.sender and not tail.is_loose:
             return self._closes_gap(new, tail)
-        return not self.is_pending(tail) or self._floor(tail) < self._pays(new)
+        is_minable = new.is_loose or new.nonce <= self.end(new.sender)
+        return not self.is_pending(tail) or (is_minable and self._floor(tail) < self._pays(new))
 
     # Removing
 
