@@ -7,6 +7,7 @@ import pytest
 from findings import Finding, catches, caught_by, drawn, search
 
 from raclette.chain.execution import Executor
+from raclette.gossip.seen import SeenSet
 from raclette.lab.hunt import read_replay, run_schedule
 from raclette.lab.hunt.finding import Replay
 from raclette.lab.hunt.ledger_seeds import first_seed_of
@@ -106,6 +107,7 @@ def owe_one_answer(relay, peer, answers, owe=ConsensusRelay._owe):
         (Swap(Executor, "check_form", do_nothing), "ledger", "validity"),
         (Swap(idle, "PATIENCE", 10**9), "routines", "liveness"),
         (Swap(Scores, "_load", lambda *_: []), "ledger", "bans"),
+        (Swap(SeenSet, "_rotate", do_nothing), "gossip", "memory"),
         (Swap(Instance, "_own", forget_later_terms), "terms", "equivocation"),
     ],
 )

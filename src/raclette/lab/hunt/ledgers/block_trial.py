@@ -28,12 +28,16 @@ class BlockTrial:
         self._fixture = fixture_of(random.choice(ledgers_for(0, BUILT_IN)), False, True)
 
     def step(self) -> None:
-        """Build a block; offer its forgeries and then itself at its exact limits, and itself at lower ones."""
+        """Build a block; offer its forgeries and then itself at its exact limits, and itself at lower ones.
+
+        An empty block is forged too, since a chain may take a shortcut for it.
+        """
         first, offered = self._fixture.first, self._fixture.clients[: self._random.between(_OFFERED_MIN, _OFFERED_MAX)]
-        block = builder_of(self._fixture, ChainLimits()).build(first, Plan(first.header.timestamp + 1, b""), offered)
+        builder, plan = builder_of(self._fixture, ChainLimits()), Plan(first.header.timestamp + 1, b"")
+        block, empty = builder.build(first, plan, offered), builder.build(first, plan, ())
         count, size = len(block.transactions), sum(map(len, block.transactions))
         chain = self._chain(count, size)
-        for what, forged in _forgeries(block):
+        for what, forged in (*_forgeries(block), *_forgeries(empty)):
             self._claim(not _accepts(chain, forged), "validity", f"a block with {what} is accepted")
         self._claim(_accepts(chain, block), "validity", "a true block at the limits is refused after its forgeries")
         for unit, lower in (("transaction", self._chain(count - 1, size)), ("byte", self._chain(count, size - 1))):
@@ -50,7 +54,8 @@ def _forgeries(block: Block) -> Iterator[tuple[str, Block]]:
         true = getattr(header, name)
         false = true + 1 if name in _NUMBERS else true[:-1] + bytes([true[-1] ^ 1])
         yield f"a false {name}", Block(replace(header, **{name: false}), body)
-    yield "a missing transaction", Block(header, body[:-1])
+    if body:
+        yield "a missing transaction", Block(header, body[:-1])
     if len(body) > 1:
         yield "a repeated transaction", Block(header, (*body[:-1], body[0]))
         yield "reordered transactions", Block(header, body[::-1])
