@@ -39,8 +39,6 @@ LATENCY_NS = (MILLISECOND, 40 * MILLISECOND)
 SLACK_NS = 300 * MILLISECOND
 # Open announcements of one peer in a run with flooders.
 SHARE = 3 * ITEMS_MAX
-# Ids that a machine remembers: all of a schedule's, but not those that `seen_after_surplus` adds.
-SEEN_MAX = 4 * ITEMS_MAX
 
 
 class Mesh:
@@ -53,7 +51,7 @@ class Mesh:
         self.names = [sha256(b"gossip %d" % node) for node in range(schedule.nodes)]
         self.had: list[dict[bytes, int]] = [{} for _ in self.names]
         limits = GossipLimits()
-        self.limits = replace(limits.topics[self.topic], waste_max=schedule.waste, seen_max=SEEN_MAX)
+        self.limits = replace(limits.topics[self.topic], waste_max=schedule.waste, seen_max=4 * schedule.items)
         limits = GossipLimits(topics={self.topic: self.limits})
         self._flooders = [sha256(b"flooder %d" % number) for number in range(schedule.flooders)]
         if self._flooders:
@@ -106,8 +104,8 @@ class Mesh:
 
     def seen_after_surplus(self, node: int) -> int:
         """Publish more items than a machine may remember, without sending any; return how many it remembers."""
-        machine = self._machines[node]
-        machine.handle(Publish(self.now, self.topic, tuple(number.to_bytes(32) for number in range(2 * SEEN_MAX))))
+        machine, surplus = self._machines[node], range(2 * self.limits.seen_max)
+        machine.handle(Publish(self.now, self.topic, tuple(number.to_bytes(32) for number in surplus)))
         return machine.stats()[self.topic.name.lower()]["seen"]
 
     # Links
@@ -197,9 +195,8 @@ def play(schedule: GossipSchedule, tactic: str, sink: Sink | None = None) -> Out
         if lacking:
             detail = f"it lacks item {lacking[0]}, {patience // MILLISECOND} ms after all links are whole"
             breaches.append(Breach("gossip", detail, mesh.now, node))
-    if (seen := mesh.seen_after_surplus(schedule.honest[0])) > SEEN_MAX:
-        breaches.append(
-            Breach("memory", f"gossip remembers {seen} ids, at most {SEEN_MAX}", mesh.now, schedule.honest[0])
-        )
+    node = schedule.honest[0]
+    if (seen := mesh.seen_after_surplus(node)) > limits.seen_max:
+        breaches.append(Breach("memory", f"gossip remembers {seen} ids, at most {limits.seen_max}", mesh.now, node))
     digest = sha256(repr([sorted(had.items()) for had in mesh.had]).encode()).hex()[:16]
     return Outcome(schedule.seed, tactic, tuple(breaches[:1]), dict(sorted(mesh.happened.items())), digest)

@@ -26,6 +26,8 @@ class BlockTrial:
     def __init__(self, random: Random, claim: Claim) -> None:
         self._random, self._claim = random, claim
         self._fixture = fixture_of(random.choice(ledgers_for(0, BUILT_IN)), False, True)
+        # Without a reward, an empty block may leave the state unchanged.
+        self._pays = random.chance(1, 3)
 
     def step(self) -> None:
         """Build a block; offer its forgeries and then itself at its exact limits, and itself at lower ones.
@@ -33,7 +35,8 @@ class BlockTrial:
         An empty block is forged too, since a chain may take a shortcut for it.
         """
         first, offered = self._fixture.first, self._fixture.clients[: self._random.between(_OFFERED_MIN, _OFFERED_MAX)]
-        builder, plan = builder_of(self._fixture, ChainLimits()), Plan(first.header.timestamp + 1, b"")
+        builder = builder_of(self._fixture, ChainLimits(), pays=self._pays)
+        plan = Plan(first.header.timestamp + 1, b"")
         block, empty = builder.build(first, plan, offered), builder.build(first, plan, ())
         count, size = len(block.transactions), sum(map(len, block.transactions))
         chain = self._chain(count, size)
@@ -44,7 +47,7 @@ class BlockTrial:
             self._claim(not _accepts(lower, block), "block-limits", f"a block with one {unit} too many is accepted")
 
     def _chain(self, transactions_max: int, bytes_max: int) -> Chain:
-        return builder_of(self._fixture, ChainLimits(transactions_max, bytes_max)).chain
+        return builder_of(self._fixture, ChainLimits(transactions_max, bytes_max), pays=self._pays).chain
 
 
 def _forgeries(block: Block) -> Iterator[tuple[str, Block]]:

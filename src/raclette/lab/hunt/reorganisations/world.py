@@ -209,8 +209,8 @@ class NodeSubject:
         self.node.offer(self._now, block)
 
 
-def builder_of(fixture: Fixture, limits: ChainLimits) -> Builder:
-    """Return a builder of blocks for nodes with these limits."""
+def builder_of(fixture: Fixture, limits: ChainLimits, *, pays: bool = True) -> Builder:
+    """Return a builder of blocks for nodes with these limits. Unless it `pays`, blocks have no reward."""
 
     def open_chain(candidates: Candidates) -> Chain:
         return Chain.open(
@@ -219,7 +219,7 @@ def builder_of(fixture: Fixture, limits: ChainLimits) -> Builder:
             fixture.state,
             ledger_of(fixture.genesis),
             chain_id=fixture.genesis.chain_id,
-            callbacks=ChainCallbacks(_rewards(fixture).reward, candidates),
+            callbacks=ChainCallbacks(_rewards(fixture).reward if pays else lambda _: 0, candidates),
             decode=fixture.decode,
             limits=ChainLimits(limits.transactions_max, limits.bytes_max),
         )
