@@ -53,6 +53,14 @@ def test_missing_nonce_evicts_the_last_queued_transaction_of_its_sender(limit: s
     assert (waiting.of_sender(ANN), waiting.take_evicted()) == ([first, third], [fourth.hash])
 
 
+def test_queued_transaction_evicts_no_pending_one_whatever_it_offers() -> None:
+    waiting, cheap = pool(count_max=1), make(ANN, 0, 1)
+    waiting.add(cheap, State({}))
+    assert refusal(waiting, make(BOB, 1, 50)).reason == "pool-full"
+    waiting.add(make(BOB, 0, 2), State({}))
+    assert waiting.take_evicted() == [cheap.hash]
+
+
 def test_a_gapped_transaction_is_queued_until_the_gap_is_filled() -> None:
     waiting, state = pool(), State({})
     waiting.add(make(ANN, 2, 5), state)
