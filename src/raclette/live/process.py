@@ -269,7 +269,7 @@ async def prepare_process(
                 config.network.tracker,
                 [reset.encode() for reset in resets],
                 partial(_was_validator, node),
-                None if node.view.terms() is None else snapshots,
+                snapshots,
             )
         tracker = _tracker_client(config, host, node, transport, signer, store)
         if tracker is not None:

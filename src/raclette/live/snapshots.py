@@ -55,7 +55,7 @@ class _Served:
 
 
 class SnapshotServer:
-    """The snapshots of a node whose protocol has terms, in files on the disk of `folder`."""
+    """A node's range of blocks and, if its protocol has terms, its snapshots, in files on the disk of `folder`."""
 
     def __init__(self, node: Node, store: Store, folder: Path) -> None:
         self._node, self._store, self._folder = node, store, folder
