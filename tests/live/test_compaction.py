@@ -11,7 +11,9 @@ import pytest
 from structlog.testing import capture_logs
 from waiting import until
 
+from raclette.chain.address_index import MET, SENT, Mention, row_of
 from raclette.live import compaction
+from raclette.primitives.hashing import keccak256
 from raclette.store import stats
 from raclette.store.contract import Batch, Table
 from raclette.store.rocks import RocksStore
@@ -136,3 +138,22 @@ def test_table_is_rewritten_once_a_third_is_pruned_over_several_runs(tmp_path, m
         passes.append(logged)
     assert list(map(len, passes)) == [0, 0, 1, 0]
     assert passes[2][0]["kept_bytes"] <= 2 * passes[2][0]["freed_bytes"]
+
+
+@pytest.mark.parametrize(("pruned", "events"), [(300, []), (360, ["compacted"])])
+def test_large_index_with_mentions_is_rewritten_once_a_third_is_pruned(tmp_path, monkeypatch, pruned, events):
+    def rows_of(blocks):
+        for number in range(blocks):
+            transaction = keccak256(number.to_bytes(4))
+            yield transaction, os.urandom(36)
+            for kind in (SENT, MET):
+                yield row_of(Mention(kind, transaction[:20]), number, 0), b""
+
+    monkeypatch.setattr(compaction, "LOOK_SECONDS", 0.001)
+    monkeypatch.setattr(stats, "SAMPLE_ROWS", 50)
+    with closing(RocksStore(tmp_path)) as store, capture_logs() as logged:
+        store.write(Batch(*((Table.INDEX, key, value) for key, value in rows_of(1_000))))
+        store.compact(Table.INDEX, None, None)
+        store.write(Batch(*((Table.INDEX, key, None) for key, _ in rows_of(pruned))))
+        follow(store, View(pruned), looks=4)
+    assert [line["event"] for line in logged] == events

@@ -74,7 +74,8 @@ class Compaction:
 
     def _measure(self) -> dict[Table, int]:
         """Return the tables that are worth a pass, with the bytes on disk that stay of each."""
-        shares = {table: live_share(self._store, table) for table in TABLES}
+        # The index also has the shorter rows of the address index, all under one prefix.
+        shares = {table: live_share(self._store, table, has_hashed_keys=table is not Table.INDEX) for table in TABLES}
         worth = (table for table, share in shares.items() if share <= LIVE_SHARE_MAX)
         return {table: int(shares[table] * bytes_on_disk(self._store, table)) for table in worth}
 

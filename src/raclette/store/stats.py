@@ -76,21 +76,25 @@ def bytes_on_disk(store: RocksStore, table: Table) -> int:
     return _number(store.property(table, "rocksdb.total-sst-files-size"))
 
 
-def live_share(store: RocksStore, table: Table) -> float:
+def live_share(store: RocksStore, table: Table, *, has_hashed_keys: bool = True) -> float:
     """Estimate which part of a table's files holds rows that are not deleted, by their bytes: 0 to 1.
 
-    A small table is read whole. Of a large one the first rows are a sample, so its keys must be mostly hashes.
-    Raises StoreDamaged.
+    A small table is read whole. Of a large one the first rows are a sample if its keys are mostly hashes. Otherwise
+    they are not typical, and each row counts with the mean size of the files' entries. Raises StoreDamaged.
     """
     contents = store.property(table, "rocksdb.aggregated-table-properties")
     rows = size = 0
     for key, value in store.scan(table):
         rows, size = rows + 1, size + len(key) + _KEY_SUFFIX_BYTES + len(value)
         if rows >= SAMPLE_ROWS or size >= SAMPLE_BYTES:
+            entries = _field(contents, r"# entries=(\d+)")
             # A deletion in a file is an entry itself, and hides another.
-            kept = _field(contents, r"# entries=(\d+)") - 2 * _field(contents, r"# deletions=(\d+)")
+            kept = entries - 2 * _field(contents, r"# deletions=(\d+)")
             kept -= _number(store.property(table, "rocksdb.num-deletes-active-mem-table"))
-            size = size * max(kept, rows) // rows
+            kept = max(kept, rows)
+            if not has_hashed_keys:
+                return kept / max(entries, kept)
+            size = size * kept // rows
             break
     stored = _raw_bytes(contents)
     return size / stored if size < stored else 1.0
