@@ -230,3 +230,13 @@ def test_peers_are_ordered_by_name(world, monkeypatch):
     peers = [{"name": name, "nodeId": "0x", "height": 0, "isValidator": False, "score": 0} for name in names]
     monkeypatch.setattr("raclette.explorer.pages.network.peers", lambda _: peers)
     assert re.findall('"full text">(.*?)<', world.visit("/network").text) == ["Ann", "node-2", "node-10", "–"]
+
+
+@pytest.mark.slow
+def test_holders_of_a_token_that_no_transaction_created_are_marked_as_incomplete(world):
+    imported, note = "0x" + "51" * 20, "holders are listed only if"
+    world.ask("anvil_setCode", imported, world.ask("eth_getCode", world.token, "latest"))
+    assert world.ask("raclette_holdersOf", imported)["first"] == 1
+    assert note in words(world.visit(f"/token/{imported}"))
+    assert "first" not in world.ask("raclette_holdersOf", world.token)
+    assert note not in words(world.visit(f"/token/{world.token}"))

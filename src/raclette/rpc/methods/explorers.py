@@ -6,6 +6,7 @@ from itertools import islice
 from typing import Any
 
 from raclette.chain.address_index import (
+    CREATED,
     END,
     HAS_HAD,
     HOLDER,
@@ -21,7 +22,7 @@ from raclette.chain.header import ADDRESS_BYTES
 from raclette.primitives.hashing import keccak256
 from raclette.rpc.account_history import entries_of, notes_of
 from raclette.rpc.encoding import encode_each
-from raclette.rpc.index_queries import IndexHit, find, first_block, short_receipt, transfers_json, up_to_date
+from raclette.rpc.index_queries import IndexHit, find, first_block, first_of, short_receipt, transfers_json, up_to_date
 from raclette.rpc.parameter_types import ADDRESS, Kind, read_count, read_data
 from raclette.rpc.read_only_calls import make_question
 from raclette.rpc.render import hex_data, transaction_json
@@ -100,6 +101,7 @@ async def tokens_of(context: Context, holder: bytes, cursor: bytes | None, count
     """List the account's token balances by contract, and by `id` for ERC-1155.
 
     With `first`, the list may lack tokens that the account received only below that block.
+    Even without `first`, it lacks tokens that the account has only from the genesis file.
     """
     return await _holdings(context, HAS_HAD, holder, cursor, count)
 
@@ -108,8 +110,12 @@ async def holders_of(context: Context, token: bytes, cursor: bytes | None, count
     """List the token's current holders by address, and by `id` for ERC-1155.
 
     With `first`, the list may lack holders that received the token only below that block.
+    It is at least 1 if no transaction has created the token, as for one from the genesis file (`new network --alloc`).
     """
-    return await _holdings(context, WAS_HAD_BY, token, cursor, count)
+    page = await _holdings(context, WAS_HAD_BY, token, cursor, count)
+    if "first" not in page and await first_of(find(context, (CREATED,), token)) is None:
+        page["first"] = 1
+    return page
 
 
 async def _holdings(context: Context, kind: int, address: bytes, cursor: bytes | None, count: int) -> dict[str, Any]:
