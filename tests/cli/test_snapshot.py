@@ -372,6 +372,44 @@ def test_full_history_is_refused_unless_the_node_can_get_it(shell: Shell, source
     assert_joined(shell, source)
 
 
+def offering(source: Source, first: int, last: int) -> Fixed:
+    offer = Fixed(source.file())
+    offer.blocks = (first, last)
+    return offer
+
+
+@pytest.mark.parametrize("role", [Role.NODE, Role.TRACKER])
+def test_join_is_not_misled_by_nodes_that_are_behind_the_pruned_blocks(shell, source, role):
+    words = ("--folder", "new", "--json", "--full-history", *RESET)
+    empty, pruned = offering(source, 1, 0), offering(source, 20, FINAL)
+    with served(source, empty, offering(source, 1, 19), pruned, role=role) as address:
+        assert shell("join", address, *words).json["sync"]["way"] == "blocks"
+    with served(source, empty, offering(source, 1, 18), pruned, role=role) as address:
+        assert "below 20, and this node needs block 19" in shell.refusal(4, "join", address, *words)
+        assert join(shell, address, way=())["way"] == "snapshot"
+
+
+def test_false_range_of_a_peer_does_not_outweigh_the_named_node(shell, source):
+    with served(source, offering(source, 1, FINAL), offering(source, 10**9, 10**9)) as address:
+        assert join(shell, address, way=("--full-history",))["way"] == "blocks"
+
+
+def test_join_refuses_a_file_whose_next_blocks_are_pruned(shell, source):
+    before = node_with_blocks(shell, source)
+    Path("file").write_bytes(source.file())
+    with served(source, offering(source, FINAL + 2, 99)) as address:
+        assert "needs block 31" in shell.refusal(4, "join", address, "--folder", "new", "--snapshot", "file", "--json")
+    assert rows_of() == before
+
+
+def test_join_again_says_how_to_add_a_named_node_that_is_no_peer(shell, source):
+    with served(source, None, role=Role.TRACKER) as address:
+        join(shell, address)
+    with served(source, offering(source, 1, FINAL)) as address:
+        assert f'@{address}" to network.peers' in shell("join", address, "--folder", "new", "--no-start").out
+        assert "network.peers" not in shell("join", address, "--folder", "other", "--no-start", *RESET).out
+
+
 @pytest.mark.parametrize("is_validator", [False, True])
 def test_folder_without_a_database_joins_and_a_validator_does_not_sign(shell, source, monkeypatch, is_validator):
     if is_validator:

@@ -376,3 +376,12 @@ def test_refused_join_keeps_its_key_until_it_is_permitted(
         assert (first["node_id"], first["new"], again["node_id"], again["new"]) == (node_id, True, node_id, False)
         second = shell("join", address, "--folder", "second")
         assert (second.code, node_id in second.err) == (5, False)
+
+
+@pytest.mark.slow
+def test_join_fills_a_new_volume(tmp_path: Path, shell: Shell) -> None:
+    volume = tmp_path / "volume"
+    (volume / "lost+found").mkdir(parents=True)
+    with served(make_genesis(tmp_path / "cheese"), role=Role.TRACKER) as address:
+        assert shell("join", address, "--folder", str(volume), "--json").json["new"]
+    assert {"lost+found", "node.toml"} <= {path.name for path in volume.iterdir()}

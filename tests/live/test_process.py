@@ -19,6 +19,7 @@ from raclette.live import process
 from raclette.live.config import FaucetSection, MetricsSection, NodeConfigFile, TrackerConfigFile
 from raclette.live.keyfile import load_or_create_key
 from raclette.live.process import NodeProcess, open_process, open_tracker, read_genesis
+from raclette.live.transport.genesis_source import contact
 from raclette.live.transport.tls_transport import TlsTransport
 from raclette.node.host import NewFinal
 from raclette.primitives.errors import ConfigError, StoreRefused
@@ -178,3 +179,16 @@ def test_tracker_serves_its_metrics_and_probes(tmp_path: Path) -> None:
     metrics, ready = asyncio.run(scrape())
     assert {"raclette_tracker_peers 1.0", "raclette_links 1.0"} <= set(metrics.text.splitlines())
     assert ready.status_code == 200
+
+
+@pytest.mark.slow
+def test_node_without_terms_or_final_blocks_announces_its_range(tmp_path: Path) -> None:
+    make_chain(tmp_path, 1, "nakamoto", difficulty_rule="fixed", initial_difficulty=2_000_000, mine_empty=True)
+
+    async def story() -> None:
+        async with open_process(node_config(tmp_path, 0)) as miner:
+            await until(lambda: miner.node.view.head.number >= 1, "a block")
+            part = (await contact("127.0.0.1", miner.transport.port, bytes(32))).first
+            assert 1 == part.first <= part.final <= miner.node.view.head.number
+
+    uvloop.run(story())

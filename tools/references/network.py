@@ -247,7 +247,8 @@ def _snapshots() -> str:
     headers = RETENTION.snapshot_headers
     return f"""## Snapshots
 
-A node whose protocol has [terms](terms.md) announces snapshots by `final` in its `GenesisPart`. A peer sends
+Every node announces its range of blocks by `first` and `final` in its `GenesisPart`. If `final` is not 0 and the
+protocol has [terms](terms.md), the node also offers snapshots. A peer sends
 `GetSnapshot` instead of a `Hello`, and gets a `SnapshotPart` (tag `{SNAPSHOT_TAG:02x}`). Connections, rate limit and
 permissions are those of `GetGenesis`. No such message travels on a link, so none counts against a peer.
 

@@ -159,7 +159,14 @@ def _synced(joined: Joined, source: GenesisSource, options: SyncOptions, user: D
     """Give the node a snapshot, if it can take one and that is the better way."""
     named = _reachable((*source.first.nodes, *source.first.peers), is_here=is_loopback(source.ip))
     peers = _reachable((*named, *joined.config.peers), is_here=True)
-    return joined._replace(synced=sync_state(joined.config, source, peers, options, user))
+    synced = sync_state(joined.config, source, peers, options, user)
+    known = {joined.node_id, *(peer.node_id for peer in joined.config.peers)}
+    if not source.is_tracker and source.node.node_id not in known:
+        user.say(
+            f'If this node\'s peers lack the blocks that it needs, add "{source.node}" to network.peers in '
+            f"{joined.folder / CONFIG}; `join` does not change that file."
+        )
+    return joined._replace(synced=synced)
 
 
 def _contact(address: tuple[str, int], folder: Path | None, waiting: Path) -> tuple[GenesisSource, bool]:
@@ -220,8 +227,10 @@ def _drafting(place: Path) -> Iterator[Path]:
 
 
 def _is_vacant(folder: Path) -> bool:
-    """Return whether the folder is missing or empty, apart from drafts, which a killed `join` leaves."""
-    return not folder.exists() or (folder.is_dir() and all(path.name.startswith(_DRAFT) for path in folder.iterdir()))
+    """Return whether the folder is missing or empty, apart from a volume's `lost+found` and a killed join's drafts."""
+    if not folder.is_dir():
+        return not folder.exists()
+    return all(path.name == "lost+found" or path.name.startswith(_DRAFT) for path in folder.iterdir())
 
 
 def _check_unchanged(

@@ -12,6 +12,7 @@ from typing import NamedTuple, Protocol
 
 from raclette.chain.archive import HEAD_KEY, Archive, read_kept
 from raclette.chain.limits import RETENTION
+from raclette.deploy.block_ranges import ask_nodes, find_gap
 from raclette.live.addresses import host_and_port
 from raclette.live.backup import explained
 from raclette.live.config import NodeConfigFile
@@ -20,7 +21,7 @@ from raclette.live.keyfile import load_key
 from raclette.live.open_database import open_origin, read_genesis
 from raclette.live.resets import stored_resets
 from raclette.live.transport.contract import PeerAddress
-from raclette.live.transport.genesis_source import GenesisSource, contact
+from raclette.live.transport.genesis_source import GenesisSource
 from raclette.live.transport.limits import SNAPSHOT_PEERS_MAX
 from raclette.live.transport.snapshot_source import Download, discard_downloads
 from raclette.node.consensus.lost_record import RANDOM_BYTES, is_new, mark_lost
@@ -92,7 +93,10 @@ def sync_state(
     data_dir, protocol = config.node.data_dir, read_genesis(config.node.genesis).protocol
     has_snapshots = has_terms(find_protocol(protocol))
     if options.full_history or not (has_snapshots or options.file):
-        _check_blocks(config, source, peers, wants_all=options.full_history)
+        first, head = _own_blocks(config)
+        if options.full_history:
+            _check_keeps_all(config, first)
+        _check_blocks(config, source, peers, head)
         return Synced("blocks", "--full-history" if options.full_history else "the protocol has no snapshots")
     if options.file is None and lock_holder(data_dir / "db"):
         return Synced("blocks", "the node is running; stop it first if it needs one")
@@ -102,49 +106,49 @@ def sync_state(
             known = _known(config)
             with _naming(options.file):
                 snapshot = _verified(options.file, str(options.file), known, options, user)
+            _check_blocks(config, source, peers, snapshot.headers[0].number)
             return _install(config, snapshot, known, user)._replace(why=str(options.file))
-        node = next(_nodes(source, peers, load_key(config.key_path)), source)
-        synced = _from_peers(config, node, peers, options, user)
+        synced = _from_peers(config, _deciding_node(config, source, peers), peers, options, user)
         if synced.way == "snapshot" or not synced.failures:
             discard_downloads(data_dir)
         return synced
 
 
-def _check_blocks(
-    config: NodeConfigFile, source: GenesisSource, peers: Sequence[PeerAddress], *, wants_all: bool
-) -> None:
-    """Raise unless the node can get the blocks that it lacks: StoreRefused, PeerFault ("no-blocks")."""
+def _own_blocks(config: NodeConfigFile) -> tuple[int, int]:
+    """Return the numbers of the node's first kept block and of its head."""
     store, _ = open_existing(config.node.data_dir / "db")
     with closing(store):
         archive = Archive(store)
-        first, head = read_kept(store).block, archive.need_header(archive.need_hash(Table.META, HEAD_KEY)).number
-    if wants_all and first > 1:
+        return read_kept(store).block, archive.need_header(archive.need_hash(Table.META, HEAD_KEY)).number
+
+
+def _check_keeps_all(config: NodeConfigFile, first: int) -> None:
+    """Raise StoreRefused or ConfigError unless a node with this first block can have the whole history."""
+    if first > 1:
         raise StoreRefused(
             f"--full-history: this node's history begins at block {first:,}, and a node fetches no older blocks; "
             "restore a backup of a node that has them (`raclette docs backup-and-upgrade`), or join with a new folder"
         )
-    if wants_all and config.node.keep_blocks:
+    if config.node.keep_blocks:
         raise ConfigError(f"--full-history: node.keep_blocks is {config.node.keep_blocks}; set it to 0 first")
-    pruned = []
-    for node in _nodes(source, peers, load_key(config.key_path)):
-        if node.first.first <= head + 1:
-            return
-        pruned.append(node.first.first)
-    if pruned:
-        raise PeerFault("no-blocks", f"the blocks below {min(pruned):,}, and this node needs block {head + 1:,}")
 
 
-def _nodes(source: GenesisSource, peers: Sequence[PeerAddress], seed: bytes) -> Iterator[GenesisSource]:
-    """Yield `source` unless it is a tracker, then the nodes among `peers` that answer and have blocks of its chain."""
-    if not source.is_tracker:
-        yield source
-    for peer in peers[:SNAPSHOT_PEERS_MAX]:
-        try:
-            other = asyncio.run(contact(peer.host, peer.port, seed))
-        except PeerFault:
-            continue
-        if other.first.chain == source.first.chain and other.first.final:
-            yield other
+def _check_blocks(config: NodeConfigFile, source: GenesisSource, peers: Sequence[PeerAddress], head: int) -> None:
+    """Raise PeerFault ("no-blocks") if the nodes have pruned blocks above `head`."""
+    if gap := find_gap(ask_nodes(source, peers, load_key(config.key_path), head), head):
+        detail = f"the blocks below {gap.beyond.first.first:,}, and this node needs block {gap.start:,}"
+        raise PeerFault("no-blocks", detail)
+
+
+def _deciding_node(config: NodeConfigFile, source: GenesisSource, peers: Sequence[PeerAddress]) -> GenesisSource:
+    """Return the node whose range decides between blocks and a snapshot: `source` if it is ahead of this node."""
+    _, head = _own_blocks(config)
+    if source.first.final > head:
+        return source
+    nodes = ask_nodes(source, peers, load_key(config.key_path), head)
+    if gap := find_gap(nodes, head):
+        return gap.beyond
+    return nodes[0] if nodes else source
 
 
 def _from_peers(

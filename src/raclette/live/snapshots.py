@@ -68,8 +68,13 @@ class SnapshotServer:
 
     @property
     def blocks(self) -> tuple[int, int]:
-        """The numbers of the first kept block and of the last final one."""
-        return self._node.chain.first, self._node.chain.finalized.number
+        """The numbers of the first kept block after genesis and of the last final one; without terms, of the head.
+
+        A protocol without terms may finalise no block. (0, 0) is left to older versions, which announce no range.
+        """
+        chain = self._node.chain
+        last = chain.head if self._node.view.terms() is None else chain.finalized
+        return max(1, chain.first), last.number
 
     def part(self, now: float, wanted: bytes, offset: int, count: int) -> SnapshotPart:
         """Return a part of the `wanted` snapshot, else the newest one's start, if any. Raises PeerFault."""

@@ -61,11 +61,11 @@ class SnapshotPart(NamedTuple):
 
 
 class Snapshots(Protocol):
-    """The source of a node's snapshots."""
+    """The source of a node's range of blocks, and of its snapshots."""
 
     @property
     def blocks(self) -> tuple[int, int]:
-        """The numbers of the first kept block and of the last final one."""
+        """The numbers of the first and the last block that the node offers."""
 
     def part(self, now: float, wanted: bytes, offset: int, count: int) -> SnapshotPart:
         """Return a part of the `wanted` snapshot, or else the start of the newest. Raises PeerFault."""
