@@ -9,6 +9,7 @@ from waiting import eventually
 
 from cli.consortium import Consortium, founded
 from raclette.live.transport import tls_transport
+from raclette.protocols.terms.renewals import Code
 
 pytestmark = pytest.mark.slow
 CODE = "r" + "c3" * 16
@@ -63,20 +64,43 @@ def test_status_names_the_command_that_renews_the_seat(tmp_path, shell, how):
         net.pay()
 
 
-def test_renewal_is_refused_unless_all_validators_are_known_to_understand_it(tmp_path, shell):
+def test_first_renewal_needs_a_quorum_that_is_known_to_understand_it(tmp_path, shell):
     with founded(tmp_path, shell, 3) as net:
-        assert "is no code of a renewal" in net.run(0, "renew", net.id(2), "--yes").err
-        net.stop(2)
-        net.linked(0, 1)
+        net.stop(1, 2)
+        net.linked(0, 0)
         absent = net.run(0, "renew", CODE, "--yes")
-        assert (absent.code, f"no link to {net.id(2)}" in absent.err) == (5, True)
+        assert (absent.code, f"no link to {net.id(1)}" in absent.err) == (5, True)
         with patch.object(tls_transport, "software", lambda: "0.13.1+00000000"):
             net.start(2)
-        net.linked(0, 2)
+        net.linked(0, 1)
         for words in (("renew", CODE), ("change", "--set", f"renewal={CODE}")):
             old = net.run(0, *words, "--yes")
             assert (old.code, "0.13.1" in old.err, "validators replace" in old.err) == (5, True, True)
         assert net.run(0, "--json").json["proposals"] == []
+        net.start(1)
+        net.linked(0, 2)
+        warned = net.agree([0], "renew", CODE)[0].out
+        assert ("0.13.1" in warned, "shuts out no machine" in warned) == (True, True)
+
+
+def test_renewal_refuses_a_mistyped_foreign_second_or_outdated_code(tmp_path, shell):
+    with founded(tmp_path, shell, 3) as net:
+        first, second = (Code.of("r" + digit * 32, net.signer(2).public_key).text for digit in "12")
+        for words, cause in (
+            (["renew", net.id(2)], "is no code"),
+            (["renew", first[:-1]], "is no code"),
+            (["renew", "r0" + first[2:]], "mistyped"),
+            (["change", "--set", "renewal=r0" + first[2:]], "mistyped"),
+            (["renew", Code.of(CODE, bytes(32)).text], "no validator"),
+            (["renew", first, second], "two codes"),
+        ):
+            refused = net.run(0, *words, "--yes")
+            assert (refused.code, cause in refused.err) == (2, True), words
+        assert f'{net.id(2)}  weight 1  renewed  "cheese-3"' in net.agree([0, 1], "renew", first.upper())[0].out
+        net.await_term(1)
+        net.agree([0, 1], "renew", second)
+        net.await_term(2, 0, 1)
+        assert "a later renewal" in net.run(0, "renew", first, "--yes").err
 
 
 def test_sign_again_shows_the_risk_and_asks(tmp_path, shell):

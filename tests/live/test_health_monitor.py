@@ -46,6 +46,7 @@ HEALTHY = Facts(
 WRONG: dict[str, dict[str, Any]] = {
     "damaged": {"damage": "table blocks, key 0x01"},
     "failed": {"failure": "the disk is full"},
+    "replaced": {"is_replaced": True},
     "twin": {"twins": 1},
     "upgrade-needed": {"stopped": "install a newer release"},
     "reset-missing": {"term": 0, "peers_ahead": frozenset(IDS[1:])},
@@ -53,7 +54,7 @@ WRONG: dict[str, dict[str, Any]] = {
     "wrong-genesis": {"peers": 0, "refusals": ("refused-wrong-genesis: theirs is 9f30, ours 16b6",)},
     "other-version": {"peers": 0, "refusals": ("refused-wrong-version: they speak 2, we 1",)},
     "isolated": {"peers": 0},
-    "lost-record": {"salt": "r00", "has_vote": False, "wants_vote": False},
+    "lost-record": {"code": "r00", "has_vote": False, "wants_vote": False},
     "no-quorum": {"peers": 1, "reach": 2, "unlinked": IDS[2:]},
     "disk-low": {"disk_free": 5_000_000},
     "clock-off": {"clock_offset": -600 * SECOND},

@@ -1,12 +1,13 @@
-"""Tests of whole nodes that have lost their voting record (spec/terms.md, TERM-50 to TERM-53)."""
+"""Tests of whole nodes that have lost their voting record (spec/terms.md, TERM-50 to TERM-55)."""
 
 import pytest
 from term_cluster import TermCluster
 
 from raclette.node.consensus import lost_record
-from raclette.node.consensus.lost_record import is_marked, mark_lost, mark_new, waive
+from raclette.node.consensus.lost_record import is_marked, mark_lost, mark_new, salt_of, waive
 from raclette.primitives.hashing import sha256
 from raclette.protocols.terms import Border
+from raclette.protocols.terms.renewals import Code
 from raclette.store.memory import MemoryStore
 
 pytestmark = [pytest.mark.slow, pytest.mark.parametrize("protocol", ["pbft", "simplex", "hotstuff", "mysticeti"])]
@@ -33,8 +34,8 @@ def lose(cluster, index, mark=mark_lost):
     cluster.start(index)
 
 
-def salt_at(cluster, index):
-    return cluster.node(index).view.facts().salt
+def code_at(cluster, index):
+    return cluster.node(index).view.facts().code
 
 
 def test_validator_without_its_record_helps_no_second_block(protocol):
@@ -53,24 +54,24 @@ def test_validator_without_its_record_helps_no_second_block(protocol):
 def test_validator_signs_from_the_term_with_its_salt_on_also_after_a_restart(protocol):
     cluster = founded(protocol, 4)
     lose(cluster, 3)
-    salt = salt_at(cluster, 3)
+    salt = code_at(cluster, 3)
     cluster.change(range(4), parameters={"renewal": "another"})
     cluster.settle()
-    assert (salt_at(cluster, 3), cluster.node(3).votes_cast) == (salt, 0)
+    assert (code_at(cluster, 3), cluster.node(3).votes_cast) == (salt, 0)
     cluster.change(range(4), parameters={"renewal": salt})
     cluster.crash(0)
     cluster.settle()
     cluster.change(range(4), parameters={"renewal": "a later one"})
     cluster.crash(3)
     cluster.start(3).settle()
-    assert not salt_at(cluster, 3)
+    assert not code_at(cluster, 3)
     cluster.audit()
 
 
 def test_neither_an_earlier_renewal_nor_a_reset_covers_a_second_loss(protocol):
     cluster = founded(protocol, 4)
     lose(cluster, 3)
-    cluster.change(range(4), parameters={"renewal": salt_at(cluster, 3)})
+    cluster.change(range(4), parameters={"renewal": code_at(cluster, 3)})
     lose(cluster, 3)
     cluster.settle()
     reset = Border(cluster.run(1_000).node(0).chain.finalized, cluster.record(range(4)))
@@ -100,11 +101,11 @@ def test_key_on_a_new_machine_notices_its_signature_and_stops_until_it_is_renewe
     cluster.start(0).run_until(cluster.is_settled)
     lose(cluster, 3, mark_new)
     cluster.run_until(lambda: cluster.notes("own-signature-found"))
-    salt, votes = salt_at(cluster, 3), cluster.node(3).votes_cast
+    salt, votes = code_at(cluster, 3), cluster.node(3).votes_cast
     cluster.settle()
     assert cluster.node(3).votes_cast == votes
     cluster.crash(3)
-    assert salt_at(cluster.start(3), 3) == salt
+    assert code_at(cluster.start(3), 3) == salt
     cluster.run_until(cluster.is_settled)
     cluster.change(range(4), parameters={"renewal": salt})
     cluster.crash(0)
@@ -131,3 +132,74 @@ def test_database_stops_noting_its_signatures_at_the_limit(protocol, monkeypatch
     for _ in range(3):
         cluster.settle()
     assert not any(map(is_marked, cluster.stores))
+
+
+def renew(cluster, index, digits=None):
+    """Give the seat to a new database, by the first `digits` of its code; return the former database."""
+    cluster.crash(index)
+    former = cluster.stores[index]
+    give_empty_database(cluster, index, mark_lost)
+    cluster.start(index).settle()
+    cluster.change(range(4), parameters={"renewal": code_at(cluster, index)[:digits]})
+    return former
+
+
+def switch_to(cluster, index, store):
+    """Run the node on another database until it has caught up; return the former one."""
+    cluster.crash(index)
+    former, cluster.stores[index] = cluster.stores[index], store
+    cluster.start(index).settle()
+    return former
+
+
+def votes(cluster, index):
+    before = cluster.node(index).votes_cast
+    cluster.settle()
+    cluster.settle()
+    return cluster.node(index).votes_cast > before
+
+
+def test_only_the_database_with_the_latest_code_signs(protocol):
+    cluster = TermCluster(protocol, 4, 4).start().run(100)
+    cluster.settle()
+    first, second = renew(cluster, 3), renew(cluster, 3)
+    renew(cluster, 2)  # its code takes the place of node 3's in the record
+    left = []
+    for store in (first, second):
+        left.append(switch_to(cluster, 3, store))
+        facts = cluster.node(3).view.facts()
+        assert (votes(cluster, 3), facts.is_replaced, facts.code) == (False, True, "")
+    switch_to(cluster, 3, left[0])
+    assert votes(cluster, 3)
+    cluster.audit()
+
+
+def test_running_validator_signs_nothing_in_the_term_that_replaces_it(protocol):
+    cluster = founded(protocol, 4)
+    cluster.change(range(4), parameters={"renewal": Code.of(salt_of(bytes(16)), cluster.node(0).node_id).text})
+    assert not votes(cluster, 0)
+    assert len(cluster.notes("seat-replaced")) == 1
+
+
+def test_code_without_a_seat_renews_and_shuts_out_no_database(protocol):
+    cluster = founded(protocol, 4)
+    renew(cluster, 3)
+    former = renew(cluster, 3, digits=33)
+    assert votes(cluster, 3)
+    switch_to(cluster, 3, former)
+    assert cluster.node(3).signs
+
+
+def test_waiver_outlasts_earlier_codes_and_its_own_but_no_later_one(protocol):
+    cluster = founded(protocol, 4)
+    renew(cluster, 3)
+    lose(cluster, 3)
+    cluster.settle()
+    own, terms = code_at(cluster, 3), cluster.node(3).view.terms()
+    cluster.crash(3, keep=10**9)
+    waive(cluster.stores[3], terms)
+    assert cluster.start(3).node(3).signs
+    cluster.change(range(4), parameters={"renewal": own})
+    assert votes(cluster, 3)
+    switch_to(cluster, 3, renew(cluster, 3))
+    assert not votes(cluster, 3)

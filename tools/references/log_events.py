@@ -69,6 +69,7 @@ _MEANINGS = {
     "self-check-not-recorded": "The `file` that keeps the node stopped after a failed self-check could not be written.",
     "slow-loop": "The event loop ran `lag_ms` milliseconds late: the machine is overloaded or was suspended.",
     "snapshot-failed": "A joining peer asked for a snapshot, and the node could not write one.",
+    "seat-replaced": "A term has given this node's seat to another database. The node stops signing, and disconnects.",
     "seat-renewed": "A term has renewed the seat of this node, which had lost its voting record. It signs again.",
     "own-signature-found": "This node's key has signed with another database, so the node stops signing.",
     "snapshot-written": "The node has written a snapshot for joining peers.",

@@ -7,7 +7,7 @@ from collections.abc import Awaitable, Callable, Coroutine, Sequence
 from typing import NamedTuple
 
 from raclette.chain.limits import RETENTION
-from raclette.node.consensus.lost_record import SALT_PATTERN
+from raclette.protocols.terms.renewals import CODE_PATTERN
 from soak.network import Network, Node, SoakFailed, each
 from soak.run import Soak
 
@@ -209,7 +209,7 @@ async def _give_vote_back(soak: Soak, lost: Node) -> None:
 
     conditions = (await lost.until(health, "the end of its sync"))["conditions"]
     advice = " ".join(one["helps"] for one in conditions if one["name"] == "lost-record")
-    if code := re.search(SALT_PATTERN, advice):
+    if code := re.search(CODE_PATTERN, advice):
         ids = {node.id for node in network.validators}
         for node in network.validators:
             await node.terms(lambda said: ids <= {one["id"] for one in said["nodes"]}, "links to all validators")

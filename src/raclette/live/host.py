@@ -654,6 +654,8 @@ class LiveHost:
             self.loop_lag_seconds = max(0.0, loop.time() - asked - LAG_INTERVAL_SECONDS)
             self.watch.lagged(self.loop_lag_seconds)
             self.watch.look()
+            if self.watch.facts.is_replaced:
+                await self.transport.stop()  # each link to it would displace one to its successor
             self._tell_clock()
             if self.loop_lag_seconds > LAG_SECONDS_NOTABLE:
                 _log.warning("slow-loop", lag_ms=round(self.loop_lag_seconds * 1000))

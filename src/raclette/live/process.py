@@ -290,6 +290,8 @@ async def _start(process: NodeProcess, metrics: MetricsServer, finder: Validator
     """Listen and dial. Refusals belong into `prepare_process`; only a port that was taken since is met here."""
     config, node, transport = process.config, process.node, process.transport
     await process.host.start()
+    if node.record.silence.is_replaced:
+        await transport.stop()
     if config.metrics.listen:
         await metrics.start(*parse_host_port(config.metrics.listen), awaits_address=True)
     finder.start()

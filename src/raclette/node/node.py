@@ -117,8 +117,8 @@ class Node:
         self.record = VotingRecord(store, out, config.signer, find_protocol(config.genesis.protocol))
         self._signer = WatchedSigner(self.record)
         self.engine = self._make_engine()
-        if self._notice_renewal():
-            self.engine = self._make_engine()
+        if isinstance(self.engine, TermsEngine):
+            self.record.look(self.engine.terms)
         self._checks = SelfChecks(self.engine, self._signer, chain, store)
         if optional_members(self.engine).gathers:
             self.batching.enable(config.gather)
@@ -209,8 +209,10 @@ class Node:
             self.out.note("trust-reached", number=trusted.number)
             self._switch_engine()
 
-    def _notice_renewal(self) -> bool:
-        return isinstance(self.engine, TermsEngine) and self.record.notice_renewal(self.engine.terms)
+    @property
+    def signs(self) -> bool:
+        """Whether this node signs where its key has a vote."""
+        return self.config.active and self.awaited is None and not any(self.record.silence)
 
     def _stop_if_signed_elsewhere(self, content: object) -> None:
         """Make the engine passive if the frame has a signature that this key made with another database (TERM-53)."""
@@ -236,7 +238,7 @@ class Node:
             signer=config.signer if config.byzantine else self._signer,
             beneficiary=config.beneficiary,
             records=load_records(self.store),
-            active=config.active and self.awaited is None and not self.record.salt,
+            active=config.active and self.awaited is None,
             frame=self._frame_of(config.genesis.protocol_parameters),
             archive=partial(self.store.get, Table.CONSENSUS),
             descendants_max=config.sync.descendants_max,
@@ -244,9 +246,14 @@ class Node:
         protocol = find_protocol(config.genesis.protocol)
         if has_terms(protocol):
             return TermsEngine(
-                protocol, setup, frame_of=self._frame_of, is_ready=self._is_ready_to_join, is_linked=self._is_in_term
+                protocol,
+                setup,
+                frame_of=self._frame_of,
+                is_ready=self._is_ready_to_join,
+                is_linked=self._is_in_term,
+                may_sign=self.record.may_sign,
             )
-        return make_engine(config.genesis.protocol, setup, seal_check=config.seal_check)
+        return make_engine(config.genesis.protocol, setup._replace(active=self.signs), seal_check=config.seal_check)
 
     def _frame_of(self, parameters: Mapping[str, Any]) -> Frame:
         return idle.frame_of(self.chain, self.ledger, idle.interval_of(self.config.genesis, parameters))
@@ -265,6 +272,11 @@ class Node:
         return self.terms is not None and self.terms.is_in_term(peer)
 
     def _term_started(self, term: Term) -> None:
+        if self.record.look(self._need_terms().engine.terms):
+            if self.record.silence.is_replaced:
+                self.out.note("seat-replaced")
+            else:
+                self.out.note("seat-renewed")
         self.idle.set_interval(self._interval_of(term))
         self.vote_relay.look()
 
@@ -381,9 +393,6 @@ class Node:
         self._drain_inbox()
         if self.awaited is not None:
             self._activate_if_reached(self.awaited)
-        if self.record.salt and self._notice_renewal():
-            self.out.note("seat-renewed")
-            self._switch_engine()
         if self.config.keep_blocks:
             self._pruning.look()
         self.gate.ceiling = self.sync.ceiling() if self.sync.has_ceiling else None

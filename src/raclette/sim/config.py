@@ -21,6 +21,7 @@ from raclette.primitives.signing import NODE_ID_BYTES, Ed25519Signer, Signer
 from raclette.primitives.units import HOUR, SECOND
 from raclette.protocols import PROTOCOLS, find_protocol, unknown_protocol
 from raclette.protocols.terms import Terms, has_terms
+from raclette.protocols.terms.renewals import Code
 from raclette.sim import fixed_point
 from raclette.sim.bad_clients import accounts_of, prepare
 from raclette.sim.faults import Fault, Join, Restore
@@ -259,17 +260,17 @@ def planned_terms(config: SimConfig) -> list[PlannedTerm]:
     first = Terms.first(
         protocol, protocol_parameters(config, ids), CHAIN_ID_DEFAULT, LightChain(CHAIN_ID_DEFAULT).genesis
     )
-    changes = [_with_salts(change, config.restores, f"changes[{at}]") for at, change in enumerate(config.changes)]
+    changes = [_with_codes(change, config, f"changes[{at}]") for at, change in enumerate(config.changes)]
     return plan_terms(first.current, ids, changes, config.nodes - config.observers)
 
 
-def _with_salts(change: ValidatorChange, restores: list[Restore], path: str) -> ValidatorChange:
+def _with_codes(change: ValidatorChange, config: SimConfig, path: str) -> ValidatorChange:
     """Return the change with the parameter `renewal` for the nodes that it renews. Raises ConfigError."""
-    salts = {restore.node: salt_of(restore.random) for restore in restores if restore.at <= change.at}
+    salts = {restore.node: salt_of(restore.random) for restore in config.restores if restore.at <= change.at}
     for node in change.renew:
         if node not in salts:
             raise ConfigError(f"{path}.renew: node {node} has its record; accepted are nodes after a fault `restore`")
-    renewal = ",".join(salts[node] for node in change.renew)
+    renewal = ",".join(Code.of(salts[node], make_signers(config)[node].public_key).text for node in change.renew)
     return replace(change, parameters={**change.parameters, "renewal": renewal}) if renewal else change
 
 

@@ -21,7 +21,7 @@ from raclette.cli.nodes.validators.signing import confirm
 from raclette.cli.output import Json, console, errors, one_line_errors, print_json
 from raclette.live.folder_metadata import read_past, write_past
 from raclette.live.open_database import open_origin
-from raclette.node.consensus.lost_record import awaited_salt, keeps_votes, waive
+from raclette.node.consensus.lost_record import keeps_votes, silence_of, waive
 from raclette.primitives.errors import StoreRefused
 from raclette.protocols import find_protocol
 from raclette.protocols.terms import TermsEngine
@@ -34,7 +34,7 @@ RISK = (
     "If its key has voted on a later block, it can now vote against that one. The chain can then fork for good, and "
     "peers can ban this node. Compare this block with `raclette status` at every other node, also those that are down.",
 )
-RENEWAL = "If the other validators are a quorum, there is a way without this risk: `raclette validators renew {salt}`."
+RENEWAL = "If the other validators are a quorum, `raclette validators renew` avoids this risk: see the node's status."
 QUESTION = "Are you sure that no node has a later block, and that no other machine runs this key?"
 
 
@@ -62,16 +62,18 @@ def sign_again(
         chosen = matching_genesis(folder, genesis, store, identity)
         chain, _, engine, _ = open_checked(store, chosen)
         terms, final = engine.terms if isinstance(engine, TermsEngine) else None, chain.finalized
-        salt = awaited_salt(store, terms) if keeps_votes(find_protocol(chosen.protocol)) else ""
+        past = read_past(folder.parent, identity.genesis_hash)
+        silence = silence_of(store, past.node_id if past else b"", terms)
+        salt = silence.salt if keeps_votes(find_protocol(chosen.protocol)) else ""
         if salt:
             lines = RISK if terms is None else (*RISK, RENEWAL)
             block = f"{final.number}:0x{final.hash.hex()}"
-            say(*(line.format(block=block, salt=salt) for line in lines), to=errors if json else console)
+            say(*(line.format(block=block) for line in lines), to=errors if json else console)
             if not yes:
                 confirm(QUESTION)
-            waive(store)
+            waive(store, terms)
             # The operator has given up any later blocks, so `lost-blocks` ends.
-            if past := read_past(folder.parent, identity.genesis_hash):
+            if past:
                 write_past(folder.parent, past._replace(final=final.number))
     if json:
         status = "changed" if salt else "already"

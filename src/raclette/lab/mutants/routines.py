@@ -13,7 +13,7 @@ MUTANTS: tuple[Mutant, ...] = (
         "a validator that has lost its voting record signs at once",
         source="raclette docs terms, TERM-50",
         invariants=("agreement", "accountability", "no-honest-ban", "no-false-accusation"),
-        swaps=(Swap(lost_record, "awaited_salt", lambda store, terms=None: ""),),
+        swaps=(Swap(lost_record, "silence_of", lambda store, node_id, terms=None: lost_record.Silence()),),
     ),
     mutant(
         "V71",

@@ -1,11 +1,13 @@
 """Whether a node's database has every vote of its key. A node without that voting record does not sign (TERM-50).
 
 The host marks a database when it creates or restores it, and draws the randomness, since the node's own would repeat.
-Both rows are in `meta`, so backups omit them and snapshots keep them. A database with neither has a whole record.
+All rows are in `meta`, so backups omit them and snapshots keep them. A database without them has a whole record, until
+a renewal gives its seat to another one (TERM-55).
 """
 
 from collections.abc import Iterable, Iterator
 from contextlib import suppress
+from typing import NamedTuple
 
 from raclette.engine.contract import Engine
 from raclette.node import wire
@@ -16,17 +18,25 @@ from raclette.protocols import Protocol
 from raclette.protocols.terms import Approvals, Terms
 from raclette.protocols.terms.messages import Handover
 from raclette.protocols.terms.record import BORDER
+from raclette.protocols.terms.renewals import SALT_BYTES, Code
 from raclette.store.contract import Batch, Reader, Store, Table
 
 # The salt that a term must have before the node signs in it.
 LOST_KEY = b"node/record-lost"
 # Of a new database: random bytes, then the start of each digest that it has signed.
 NEW_KEY = b"node/record-new"
-RANDOM_BYTES, PREFIX_BYTES = 16, 8
+# After `db sign-again`: the salts whose codes do not replace this database, separated by spaces.
+WAIVED_KEY = b"node/record-waived"
+RANDOM_BYTES, PREFIX_BYTES = SALT_BYTES, 8
 # TERM-53: a database stops being new after so many signatures.
 NEW_SIGNATURES_MAX = 256
-# The letter keeps a salt from being read as a number.
-SALT_PATTERN = f"r[0-9a-f]{{{2 * RANDOM_BYTES}}}"
+
+
+class Silence(NamedTuple):
+    """Why a database must not sign: it awaits a renewal with its `salt`, or another one has its seat."""
+
+    salt: str = ""
+    is_replaced: bool = False
 
 
 def keeps_votes(protocol: Protocol) -> bool:
@@ -50,26 +60,48 @@ def mark_new(store: Store, random: bytes) -> None:
 
 
 def salt_of(random: bytes) -> str:
-    """Return random bytes as a salt, which operators know as the code of a renewal."""
+    """Return random bytes as a salt, with which the code of a renewal begins."""
     return "r" + random[:RANDOM_BYTES].hex()
 
 
 def mark_lost(store: Store, random: bytes) -> None:
     """Mark the record as lost, with bytes that were drawn after the loss. The caller syncs."""
-    store.write(Batch((Table.META, LOST_KEY, salt_of(random).encode()), (Table.META, NEW_KEY, None)))
+    salt = salt_of(random).encode()
+    store.write(Batch((Table.META, LOST_KEY, salt), (Table.META, NEW_KEY, None), (Table.META, WAIVED_KEY, None)))
 
 
-def waive(store: Store) -> None:
-    """Let the node sign whatever its key has signed before, on its operator's order (TERM-52)."""
-    store.write(Batch((Table.META, LOST_KEY, None), (Table.META, NEW_KEY, None)))
+def waive(store: Store, terms: Terms | None = None) -> None:
+    """Let the node sign whatever its key has signed before, on its operator's order (TERM-52).
+
+    The codes in `terms` then do not replace the database. Nor does its own, whose renewal may be under way.
+    """
+    known = {code.salt for term in terms.all for code in term.record.codes} if terms else set()
+    salts = " ".join(sorted(known | _salts(store, LOST_KEY))).encode()
+    store.write(Batch((Table.META, LOST_KEY, None), (Table.META, NEW_KEY, None), (Table.META, WAIVED_KEY, salts)))
     store.sync()
 
 
-def awaited_salt(store: Reader, terms: Terms | None = None) -> str:
-    """Return the salt of a lost record; empty if the record is whole, or one of `terms` has renewed it (TERM-51)."""
-    salt = store.get(Table.META, LOST_KEY) or b""
-    is_renewed = terms is not None and any(salt in term.record.settings for term in terms.all)
-    return "" if is_renewed else salt.decode()
+def _salts(store: Reader, key: bytes) -> set[str]:
+    return set((store.get(Table.META, key) or b"").decode().split())
+
+
+def silence_of(store: Reader, node_id: bytes, terms: Terms | None = None) -> Silence:
+    """Return why the database must not sign in the last of `terms` (TERM-51, TERM-55); nothing if it may."""
+    salt = (store.get(Table.META, LOST_KEY) or b"").decode()
+    held, own = {salt, *_salts(store, WAIVED_KEY)}, {Code.of(salt, node_id), Code(salt)}
+    is_awaited, is_replaced = bool(salt), False
+    for term in terms.all if terms else ():
+        codes = term.record.codes
+        if any(replaces(code, node_id, held) for code in codes):
+            is_replaced = True
+        elif not own.isdisjoint(codes):
+            is_awaited = is_replaced = False
+    return Silence(salt) if is_awaited else Silence(is_replaced=is_replaced)
+
+
+def replaces(code: Code, node_id: bytes, held: set[str]) -> bool:
+    """Return whether the code gives this node's seat to a database that has none of the `held` salts."""
+    return code.names(node_id) and code.salt not in held
 
 
 def claims_in(content: object, engine: Engine) -> Iterator[Claim]:
@@ -86,19 +118,31 @@ def claims_in(content: object, engine: Engine) -> Iterator[Claim]:
 class VotingRecord:
     """One node's state of its record, and the `Signer` that notes a new database's signatures.
 
-    `salt` is not empty while the node must not sign.
+    `silence` is that of the last call of `look`.
     """
 
     def __init__(self, store: Store, out: Outbound, signer: Signer, protocol: Protocol) -> None:
         self._store, self._out, self._signer = store, out, signer
         self.public_key = signer.public_key
-        self.salt = awaited_salt(store) if keeps_votes(protocol) else ""
+        self.silence = silence_of(store, self.public_key) if keeps_votes(protocol) else Silence()
         row = store.get(Table.META, NEW_KEY) or b""
         self.is_new = bool(row) and keeps_votes(protocol)
         self._random = row[:RANDOM_BYTES]
         self._signed = [row[at : at + PREFIX_BYTES] for at in range(RANDOM_BYTES, len(row), PREFIX_BYTES)]
-        # The terms that were last searched for the salt.
-        self._searched: Terms | None = None
+
+    @property
+    def salt(self) -> str:
+        """The salt that awaits its renewal; empty if the record is not lost."""
+        return self.silence.salt
+
+    def may_sign(self, terms: Terms) -> bool:
+        """Return whether this database may sign in the last of these terms."""
+        return not any(silence_of(self._store, self.public_key, terms))
+
+    def look(self, terms: Terms) -> bool:
+        """Update `silence` for these terms; return whether it has changed."""
+        before, self.silence = self.silence, silence_of(self._store, self.public_key, terms)
+        return self.silence != before
 
     def sign(self, digest: bytes) -> bytes:
         """Sign. A new database notes that on disk before any frame leaves."""
@@ -117,17 +161,11 @@ class VotingRecord:
     def notice_loss(self, claims: Iterable[Claim]) -> bool:
         """Mark the record as lost and return True if a verified claim is of this key but not of this new database."""
         own = (one for one in claims if one.author == self.public_key and len(one.signature) == SIGNATURE_BYTES)
-        if not self.is_new or all(one.digest[:PREFIX_BYTES] in self._signed for one in own):
+        # A replaced database sees its successor's signatures.
+        if not self.is_new or self.silence.is_replaced or all(one.digest[:PREFIX_BYTES] in self._signed for one in own):
             return False
         # The time tells apart two copies of one unstarted database.
         mark_lost(self._store, digest_of("raclette/record/salt", self._random, self._out.now))
         self._out.barrier()
-        self.is_new, self.salt = False, awaited_salt(self._store)
+        self.is_new, self.silence = False, silence_of(self._store, self.public_key)
         return True
-
-    def notice_renewal(self, terms: Terms) -> bool:
-        """Clear `salt` and return True if one of these terms has it."""
-        if not self.salt or terms is self._searched:
-            return False
-        self._searched, self.salt = terms, awaited_salt(self._store, terms)
-        return not self.salt

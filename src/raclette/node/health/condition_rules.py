@@ -40,6 +40,12 @@ def _failed(facts: Facts, past: FactHistory) -> str | None:
     return facts.failure or None
 
 
+def _replaced(facts: Facts, past: FactHistory) -> str | None:
+    if not facts.is_replaced:
+        return None
+    return "a renewal has given its seat to another database, so it does not sign and has left the network"
+
+
 def _twin(facts: Facts, past: FactHistory) -> str | None:
     met = facts.twins - (past.then.twins if past.is_long else 0)
     is_reported = _are_credible(facts, facts.twin_witnesses)
@@ -78,7 +84,7 @@ def _reset_missing(facts: Facts, past: FactHistory) -> str | None:
 def _needs_peers(facts: Facts) -> bool:
     """Return whether the node depends on peers; a sole validator does not."""
     makes_it = facts.wants_vote and facts.has_vote and len(facts.voters) == 1
-    return facts.peers_expected > 0 and not makes_it
+    return facts.peers_expected > 0 and not makes_it and not facts.is_replaced
 
 
 def _is_alone(facts: Facts) -> bool:
@@ -125,7 +131,7 @@ def _help_permission(facts: Facts) -> str | None:
 
 
 def _lost_record(facts: Facts, past: FactHistory) -> str | None:
-    return "its database lacks the votes that its key may have cast, so it does not sign" if facts.salt else None
+    return "its database lacks the votes that its key may have cast, so it does not sign" if facts.code else None
 
 
 def _help_renew(facts: Facts) -> str | None:
@@ -135,7 +141,7 @@ def _help_renew(facts: Facts) -> str | None:
     if not facts.can_renew:
         return None
     return (
-        f"A quorum of the validators runs `raclette validators renew {facts.salt} --config node.toml`. "
+        f"A quorum of the validators runs `raclette validators renew {facts.code} --config node.toml`. "
         "If no quorum has kept its database, see `raclette docs backup-and-upgrade#restore-all-nodes`."
     )
 
@@ -313,6 +319,13 @@ def _count(number: int, what: str) -> str:
 RULES = (
     Rule("damaged", _damaged, f"{StoreDamaged.HELPS}.", is_ready=False),
     Rule("failed", _failed, "The node is shutting down after an error: see the end of its log.", is_ready=False),
+    Rule(
+        "replaced",
+        _replaced,
+        "Stop this node and disable its service: its successor runs the seat. To use this machine again, see "
+        "`raclette docs backup-and-upgrade#keep-a-standby-machine`.",
+        is_ready=False,
+    ),
     Rule(
         "twin",
         _twin,

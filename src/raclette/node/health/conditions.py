@@ -94,10 +94,12 @@ class Facts:
     role: str = ""
     stopped: str = ""
     peers_ahead: frozenset[bytes] = frozenset()
-    # Of a node that would sign, but has lost its voting record: the salt of its renewal, and whether the other
-    # validators are a quorum, which a renewal needs.
-    salt: str = ""
+    # Of a node that would sign, but has lost its voting record: the code of its renewal, and whether the other
+    # validators that sign are a quorum, which a renewal needs.
+    code: str = ""
     can_renew: bool = False
+    # Whether a renewal has given its seat to another database.
+    is_replaced: bool = False
     # It has abandoned a leader that the others still follow, and votes again when they change theirs.
     stands_aside: bool = False
     # Whether too few blocks are mined to determine the committee. Only where mining elects it.

@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING, Any
 from raclette.node.health.conditions import Facts, LeaderChanges
 from raclette.protocols import find_protocol
 from raclette.protocols.terms import TermsEngine
+from raclette.protocols.terms.renewals import Code
 
 if TYPE_CHECKING:
     from raclette.node.node import Node
@@ -21,7 +22,7 @@ def facts_of(node: "Node") -> Facts:
     mines_slowly, is_forked = words.get("current") is False, words.get("forked") is True
     words = words.get("inner") or words  # of an engine inside another, the inner one votes
     voters = engine.validators() if engine.needs_certificate else ()
-    has_vote = me in voters and node.config.active and not node.record.salt
+    has_vote = me in voters and node.config.active and not any(node.record.silence)
     weights, alone = _weights(words)
     handler = node.terms
     term = None if handler is None else handler.engine.terms.current
@@ -31,7 +32,7 @@ def facts_of(node: "Node") -> Facts:
     seals = find_protocol(node.config.genesis.protocol).seals
     would_sign = node.config.active and (me in voters or role == "newcomer" or seals or not voters)
     salt = node.record.salt if would_sign else ""
-    may_vote = bool(voters) and not is_excused and not salt
+    may_vote = bool(voters) and not is_excused and not any(node.record.silence)
     return Facts(
         height=node.chain.head.number,
         final=node.chain.finalized.number,
@@ -60,7 +61,8 @@ def facts_of(node: "Node") -> Facts:
         linked=frozenset(links.among(voters)),
         term=None if term is None else term.number,
         role=role,
-        salt=salt,
+        code=salt and Code.of(salt, me).text,
+        is_replaced=node.record.silence.is_replaced,
         can_renew=term is not None and term.committee.seats - seats.get(me, 0) >= term.committee.quorum,
         stopped="" if term is None else term.problem,
         peers_ahead=frozenset() if handler is None else handler.peers_ahead(node.chain.finalized.number),

@@ -13,6 +13,7 @@ from raclette.primitives.hashing import HASH_BYTES
 from raclette.primitives.rlp import Item, as_bytes, as_list, int_to_bytes
 from raclette.primitives.signing import NODE_ID_BYTES, SIGNATURE_BYTES, Claim, Signer, digest_of
 from raclette.protocols.committee import SEATS_MAX, VALIDATORS_MAX
+from raclette.protocols.terms.renewals import Code, codes_in
 from raclette.protocols.wire import expect, u64
 
 # The highest number of rules that this release can follow. Genesis has rules 1.
@@ -94,6 +95,11 @@ class TermRecord:
         """All protocol parameters, in the form of genesis' `config.protocol` without the name."""
         ids = ["0x" + node_id.hex() for node_id in self.validators]
         return {**json.loads(self.settings), "validators": ids, "weights": list(self.weights)}
+
+    @cached_property
+    def codes(self) -> tuple[Code, ...]:
+        """The codes of the parameter `renewal`, which later records repeat until the next renewal."""
+        return codes_in(str(json.loads(self.settings).get("renewal", "")))
 
     @cached_property
     def encoded(self) -> bytes:

@@ -6,7 +6,6 @@ from dataclasses import dataclass, field, replace
 from typing import Any
 
 from raclette.cli.values import argument_of
-from raclette.node.consensus.lost_record import SALT_PATTERN
 from raclette.primitives.errors import ConfigError
 from raclette.primitives.signing import parse_node_id
 from raclette.protocols.terms import TermRecord, Terms
@@ -48,15 +47,6 @@ def parse_settings(texts: Iterable[str]) -> dict[str, Any]:
             raise ConfigError(f"--set {key:.80} is given twice; accepted: each parameter once")
         settings[key] = argument_of(value)
     return settings
-
-
-def parse_renewal(codes: Sequence[str]) -> str:
-    """Return the parameter `renewal`, which is the same for any order of the codes. Raises ConfigError."""
-    for code in codes:
-        if not re.fullmatch(SALT_PATTERN, code.lower()):
-            accepted = "r and 32 hexadecimal digits, as `raclette status` shows them at the restored node"
-            raise ConfigError(f"{code!r:.80} is no code of a renewal; accepted: {accepted}")
-    return ",".join(sorted({code.lower() for code in codes}))
 
 
 @dataclass(frozen=True)

@@ -139,7 +139,9 @@ def change(
     Signing(config, rpc, yes, wait, json).change(wanted)
 
 
-@examples(f"raclette validators renew r{'c3' * 16} --config node.toml --wait")
+@examples(
+    "raclette validators renew rc3c3c3c3c3c3c3c3c3c3c3c3c3c3c3c3a1a1a1a1a1a1a1a19d1f9070 --config node.toml --wait"
+)
 @one_line_errors
 def renew(
     codes: Annotated[
@@ -154,10 +156,12 @@ def renew(
 ) -> None:
     """Approve a new term with the same validators, in which one that has lost its voting record signs again.
 
-    It takes effect once a quorum of the validators has run the same command. A chain's first renewal exits with
-    code 5 unless all validators are linked and know renewals. See `raclette docs backup-and-upgrade`.
+    It takes effect once a quorum of the validators has run the same command. From then on, every other machine with
+    that validator's key is `replaced` and does not sign. Exit code 2 for a mistyped or outdated code; 5 for a chain's
+    first renewal, unless a quorum is linked and knows renewals. See `raclette docs backup-and-upgrade`.
     """
-    from raclette.cli.nodes.validators.changes import Change, parse_renewal
+    from raclette.cli.nodes.validators.changes import Change
+    from raclette.cli.nodes.validators.renewals import parse_renewal
     from raclette.cli.nodes.validators.signing import Signing
 
     wanted = Change(parameters={"renewal": parse_renewal(codes)})

@@ -8,8 +8,10 @@ from typing import Any
 from rich.console import Console
 
 from raclette.cli.output import console, readable
+from raclette.primitives.signing import parse_node_id
 from raclette.protocols.terms import TermRecord
 from raclette.protocols.terms.record import encode_parameters
+from raclette.protocols.terms.renewals import Code, codes_in
 from raclette.wallet.terms import KnownNode, Standing
 
 Json = Mapping[str, Any]
@@ -52,10 +54,12 @@ def names_of(said: Json) -> dict[str, str]:
 def set_lines(record: Json, names: Mapping[str, str], before: Json | None = None) -> Iterator[str]:
     """Yield the record's validators and tolerance, with every difference from the record `before`."""
     seats, old = ({one["id"]: one["weight"] for one in of["validators"]} for of in (record, before or record))
+    renewed = _codes(record) - _codes(before or record)
     for node_id, weight in (old | seats).items():
         mark = "added" if node_id not in old else "removed" if node_id not in seats else ""
         mark = mark or (f"was {old[node_id]}" if weight != old[node_id] else "")
-        yield "  ".join(filter(None, (f"  {node_id}", f"weight {weight}", mark, names.get(node_id, ""))))
+        renewal = "renewed" if any(code.names(parse_node_id(node_id)) for code in renewed) else ""
+        yield "  ".join(filter(None, (f"  {node_id}", f"weight {weight}", mark, renewal, names.get(node_id, ""))))
     if before is not None:
         new, was = record["parameters"], before["parameters"]
         for key in sorted(key for key in {*new, *was} if _value(new, key) != _value(was, key)):
@@ -64,6 +68,10 @@ def set_lines(record: Json, names: Mapping[str, str], before: Json | None = None
             yield f"  rules: {record['rules']}, was {before['rules']}"
     quorum = f"a quorum is {record['quorum']} of {record['seats']} seats"
     yield f"  {record['may_be_offline']} of {len(seats)} validators may be offline; {quorum}."
+
+
+def _codes(record: Json) -> set[Code]:
+    return set(codes_in(str(record["parameters"].get("renewal", ""))))
 
 
 def _value(parameters: Json, key: str) -> str:

@@ -1,7 +1,6 @@
 """The steps of an approval or its withdrawal: read the terms, show the record, ask, sign, submit, optionally wait."""
 
 import asyncio
-import re
 import time
 from collections.abc import Callable
 from dataclasses import dataclass
@@ -25,6 +24,7 @@ from raclette.cli.nodes.validators.display import (
     short_id,
     warnings_about,
 )
+from raclette.cli.nodes.validators.renewals import check_renewal
 from raclette.cli.output import errors, fail, print_json
 from raclette.live.addresses import host_and_port, parse_host_port
 from raclette.live.config import NodeConfigFile, load_config
@@ -39,14 +39,12 @@ from raclette.rpc.methods.terms import describe_record
 from raclette.version import VERSION
 from raclette.wallet.client import RpcClient
 from raclette.wallet.rpc_errors import RpcError
-from raclette.wallet.terms import KnownNode, Standing, TermReader
+from raclette.wallet.terms import Standing, TermReader
 
 # Seconds between two looks at the node.
 LOOK_S = 0.2
 # Seconds for which blocks, or the proposal to approve, may still be on their way to the node.
 LAG_S = 3.0
-# The first release that knows the parameter `renewal`.
-RENEWALS_SINCE = (0, 14)
 
 
 def load_settings(config: Path | None) -> NodeConfigFile:
@@ -204,7 +202,7 @@ class Signing:
         """Show the record, ask, and submit the approval; return False for a newcomer, whose node approves."""
         term, own = standing.terms.current, self._signer.public_key
         _check_upgraded(standing, record)
-        self._warnings += _check_renewal(standing, record)
+        self._warnings += check_renewal(standing, record)
         if own in term.newcomers(record):
             if not self._settings.node.active:
                 raise ConfigError(INACTIVE)
@@ -308,27 +306,3 @@ def _check_upgraded(standing: Standing, record: TermRecord) -> None:
     if blocking := [node for node_id, node in old.items() if node_id in needed]:
         cause = "these validators are too old for validator changes"
         raise Refused("too-old", f"{cause}; upgrade or remove them: {listed(blocking)}")
-
-
-def _knows_renewals(node: KnownNode) -> bool:
-    release = re.match(r"([0-9]{1,9})\.([0-9]{1,9})\.", node.version)
-    return release is not None and tuple(map(int, release.groups())) >= RENEWALS_SINCE
-
-
-def _check_renewal(standing: Standing, record: TermRecord) -> list[str]:
-    """Return the warnings about a chain's first renewal, which earlier releases cannot follow (TERM-54).
-
-    Raises Refused unless each of the record's validators is known to understand it.
-    """
-    if "renewal" not in record.parameters or "renewal" in standing.terms.current.record.parameters:
-        return []
-    release = "release " + ".".join(map(str, RENEWALS_SINCE))
-    instead = "or give the seat a new key with `raclette validators replace`"
-    old = {node_id: node for node_id, node in standing.nodes.items() if not _knows_renewals(node)}
-    if blocking := [node for node_id, node in old.items() if node_id in record.validators]:
-        raise Refused("too-old", f"a renewal needs {release} at every validator: upgrade {listed(blocking)}, {instead}")
-    if unknown := ["0x" + node_id.hex() for node_id in record.validators if node_id not in standing.nodes]:
-        cause = f"a renewal needs {release} at every validator, and this node has no link to {', '.join(unknown)}"
-        raise Refused("unknown-release", f"{cause}: start them, ask another node with --rpc, {instead}")
-    stopping = f"followers and verifying wallets before {release} stop at this term until they are upgraded"
-    return [f"{stopping}: {listed([*old.values()])}" if old else stopping]

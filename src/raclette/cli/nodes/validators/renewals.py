@@ -1,0 +1,88 @@
+"""The checks of a renewal before an operator signs it: its codes, and the releases that must follow it."""
+
+import re
+from collections.abc import Iterator, Sequence
+
+from raclette.cli.nodes.validators.display import listed
+from raclette.primitives.errors import ConfigError, Refused
+from raclette.protocols.terms import TermRecord, Terms
+from raclette.protocols.terms.history import seats_of
+from raclette.protocols.terms.renewals import CODE_PATTERN, Code, codes_in
+from raclette.wallet.terms import KnownNode, Standing
+
+# The first release that knows the parameter `renewal`, and the first whose replaced databases stop signing.
+RENEWALS_SINCE, SEATS_SINCE = (0, 14), (0, 16)
+COPY_IT = "copy it from `raclette status` at the node that has lost its voting record"
+
+
+def parse_code(text: str) -> Code:
+    """Parse the code of a renewal. Raises ConfigError."""
+    if not re.fullmatch(CODE_PATTERN, text.lower()):
+        raise ConfigError(f"{text!r:.80} is no code of a renewal, which is r and 56 hexadecimal digits; {COPY_IT}")
+    if not (found := codes_in(text.lower())):
+        raise ConfigError(f"the code {text} has a wrong checksum, so a digit is mistyped; {COPY_IT}")
+    return found[0]
+
+
+def parse_renewal(texts: Sequence[str]) -> str:
+    """Return the parameter `renewal`, which is the same for any order of the codes. Raises ConfigError."""
+    return ",".join(sorted({parse_code(text).text for text in texts}))
+
+
+def check_renewal(standing: Standing, record: TermRecord) -> list[str]:
+    """Return the warnings about the record's renewal, whichever command has made it. Raises ConfigError, Refused."""
+    renewal, before = (each.parameters.get("renewal") for each in (record, standing.terms.current.record))
+    if renewal == before:
+        return []
+    warnings = []
+    for code in (parse_code(found[0]) for found in re.finditer(CODE_PATTERN, str(renewal))):
+        if code.seat:
+            _check_seat(standing.terms, record, code)
+        else:
+            warnings.append(
+                f"the code {code.text} is of release 0.14 or 0.15: it has no checksum and shuts out no machine, so the "
+                "replaced one signs again if it returns; an upgraded node shows a code that prevents this"
+            )
+    if any(code.seat for code in record.codes):
+        warnings.append(f"a replaced machine that runs a release before {_dotted(SEATS_SINCE)} is not shut out")
+    return [*warnings, *_check_first(standing, record)] if before is None else warnings
+
+
+def _check_seat(terms: Terms, record: TermRecord, code: Code) -> None:
+    """Raise ConfigError unless the code is the only one of a validator, and no later one has replaced it."""
+    seat = f"0x{code.seat.hex()}…"
+    if not any(map(code.names, record.validators)):
+        raise ConfigError(f"the code {code.text} is of node {seat}, which is no validator; see `raclette validators`")
+    if any(other.seat == code.seat and other != code for other in record.codes):
+        raise ConfigError(f"two codes are of validator {seat}; accepted: that of the one machine that is to sign")
+    used = [other for term in terms.all for other in term.record.codes if other.seat == code.seat]
+    if code in used and code != used[-1]:
+        raise ConfigError(f"a later renewal of validator {seat} has replaced the code {code.text}; {COPY_IT}")
+
+
+def _check_first(standing: Standing, record: TermRecord) -> Iterator[str]:
+    """Yield the warning about a chain's first renewal, which earlier releases cannot follow (TERM-54).
+
+    Raises Refused unless a quorum of the record's seats is known to understand it.
+    """
+    release, committee = f"release {_dotted(RENEWALS_SINCE)}", standing.terms.current.committee_of(record)
+    old = {node_id: node for node_id, node in standing.nodes.items() if not _knows_renewals(node)}
+    if seats_of(committee, standing.nodes.keys() - old) < committee.quorum:
+        needs = f"a renewal needs {release} at a quorum of the validators"
+        instead = "or give the seat a new key with `raclette validators replace`"
+        if blocking := [node for node_id, node in old.items() if node_id in record.validators]:
+            raise Refused("too-old", f"{needs}: upgrade {listed(blocking)}, {instead}")
+        unknown = ", ".join("0x" + node_id.hex() for node_id in record.validators if node_id not in standing.nodes)
+        cause = f"{needs}, and this node has no link to {unknown}"
+        raise Refused("unknown-release", f"{cause}: start them, ask another node with --rpc, {instead}")
+    stopping = f"nodes and verifying wallets before {release} stop at this term until they are upgraded"
+    yield f"{stopping}: {listed([*old.values()])}" if old else stopping
+
+
+def _knows_renewals(node: KnownNode) -> bool:
+    release = re.match(r"([0-9]{1,9})\.([0-9]{1,9})\.", node.version)
+    return release is not None and tuple(map(int, release.groups())) >= RENEWALS_SINCE
+
+
+def _dotted(release: tuple[int, int]) -> str:
+    return ".".join(map(str, release))

@@ -1,0 +1,39 @@
+"""The codes in a record's parameter `renewal`, each of which gives a seat to one database (TERM-51, TERM-55)."""
+
+import re
+from typing import NamedTuple
+
+from raclette.primitives.hashing import sha256
+
+# With a shorter prefix of the node id, a validator could find a key whose code also names another's seat.
+SALT_BYTES, SEAT_BYTES, CHECKSUM_BYTES = 16, 8, 4
+# The letter keeps a code from being read as a number.
+CODE_PATTERN = f"(r[0-9a-f]{{{2 * SALT_BYTES}}})(?:([0-9a-f]{{{2 * SEAT_BYTES}}})[0-9a-f]{{{2 * CHECKSUM_BYTES}}})?"
+
+
+class Code(NamedTuple):
+    """The `salt` of a database, and the start of its node's id. Codes of releases 0.14 and 0.15 have no `seat`."""
+
+    salt: str
+    seat: bytes = b""
+
+    @classmethod
+    def of(cls, salt: str, node_id: bytes) -> "Code":
+        """Return the code that gives this node's seat to the database with this salt."""
+        return cls(salt, node_id[:SEAT_BYTES])
+
+    @property
+    def text(self) -> str:
+        """The code as operators and records have it."""
+        body = self.salt + self.seat.hex()
+        return body + sha256(body.encode())[:CHECKSUM_BYTES].hex() if self.seat else body
+
+    def names(self, node_id: bytes) -> bool:
+        """Return whether the code names this node's seat."""
+        return self.seat == node_id[:SEAT_BYTES]
+
+
+def codes_in(text: str) -> tuple[Code, ...]:
+    """Return the codes in a text, except those with a wrong checksum."""
+    found = {each[0]: Code(each[1], bytes.fromhex(each[2] or "")) for each in re.finditer(CODE_PATTERN, text)}
+    return tuple(code for written, code in found.items() if code.text == written)
