@@ -24,6 +24,7 @@ PAGES = {
     "mining": ("MIN", 10),
     "self-checks": ("CHECK", 8),
     "repetition": ("REP", 5),
+    "forks": ("FORK", 8),
 }
 # The code of the pages whose rules are not all in a protocol's folder.
 FOLDERS = {
@@ -31,6 +32,7 @@ FOLDERS = {
     "belenios": ("ledgers/poll", "wallet/secret_elections"),
     "self-checks": ("node/consensus",),
     "repetition": ("node",),
+    "forks": ("node",),
 }
 each_page = pytest.mark.parametrize("name", PAGES)
 

@@ -44,6 +44,8 @@ _MEANINGS = {
     "evidence": "The node stored proof that `accused` broke the protocol.",
     "fault": "A peer broke a rule. Its penalty `score` leads to a ban.",
     "few-open-files": "The limit of open files is too low. Further fields give the reduced connection limits.",
+    "fork-ended": "The peer of an earlier `fork-found` no longer contradicts this node's chain.",
+    "fork-found": "The peer has a certified block in place of this node's final block `number`, which has `hash`.",
     "gate-bug": "Checking a peer's frame raised an unexpected exception. Report it as a bug.",
     "genesis-ahead": "The genesis timestamp lies in the future, and no block can be earlier.",
     "genesis-spelled-otherwise": "The genesis file spells `alloc` differently than when the database was created.",

@@ -196,6 +196,11 @@ class OptionalMembers(NamedTuple):
     payments: Callable[[Header], Reward] | None = None
     # What its records and signed messages promise. None: the node checks only the blocks that it adopts and finalises.
     promise_reader: PromiseReader | None = None
+    # If `check_certificate` cannot tell who may sign: given a header, its verified certificate, and the final block
+    # whose sibling the header is or descends from, whether the signers could decide there (FORK-4).
+    certifies_rival: Callable[[Header, bytes, Header], bool] | None = None
+    # The stake or seats of each of `validators`, if they differ and the protocol has no terms (FORK-8).
+    voting_power: Callable[[], Mapping[bytes, int]] | None = None
 
 
 def optional_members(engine: Engine) -> OptionalMembers:

@@ -18,7 +18,9 @@ from raclette.engine.vote_counting import CountsVotes
 from raclette.gossip.events import Topic, Verb
 from raclette.node import frame_splitting
 from raclette.node.decode_cache import DecodeMemo
+from raclette.node.fork_watch import FORK_REQUESTS
 from raclette.node.host import Parcel
+from raclette.node.rival_certificates import rival_claims
 from raclette.node.sync import (
     BODIES_PER_REQUEST_MAX,
     HEADERS_PER_REQUEST_MAX,
@@ -49,7 +51,7 @@ from raclette.node.wire import (
     parse,
     short_payload,
 )
-from raclette.primitives.errors import DecodeError, PeerFault, Refused
+from raclette.primitives.errors import DecodeError, InvalidCertificate, PeerFault, Refused
 from raclette.primitives.signing import Claim, Verifier
 from raclette.protocols.terms import TermsEngine
 from raclette.protocols.terms.history import LaterTerm
@@ -183,7 +185,9 @@ class NodeGate:
         bounded("header", len(said.headers), HEADERS_PER_REQUEST_MAX)
         if len(said.certificates) != len(said.headers):
             raise DecodeError("certificate-count", f"{len(said.certificates)} for {len(said.headers)} headers")
-        items = []
+        if said.request in FORK_REQUESTS:
+            return "headers", Headers(said.request, self._rival_headers(said, verifier))
+        items: list[tuple[Header, bytes]] = []
         for encoded, certificate in zip(said.headers, said.certificates, strict=True):
             header = Header.decode(encoded)
             if said.request >= FIRST_REQUEST:  # these headers are proven by their hashes, across terms
@@ -193,9 +197,27 @@ class NodeGate:
                     claims = self._engine.check_certificate(header, certificate)
                 except LaterTerm:
                     break  # TERM-35: sync asks for the rest after it has imported the border
+                except InvalidCertificate as error:
+                    if error.reason != "certificate-term" or not items:
+                        raise
+                    break  # FORK-6: the headers before it may leave our history below its border
                 self._claims.check(claims, verifier)
             items.append((header, certificate))
         return "headers", Headers(said.request, tuple(items))
+
+    def _rival_headers(self, said: Any, verifier: Verifier) -> tuple[tuple[Header, bytes], ...]:
+        """Return the headers up to the first certificate; none if it fails, as one of unknown validators does."""
+        items = []
+        for encoded, certificate in zip(said.headers, said.certificates, strict=True):
+            header = Header.decode(encoded)
+            items.append((header, certificate))
+            if certificate:
+                try:
+                    self._claims.check(rival_claims(self._engine, header, certificate), verifier)
+                except PeerFault:
+                    return ()
+                break
+        return tuple(items)
 
     def _get_bodies(self, said: Any, _: Verifier) -> tuple[str, NamedTuple]:
         bounded("body", len(said.hashes), BODIES_PER_REQUEST_MAX)

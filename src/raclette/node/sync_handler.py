@@ -8,6 +8,7 @@ from raclette.node import wire
 from raclette.node.consensus.consensus_relay import ConsensusRelay
 from raclette.node.consensus.engine_port import EnginePort
 from raclette.node.consensus.vote_relay import VoteRelay
+from raclette.node.fork_watch import FORK_REQUESTS, ForkWatch
 from raclette.node.host import Lane
 from raclette.node.outbound import Outbound
 from raclette.node.peers.links import Links
@@ -77,6 +78,7 @@ class SyncHandler:
         self.proof = None if trusted is None else PastProof(trusted, chain, out, links, self._resume)
         # Those of `importing` that the proof has excluded.
         self._excluded: set[bytes] = set()
+        self.forks = ForkWatch(port, chain, out, links, penalties)
 
     @property
     def _waits_for_proof(self) -> bool:
@@ -142,6 +144,7 @@ class SyncHandler:
 
     def gone(self, peer: bytes) -> None:
         """Remove a peer."""
+        self.forks.gone(peer)
         self._carry(self._sync.down(self._out.now, peer))
 
     # Frames
@@ -177,13 +180,17 @@ class SyncHandler:
 
     def is_owed(self, peer: bytes) -> bool:
         """Return whether the peer has an unanswered request for headers or bodies."""
-        return self._sync.is_owed(peer) or (self.proof is not None and peer in self.proof.owing)
+        owes_proof = self.proof is not None and peer in self.proof.owing
+        return self._sync.is_owed(peer) or self.forks.is_owed(peer) or owes_proof
 
     def answered(self, peer: bytes, answer: Headers | Bodies) -> None:
         """Handle requested headers or bodies."""
         if isinstance(answer, Headers) and answer.request >= FIRST_REQUEST:
             if self.proof is not None:
                 self.proof.answered(peer, answer)
+            return
+        if isinstance(answer, Headers) and answer.request in FORK_REQUESTS and self.forks.is_owed(peer):
+            self.forks.answered(peer, answer)
             return
         take = self._sync.headers if isinstance(answer, Headers) else self._sync.bodies
         self._carry(take(self._out.now, peer, answer))  # type: ignore[arg-type]  # each takes its own kind
@@ -230,6 +237,7 @@ class SyncHandler:
         elif name == REPEAT_TIMER:
             self._out.set_timer(OWNER, REPEAT_TIMER, REPEAT_INTERVAL)
             self._repeat()
+            self.forks.look()
         else:
             self._carry(self._sync.fired(self._out.now, name, self._links.unheard))
 

@@ -4,6 +4,7 @@ An event causes at most one `Adopt`. Votes are counted on arrival, so a block ma
 late votes may move the head while it is not final.
 """
 
+from collections.abc import Mapping
 from contextlib import suppress
 from typing import Any
 
@@ -23,11 +24,12 @@ from raclette.protocols.ballot.certificate import (
     encode_certificate,
 )
 from raclette.protocols.ballot.core import Core
-from raclette.protocols.ballot.election import makes_final
+from raclette.protocols.ballot.election import makes_final, tally
 from raclette.protocols.ballot.evidence import check_evidence
 from raclette.protocols.ballot.messages import Ballots, Candidate, Elected, Question, Vote
 from raclette.protocols.ballot.mining import MINE, Mining
 from raclette.protocols.ballot.parameters import Parameters
+from raclette.protocols.ballot.phases import is_confirmation
 from raclette.protocols.ballot.polls import Polls
 from raclette.protocols.ballot.promise_reader import READER
 from raclette.protocols.ballot.rules import TAG_BYTES, CandidateRules, HashSeal
@@ -330,6 +332,22 @@ class Ballot:
     def check_evidence(self, evidence: bytes) -> tuple[Claim, ...]:
         """Return the two signatures that prove an equivocation if they verify. Raises DecodeError."""
         return check_evidence(self.core.chain.chain_id, evidence)
+
+    def certifies_rival(self, header: Header, certificate: bytes, own: Header) -> bool:
+        """Return whether the voters on `own` elect the block; the current ones, if that state is no longer kept."""
+        core = self.core
+        parent, read = core.chain.header(own.parent_hash), core.codec.read_certificate(header.number, certificate)
+        register = (None if parent is None else core.register(parent)) or core.register(self._head())
+        if register is None or (core.confirms and not is_confirmation(read.round)):
+            return False
+        votes = {vote.voter: vote for vote in read.votes if vote.voter in register.weights}
+        outcome = tally(votes, register, core.needed)
+        return outcome is not None and outcome.block_hash == header.hash
+
+    def voting_power(self) -> Mapping[bytes, int]:
+        """Return the voters' weights."""
+        register = self.core.register(self._head())
+        return {} if register is None else register.weights
 
     def validators(self) -> tuple[bytes, ...]:
         """Return the registered voters, sorted by node id."""

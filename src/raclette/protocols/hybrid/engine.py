@@ -9,6 +9,7 @@ a seat) or `Log`. The engine then rechecks held blocks, switches committees and 
 """
 
 from bisect import bisect_left
+from collections.abc import Mapping
 from functools import partial
 from importlib import import_module
 from typing import Any
@@ -48,6 +49,7 @@ from raclette.protocols.hybrid.messages import (
 )
 from raclette.protocols.hybrid.parameters import Parameters
 from raclette.protocols.hybrid.promise_reader import member_reader
+from raclette.protocols.hybrid.records import decode_proof
 from raclette.protocols.hybrid.snail import Snail, restore_block
 from raclette.protocols.nakamoto.seal import HashSeal
 from raclette.protocols.parameters import parse_parameters
@@ -344,6 +346,15 @@ class HybridEngine(DecidingEngine):
     def check_archive(self) -> None:
         """Check the archived snail blocks of the head's branch, and their days (HYB-5). Raises StoreDamaged."""
         self.snail.chain.check_archive()
+
+    def certifies_rival(self, header: Header, certificate: bytes, own: Header) -> bool:
+        """Return whether a committee that had not retired below `own` has proved the block."""
+        proof, parent = decode_proof(certificate), self.core.chain.header(own.parent_hash)
+        return parent is not None and proof.entry.day >= day_of(parent) and self.log.is_by_committee(proof)
+
+    def voting_power(self) -> Mapping[bytes, int]:
+        """Return the members' seats."""
+        return self.day.weights
 
     def validators(self) -> tuple[bytes, ...]:
         """Return the members of the day in charge, as far as this node knows."""

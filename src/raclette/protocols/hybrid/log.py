@@ -138,6 +138,11 @@ class Log:
         if day.weigh(proof.nodes) < day.threshold:
             raise InvalidHeader("entry-threshold", f"{day.weigh(proof.nodes)} seats where {day.threshold} are needed")
 
+    def is_by_committee(self, proof: Proof) -> bool:
+        """Return whether the signers reach the threshold of a day that our snail branch has elected (HYB-20)."""
+        day = self._elected(proof.entry)
+        return day is not None and sum(day.weights.get(node_id, 0) for node_id in proof.nodes) >= day.threshold
+
     def _check_in_time(self, day: Day, entry: Entry) -> None:
         """Check that an entry of a cut or ended day is recorded (HYB-15, HYB-25). Raises NotYet, InvalidHeader."""
         end = self._schedule.end_of(day.number)

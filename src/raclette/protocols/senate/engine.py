@@ -8,6 +8,7 @@ the deviations and proves safety.
 Each event is handled in two steps: record the input, then take all steps that the state allows.
 """
 
+from collections.abc import Mapping
 from typing import Any
 
 from raclette.chain.header import ZERO_NONCE, Header
@@ -315,6 +316,14 @@ class SenateEngine(DecidingEngine):
     def check_evidence(self, evidence: bytes) -> tuple[Claim, ...]:
         """Return the two signatures that prove an equivocation if they verify. Raises DecodeError."""
         return check_evidence(self.core.statements, evidence)
+
+    def certifies_rival(self, header: Header, certificate: bytes, own: Header) -> bool:
+        """Return whether the block names the senate of its sibling `own`, which their parent determines."""
+        return header.number == own.number and read_extra(header).senate_root == read_extra(own).senate_root
+
+    def voting_power(self) -> Mapping[bytes, int]:
+        """Return the holders' stakes."""
+        return self.core.work.senate.stakes
 
     def validators(self) -> tuple[bytes, ...]:
         """Return all holders, since each may get a seat or enter the lottery (SENATE-9)."""

@@ -1,0 +1,200 @@
+"""Comparison of this node's final blocks with those of each peer (`spec/forks.md`).
+
+It searches for the first block in which a peer differs, since both histories name the same signers up to there. The
+requests are ordinary ones, so peers of any version answer. Only the health checks read the findings.
+"""
+
+from collections.abc import Mapping
+from dataclasses import dataclass
+from typing import NamedTuple
+
+from raclette.chain.chain import Chain
+from raclette.chain.header import Header
+from raclette.node import wire
+from raclette.node.consensus.engine_port import EnginePort
+from raclette.node.host import Lane
+from raclette.node.outbound import Outbound
+from raclette.node.peers.links import Links
+from raclette.node.peers.peer_penalties import PeerPenalties
+from raclette.node.rival_certificates import Signers, certifies_finality, judge_signers
+from raclette.node.sync.messages import HEADERS_PER_REQUEST_MAX, GetHeaders, Headers
+from raclette.node.trusted_block import FIRST_REQUEST
+from raclette.primitives.units import HOUR, SECOND
+
+# The numbers of its requests; the gate reads their answers up to the first certificate.
+FORK_REQUESTS = range(FIRST_REQUEST // 2, FIRST_REQUEST)
+# FORK-6: comparisons that one look starts, requests in each, and the time until the next with the same peer.
+COMPARISONS_MAX, REQUESTS_MAX, PAUSE = 4, 16, 30 * SECOND
+# Hashes in a request. Each answer divides the range of the search by this.
+SAMPLES = 32
+# FORK-7: for how long, and for how many unlinked peers without a vote, the findings are kept.
+ABSENCE_MAX, ABSENT_PEERS_MAX = HOUR, 256
+
+
+class Finding(NamedTuple):
+    """A peer has this node's block `number`; or another one at that height, which `signers` have certified."""
+
+    number: int
+    signers: Signers | None = None
+
+
+@dataclass
+class _Comparison:
+    """A search on the way to the peer's head `target`, up to the `common` final height."""
+
+    target: bytes
+    common: int
+    request: int = 0
+    requests: int = 0
+    # The heights of the hashes in the last request.
+    samples: tuple[int, ...] = ()
+    # Once found: this node's first block that differs, and the hash of the peer's last header so far.
+    own: Header | None = None
+    tip: bytes = b""
+
+
+@dataclass
+class _Link:
+    """A linked peer: when it may be compared next, its head at the last look, and its unanswered requests."""
+
+    due: int
+    head: bytes = b""
+    owed: int = 0
+    comparison: _Comparison | None = None
+
+
+class ForkWatch:
+    """The comparisons of one node, and their last finding for each peer."""
+
+    def __init__(self, port: EnginePort, chain: Chain, out: Outbound, links: Links, penalties: PeerPenalties) -> None:
+        self._port, self._chain, self._out, self._links, self._penalties = port, chain, out, links, penalties
+        self._applies = certifies_finality(port.engine)
+        self._request = FORK_REQUESTS.start
+        self._watched: dict[bytes, _Link] = {}
+        self._findings: dict[bytes, Finding] = {}
+        # When each unlinked peer with a finding left, oldest first.
+        self._absent: dict[bytes, int] = {}
+
+    @property
+    def findings(self) -> Mapping[bytes, Finding]:
+        """The last finding for each peer, linked or not."""
+        return self._findings
+
+    def is_owed(self, peer: bytes) -> bool:
+        """Return whether the peer has an unanswered request."""
+        return peer in self._watched and self._watched[peer].owed > 0
+
+    def gone(self, peer: bytes) -> None:
+        """End the comparison with a disconnected peer, and keep its finding."""
+        self._watched.pop(peer, None)
+        if peer in self._findings:
+            self._absent.setdefault(peer, self._out.now)
+
+    def look(self) -> None:
+        """Compare with the peers whose head of the last look is still not on this node's branch (FORK-1)."""
+        if not self._applies:
+            return
+        suspects = []
+        for peer in self._links:
+            self._absent.pop(peer, None)
+            if (said := self._links.status(peer)) is None:
+                continue
+            link = self._watched.setdefault(peer, _Link(self._out.now))
+            if (shared := self._on_branch(said.head_hash) or self._on_branch(link.head)) is not None:
+                link.comparison = None
+                self._agrees(peer, shared.number)
+            elif link.head and link.due <= self._out.now:
+                suspects.append((link.due, peer, said))
+            link.head = said.head_hash
+        for _, peer, said in sorted(suspects)[:COMPARISONS_MAX]:
+            self._begin(peer, said)
+        self._forget_absent()
+
+    def answered(self, peer: bytes, answer: Headers) -> None:
+        """Take an answer that the peer owes. One that proves nothing ends the comparison, without a penalty."""
+        link = self._watched[peer]
+        link.owed -= 1
+        comparison = link.comparison
+        if comparison is None or comparison.request != answer.request:
+            return
+        link.comparison = None
+        if not answer.items:
+            return
+        if comparison.own is None:
+            self._narrow(peer, comparison, answer.items[0][0])
+        if comparison.own is not None:
+            self._follow(peer, comparison, comparison.own, answer)
+
+    def _on_branch(self, block_hash: bytes) -> Header | None:
+        header = self._chain.header(block_hash) if block_hash else None
+        return header if header is not None and self._chain.is_canonical(header) else None
+
+    def _begin(self, peer: bytes, said: wire.Status) -> None:
+        self._watched[peer].due = self._out.now + PAUSE
+        common = min(said.finalized, self._chain.finalized.number)
+        lowest = max(self._chain.kept.header, said.first - 1)
+        self._search(peer, _Comparison(said.head_hash, common), lowest, common)
+
+    def _search(self, peer: bytes, comparison: _Comparison, low: int, high: int) -> None:
+        """Ask for the peer's header after the last shared one among samples from `low` to below `high` (FORK-2)."""
+        if low >= high:
+            return
+        heights = {low + (high - 1 - low) * step // (SAMPLES - 1) for step in range(SAMPLES)}
+        comparison.samples = tuple(sorted(heights, reverse=True))
+        headers = map(self._chain.canonical, comparison.samples)
+        self._ask(peer, comparison, tuple(header.hash for header in headers if header is not None), 1)
+
+    def _narrow(self, peer: bytes, comparison: _Comparison, theirs: Header) -> None:
+        """Note the first block that differs, or that none does, or search on above the peer's header."""
+        own = self._chain.canonical(theirs.number) if theirs.number - 1 in comparison.samples else None
+        if own is None:
+            return
+        if own.hash != theirs.hash:
+            comparison.own, comparison.tip = own, own.parent_hash
+        elif own.number == comparison.common:
+            self._agrees(peer, own.number)
+        else:
+            unshared = (height for height in comparison.samples if height >= own.number)
+            self._search(peer, comparison, own.number, min(unshared, default=0))
+
+    def _follow(self, peer: bytes, comparison: _Comparison, own: Header, answer: Headers) -> None:
+        """Follow the peer's branch from the sibling of `own` to its first certificate (FORK-3)."""
+        for header, certificate in answer.items:
+            if header.parent_hash != comparison.tip:
+                return
+            comparison.tip = header.hash
+            if certificate:
+                self._contradicts(peer, own, judge_signers(self._port.engine, header, certificate, own))
+                return
+        self._ask(peer, comparison, (comparison.tip,), HEADERS_PER_REQUEST_MAX)
+
+    def _ask(self, peer: bytes, comparison: _Comparison, locator: tuple[bytes, ...], count: int) -> None:
+        if comparison.requests >= REQUESTS_MAX:
+            return
+        self._request += 1
+        comparison.request = self._request
+        comparison.requests += 1
+        link = self._watched[peer]
+        link.comparison = comparison
+        link.owed += 1
+        ask = GetHeaders(self._request, locator, count, comparison.target)
+        self._out.transmit((peer,), Lane.BLOCKS, wire.encode_get_headers(ask), "get-headers")
+
+    def _agrees(self, peer: bytes, number: int) -> None:
+        if peer in self._findings and self._findings[peer].signers is not None:
+            self._out.note("fork-ended", peer=peer.hex())
+        self._findings[peer] = Finding(number)
+
+    def _contradicts(self, peer: bytes, own: Header, signers: Signers) -> None:
+        finding = Finding(own.number, signers)
+        if signers is not Signers.UNENTITLED and self._findings.get(peer) != finding:
+            self._findings[peer] = finding
+            self._out.note("fork-found", peer=peer.hex(), number=own.number, hash=own.hash.hex())
+
+    def _forget_absent(self) -> None:
+        validators = set(self._port.engine.validators()) if self._absent else set()
+        others = [peer for peer in reversed(self._absent) if peer not in validators]
+        for place, peer in enumerate(others):
+            has_left = self._out.now - self._absent[peer] > ABSENCE_MAX and not self._penalties.banned_for(peer)
+            if has_left or place >= ABSENT_PEERS_MAX:
+                del self._absent[peer], self._findings[peer]

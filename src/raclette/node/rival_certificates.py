@@ -1,0 +1,67 @@
+"""Verification of a certificate from another history, whose terms or committees may differ from this node's.
+
+The gate verifies the signatures of `rival_claims`. `judge_signers` then decides whether those keys were in charge where
+the two histories part.
+"""
+
+from enum import Enum, auto
+
+from raclette.chain.header import Header
+from raclette.engine.contract import Engine, optional_members
+from raclette.primitives.errors import InvalidCertificate
+from raclette.primitives.signing import Claim
+from raclette.protocols.terms import Term, TermsEngine
+from raclette.protocols.terms.history import LABEL, Terms, label_of
+
+
+class Signers(Enum):
+    """The standing of a certificate's signers at the first block in which two histories differ."""
+
+    IN_CHARGE = auto()
+    # In charge, but for a reset that this node's operator has ordered.
+    SUPERSEDED = auto()
+    UNENTITLED = auto()
+
+
+def certifies_finality(engine: Engine) -> bool:
+    """Return whether the protocol has certificates that make blocks final."""
+    members = optional_members(engine)
+    return engine.needs_certificate or (members.finalises and members.certifies_rival is not None)
+
+
+def rival_claims(engine: Engine, header: Header, certificate: bytes) -> tuple[Claim, ...]:
+    """Return the signatures to verify, by the term that the certificate names. Thread-safe. Raises PeerFault."""
+    if not isinstance(engine, TermsEngine):
+        return engine.check_certificate(header, certificate)
+    term, is_named = _signing_term(engine.terms, certificate)
+    if term.problem:
+        raise InvalidCertificate("certificate-term", term.problem)
+    if not is_named:
+        # FORK-5: a reset to the same validators changes only their order and the domain, which the label has.
+        record = term.reset_at(term.base, term.record.seats).record
+        term = Term(term.protocol, record, term.base, domain=LABEL.unpack_from(certificate)[-1])
+    return term.claims(header, certificate)
+
+
+def judge_signers(engine: Engine, header: Header, certificate: bytes, own: Header) -> Signers:
+    """Judge a verified certificate of `header`, which is or descends from a sibling of the final `own` (FORK-4)."""
+    if not isinstance(engine, TermsEngine):
+        certifies = optional_members(engine).certifies_rival
+        return Signers.IN_CHARGE if certifies is None or certifies(header, certificate, own) else Signers.UNENTITLED
+    term, is_named = _signing_term(engine.terms, certificate)
+    in_charge = engine.terms.at(own.number)
+    if term.number == in_charge.number:
+        return Signers.IN_CHARGE
+    ends = engine.terms.borders[term.number : in_charge.number]
+    if not ends or not all(end.is_reset and end.header.hash == own.parent_hash for end in ends):
+        return Signers.UNENTITLED
+    # Of two resets at one block, neither supersedes the other.
+    return Signers.SUPERSEDED if is_named else Signers.IN_CHARGE
+
+
+def _signing_term(terms: Terms, certificate: bytes) -> tuple[Term, bool]:
+    """Return the term that the certificate names, and True; for an unknown term, the last one before it, and False."""
+    number = label_of(certificate)[0]
+    if not number or (number < len(terms.all) and certificate.startswith(terms.all[number].label)):
+        return terms.all[number], True
+    return terms.all[:number][-1], False
