@@ -1,6 +1,7 @@
 """Test fixture: the nodes of `raclette new network` and `raclette join` in this process, operated by commands."""
 
 import re
+import shutil
 import time
 from collections.abc import Iterator
 from contextlib import AsyncExitStack, contextmanager
@@ -75,6 +76,14 @@ class Consortium(Meeting):
         folder = self.folder / f"joined-{len(self.configs)}"
         self.joined = self.shell("join", self.address(at), "--folder", str(folder), "--no-start", *options)
         assert self.joined.code == 0, self.joined.err
+        return self._add(folder)
+
+    def copy_folder(self, index: int) -> int:
+        """Copy a node's settings and key, as for another machine; return the copy's index."""
+        folder, omitted = self.folder / f"copy-{len(self.configs)}", shutil.ignore_patterns("db", "past.json", ".*")
+        return self._add(shutil.copytree(self.configs[index].parent, folder, ignore=omitted))
+
+    def _add(self, folder: Path) -> int:
         file = folder / "node.toml"
         file.write_text(re.sub(r'(?m)^(listen = ".*:)\d+', lambda found: f"{found[1]}{free_port()}", file.read_text()))
         self.configs.append(file)

@@ -1,5 +1,6 @@
 """Tests of what an operator does after a validator has lost its database: `validators renew` and `db sign-again`."""
 
+import json
 import re
 import shutil
 from unittest.mock import patch
@@ -8,8 +9,11 @@ import pytest
 from waiting import eventually
 
 from cli.consortium import Consortium, founded
+from raclette.live.database_stamp import read_stamp
+from raclette.live.folder_metadata import read_past
 from raclette.live.transport import tls_transport
 from raclette.protocols.terms.renewals import Code
+from raclette.store.rocks import RocksStore
 
 pytestmark = pytest.mark.slow
 CODE = "r" + "c3" * 16
@@ -186,4 +190,115 @@ def test_key_that_returns_to_its_own_folder_signs(tmp_path, shell):
         net.stop(0)
         kept.replace(key)
         net.start(0)
+        net.pay()
+
+
+def put_back(net, index, copy):
+    shutil.rmtree(data_of(net, index) / "db")
+    shutil.copytree(copy, data_of(net, index) / "db")
+
+
+def signs_after_start(net, index):
+    net.start(index)
+    signs = net.running[index].node.signs
+    net.stop(index)
+    return signs
+
+
+def test_old_copy_does_not_sign_and_neither_does_the_database_that_it_has_displaced(tmp_path, shell):
+    with founded(tmp_path, shell, 1) as net:
+        data = data_of(net, 0)
+        net.stop(0)
+        old = shutil.copytree(data / "db", tmp_path / "old")
+        net.start(0)
+        net.pay()
+        net.stop(0)
+        newer = shutil.copytree(data / "db", tmp_path / "newer")
+        put_back(net, 0, old)
+        assert [signs_after_start(net, 0) for _ in range(2)] == [False, False]
+        put_back(net, 0, old)
+        assert shell("db", "sign-again", str(data), "--yes", "--json").json["status"] == "changed"
+        assert [signs_after_start(net, 0) for _ in range(2)] == [True, True]
+        put_back(net, 0, newer)
+        assert not signs_after_start(net, 0)
+
+
+def test_folder_notes_a_stamp_only_after_the_database_has_synced_it(tmp_path, shell, monkeypatch):
+    durable, noted, sync = [], [], RocksStore.sync
+
+    def recorded_sync(store):
+        stamp = read_stamp(store)[1]
+        for process in net.running.values():
+            process.host.watch.note()
+            noted.append((read_past(data_of(net, 0), process.genesis_hash).stamp, durable[-1]))
+        sync(store)
+        durable.append(stamp)
+
+    with founded(tmp_path, shell, 1) as net:
+        net.stop(0)
+        monkeypatch.setattr(RocksStore, "sync", recorded_sync)
+        net.start(0)
+        eventually(lambda: net.running[0].host.watch.facts.now, "the first health check")
+        for _ in range(3):
+            net.pay()
+    assert all(in_file <= in_database for in_file, in_database in noted)
+    assert noted[0][0] < noted[-1][0]
+
+
+@pytest.mark.parametrize("left", ["earlier", "empty", "of 0.15"])
+def test_validator_signs_with_the_metadata_that_a_power_cut_or_an_upgrade_leaves(tmp_path, shell, left):
+    with founded(tmp_path, shell, 1) as net:
+        file = data_of(net, 0) / "past.json"
+        earlier = json.loads(file.read_text()) | {"final": 7}
+        net.pay()
+        net.stop(0)
+        if left == "of 0.15":
+            del earlier["database"], earlier["syncs"]
+        file.write_text("" if left == "empty" else json.dumps(earlier))
+        assert [signs_after_start(net, 0) for _ in range(2)] == [True, True]
+
+
+@pytest.mark.parametrize("has_metadata", [True, False])
+def test_validator_does_not_sign_with_a_copy_of_a_peers_database(tmp_path, shell, has_metadata):
+    with founded(tmp_path, shell, 2) as net:
+        net.stop(0, 1)
+        put_back(net, 0, data_of(net, 1) / "db")
+        if not has_metadata:
+            (data_of(net, 0) / "past.json").unlink()
+        assert not signs_after_start(net, 0)
+
+
+def test_standby_takes_the_seat_and_the_replaced_machine_becomes_the_next_standby(tmp_path, shell):
+    """The recipe "Keep a standby machine" of docs/operate/backup-and-upgrade.md."""
+
+    def fail_over(to):
+        net.start(to)
+        code = re.search(r"validators renew (\w+)", advice_at(net, to))[1]
+        term = net.term(0).number
+        net.agree([0, 1], "renew", code)
+        net.await_term(term + 1)
+
+    with founded(tmp_path, shell, 3) as net:
+        backup = str(tmp_path / "chain.backup")
+        net.pay()
+        standby = net.copy_folder(2)
+        assert shell("db", "backup", str(data_of(net, 0)), backup).code == 0
+        assert shell("db", "restore", backup, str(data_of(net, standby))).code == 0
+        net.stop(2)
+        fail_over(standby)
+        for _ in range(2):
+            net.start(2)
+            eventually(lambda: net.running[2].host.watch.conditions.word == "replaced", "the state replaced")
+            net.linked(2, 0)
+            assert "validators renew" not in shell("status", "--rpc", net.url(2)).out
+            net.stop(1)
+            net.pay()
+            net.start(1)
+            net.stop(2)
+        assert shell("db", "sign-again", str(data_of(net, 2)), "--yes").code == 3
+        assert shell("db", "mark-lost", str(data_of(net, 2)), typed="n\n").code == 1
+        assert shell("db", "mark-lost", str(data_of(net, 2)), "--yes").code == 0
+        net.stop(standby)
+        fail_over(2)
+        net.stop(1)
         net.pay()

@@ -39,6 +39,7 @@ _MEANINGS = {
     "condition-began": "The health state `name` began. Its level is info while the node joins.",
     "condition-ended": "The health state `name` ended after `after_s` seconds.",
     "database-end-dropped": "The database's unsynced last writes were dropped, as after a power cut.",
+    "database-exchanged": "The database is an old copy, or not the one that last ran here. Its voting record is lost.",
     "drain-timeout": "At shutdown, `waiting` effects still waited for the disk when the time ran out.",
     "engine-restarted": "The engine raised an exception and restarted from its records. Report it as a bug.",
     "evidence": "The node stored proof that `accused` broke the protocol.",

@@ -29,6 +29,7 @@ from raclette.deploy.ports import free_port
 from raclette.ledgers import written_out
 from raclette.live.addresses import host_and_port
 from raclette.live.faucet.keys import load_or_create_account_key
+from raclette.live.folder_metadata import accept_database
 from raclette.live.keyfile import load_or_create_key
 from raclette.live.open_database import open_origin
 from raclette.live.process_usage import cpu_seconds_of, total
@@ -245,8 +246,10 @@ class LocalNode(LocalProcess):
     async def wipe(self) -> None:
         """Empty the database of the stopped node. It then signs without its record, as after a simulated wipe."""
         shutil.rmtree(self.folder / "db", ignore_errors=True)
-        with closing(open_origin(self.folder.parent / "genesis.json", self.folder, with_chain=True).store) as store:
-            waive(store)
+        origin = open_origin(self.folder.parent / "genesis.json", self.folder, with_chain=True)
+        with closing(origin.store):
+            waive(origin.store)
+        accept_database(self.folder, origin.chain.genesis_hash, 0)
 
     async def start(self) -> None:
         """Start it and wait until it answers. Raises ProcessFailed."""

@@ -41,6 +41,8 @@ class EffectQueue(Generic[E]):
         self._failed = False
         self.syncs = 0
         self.flushes = 0
+        # Called with the number of each sync, from 1, before it begins.
+        self.before_sync: Callable[[int], None] = lambda number: None
         self.sync_seconds: Callable[[float], None] = lambda seconds: None
         # A thread of our own, for an executor takes many more steps. It gets the time at which each sync is wanted.
         self._wanted: SimpleQueue[float | None] = SimpleQueue()
@@ -94,6 +96,7 @@ class EffectQueue(Generic[E]):
             self._draining = False
 
     def _begin_sync(self) -> None:
+        self.before_sync(self.syncs + 1)
         self._syncing = True
         self._covered = self._flushes_waiting
         if self._thread is None:

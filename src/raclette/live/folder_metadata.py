@@ -16,6 +16,13 @@ FILE = "past.json"
 BACKUP_FILE = "raclette-backed-up"
 
 
+class Stamp(NamedTuple):
+    """A database's random `name`, and the count of its starts and `syncs`. Releases before 0.16 note none."""
+
+    name: bytes = b""
+    syncs: int = 0
+
+
 class FolderMetadata(NamedTuple):
     """The folder's node, chain and last known final height; `former_id` is an earlier key whose vote was lost."""
 
@@ -23,6 +30,7 @@ class FolderMetadata(NamedTuple):
     genesis_hash: bytes
     final: int = 0
     former_id: bytes = b""
+    stamp: Stamp = Stamp()
 
 
 def read_past(folder: Path, genesis_hash: bytes) -> FolderMetadata | None:
@@ -39,6 +47,7 @@ def _read(folder: Path) -> FolderMetadata | None:
             bytes.fromhex(said["genesis_hash"]),
             int(said["final"]),
             bytes.fromhex(said["former_id"]),
+            Stamp(bytes.fromhex(said.get("database", "")), int(said.get("syncs", 0))),
         )
     except (OSError, ValueError, TypeError, KeyError):
         return None
@@ -50,17 +59,24 @@ def has_run(folder: Path, genesis_hash: bytes) -> bool:
     return (folder / FILE).exists() if past is None else past.genesis_hash == genesis_hash
 
 
-def write_past(folder: Path, past: FolderMetadata) -> None:
-    """Replace the folder's metadata atomically."""
+def write_past(folder: Path, past: FolderMetadata, *, is_durable: bool = False) -> None:
+    """Replace the folder's metadata atomically. A running node writes between two events, which must not wait."""
     said = {
         "node_id": past.node_id.hex(),
         "genesis_hash": past.genesis_hash.hex(),
         "final": past.final,
         "former_id": past.former_id.hex(),
+        "database": past.stamp.name.hex(),
+        "syncs": past.stamp.syncs,
     }
     with suppress(OSError):
-        # A running node writes it every few seconds between two events, which must not wait for the disk.
-        write_file(folder / FILE, orjson.dumps(said, option=orjson.OPT_INDENT_2), is_durable=False)
+        write_file(folder / FILE, orjson.dumps(said, option=orjson.OPT_INDENT_2), is_durable=is_durable)
+
+
+def accept_database(folder: Path, genesis_hash: bytes, final: int) -> None:
+    """Make the folder's database its current one: its operator has given up later votes, and blocks above `final`."""
+    if past := read_past(folder, genesis_hash):
+        write_past(folder, past._replace(final=final, stamp=Stamp()), is_durable=True)
 
 
 def note_backup(database: Path) -> None:

@@ -10,6 +10,7 @@ from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
+from raclette.live.database_stamp import Stamper
 from raclette.live.folder_metadata import FolderMetadata, read_past, write_past
 from raclette.live.logs import Logger
 from raclette.live.transport.controls import DETAIL_CHARS_MAX, printable
@@ -28,8 +29,8 @@ _log = Logger("watch")
 
 # Interval between health checks: short enough for an alarm, long enough to cost nothing.
 LOOK_INTERVAL = 1 * SECOND
-# Interval at which the chain's height is written to the folder's metadata.
-NOTE_INTERVAL = 10 * SECOND
+# Interval at which the database saves its counts.
+COUNTS_INTERVAL = 10 * SECOND
 # Lag from which the event loop counts as stalled. Less is normal when all cores are busy, as with mining.
 STANDSTILL_SECONDS = 0.1
 # Different reasons for missing links that one line names.
@@ -64,12 +65,13 @@ class HealthMonitor:
         self.parting = ""
         # Leaders given up since the start.
         self.view_changes = 0
+        self._stamper: Stamper | None = None
         self._past: FolderMetadata | None = None
         self._names: dict[bytes, str] = {}  # of validators, as they last reported them
         self._has_joined = False  # at the tracker, which told us of all others
         self._height_before = 0
         self._noted: FolderMetadata | None = None
-        self._noted_at = 0
+        self._counted_at = 0
         self._is_broken = False
 
     def look(self) -> None:
@@ -83,6 +85,10 @@ class HealthMonitor:
             if not self._is_broken:
                 _log.exception("watch-failed")
             self._is_broken = True
+
+    def stamp_with(self, stamper: Stamper) -> None:
+        """Stamp the database in each sync, and note its synced stamp in the folder's metadata."""
+        self._stamper, self._host.effects.before_sync = stamper, stamper.write
 
     def lagged(self, seconds: float) -> None:
         """Record a lag of the event loop."""
@@ -115,12 +121,12 @@ class HealthMonitor:
         if before.now:
             self._count_turns(before.turn, self.facts.turn)
         self._judge()
-        if now - self._noted_at >= NOTE_INTERVAL:
-            self.note()
+        self.note()
+        if now - self._counted_at >= COUNTS_INTERVAL:
             if isinstance(self._host.store, RocksStore):
                 self._host.store.save_counts()
                 self._host.store.sync_saves_counts = False
-            self._noted_at = now
+            self._counted_at = now
 
     def _judge(self) -> None:
         """Log each condition that starts or ends with the current facts."""
@@ -138,7 +144,8 @@ class HealthMonitor:
         if folder is None or past is None:
             return
         former = past.former_id if past.former_id in facts.voters else b""
-        now = past._replace(final=max(past.final, facts.final), former_id=former)
+        stamp = past.stamp if self._stamper is None else self._stamper.after(self._host.effects.syncs)
+        now = past._replace(final=max(past.final, facts.final), former_id=former, stamp=stamp)
         if now != self._noted:
             write_past(folder, now)
             self._noted = now

@@ -3,7 +3,6 @@
 RPC is a higher layer, so the command line starts it on the result of `prepare_process`.
 """
 
-import os
 import sys
 from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import AsyncExitStack, asynccontextmanager
@@ -21,6 +20,7 @@ from raclette.live.addresses import parse_host_port, parse_peer
 from raclette.live.compaction import Compaction
 from raclette.live.config import NodeConfigFile, TrackerConfigFile
 from raclette.live.connect_permission import node_admission, tracker_admission
+from raclette.live.database_stamp import Stamper, is_outdated, lose_record, read_stamp
 from raclette.live.disk import DISK, Disk
 from raclette.live.faucet import Faucet, GrantBook, load_account_key
 from raclette.live.folder_metadata import read_past
@@ -47,7 +47,6 @@ from raclette.live.transport.limits import GENESIS_PEERS_MAX
 from raclette.live.transport.tls_transport import TlsTransport
 from raclette.live.validator_addresses import ValidatorAddresses
 from raclette.node.config import NodeConfig, node_config
-from raclette.node.consensus.lost_record import RANDOM_BYTES, mark_lost
 from raclette.node.node import Node, open_node
 from raclette.node.trusted_block import TrustedBlock
 from raclette.primitives.errors import ConfigError
@@ -158,14 +157,17 @@ async def open_process(config: NodeConfigFile) -> AsyncIterator[NodeProcess]:
         yield prepared.process
 
 
-def _open_in_folder(config: NodeConfig, store: Store, data_dir: Path) -> Node:
-    """Open the node. Mark the voting record as lost if a validator's key is new in another node's folder (TERM-50)."""
+def _open_in_folder(config: NodeConfig, store: Store, data_dir: Path, genesis_hash: bytes) -> Node:
+    """Open the node. Mark its voting record as lost if the database is outdated, or another node's (TERM-50)."""
+    past, (last_user, _) = read_past(data_dir, genesis_hash), read_stamp(store)
+    if is_outdated(store, past):
+        _log.warning("database-exchanged")
+        lose_record(store)
     node = open_node(config, store)
-    past = read_past(data_dir, node.chain.genesis.hash)
-    if past is None or node.node_id in (past.node_id, past.former_id) or node.node_id not in node.engine.validators():
+    owners = (last_user or node.node_id,) if past is None else (past.node_id, past.former_id)
+    if node.node_id in owners or node.node_id not in node.engine.validators():
         return node
-    mark_lost(store, os.urandom(RANDOM_BYTES))
-    store.sync()
+    lose_record(store)
     return open_node(config, store)
 
 
@@ -208,7 +210,10 @@ async def prepare_process(
             trusted=TrustedBlock.parse(config.node.trust) if config.node.trust else None,
             joined=config.node.joined,
         )
-        node = _open_in_folder(chosen, store, config.node.data_dir) if disk.is_written else open_node(chosen, store)
+        if disk.is_written:
+            node = _open_in_folder(chosen, store, config.node.data_dir, chain.genesis_hash)
+        else:
+            node = open_node(chosen, store)
         resets = follow_resets(node, config.node.data_dir)
         transport = TlsTransport(
             seed,
@@ -252,6 +257,8 @@ async def prepare_process(
         ending.push_async_callback(indexing.stop)
         host.finder = finder = ValidatorAddresses(node, transport, signer, store)
         ending.callback(finder.stop)
+        if disk.is_written:
+            host.watch.stamp_with(Stamper(store, config.node.data_dir, node.node_id, chain.genesis_hash))
         host.start_node()
         if config.node.keep_blocks and disk.is_written and isinstance(store, RocksStore):
             compaction = Compaction(host, store)

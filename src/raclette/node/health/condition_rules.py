@@ -390,7 +390,7 @@ RULES = (
     Rule(
         "lost-blocks",
         _lost_blocks,
-        "Wait while it fetches them. If a validator's database is an old copy, stop it and restore a backup instead.",
+        "Wait while it fetches them. A power cut can lose the last blocks; an old copy also causes `lost-record`.",
     ),
     Rule(
         "forked",

@@ -1,0 +1,130 @@
+"""Commands `raclette db sign-again` and `raclette db mark-lost`."""
+
+from collections.abc import Iterator
+from contextlib import closing, contextmanager
+from pathlib import Path
+from typing import Annotated
+
+import typer
+
+from raclette.chain.archive import GENESIS_KEY
+from raclette.cli.commands import examples
+from raclette.cli.nodes.db import (
+    Database,
+    GenesisFile,
+    database_folder,
+    matching_genesis,
+    open_checked,
+    settings_nearby,
+)
+from raclette.cli.nodes.validators.display import say
+from raclette.cli.nodes.validators.signing import confirm
+from raclette.cli.output import Json, console, errors, one_line_errors, print_json
+from raclette.live.database_stamp import is_outdated, lose_record, read_stamp
+from raclette.live.folder_metadata import accept_database, read_past
+from raclette.live.open_database import open_origin
+from raclette.node.consensus.lost_record import keeps_votes, silence_of, waive
+from raclette.primitives.errors import StoreRefused
+from raclette.protocols import find_protocol
+from raclette.protocols.terms import TermsEngine
+from raclette.store.contract import Table
+from raclette.store.database import Identity, open_existing
+from raclette.store.locks import lock_holder
+from raclette.store.rocks import RocksStore
+
+RISK = (
+    "This node has lost its voting record. Its last final block is {block}.",
+    "If its key has voted on a later block, it can now vote against that one. The chain can then fork for good, and "
+    "peers can ban this node. Compare this block with `raclette status` at every other node, also those that are down.",
+)
+RENEWAL = "If the other validators are a quorum, `raclette validators renew` avoids this risk: see the node's status."
+QUESTION = "Are you sure that no node has a later block, and that no other machine runs this key?"
+REPLACED = (
+    "a renewal has given this node's seat to another database, so this one must not sign; to use this machine "
+    "again, see `raclette docs backup-and-upgrade#keep-a-standby-machine`"
+)
+SILENCE = (
+    "The node will follow the chain, but not sign until the other validators renew its seat. Where they cannot, only "
+    "`raclette db sign-again` ends that. An earlier code of this database will no longer count."
+)
+Yes = Annotated[bool, typer.Option("--yes", "-y", help="Do not ask for confirmation.")]
+
+
+@examples("raclette db sign-again data", "raclette db sign-again data --yes --json")
+@one_line_errors
+def sign_again(
+    path: Database,
+    genesis: GenesisFile = None,
+    yes: Yes = False,
+    json: bool = Json,
+) -> None:
+    """Let a stopped node vote although it has lost its voting record, as after a restore of all nodes.
+
+    This can fork the chain, so the command shows the node's last final block and asks first: see
+    `raclette docs backup-and-upgrade`. Exit code 1 if you decline, 3 if the node runs or is `replaced`.
+    """
+    with _stopped_database(path) as (folder, store, identity):
+        chosen = matching_genesis(folder, genesis, store, identity)
+        chain, _, engine, _ = open_checked(store, chosen)
+        terms, final = engine.terms if isinstance(engine, TermsEngine) else None, chain.finalized
+        past = read_past(folder.parent, identity.genesis_hash)
+        silence = silence_of(store, read_stamp(store)[0] or (past.node_id if past else b""), terms)
+        if silence.is_replaced:
+            raise StoreRefused(REPLACED)
+        is_lost = keeps_votes(find_protocol(chosen.protocol)) and (bool(silence.salt) or is_outdated(store, past))
+        if is_lost:
+            lines = RISK if terms is None else (*RISK, RENEWAL)
+            block = f"{final.number}:0x{final.hash.hex()}"
+            say(*(line.format(block=block) for line in lines), to=errors if json else console)
+            if not yes:
+                confirm(QUESTION)
+            waive(store, terms)
+            accept_database(folder.parent, identity.genesis_hash, final.number)
+    if json:
+        status = "changed" if is_lost else "already"
+        print_json({"status": status, "final": final.number, "final_hash": f"0x{final.hash.hex()}"})
+    elif is_lost:
+        say("The node signs again from its next start.")
+    else:
+        say("Nothing to do: no voting record is marked as lost.")
+
+
+@examples("raclette db mark-lost data", "raclette db mark-lost data --yes --json")
+@one_line_errors
+def mark_lost(path: Database, yes: Yes = False, json: bool = Json) -> None:
+    """Mark a stopped node's voting record as lost, so that it does not sign until its seat is renewed.
+
+    Run it before you start a copy of a validator's folder, or a machine that was rolled back: the node cannot notice
+    either. Its blocks stay. See `raclette docs backup-and-upgrade`. Exit code 1 if you decline, 3 if the node runs.
+    """
+    with _stopped_database(path) as (_, store, _):
+        say(SILENCE, to=errors if json else console)
+        if not yes:
+            confirm("Mark the voting record as lost?")
+        lose_record(store)
+    if json:
+        print_json({"status": "changed"})
+    else:
+        say("The voting record is marked as lost. Start the node: `raclette status` then names the next step.")
+
+
+@contextmanager
+def _stopped_database(path: Path) -> Iterator[tuple[Path, RocksStore, Identity]]:
+    """Open a stopped node's database for writing, and yield it with its folder. Raises StoreRefused."""
+    _create_if_deleted(path)
+    folder = database_folder(path)
+    if holder := lock_holder(folder):
+        raise StoreRefused(f"the node runs, as process {holder}; stop it first: this command changes its database")
+    store, identity = open_existing(folder, read_only=False, options=settings_nearby(folder).storage.options())
+    with closing(store):
+        if store.get(Table.META, GENESIS_KEY) is None:
+            raise StoreRefused(f"{folder}: has no chain, as a tracker's database; expected a node's")
+        yield folder, store, identity
+
+
+def _create_if_deleted(path: Path) -> None:
+    """Give a configured node's folder the empty database that its next start would make."""
+    settings = settings_nearby(path / "db")
+    node = settings.node
+    if node.data_dir.resolve() == path.resolve() and settings.key_path.exists() and not (path / "db").exists():
+        open_origin(node.genesis, path, with_chain=True, options=settings.storage.options()).store.close()
