@@ -1,9 +1,12 @@
 """Protocol-independent access to the signatures in a frame, and corruption of one of them."""
 
 from collections.abc import Sequence
+from functools import partial
 from typing import Any
 
 from raclette.engine.contract import Engine
+from raclette.node.fork_watch import FORK_REQUESTS
+from raclette.node.rival_certificates import rival_claims
 from raclette.node.sync import Headers
 from raclette.node.wire import ConsensusMessage
 from raclette.primitives.randomness import Random
@@ -15,7 +18,8 @@ def claims_in(engine: Engine, content: Any) -> tuple[Claim, ...]:
     if isinstance(content, ConsensusMessage):
         return tuple(content.message.claims())
     if isinstance(content, Headers):
-        proven = (engine.check_certificate(header, proof) for header, proof in content.items if proof)
+        check = partial(rival_claims, engine) if content.request in FORK_REQUESTS else engine.check_certificate
+        proven = (check(header, proof) for header, proof in content.items if proof)
         return tuple(claim for claims in proven for claim in claims)
     return ()
 

@@ -6,6 +6,7 @@ one signature bit flipped, since few lies are that small.
 
 from raclette.node.host import Parcel
 from raclette.node.node import Node
+from raclette.node.sync import Headers
 from raclette.primitives.errors import PeerFault
 from raclette.primitives.randomness import Random
 from raclette.primitives.signing import Verifier
@@ -45,10 +46,11 @@ class TrueSignatures(Base):
 
 def _passes(node: Node, frame: bytes, verifier: Verifier) -> bool:
     try:
-        node.gate.open(frame, verifier)
+        content = node.gate.open(frame, verifier).content
     except PeerFault:
         return False
-    return True
+    # FORK-6: the gate empties the answer to a comparison instead of raising a fault.
+    return not isinstance(content, Headers) or bool(content.items)
 
 
 class TrueSignaturesOfLiars(TrueSignatures):
