@@ -61,6 +61,10 @@ def test_status_names_the_command_that_renews_the_seat(tmp_path, shell, how):
         assert words[1] in shell("status", "--rpc", net.url(2)).out
         for index in range(2):
             net.linked(index, 2)
+        eventually(lambda: net.running[0].host.watch.conditions.word == "silent-validator", "the peer's warning")
+        assert net.run(0, "--json").json["may_be_offline"] == 0
+        assert f"{net.id(2)}  weight 1  does not sign" in net.run(0).out
+        assert "1 not signing, 0 more may be offline" in shell("status", "--rpc", net.url(0)).out
         assert "verifying wallets before release 0.14 stop" in net.agree([0, 1], *words)[0].out
         net.await_term(1)
         assert "already in effect" in net.agree([2], *words)[0].out

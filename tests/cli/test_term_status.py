@@ -48,6 +48,7 @@ def test_commands_and_metrics_follow_a_change(tmp_path, shell):
         net.agree([2, 3], *words)
         net.await_term(1)
         assert run(new, "status", "--json").json["term"] == {
+            "silent": [],
             "number": 1,
             "role": "validator",
             "validators": 3,

@@ -64,6 +64,7 @@ WRONG: dict[str, dict[str, Any]] = {
     "joining": {"heard": False},
     "new-key": {"former_id": IDS[0], "has_vote": False, "wants_vote": False},
     "not-voting": {"has_vote": False},
+    "silent-validator": {"silent": IDS[3:], "has_seat": True, "reach": 3},
     "slow": {"stood_still": 16 * SECOND},
     "missing-links": {"peers": 2, "reach": 3, "unlinked": IDS[3:]},
     "too-far-behind": {"offered": 10**6, "highest": 10**6},

@@ -203,3 +203,35 @@ def test_waiver_outlasts_earlier_codes_and_its_own_but_no_later_one(protocol):
     assert votes(cluster, 3)
     switch_to(cluster, 3, renew(cluster, 3))
     assert not votes(cluster, 3)
+
+
+@pytest.mark.parametrize("seats", [{0: 1, 3: 1}, {0: 1, 1: 1, 2: 1, 3: 2}])
+def test_change_whose_quorum_needs_a_silent_seat_waits_for_its_renewal(protocol, seats):
+    cluster = founded(protocol, 4)
+    lose(cluster, 3)
+    cluster.settle()
+    cluster.approve(cluster.record(seats), 0, 1, 2, 3)
+    cluster.run(3_000).settle()
+    (proposal,) = cluster.node(0).view.proposals()
+    assert proposal.shortfall.endswith(f"do not sign, or await their renewal: 0x{cluster.ids[3].hex()}")
+    cluster.change(range(4), parameters={"renewal": code_at(cluster, 3)})
+    cluster.change(seats)
+    cluster.settle()
+
+
+def test_renewal_waits_if_the_quorum_needs_the_machine_that_it_replaces(protocol):
+    cluster = founded(protocol, 2)
+    code = Code.of(salt_of(bytes(16)), cluster.ids[1])
+    cluster.approve(cluster.record(range(2), parameters={"renewal": code.text}), 0, 1)
+    cluster.run(3_000).settle()
+    assert cluster.term(0).number == 0
+
+
+def test_health_counts_silent_seats_as_absent(protocol):
+    cluster = founded(protocol, 4)
+    lose(cluster, 3)
+    assert cluster.run(100).node(3).view.facts().can_renew
+    lose(cluster, 2)
+    assert not cluster.run(100).node(3).view.facts().can_renew
+    facts = cluster.node(0).view.facts()
+    assert (facts.reach, facts.silent) == (2, tuple(cluster.ids[2:]))

@@ -36,7 +36,10 @@ def term_in_figures(term: Mapping[str, Any]) -> str:
     """Describe the `term` of a status."""
     seats = f" of {term['seats']} seats" if term["seats"] != term["validators"] else ""
     line = f"{term['number']}: validators {term['validators']}, quorum {term['quorum']}{seats}"
-    line += f", {term['may_be_offline']} may be offline"
+    if silent := term.get("silent"):
+        line += f", {len(silent)} not signing, {term['may_be_offline']} more may be offline"
+    else:
+        line += f", {term['may_be_offline']} may be offline"
     if term["proposals"]:
         line += f"; open proposals {term['proposals']}: see `raclette validators`"
     # Nodes of earlier releases do not say what a proposal waits for.

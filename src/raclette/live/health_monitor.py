@@ -223,13 +223,13 @@ class HealthMonitor:
         return printable(handler.trouble, DETAIL_CHARS_MAX) or _plain(obstacles.get(handler.tracker_id, ""))
 
     def _names_of(self, facts: Facts, obstacles: Mapping[bytes, str]) -> Mapping[bytes, str]:
-        """Return a label for each unlinked or cloned validator: its last known name and the reason."""
+        """Return a label for each unlinked, silent or cloned validator: its last known name and the reason."""
         for link in self._host.transport.links():
             if link.hello.name and link.hello.node_id in facts.voters:
                 self._names[link.hello.node_id] = link.hello.name
         names = {peer: self._names[peer] for peer in facts.cloned if peer in self._names}
-        for peer in facts.unlinked:
-            why = _plain(obstacles.get(peer, ""))
+        for peer in (*facts.unlinked, *facts.silent):
+            why = "does not sign" if peer in facts.silent else _plain(obstacles.get(peer, ""))
             names[peer] = self._names.get(peer, peer.hex()[:ID_DIGITS]) + (f" ({why})" if why else "")
         return names
 

@@ -251,6 +251,7 @@ class Node:
                 frame_of=self._frame_of,
                 is_ready=self._is_ready_to_join,
                 is_linked=self._is_in_term,
+                is_silent=self.links.is_silent,
                 may_sign=self.record.may_sign,
             )
         return make_engine(config.genesis.protocol, setup._replace(active=self.signs), seal_check=config.seal_check)

@@ -249,8 +249,8 @@ class SyncHandler:
 
     def own_status(self) -> Status:
         """Return this node's current status."""
-        head = self._chain.head
-        return Status(head.hash, head.number, self.weight, self._chain.finalized.number, first=self._chain.first)
+        head, final = self._chain.head, self._chain.finalized.number
+        return Status(head.hash, head.number, self.weight, final, first=self._chain.first, silent=not self._port.signs)
 
     def _carry(self, asked: tuple[SyncEffect, ...]) -> None:
         self.has_ceiling = self._sync.ceiling() is not None

@@ -64,6 +64,8 @@ class Status(NamedTuple):
     neighbours: Neighbours | None = None
     # The blocks below this number are pruned.
     first: int = 0
+    # The sender signs no consensus message (TERM-57).
+    silent: bool = False
 
 
 class ConsensusMessage(NamedTuple):
@@ -121,6 +123,7 @@ def encode_status(status: Status) -> bytes:
     frame.status.weight = weight
     frame.status.finalized = status.finalized
     frame.status.first = status.first
+    frame.status.silent = status.silent
     if status.neighbours is not None:
         frame.status.neighbours.ids.extend(sorted(status.neighbours.ids)[:NEIGHBOURS_MAX])
         frame.status.neighbours.all_but = status.neighbours.all_but

@@ -9,7 +9,7 @@ evenly spread with `alternate`), and all its seats fail together. A certificate 
 statement. Its signers are encoded as a bit field, which cannot express a duplicate.
 """
 
-from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Collection, Container, Iterable, Iterator, Mapping, Sequence
 from fractions import Fraction
 from functools import lru_cache
 from operator import itemgetter
@@ -86,8 +86,12 @@ class Committee(Immutable):
     @property
     def may_be_offline(self) -> int:
         """How many replicas, whichever they are, may be offline while the others are a quorum."""
-        lightest = sorted(self.weights)
-        return sum(sum(lightest[:count]) >= self.quorum for count in range(self.size))
+        return self.may_be_offline_besides(())
+
+    def may_be_offline_besides(self, absent: Container[bytes]) -> int:
+        """Return how many replicas may be offline in addition to those with the `absent` node ids."""
+        lightest = sorted(self.weights[number] for node_id, number in self.numbers.items() if node_id not in absent)
+        return sum(sum(lightest[:count]) >= self.quorum for count in range(len(lightest)))
 
     def status(self, leader: int, me: int | None) -> dict[str, object]:
         """Return the committee's part of an engine's status. `leader` and `me` are replica numbers."""

@@ -38,12 +38,13 @@ class Standing(NamedTuple):
     nodes: dict[bytes, KnownNode]
     is_syncing: bool
     keep_history: tuple[bytes, ...] = ()
+    silent: tuple[bytes, ...] = ()
 
     def described(self) -> dict[str, Any]:
         """Return the same keys as `raclette_terms`, without `proof`."""
         claims = {"syncing": self.is_syncing, "nodes": [node._asdict() for node in self.nodes.values()]}
         claims["keep_history"] = ["0x" + node_id.hex() for node_id in self.keep_history]
-        return describe_term(self.terms, self.proposals, self.certified) | claims
+        return describe_term(self.terms, self.proposals, self.certified, self.silent) | claims
 
 
 @contextmanager
@@ -122,7 +123,8 @@ class TermReader:
         claimed = {read_bytes(one["id"]): str(one["lacks"] or "") for one in said["proposals"]}
         proposals = [self._proposal(term, approvals, claimed.get(approvals.record.hash, "")) for approvals in offered]
         by_id, keep_history = {read_bytes(one.id): one for one in nodes}, map(read_bytes, said.get("keep_history", ()))
-        return Standing(self._terms, proposals, header, by_id, bool(said["syncing"]), tuple(keep_history))
+        silent = tuple(map(read_bytes, said.get("silent", ())))
+        return Standing(self._terms, proposals, header, by_id, bool(said["syncing"]), tuple(keep_history), silent)
 
     def _proposal(self, term: Term, approvals: Approvals, claimed: str) -> Proposal:
         """Verify a proposal. What it waits for besides approvals is only `claimed` by the node."""

@@ -13,5 +13,9 @@ class EnginePort(Protocol):
     def engine(self) -> Engine:
         """The engine, for queries. Events go through `enqueue`."""
 
+    @property
+    def signs(self) -> bool:
+        """Whether the engine signs where the node's key has a vote."""
+
     def enqueue(self, event: Event, *, straight: bool = False) -> None:
         """Queue an event for the engine in this turn. `straight` marks a direct message, as opposed to gossip."""

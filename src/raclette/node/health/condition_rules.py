@@ -149,9 +149,8 @@ def _help_renew(facts: Facts) -> str | None:
 def _no_quorum(facts: Facts, past: FactHistory) -> str | None:
     # An isolated node cannot know the state of the others.
     if facts.reach < facts.quorum and (past.stands or not _is_alone(facts)):
-        return (
-            f"{facts.reach} of {facts.quorum} votes needed are within reach; missing: {_named(facts, facts.unlinked)}"
-        )
+        missing = _named(facts, facts.silent + facts.unlinked)
+        return f"{facts.reach} of {facts.quorum} votes needed are within reach; missing: {missing}"
     stuck = past.is_long and facts.waits and past.then.waits and facts.final == past.then.final
     if not stuck or _is_alone(facts) or _lacks(facts) >= BEHIND_BLOCKS:
         return None
@@ -181,8 +180,10 @@ def _lost_blocks(facts: Facts, past: FactHistory) -> str | None:
     return f"its database ends at block {facts.height:,}, and had block {facts.height_before:,} before"
 
 
-def _help_miners(facts: Facts) -> str | None:
-    """Return the advice for slow mining: with a quorum in reach, starting validators does not help."""
+def _help_quorum(facts: Facts) -> str | None:
+    """Return the advice where starting validators does not help: some do not sign, or mining is slow."""
+    if facts.silent:
+        return "Run `raclette status` at the validators that do not sign, and start those that are down."
     if not facts.mines_slowly or facts.reach < facts.quorum:
         return None
     return (
@@ -295,6 +296,12 @@ def _missing_links(facts: Facts, past: FactHistory) -> str | None:
     )
 
 
+def _silent_validator(facts: Facts, past: FactHistory) -> str | None:
+    if not facts.silent or not facts.has_seat:
+        return None
+    return f"these linked validators count as offline: {_named(facts, facts.silent)}"
+
+
 def _no_tracker(facts: Facts, past: FactHistory) -> str | None:
     return None if facts.tracker is None else f"not a member{f': {facts.tracker}' if facts.tracker else ''}"
 
@@ -377,7 +384,7 @@ RULES = (
         _no_quorum,
         "Start the validators (or miners, where these elect) that are down, and see that they reach each other.",
         begins_after=RESTART // 2,
-        advise=_help_miners,
+        advise=_help_quorum,
     ),
     Rule("disk-low", _disk_low, "Free space on the data folder's disk: the node stops when it is full."),
     Rule(
@@ -437,6 +444,11 @@ RULES = (
         "cloned-validator",
         _cloned_validator,
         "Tell its operator to stop one of them: if both vote, it equivocates. If the key was stolen, replace it.",
+    ),
+    Rule(
+        "silent-validator",
+        _silent_validator,
+        "Stop no further validator until they sign: `raclette status` at those nodes names the cause.",
     ),
     Rule("slow", _slow, "Give it more processor time, or send fewer requests to it."),
     Rule(

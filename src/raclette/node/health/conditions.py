@@ -88,6 +88,9 @@ class Facts:
     has_seat: bool = False
     seats: Mapping[bytes, int] = field(default_factory=dict)
     linked: frozenset[bytes] = frozenset()
+    # Whether this node signs, and the linked validators that say that they do not.
+    signs: bool = True
+    silent: tuple[bytes, ...] = ()
     # Where validators change by approvals: the term, one of `ROLES`, what to install if the node cannot follow the
     # term, and the peers that appear to be in a later one.
     term: int | None = None

@@ -33,6 +33,9 @@ def facts_of(node: "Node") -> Facts:
     would_sign = node.config.active and (me in voters or role == "newcomer" or seals or not voters)
     salt = node.record.salt if would_sign else ""
     may_vote = bool(voters) and not is_excused and not any(node.record.silence)
+    silent = tuple(filter(links.is_silent, voters))
+    signing_peers = sum(weight for voter, weight in seats.items() if voter != me and voter not in silent)
+    reached = {me, *node.vote_relay.reach()}.difference(silent) if has_vote else ()
     return Facts(
         height=node.chain.head.number,
         final=node.chain.finalized.number,
@@ -53,17 +56,19 @@ def facts_of(node: "Node") -> Facts:
         mines_slowly=mines_slowly,
         is_forked=is_forked,
         unlinked=node.vote_relay.missing() if has_vote else (),
-        reach=sum(weights.get(voter, alone) for voter in (me, *node.vote_relay.reach())) if has_vote else 0,
+        reach=sum(weights.get(voter, alone) for voter in reached),
         quorum=words.get("quorum", 0) if has_vote else 0,
         turn=_turn(words, 0 if term is None else term.base.number),
         has_seat=me in voters,
         seats=seats,
         linked=frozenset(links.among(voters)),
+        signs=node.signs,
+        silent=silent,
         term=None if term is None else term.number,
         role=role,
         code=salt and Code.of(salt, me).text,
         is_replaced=node.record.silence.is_replaced,
-        can_renew=term is not None and term.committee.seats - seats.get(me, 0) >= term.committee.quorum,
+        can_renew=term is not None and signing_peers >= term.committee.quorum,
         stopped="" if term is None else term.problem,
         peers_ahead=frozenset() if handler is None else handler.peers_ahead(node.chain.finalized.number),
     )

@@ -60,6 +60,11 @@ class Links:
         """Return the peer's last status, if any."""
         return self.statuses.get(peer)
 
+    def is_silent(self, peer: bytes) -> bool:
+        """Return whether the peer is linked, and says that it does not sign (TERM-57)."""
+        said = self.statuses.get(peer)
+        return said is not None and said.silent
+
     def told(self) -> tuple[Status, ...]:
         """Return the statuses of linked peers; if there are none, those of former peers."""
         return tuple(said for said in self.statuses.values() if said is not None) or tuple(self._parting.values())

@@ -78,7 +78,8 @@ class TermsEngine:
 
     Other attributes are the instance's. `frame_of(parameters)` replaces `setup.frame` in later terms.
     `is_ready(record)` says whether the node has the blocks and links to join that record's set.
-    `is_linked(node_id)` says whether it has a link to a peer that has reached the current term.
+    `is_linked(node_id)` says whether it has a link to a peer that has reached the current term, and
+    `is_silent(node_id)` whether a linked peer has reported that it does not sign.
     `may_sign(terms)` says whether its database may sign in the last of these terms; each is asked before it starts.
     Raises ConfigError, StoreDamaged.
     """
@@ -93,11 +94,12 @@ class TermsEngine:
         frame_of: Callable[[Mapping[str, Any]], Frame] | None = None,
         is_ready: Callable[[TermRecord], bool] = lambda record: True,
         is_linked: Callable[[bytes], bool] = lambda node_id: True,
+        is_silent: Callable[[bytes], bool] = lambda node_id: False,
         may_sign: Callable[[Terms], bool] = lambda terms: True,
     ) -> None:
         self._setup, self._chain = setup._replace(records={}), setup.chain
         self._frame_of, self._is_ready, self._is_linked = frame_of, is_ready, is_linked
-        self._is_active, self._may_sign = setup.active, may_sign
+        self._is_active, self._may_sign, self._is_silent = setup.active, may_sign, is_silent
         self._now = 0
         self._effects: list[Effect] = []
         self._ticks = False
@@ -145,7 +147,7 @@ class TermsEngine:
         """Make the last of `terms` the current one. Its instance starts with the next event."""
         self.terms, self.book = terms, ApprovalBook(terms.current)
         self._setup = self._setup._replace(active=self._is_active and self._may_sign(terms))
-        self._presence = Presence(terms.current, self._is_in_reach)
+        self._presence = Presence(terms.current, self._is_in_reach, self._is_absent)
         self.attempts = BorderAttempts(self._chain)
         self._saved: set[bytes] = set()
         self._greeted: set[bytes] = set()
@@ -188,7 +190,11 @@ class TermsEngine:
         self.attempts.add(border, self._seconds(self._now))
 
     def _is_in_reach(self, node_id: bytes) -> bool:
-        return self._setup.active if node_id == self._setup.signer.public_key else self._is_linked(node_id)
+        is_linked = node_id == self._setup.signer.public_key or self._is_linked(node_id)
+        return is_linked and not self._is_absent(node_id)
+
+    def _is_absent(self, node_id: bytes) -> bool:
+        return not self._setup.active if node_id == self._setup.signer.public_key else self._is_silent(node_id)
 
     # --- events -----------------------------------------------------------------------------------------------------
 

@@ -151,6 +151,11 @@ class Term:
         """Return the record's validators that are none in this term."""
         return tuple(node_id for node_id in record.validators if node_id not in self.committee.numbers)
 
+    def renewed(self, record: TermRecord) -> tuple[bytes, ...]:
+        """Return the record's validators whose seats it gives to another database (TERM-55)."""
+        codes = set(record.codes).difference(self.record.codes)
+        return tuple(node_id for node_id in record.validators if any(code.names(node_id) for code in codes))
+
     def shortfall(self, record: TermRecord, signers: Collection[bytes]) -> str:
         """Return which approvals the record lacks besides those of `signers`; empty if they suffice (TERM-11)."""
         return (

@@ -32,10 +32,13 @@ class Presence:
     """The nodes that were seen to run during `term`. Times are seconds since 1970.
 
     `is_linked(node_id)` says whether this node is that one, or has a link to it and knows that it is in the term.
+    `is_silent(node_id)` says whether that node is known not to sign, which outweighs its signs of life (TERM-57).
     """
 
-    def __init__(self, term: Term, is_linked: Callable[[bytes], bool]) -> None:
-        self._term, self._is_linked = term, is_linked
+    def __init__(
+        self, term: Term, is_linked: Callable[[bytes], bool], is_silent: Callable[[bytes], bool] = lambda node_id: False
+    ) -> None:
+        self._term, self._is_linked, self._is_silent = term, is_linked, is_silent
         # By node: when it was last linked or had a new signature, by this node's clock.
         self._seen: dict[bytes, int] = {}
         # Record hash -> the latest signature of each node.
@@ -67,9 +70,20 @@ class Presence:
     def shortfall(self, record: TermRecord, now: int) -> str:
         """Return which signs of life a border to the record lacks; empty if a quorum of its seats has shown one."""
         committee = self._term.committee_of(record)
-        silent = [node_id for node_id in record.validators if not self._runs(node_id, now)]
-        seats = committee.seats - seats_of(committee, silent)
+        # The machine that shows life for a renewed seat may be the one that the record replaces.
+        renewed = self._term.renewed(record)
+        silent = [one for one in record.validators if self._is_silent(one) or one in renewed]
+        absent = [one for one in record.validators if one not in silent and not self._runs(one, now)]
+        seats = committee.seats - seats_of(committee, silent + absent)
         if seats >= committee.quorum:
             return ""
-        running = f"{seats} of the {committee.seats} seats of the proposed validators run; {committee.quorum} must"
-        return f"{running}, and there is no sign of life from {', '.join('0x' + node_id.hex() for node_id in silent)}"
+        lacks = [f"{seats} of the {committee.seats} seats of the proposed validators run; {committee.quorum} must"]
+        if absent:
+            lacks.append(f"there is no sign of life from {_listed(absent)}")
+        if silent:
+            lacks.append(f"these do not sign, or await their renewal: {_listed(silent)}")
+        return ", and ".join(lacks)
+
+
+def _listed(node_ids: list[bytes]) -> str:
+    return ", ".join("0x" + node_id.hex() for node_id in node_ids)

@@ -57,6 +57,7 @@ def status(context: Context) -> dict[str, Any]:
     `current`, `highest`; `version` is as in `raclette --version`; `host` describes the process. `term` is null
     if the protocol has no terms; else it has `number`, `validators`, `seats`, `quorum`, `may_be_offline`, the count of
     open `proposals`, and this node's `role`: `validator`, `newcomer` (in a proposal), `removed` or `follower`.
+    Its `silent` lists the validators that are known not to sign; `may_be_offline` counts further ones.
     The blocks below `first` are pruned; it is 0 if the node has all.
     `capabilities` lists what the ledger offers: `payments`, `names`, `messages`, `elections`, `entries`, `stamps`,
     `contracts`, and the format `accounts` (Ethereum's transactions) or `outputs`.

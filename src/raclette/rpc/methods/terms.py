@@ -1,6 +1,6 @@
 """RPC methods for validator changes. They never sign: RPC has no authentication."""
 
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from typing import TYPE_CHECKING, Any
 
 from raclette.chain.header import Header
@@ -15,6 +15,7 @@ from raclette.rpc.table import Context, MethodTable, Parameter, Reads
 from raclette.version import software
 
 if TYPE_CHECKING:  # a development chain loads no protocol
+    from raclette.node.health.conditions import Facts
     from raclette.protocols.terms import Border, Proposal, Term, TermRecord, Terms
 
 # Bytes of borders after which an answer ends; the caller continues at `next`.
@@ -40,15 +41,21 @@ def no_terms(name: str) -> Refused:
     return Refused("no-terms", f"the protocol {name} has no set of validators that approvals change; {instead}")
 
 
-def describe_record(term: "Term", record: "TermRecord") -> dict[str, Any]:
-    """Return a record as JSON data, with its quorum under the protocol of `term`."""
+def describe_record(term: "Term", record: "TermRecord", silent: Collection[bytes] = ()) -> dict[str, Any]:
+    """Return a record as JSON data, with its quorum under the protocol of `term`.
+
+    The `silent` validators count as offline, unless the record renews them.
+    """
+    renewed = term.renewed(record)
+    absent = [node_id for node_id in record.validators if node_id in silent and node_id not in renewed]
     committee = term.committee_of(record)
     return {
         "term": record.number,
         "validators": [{"id": hex_data(node_id), "weight": weight} for node_id, weight in record.seats.items()],
         "seats": committee.seats,
         "quorum": committee.quorum,
-        "may_be_offline": committee.may_be_offline,
+        "may_be_offline": committee.may_be_offline_besides(absent),
+        "silent": [hex_data(node_id) for node_id in absent],
         "rules": record.rules,
         "parameters": {key: value for key, value in record.parameters.items() if key not in ("validators", "weights")},
     }
@@ -64,16 +71,18 @@ def describe_resets(borders: "Sequence[Border]") -> list[dict[str, Any]]:
     return [{"term": one.record.number, "id": reset_id(one)} for one in borders if one.is_reset]
 
 
-def describe_term(terms: "Terms", proposals: "Sequence[Proposal]", certified: Header) -> dict[str, Any]:
+def describe_term(
+    terms: "Terms", proposals: "Sequence[Proposal]", certified: Header, silent: Collection[bytes]
+) -> dict[str, Any]:
     """Return the current term and its open proposals as JSON data. `certified` is a recent final block."""
     term = terms.current
-    return describe_record(term, term.record) | {
+    return describe_record(term, term.record, silent) | {
         "above": term.base.number,
         "resets": describe_resets(terms.borders),
         "stopped": term.problem or None,
         "trust": f"{certified.number}:{hex_data(certified.hash)}",
         "proposals": [
-            describe_record(term, approvals.record)
+            describe_record(term, approvals.record, silent)
             | {
                 "id": hex_data(approvals.record.hash),
                 "approved_by": [hex_data(signer) for signer in sorted(approvals.signers)],
@@ -89,15 +98,20 @@ def summarise_term(view: NodeView) -> dict[str, Any] | None:
     if (known := view.terms()) is None:
         return None
     term, proposals = known.current, view.proposals()
-    figures = describe_record(term, term.record)
+    facts = view.facts()
+    figures = describe_record(term, term.record, _silent(view, facts))
     return {
         "number": term.number,
-        "role": view.facts().role,
+        "role": facts.role,
         "validators": term.committee.size,
-        **{key: figures[key] for key in ("seats", "quorum", "may_be_offline")},
+        **{key: figures[key] for key in ("seats", "quorum", "may_be_offline", "silent")},
         "proposals": len(proposals),
         "waiting": [shortfall for _, shortfall in proposals if shortfall],
     }
+
+
+def _silent(view: NodeView, facts: "Facts") -> tuple[bytes, ...]:
+    return facts.silent if facts.signs else (*facts.silent, view.node_id)
 
 
 def _need_terms(view: NodeView) -> "Terms":
@@ -134,7 +148,8 @@ def terms(context: Context) -> dict[str, Any]:
     terms that began without approvals. Each proposal says what it `lacks`: approvals or signs of life. `nodes` has
     this node and its peers, each with the highest `rules` that it knows (0: too old for validator changes);
     `keep_history` has the ids of those that claim block 1. `proof` has the signed data behind the terms, for clients
-    that verify them. Error `reason`: `no-terms`.
+    that verify them. `silent` has the validators among `nodes` that do not sign; `may_be_offline` counts further ones.
+    Error `reason`: `no-terms`.
     """
     from raclette.protocols.terms import RULES_KNOWN
 
@@ -146,7 +161,7 @@ def terms(context: Context) -> dict[str, Any]:
     certified = base if view.finalized.number > RETENTION.snapshot_headers else recent
     own = {"node_id": view.node_id.hex(), "name": host.get("name", ""), "version": software(), "rules": RULES_KNOWN}
     nodes = [own, *(link for link in host.get("links", ()) if link["role"] == "node")]
-    return describe_term(known, proposals, certified) | {
+    return describe_term(known, proposals, certified, _silent(view, view.facts())) | {
         "syncing": view.syncing() is not None,
         "nodes": [
             {"id": "0x" + node["node_id"], **{key: node[key] for key in ("name", "version", "rules")}} for node in nodes

@@ -10,8 +10,10 @@ from rich.console import Console
 from raclette.cli.output import console, readable
 from raclette.primitives.signing import parse_node_id
 from raclette.protocols.terms import TermRecord
+from raclette.protocols.terms.history import seats_of
 from raclette.protocols.terms.record import encode_parameters
 from raclette.protocols.terms.renewals import Code, codes_in
+from raclette.rpc.methods.terms import describe_record
 from raclette.wallet.terms import KnownNode, Standing
 
 Json = Mapping[str, Any]
@@ -26,6 +28,10 @@ UNDER_WAY = (
 NO_HISTORY = (
     "no validator of the new set is known to have block 1; before you retire the others, make sure that a node or a "
     "backup keeps the old blocks, or they are lost: see `raclette docs join-and-tracker`"
+)
+NEEDS_SILENT = (
+    "the proposed quorum needs a validator that does not sign or awaits its renewal, so the change waits; give that "
+    "validator its vote back first, as `raclette status` there advises"
 )
 SYNCING = "the node is still syncing, so later terms may exist; repeat the command when it has caught up"
 
@@ -54,12 +60,13 @@ def names_of(said: Json) -> dict[str, str]:
 def set_lines(record: Json, names: Mapping[str, str], before: Json | None = None) -> Iterator[str]:
     """Yield the record's validators and tolerance, with every difference from the record `before`."""
     seats, old = ({one["id"]: one["weight"] for one in of["validators"]} for of in (record, before or record))
-    renewed = _codes(record) - _codes(before or record)
+    renewed, silent = _codes(record) - _codes(before or record), record.get("silent", ())
     for node_id, weight in (old | seats).items():
         mark = "added" if node_id not in old else "removed" if node_id not in seats else ""
         mark = mark or (f"was {old[node_id]}" if weight != old[node_id] else "")
-        renewal = "renewed" if any(code.names(parse_node_id(node_id)) for code in renewed) else ""
-        yield "  ".join(filter(None, (f"  {node_id}", f"weight {weight}", mark, renewal, names.get(node_id, ""))))
+        is_renewed = any(code.names(parse_node_id(node_id)) for code in renewed)
+        state = "renewed" if is_renewed else "does not sign" if node_id in silent else ""
+        yield "  ".join(filter(None, (f"  {node_id}", f"weight {weight}", mark, state, names.get(node_id, ""))))
     if before is not None:
         new, was = record["parameters"], before["parameters"]
         for key in sorted(key for key in {*new, *was} if _value(new, key) != _value(was, key)):
@@ -67,7 +74,8 @@ def set_lines(record: Json, names: Mapping[str, str], before: Json | None = None
         if record["rules"] != before["rules"]:
             yield f"  rules: {record['rules']}, was {before['rules']}"
     quorum = f"a quorum is {record['quorum']} of {record['seats']} seats"
-    yield f"  {record['may_be_offline']} of {len(seats)} validators may be offline; {quorum}."
+    validators = f"the {len(seats) - len(silent)} signing validators" if silent else f"{len(seats)} validators"
+    yield f"  {record['may_be_offline']} of {validators} may be offline; {quorum}."
 
 
 def _codes(record: Json) -> set[Code]:
@@ -127,7 +135,10 @@ def _without_alternate(record: TermRecord) -> TermRecord:
 def warnings_about(standing: Standing, record: TermRecord) -> Iterator[str]:
     """Yield the risks of a change."""
     term, nodes = standing.terms.current, standing.nodes
-    now, then = term.committee.may_be_offline, term.committee_of(record).may_be_offline
+    now, then = (describe_record(term, one, standing.silent)["may_be_offline"] for one in (term.record, record))
+    committee = term.committee_of(record)
+    if committee.seats - seats_of(committee, {*standing.silent, *term.renewed(record)}) < committee.quorum:
+        yield NEEDS_SILENT
     if standing.is_syncing:
         yield SYNCING
     if then < now:

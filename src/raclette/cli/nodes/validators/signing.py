@@ -216,8 +216,9 @@ class Signing:
             for other, _ in earlier
             if other != record
         ]
+        described = describe_record(term, record, standing.silent)
         self._say(
-            *proposal_lines(standing.described(), describe_record(term, record), "0x" + record.hash.hex()),
+            *proposal_lines(standing.described(), described, "0x" + record.hash.hex()),
             *(f"warning: {warning}" for warning in self._warnings),
         )
         if not self.yes:
