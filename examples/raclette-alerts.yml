@@ -124,8 +124,15 @@ groups:
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.instance }} is on another chain than its peers"
-          description: "See `raclette docs troubleshooting#health-states`."
+          summary: "{{ $labels.instance }} has other final blocks than its peers"
+          description: "See `raclette docs troubleshooting#nodes-have-different-final-blocks`."
+      - alert: RacletteForkedPeer
+        expr: raclette_condition{name="forked-peer"} == 1
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} has a peer with other final blocks"
+          description: "See `raclette docs troubleshooting#nodes-have-different-final-blocks`."
       - alert: RacletteTooFarBehind
         expr: raclette_condition{name="too-far-behind"} == 1
         for: 1m

@@ -15,7 +15,7 @@ from raclette.live import health_monitor
 from raclette.live.host import LiveHost
 from raclette.live.metrics import HostCollector
 from raclette.node.health.condition_rules import RULES
-from raclette.node.health.conditions import Facts
+from raclette.node.health.conditions import Facts, Fork
 from raclette.node.node import Node, NodeConfig
 from raclette.node.view import NodeView
 from raclette.primitives.errors import StoreDamaged
@@ -60,6 +60,7 @@ WRONG: dict[str, dict[str, Any]] = {
     "clock-off": {"clock_offset": -600 * SECOND},
     "lost-blocks": {"height_before": 200},
     "forked": {"is_forked": True},
+    "forked-peer": {"fork": Fork(2, (IDS[1],), prevails=False)},
     "behind": {"highest": 900},
     "joining": {"heard": False},
     "new-key": {"former_id": IDS[0], "has_vote": False, "wants_vote": False},

@@ -5,7 +5,7 @@ from dataclasses import replace
 import pytest
 
 from raclette.node.health.condition_rules import RULES
-from raclette.node.health.conditions import Conditions, Facts
+from raclette.node.health.conditions import Conditions, Facts, Fork
 from raclette.primitives.units import MEBIBYTE, SECOND
 
 GIBIBYTE = 1024 * MEBIBYTE
@@ -298,6 +298,18 @@ def test_no_quorum_advises_to_help_the_miners_where_they_are_too_slow() -> None:
 def test_node_with_a_final_block_beside_the_proved_chain_is_forked_not_behind() -> None:
     life = Life().wait(20, is_forked=True, highest=200)
     assert (life.word, life.conditions.is_ready) == ("forked", False)
+
+
+def test_contradicted_node_is_forked_also_without_links() -> None:
+    life = Life().wait(20, fork=Fork(2, (b"\xab" * 32,), prevails=True))
+    assert (life.conditions.is_ready, [one.name for one in life.conditions.standing]) == (False, ["forked"])
+    assert [one.name for one in life.wait(20, peers=0).conditions.standing] == ["forked", "isolated"]
+
+
+def test_node_names_a_forked_peer_and_stays_ready() -> None:
+    life = Life().wait(20, fork=Fork(2, (b"\xab" * 32,), prevails=False))
+    assert (life.word, life.conditions.is_ready) == ("forked-peer", True)
+    assert life.conditions.standing[0].detail.endswith("from block 2 on, is held by abababababababab")
 
 
 def test_not_voting_advises_to_enroll_where_stake_votes() -> None:

@@ -8,7 +8,8 @@ import pytest
 from raclette import PROTOCOLS, SimConfig
 from raclette.exams.store import batch_of
 from raclette.ledgers.bank.samples import sample_transfers
-from raclette.node.health.fork_facts import Fork, fork_of
+from raclette.node.health.conditions import Fork
+from raclette.node.health.health_facts import facts_of
 from raclette.node.host import Noted
 from raclette.node.rival_certificates import Signers, certifies_finality, judge_signers, rival_claims
 from raclette.primitives.units import SECOND
@@ -90,8 +91,7 @@ class Network:
         return next(height for height in heights if ours.canonical(height) != theirs.canonical(height))
 
     def fork(self, index):
-        node = self.node(index)
-        return fork_of(node.sync.forks.findings, node.engine, node.node_id)
+        return facts_of(self.node(index)).fork
 
 
 def is_final(chain, payment):

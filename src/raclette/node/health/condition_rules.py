@@ -28,6 +28,7 @@ ID_DIGITS = 16
 # The transport's reasons for an incompatible peer.
 _OTHER_CHAIN = ("wrong-genesis", "wrong-chain")
 _OTHER_VERSION = ("wrong-version",)
+_FORK_MANUAL = "`raclette docs troubleshooting#nodes-have-different-final-blocks`"
 # Reasons for which a reachable tracker refuses a node.
 TRACKER_REFUSALS = ("name-taken", "tracker-full", "stale")
 
@@ -193,9 +194,17 @@ def _help_quorum(facts: Facts) -> str | None:
 
 
 def _forked(facts: Facts, past: FactHistory) -> str | None:
+    if (fork := facts.fork) is not None and fork.prevails:
+        return f"its final block {fork.number:,} contradicts the certified chain of {_named(facts, fork.peers)}"
     if not facts.is_forked:
         return None
     return f"its final block {facts.final:,} is not in the chain of the other nodes"
+
+
+def _forked_peer(facts: Facts, past: FactHistory) -> str | None:
+    if (fork := facts.fork) is None or fork.prevails:
+        return None
+    return f"another certified history, from block {fork.number:,} on, is held by {_named(facts, fork.peers)}"
 
 
 def _untrusted(facts: Facts, past: FactHistory) -> str | None:
@@ -361,6 +370,13 @@ RULES = (
         begins_after=RESTART,
     ),
     Rule(
+        "forked",
+        _forked,
+        f"Agree with the other operators on one history, and replace the databases of the other: {_FORK_MANUAL}.",
+        is_ready=False,
+        begins_after=RESTART,
+    ),
+    Rule(
         "isolated",
         _isolated,
         "Check the network, whether its peers run, and their addresses in its configuration; bans end by themselves.",
@@ -398,13 +414,6 @@ RULES = (
         "lost-blocks",
         _lost_blocks,
         "Wait while it fetches them. A power cut can lose the last blocks; an old copy also causes `lost-record`.",
-    ),
-    Rule(
-        "forked",
-        _forked,
-        "Back up its database, then restart with an empty one: the old one cannot follow the others' chain.",
-        is_ready=False,
-        begins_after=RESTART,
     ),
     Rule(
         "too-far-behind",
@@ -449,6 +458,12 @@ RULES = (
         "silent-validator",
         _silent_validator,
         "Stop no further validator until they sign: `raclette status` at those nodes names the cause.",
+    ),
+    Rule(
+        "forked-peer",
+        _forked_peer,
+        f"Tell that peer's operator. Without a restore or reset, validators have signed twice: {_FORK_MANUAL}.",
+        begins_after=RESTART,
     ),
     Rule("slow", _slow, "Give it more processor time, or send fewer requests to it."),
     Rule(

@@ -36,6 +36,14 @@ MEMORY = 30 * SECOND
 LEVEL_BLOCKS = 2
 
 
+class Fork(NamedTuple):
+    """The `peers` whose certified blocks differ from this node's, from block `number` on, and whether they prevail."""
+
+    number: int
+    peers: tuple[bytes, ...]
+    prevails: bool
+
+
 class LeaderChanges(NamedTuple):
     """Number of leaders `given_up` for lack of progress, counted from 0 in each `term`."""
 
@@ -109,6 +117,8 @@ class Facts:
     mines_slowly: bool = False
     # Is its last final block above the end that the others' chain has proved for it? Only where mining elects.
     is_forked: bool = False
+    # The peers whose certificates contradict its final blocks.
+    fork: Fork | None = None
     # Names of the validators that have one, and why they are unreachable.
     names: Mapping[bytes, str] = field(default_factory=dict)
     # For a validator: the unlinked validators, the reachable votes including its own, and the quorum.

@@ -1,20 +1,12 @@
 """The weighing of peers with other final blocks: whether they or this node have left the validators' history."""
 
 from collections.abc import Mapping
-from typing import NamedTuple
 
 from raclette.engine.contract import Engine, optional_members
 from raclette.node.fork_watch import Finding
+from raclette.node.health.conditions import Fork
 from raclette.node.rival_certificates import Signers
 from raclette.protocols.terms import TermsEngine
-
-
-class Fork(NamedTuple):
-    """The `peers` whose certified blocks differ from this node's, from block `number` on, and whether they prevail."""
-
-    number: int
-    peers: tuple[bytes, ...]
-    prevails: bool
 
 
 def fork_of(findings: Mapping[bytes, Finding], engine: Engine, me: bytes) -> Fork | None:

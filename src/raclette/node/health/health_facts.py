@@ -4,6 +4,7 @@ from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any
 
 from raclette.node.health.conditions import Facts, LeaderChanges
+from raclette.node.health.fork_facts import fork_of
 from raclette.protocols import find_protocol
 from raclette.protocols.terms import TermsEngine
 from raclette.protocols.terms.renewals import Code
@@ -55,6 +56,7 @@ def facts_of(node: "Node") -> Facts:
         stands_aside=words.get("active") is False,
         mines_slowly=mines_slowly,
         is_forked=is_forked,
+        fork=fork_of(node.sync.forks.findings, engine, me),
         unlinked=node.vote_relay.missing() if has_vote else (),
         reach=sum(weights.get(voter, alone) for voter in reached),
         quorum=words.get("quorum", 0) if has_vote else 0,
