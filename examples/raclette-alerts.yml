@@ -50,6 +50,13 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} shares its key with another process"
           description: "See `raclette docs troubleshooting#health-states`."
+      - alert: RacletteReplaced
+        expr: raclette_condition{name="replaced"} == 1
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} still runs, although another database has its seat"
+          description: "See `raclette docs troubleshooting#health-states`."
       - alert: RacletteUpgradeNeeded
         expr: raclette_condition{name="upgrade-needed"} == 1
         labels: {severity: critical}
@@ -180,6 +187,13 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }} sees two processes with one validator's key"
+          description: "See `raclette docs troubleshooting#health-states`."
+      - alert: RacletteSilentValidator
+        expr: raclette_condition{name="silent-validator"} == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} is linked to a validator that does not sign"
           description: "See `raclette docs troubleshooting#health-states`."
       - alert: RacletteSlow
         expr: raclette_condition{name="slow"} == 1
