@@ -28,7 +28,7 @@ PAGES = {
 }
 # The code of the pages whose rules are not all in a protocol's folder.
 FOLDERS = {
-    "terms": ("protocols/terms", "node/sync", "node/consensus", "cli/nodes/validators"),
+    "terms": ("protocols/terms", "node/sync", "node/consensus", "cli/nodes/validators", "live"),
     "belenios": ("ledgers/poll", "wallet/secret_elections"),
     "self-checks": ("node/consensus",),
     "repetition": ("node",),
