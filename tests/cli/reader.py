@@ -1,7 +1,7 @@
 """Runner of a page's commands, in the context that the page has given so far.
 
 `up`, `dev`, `node` and `join` run in the background, as in another terminal, on free ports.
-After `up`, its `export` lines apply. Three placeholders are filled in: HASH is the last hash that a command printed,
+After `up`, commands find its network. Three placeholders are filled in: HASH is the last hash that a command printed,
 ADDRESS the last contract deployed, and PROCESS the process of the node that the remark names.
 """
 
@@ -111,6 +111,7 @@ class Reader:
             with pytest.MonkeyPatch.context() as patch, redirect_stdout(io.StringIO()) as printed:
                 for name, value in self._environment().items():
                     patch.setenv(name, value)
+                patch.setenv("RACLETTE_RPC", self._url)  # the test's node is not at the default port
                 patch.setattr(sys, "argv", words[1:])
                 runpy.run_path(words[1], run_name="__main__")
             return Outcome(0, printed.getvalue(), "")
@@ -122,6 +123,8 @@ class Reader:
         """Run a command and answer its prompts. If the page shows output, that must include them."""
         if not line.output:
             given = self._shell.env["RACLETTE_PASSPHRASE"]
+            if self._shell.env["RACLETTE_WALLET"] is None:  # the sample accounts need no passphrase
+                return self._shell(*words)
             return self._shell(*words, RACLETTE_PASSPHRASE=PASSPHRASE if given is None else given)
         answers = [found[1] or PASSPHRASE for shown in line.output if (found := PROMPT.fullmatch(shown))]
         with pytest.MonkeyPatch.context() as patch:
@@ -151,15 +154,17 @@ class Reader:
 
     def _start_up(self, words: list[str]) -> None:
         if self._is_real:
+            self._shell.env |= dict.fromkeys(("RACLETTE_RPC", "RACLETTE_WALLET", "RACLETTE_PASSPHRASE"))
             self._screen = self._running.enter_context(self._process([*words, "--rpc-port", "0"]))
-            eventually(lambda: "RACLETTE_PASSPHRASE=" in self._screen(), "the exports of up", seconds=START_S)
+            eventually(lambda: "raclette join" in self._screen(), "the instructions of up", seconds=START_S)
             self._shell.env.update(re.findall(r"export (\w+)=(\S+)", self._screen()))
+            self._url = re.findall(r"JSON-RPC: (\S+),", self._screen())[0]
         else:
             options = parse(words)[1]
             folder = self._home / f"up-{len(list(self._home.iterdir()))}"
             said = self._running.enter_context(up_here(options["ledger"], folder, self._shell, options["permissions"]))
             self._screen = lambda: said
-        self._url = str(self._shell.env["RACLETTE_RPC"])
+            self._url = str(self._shell.env["RACLETTE_RPC"])
 
     def _start_dev(self, words: list[str]) -> None:
         if self._is_real:

@@ -232,6 +232,8 @@ def test_commands_suggested_by_up_work_on_each_ledger(
         for command in dict.fromkeys(" && ".join(suggested).split(" && ")):
             if command.endswith(" -"):  # reads the link of a secret election: test_secret_elections.py
                 continue
+            if command.startswith("raclette join"):  # needs real processes: test_sample_network.py
+                continue
             done = shell(*shlex.split(command)[1:])
             assert done.code == 0, (command, done.err)
 

@@ -191,5 +191,5 @@ def test_a_folder_that_cannot_be_written_is_one_line(shell: Shell, tmp_path: Pat
 
 def test_empty_wallet_points_to_the_exports_of_up(shell: Shell, node) -> None:
     for said in (shell.refusal(2, "send", "bob", "1"), shell("wallet", "list").out, shell("balance").out):
-        assert "`export` lines" in said
+        assert "`raclette up`" in said
         assert "raclette wallet new NAME" in said

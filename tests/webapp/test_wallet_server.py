@@ -62,7 +62,7 @@ def test_page_keeps_its_port_and_reports_when_it_is_taken(tmp_path):
     with socket.create_server(("127.0.0.1", last)):
         plan, (note,) = with_wallet_page(NetworkPlan(tmp_path), usual - PAGE_PORT_OFFSET)
     assert plan.wallet_page == (f"127.0.0.1:{usual}",)
-    assert f"port {last} is taken" in note
+    assert f"wallet page port {last} is taken; using {usual}" in note
 
 
 def test_page_leaves_the_ports_of_nodes_and_of_other_programs(tmp_path):

@@ -34,6 +34,13 @@ class Command(TyperCommand):
             ctx.ignore_unknown_options = any(re.match(r"-[.,]?\d", word) for word in args)
         return super().parse_args(ctx, args)
 
+    def invoke(self, ctx: Any) -> Any:
+        """Run the command, with the node and wallet of a running `raclette up` unless the user has others."""
+        from raclette.cli.sample_network import sample_defaults
+
+        with sample_defaults(" ".join(self.path), ctx):
+            return super().invoke(ctx)
+
     def shell_complete(self, ctx: Any, incomplete: str) -> Any:
         """Complete an option, or a command below this one, as in `node enroll`."""
         if incomplete.startswith("-") or not below(self.path):

@@ -14,6 +14,7 @@ from raclette.chain.presets import SAMPLE_BALANCE
 from raclette.deploy.genesis_defaults import with_common_contracts, with_idle_blocks
 from raclette.deploy.links import LOOPBACK
 from raclette.deploy.local_network import LocalNetwork, LocalNode, NetworkPlan
+from raclette.deploy.moved_ports import MovedPort, port_warnings
 from raclette.deploy.ports import avoid_ports, free_port, hold_port
 from raclette.ledgers.bank.bank import FREE_GAS
 from raclette.ledgers.permissions import ADMIN, ORGANISE, PERMISSIONS
@@ -84,7 +85,8 @@ def as_kept(plan: NetworkPlan, said: Collection[str]) -> NetworkPlan:
 class PersistentNetwork(LocalNetwork):
     """A local network that resumes from its folder. `notes` lists missing files and their consequences.
 
-    Node `i` serves RPC at `rpc_port` + i if that is free; 0 means any port.
+    Node `i` serves RPC at `rpc_port` + i if that is free; 0 means any port. `moved` has the warnings about ports that
+    were taken.
     """
 
     def __init__(self, plan: NetworkPlan, rpc_port: int = 0) -> None:
@@ -101,7 +103,9 @@ class PersistentNetwork(LocalNetwork):
             if not (plan.folder / "faucet.key").exists():
                 plan = replace(plan, faucet=0)
         avoid_ports(_last_ports(plan.folder))
+        self._moves: list[MovedPort] = []
         super().__init__(plan)
+        self.moved = port_warnings(self._moves)
 
     @property
     def parameters(self) -> Mapping[str, Any]:
@@ -113,8 +117,16 @@ class PersistentNetwork(LocalNetwork):
         """Return how many of the current validators may be offline; None if unknown."""
         return tolerance_of(replace(self.genesis, protocol_parameters=self.parameters), self.plan.nodes)
 
+    def _prefer(self, listener: str, wanted: int, other: int) -> int:
+        """Return the `wanted` port, unless it is 0 or taken; else the `other` one."""
+        if wanted and _is_free(wanted):
+            return wanted
+        if wanted:
+            self._moves.append(MovedPort(listener, wanted, other))
+        return other
+
     def _write_tracker_config(self, folder: Path) -> None:
-        self.tracker_port = _kept_port(folder / "tracker.toml") or self.tracker_port
+        self.tracker_port = self._prefer("tracker", _last_port(folder / "tracker.toml"), self.tracker_port)
         super()._write_tracker_config(folder)
 
     def _make_genesis(self) -> Genesis:
@@ -122,16 +134,16 @@ class PersistentNetwork(LocalNetwork):
 
     def _member(self, index: int) -> LocalNode:
         node = super()._member(index)
-        node.port = _kept_port(node.folder / "node.toml") or node.port
-        port = self._first_rpc_port + index
-        if self._first_rpc_port and _is_free(port):
+        node.port = self._prefer("peer", _last_port(node.folder / "node.toml"), node.port)
+        port = self._prefer("RPC", self._first_rpc_port and self._first_rpc_port + index, node.rpc_port)
+        if port != node.rpc_port:
             node.rpc_port, node.rpc_url = port, f"http://{LOOPBACK}:{port}"
             node.client = RpcClient(node.rpc_url)
         return node
 
 
 def with_wallet_page(plan: NetworkPlan, rpc_port: int, lan: str = "") -> tuple[NetworkPlan, list[str]]:
-    """Return `plan` with the wallet page on loopback and the address `lan`, and notes.
+    """Return `plan` with the wallet page on loopback and the address `lan`, and a warning if its port is taken.
 
     Browsers store accounts by address and port, so the folder's last port is preferred, then the one that belongs to
     the first `rpc_port` unless that is 0. The page never takes a port of the nodes.
@@ -142,14 +154,16 @@ def with_wallet_page(plan: NetworkPlan, rpc_port: int, lan: str = "") -> tuple[N
     of_nodes = {*_last_ports(plan.folder), *(range(rpc_port, rpc_port + plan.nodes + plan.late) if rpc_port else ())}
     avoid_ports(of_nodes)
     hosts = dict.fromkeys(host for host in (LOOPBACK, lan) if host)
+    usual = rpc_port and rpc_port + PAGE_PORT_OFFSET
     port = next(
         port
-        for port in chain((last, rpc_port and rpc_port + PAGE_PORT_OFFSET), iter(free_port, None))
+        for port in chain((last, usual), iter(free_port, None))
         if 0 < port < 2**16 and port not in of_nodes and all(_is_free(port, host) for host in hosts) and hold_port(port)
     )
-    moved = f"port {last} is taken, so the wallet page has {port}; browsers show its accounts only at their own port"
+    moved = port_warnings([MovedPort("wallet page", last or usual or port, port)])
+    consequence = "; browsers show its accounts only at their own port" if last else ""
     addresses = tuple(f"{host}:{port}" for host in hosts)
-    return replace(plan, wallet_page=addresses), [moved] if last and port != last else []
+    return replace(plan, wallet_page=addresses), [warning + consequence for warning in moved]
 
 
 def _last_port(config: Path) -> int:
@@ -162,12 +176,6 @@ def _last_port(config: Path) -> int:
 
 def _last_ports(folder: Path) -> list[int]:
     return [_last_port(config) for config in (*folder.glob("node-*/node.toml"), folder / "tracker" / "tracker.toml")]
-
-
-def _kept_port(config: Path) -> int:
-    """Return a process's last peer port; 0 if it cannot have that."""
-    port = _last_port(config)
-    return port if port and _is_free(port) else 0
 
 
 def _later_term(plan: NetworkPlan, kept: Genesis) -> Term | None:

@@ -1,5 +1,6 @@
 """Temporary folder of a local network, which is preserved if it holds keys that the user made or a secret election."""
 
+import shlex
 import shutil
 import tempfile
 from collections.abc import Collection, Iterable
@@ -47,7 +48,7 @@ class TemporaryNetwork:
             return "its chain and its wallet are deleted; --folder NAME keeps them"
         names = ", ".join(path.stem for path in self.own_keys)
         cause = f"the wallet has keys that you made ({names})" if names else "the chain has a secret election"
-        return f"kept, since {cause}: raclette up --folder {self.kept}"
+        return f"kept, since {cause}: raclette up --folder {shlex.quote(str(self.kept))}"
 
 
 def find_own_keys(wallet: Path, known: Collection[bytes]) -> list[Path]:

@@ -110,8 +110,8 @@ class Wallet:
     def advice_if_empty(self) -> str:
         """The message for a wallet without accounts, with both remedies."""
         return (
-            f"no account in {self.folder}: to use the wallet of `raclette up`, paste the `export` lines that it "
-            "printed; else `raclette wallet new NAME` makes an account"
+            f"no account in {self.folder}: `raclette wallet new NAME` makes one, and `raclette up` starts a "
+            "network with sample accounts"
         )
 
     def default(self) -> Account:

@@ -1,5 +1,6 @@
 """Command `raclette join`: setup of a new node from the address of an existing one."""
 
+import shlex
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from pathlib import Path
@@ -16,6 +17,7 @@ from raclette.cli.output import (
     VERDICT_FAILED,
     Json,
     console,
+    errors,
     fail,
     one_line_errors,
     print_json,
@@ -170,12 +172,25 @@ def join(
         if fault.reason == "unreachable" and with_peer_port(node) != with_peer_port(node, TRACKER_PORT):
             words += f"; a tracker has port {TRACKER_PORT}, unless configured otherwise"
         fail(words.format(where, fault.detail, reason=fault.reason), code)
+    moved = _moved_ports(joined) if joined.is_new else []
     if json:
-        print_json(_described(joined))
+        print_json(_described(joined) | {"warnings": moved})
         return
     _say(_how_to_start(joined, start))
+    for warning in moved:
+        errors.print(f"warning: {warning}", markup=False, soft_wrap=True)
     if start:
         _run(joined)
+
+
+def _moved_ports(joined: "Joined") -> list[str]:
+    """Return the warnings for a new node that has not got the usual ports."""
+    from raclette.deploy.moved_ports import MovedPort, port_warnings
+    from raclette.deploy.network_folders import PEER_PORT, RPC_PORT
+    from raclette.live.addresses import parse_host_port
+
+    peer, rpc = (parse_host_port(listen)[1] for listen in (joined.config.network.listen, joined.config.rpc.listen))
+    return port_warnings([MovedPort("peer", PEER_PORT, peer), MovedPort("RPC", RPC_PORT, rpc)], "node")
 
 
 class _Terminal:
@@ -239,8 +254,8 @@ def _described(joined: "Joined") -> dict[str, Any]:
         "peers": list(joined.config.network.peers),
         "tracker": joined.config.network.tracker or None,
         "rpc": f"http://{joined.config.rpc.listen}",
-        "start": f"raclette node --config {joined.folder / 'node.toml'}",
-        "service": f"sh {joined.folder / 'start'}",
+        "start": shlex.join(["raclette", "node", "--config", str(joined.folder / "node.toml")]),
+        "service": shlex.join(["sh", str(joined.folder / "start")]),
         "add_validator": _add_command(joined),
         "resets": _resets(joined),
         "sync": joined.synced._asdict() | {"replaced": joined.synced.replaced and str(joined.synced.replaced)},
@@ -278,8 +293,8 @@ def _how_to_start(joined: "Joined", start: bool) -> str:
         f"Its node id: 0x{joined.node_id.hex()}",
         f"The node is paid at {joined.config.node.beneficiary}; look at it with: raclette status --rpc "
         f"http://{joined.config.rpc.listen}",
-        f"To start it with this machine, as a service of systemd: sh {joined.folder / 'start'}",
-        f"To start it by hand: raclette node --config {file}",
+        f"To start it with this machine, as a service of systemd: sh {shlex.quote(str(joined.folder / 'start'))}",
+        f"To start it by hand: raclette node --config {shlex.quote(str(file))}",
     ]
     lines += [
         f"Term {reset['term']} began with reset {reset['id']}. It can name any validators, and the fingerprint does "

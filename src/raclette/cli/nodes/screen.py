@@ -208,7 +208,7 @@ def _term_lines(samples: Sequence[NodeSample]) -> list[str]:
 
 def _rate_line(rates: Rates) -> str:
     now = rates.kept[-1] if rates.kept else 0.0
-    return f"\n{sparkline(rates.kept)} {now:,.0f} transactions a second, {rates.transactions:,} in all"
+    return f"{sparkline(rates.kept)} {now:,.0f} transactions a second, {rates.transactions:,} in all"
 
 
 def sparkline(values: Sequence[float]) -> str:

@@ -2,6 +2,7 @@
 
 import asyncio
 import io
+import os
 import shlex
 import signal
 import time
@@ -12,25 +13,30 @@ from pathlib import Path
 from typing import Annotated, Any
 
 import typer
+from rich.console import Group
 from rich.live import Live
+from rich.text import Text
 
 from raclette.chain.genesis import CHAIN_ID_DEFAULT
 from raclette.chain.presets import preset_alloc, sample_key
 from raclette.chain.transaction import CHAIN_ID_MAX
 from raclette.cli.commands import examples
 from raclette.cli.nodes.screen import NodeSample, Rates, draw, sample
-from raclette.cli.nodes.tolerance import described_tolerance, told_tolerance
+from raclette.cli.nodes.tolerance import described_tolerance
 from raclette.cli.output import Json, console, errors, one_line_errors, print_json
+from raclette.cli.sample_network import RPC, SECRET, WALLET, has_own_wallet
 from raclette.cli.values import read_parameters
 from raclette.deploy.genesis_defaults import free_gas_notes, parse_restricted, with_contracts, with_free_gas
 from raclette.deploy.kept_network import FAUCET_COINS, PersistentNetwork, as_kept, claimed, with_wallet_page
 from raclette.deploy.lan import lan_address
-from raclette.deploy.local_network import ACCOUNTS, LocalNetwork, NetworkPlan, ProcessFailed
+from raclette.deploy.local_network import ACCOUNTS, CONTROL, LocalNetwork, NetworkPlan, ProcessFailed
+from raclette.deploy.running_networks import PASSPHRASE, RunningNetwork, announced, running_networks
 from raclette.deploy.temporary import TemporaryNetwork, find_own_keys
 from raclette.ledgers import ledger_of, traits_of, unknown_ledger
 from raclette.ledgers.kit import OwnLedger
 from raclette.ledgers.samples import sample_parameters
 from raclette.ledgers.traits import ELECTIONS, has_own_entries
+from raclette.live.addresses import host_and_port, parse_host_port
 from raclette.live.process_usage import usable_cores
 from raclette.live.resets import stored_resets
 from raclette.primitives.defaults import DEFAULT_PROTOCOL
@@ -44,9 +50,10 @@ INTERVAL_S = 1.0
 # The first node listens on the commands' default port, the others on the following ones; a node whose port is taken
 # gets any free one.
 FIRST_RPC_PORT = 8545
-# Sample accounts with a name of their own in the wallet. Their keys are public knowledge, so their passphrase may be.
+# Sample accounts with a name of their own in the wallet.
 PEOPLE = ("alice", "bob", "carol", "dave")
-PASSPHRASE = "raclette"
+# In a lower terminal, the instructions omit their details, so that they stay visible above the status table.
+TALL_ROWS = 36
 # Nodes that one core has been seen to carry.
 NODES_PER_CORE = 16
 
@@ -135,8 +142,8 @@ def up(
         typer.Option(
             min=0,
             max=65_000,
-            help="RPC port of the first node, if it is free; the other nodes take the following ports. 0: any free "
-            "ports.",
+            help="RPC port of the first node; the other nodes take the following ports. A port that is taken is "
+            "replaced, with a warning. 0: any free ports.",
         ),
     ] = FIRST_RPC_PORT,
     lan: Annotated[
@@ -159,8 +166,9 @@ def up(
 ) -> None:
     """Start a network on this machine, with a live status screen, until Ctrl-C.
 
-    The network comes with a wallet of funded sample accounts. With --json, the command prints one line when the network
-    is ready, then one per second.
+    The network comes with a wallet of funded sample accounts. Commands in other terminals use both, unless you have
+    chosen a node or have a wallet of your own. With --json, the command prints one line when the network is ready,
+    then one per second.
     """
     if wrong := unknown_ledger(ledger):
         raise ConfigError(f"--ledger: {wrong}")
@@ -227,7 +235,7 @@ async def _run(
         for number in (signal.SIGTERM, signal.SIGHUP):
             asyncio.get_running_loop().add_signal_handler(number, task.cancel)
     with claimed(plan.folder):
-        notes: list[str] = []
+        moved: list[str] = []
         if hosts is not None:
             from raclette.cli.testbed.remote import open_hosts
 
@@ -236,9 +244,9 @@ async def _run(
             # No key but the nodes' own leaves this machine; clients come through SSH, by any free port.
             plan, rpc_port = replace(plan, wires=wires, faucet=0), 0
         elif traits_of(plan.ledger).has_pages:
-            plan, notes = with_wallet_page(plan, rpc_port, lan)
+            plan, moved = with_wallet_page(plan, rpc_port, lan)
         network = PersistentNetwork(plan, rpc_port)
-        network.notes += notes
+        network.moved += moved
         await _keep_up(network, seconds, json)
 
 
@@ -250,27 +258,47 @@ async def _keep_up(network: PersistentNetwork, seconds: float | None, json: bool
     tolerance = network.tolerance()
     if tolerance is not None and tolerance.warning:
         errors.print(f"note: {tolerance.warning}", markup=False, soft_wrap=True)
+    if json or not console.is_terminal:  # else the status screen keeps them in view
+        for warning in network.moved:
+            errors.print(f"warning: {warning}", markup=False, soft_wrap=True)
     if not json:
-        if tolerance is not None:
-            console.print(told_tolerance(tolerance))
-        if plan.is_temporary:
-            console.print("Temporary: deleted on exit unless you add a key to its wallet; --folder NAME keeps it.")
-        console.print(f"starting a tracker and {plan.nodes} {plan.protocol} nodes …")
+        offline = "" if tolerance is None else f", of which {tolerance.offline} may be offline"
+        console.print(f"starting a tracker and {plan.nodes} {plan.protocol} nodes{offline} …")
     async with network:
         await _pin(network, wallet)
         if plan.neighbours == "all" and not await network.linked():
             errors.print("note: some nodes have not found all others yet; see the column of peers")
         until = None if seconds is None else time.monotonic() + seconds
-        if json:
-            print_json(described(network, wallet) | described_tolerance(tolerance))
-            await _report(network, until)
-        else:
-            for line in how_to_use(network, wallet).splitlines():
-                # Commands stay as they are, to be copied; prose folds between words.
-                console.print(line, markup=False, soft_wrap=line.startswith("  "))
-            if len(plan.wallet_page) > 1:
-                _invite_phones(f"http://{plan.wallet_page[-1]}")
-            await _show(network, until)
+        with announced(_entry(network)):
+            if json:
+                print_json(described(network, wallet) | described_tolerance(tolerance))
+                await _report(network, until)
+            else:
+                _instruct(network, wallet)
+                await _show(network, until)
+
+
+def _join_address(network: LocalNetwork) -> str:
+    return host_and_port(network.plan.wires.address(CONTROL), network.tracker_port)
+
+
+def _entry(network: LocalNetwork) -> RunningNetwork:
+    """Return what other commands learn of the network."""
+    plan, nodes = network.plan, network.nodes
+    ports = [network.tracker_port, *(parse_host_port(address)[1] for address in plan.wallet_page)]
+    ports += (port for node in nodes for port in (node.port, node.rpc_port))
+    return RunningNetwork(str(plan.folder), [node.rpc_url for node in nodes], _join_address(network), ports)
+
+
+def _instruct(network: LocalNetwork, wallet: Wallet) -> None:
+    """Print how to use the network, as briefly as the terminal needs."""
+    is_found = running_networks() == [_entry(network)] and not (has_own_wallet() or os.environ.get(RPC))
+    is_brief = console.is_terminal and console.height < TALL_ROWS
+    for line in how_to_use(network, wallet, is_found=is_found, is_brief=is_brief).splitlines():
+        # Commands stay as they are, to be copied; prose folds between words.
+        console.print(line, markup=False, soft_wrap=line.startswith("  "))
+    if len(network.plan.wallet_page) > 1:
+        _invite_phones(f"http://{network.plan.wallet_page[-1]}")
 
 
 async def _pin(network: PersistentNetwork, wallet: Wallet) -> None:
@@ -314,9 +342,9 @@ def make_wallet(folder: Path, accounts: int) -> Wallet:
 def environment(network: LocalNetwork, wallet: Wallet) -> dict[str, str]:
     """Return the variables that point other commands at this network and wallet."""
     return {
-        "RACLETTE_WALLET": str(wallet.folder),
-        "RACLETTE_RPC": network.nodes[0].rpc_url,
-        "RACLETTE_PASSPHRASE": PASSPHRASE,
+        WALLET: str(wallet.folder),
+        RPC: network.nodes[0].rpc_url,
+        SECRET: PASSPHRASE,
     }
 
 
@@ -340,43 +368,47 @@ def described(network: PersistentNetwork, wallet: Wallet) -> dict[str, Any]:
         "wallet_page": f"http://{network.plan.wallet_page[-1]}" if network.plan.wallet_page else None,
         "environment": environment(network, wallet),
         "accounts": [account.name for account in wallet.accounts()],
-        "notes": notes_of(network),
+        "join": _join_address(network),
+        "notes": notes_of(network) + network.moved,
     }
 
 
-def how_to_use(network: LocalNetwork, wallet: Wallet) -> str:
-    """Return the instructions for using the network from another terminal."""
-    plan, people = network.plan, [account.name for account in wallet.accounts()]
-    exports = [f"export {name}={shlex.quote(value)}" for name, value in environment(network, wallet).items()]
-    newcomer = ["raclette wallet new erin && raclette register erin --fund 25"]
-    tries = [*_tries(network, people), *(newcomer if plan.faucet else []), "raclette console"]
-    more = ""
-    if plan.accounts > len(PEOPLE) and not has_own_entries(traits_of(plan.ledger).capabilities):  # which has no names
-        same = f"they are sample-0 to sample-{len(people) - 1}"
-        more = f"; on the chain {same}, of {plan.accounts} accounts up to sample-{plan.accounts - 1}"
-    lines = [
-        f"The wallet has {', '.join(people)}{more}, whose keys are public knowledge.",
-        "In another terminal:",
-        "",
-        *(f"  {line}" for line in exports),
-        *(f"  {line}" for line in tries),
-        "",
-        *_for_other_tools(network, people),
+def how_to_use(network: LocalNetwork, wallet: Wallet, *, is_found: bool = False, is_brief: bool = False) -> str:
+    """Return the instructions for another terminal. `is_found`: commands there need no variables."""
+    plan, people, url = network.plan, [account.name for account in wallet.accounts()], network.nodes[0].rpc_url
+    exports = [f"  export {name}={shlex.quote(value)}" for name, value in environment(network, wallet).items()]
+    tries = _tries(network, people)
+    if plan.faucet and not is_brief:
+        tries = [*tries, "raclette wallet new erin && raclette register erin --fund 25"]
+    lines = [] if is_brief else _details(network, people)
+    if is_found and not is_brief:
+        lines += ["Beside a wallet of your own or a second network, commands need these variables:", *exports]
+    lines += [
+        f"JSON-RPC: {url}, chain id {network.genesis.chain_id}",
+        f"Explorer: {url}/explorer",
         *_pages(plan),
-        f"See the chain: {network.nodes[0].rpc_url}/explorer",
-        "Nodes: " + "  ".join(node.rpc_url for node in network.nodes),
-        f"Folder: {plan.folder}" + (f" (keys of the nodes' own accounts: {ACCOUNTS}/NODE.key)" if plan.people else ""),
-        "",
+        f"The wallet has {', '.join(people)}; the sample keys are public knowledge.",
+        "In another terminal:",
+        *([] if is_found else exports),
+        *(f"  {line}" for line in (*tries, "raclette console", f"raclette join {_join_address(network)}")),
     ]
     return "\n".join(lines)
 
 
-def _for_other_tools(network: LocalNetwork, people: Sequence[str]) -> list[str]:
-    """Return connection details for Ethereum wallets and libraries, if the ledger supports them."""
-    if not traits_of(network.plan.ledger).has_transfers:
-        return []
-    where = f"{network.nodes[0].rpc_url}, chain id {network.genesis.chain_id}"
-    return [f"For MetaMask and other tools: {where}, and a key: raclette wallet export {people[0]}"]
+def _details(network: LocalNetwork, people: Sequence[str]) -> list[str]:
+    """Return the lines about folder, nodes and accounts that a low terminal omits."""
+    plan, traits = network.plan, traits_of(network.plan.ledger)
+    lines = [
+        f"Folder: {plan.folder}" + (f" (keys of the nodes' own accounts: {ACCOUNTS}/NODE.key)" if plan.people else ""),
+        "Nodes: " + "  ".join(node.rpc_url for node in network.nodes),
+    ]
+    if plan.is_temporary:
+        lines.append("Temporary: deleted on exit unless you add a key to its wallet.")
+    if plan.accounts > len(PEOPLE) and not has_own_entries(traits.capabilities):  # which has no names
+        lines.append(f"On the chain, the accounts are sample-0 ({PEOPLE[0]}) to sample-{plan.accounts - 1}.")
+    if traits.has_transfers:
+        lines.append(f"A key for MetaMask and other tools: raclette wallet export {people[0]}")
+    return lines
 
 
 def _tries(network: LocalNetwork, people: Sequence[str]) -> list[str]:
@@ -404,7 +436,7 @@ def on_exit(plan: NetworkPlan) -> str:
     if find_own_keys(plan.folder / "wallet", _sample_addresses()):
         return "Ctrl-C stops it; the chain is kept, since you have added a key to its wallet."
     if ELECTIONS in traits_of(plan.ledger).capabilities and plan.wallet_page:
-        return "Ctrl-C stops and deletes it, unless it has a secret election (--folder NAME keeps it)."
+        return "Ctrl-C stops and deletes it, unless it has a secret election or a --folder."
     return "Ctrl-C stops and deletes it (--folder NAME keeps it)."
 
 
@@ -412,14 +444,16 @@ def _sample_addresses() -> set[bytes]:
     return {sample_key(index).address for index in range(len(PEOPLE))}
 
 
-async def _show(network: LocalNetwork, until: float | None) -> None:
+async def _show(network: PersistentNetwork, until: float | None) -> None:
     rates = Rates()
     names = {"0x" + node.node_id.hex(): node.name for node in network.members}
-    experiment = f"Try: kill -9 PROCESS, then raclette node --config {network.plan.folder}/NODE/node.toml"
+    config = shlex.quote(str(network.plan.folder / "NODE" / "node.toml"))
+    experiment = f"After a kill: raclette node --config {config}"
+    warnings = [Text(f"warning: {warning}", style="yellow") for warning in network.moved]
     with Live(console=console, auto_refresh=False, transient=not console.is_terminal) as screen:
         while until is None or time.monotonic() < until:
-            found, footer = await _samples(network, rates), f"{on_exit(network.plan)} {experiment}"
-            screen.update(draw(found, rates, names, footer, console.width), refresh=True)
+            found, footer = await _samples(network, rates), f"{on_exit(network.plan)}\n{experiment}"
+            screen.update(Group(*warnings, draw(found, rates, names, footer, console.width)), refresh=True)
             await asyncio.sleep(INTERVAL_S)
 
 

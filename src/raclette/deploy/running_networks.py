@@ -1,0 +1,74 @@
+"""The user's networks of `raclette up` that run now, so that commands in other terminals can find them.
+
+Each has a file in a private folder, and holds its lock. The file of a killed process has no lock, and does not count.
+"""
+
+import fcntl
+import json
+import os
+from collections.abc import Iterator
+from contextlib import ExitStack, contextmanager, suppress
+from pathlib import Path
+from typing import NamedTuple
+
+from raclette.primitives.errors import ConfigError
+from raclette.store.files import claim_folder, make_folder
+from raclette.store.paths import parse_path
+
+FOLDER = "~/.raclette/running"
+# Of the sample accounts. Their keys are public knowledge, so their passphrase may be.
+PASSPHRASE = "raclette"
+
+
+class RunningNetwork(NamedTuple):
+    """A network's folder, the RPC URLs of its nodes, the address of its tracker, and all its ports."""
+
+    folder: str
+    urls: list[str]
+    tracker: str
+    ports: list[int]
+
+    @property
+    def wallet(self) -> Path:
+        """The folder of its sample accounts."""
+        return Path(self.folder, "wallet")
+
+
+@contextmanager
+def announced(network: RunningNetwork) -> Iterator[None]:
+    """List the network within the block, unless the home folder cannot be written."""
+    with ExitStack() as ending:
+        with suppress(OSError, ConfigError):
+            folder = parse_path(FOLDER)
+            make_folder(folder)
+            claim_folder(folder)
+            # Readers delete unlocked files, so this one gets its name once it is locked.
+            draft = folder / f"{os.urandom(8).hex()}.part"
+            file = ending.enter_context(draft.open("x", encoding="utf-8"))
+            fcntl.flock(file, fcntl.LOCK_EX)
+            json.dump(network._asdict(), file)
+            file.flush()
+            ending.callback(draft.rename(draft.with_suffix(".json")).unlink, missing_ok=True)
+        yield
+
+
+def running_networks() -> list[RunningNetwork]:
+    """Return the networks that run, by folder, and delete the files of those that were killed."""
+    try:
+        folder = parse_path(FOLDER)
+        if files := list(folder.glob("*.json")):
+            claim_folder(folder)
+    except (OSError, ConfigError):
+        return []
+    return sorted(filter(None, map(_read_if_locked, files)))
+
+
+def _read_if_locked(path: Path) -> RunningNetwork | None:
+    with suppress(OSError, ValueError, LookupError), path.open(encoding="utf-8") as file:
+        try:
+            fcntl.flock(file, fcntl.LOCK_SH | fcntl.LOCK_NB)
+        except BlockingIOError:
+            said = json.load(file)
+            return RunningNetwork._make(said[key] for key in RunningNetwork._fields)
+        path.unlink()
+    return None
