@@ -152,6 +152,13 @@ def test_dev_clock_can_be_advanced_and_set(world):
     assert (world.number("eth_blockNumber"), mined()) == (12, NOW + 50_004)
 
 
+def test_dev_timestamp_interval_of_zero_stops_the_blocks_time(world):
+    world.ask("anvil_setBlockTimestampInterval", 0)
+    world.ask("anvil_mine", 60)
+    assert int(world.ask("eth_getBlockByNumber", "latest", False)["timestamp"], 16) == NOW
+    assert world.ask("anvil_removeBlockTimestampInterval") is True
+
+
 def test_dev_block_timestamp_and_mining_intervals_can_be_set(world):
     world.ask("anvil_setBlockTimestampInterval", 12)
     world.ask("anvil_mine", 2)

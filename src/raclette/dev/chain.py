@@ -134,7 +134,9 @@ class DevChain:
         if "coinbase" in settings:
             self.coinbase = bytes.fromhex(settings["coinbase"])
         self.least_price = settings.get("leastPrice", self.least_price)
-        self.clock.step, self.clock.fixed = settings.get("step", self.clock.step), settings.get("fixed")
+        if "step" in settings:  # a stored 0 means that there is none
+            self.clock.step = 0 if settings.get("sameTime") else settings["step"] or None
+        self.clock.fixed = settings.get("fixed")
         if (gas_limit := settings.get("gasLimit")) is not None:
             self.ledger.choose_gas_limit(gas_limit)
         self._stand()
@@ -230,7 +232,7 @@ class DevChain:
         last = first + (count - 1) * step
         if clock.fixed is not None or not self.ledger.stays_idle(head, head.number + count, last):
             return ()
-        if self.ledger.runs_system_code(head, self.state):
+        if (clock.step == 0 and not interval) or self.ledger.runs_system_code(head, self.state):
             return ()
         run = IdleRun(head, count, first, step, self.coinbase, int_to_bytes(self._returns))
         with collector_paused():
@@ -463,7 +465,8 @@ class DevChain:
             "coinbase": self.coinbase.hex(),
             "gasLimit": self.ledger.chosen_gas_limit,
             "leastPrice": self.least_price,
-            "step": self.clock.step,
+            "step": self.clock.step or 0,
+            "sameTime": self.clock.step == 0,
             "fixed": self.clock.fixed,
         }
         batch = Batch()

@@ -12,8 +12,8 @@ class DevClock:
         self.shift = 0
         # The next block's timestamp, if it was set.
         self.fixed: int | None = None
-        # Fixed seconds between block timestamps; 0: follow the clock.
-        self.step = 0
+        # Fixed seconds between block timestamps; None: follow the clock.
+        self.step: int | None = None
         # Whether blocks may have equal timestamps: timed blocks would otherwise outrun the clock.
         self.shares_seconds = False
 
@@ -31,11 +31,11 @@ class DevClock:
         self.shift = seconds - int(self._wall())
 
     def due(self, parent: int) -> int:
-        """Return the next block's timestamp, later than its parent's unless `shares_seconds`."""
+        """Return the next block's timestamp, later than its parent's unless `shares_seconds` or `step` is 0."""
         if self.fixed is not None:
             return self.fixed
         earliest = parent if self.shares_seconds else parent + 1
-        return parent + self.step if self.step else max(self.now(), earliest)
+        return max(self.now(), earliest) if self.step is None else parent + self.step
 
     def passed(self, timestamp: int) -> None:
         """Record a new block. If its timestamp was set, the clock continues from there."""

@@ -70,7 +70,7 @@ class Controls:
         self._dev.keep()
 
     def set_step(self, _: Context, seconds: int) -> None:
-        """Fix the seconds between block timestamps."""
+        """Fix the seconds between block timestamps; with 0, all get their parent's."""
         self._dev.clock.step = seconds
         self._dev.keep()
 
@@ -80,7 +80,7 @@ class Controls:
 
     def remove_step(self, _: Context) -> bool:
         """Let timestamps follow the clock again; return whether an interval was set."""
-        had_one, self._dev.clock.step = self._dev.clock.step > 0, 0
+        had_one, self._dev.clock.step = self._dev.clock.step is not None, None
         self._dev.keep()
         return had_one
 

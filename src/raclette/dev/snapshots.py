@@ -15,8 +15,8 @@ class Settings(NamedTuple):
     chain_id: int
     gas_limit: int | None
     least_price: int
-    # Seconds between the timestamps of two blocks; 0: as the clock has them.
-    step: int
+    # Seconds between the timestamps of two blocks; None: as the clock has them.
+    step: int | None
 
 
 class Moment(NamedTuple):
