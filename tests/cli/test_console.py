@@ -2,7 +2,7 @@
 
 import pytest
 
-from cli.shell import BALANCE, Shell, World
+from cli.shell import BALANCE, Shell, World, up_here
 from raclette.cli.accounts.console import SHORTCUTS, completion
 from raclette.primitives.units import ETHER
 from raclette.wallet.folder import Wallet
@@ -54,7 +54,16 @@ def test_console_continues_without_a_node(shell: Shell, people: Wallet) -> None:
 def test_console_ends_on_quit(shell: Shell) -> None:
     outcome = shell("console", typed="help\nquit\nfrobnicate\n")
     assert (outcome.code, outcome.err) == (0, "")
-    assert all(word in outcome.out for word in (*SHORTCUTS, "send", "election vote", "chain block", "quit"))
+    assert all(word in outcome.out for word in (*SHORTCUTS, "send", "election", "chain", "quit"))
+    assert len(outcome.out.splitlines()) < 24
+    assert "election vote" in [row["verb"] for row in shell("console", "--json", typed="help\n").json]
+
+
+@pytest.mark.slow
+def test_console_help_omits_what_the_ledger_lacks(shell: Shell, tmp_path) -> None:
+    with up_here("bank", tmp_path, shell):
+        listed = {line.split()[0] for line in shell("console", typed="help\n").out.splitlines()}
+    assert listed & {"send", "inbox", "election", "contract"} == {"send", "inbox"}
 
 
 def test_console_shows_the_help_of_a_command(shell: Shell) -> None:

@@ -214,6 +214,7 @@ def test_hosts_are_the_listed_machines_with_their_logins(text: str, hosts: list[
         (hosts_in, "Host x\n  HostName 192.0.2.1\n", "line 1: this is an SSH configuration"),
         (hosts_in, "[a]\nx ansible_user='{{ me }}'\n", "line 2: .* is not one host"),
         (hosts_in, "[a]\nx\n[a:children]\na", "line 2: the group 'a' contains itself"),
+        (accounts_listed, "\n", "is empty; accepted: JSON, or a table"),
         (accounts_listed, f"address,balance\n{A},5\n", "line 2: '5' in column 'balance' has no unit"),
         (accounts_listed, f"address;coins\n{A};1.500\n", "line 2: '1.500' may have a decimal or a thousands point"),
         (accounts_listed, f'{{"{A}": {{}}, "{A}": {{}}}}', "is repeated"),

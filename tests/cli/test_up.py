@@ -288,3 +288,18 @@ def test_a_network_stays_up_serves_a_wallet_and_ends_when_told(shell: Shell, tmp
 @pytest.mark.parametrize(("nodes", "cores", "is_told"), [(4, 1, False), (32, 2, False), (33, 2, True), (64, 8, False)])
 def test_up_warns_of_more_nodes_than_the_processor_carries(nodes: int, cores: int, is_told: bool) -> None:
     assert bool(crowding(nodes, cores)) is is_told
+
+
+@pytest.mark.slow
+@pytest.mark.live
+def test_interrupted_stop_leaves_no_process(tmp_path: Path) -> None:
+    async def run() -> list[bool]:
+        async with PersistentNetwork(plan(tmp_path, nodes=1)) as network:
+            await network.nodes[0].suspend()  # so that it outlasts SIGTERM
+            stopping = asyncio.create_task(network.stop())
+            await asyncio.sleep(0)
+            stopping.cancel()
+            await asyncio.wait([stopping])
+            return [process.running for process in (*network.nodes, network.tracker)]
+
+    assert asyncio.run(run()) == [False, False]

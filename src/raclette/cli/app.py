@@ -13,7 +13,7 @@ from typer.main import get_command
 
 from raclette.cli import print_version
 from raclette.cli.argument_checks import check_arguments
-from raclette.cli.commands import ENTRIES, HABITS, LISTING, OLD, Words, below, examples, find
+from raclette.cli.commands import ENTRIES, HABITS, INSTEAD, LISTING, OLD, Words, below, examples, find
 from raclette.cli.help_text import help_of
 from raclette.primitives.errors import Misuse
 from raclette.primitives.gc_tuning import imported
@@ -128,6 +128,8 @@ def _see_help(path: Sequence[str]) -> str:
 
 def _refuse_unknown(path: Words, word: str) -> NoReturn:
     """Exit with the closest command: one of the group, else one with such a last word or old spelling."""
+    if not path and word in INSTEAD:
+        _refuse(f"unknown command {word!r}: {INSTEAD[word]}")
     known = {name: entry.name for name, entry in below(path).items()}
     if not path:
         known = (

@@ -36,6 +36,13 @@ HABITS = {
     "simulate": "sim",
     "version": "--version",
 }
+# Such words without a command here, and what to do instead.
+_STOP = "Ctrl-C in its terminal stops `raclette up`, `dev` or `node`; `systemctl --user stop NAME` stops a service"
+INSTEAD = {
+    "stop": _STOP,
+    "down": _STOP,
+    "logs": "`raclette up` writes FOLDER/NODE/log; `journalctl --user -u NAME` shows a service's log",
+}
 SECTIONS: Mapping[str, Sequence[Entry]] = {
     "Get started": (
         Entry("demo", "Watch five nodes survive a crash, then simulate the same run", "nodes.demo:demo"),

@@ -25,7 +25,9 @@ _GZIP_IN_HEX = re.compile(r'"?0x1f8b[0-9a-f]{40}')
 def accounts_listed(text: str, cap: int | None = None) -> Reading[Account]:
     """Return each address with its entry of a genesis `alloc`. `cap` is for JSON only. Raises TextError."""
     start = text.lstrip()[:80]
-    if start.startswith(("{", "[", "`", "/")) or not start or _GZIP_IN_HEX.match(start):
+    if not start:
+        raise TextError("is empty; accepted: JSON, or a table with the header address,balance (coins)")
+    if start.startswith(("{", "[", "`", "/")) or _GZIP_IN_HEX.match(start):
         try:
             return accounts_of(parse_state(text if hex_in(text) is None else unpack(text.encode())), cap)
         except TextError:

@@ -300,10 +300,14 @@ class LocalNetwork:
         await self.stop()
 
     async def stop(self) -> None:
-        """Shut down all processes cleanly."""
-        await asyncio.gather(*(node.client.close() for node in self.members))
+        """Shut down all processes cleanly. A second Ctrl-C kills them, so that none outlives its folder."""
         processes = (*self.members, self.tracker)
-        found = await asyncio.gather(*(process.stop() for process in processes), return_exceptions=True)
+        try:
+            await asyncio.gather(*(node.client.close() for node in self.members))
+            found = await asyncio.gather(*(process.stop() for process in processes), return_exceptions=True)
+        except (asyncio.CancelledError, KeyboardInterrupt):
+            await asyncio.gather(*(process.kill() for process in processes), return_exceptions=True)
+            raise
         for error in found:
             if isinstance(error, BaseException):
                 raise error

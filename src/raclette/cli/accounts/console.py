@@ -15,6 +15,7 @@ import typer
 
 from raclette.cli.app import load
 from raclette.cli.commands import ENTRIES, LISTING, SECTIONS, Words, below, examples, find
+from raclette.cli.connection import at_node
 from raclette.cli.help_text import describe
 from raclette.cli.output import (
     INTERRUPTED,
@@ -28,6 +29,8 @@ from raclette.cli.output import (
     print_table,
 )
 from raclette.cli.shared_options import DEFAULT_RPC, Folder, Rpc
+from raclette.ledgers.traits import CONTRACTS, ELECTIONS, MESSAGES, PAYMENTS
+from raclette.primitives.errors import RacletteError
 from raclette.primitives.text import BOM_BYTES_MAX, TextError, check_typed, encoding_of, with_plain_signs
 from raclette.wallet import folder as user_wallet
 
@@ -38,7 +41,9 @@ HISTORY_LINES_MAX = 1_000
 # Words that only the console has, with the commands that they stand for.
 SHORTCUTS = {"accounts": "wallet list", "new": "wallet new", "use": "wallet use"}
 # Besides the commands of accounts and applications, `help` lists these, which need only a running node.
-_LISTED = ("status", "chain ", "node enroll", "help")
+_LISTED = ("status", "chain", "node enroll", "help")
+# The capability of a ledger without which `help` omits a command.
+_NEEDS = {"send": PAYMENTS, "balance": PAYMENTS, "inbox": MESSAGES, "contract": CONTRACTS, "election": ELECTIONS}
 # Commands that run until they are stopped, and keep the process's signal handlers and logging afterwards.
 _SERVERS = ("up", "dev", "node", "node tracker", "join")
 _QUIT = ("quit", "exit")
@@ -49,6 +54,7 @@ class Prompt:
 
     def __init__(self, rpc: str, wallet: Path | None, json: bool) -> None:
         self._options, self._json = {"--rpc": rpc, "--wallet": wallet}, json
+        self._rpc = rpc
         self.code = OK
 
     def run(self, lines: Iterator[str], *, is_script: bool = False) -> None:
@@ -100,16 +106,30 @@ class Prompt:
     def _help(self) -> int:
         usual = [*SECTIONS["Accounts"], *SECTIONS["Applications"]]
         usual += [entry for entry in ENTRIES.values() if entry.name.startswith(_LISTED)]
-        about = {one.name: one.summary for one in usual if one.function and one.name != "console"}
-        rows = [(name, _arguments(name), summary) for name, summary in about.items()]
+        # Programs get every command. A screen has room only for the groups.
+        if self._json:
+            listed = [one for one in usual if one.function]
+        else:
+            lacking = self._lacking()
+            listed = [one for one in usual if " " not in one.name and one.name not in lacking]
+        rows = [(one.name, _arguments(one.name), one.summary) for one in listed if one.name != "console"]
         rows += [(word, _arguments(name), f"Short for `{name}`") for word, name in SHORTCUTS.items()]
         rows.append(("quit", "", "Leave the console (also Ctrl-D)"))
         if self._json:
             print_json([dict(zip(("verb", "usage", "about"), row, strict=True)) for row in rows])
         else:
-            print_table("", ("command", "arguments", "purpose"), rows)
-            console.print("The other commands of `raclette --help` work here too, except those that start nodes.")
+            print_table("", ("command", "purpose"), [(name, summary) for name, _, summary in rows])
+            console.print("`help send` explains a command, and `help chain` lists a group.")
+            console.print("The rest of `raclette --help` works here too, except what starts nodes.")
         return OK
+
+    def _lacking(self) -> set[str]:
+        """Return the commands that the node's ledger does not support; none if the node does not say."""
+        try:
+            offered = at_node(self._rpc, lambda client: client.call("raclette_status"))["capabilities"]
+            return {name for name, capability in _NEEDS.items() if capability not in offered}
+        except (RacletteError, LookupError, TypeError):
+            return set()
 
     @staticmethod
     def _wrong(message: str) -> int:
