@@ -10,15 +10,22 @@ On several machines, with a tracker on babylon1:
     python voting.py --tracker babylon1:7044 --be-tracker      # on babylon1
     python voting.py ann --listen 0.0.0.0:7045 --tracker babylon1:7044
 
+The votes end with the last peer, unless one keeps its chain: python voting.py ann --folder ann
+
 This program defines the rule: one vote for each voter id, for any candidate. Voter ids are not authenticated.
 For votes signed with enrolled keys see `raclette docs elections`.
 """
 
 import argparse
+import sys
+import threading
 from collections import Counter
 from collections.abc import Iterable, Iterator
 
 from raclette import Answer, Peer, Record, Tracker
+from raclette.primitives.errors import RacletteError
+
+WATCH_SECONDS = 365 * 24 * 60 * 60
 
 
 def check_duplicate(voters: list[str]) -> bool:
@@ -52,9 +59,25 @@ class VotingMachine:
 
     def __init__(self, peer: Peer) -> None:
         self.peer = peer
+        # This peer's votes by voter id. Another branch can still replace their blocks.
+        self.added: dict[str, Answer] = {}
+
+    def watch(self) -> None:
+        """Report each added vote that the chain loses, until the peer is closed."""
+        while self.peer.wait_until(self.report_lost, timeout=WATCH_SECONDS):
+            pass
+
+    def report_lost(self) -> bool:
+        """Report the votes that no longer count; return whether there were any."""
+        lost = [voter for voter, answer in self.added.copy().items() if self.peer.outcome(answer) == -1]
+        for voter in lost:
+            del self.added[voter]
+            print(f"\nVote of {voter} is lost: another peer's vote with this voter id counts instead", flush=True)
+        return bool(lost)
 
     def start_voting(self) -> None:
         """Ask for options until the user quits."""
+        threading.Thread(target=self.watch, daemon=True).start()
         while True:
             option = input("Enter option ('a' add record, 'd' display tally, 'q' quit): ").strip()
             if option == "q":
@@ -68,6 +91,8 @@ class VotingMachine:
     def mining(self, vote: dict[str, str]) -> None:
         """Add a vote and wait for its block."""
         answer: Answer = self.peer.add_data(vote)
+        if answer == 1:
+            self.added[vote["voter"]] = answer
         while answer == 1 and not self.peer.wait(answer):
             # Not in a block yet; or another peer's block had a vote with the same voter id.
             answer = self.peer.outcome(answer)
@@ -82,6 +107,14 @@ class VotingMachine:
             print(f"Try again later: {answer.reason}")
 
 
+def address(text: str) -> tuple[str, int]:
+    """Return the host and port of HOST:PORT."""
+    host, _, port = text.rpartition(":")
+    if not port.isdecimal() or int(port) > 65_535:
+        sys.exit(f"error: {text!r} is no address; accepted: HOST:PORT, with a port up to 65535")
+    return host, int(port)
+
+
 def main() -> None:
     """Read the arguments, connect and vote."""
     parser = argparse.ArgumentParser(description="Vote in an election shared by all instances of this program.")
@@ -90,25 +123,29 @@ def main() -> None:
     parser.add_argument("--listen", default="127.0.0.1:0", metavar="HOST:PORT", help="default: %(default)s")
     parser.add_argument("--tracker", default="", metavar="HOST:PORT", help="a tracker that knows the peers")
     parser.add_argument("--be-tracker", action="store_true", help="run as that tracker until Enter is pressed")
+    parser.add_argument("--folder", help="keep this peer's key and chain here (default: in memory)")
     options = parser.parse_args()
     if options.be_tracker:
-        _, _, port = options.tracker.rpartition(":")
-        with Tracker(port=int(port or 7044), valid=is_valid_vote) as tracker:
+        _, port = address(options.tracker or ":7044")
+        with Tracker(port=port, valid=is_valid_vote) as tracker:
             input(f"tracker listens at port {tracker.address[1]}; press Enter to stop it\n")
         return
-    host, _, port = options.listen.rpartition(":")
-    with Peer(options.name, valid=is_valid_vote, host=host, port=int(port), tracker=options.tracker) as peer:
+    host, port = address(options.listen)
+    with Peer(
+        options.name, valid=is_valid_vote, host=host, port=port, tracker=options.tracker, folder=options.folder
+    ) as peer:
         print(f"{options.name} listens at {peer.address[0]}:{peer.address[1]}", flush=True)
         if options.tracker:
             print(f"joined {peer.connect()}", flush=True)
         if options.peer:
-            host, _, port = options.peer.rpartition(":")
-            print(f"linked with {peer.connect(host, int(port))}", flush=True)
-        try:
-            VotingMachine(peer).start_voting()
-        except EOFError:
-            return
+            print(f"linked with {peer.connect(*address(options.peer))}", flush=True)
+        VotingMachine(peer).start_voting()
 
 
 if __name__ == "__main__":
-    main()
+    try:
+        main()
+    except (EOFError, KeyboardInterrupt):
+        print()
+    except (RacletteError, OSError) as error:
+        sys.exit(f"error: {error}")

@@ -11,7 +11,9 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+from waiting import eventually
 
+from raclette import Peer
 from raclette.deploy.local_network import LocalNetwork, NetworkPlan
 
 EXAMPLES = Path(__file__).parent.parent / "examples"
@@ -128,6 +130,45 @@ def test_two_voting_programs_count_the_same_votes() -> None:
             if process is not None:
                 process.kill()
                 process.wait()
+
+
+@pytest.mark.slow
+@pytest.mark.live
+def test_voting_programs_that_link_later_agree_and_report_the_lost_vote(tmp_path: Path) -> None:
+    folders = {name: ("--folder", str(tmp_path / name)) for name in ("ann", "bob")}
+    voters("bob", *folders["bob"]).communicate(said_at("a", "5", "tomme") + said_at("a", "6", "tomme"), timeout=60)
+    with voters("ann", *folders["ann"]) as ann:
+        address = ann.stdout.readline().split()[-1]
+        print(said_at("a", "5", "brie"), end="", file=ann.stdin, flush=True)
+        while "Vote of 5 added" not in ann.stdout.readline():
+            assert ann.poll() is None
+        with voters("bob", address, *folders["bob"]):
+            while "Vote of 5 is lost" not in ann.stdout.readline():
+                assert ann.poll() is None
+            eventually(lambda: "tomme: 2" in tally_at(ann), "both of bob's votes")
+
+
+def tally_at(program: subprocess.Popen[str]) -> str:
+    print("d", file=program.stdin, flush=True)
+    return program.stdout.readline()
+
+
+@pytest.mark.slow
+@pytest.mark.live
+def test_idle_peers_with_equally_heavy_branches_come_to_the_same_data() -> None:
+    with Peer("ann", wait=True) as ann, Peer("bob", wait=True) as bob:
+        assert (ann.add_data("brie"), bob.add_data("tomme")) == (1, 1)
+        bob.connect(*ann.address)
+        eventually(lambda: ann.get_data() == bob.get_data() and len(ann.get_data()) == 2, "the same data")
+        assert sorted(record.value for record in ann.get_data()) == ["brie", "tomme"]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("arguments", [["127.0.0.1:99999"], ["--listen", "here"], ["--folder", __file__]])
+def test_voting_program_names_a_wrong_argument_in_one_line(arguments: list[str]) -> None:
+    words = [sys.executable, str(EXAMPLES / "voting.py"), "ann", *arguments]
+    done = subprocess.run(words, input="", capture_output=True, text=True, timeout=60)
+    assert (done.returncode, done.stderr[:7], done.stderr.count("\n")) == (1, "error: ", 1)
 
 
 def test_every_example_is_tested() -> None:

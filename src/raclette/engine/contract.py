@@ -201,6 +201,8 @@ class OptionalMembers(NamedTuple):
     certifies_rival: Callable[[Header, bytes, Header], bool] | None = None
     # The stake or seats of each of `validators`, if they differ and the protocol has no terms (FORK-8).
     voting_power: Callable[[], Mapping[bytes, int]] | None = None
+    # Whether the engine needs peers' equally heavy branches, to end a tie on an idle chain.
+    breaks_ties: bool = False
 
 
 def optional_members(engine: Engine) -> OptionalMembers:

@@ -2,6 +2,7 @@
 
 from raclette.chain.chain import Chain
 from raclette.chain.header import Header
+from raclette.engine.contract import optional_members
 from raclette.engine.effects import CancelTimer, SetTimer
 from raclette.engine.events import AncestorReceived, BlockReceived
 from raclette.node import wire
@@ -246,6 +247,15 @@ class SyncHandler:
         status = self.own_status()._replace(neighbours=self._vote_relay.repeated_report())
         self._out.transmit(self._links.all(), Lane.CONSENSUS, wire.encode_status(status), "status")
         self._blocks.repeat()
+        if optional_members(self._port.engine).breaks_ties:
+            self._fetch_rivals()
+
+    def _fetch_rivals(self) -> None:
+        """Fetch peers' heads that are as heavy as the own one: no later block would show them (REP-7)."""
+        for peer in self._links:
+            said = self._links.status(peer)
+            if said is not None and said.weight == self.weight and self._chain.header(said.head_hash) is None:
+                self.want(peer, said.head_hash)
 
     def own_status(self) -> Status:
         """Return this node's current status."""

@@ -104,6 +104,11 @@ class Nakamoto:
         """NAK-34. Under `ghost` blocks beside the chain count as long as the tree remembers them."""
         return WINDOW if self._parameters.fork_choice == "ghost" else LIGHT_FORK_MAX
 
+    @property
+    def breaks_ties(self) -> bool:
+        """Whether a branch of equal work makes an idle miner mine (NAK-53)."""
+        return not self._parameters.mine_empty
+
     def handle(self, event: Event) -> tuple[Effect, ...]:
         effects: list[Effect] = []
         if isinstance(event, BlockReceived):
