@@ -190,6 +190,17 @@ def test_code_without_a_seat_renews_and_shuts_out_no_database(protocol):
     assert cluster.node(3).signs
 
 
+def test_replaced_database_is_not_revived_by_its_code_without_the_seat(protocol):
+    cluster = founded(protocol, 4)
+    renew(cluster, 3)
+    (outdated,) = cluster.term(0).record.codes
+    former = renew(cluster, 3)
+    cluster.change(range(4), parameters={"renewal": outdated.salt})
+    assert votes(cluster, 3)
+    switch_to(cluster, 3, former)
+    assert not votes(cluster, 3)
+
+
 def test_waiver_outlasts_earlier_codes_and_its_own_but_no_later_one(protocol):
     cluster = founded(protocol, 4)
     renew(cluster, 3)

@@ -88,13 +88,14 @@ def _salts(store: Reader, key: bytes) -> set[str]:
 def silence_of(store: Reader, node_id: bytes, terms: Terms | None = None) -> Silence:
     """Return why the database must not sign in the last of `terms` (TERM-51, TERM-55); nothing if it may."""
     salt = (store.get(Table.META, LOST_KEY) or b"").decode()
-    held, own = {salt, *_salts(store, WAIVED_KEY)}, {Code.of(salt, node_id), Code(salt)}
+    held = {salt, *_salts(store, WAIVED_KEY)}
     is_awaited, is_replaced = bool(salt), False
     for term in terms.all if terms else ():
         codes = term.record.codes
         if any(replaces(code, node_id, held) for code in codes):
             is_replaced = True
-        elif not own.isdisjoint(codes):
+        # A code without a seat silences no successor, so it must not revive a replaced database.
+        elif Code.of(salt, node_id) in codes or (is_awaited and Code(salt) in codes):
             is_awaited = is_replaced = False
     return Silence(salt) if is_awaited else Silence(is_replaced=is_replaced)
 
