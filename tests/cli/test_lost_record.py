@@ -290,11 +290,15 @@ def test_standby_takes_the_seat_and_the_replaced_machine_becomes_the_next_standb
         assert shell("db", "restore", backup, str(data_of(net, standby))).code == 0
         net.stop(2)
         fail_over(standby)
-        for _ in range(2):
+        for attempt in range(2):
             net.start(2)
             eventually(lambda: net.running[2].host.watch.conditions.word == "replaced", "the state replaced")
             net.linked(2, 0)
             assert "validators renew" not in shell("status", "--rpc", net.url(2)).out
+            wallet = shutil.copytree(tmp_path / "cheese" / "wallet", tmp_path / f"wallet-{attempt}")
+            sent = shell("send", "0x" + "22" * 20, "1", "--no-wait", "--rpc", net.url(2), RACLETTE_WALLET=str(wallet))
+            assert sent.code != 0
+            assert "has left the network" in sent.err
             net.stop(1)
             net.pay()
             net.start(1)

@@ -584,6 +584,10 @@ class LiveHost:
     def _submit(self, transactions: Sequence[Transaction]) -> list[Refused | None]:
         if not self._alive:
             return [Refused("node-stopping", "the node is stopping") for _ in transactions]
+        if self.watch.facts.is_replaced:
+            # With this reason, wallets keep a transaction that an earlier attempt may have delivered.
+            why = "this node is replaced and has left the network; send the transaction to another node"
+            return [Refused("node-stopping", why) for _ in transactions]
         give = self.node.submit_many if isinstance(self.node, AcceptsBatches) else self._submit_singly
         try:
             effects, refusals = give(self.now(), transactions)
