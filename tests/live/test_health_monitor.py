@@ -146,6 +146,18 @@ def test_services_page_lists_every_condition_in_order_with_an_existing_metric(
     assert {row[3].strip(" `") for row in rows} - {""} <= names
 
 
+def test_monitor_names_a_forked_follower_until_the_fork_ends() -> None:
+    links = [SimpleNamespace(hello=SimpleNamespace(node_id=b"follower", name="shop"))]
+    host: Any = SimpleNamespace(transport=SimpleNamespace(links=lambda: links))
+    watch = health_monitor.HealthMonitor(host, None)
+    forked = replace(HEALTHY, fork=Fork(2, (b"follower",), prevails=False))
+    label = f"{b'follower'.hex()} (shop)"
+    assert watch._names_of(forked, {}) == {b"follower": label}
+    links.clear()
+    assert watch._names_of(forked, {}) == {b"follower": label}
+    assert watch._names_of(HEALTHY, {}) == watch._names == {}
+
+
 def test_short_event_loop_lag_is_not_a_stall() -> None:
     """When all cores are mining, every turn of the loop is slightly late."""
     host = StubHost(1).host

@@ -67,7 +67,7 @@ class HealthMonitor:
         self.view_changes = 0
         self._stamper: Stamper | None = None
         self._past: FolderMetadata | None = None
-        self._names: dict[bytes, str] = {}  # of validators, as they last reported them
+        self._names: dict[bytes, str] = {}  # of validators and forked peers, as they last reported them
         self._has_joined = False  # at the tracker, which told us of all others
         self._height_before = 0
         self._noted: FolderMetadata | None = None
@@ -223,11 +223,14 @@ class HealthMonitor:
         return printable(handler.trouble, DETAIL_CHARS_MAX) or _plain(obstacles.get(handler.tracker_id, ""))
 
     def _names_of(self, facts: Facts, obstacles: Mapping[bytes, str]) -> Mapping[bytes, str]:
-        """Return a label for each unlinked, silent or cloned validator: its last known name and the reason."""
-        for link in self._host.transport.links():
-            if link.hello.name and link.hello.node_id in facts.voters:
-                self._names[link.hello.node_id] = link.hello.name
-        names = {peer: self._names[peer] for peer in facts.cloned if peer in self._names}
+        """Return a label for each forked peer, and each unlinked, silent or cloned validator, by its last name."""
+        forked = () if facts.fork is None else facts.fork.peers
+        hellos = (link.hello for link in self._host.transport.links())
+        known = self._names | {hello.node_id: hello.name for hello in hellos if hello.name}
+        self._names = {peer: known[peer] for peer in (*facts.voters, *forked) if peer in known}
+        # The id stays, since any peer can take a validator's name.
+        names = {peer: f"{peer.hex()[:ID_DIGITS]} ({known[peer]})" for peer in forked if peer in known}
+        names |= {peer: self._names[peer] for peer in facts.cloned if peer in self._names}
         for peer in (*facts.unlinked, *facts.silent):
             why = "does not sign" if peer in facts.silent else _plain(obstacles.get(peer, ""))
             names[peer] = self._names.get(peer, peer.hex()[:ID_DIGITS]) + (f" ({why})" if why else "")
