@@ -61,7 +61,8 @@ def test_idle_network_grows_from_one_to_seven_and_back_and_a_latecomer_verifies_
 def test_all_founders_are_replaced_under_load_with_a_short_pause(protocol: str) -> None:
     cluster = TermCluster(protocol, 4, 8).start().run(100)
     record, waiting, longest = cluster.record(range(4, 8)), {}, 0
-    for step in range(30):
+    # A newcomer that is a block behind when the approvals arrive adds its own at the next tick, 50 steps later.
+    for step in range(80):
         if step == 5:
             cluster.approve(record, 0, 1, 2)
         cluster.pay(4)

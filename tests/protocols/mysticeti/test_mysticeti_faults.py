@@ -149,7 +149,8 @@ def test_old_transaction_in_liars_vertices_makes_no_blocks() -> None:
         world.run_for(10)
     assert world[0].height - height <= 2
     assert world[0].engine.reached - begun < 10
-    # What can be executed still counts, though only the graph has it.
+    # What can be executed still counts, though only the graph has it. MYS-39 would keep it out after this pause.
+    world[1].engine.dates.admit_work = lambda round: True
     payments = [b"%d pays eve" % number for number in range(20)]
     world.submit(*payments, to=[])
     for payment in payments:

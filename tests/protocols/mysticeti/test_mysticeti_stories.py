@@ -38,13 +38,19 @@ def busy(world: StoryWorld, count: int, name: bytes = b"pay") -> None:
         world.run_for(PATIENCE_MS)
 
 
+def with_payment(vertex: Vertex) -> Vertex:
+    """Return a template for `forge` that holds a transaction, as no honest vertex of round 1 does."""
+    header = replace(vertex.header, transactions_root=ordered_root([b"pay bob"]))
+    return Vertex(vertex.round, header, (), False, block=Block(header, (b"pay bob",)))
+
+
 def test_a_leaders_vertex_is_decided_three_hops_after_it_was_said() -> None:
     world = world_of(seed=2, leaders=4)
     world.delay = (10, 10)
-    world.run_for(50)
+    busy(world, 1)
     world.submit(b"pay bob")
     world.run_for(29)
-    assert not any(replica.height for replica in world.replicas)
+    assert {replica.height for replica in world.replicas} == {1}
     world.run_for(1)
     assert world.included_everywhere([b"pay bob"])
 
@@ -138,7 +144,7 @@ def test_mysticeti_reference_below_first_round_does_not_affect_block_time() -> N
 
     world.submit(b"pay bob")
     world.run_for(12)
-    full = next(vertex for vertex in graph.vertices.values() if vertex.block.transactions)
+    full = with_payment(graph.vertices[others(1)[0].digest])
     late = replace(full, header=replace(full.header, timestamp=full.header.timestamp + 1_000))
     hidden = forge(liar, 2, late, others(1))
     tell(forge(liar, 1, full, (Ref(0, 0, hidden.claim.digest),)), 0, 2, 3)
@@ -328,7 +334,7 @@ def test_mysticeti_lying_first_leader_cannot_set_block_time(ahead_ms: int) -> No
     honest, liar = world[0].engine, world[1].engine
     world.submit(b"pay bob")
     said = [message for replica in world.replicas for message in replica.sent if isinstance(message, Vertex)]
-    (full,) = (vertex for vertex in said if vertex.block.transactions)
+    full = with_payment(said[0])
     year = replace(full, header=replace(full.header, timestamp=full.header.timestamp + YEAR_S))
     world.run_for(ahead_ms)
     for place in (0, 2, 3):
@@ -344,6 +350,8 @@ def test_mysticeti_fast_clock_of_first_leader_does_not_set_block_time() -> None:
     world = world_of(seed=2, liars=[1])
     begun = world.now // SECOND
     world[1].skew = YEAR_S * SECOND
+    # As releases up to 0.15 do.
+    world[1].engine.dates.admit_work = lambda round: True
     world.crash(2)
     payments = [b"%d owes bob" % number for number in range(20)]
     for payment in payments:
@@ -355,6 +363,26 @@ def test_mysticeti_fast_clock_of_first_leader_does_not_set_block_time() -> None:
     world.restart(2)
     world.submit(*payments)
     world.run_for(20 * PATIENCE_MS)
+    assert world.included_everywhere(payments)
+    assert world[0].engine.final.timestamp <= begun + 3
+
+
+def test_mysticeti_does_not_wait_for_the_date_of_a_first_vertex_that_leads_no_slot() -> None:
+    """MYS-19"""
+    world = world_of(seed=2, liars=[3])
+    begun = world.now // SECOND
+    world[3].skew = YEAR_S * SECOND
+    # As releases up to 0.15 do.
+    world[3].engine.dates.admit_work = lambda round: True
+    world.crash(2)
+    payments = [b"%d owes bob" % number for number in range(20)]
+    for payment in payments:
+        world[3].chain.submit(payment)
+    world[3].handle(Pending(world[3].clock))
+    world.submit(*payments)
+    world.run_for(20 * PATIENCE_MS)
+    graph = world[0].engine.graph
+    assert graph.vertices[graph.authors(1)[3][0].digest].block.transactions
     assert world.included_everywhere(payments)
     assert world[0].engine.final.timestamp <= begun + 3
 

@@ -23,6 +23,8 @@ class Hops:
         timeouts: Parameters of the runs with crashed leaders, for a base timeout in ms.
         lost: `lost(dead, timeout)` returns the delays that `dead` consecutive crashed leaders add, for a base timeout
             in delays.
+        empty_rounds: Rounds at a chain's start that carry no work, and are left out of the figures. Each takes one
+            delay, and one signed message from every replica to all others.
     """
 
     paper: Paper
@@ -31,6 +33,7 @@ class Hops:
     fault_free: Callable[[int], Values] = lambda n: {}
     timeouts: Callable[[int], Values]
     lost: Callable[[int, int], int]
+    empty_rounds: int = 0
 
 
 @dataclass(frozen=True, kw_only=True)

@@ -98,14 +98,17 @@ def _fault_free(settings: Settings, protocol: str, n: int) -> list[Row]:
     measure = partial(_run, protocol, n, delay, settings.seed, hops.fault_free(n), wrap=wrap)
     report = measure(blocks=count, pace=_PACE * delay * MILLISECOND)
     waits = [_delays(decision, delay) - number * _PACE for number, decision in enumerate(report.decisions)]
+    waits[0] -= hops.empty_rounds
     rows = [_row(settings, protocol, {"n": n}, "delays to finality", sum(waits) / count, hops.delays)]
     if costs.all_propose:
         signed.clear()
         report = measure(blocks=_ROUNDS * n, items=8)
         count = len(report.decisions)
+    messages = sum(report.sent.get(kind, 0) for kind in costs.kinds) - hops.empty_rounds * n * (n - 1)
+    signatures = sum(kind in costs.kinds for kind, _ in signed) - hops.empty_rounds * n
     for quantity, value, theory in (
-        ("messages a decision", sum(report.sent.get(kind, 0) for kind in costs.kinds), costs.messages(n)),
-        ("signatures a decision", sum(kind in costs.kinds for kind, _ in signed), hops.signatures(n)),
+        ("messages a decision", messages, costs.messages(n)),
+        ("signatures a decision", signatures, hops.signatures(n)),
     ):
         tolerance = _BUSY_TOLERANCE * theory if costs.all_propose else _EXACT_TOLERANCE
         rows.append(_row(settings, protocol, {"n": n}, quantity, value / count, theory, tolerance))
@@ -118,9 +121,11 @@ def _dead(settings: Settings, protocol: str, n: int, dead: int) -> Row:
     from raclette.sim.faults import Crash
 
     delay, hops = settings.whole("delay_ms"), _HOPS[protocol]
-    faults = [Crash(WORK_START // 2, leader) for leader in range(1, dead + 1)]
-    report = _run(protocol, n, delay, settings.seed, hops.timeouts(PATIENCE * delay), blocks=1, faults=faults)
-    found, theory = _delays(report.decisions[0], delay), hops.delays + hops.lost(dead, PATIENCE)
+    faults = [Crash(WORK_START // 2, hops.empty_rounds + leader) for leader in range(1, dead + 1)]
+    # If all propose, a single transaction may be a crashed replica's to propose.
+    work = {"blocks": 1, "items": 8} if _COSTS[protocol].all_propose else {"blocks": 1}
+    report = _run(protocol, n, delay, settings.seed, hops.timeouts(PATIENCE * delay), faults=faults, **work)
+    found, theory = _delays(report.decisions[0], delay) - hops.empty_rounds, hops.delays + hops.lost(dead, PATIENCE)
     return _row(settings, protocol, {"n": n, "dead": dead}, "delays past dead leaders", found, theory)
 
 

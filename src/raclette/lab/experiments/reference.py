@@ -53,7 +53,7 @@ _BESIDE_HEAD = """
 
 Figures are for {n} replicas, in this order; a single figure applies to all. Times are in message delays.
 Delta and Mysticeti's leader timeout are {patience} delays. A slope of -1 means that doubling the replicas halves
-the throughput.
+the throughput. Delays, messages and signatures leave out Mysticeti's first round, which is empty here (MYS-38).
 
 | quantity | paper | Raclette | tolerance |
 |---|---|---|---|

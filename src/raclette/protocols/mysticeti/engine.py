@@ -29,6 +29,7 @@ from raclette.protocols.kit.messaging import WINDOW
 from raclette.protocols.mysticeti import contents
 from raclette.protocols.mysticeti.arrivals import Arrivals
 from raclette.protocols.mysticeti.committer import Committer
+from raclette.protocols.mysticeti.dates import Dates
 from raclette.protocols.mysticeti.graph import Graph
 from raclette.protocols.mysticeti.messages import Ref, Seal, Vertex, Want
 from raclette.protocols.mysticeti.order import Order, place_of, slot_of
@@ -76,6 +77,7 @@ class MysticetiEngine(Replica):
         self.committer = Committer(self.graph, self.committee, self.leaders)
         self.order = Order(self, self.graph, self.committer, self.parameters.depth, self._last_certified())
         self.pace = Pace(self)
+        self.dates = Dates(self)
         self.intake = Intake(self)
         # Highest sealed block that this replica has not reached.
         self._ahead: Quorum[Seal] | None = None
@@ -314,7 +316,8 @@ class MysticetiEngine(Replica):
         round = self.pace.next_round(spoke)
         if not self.pace.allows(round):
             return
-        raws = contents.transactions(self, round)
+        takes_work = self.dates.admit_work(round)
+        raws = contents.transactions(self, round) if takes_work else ()
         # MYS-36: a replica at which a border is due marks its vertices.
         mark = self.frame.mark(self.final, self.now)
         header = Header(
@@ -328,7 +331,7 @@ class MysticetiEngine(Replica):
             nonce=mark.nonce,
         )
         self.pace.spoke.append(self.now)
-        due = not raws and not self.cargo and contents.is_due(self)
+        due = takes_work and not raws and not self.cargo and contents.is_due(self)
         self.say(Vertex(round, header, contents.parents(self, round - 1), due, block=Block(header, raws)))
 
     def spoke_last(self) -> int:

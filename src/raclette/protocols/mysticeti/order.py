@@ -15,6 +15,7 @@ from raclette.primitives.signing import NODE_ID_BYTES
 from raclette.protocols.core import CommitteeCore
 from raclette.protocols.kit.finalisation import ROUND_BYTES, extra_data
 from raclette.protocols.mysticeti.committer import Committer, Slot
+from raclette.protocols.mysticeti.dates import median_date
 from raclette.protocols.mysticeti.graph import Graph
 from raclette.protocols.mysticeti.messages import Ref
 
@@ -175,7 +176,4 @@ class Order:
         """
         graph, vertices = self._graph, self._graph.vertices
         below = [ref for ref in vertices[leader.digest].parents if ref.round == leader.round - 1 and ref in graph]
-        weights = self._core.committee.weights
-        shown = sorted(vertices[ref.digest].header.timestamp for ref in below for _ in range(weights[ref.author]))
-        shown = shown or [vertices[leader.digest].header.timestamp]
-        return max(self._core.final.timestamp, shown[(len(shown) - 1) // 2])
+        return max(self._core.final.timestamp, median_date(graph, below or [leader], self._core.committee.weights))

@@ -125,8 +125,9 @@ class Pace:
         return timely if committee.weigh([ref.author for ref in timely]) >= committee.quorum else said
 
     def _is_ahead(self, ref: Ref) -> bool:
-        """Return whether a round-1 vertex could date a block in the future. One without work makes no block."""
+        """Return whether a round-1 vertex could date a block in the future. Only a leader's with work makes one."""
         core = self._core
         vertex = core.graph.vertices[ref.digest]
         has_work = vertex.due or vertex.block is None or bool(vertex.block.transactions)
-        return has_work and vertex.header.timestamp > core.clock // SECOND + core.parameters.clock_drift_s
+        makes_block = has_work and ref.author in core.leaders(1)
+        return makes_block and vertex.header.timestamp > core.clock // SECOND + core.parameters.clock_drift_s

@@ -17,5 +17,7 @@ COSTS = Costs(
         timeouts=lambda timeout: {"patience_ms": timeout, "leaders": 1},
         # Each crashed leader costs its timeout and a hop.
         lost=lambda dead, timeout: dead * (timeout + 1),
+        # MYS-38
+        empty_rounds=1,
     ),
 )

@@ -1,0 +1,48 @@
+"""Dates in Mysticeti: the time that a vertex's parents show, and whether a proposer entrusts work to it."""
+
+from collections.abc import Iterable, Sequence
+from typing import TYPE_CHECKING
+
+from raclette.primitives.units import MILLISECOND, SECOND
+from raclette.protocols.mysticeti.graph import Graph
+from raclette.protocols.mysticeti.messages import Ref
+
+if TYPE_CHECKING:
+    from raclette.protocols.mysticeti.engine import MysticetiEngine
+
+# MYS-39: greatest age of a recent date, beyond `patience_ms`. Dates are rounded down to seconds, and clocks differ.
+RECENT = 2 * SECOND
+
+
+def median_date(graph: Graph, refs: Iterable[Ref], weights: Sequence[int]) -> int:
+    """Return the lower median, by seats, of the timestamps of one or more vertices (MYS-33)."""
+    shown = sorted(graph.vertices[ref.digest].header.timestamp for ref in refs for _ in range(weights[ref.author]))
+    return shown[(len(shown) - 1) // 2]
+
+
+class Dates:
+    """A proposer's check that its work gets a recent date from a quorum's clocks."""
+
+    def __init__(self, core: "MysticetiEngine") -> None:
+        self._core = core
+        # The round from which all our vertices had parents with an old date; None if the last one's was recent.
+        self._old_since: int | None = None
+
+    def admit_work(self, round: int) -> bool:
+        """Return whether our vertex of `round` may hold transactions or ask for a block. Call once per vertex."""
+        core = self._core
+        if round == 1:
+            # MYS-38: if our clock is ahead, the others would wait for its date, and no vertex can be signed again.
+            return False
+        if self._is_recent(core.pace.timely(round - 1)):
+            self._old_since = None
+            return True
+        if self._old_since is None:
+            self._old_since = round
+        # MYS-39: once one of these vertices is ordered, the cause is no pause, but a wrong clock or slow rounds.
+        return any(ref.author == core.me and ref.round >= self._old_since for ref in core.order.done or ())
+
+    def _is_recent(self, parents: Sequence[Ref]) -> bool:
+        core = self._core
+        earliest = core.clock - RECENT - core.parameters.patience_ms * MILLISECOND
+        return bool(parents) and median_date(core.graph, parents, core.committee.weights) * SECOND >= earliest
