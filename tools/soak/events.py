@@ -18,6 +18,7 @@ VALIDATORS_MAX = 7
 BORDER_S = 0.1
 # Blocks that are awaited at once, well within the patience for one step.
 STRIDE = 50
+BACKUP = "chain.backup"
 
 
 def _draw(soak: Soak, count: int) -> list[Node]:
@@ -185,19 +186,56 @@ async def prune(soak: Soak) -> None:
 
 async def restore(soak: Soak) -> None:
     """A validator loses its database, gets another's backup, and gets its vote back as its status advises."""
+    lost, source = _draw(soak, 2)
+    async with soak.measuring("restore"):
+        await soak.network.command("db", "backup", source.data, soak.network.folder / BACKUP)
+        await retire(soak, [lost])
+        await _restore(soak, lost, source)
+
+
+async def old_machine(soak: Soak) -> None:
+    """A validator is restored and renewed. Its old machine boots beside it twice, and must be `replaced` each time."""
     network = soak.network
     lost, source = _draw(soak, 2)
-    file = network.folder / "chain.backup"
-    async with soak.measuring("restore"):
-        await network.command("db", "backup", source.data, file)
+    async with soak.measuring("old-machine"):
+        await network.command("db", "backup", source.data, network.folder / BACKUP)
         await retire(soak, [lost])
-        shutil.rmtree(lost.data / "db")
-        found = await network.command("db", "restore", file, lost.data)
-        soak.say(f"  {lost.name} has {source.name}'s blocks {found['first']} to {found['head']}")
-        lost.is_recorded = True
-        await lost.start()
-        await soak.recover()
-        await _give_vote_back(soak, lost)
+        old = network.copy(lost)
+        await _restore(soak, lost, source)
+        old.is_recorded = True
+        for _ in range(2):
+            await old.start()
+            old.is_open = False
+            await _await_status(old, "`replaced` without peers", condition="replaced", peers=0)
+            soak.say(f"  {old.name} is replaced")
+            await lost.reach(await source.final() + 1)
+            await old.stop()
+        await _prove_vote(soak, source)
+
+
+async def _await_status(node: Node, what: str, **wanted: object) -> None:
+    async def holds() -> bool:
+        return wanted.items() <= (await node.client.call("raclette_status")).items()
+
+    await node.until(holds, what)
+
+
+async def _prove_vote(soak: Soak, other: Node) -> None:
+    """Make blocks without another validator: of four, the quorum then needs the renewed one."""
+    await retire(soak, [other])
+    await soak.recover()
+    await other.start()
+
+
+async def _restore(soak: Soak, lost: Node, source: Node) -> None:
+    """Replace a stopped validator's database with the backup of `source`, and let it vote again."""
+    shutil.rmtree(lost.data / "db")
+    found = await soak.network.command("db", "restore", soak.network.folder / BACKUP, lost.data)
+    soak.say(f"  {lost.name} has {source.name}'s blocks {found['first']} to {found['head']}")
+    lost.is_recorded = True
+    await lost.start()
+    await soak.recover()
+    await _give_vote_back(soak, lost)
 
 
 async def _give_vote_back(soak: Soak, lost: Node) -> None:
@@ -255,6 +293,7 @@ EVENTS = {
     "restart": Event(lambda soak: _interrupt(soak, "restart", 1, Node.stop)),
     "latecomer": Event(latecomer),
     "restore": Event(restore),
+    "old-machine": Event(old_machine, needs_terms=True),
     "prune": Event(prune, needs_length=True),
     "snapshot": Event(snapshot, needs_terms=True),
     "replace": Event(replace, needs_terms=True),

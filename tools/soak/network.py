@@ -3,6 +3,7 @@
 import asyncio
 import json
 import os
+import shutil
 import sys
 import time
 from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
@@ -197,6 +198,13 @@ class Network:
         self._add(node)
         await node.start()
         return node
+
+    def copy(self, node: Node) -> Node:
+        """Return another machine with a stopped node's key, settings and data, on ports of its own."""
+        folder = self.folder / f"{node.name}-copy-{len(self.nodes)}"
+        shutil.copytree(node.folder, folder, ignore=shutil.ignore_patterns("recording-*", node.log.name))
+        self._add(copy := Node(folder, free_port()))
+        return copy
 
     def _add(self, node: Node) -> None:
         """Record every second node, so that the others run unchanged, and each that begins with a snapshot."""
