@@ -1,15 +1,19 @@
-"""Tests of the tactic `routines`, and of the fault `restore` with its renewal."""
+"""Tests of the tactic `routines`, and of the faults `restore` and `old-machine` with their renewals."""
 
 from dataclasses import replace
+from itertools import pairwise, product
 
 import pytest
 from findings import catches, drawn, run
 
+from raclette.lab.hunt.nodes.lost_seats import CALM_NS, survives_losses
 from raclette.lab.hunt.nodes.schedule import NodeSchedule, is_valid
+from raclette.lab.hunt.operations.seats import with_sequence
 from raclette.primitives.errors import ConfigError
+from raclette.primitives.randomness import Random
 from raclette.primitives.units import SECOND
 from raclette.sim.config import SimConfig, Workload
-from raclette.sim.faults import Crash, Restore
+from raclette.sim.faults import Crash, OldMachine, Restore
 from raclette.sim.simulate import Simulation
 from raclette.sim.validator_changes import ValidatorChange
 
@@ -26,6 +30,63 @@ def test_hunt_finds_the_fork_after_a_restore_and_the_halt_after_a_wrong_clock(pr
         assert checker in run(replay, mutant).checkers
 
     finding(check, drawn(protocol, range(200), ["routines"]))
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("mutant", "checker"), [("V72", "agreement"), ("V72", "one-machine"), ("V73", "liveness")])
+def test_hunt_finds_the_fork_by_an_old_machine_and_the_halt_by_a_silent_seat(mutant, checker, finding):
+    def check(replay):
+        catches(mutant)(replay)
+        assert checker in run(replay, mutant).checkers
+
+    finding(check, (one for one in drawn("pbft", tactics=["routines"]) if one.schedule.config.restores))
+
+
+@pytest.mark.slow
+def test_sequences_of_three_validators_have_each_step_after_each_and_can_be_shrunk():
+    pairs, lost_nodes = set(), set()
+    for seed in range(100):
+        config = with_sequence(SimConfig(nodes=3), Random(seed, 0))
+        steps = [(fault.at, fault.kind) for fault in config.faults if fault.kind != "crash"]
+        steps += [(change.at, "renewal" if change.renew else "change") for change in config.changes]
+        pairs.update(pairwise(kind for _, kind in sorted(steps)))
+        lost_nodes.add((len(config.restores), len({loss.node for loss in config.restores})))
+        assert survives_losses(config), seed
+        for loss in config.restores:
+            shrunk = NodeSchedule(config).with_parts([fault for fault in config.faults if fault != loss]).config
+            assert is_valid(shrunk), seed
+            assert survives_losses(shrunk), seed
+    # Two renewals in a row need two silent seats.
+    assert pairs >= set(product(("restore", "old-machine", "renewal", "change"), repeat=2)) - {("renewal", "renewal")}
+    assert {(2, 1), (2, 2)} <= lost_nodes
+
+
+@pytest.mark.slow
+def test_old_machine_signs_until_the_renewal_and_then_gives_way_to_its_successor():
+    returns = OldMachine(4 * SECOND, 3, SECOND), OldMachine(9 * SECOND, 3, 2 * SECOND)
+    renewal = ValidatorChange(6 * SECOND, renew=(3,))
+    world = Simulation(SimConfig(faults=(*RESTORED.faults, *returns), changes=(renewal,))).world
+    states = []
+    for second in (3, 4, 5, 8, 10, 11):
+        world.run_until(second * SECOND + SECOND // 2)
+        silence = world.hosts[3].node.record.silence
+        states.append("lost" if silence.salt else "replaced" if silence.is_replaced else "signs")
+    assert states == ["lost", "signs", "lost", "signs", "replaced", "signs"]
+
+
+@pytest.mark.parametrize(("second", "node", "machine"), [(1, 3, 0), (5, 2, 0), (5, 3, 1), (5, 3, -1)])
+def test_config_refuses_an_old_machine_that_is_not_lost(second, node, machine):
+    with pytest.raises(ConfigError, match=f"node {node} has no old machine {machine}"):
+        replace(RESTORED, faults=(*RESTORED.faults, OldMachine(second * SECOND, node, SECOND, machine))).validate()
+
+
+def test_second_loss_needs_a_complete_renewal_which_shrinking_keeps():
+    early, late = (
+        replace(RESTORED, faults=(*RESTORED.faults, Restore(at, 2, SECOND))) for at in (CALM_NS, 2 * CALM_NS)
+    )
+    assert not survives_losses(early)
+    assert survives_losses(late)
+    assert {len(schedule.config.changes) for schedule in NodeSchedule(late).simpler()} == {1}
 
 
 @pytest.mark.slow

@@ -21,6 +21,7 @@ from raclette.sim.faults import (
     Impair,
     Join,
     LoseFrames,
+    OldMachine,
     Partition,
     Pause,
     Restore,
@@ -60,6 +61,7 @@ EVERY: list[Fault] = [
     LoseFrames(1, 2, 3, from_border=True),
     SkipTime(1, 3, by_ns=9, nodes=(2,)),
     Restore(1, 2, 3, source=1, wipe=True),
+    OldMachine(1, 2, 3, machine=1),
 ]
 
 

@@ -5,7 +5,8 @@ requested meanwhile share the next one (group commit). A crash drops all held ef
 """
 
 from collections import deque
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
 from functools import lru_cache
 from typing import TYPE_CHECKING, Any, TypeAlias
 
@@ -64,6 +65,9 @@ class Host:
     `skew` is how far its clock is ahead; `drifts` are (start, ppm). `stops` counts the faults that keep it down and
     `disk_full` those that fill its disk; `failed` says that a full disk stopped it. `slow_disks` are imposed fsync
     times. `processor` is None if work takes no time. The process is stopped until `still_until`.
+
+    `machines` has the node's first store and one for each restore; `store` supersedes the entry of the one that runs.
+    That is the last, unless old ones have `returned`, each as (time, place in `machines`).
     """
 
     __slots__ = (
@@ -90,6 +94,7 @@ class Host:
         "hash_power",
         "honest",
         "index",
+        "machines",
         "misbehaved",
         "node",
         "node_id",
@@ -98,6 +103,7 @@ class Host:
         "ready_at",
         "refusal_texts",
         "refused",
+        "returned",
         "seals",
         "skew",
         "slow_disks",
@@ -113,6 +119,8 @@ class Host:
         self.node = node
         self.node_id = node.node_id
         self.store = store
+        self.machines = [store]
+        self.returned: list[tuple[int, int]] = []
         self.alive = True
         self.honest = True
         self.skew = 0
@@ -461,6 +469,19 @@ class Host:
         self._forget()
         if self.processor is not None:
             self.processor.forget()
+
+    @contextmanager
+    def changing_machine(self) -> Iterator[None]:
+        """Put a stopped node's store aside while `machines` or `returned` change; then take the one that they name."""
+        self.machines[self.machine] = self.store
+        yield
+        self.store = self.machines[self.machine]
+        self.store.full = self.disk_full > 0
+
+    @property
+    def machine(self) -> int:
+        """The place in `machines` of the one that runs."""
+        return self.returned[-1][1] if self.returned else len(self.machines) - 1
 
     def revive(self, node: HostedNode, store: MemoryStore) -> None:
         """Install a restarted node and its store."""

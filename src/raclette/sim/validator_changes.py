@@ -34,6 +34,7 @@ class ValidatorChange:
     Nodes are numbers. `replace` has (old, new) pairs, `weights` (node, seats) pairs of the resulting validators, and
     `parameters` overrides protocol parameters. `rules`, unless 0, is the number of the new term's rules; a
     reset after that change waits for it. `renew` names nodes that sign again after their last `Restore`.
+    With `may_wait` the run can settle without this change and those after it.
 
     A `reset` needs no approvals and replaces the changes above it that are not complete (`sim.resets`). The `lost`
     nodes stop for good at that moment. `late` has (node, ns) pairs: nodes that run so long without the reset's file.
@@ -52,6 +53,7 @@ class ValidatorChange:
     late: tuple[tuple[int, int], ...] = ()
     at_block: bool = False
     renew: tuple[int, ...] = ()
+    may_wait: bool = False
 
     def apply(self, seats: Mapping[int, int], candidates: int, path: str) -> dict[int, int]:
         """Return the seats by node after this change; nodes below `candidates` can vote. Raises ConfigError."""
@@ -223,6 +225,8 @@ class Operators:
         for host in hosts if len(self._plan) > 1 else ():
             terms = terms_at(host)
             if terms is not None and (wanted := self._next(terms.current)) and isinstance(host.node, Node):
+                if wanted.change.may_wait:
+                    continue
                 if wanted.change.reset or self._resets.has_ended(terms.current.number):
                     return f"no reset has ended term {terms.current.number} at node {host.index}"
                 lacking = [each.shortfall or "its border is not final" for each in host.node.view.proposals()]

@@ -140,6 +140,7 @@ PROPERTIES: Mapping[str, str] = {
     "one-vote": "A voter voted twice, or a vote was not counted",
     "idle-blocks": "Blocks do not come as often as they should",
     "pause": "A validator that is down leads turn after turn",
+    "one-machine": "Two machines have voted for one seat",
     "running-quorum": "Validators that do not run have taken over",
     "storage": "A node keeps too few or too many of its old blocks",
     "snapshots": "A false snapshot was accepted, or a true one was not",

@@ -144,7 +144,7 @@ _ALL = (
     Tactic("operations", draw_operations, nodes.play, nodes.NodeSchedule.from_json),
     # The uses of `operations` that need no peer, on one node. A custom protocol may need more nodes.
     Tactic("one-node", draw_one_node, nodes.play, nodes.NodeSchedule.from_json, PROTOCOLS.__contains__),
-    # A few whole validators meet one event, such as a restore, a power cut or an election's deadline.
+    # A few whole validators meet a sequence of restores and changes, power cuts or an election's deadline.
     Tactic("routines", draw_routines, nodes.play, nodes.NodeSchedule.from_json, _is_built_in_with_terms),
     # One proposer and three followers, at which clients pay once. A custom protocol may need more voters.
     Tactic("payments", draw_payments, nodes.play, nodes.NodeSchedule.from_json, PROTOCOLS.__contains__),

@@ -3,6 +3,7 @@
 from raclette.lab.mutants.contract import Mutant
 from raclette.lab.mutants.planting import Swap, mutant
 from raclette.node.consensus import lost_record
+from raclette.node.peers.links import Links
 from raclette.protocols.terms.approvals import ApprovalBook
 from raclette.protocols.terms.frame import BorderAttempts
 
@@ -12,7 +13,7 @@ MUTANTS: tuple[Mutant, ...] = (
         "pbft",
         "a validator that has lost its voting record signs at once",
         source="raclette docs terms, TERM-50",
-        invariants=("agreement", "accountability", "no-honest-ban", "no-false-accusation"),
+        invariants=("agreement", "one-machine", "accountability", "no-honest-ban", "no-false-accusation"),
         swaps=(Swap(lost_record, "silence_of", lambda store, node_id, terms=None: lost_record.Silence()),),
     ),
     mutant(
@@ -26,5 +27,21 @@ MUTANTS: tuple[Mutant, ...] = (
             Swap(ApprovalBook, "due", ApprovalBook.approved),
             Swap(BorderAttempts, "allows", lambda attempts, record_hash, now: True),
         ),
+    ),
+    mutant(
+        "V72",
+        "pbft",
+        "a replaced machine signs again after the renewal of its seat",
+        source="raclette docs terms, TERM-55",
+        invariants=("agreement", "one-machine", "accountability", "no-honest-ban", "no-false-accusation"),
+        swaps=(Swap(lost_record, "replaces", lambda code, node_id, held: False),),
+    ),
+    mutant(
+        "V73",
+        "pbft",
+        "a link to a validator that does not sign counts as its sign of life",
+        source="raclette docs terms, TERM-57",
+        invariants=("liveness",),
+        swaps=(Swap(Links, "is_silent", lambda links, peer: False),),
     ),
 )

@@ -24,6 +24,7 @@ _BEFALLS = {
     "crash": "lost power",
     "join": "stayed away",
     "restore": "lost its database",
+    "old-machine": "ran on its old machine",
     "pause": "paused",
     "standstill": "paused",
     "slow-processor": "had a slow processor",

@@ -27,6 +27,7 @@ from raclette.sim.checkers.liveness import Liveness
 from raclette.sim.checkers.market import Market
 from raclette.sim.checkers.memory import MemoryBounds
 from raclette.sim.checkers.mempool import MempoolRules
+from raclette.sim.checkers.one_machine import OneMachine
 from raclette.sim.checkers.one_verdict import OneVerdict
 from raclette.sim.checkers.one_vote import OneVote
 from raclette.sim.checkers.outcomes import Outcomes
@@ -60,6 +61,7 @@ def make_checkers(subject: Subject) -> list[RunChecker]:
         ExactlyOnce(audit),
         Supply(audit),
         OneVerdict(view_of),
+        *([OneMachine(view_of)] if subject.config.restores else []),
         *_of_storage(subject),
         *([TermsKept(subject)] if subject.config.changes else []),
         *([OneVote(subject)] if ELECTIONS in traits_of(subject.config.ledger).capabilities else []),

@@ -7,7 +7,7 @@ from raclette.sim.faults.contract import Fault
 from raclette.sim.faults.disk import FullDisk, SlowDisk
 from raclette.sim.faults.json_format import FAULTS, fault_from_json, fault_to_json
 from raclette.sim.faults.network import CutLink, Impair, LoseFrames, Partition, SlowLink
-from raclette.sim.faults.processes import Churn, Crash, Join, Pause, Restore, SlowProcessor, Standstill
+from raclette.sim.faults.processes import Churn, Crash, Join, OldMachine, Pause, Restore, SlowProcessor, Standstill
 from raclette.sim.kernel import Kind
 from raclette.sim.world import World
 
@@ -36,6 +36,7 @@ __all__ = [
     "Impair",
     "Join",
     "LoseFrames",
+    "OldMachine",
     "Partition",
     "Pause",
     "Restore",

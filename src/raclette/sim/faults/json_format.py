@@ -15,7 +15,7 @@ from raclette.sim.faults.clock import DriftClock, SkewClock, SkipTime
 from raclette.sim.faults.contract import Fault
 from raclette.sim.faults.disk import FullDisk, SlowDisk
 from raclette.sim.faults.network import CutLink, Impair, LoseFrames, Partition, SlowLink
-from raclette.sim.faults.processes import Churn, Crash, Join, Pause, Restore, SlowProcessor, Standstill
+from raclette.sim.faults.processes import Churn, Crash, Join, OldMachine, Pause, Restore, SlowProcessor, Standstill
 
 _CLASSES: tuple[Any, ...] = (
     Crash,
@@ -35,6 +35,7 @@ _CLASSES: tuple[Any, ...] = (
     LoseFrames,
     SkipTime,
     Restore,
+    OldMachine,
 )
 FAULTS: Mapping[str, type[Fault]] = {cls.kind: cls for cls in _CLASSES}
 # Fields that may be below zero.

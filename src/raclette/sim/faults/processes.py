@@ -1,5 +1,6 @@
-"""Process faults: crashes, joins, restores, pauses, slow processors and churn."""
+"""Process faults: crashes, joins, restores, old machines, pauses, slow processors and churn."""
 
+from collections.abc import Callable
 from dataclasses import dataclass
 from typing import ClassVar, Literal
 
@@ -103,10 +104,43 @@ class Restore:
             store.write(Batch(*(row for row in rows if belongs(*row[:2]))))
         mark_lost(store, self.random)
         store.sync()
-        store.full, host.store = host.disk_full > 0, store
+        with host.changing_machine():
+            host.machines.append(store)
         world.note(self.node, "restore", {"wiped": self.wipe})
 
     def end(self, world: World) -> None:
+        world.restart(self.node)
+
+
+@dataclass(frozen=True, slots=True)
+class OldMachine:
+    """Return of a machine that `node` has lost in a fault `restore`. It runs instead of its successor for `lasting`.
+
+    `machine` counts the node's databases from 0, the one that it began with.
+    """
+
+    kind: ClassVar[str] = "old-machine"
+    on_processes: ClassVar[bool] = False
+    at: int
+    node: int
+    lasting: int
+    machine: int = 0
+
+    @property
+    def involved(self) -> tuple[int, ...]:
+        return (self.node,)
+
+    def begin(self, world: World) -> None:
+        world.note(self.node, "old-machine", {"machine": self.machine})
+        self._reboot(world, world.hosts[self.node].returned.append)
+
+    def end(self, world: World) -> None:
+        self._reboot(world, world.hosts[self.node].returned.remove)
+
+    def _reboot(self, world: World, change: Callable[[tuple[int, int]], None]) -> None:
+        world.crash(self.node, "clean")
+        with world.hosts[self.node].changing_machine():
+            change((self.at, self.machine))
         world.restart(self.node)
 
 

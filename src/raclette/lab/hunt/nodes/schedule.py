@@ -6,6 +6,7 @@ from typing import Any, Self
 
 from raclette.lab.hunt import codec
 from raclette.lab.hunt.nodes.engine_errors import TRANSIENT, EngineError
+from raclette.lab.hunt.nodes.lost_seats import survives_losses, without_needless_renewals
 from raclette.lab.hunt.tactic import Schedule, format_pairs, with_one_key_removed, with_one_removed, with_one_replaced
 from raclette.ledgers import DEFAULT_LEDGER
 from raclette.ledgers.samples import ONE_OUTPUT
@@ -55,13 +56,18 @@ class NodeSchedule(Schedule):
         # A culprit that is no liar would be an honest node that gets muted.
         kept_errors = tuple(error for error in errors if error.how in TRANSIENT or error.node in liars)
         config = replace(self.config, faults=faults, liars=liars)
-        # A renewal is valid only after its restore.
+        # Renewals and old machines are valid only after their restores.
         if config.restores != self.config.restores:
-            config = replace(config, changes=tuple(change for change in config.changes if not change.renew))
+            faults = tuple(fault for fault in faults if fault not in config.returns_without_loss)
+            config = replace(config, faults=faults, changes=tuple(without_needless_renewals(config)))
         return NodeSchedule(config, kept_errors)
 
     def simpler(self) -> Iterator["NodeSchedule"]:
-        return (schedule for schedule in self._with_less() if is_valid(schedule.config))
+        valid = (schedule for schedule in self._with_less() if is_valid(schedule.config))
+        # Without a renewal, a later loss may halt the chain for another reason than the finding's.
+        if self.config.restores and self.config.changes and survives_losses(self.config):
+            return (schedule for schedule in valid if survives_losses(schedule.config))
+        return valid
 
     def _with_less(self) -> Iterator["NodeSchedule"]:
         config, load = self.config, self.config.workload

@@ -1,4 +1,4 @@
-"""Schedules of the tactic `routines`: one event in the life of a small network, without other faults to hide it.
+"""Schedules of the tactic `routines`: events in the life of a small network, without other faults to hide them.
 
 Most matter when a quorum needs every remaining validator, so the runs have few.
 """
@@ -8,16 +8,17 @@ from dataclasses import replace
 from raclette.lab.hunt.nodes.draw import fitted_to_slots
 from raclette.lab.hunt.nodes.schedule import NodeSchedule
 from raclette.lab.hunt.operations.liveness import bridged
+from raclette.lab.hunt.operations.seats import with_sequence
 from raclette.lab.hunt.shares import turn_of
 from raclette.primitives.randomness import Random
 from raclette.primitives.units import HOUR, MICROSECOND, MILLISECOND, MINUTE, SECOND
 from raclette.sim.config import SimConfig, Workload
-from raclette.sim.faults import Crash, CutLink, Fault, Restore, SkewClock, quiet_from
+from raclette.sim.faults import Crash, CutLink, Fault, SkewClock, quiet_from
 from raclette.sim.harness.adapter import find_adapter
 from raclette.sim.liars import LiarSpec, censor
 from raclette.sim.settings import Setting
 from raclette.sim.usage.plan import DEADLINE_S, TIMED_ELECTION, Payment, Usage
-from raclette.sim.validator_changes import AWAITED_IDLE_MS, ValidatorChange
+from raclette.sim.validator_changes import ValidatorChange
 
 _STREAM = 765
 # Steps of a clock. Most date an approval so far ahead that the run does not reach that time.
@@ -52,24 +53,6 @@ def _with_payments(config: SimConfig, random: Random) -> SimConfig:
 def _span(random: Random) -> int:
     """Draw a time that is mostly enough for a change of leader and a block."""
     return random.between(SECOND, 8 * SECOND)
-
-
-def _with_restore(config: SimConfig, random: Random) -> SimConfig:
-    """Take a validator's database and renew its seat. Another may miss its last votes, and a third its return."""
-    lost, lagging, witness = random.sample(range(config.nodes), 3)
-    at, lasting = _span(random), random.between(SECOND // 10, SECOND)
-    source = random.choice((lagging, lagging, witness, lost))
-    faults: list[Fault] = [Restore(at, lost, lasting, source, wipe=random.chance(1, 2))]
-    if random.chance(3, 4):
-        leaves = random.below(at // 2)
-        faults.append(Crash(leaves, lagging, "lose", at + lasting - leaves))
-    if random.chance(3, 4):
-        faults.append(Crash(at, witness, "lose", lasting + _span(random)))
-    renewal = ValidatorChange(at + lasting + _span(random), renew=(lost,))
-    # The last term makes no block unless the restored validator votes again.
-    others = tuple(node for node in range(config.nodes) if node not in (lost, witness))
-    proof = ValidatorChange(renewal.at, remove=others, parameters={"idle_interval_ms": AWAITED_IDLE_MS})
-    return _with_payments(replace(config, faults=tuple(faults), changes=(renewal, proof)), random)
 
 
 def _with_clock_step(config: SimConfig, random: Random) -> SimConfig:
@@ -152,7 +135,7 @@ def _with_censor(config: SimConfig, random: Random) -> SimConfig:
 
 
 _ROUTINES = (
-    _with_restore,
+    with_sequence,
     _with_clock_step,
     _with_power_cuts,
     _with_bridge,

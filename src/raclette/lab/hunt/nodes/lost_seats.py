@@ -1,0 +1,71 @@
+"""Which seats a run's losses silence, and whether the others can complete its changes (TERM-50, TERM-51)."""
+
+from collections.abc import Collection, Iterator, Mapping
+from dataclasses import replace
+
+from raclette.primitives.units import SECOND
+from raclette.protocols import find_protocol
+from raclette.sim.config import SimConfig, planned_terms
+from raclette.sim.harness.seats import quorum_of
+from raclette.sim.validator_changes import ValidatorChange
+
+# Time without a fault or a new change within which all changes must be complete.
+CALM_NS = 20 * SECOND
+
+
+def seats_by_term(config: SimConfig) -> list[Mapping[int, int]]:
+    """Return the seats by node of term 0 and after each change. Raises ConfigError."""
+    # Only a run with a change has a plan.
+    changes = config.changes or (ValidatorChange(0, reset=True),)
+    return [term.seats for term in planned_terms(replace(config, changes=changes))][: 1 + len(config.changes)]
+
+
+def silent_in(config: SimConfig, term: int) -> set[int]:
+    """Return the nodes that may await a renewal at some time in this term, however late its border comes."""
+    renewed = {node: change.at for change in config.changes[:term] for node in change.renew}
+    losses = [loss for loss in config.restores if loss.at > renewed.get(loss.node, -1)]
+    if term < len(config.changes) and not config.changes[term].may_wait:
+        losses = [loss for loss in losses if loss.at < _complete_at(config, config.changes[term])]
+    return {loss.node for loss in losses}
+
+
+def _complete_at(config: SimConfig, change: ValidatorChange) -> int:
+    """Return the end of the first calm after the change."""
+    busy = [(fault.at, fault.at + fault.lasting) for fault in config.faults]
+    since = change.at
+    for begin, end in sorted(busy + [(other.at, other.at) for other in config.changes]):
+        if begin < since + CALM_NS:
+            since = max(since, end)
+    return since + CALM_NS
+
+
+def has_quorum(config: SimConfig, seats: Mapping[int, int], without: Collection[int]) -> bool:
+    """Return whether the seats of all other nodes are a quorum."""
+    quorum = quorum_of(sum(seats.values()), lies=find_protocol(config.protocol).parameters.bears_liars)
+    return sum(weight for node, weight in seats.items() if node not in without) >= quorum
+
+
+def survives_losses(config: SimConfig) -> bool:
+    """Return whether every term keeps a quorum that signs, and every change that must not wait can begin."""
+    seats = seats_by_term(config)
+    for term, change in enumerate(config.changes):
+        old, new, silent = seats[term], seats[term + 1], silent_in(config, term)
+        if not has_quorum(config, old, silent):
+            return False
+        if change.may_wait:
+            return True
+        # A silent newcomer does not approve.
+        if not has_quorum(config, new, silent) or silent & (new.keys() - old.keys()):
+            return False
+    return has_quorum(config, seats[-1], silent_in(config, len(config.changes)))
+
+
+def without_needless_renewals(config: SimConfig) -> Iterator[ValidatorChange]:
+    """Yield the changes, without the renewals of nodes that have lost no database since their last one."""
+    renewed: dict[int, int] = {}
+    for change in config.changes:
+        lost = {loss.node for loss in config.restores if renewed.get(loss.node, -1) < loss.at <= change.at}
+        renewed |= dict.fromkeys(change.renew, change.at)
+        rest = replace(change, renew=tuple(node for node in change.renew if node in lost))
+        if rest != ValidatorChange(change.at, may_wait=change.may_wait):
+            yield rest

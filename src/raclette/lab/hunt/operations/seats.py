@@ -1,0 +1,143 @@
+"""Sequences of the tactic `routines`: losses, renewals, changes of validators and old machines, in any order.
+
+Each step takes the run so far and returns it with one more event, or None if that has no subject. `duration` is the
+time of the last event. A step is kept only if the validators that sign remain a quorum, so every halt is a finding.
+"""
+
+from collections.abc import Mapping
+from dataclasses import replace
+
+from raclette.lab.hunt.nodes.lost_seats import CALM_NS, has_quorum, seats_by_term, silent_in, survives_losses
+from raclette.lab.hunt.nodes.schedule import is_valid
+from raclette.primitives.randomness import Random
+from raclette.primitives.units import SECOND
+from raclette.sim.config import SimConfig, Workload
+from raclette.sim.faults import Crash, Fault, OldMachine, Restore
+from raclette.sim.validator_changes import AWAITED_IDLE_MS, ValidatorChange
+
+_STEPS_MIN, _STEPS_MAX = 2, 6
+# Draws after which a sequence ends, although it is shorter than wanted.
+_DRAWS_MAX = 40
+# With fewer validators, none can be lost.
+_VALIDATORS_MIN = 3
+_WEIGHTS = (1, 2, 3)
+_PAYMENT_INTERVAL = 3 * SECOND // 2
+
+
+def with_sequence(config: SimConfig, random: Random) -> SimConfig:
+    """Draw the steps, perhaps with a spare node, and a last change that needs a restored validator."""
+    parameters = {**config.parameters, "validators": config.nodes}
+    config = replace(config, nodes=config.nodes + random.chance(1, 4), parameters=parameters, duration=0)
+    remaining = random.between(_STEPS_MIN, _STEPS_MAX)
+    for _ in range(_DRAWS_MAX):
+        longer = random.choice(_STEPS)(config, random)
+        if longer is not None and is_valid(longer) and survives_losses(longer):
+            config, remaining = longer, remaining - 1
+        if not remaining:
+            break
+    config = _need_restored(config, random)
+    end = config.duration + 4 * SECOND
+    load = Workload(count=1 + end // _PAYMENT_INTERVAL, start=random.below(SECOND), interval=_PAYMENT_INTERVAL)
+    return replace(config, workload=load, duration=end)
+
+
+def _span(random: Random) -> int:
+    """Draw a time that is mostly enough for a change of leader and a block."""
+    return random.between(SECOND, 5 * SECOND)
+
+
+def _seats(config: SimConfig) -> Mapping[int, int]:
+    return seats_by_term(config)[-1]
+
+
+def _silent(config: SimConfig) -> list[int]:
+    """Return the validators that await a renewal."""
+    return sorted(silent_in(config, len(config.changes)) & _seats(config).keys())
+
+
+def _with_change(config: SimConfig, change: ValidatorChange) -> SimConfig:
+    return replace(config, changes=(*config.changes, change), duration=change.at)
+
+
+def _with_outages(config: SimConfig, random: Random, fault: Restore | OldMachine) -> SimConfig:
+    """Add a change of a node's database. One validator may miss the votes before it, and another those after it."""
+    lagging, witness = random.sample([node for node in _seats(config) if node != fault.node], 2)
+    boots = fault.at
+    if isinstance(fault, Restore):
+        fault = replace(fault, source=random.choice((lagging, lagging, witness, fault.node)))
+        boots += fault.lasting
+    faults: list[Fault] = [fault]
+    if random.chance(3, 4):
+        leaves = config.duration + random.below((fault.at - config.duration) // 2)
+        faults.append(Crash(leaves, lagging, "lose", boots - leaves))
+    if random.chance(3, 4):
+        faults.append(Crash(fault.at, witness, "lose", boots - fault.at + _span(random)))
+    return replace(config, faults=(*config.faults, *faults), duration=fault.at + fault.lasting)
+
+
+def _lose(config: SimConfig, random: Random) -> SimConfig:
+    """Take a validator's database, if need be only when the changes so far are complete."""
+    node, lasting = random.choice(list(_seats(config))), random.between(SECOND // 10, SECOND)
+    loss = Restore(config.duration + 2 * _span(random), node, lasting, wipe=random.chance(1, 2))
+    if not survives_losses(replace(config, faults=(*config.faults, loss))):
+        config = replace(config, duration=config.duration + CALM_NS)
+        loss = replace(loss, at=loss.at + CALM_NS)
+    return _with_outages(config, random, loss)
+
+
+def _boot_old_machine(config: SimConfig, random: Random) -> SimConfig | None:
+    """Let any database that was lost run again for a while."""
+    if not config.restores:
+        return None
+    nodes = [loss.node for loss in config.restores]
+    node, at = random.choice(nodes), config.duration + 2 * _span(random)
+    return _with_outages(config, random, OldMachine(at, node, _span(random), random.below(nodes.count(node))))
+
+
+def _renew(config: SimConfig, random: Random) -> SimConfig | None:
+    """Renew some of the silent seats, perhaps in one record with another change."""
+    if not (silent := _silent(config)):
+        return None
+    change = _draw_change(config, random) if random.chance(1, 4) else ValidatorChange(config.duration + _span(random))
+    return _with_change(config, replace(change, renew=tuple(random.sample(silent, random.between(1, len(silent))))))
+
+
+def _change(config: SimConfig, random: Random) -> SimConfig:
+    return _with_change(config, _draw_change(config, random))
+
+
+def _draw_change(config: SimConfig, random: Random) -> ValidatorChange:
+    """Draw a change of one validator: its weight, removal, addition or replacement."""
+    seats, at = _seats(config), config.duration + _span(random)
+    node = random.choice(list(seats))
+    weight = random.choice([weight for weight in _WEIGHTS if weight != seats[node]])
+    changes = [ValidatorChange(at, weights=((node, weight),))]
+    if len(seats) > _VALIDATORS_MIN:
+        changes.append(ValidatorChange(at, remove=(node,)))
+    for spare in range(config.nodes):
+        if spare not in seats:
+            changes += ValidatorChange(at, add=(spare,)), ValidatorChange(at, replace=((node, spare),))
+    return random.choice(changes)
+
+
+def _need_restored(config: SimConfig, random: Random) -> SimConfig:
+    """Ask for a set that makes no block without a restored validator. The change must wait unless that is renewed."""
+    seats = _seats(config)
+    if not (restored := [loss.node for loss in config.restores if loss.node in seats]):
+        return config
+    if (silent := _silent(config)) and random.chance(1, 2):
+        config = _with_change(config, ValidatorChange(config.duration + _span(random), renew=tuple(silent)))
+    needed, silent = random.choice(restored), _silent(config)
+    change = ValidatorChange(config.duration + _span(random), parameters={"idle_interval_ms": AWAITED_IDLE_MS})
+    if random.chance(1, 2):
+        change = replace(change, weights=((needed, sum(seats.values())),))
+    else:
+        partner = random.choice([node for node in seats if node != needed])
+        others = tuple(node for node in seats if node not in (needed, partner))
+        change = replace(change, remove=others, weights=((needed, 1), (partner, 1)))
+    may_wait = not has_quorum(config, _seats(_with_change(config, change)), silent)
+    return _with_change(config, replace(change, may_wait=may_wait))
+
+
+# Losses and changes are always possible. The other steps must follow a loss, and so get more draws.
+_STEPS = (_lose, _lose, _change, *(_renew, _boot_old_machine) * 4)

@@ -1,0 +1,33 @@
+"""Checker `one-machine`: in each term, only one of a validator's machines votes (TERM-50, TERM-55).
+
+Two that vote can fork the chain, but do so only if the other validators miss the right messages.
+"""
+
+from raclette.node.node import Node
+from raclette.sim.checkers.contract import Base, ViewOf
+from raclette.sim.validator_changes import terms_at
+from raclette.sim.world import World
+
+
+class OneMachine(Base):
+    """Record of the machines that have voted. Votes between two looks count if process and term stay the same."""
+
+    name = "one-machine"
+
+    def __init__(self, view_of: ViewOf) -> None:
+        super().__init__(view_of)
+        # By node, its crashes and its term: the votes of that process at the first look.
+        self._votes: dict[tuple[int, int, int], int] = {}
+        # By node and term.
+        self._voters: dict[tuple[int, int], set[int]] = {}
+
+    def look(self, world: World) -> None:
+        for host in world.hosts:
+            if not (host.alive and isinstance(host.node, Node) and (terms := terms_at(host))):
+                continue
+            term, votes = terms.current.number, host.node.votes_cast
+            voters = self._voters.setdefault((host.index, term), set())
+            if votes > self._votes.setdefault((host.index, host.crashes, term), votes) and host.machine not in voters:
+                voters.add(host.machine)
+                if len(voters) > 1:
+                    self.report(world, host.index, f"its machines {sorted(voters)} have voted in term {term}")
