@@ -39,7 +39,7 @@ def _complete_at(config: SimConfig, change: ValidatorChange) -> int:
     return since + CALM_NS
 
 
-def has_quorum(config: SimConfig, seats: Mapping[int, int], without: Collection[int]) -> bool:
+def _has_quorum(config: SimConfig, seats: Mapping[int, int], without: Collection[int]) -> bool:
     """Return whether the seats of all other nodes are a quorum."""
     quorum = quorum_of(sum(seats.values()), lies=find_protocol(config.protocol).parameters.bears_liars)
     return sum(weight for node, weight in seats.items() if node not in without) >= quorum
@@ -50,14 +50,14 @@ def survives_losses(config: SimConfig) -> bool:
     seats = seats_by_term(config)
     for term, change in enumerate(config.changes):
         old, new, silent = seats[term], seats[term + 1], silent_in(config, term)
-        if not has_quorum(config, old, silent):
+        if not _has_quorum(config, old, silent):
             return False
         if change.may_wait:
             return True
         # A silent newcomer does not approve.
-        if not has_quorum(config, new, silent) or silent & (new.keys() - old.keys()):
+        if not _has_quorum(config, new, silent) or silent & (new.keys() - old.keys()):
             return False
-    return has_quorum(config, seats[-1], silent_in(config, len(config.changes)))
+    return _has_quorum(config, seats[-1], silent_in(config, len(config.changes)))
 
 
 def without_needless_renewals(config: SimConfig) -> Iterator[ValidatorChange]:

@@ -7,7 +7,7 @@ time of the last event. A step is kept only if the validators that sign remain a
 from collections.abc import Mapping
 from dataclasses import replace
 
-from raclette.lab.hunt.nodes.lost_seats import CALM_NS, has_quorum, seats_by_term, silent_in, survives_losses
+from raclette.lab.hunt.nodes.lost_seats import CALM_NS, seats_by_term, silent_in, survives_losses
 from raclette.lab.hunt.nodes.schedule import is_valid
 from raclette.primitives.randomness import Random
 from raclette.primitives.units import SECOND
@@ -125,9 +125,13 @@ def _need_restored(config: SimConfig, random: Random) -> SimConfig:
     seats = _seats(config)
     if not (restored := [loss.node for loss in config.restores if loss.node in seats]):
         return config
-    if (silent := _silent(config)) and random.chance(1, 2):
-        config = _with_change(config, ValidatorChange(config.duration + _span(random), renew=tuple(silent)))
-    needed, silent = random.choice(restored), _silent(config)
+    if silent := _silent(config):
+        if random.chance(1, 2):
+            config = _with_change(config, ValidatorChange(config.duration + _span(random), renew=tuple(silent)))
+    elif random.chance(1, 2) and survives_losses(longer := _lose(config, random)):
+        config = longer
+    silent = _silent(config)
+    needed = random.choice(silent or restored)
     change = ValidatorChange(config.duration + _span(random), parameters={"idle_interval_ms": AWAITED_IDLE_MS})
     if random.chance(1, 2):
         change = replace(change, weights=((needed, sum(seats.values())),))
@@ -135,8 +139,7 @@ def _need_restored(config: SimConfig, random: Random) -> SimConfig:
         partner = random.choice([node for node in seats if node != needed])
         others = tuple(node for node in seats if node not in (needed, partner))
         change = replace(change, remove=others, weights=((needed, 1), (partner, 1)))
-    may_wait = not has_quorum(config, _seats(_with_change(config, change)), silent)
-    return _with_change(config, replace(change, may_wait=may_wait))
+    return _with_change(config, replace(change, may_wait=bool(silent)))
 
 
 # Losses and changes are always possible. The other steps must follow a loss, and so get more draws.
