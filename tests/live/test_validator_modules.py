@@ -27,6 +27,7 @@ PARTS = {
 LISTED = {file for files in PARTS.values() for file in files}
 # What a listed module imports only if an option, a protocol or a ledger needs it.
 ON_USE = (
+    "cli/sample_network.py",
     "explorer/",
     "live/faucet/coin_payments.py",
     "live/miner/",

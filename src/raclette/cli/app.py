@@ -36,6 +36,8 @@ class Command(TyperCommand):
 
     def invoke(self, ctx: Any) -> Any:
         """Run the command, with the node and wallet of a running `raclette up` unless the user has others."""
+        if self.path != ("join",) and not {"rpc", "wallet"} & ctx.params.keys():
+            return super().invoke(ctx)
         from raclette.cli.sample_network import sample_defaults
 
         with sample_defaults(" ".join(self.path), ctx):
