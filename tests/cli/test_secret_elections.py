@@ -4,6 +4,7 @@ import asyncio
 import csv
 import json
 import re
+import shlex
 import stat
 import subprocess
 import sys
@@ -14,15 +15,14 @@ from typing import Any
 
 import httpx
 import pytest
-from expected_voters import EXPECTED, FOLDER, LISTS
 from members import network_up
 
 from cli import pages
 from cli.shell import Shell, up_here
 from raclette.cli import prompts
-from raclette.cli.elections.secret.preview import read_members
 from raclette.cli.elections.secret.secret_input import secret_in
 from raclette.cli.elections.secret.voter import selection_of
+from raclette.cli.elections.secret.voter_list import read_members
 from raclette.cli.nodes import up
 from raclette.cli.output import REFUSED, USAGE, VERDICT_FAILED
 from raclette.deploy.kept_network import has_secret_election
@@ -30,13 +30,13 @@ from raclette.explorer import Explorer
 from raclette.explorer.transaction_summaries import _SECRET_VERBS, as_attempt
 from raclette.ledgers.poll.belenios.ballots import Question
 from raclette.primitives.errors import ConfigError, Refused
-from raclette.primitives.text import TextError
 from raclette.wallet.client import RpcClient
 from raclette.wallet.rpc_errors import Unreachable
 from raclette.wallet.secret_elections import organiser, trustee
 from raclette.wallet.secret_elections.link_files import LinkFiles
 from raclette.wallet.secret_elections.links import VOTER, parse_link
-from raclette.wallet.secret_elections.members import Member, members_in, members_of
+from raclette.wallet.secret_elections.lists.choices import Choices
+from raclette.wallet.secret_elections.members import Member, members_of
 from raclette.wallet.secret_elections.session import Session
 
 MEMBERS = "Name;E-Mail;Shares\nAnn Müller;ann@x.org;2\n=Bo <b>;bo@x.org;3\nCy;family@x.org;1\nDi;family@x.org;5\n"
@@ -52,6 +52,7 @@ text = "Raise the fee?"
 # Cy and Di share an address.
 LISTED = ("--voters=members.csv", "--accept-lines=5")
 OPEN = ("election", "open", "board", "Board", *LISTED, "--lasting=1h", "--page=https://vote.example.org")
+MAILS = ("Trainer's mail", "Own mail")
 THREE = ("--trustee=Tea", "--trustee=Tom", "--trustee=Tu")
 
 
@@ -238,40 +239,20 @@ def test_open_refuses_bad_terms_before_it_saves_links(
     assert not Path("board-links").exists()
 
 
-@pytest.mark.parametrize(
-    ("text", "members"),
-    [
-        ("a@x.org\nb@x.org\n", [Member("", "a@x.org"), Member("", "b@x.org")]),
-        ("name\nAnn Meier\nBo\n", [Member("Ann Meier"), Member("Bo")]),
-        ("Full name\nAnn Meier\nBo\n", [Member("Ann Meier"), Member("Bo")]),
-        ("Member name\nAnn von Arx\n", [Member("Ann von Arx")]),
-        ("Email address\na@x.org\n", [Member("", "a@x.org")]),
-        ("Members\nVorname;Name;Post;Stimmen\nAnn;Meier;a@x.org;2,0\n", [Member("Ann Meier", "a@x.org", 2)]),
-        ('name,email\n"Meier, Ann",\n,b@x.org\n', [Member("Meier, Ann"), Member("", "b@x.org")]),
-        ("Ann Meier,a@x.org,2\nBo,b@x.org,1\n", [Member("Ann Meier", "a@x.org", 2), Member("Bo", "b@x.org")]),
-    ],
-)
-def test_voter_list_is_read(text: str, members: list[Member]) -> None:
-    assert [one._replace(more=()) for one in members_in(text, decide=print).items] == members
+@pytest.mark.slow
+def test_refused_list_prints_commands_that_work(chain: Shell) -> None:
+    Path("members.csv").write_text("Name;Trainer's mail;Own mail\nAnn;t@x.org;a@x.org\nBo;u@x.org;b@x.org\nAll: 2\n")
+    commands = re.findall("`raclette (.*?)`", chain.refusal(2, *OPEN, *THREE))
+    assert [shlex.split(one)[-3:] for one in commands] == [[column, "--skip-lines", "4"] for column in MAILS]
+    assert done(chain, *shlex.split(commands[1]))["voters"] == 2
+    assert [row["email"] for row in rows("board-links/voters-1.csv")] == ["a@x.org", "b@x.org"]
 
 
-@pytest.mark.parametrize("name", LISTS)
-def test_voter_list_is_read_as_by_the_page(name: str) -> None:
-    try:
-        found = [list(member[:3]) for member in read_members(FOLDER / name, None, "")]
-    except TextError as error:
-        found = [*map(int, re.findall(r"line (\d+):", str(error)))]
-    assert found == EXPECTED[name]
-
-
-def test_options_decide_only_the_doubts_that_they_name() -> None:
-    for column, weights in (("anteile", [10, 200, 3]), ("3", [10, 200, 3]), ("none", [1, 1, 1])):
-        assert [one.weight for one in read_members(FOLDER / "unread-numbers.csv", column, "")] == weights
-    with pytest.raises(TextError, match="no column 'Shares'"):
-        read_members(FOLDER / "unread-numbers.csv", "Shares", "")
-    with pytest.raises(TextError, match="Anzahl"):
-        read_members(FOLDER / "headings.csv", None, "2")
-    assert len(read_members(FOLDER / "headings.csv", None, "2,7")) == 5
+def test_terminal_asks_for_a_column_and_for_each_marked_row(shell, tmp_path, monkeypatch) -> None:
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.setattr(prompts, "is_terminal", lambda: True)
+    Path("members.csv").write_text("Name;Mail;Anteile\nBoard;;1\nAnn;a@x.org;20\nBo;;300\n")
+    assert "new voters: 2, with a total weight of 320" in shell(*OPEN, *THREE, typed="3\n1\nn\nn\ny\nn\n").err
 
 
 def test_terminal_shows_doubts_ballot_and_every_voter_before_links_are_made(shell, tmp_path, monkeypatch) -> None:
@@ -279,19 +260,15 @@ def test_terminal_shows_doubts_ballot_and_every_voter_before_links_are_made(shel
     monkeypatch.setattr(prompts, "is_terminal", lambda: True)
     Path("members.csv").write_text(MEMBERS, "utf-8")
     declined = shell(*OPEN, *THREE, "--accept-lines=2", typed="y\nn\n")
-    for text in ("line 5: 'Di' has the same mail", "Di <family@x.org> (weight 5)", "total weight of 11", "[ ] Abstain"):
+    for text in ("line 5: 'Di' has the same addr", "Di <family@x.org> (weight 5)", "total weight of 11", "[ ] Abstain"):
         assert text in declined.err
     assert (declined.code != 0, Path("board-links").exists()) == (True, False)
 
 
-def test_voter_list_refuses_two_addresses_in_a_row() -> None:
-    with pytest.raises(TextError, match="2 cells"):
-        members_in("email\na@x.org b@x.org\n")
-
-
 def test_mail_merge_file_keeps_the_other_columns(tmp_path: Path) -> None:
-    found = members_in('Vorname;Name;Mail;Link;;Street\nAnn;Meier;a@x.org;=1;x;"Weg 1\nBern"\nBo;Meier;b@x.org\n')
-    LinkFiles(tmp_path, "board", VOTER).add([*found.items, Member("Cy")], "https://x.org")
+    file = tmp_path / "members.txt"
+    file.write_text('Vorname;Name;Mail;Link;;Street\nAnn;Meier;a@x.org;=1;x;"Weg 1\nBern"\nBo;Meier;b@x.org\n')
+    LinkFiles(tmp_path, "board", VOTER).add([*read_members(file, Choices()), Member("Cy")], "https://x.org")
     again = LinkFiles(tmp_path, "board", VOTER)
     again.add([again.batches[1][0].member], "https://x.org")  # as `replace` does
     more = {"Vorname": "Ann", "Name (2)": "Meier", "Link (4)": "'=1", "(5)": "x", "Street": "Weg 1 Bern"}
@@ -304,13 +281,6 @@ def test_typed_name_with_a_comma_is_not_taken_for_two_voters(text: str) -> None:
     assert len(members_of("ann,bo") + members_of("Ann M <a@x.org>, b@x.org")) == 4
     with pytest.raises(ConfigError, match="one person or several"):
         members_of(text)
-
-
-@pytest.mark.parametrize("rest", ["Bo,1.5", "Bo,0", "Bo,", "ANN,1", ",1", "Bo,1.000", 'Bo,"1,000"', "Bo,=1+1"])
-def test_voter_list_names_the_bad_line(rest: str) -> None:
-    with pytest.raises(TextError) as error:
-        members_in(f"name,weight\nAnn,1\n{rest}\n")
-    assert error.value.line == 3
 
 
 @pytest.mark.parametrize("typed", [["a,a"], ["a", "b", "20"], ["blank"], ["1"], [""]])

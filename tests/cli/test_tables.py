@@ -21,7 +21,7 @@ from raclette.primitives.keys import checksum_address
 from raclette.primitives.tables import Reading
 from raclette.primitives.units import ETHER, MILLISECOND
 from raclette.sim.topology_files import read_edges
-from raclette.store import table_files
+from raclette.store import workbooks
 from raclette.store.table_files import read_table
 from raclette.wallet.voter_lists import voters_in
 
@@ -269,7 +269,7 @@ def test_workbook_that_is_unclear_huge_or_malformed_is_refused(tmp_path: Path, m
     path = saved(tmp_path, USES["balances"].rows, "xlsx")
     for limit, said in (("CELLS_MAX", "more than 5 cells"), ("UNPACKED_BYTES_MAX", "more than 5 bytes")):
         with monkeypatch.context() as patch:
-            patch.setattr(table_files, limit, 5)
+            patch.setattr(workbooks, limit, 5)
             refused(path, said)
     book = load_workbook(io.BytesIO(path.read_bytes()))
     book.create_sheet("More").append([C, 1])

@@ -10,7 +10,7 @@ import httpx
 from chromium import INSECURE_HOST, Page
 from waiting import eventually
 
-_KEY_CODES = {"Tab": 9, "Enter": 13, "Escape": 27, " ": 32, "ArrowDown": 40}
+_KEY_CODES = {"Tab": 9, "Enter": 13, "Escape": 27, " ": 32, "End": 35, "ArrowUp": 38, "ArrowDown": 40}
 # The visible text of the open sheet, or else of the page.
 _TEXT = "(document.querySelector('dialog[open]') ?? document.body)?.innerText ?? ''"
 _FOCUSED = """(element => element.tabIndex < 0 ? "" :

@@ -1,19 +1,13 @@
 """The election pages' scripts in Chromium: equal bytes as Python, forged data, and spreadsheets. No node runs."""
 
-import asyncio
 import copy
 import csv
 import json
 import os
-import re
-import threading
-from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 
 import pytest
-from chromium import INSECURE_HOST
-from expected_voters import EXPECTED, FOLDER, LISTS
-from members import Member
+from booth_scripts import booth_scripts
 
 from raclette.ledgers.poll.belenios import ballots, group
 from raclette.ledgers.poll.belenios.proofs import proof_json, sign_message
@@ -21,69 +15,18 @@ from raclette.ledgers.poll.secret.claims import binding_text
 from raclette.ledgers.poll.secret.standings import standings_of
 from raclette.primitives import rlp
 from raclette.primitives.keys import parse_address
-from raclette.rpc.http.site import PageRequest
 from raclette.store.spreadsheets import as_cell
-from raclette.webapp.site import StaticSite
 
 pytestmark = pytest.mark.slow
 VECTORS = json.loads((Path(__file__).parents[1] / "ledgers" / "secret_vectors.json").read_text(encoding="utf-8"))
-MODULES = (
-    "belenios/group belenios/ballots belenios/ceremony audit links spreadsheet roster standings trustee ../lib/bytes"
-    " ../lib/csv"
-)
 SEEDED = """const { shake256 } = await import("@noble/hashes/sha3.js"); let i = 0;
     const draw = () => m.reduced(m.toNumber(shake256(m.utf8(`ballot|${i++}`), { dkLen: 64 })));"""
-LIST = 'Name;E-Mail;Weight\r\n"Müller; ""Jörg""";j@x.ch;2\r\n;;\r\nŠárka, Ó;s@x.ch;1 000\r\n'
-READ = [['Müller; "Jörg"', "j@x.ch", 2], ["Šárka, Ó", "s@x.ch", 1_000]]
-
-
-class _Files(BaseHTTPRequestHandler):
-    """The pages' files, and a node that answers queries from `server.queries`, and lists them in `server.asked`."""
-
-    def do_GET(self):
-        page = asyncio.run(self.server.site.answer(PageRequest(self.path.strip("/"), {}, None)))
-        self.reply(page.body, page.kind)
-
-    def do_POST(self):
-        asked = json.loads(self.rfile.read(int(self.headers["content-length"])))
-        self.server.asked.append(asked)
-        queries, name = self.server.queries, asked["method"] == "raclette_query" and asked["params"][0]
-        answer = {"result": queries[name]} if name in queries else {"error": {"message": "unanswered"}}
-        answer = {"result": False} if asked["method"] == "page_isSample" else answer
-        self.reply(json.dumps(answer).encode(), "")
-
-    def reply(self, body, kind):
-        self.send_response_only(200)
-        self.send_header("content-type", kind)
-        self.end_headers()
-        self.wfile.write(body)
-
-
-class Scripts(Member):
-    def run(self, body, given=None):
-        """Return the result of a function's body, or its error's text. `m` has the modules' exports."""
-        loaded = f"Promise.all({MODULES.split()}.map(name => import(`/booth/${{name}}.js`)))"
-        function = f"async (m, given) => {{ {body} }}"
-        called = f"({function})(Object.assign({{}}, ...all), {json.dumps(given)})"
-        return self.ask(f"{loaded}.then(all => {called}).catch(error => error.message)")
 
 
 @pytest.fixture(scope="module")
 def page(tmp_path_factory):
-    with ThreadingHTTPServer(("127.0.0.1", 0), _Files) as server, Scripts(tmp_path_factory.mktemp("booth")) as browser:
-        server.site, server.asked, server.queries = (
-            StaticSite(),
-            [],
-            {"secret_elections": {"entries": [], "next": None}},
-        )
-        threading.Thread(target=server.serve_forever).start()
-        try:
-            browser.node = server
-            browser.open(f"http://{INSECURE_HOST}:{server.server_port}/elections")
-            browser.sees("No elections yet", "Not for real elections")
-            yield browser
-        finally:
-            server.shutdown()
+    with booth_scripts(tmp_path_factory.mktemp("booth")) as browser:
+        yield browser
 
 
 @pytest.mark.parametrize("name", ["two_of_three", "single"])
@@ -180,85 +123,12 @@ def test_trustee_decrypts_one_total_only(page):
     assert not has_sent
 
 
-def _read(page, data):
-    return page.run(
-        """const rows = await m.readFile(Uint8Array.from(given)), status = { id: "a", uuid: "a", weight: 0 };
-        return m.readVoters(status, rows, m.guessLayout(rows)).voters.map(one => [one.name, one.email, one.weight]);""",
-        list(data),
-    )
-
-
-@pytest.mark.parametrize("name", LISTS)
-def test_voter_list_is_read_as_by_the_command(page, name):
-    found = page.run(
-        """const rows = await m.readFile(Uint8Array.from(given)), status = { id: "a", uuid: "a", weight: 0 };
-        const { voters, doubts } = m.readVoters(status, rows, m.guessLayout(rows));
-        return doubts.length ? doubts.map(one => one.line) : voters.map(one => [one.name, one.email, one.weight]);""",
-        list((FOLDER / name).read_bytes()),
-    )
-    assert ([*map(int, re.findall(r"[Rr]ow (\d+)", found))] if isinstance(found, str) else found) == EXPECTED[name], (
-        found
-    )
-
-
-@pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16", "utf-16-be", "cp1252"])
-def test_voter_list_is_read_in_each_encoding(page, encoding):
-    assert _read(page, LIST.encode(encoding)) == READ
-
-
-@pytest.mark.parametrize(
-    ("text", "found"),
-    [
-        ("Doe, Jo\tj@x.ch\nRoe, Al\ta@x.ch\n", [["Doe, Jo", "j@x.ch", 1], ["Roe, Al", "a@x.ch", 1]]),
-        ('sep=,\nFirst name,Last name,Town,votes\rJo,Doe,"A\nB","2,00"', [["Jo Doe", "", 2]]),
-        ("name,weight\nJo,1.000\n", 'Row 2 has the weight "1.000"'),
-        ("name,weight\nJo,\n", 'Row 2 has the weight ""'),
-        ("name\nJo\n\njo\n", "Rows 2 and 4 name the same voter"),
-        ('name,email\n"Jo,j@x.ch\n', "Row 2 has a quotation mark"),
-        ("PK\3\4", "choose Save As"),
-        ("Name;Town\nJo;Bern\nName;Town\n", "Row 3 looks like the names of columns"),
-        ("Members 2027\nName;Email\nJo;j@x.ch\n", [["Jo", "j@x.ch", 1]]),
-        ("Name\nMeier, Ann\nMeier, Bo\n", [["Meier, Ann", "", 1], ["Meier, Bo", "", 1]]),
-        ("Name,Email\nMeier, Ann,a@x.ch\n", "Row 2 has 3 cells"),
-        ("Name,Email,\nAnn,a@x.ch,paid\n", [["Ann", "a@x.ch", 1]]),
-        ("Surname,Forename,Town\nMeier,Ann,Bern\n", [["Ann Meier", "", 1]]),
-        ("Full name,First name,Last name\nAnn Meier,Ann,Meier\n", [["Ann Meier", "", 1]]),
-        ("name,email,weight,link,Vorname\nAnn Meier,,2,,Ann\n", [["Ann Meier", "", 2]]),
-    ],
-)
-def test_voter_list_is_read_or_refused_with_its_row(page, text, found):
-    read = _read(page, text.encode())
-    assert found in read if isinstance(found, str) else found == read
-
-
-@pytest.mark.parametrize(
-    ("text", "enrolled", "said"),
-    [
-        ("name,email\nAnn Meier,new@x.ch", 1, "Ann Meier is listed already"),
-        ("name,email\nAnn Maier,A@x.ch", 1, "Ann Meier is listed already"),
-        ("name\nMeier, Ann", 1, "Ann Meier is listed already"),
-        ("name,email\nBo,b@x.ch", 2, "lacks the names of 1"),
-        ("name,email\nAnn Meier,a@x.ch\nBo Meier,a@x.ch", 1, None),
-        ("name,email\nBo,b@x.ch", 1, None),
-    ],
-)
-def test_late_voter_who_may_have_a_link_is_pointed_out(page, text, enrolled, said):
-    doubt = page.run(
-        """const ann = { name: "Ann Meier", email: "a@x.ch", weight: 1, links: [{}] }, rows = m.parseTable(given[0]);
-        localStorage.setItem("raclette/1/election/late/roster", JSON.stringify([ann]));
-        const status = { id: "a", uuid: "late", weight: given[1], voters: given[1] };
-        return m.readVoters(status, rows, m.guessLayout(rows)).doubt ?? null;""",
-        [text, enrolled],
-    )
-    assert said in (doubt or "") if said else doubt is None
-
-
 def test_links_of_a_rehearsal_are_not_brought_back(page):
     page.node.queries |= VECTORS["two_of_three"]["queries"]
     page.node.queries |= {"secret_voter": None, "secret_voters": {"entries": [], "next": None}}
     found = page.run(
-        """const rows = m.parseTable(given), status = { id: "a", uuid: "again", weight: 0, voters: 0 };
-        const { voters } = m.readVoters(status, rows, m.guessLayout(rows));
+        """const [{ rows }] = await m.readSheets(m.utf8(given)), status = { id: "a", uuid: "again", voters: 0 };
+        const voters = m.votersIn(m.review(status, rows, m.guessLayout(rows, 1), new Map()), [], []);
         return [await m.addVoters(status, voters, () => {}).catch(error => error.message), m.loadRoster(status)];""",
         "name,email,weight,link\nAnn,,1,http://x/elections/a/vote#" + "2" * 22,
     )

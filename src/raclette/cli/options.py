@@ -45,4 +45,4 @@ def refuse(names: Collection[str], why: str) -> None:
     """Raise ConfigError for the first of `names`, if there is any."""
     if names:
         name = min(names)
-        raise ConfigError(f"--{_WRITTEN.get(name, name)} {why}")
+        raise ConfigError(f"--{_WRITTEN.get(name, name).replace('_', '-')} {why}")

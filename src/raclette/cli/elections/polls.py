@@ -24,13 +24,14 @@ from raclette.cli.elections.election_deadline import (
     parse_duration,
     schedule_of,
 )
-from raclette.cli.elections.secret import organiser, preview, results, terms
+from raclette.cli.elections.secret import organiser, preview, results, terms, voter_list
 from raclette.cli.elections.secret.desk import earlier_election
 from raclette.cli.elections.secret.secret_input import read_link
 from raclette.cli.elections.secret.voter import vote_secret
 from raclette.cli.elections.voters import Voters, VotersFile, addresses_of, listed_voters
 from raclette.cli.keystores import unlocked
 from raclette.cli.options import given, refuse
+from raclette.cli.options import typed as typed_command
 from raclette.cli.output import Json, console, errors, one_line_errors, print_pairs, print_table
 from raclette.cli.sending import Sender, tell
 from raclette.cli.shared_options import DEFAULT_RPC, Again, Csv, Folder, From, Id, Rpc, Wait
@@ -51,13 +52,14 @@ from raclette.wallet.folder import Wallet
 from raclette.wallet.kept_ballots import keep_seed, make_salt, new_seed, read_salts
 from raclette.wallet.rpc_errors import Unreachable
 from raclette.wallet.secret_elections.links import VOTER
+from raclette.wallet.secret_elections.lists.choices import Choices
 from raclette.wallet.sending import Keeper
 
 # Of voters that have nothing to reveal.
 _STANDINGS = {"enrolled": "it has not voted", "cast": "its vote counts", "revealed": "its vote counts"}
 # Options that only one kind of election has. Commands for secret ballots always wait, and can always be repeated.
 _SENDING = {"wait": "--no-wait", "again": "--again", "payment_id": "--id"}
-_OF_LISTS = {"links", "weights", "accept_lines", "yes"}
+_OF_LISTS = {"links", "yes", *Choices._fields}
 _OF_SECRET = {"threshold", "minimum", "until", "up_to", "blank", "questions", "page", *_OF_LISTS}
 Named = Annotated[str, typer.Argument(metavar="ELECTION", help="Name of the election: see `raclette election list`.")]
 
@@ -404,8 +406,13 @@ def open_election(
     rpc: Rpc = DEFAULT_RPC,
     wallet: Folder = None,
     json: bool = Json,
-    weights: preview.Weights = None,
-    accept_lines: preview.AcceptLines = "",
+    sheet: voter_list.SheetName = None,
+    header: voter_list.Header = None,
+    names: voter_list.Names = None,
+    emails: voter_list.Emails = None,
+    weights: voter_list.Weights = None,
+    accept_lines: voter_list.AcceptLines = "",
+    skip_lines: voter_list.SkipLines = "",
     yes: preview.Yes = False,
     like: Annotated[
         str | None,
@@ -422,7 +429,8 @@ def open_election(
     earlier = None if like is None else earlier_election(like, rpc)
     if earlier is not None:
         refuse(
-            given(context) & {"voter", "voters", "weights"}, "is not for --like; use `election add-voters` afterwards"
+            given(context) & {"voter", "voters", *Choices._fields},
+            "is not for --like; use `election add-voters` afterwards",
         )
         threshold = threshold or (None if trustee else earlier.threshold)
         trustee, page = trustee or earlier.trustees, page or earlier.page
@@ -435,11 +443,12 @@ def open_election(
             terms.read_questions(questions) if questions else [terms.question_of(question, choices, up_to, 1, blank)]
         )
         closes, address = terms.end_of(lasting, until), terms.page_of(page)
+        table = Choices(sheet, header, names, emails, weights, accept_lines, skip_lines)
         organiser.open_secret(
             organiser.Desk(election, links, sender, rpc, wallet, yes),
             question,
             asked,
-            earlier.members if earlier else organiser.listed_members(voter, voters, weights, accept_lines),
+            earlier.members if earlier else organiser.listed_members(voter, voters, table, typed_command(context)),
             closes=closes,
             names=trustee,
             threshold=threshold,
@@ -496,8 +505,13 @@ def add_voters(
     rpc: Rpc = DEFAULT_RPC,
     wallet: Folder = None,
     json: bool = Json,
-    weights: preview.Weights = None,
-    accept_lines: preview.AcceptLines = "",
+    sheet: voter_list.SheetName = None,
+    header: voter_list.Header = None,
+    names: voter_list.Names = None,
+    emails: voter_list.Emails = None,
+    weights: voter_list.Weights = None,
+    accept_lines: voter_list.AcceptLines = "",
+    skip_lines: voter_list.SkipLines = "",
     yes: preview.Yes = False,
 ) -> None:
     """Enrol more voters in an election that you have opened.
@@ -507,7 +521,8 @@ def add_voters(
     """
     if at_node(rpc, lambda client: _ask_secret(client, "election", election)) is not None:
         _refuse_sending(context)
-        members = organiser.listed_members(voter, voters, weights, accept_lines)
+        table = Choices(sheet, header, names, emails, weights, accept_lines, skip_lines)
+        members = organiser.listed_members(voter, voters, table, typed_command(context))
         organiser.add_secret(organiser.Desk(election, links, sender, rpc, wallet, yes), members, json)
         return
     misplaced = [name.replace("_", "-") for name in given(context) & _OF_LISTS]

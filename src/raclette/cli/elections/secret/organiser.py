@@ -12,9 +12,10 @@ from raclette.cli.connection import at_node
 from raclette.cli.elections.election_deadline import format_time
 from raclette.cli.elections.secret.desk import Desk as Desk
 from raclette.cli.elections.secret.desk import account_of, current_link, find_person, read_roll, require_phase
-from raclette.cli.elections.secret.preview import ballot_lines, confirm_links, read_members
+from raclette.cli.elections.secret.preview import ballot_lines, confirm_links
 from raclette.cli.elections.secret.results import Named, next_step, report, turnout_of
 from raclette.cli.elections.secret.terms import Links, Threshold, Trustees
+from raclette.cli.elections.secret.voter_list import read_members
 from raclette.cli.output import Json, one_line_errors, print_json, print_table
 from raclette.cli.progress_bars import progress_bar
 from raclette.cli.shared_options import DEFAULT_RPC, Csv, Folder, From, Rpc
@@ -34,6 +35,7 @@ from raclette.wallet.secret_elections import organiser
 from raclette.wallet.secret_elections.exposure import exposure_of
 from raclette.wallet.secret_elections.link_files import Invitation, LinkFiles
 from raclette.wallet.secret_elections.links import TRUSTEE, VOTER, Link
+from raclette.wallet.secret_elections.lists.choices import Choices
 from raclette.wallet.secret_elections.members import Member, members_of
 from raclette.wallet.secret_elections.pinning import pin_of
 from raclette.wallet.secret_elections.session import Session
@@ -42,15 +44,13 @@ from raclette.wallet.secret_elections.session import Session
 MINIMUM = 3
 
 
-def listed_members(
-    typed: Sequence[str] | None, file: Path | None, weights: str | None = None, accept_lines: str = ""
-) -> list[Member]:
-    """Return the people of `--voter` and `--voters`. Raises ConfigError."""
+def listed_members(typed: Sequence[str] | None, file: Path | None, choices: Choices, command: str) -> list[Member]:
+    """Return the people of `--voter` and `--voters`; a refusal extends the typed `command`. Raises ConfigError."""
     members = [member for several in typed or () for member in members_of(several)]
     if file is not None:
-        members += read_members(file, weights, accept_lines)
-    elif weights is not None or accept_lines:
-        raise ConfigError("--weights and --accept-lines describe a list; add --voters FILE")
+        members += read_members(file, choices, command)
+    elif options := choices.options_beyond(Choices()):
+        raise ConfigError(f"{options[0]} describes a list; add --voters FILE")
     if not members:
         raise ConfigError("no voters; accepted: --voter NAME, or --voters FILE")
     if len({member.identity for member in members}) < len(members):

@@ -17,12 +17,13 @@ import {
   trusteeList, turnout, voidNotice, when,
 } from "./parts.js";
 import { pinOf } from "./pins.js";
-import { enrol, enrolledAt, forgetRoster, isWaiting, loadRoster, mailMerge, removeVoter, replaceLink, validLink } from "./roster.js";
+import { enrol, enrolledAt, forgetRoster, isWaiting, lastBatch, loadRoster, mailMerge, removeVoter, replaceLink, turnoutTable, validLink } from "./roster.js";
 import { votersOf } from "./runoff.js";
 import { signIn } from "./signin.js";
 import { openVoterList } from "./voterlist.js";
 
-const ROWS = 8;
+// Voters that are listed at first, and with each request for more.
+const ROWS = 8, MORE_ROWS = 200;
 // Who has voted takes many queries, so a long list is read less often than the turnout.
 const REREAD_MS_PER_VOTER = 5;
 const nameOf = voter => voter.name || voter.email;
@@ -56,7 +57,7 @@ export function manage(name, key) {
   const search = field("Find a voter", { type: "search", oninput: () => drawVoters() });
   const earlier = storage.load(`follows/${name}`);
   const reuse = form(`Reuse the voters of ${earlier}`, async () => openVoterList(key, status, refresh, enrolled, await votersOf(earlier)));
-  let status, roster, enrolled, read, pin, mayCorrect, readAt = 0, isPrinting = false;
+  let status, roster, enrolled, read, pin, mayCorrect, readAt = 0, isPrinting = false, listed = ROWS;
 
   const refresh = poll(async () => {
     const { status: found } = await checkedStatus(name), age = Date.now() - readAt;
@@ -131,8 +132,20 @@ export function manage(name, key) {
       h(".buttons", isOpen(status) && [h(linked.length ? "button.secondary" : "button.primary", { "data-key": "add", onclick: () => openVoterList(key, status, refresh, enrolled) }, "Add voters"),
         linked.length > 0 && h("button.primary", { "data-key": "invite", onclick: openInvitations }, "Get invitations")],
       !isOpen(status) && roster.length > 0 && button("Delete the list from this browser", forget)));
-    fill(people, h("ul.entries", matching.slice(0, ROWS).map(voterRow)), matching.length > ROWS && h("small", `${number(matching.length - ROWS)} more. Search to find them.`),
-      !matching.length && roster.length > 0 && h("small", "No voter matches."));
+    fill(people, h("ul.entries", matching.slice(0, listed).map(voterRow)),
+      matching.length > listed && h("button.link", { "data-key": "more", onclick: listMore }, `Show more (${number(matching.length - listed)} left)`),
+      !matching.length && roster.length > 0 && h("small", "No voter matches."),
+      linked.length > 0 && status.voted > 0 && textButton("Save who has voted", saveTurnout));
+  }
+
+  function listMore() {
+    listed += MORE_ROWS;
+    drawVoters();
+  }
+
+  async function saveTurnout() {
+    const current = await enrolledAt(status);
+    download(`${name}-turnout.csv`, turnoutTable(roster.filter(voter => validLink(voter, current)), current), "text/csv");
   }
 
   function voterRow(voter) {
@@ -163,9 +176,10 @@ export function manage(name, key) {
 
   function openInvitations() {
     const address = addressField(), unused = tick("Only voters who have not voted", {});
+    const latest = roster.filter(voter => voter.batch === lastBatch(roster)), late = tick(`Only the ${plural(latest.length, "voter")} added last`, {});
     const chosen = () => {
       address.require();
-      const voters = roster.filter(voter => validLink(voter, enrolled) && !(unused.firstChild.checked && enrolled.get(validLink(voter, enrolled).account).ballots));
+      const voters = (late.firstChild.checked ? latest : roster).filter(voter => validLink(voter, enrolled) && !(unused.firstChild.checked && enrolled.get(validLink(voter, enrolled).account).ballots));
       demand(voters.length, "All voters have voted.");
       return voters;
     };
@@ -186,6 +200,7 @@ export function manage(name, key) {
         h(".buttons", h("button.primary", { onclick: () => print() }, "Print"), button("Back", () => [isPrinting = false, draw()]))), h(".slips", made)]);
     };
     const opened = sheet("Invitations", !status.election && banner("warn", "Send them after the key ceremony."), address.element, status.voted > 0 && unused,
+      latest.length > 0 && latest.length < roster.length && late,
       form("Save mail-merge file", save), minorForm("Make QR slips", slips), h("small", "The file has each voter's name, email and link. It is also your backup: keep it private."));
   }
 

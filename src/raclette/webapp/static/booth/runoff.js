@@ -47,5 +47,5 @@ export async function votersOf(name) {
     ];
   });
   const table = [["name", "email", "weight", "link", ...columns], ...lines];
-  return table.map((cells, place) => ({ line: place + 1, cells, width: cells.length }));
+  return table.map((cells, place) => ({ line: place + 1, cells, look: "", width: cells.length }));
 }

@@ -1,71 +1,95 @@
-// The organiser's sheet that reads a list of voters, shows what it understood, and enrols it.
-import { banner, facts, field, form, sheet, toast } from "../lib/components.js";
-import { fill, h } from "../lib/dom.js";
+// The organiser's dialogue that reads a list of voters, shows it as a table, and enrols it.
+import { field, form, sheet, toast } from "../lib/components.js";
+import { h } from "../lib/dom.js";
 import { demand } from "./belenios/group.js";
-import { exposureOf } from "./exposure.js";
-import { caution, labelled, number, plural, tick } from "./parts.js";
-import { addVoters, columnsOf, enrol, guessLayout, readVoters } from "./roster.js";
-import { FILE_BYTES_MAX, parseTable, readFile } from "./spreadsheet.js";
+import { likelySheets } from "./lists/layout.js";
+import { SheetPreview } from "./lists/preview.js";
+import { FILE_BYTES_MAX, readSheets } from "./lists/sheets.js";
+import { caution, labelled, plural } from "./parts.js";
+import { addVoters, enrol, loadRemoved } from "./roster.js";
 
-/** Return a list of all these voters, with their weights. */
-function everyVoter(voters) {
-  const entry = ({ name, email, weight }) =>
-    h("li", h("span.about", h("b.text", name || email), name && h("small.text", email)), h("span.pill", plural(weight, "vote")));
-  return voters.length > 0 && h("ul.entries.receipts", { tabindex: 0, "aria-label": "All voters" }, voters.map(entry));
-}
+/** @typedef {import("./lists/sheets.js").Sheet} Sheet */
 
-/** Open the sheet. `enrolled` are the voters so far; with `given` rows, it begins at their preview. */
+const ABOUT =
+  "One row for each voter, with any columns, such as name, email and weight. Names and addresses stay in this browser, unencrypted, until you delete the list after the election.";
+const ELSEWHERE = "Voters were removed in another browser or by command. Make sure that they are not ticked here.";
+
+/**
+ * Open the dialogue. `enrolled` are the voters so far; with `given` rows, it begins at their preview.
+ * @param {unknown} key
+ * @param {import("./lists/review.js").Status} status
+ * @param {() => void} refresh
+ * @param {Map<string, {weight: number}>} enrolled
+ * @param {import("./lists/sheets.js").Row[]} [given]
+ */
 export function openVoterList(key, status, refresh, enrolled, given) {
-  const read = async ({ file, pasted }) => {
-    demand(!(file.name && pasted.trim()), "There are both a file and pasted cells. Use one of them.");
-    demand(Math.max(file.size, pasted.length) <= FILE_BYTES_MAX, `The list is larger than ${FILE_BYTES_MAX / 1e6} MB. Keep only names, addresses and weights.`);
-    const rows = file.name ? await readFile(new Uint8Array(await file.arrayBuffer())) : parseTable(pasted);
-    demand(rows.length, file.name ? "This file is empty." : "Choose a file, or paste cells.");
-    preview(rows);
-  };
-  const opened = sheet("Add voters", h("p.muted", "One row for each voter, with any columns, such as name, email and weight. Names and addresses stay in this browser, unencrypted, until you delete the list after the election."),
-    form("Preview", read, field("CSV file or workbook", { name: "file", type: "file" }, "A workbook must be .xlsx, and have one sheet with values."),
-      labelled("Or paste cells", h("textarea", { name: "pasted", rows: 4, spellcheck: "false" }))));
-  if (given) preview(given);
+  const opened = sheet(
+    "Add voters",
+    h("p.muted", ABOUT),
+    form(
+      "Preview",
+      async values => show(await read(values)),
+      field("CSV file or workbook", { name: "file", type: "file" }, "A workbook must be .xlsx."),
+      labelled("Or paste cells", h("textarea", { name: "pasted", rows: 4, spellcheck: "false" })),
+    ),
+  );
+  if (given) show([{ name: "", rows: given }]);
 
-  function preview(rows) {
-    const guess = guessLayout(rows), summary = h(".stack", { role: "status" }), header = tick(`Row ${rows[guess.headerAt].line} names the columns`, { checked: guess.hasHeader });
-    const weights = h("select", h("option", { value: -1 }, "None: one vote each"), columnsOf(rows, guess).map((name, value) => h("option", { value, selected: value === guess.weightAt }, name)));
-    const listed = () => readVoters(status, rows, { ...guess, hasHeader: header.firstChild.checked, weightAt: Number(weights.value) });
-    const different = tick("These are other people: give them links", {});
-    const accepted = tick("I have checked these rows: the list is right as shown", {});
-    const people = h(".stack");
-    const onchange = () => {
-      accepted.firstChild.checked = different.firstChild.checked = false;
-      accepted.hidden = different.hidden = true;
-      fill(people);
-      try {
-        const { voters, known, doubt, doubts } = listed(), restored = voters.filter(voter => voter.secret).length;
-        const titles = header.firstChild.checked ? rows.slice(0, guess.headerAt) : [];
-        different.hidden = !doubt;
-        accepted.hidden = !doubts.length;
-        fill(summary, facts(["New voters", number(voters.length - restored)], restored > 0 && ["Links brought back", number(restored)], known > 0 && ["Listed already", number(known)],
-          ["Their weight", number(voters.reduce((all, voter) => all + voter.weight, 0))]),
-          caution(exposureOf([...enrolled.values(), ...voters.filter(voter => !voter.secret)])),
-          titles.map(({ line, cells }) => h("small.text", `Row ${line} is left out as a title: ${cells.join(" ")}`)),
-          doubts.length > 0 && banner("warn", doubts.map(({ line, text }) => [`Row ${line}: ${text}.`, h("br")])),
-          doubt && banner("warn", `${doubt} A second link is a second vote.`));
-        fill(people, everyVoter(voters));
-      } catch (error) {
-        fill(summary, banner("bad", error.message));
-      }
+  /** @param {Sheet[]} sheets */
+  function show(sheets) {
+    /** @type {SheetPreview | undefined} */
+    let preview;
+    const place = h("div");
+    const choice = sheetChoice(sheets);
+    const choose = () => {
+      const rows = sheets[choice.value]?.rows;
+      preview = rows && new SheetPreview(status, [...enrolled.values()], rows);
+      place.replaceChildren(preview?.element ?? caution("Several sheets could hold the voters. Choose one."));
     };
+    choice.addEventListener("change", choose);
+    choose();
+    /** @type {import("../lib/components.js").Submit} */
     const add = async (_, say) => {
-      const { voters, doubt, doubts } = listed();
-      demand(!doubts.length || accepted.firstChild.checked, "Nothing was added. Correct the rows named above, or confirm that they are right.");
-      demand(!doubt || different.firstChild.checked, "Nothing was added. Correct the list, or confirm that these are other people.");
+      if (!preview) throw new Error("Nothing was added. Choose a sheet.");
+      const voters = preview.voters();
       await addVoters(status, voters, say);
       await enrol(key, status.id, say).finally(refresh);
       opened.close();
       toast(`${plural(voters.length, "voter")} added`);
     };
-    onchange();
-    opened.show("Check the list", form("Make links", add, h(".stack", { onchange }, header, labelled("Column with weights", weights)), summary, people, accepted, different,
-      banner("warn", `A voter cannot be removed after voting.${status.ballots ? " Voting has begun, so the public page shows these as late voters." : ""}`)));
+    const late = status.ballots ? " Voting has begun, so the public page shows these as late voters." : "";
+    opened.dialog.classList.add("broad");
+    // The table stays outside the form, so that Enter in one of its fields makes no links.
+    opened.show(
+      "Check the list",
+      sheets.length > 1 && h(".controls", labelled("Sheet", choice)),
+      place,
+      (status.removed ?? 0) > loadRemoved(status).length && caution(ELSEWHERE),
+      form("Make links", add, h("small", `A voter cannot be removed after voting.${late}`)),
+    );
   }
+}
+
+/** @param {{file: File, pasted: string}} values */
+async function read({ file, pasted }) {
+  demand(!(file.name && pasted.trim()), "There are both a file and pasted cells. Use one of them.");
+  const list = file.name ? file : new Blob([pasted]);
+  const tooLarge = `The list is larger than ${FILE_BYTES_MAX / 1e6} MB. Keep only names, addresses and weights.`;
+  demand(list.size <= FILE_BYTES_MAX, tooLarge);
+  const sheets = await readSheets(new Uint8Array(await list.arrayBuffer()));
+  demand(sheets.length, file.name ? "This file is empty." : "Choose a file, or paste cells.");
+  return sheets;
+}
+
+/**
+ * Return the control whose value is a sheet's place. It is preset only if one sheet is likely.
+ * @param {Sheet[]} sheets
+ */
+function sheetChoice(sheets) {
+  const likely = likelySheets(sheets);
+  const options = sheets.map((one, value) => {
+    const label = `${one.name} (${plural(one.rows.length, "row")}${one.isHidden ? ", hidden" : ""})`;
+    return h("option", { value, selected: likely.length === 1 && one === likely[0] }, label);
+  });
+  return h("select", likely.length > 1 && h("option", { value: -1 }, "Choose…"), options);
 }

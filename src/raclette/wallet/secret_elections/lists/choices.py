@@ -1,0 +1,200 @@
+"""The organiser's choices about a list, as a command's options give them, and the questions that they leave open."""
+
+import re
+from collections.abc import Sequence
+from typing import NamedTuple
+
+from raclette.primitives.errors import ConfigError
+from raclette.primitives.spelling import quoted, same_text
+from raclette.primitives.tables import column_name, listing
+from raclette.store.workbooks import Sheet
+from raclette.wallet.secret_elections.lists.doubts import KINDS, Entry
+from raclette.wallet.secret_elections.lists.entries import read_entries
+from raclette.wallet.secret_elections.lists.layout import (
+    ADDRESS,
+    NAME,
+    UNUSED,
+    WEIGHT,
+    Layout,
+    guess_header,
+    guess_layout,
+    likely_sheets,
+    means,
+    titles_of,
+)
+from raclette.wallet.secret_elections.members import COLUMNS, Member
+
+NONE = "none"
+_OPTIONS = {NAME: "names", ADDRESS: "emails", WEIGHT: "weights"}
+
+
+class Choices(NamedTuple):
+    """The options as typed; None or empty leaves a choice to its preset."""
+
+    sheet: str | None = None
+    header: str | None = None
+    names: str | None = None
+    emails: str | None = None
+    weights: str | None = None
+    accept_lines: str = ""
+    skip_lines: str = ""
+
+    def with_answer(self, **answer: str) -> "Choices":
+        """Return the choices with further ones. Lines are added to those that their option has."""
+        for option in answer.keys() & {"accept_lines", "skip_lines"}:
+            answer[option] = f"{getattr(self, option)},{answer[option]}".lstrip(",")
+        return self._replace(**answer)
+
+    def options_beyond(self, earlier: "Choices") -> list[str]:
+        """Return the words of the options that differ from `earlier`."""
+        changed = ((name, value) for name, value in self._asdict().items() if value != getattr(earlier, name))
+        return [word for name, value in changed for word in ("--" + name.replace("_", "-"), value)]
+
+
+class Question(NamedTuple):
+    """An open choice of sheet, header or column. Each plausible answer has values for fields of `Choices`."""
+
+    line: int
+    text: str
+    answers: list[dict[str, str]]
+
+
+class Listed(NamedTuple):
+    """A list under a complete layout: the rows that get links, those left out, and those that await a decision."""
+
+    sheet: Sheet
+    layout: Layout
+    kept: list[Entry]
+    skipped: list[Entry]
+    undecided: list[Entry]
+
+    def members(self) -> list[Member]:
+        """Return the kept rows, each with the other columns under titles that a mail-merge file has only once."""
+        titles, names = titles_of(self.sheet.rows, self.layout.header), self.layout.columns(NAME)
+        plain, others = list(map(column_name, titles)), {}
+        for column in sorted(self.layout.columns(UNUSED) + (names if len(names) > 1 else [])):
+            is_taken = plain[column] in ("", *COLUMNS, *plain[:column])
+            others[f"{titles[column]} ({column + 1})".strip() if is_taken else titles[column]] = column
+        return [
+            Member(one.name, one.email, one.weight, tuple((title, one.row.at(at)) for title, at in others.items()))
+            for one in self.kept
+        ]
+
+
+def apply_choices(sheets: Sequence[Sheet], choices: Choices) -> Listed | Question:
+    """Read the list, or return the first question about its layout. Raises ConfigError for an unusable option."""
+    sheet = _sheet(sheets, choices.sheet)
+    if isinstance(sheet, Question):
+        return sheet
+    accepted, accepted_kinds = _lines("--accept-lines", choices.accept_lines, sheet)
+    skipped, skipped_kinds = _lines("--skip-lines", choices.skip_lines, sheet)
+    layout = _layout(sheet, choices, accepted)
+    if isinstance(layout, Question):
+        return layout
+    # Twice, since a row does not repeat one that is left out for another doubt.
+    for kinds in ({kind for kind in skipped_kinds if not kind.startswith("same-")}, skipped_kinds):
+        for entry in read_entries(sheet.rows, layout, skipped) if kinds else ():
+            if entry.row.line not in accepted and any(doubt.kind in kinds for doubt in entry.doubts):
+                skipped.add(entry.row.line)
+    listed = Listed(sheet, layout, [], [], [])
+    for entry in read_entries(sheet.rows, layout, skipped):
+        is_named = entry.row.line in accepted
+        if entry.row.line in skipped:
+            listed.skipped.append(entry)
+        elif all(not doubt.is_fault and (is_named or doubt.kind in accepted_kinds) for doubt in entry.doubts):
+            listed.kept.append(entry)
+        else:
+            listed.undecided.append(entry)
+    return listed
+
+
+def _sheet(sheets: Sequence[Sheet], name: str | None) -> Sheet | Question:
+    found = likely_sheets(sheets) if name is None else [one for one in sheets if same_text(one.name) == same_text(name)]
+    if not found:
+        accepted = listing(quoted(one.name) for one in sheets if one.name) or "no --sheet for a text file"
+        raise ConfigError(f"--sheet: there is no sheet {quoted(name)}; accepted: {accepted}")
+    if len(found) == 1:
+        return found[0]
+    said = f"the sheets {listing(quoted(one.name) for one in found)} could each hold the voters"
+    return Question(0, said, [{"sheet": one.name} for one in found])
+
+
+def _lines(option: str, text: str, sheet: Sheet) -> tuple[set[int], set[str]]:
+    """Return the lines and the kinds of doubt that an option names. Raises ConfigError."""
+    lines, kinds = set[int](), set()
+    for word in text.replace(",", " ").split():
+        found = re.fullmatch(r"([0-9]{1,9})(?:-([0-9]{1,9}))?", word)
+        if word in KINDS:
+            kinds.add(word)
+        elif found and int(found[1]) <= (last := int(found[2] or found[1])):
+            lines.update(range(int(found[1]), min(last, sheet.rows[-1].line) + 1))
+        else:
+            raise ConfigError(f"{option} {quoted(word)}: accepted: lines such as 4,9-12, or any of {', '.join(KINDS)}")
+    return lines, kinds
+
+
+def _layout(sheet: Sheet, choices: Choices, accepted: set[int]) -> Layout | Question:
+    header, is_sure = guess_header(sheet.rows)
+    if choices.header is not None:
+        if choices.header not in (NONE, *(str(row.line) for row in sheet.rows)):
+            raise ConfigError(f"--header {quoted(choices.header)}: accepted: the number of a line with values, or none")
+        header, is_sure = 0 if choices.header == NONE else int(choices.header), True
+    titles, top = titles_of(sheet.rows, header), header or sheet.rows[0].line
+    if not is_sure and header not in accepted:
+        said = f"{quoted(' '.join(titles).strip())} may be the header, or a voter"
+        return Question(header, said, [{"header": str(header)}, {"header": NONE}])
+    layout = _with_columns(guess_layout(sheet.rows, header), titles, choices)
+    if blocks := _blocks(layout):
+        return Question(top, "lists stand side by side; take one, and add the other with `election add-voters`", blocks)
+    for role, option in _OPTIONS.items():
+        columns = layout.columns(f"{role}?")
+        # An accepted header confirms that its numbers are no weights, unless their titles say so.
+        is_confirmed = role == WEIGHT and top in accepted and not any(means("weight", titles[one]) for one in columns)
+        if columns and not is_confirmed:
+            answers = [label_of(titles, column) for column in columns]
+            said = f"column {' or '.join(map(quoted, answers))} could hold the {role}"
+            return Question(top, said, [{option: one} for one in answers + [NONE] * (role == WEIGHT)])
+    return layout._replace(roles=tuple(UNUSED if role.endswith("?") else role for role in layout.roles))
+
+
+def _blocks(layout: Layout) -> list[dict[str, str]]:
+    """Return the columns of each list, if several with the same titles stand side by side."""
+    count = len(layout.columns(f"{ADDRESS}?")) if layout.columns(f"{NAME}?") else 0
+    blocks: list[dict[str, str]] = [{} for _ in range(count)]
+    for role, option in _OPTIONS.items():
+        numbers = [str(column + 1) for column in layout.columns(f"{role}?")]
+        if count and numbers and (len(numbers) == count or (role == NAME and not len(numbers) % count)):
+            each = len(numbers) // count
+            for place, block in enumerate(blocks):
+                block[option] = ",".join(numbers[place * each : (place + 1) * each])
+    return blocks
+
+
+def _with_columns(preset: Layout, titles: Sequence[str], choices: Choices) -> Layout:
+    """Replace the preset of each role that an option chooses. Raises ConfigError."""
+    typed = {role: text for role, option in _OPTIONS.items() if (text := getattr(choices, option)) is not None}
+    roles = [UNUSED if role.removesuffix("?") in typed else role for role in preset.roles]
+    for role, text in typed.items():
+        for word in [] if text == NONE else text.split(",") if role == NAME and text not in titles else [text]:
+            column = _column(f"--{_OPTIONS[role]}", word.strip(), titles)
+            if roles[column] in typed:
+                raise ConfigError(f"column {quoted(word)} is chosen twice; accepted: one role for each column")
+            roles[column] = role
+    return preset._replace(roles=tuple(roles))
+
+
+def _column(option: str, word: str, titles: Sequence[str]) -> int:
+    found = [at for at in range(len(titles)) if word == str(at + 1)]
+    found = found or [at for at, title in enumerate(titles) if title and column_name(title) == column_name(word)]
+    if len(found) != 1:
+        accepted = listing(quoted(label_of(titles, column)) for column in range(len(titles)))
+        count = "more than one" if found else "no"
+        raise ConfigError(f"{option}: there is {count} column {quoted(word)}; accepted: {accepted}, or none")
+    return found[0]
+
+
+def label_of(titles: Sequence[str], column: int) -> str:
+    """Return the word by which an option names a column: its title if that is unambiguous, else its number."""
+    name = column_name(titles[column])
+    is_clear = name[:1].isalpha() and name != NONE and list(map(column_name, titles)).count(name) == 1
+    return titles[column] if is_clear and titles[column].isprintable() else str(column + 1)

@@ -1,0 +1,87 @@
+"""The doubts that come from comparing a list's rows: sums, gaps and repetitions."""
+
+from collections import Counter
+from collections.abc import Container, Iterator, Sequence
+from typing import NamedTuple
+
+from raclette.primitives.spelling import same_text
+from raclette.store.workbooks import SheetRow
+
+KINDS = (
+    *("hidden", "struck", "above", "header", "cells", "comment", "standing", "error", "weight", "empty"),
+    *("bad-address", "sum", "no-address", "no-name", "gap", "same-voter", "same-name", "same-address"),
+)
+# A row with a mail address is suspected only as the total of so many others: 1, 2 and 3 are ordinary weights.
+_SUMMANDS_MIN = 3
+
+
+class Doubt(NamedTuple):
+    """What is odd about a row: one of `KINDS`, and the words for it. A row with a fault can only be left out."""
+
+    kind: str
+    text: str
+    is_fault: bool = False
+
+
+class Entry(NamedTuple):
+    """A row, the voter that it is read as, and the doubts about that. An invalid weight is 0."""
+
+    row: SheetRow
+    name: str
+    email: str
+    weight: int
+    doubts: list[Doubt]
+
+
+def compare_rows(entries: Sequence[Entry], left_out: Container[int]) -> None:
+    """Add these doubts to the entries."""
+    weighed = [entry for entry in entries if entry.weight]
+    sums = {entry.row.line: entry for entry in (*_sums(weighed), *_sums(weighed[::-1]))}
+    for entry in sums.values():
+        entry.doubts.append(Doubt("sum", "looks like a row of sums"))
+    for entry, doubt in (*_gaps(entries), *_repetitions(entries, left_out)):
+        entry.doubts.append(doubt)
+
+
+def _sums(entries: Sequence[Entry]) -> Iterator[Entry]:
+    """Yield the rows whose weight is the sum of the voters before them: of all, or of those since the last sum."""
+    count = total = subtotal = 0
+    for entry in entries:
+        if "@" in entry.email:
+            is_sum = entry is entries[-1] and count >= _SUMMANDS_MIN and entry.weight == total
+        else:
+            is_sum = count > 1 and entry.weight in (total, subtotal)
+            # Subtotals that were taken for voters have doubled the total.
+            is_sum |= entry is entries[-1] and count > _SUMMANDS_MIN and 2 * entry.weight == total
+        if is_sum:
+            subtotal = 0
+            yield entry
+        else:
+            count, total, subtotal = count + 1, total + entry.weight, subtotal + entry.weight
+
+
+def _gaps(entries: Sequence[Entry]) -> Iterator[tuple[Entry, Doubt]]:
+    """Yield the rows without a name or an address; in a list without addresses, those without a usual cell."""
+    has_mail, has_names = any(one.email for one in entries), any(one.name for one in entries)
+    filled = Counter(column for one in entries for column, cell in enumerate(one.row.cells) if cell)
+    usual = [column for column, count in filled.items() if 2 * count >= len(entries)]
+    for entry in (one for one in entries if one.name or one.email):
+        if has_mail and not entry.email:
+            yield entry, Doubt("no-address", "has no mail address, unlike other rows")
+        elif has_names and not entry.name:
+            yield entry, Doubt("no-name", "has no name, unlike other rows")
+        elif not has_mail and not all(map(entry.row.at, usual)):
+            yield entry, Doubt("gap", "lacks a cell that most rows have")
+
+
+def _repetitions(entries: Sequence[Entry], left_out: Container[int]) -> Iterator[tuple[Entry, Doubt]]:
+    lines: dict[tuple[str, str], int] = {}
+    for entry in entries:
+        name, email = same_text(entry.name).lower(), same_text(entry.email).lower()
+        words = " ".join(sorted(name.replace(",", " ").split()))
+        keys = [key for key in (("voter", f"{name} {email}".strip()), ("name", words), ("address", email)) if key[1]]
+        if same := next((key for key in keys if key in lines), None):
+            yield entry, Doubt(f"same-{same[0]}", f"has the same {same[0]} as row {lines[same]}", same[0] == "voter")
+        if entry.row.line not in left_out:
+            for key in keys:
+                lines.setdefault(key, entry.row.line)

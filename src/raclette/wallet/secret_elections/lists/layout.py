@@ -1,0 +1,154 @@
+"""The presets for a list's sheet, header and columns. Where two readings are plausible, there is none."""
+
+import re
+from collections.abc import Callable, Sequence
+from typing import NamedTuple
+
+from raclette.primitives.spelling import same_text
+from raclette.primitives.tables import column_name
+from raclette.store.workbooks import Sheet, SheetRow
+
+NAME, ADDRESS, WEIGHT, UNUSED = "name", "address", "weight", "unused"
+# Rows among which the header is searched.
+HEAD_ROWS = 12
+# Patterns of whole cells, in lower case and with spaces for punctuation.
+WORDS = {
+    "first": "(first|given|fore) ?names?|vornamen?|pr[ée]noms?|nombres?|nome|voornaam",
+    "last": "(last|family|sur|nach|familien|zu) ?name|nom de famille|(.* )?apellidos?( .*)?|cognome|achternaam",
+    "full": "((full|member|voter|your) ?)?name|nom( complet)?|nombre completo|naam",
+    "vague": "voter|member|mitglied|membre|socio",
+    "address": "(adresse |indirizzo )?(e ?)?mail( ?add?resse?)?|courriel|correo( electr[oó]nico)?",
+    "weight": "weights?|votes|shares|gewicht|stimmen|poids|voix|votos",
+    "code": "(member(ship)? |mitglieds? ?)?(nr|no|n|nº|id|number|nummer|num[ée]ro|número)|plz|postleitzahl|zip( code)?"
+    "|post(al)? ?code|code postal|c[oó]digo postal|cp|cap|npa|.*phone( number)?|t[ée]l([eé]fon.*)?|mobile?|handy"
+    "|age|alter|.*year.*|.*jahr.*|joined|eintritt",
+    "standing": ".*(berechtigt|stimmrecht|eligible|vot[eoi]).*|a[ck]tive?",
+    "status": "statu[st]|estado",
+    "no": "no|n|nein|non|false|falsch|0|left|former|deceased|ina[ck]tive?|ausgetreten|ehemalig|verstorben|baja",
+}
+_TITLES = ("first", "last", "full", "vague", "address", "weight")
+_PATTERNS = {kind: re.compile(pattern) for kind, pattern in WORDS.items()}
+# No title or address is longer, and no pattern is tried on a cell that is.
+_CELL_CHARS_MAX = 320
+_MAILBOX = re.compile(r"([^<>]*)<([^<>]*)>")
+_ADDRESS = re.compile(r'[^\s@,;:<>()"]+@[^\s@,;:<>()"/.]+(\.[^\s@,;:<>()"/.]+)+')
+# Also with groups of thousands, as a share such as 125/1000, and with a unit. Dates do not match.
+_NUMBER = re.compile(
+    r"([$€£]\s?)?(0|[1-9][0-9'\u2019\s]{0,12})([.,][0-9]{3})*([.,][0-9]+)?"
+    r"(\s?/\s?1[0.,'\u2019\s]+)?\s?([%‰$€£]|m[²2])?"
+)
+
+
+class Layout(NamedTuple):
+    """The header's line (0: none) and each column's role. One that ends with `?` awaits the organiser's choice."""
+
+    header: int
+    roles: tuple[str, ...]
+
+    def columns(self, role: str) -> list[int]:
+        """Return the columns with this role."""
+        return [column for column, one in enumerate(self.roles) if one == role]
+
+
+def means(kind: str, cell: str) -> bool:
+    """Return whether the cell is one of the `WORDS` of this kind."""
+    return len(cell) <= _CELL_CHARS_MAX and _PATTERNS[kind].fullmatch(column_name(same_text(cell))) is not None
+
+
+def is_title(cell: str) -> bool:
+    """Return whether the cell is a usual title of names, addresses or weights."""
+    return "@" not in cell and any(means(kind, cell) for kind in _TITLES)
+
+
+def mailbox(cell: str) -> tuple[str, str]:
+    """Split `Name <address>`; any other cell is all address."""
+    found = _MAILBOX.fullmatch(cell)
+    return (found[1].strip().strip('"'), found[2].strip()) if found else ("", cell)
+
+
+def is_address(cell: str) -> bool:
+    """Return whether the cell is exactly one mail address."""
+    return len(cell) <= _CELL_CHARS_MAX and _ADDRESS.fullmatch(mailbox(cell)[1]) is not None
+
+
+def is_comment(row: SheetRow) -> bool:
+    """Return whether the row is one cell that begins with #, unlike a number or a spreadsheet's error."""
+    return len(row.cells) == 1 and re.match(r"#(?![0-9]|[A-Z/0]+[!?]|N/A)", row.cells[0]) is not None
+
+
+def likely_sheets(sheets: Sequence[Sheet]) -> list[Sheet]:
+    """Return the visible sheets that look like a list of people; if none does, all visible ones."""
+    visible = [sheet for sheet in sheets if not sheet.is_hidden] or list(sheets)
+    return [sheet for sheet in visible if _has_people(sheet.rows)] or visible
+
+
+def _has_people(rows: Sequence[SheetRow]) -> bool:
+    has_header = any(is_title(cell) for row in rows[:-1][:HEAD_ROWS] for cell in row.cells)
+    return has_header or any(is_address(cell) for row in rows for cell in row.cells)
+
+
+def guess_header(rows: Sequence[SheetRow]) -> tuple[int, bool]:
+    """Return the header's line (0: none), and whether that is sure."""
+    head = [row for row in rows if not is_comment(row)][:HEAD_ROWS]
+    start = next((place for place, row in enumerate(head) if any(map(is_address, row.cells))), len(head))
+    # Below an address, as in a letterhead, a header needs two titles.
+    titled = [row for place, row in enumerate(head) if sum(map(is_title, row.cells)) > (place >= start)]
+    if titled:
+        return next((row for row in titled if len(row.cells) > 1), titled[0]).line, True
+    if not start:
+        return 0, True
+    return max(head[:start], key=lambda row: len(row.cells) > 1 and start < len(head)).line, False
+
+
+def titles_of(rows: Sequence[SheetRow], header: int) -> list[str]:
+    """Return each column's title, which may be empty."""
+    found = next((row for row in rows if row.line == header), SheetRow(0, ()))
+    return [found.at(column) for column in range(max(len(row.cells) for row in rows))]
+
+
+def guess_layout(rows: Sequence[SheetRow], header: int) -> Layout:
+    """Preset the roles of the columns below this header."""
+    titles = titles_of(rows, header)
+    roles = [UNUSED] * len(titles)
+    if titles[:4] == ["name", "email", "weight", "link"]:  # a mail-merge file
+        return Layout(header, (NAME, ADDRESS, WEIGHT, *roles[3:]))
+    body = [row for row in rows if row.line > header and not is_comment(row)]
+
+    def titled(kind: str) -> list[int]:
+        return [column for column, title in enumerate(titles) if roles[column] == UNUSED and means(kind, title)]
+
+    def holding(test: Callable[[str], object]) -> list[int]:
+        free = (column for column, role in enumerate(roles) if role == UNUSED)
+        return [column for column in free if _mostly(test, [row.at(column) for row in body])]
+
+    def assign(columns: Sequence[int], role: str, *, is_sure: bool) -> None:
+        for column in columns:
+            roles[column] = role if is_sure else f"{role}?"
+
+    with_addresses = holding(lambda cell: "@" in cell)
+    addresses = [one for one in titled("address") if one in with_addresses] or with_addresses or titled("address")
+    assign(addresses, ADDRESS, is_sure=len(addresses) == 1)
+    # Without titles, three columns are name, address and weight.
+    is_plain = roles == [UNUSED, ADDRESS, UNUSED] and not any(titles[1:]) and 2 in holding(_NUMBER.fullmatch)
+    weights = [2] if is_plain else titled("weight")
+    assign(weights, WEIGHT, is_sure=len(weights) == 1)
+    names = titled("first") + titled("last")
+    if not (titled("first") and titled("last")):
+        names += titled("full")
+    wordy = holding(lambda cell: cell[0].isalpha() and "@" not in cell)
+    if any(titles[1:]):  # a column without a title has remarks, unless it is the first
+        wordy = [column for column in wordy if titles[column] or not column]
+    names = names or [one for one in titled("vague") if one in wordy][:1] or wordy
+    if not names and not addresses:
+        names = holding(bool)[:1]
+    known = [titles[column] for column in names if titles[column]]
+    assign(names, NAME, is_sure=len(set(known)) == len(known) and len(set(titled("full")) & set(names)) < 2)
+    if not weights:
+        codes = titled("code") + [column for column, title in enumerate(titles) if title == "#"]
+        assign([one for one in holding(_NUMBER.fullmatch) if one not in codes], WEIGHT, is_sure=False)
+    return Layout(header, tuple(roles))
+
+
+def _mostly(test: Callable[[str], object], cells: Sequence[str]) -> bool:
+    filled = [cell[:_CELL_CHARS_MAX] for cell in cells if cell]
+    return 2 * sum(bool(test(cell)) for cell in filled) > len(filled)

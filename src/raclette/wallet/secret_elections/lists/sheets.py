@@ -1,0 +1,91 @@
+"""The sheets of a list's file: those of a workbook, or the one of a text."""
+
+import codecs
+import re
+
+from raclette.primitives.spelling import bare
+from raclette.primitives.text import TextError, decode
+from raclette.store.workbooks import Sheet, SheetRow, is_workbook, read_workbook
+from raclette.wallet.secret_elections.lists.layout import is_address, is_title
+
+COLUMNS_MAX = 100
+
+
+def read_sheets(data: bytes) -> tuple[list[Sheet], list[str]]:
+    """Return the sheets with values, and notes on the file. Raises TextError."""
+    notes = []
+    if is_workbook(data):
+        sheets = read_workbook(data)
+    else:
+        if converted := _from_windows_1252(data):
+            data, notes = converted, ["read as Windows-1252; if a name looks wrong, save the file as UTF-8"]
+        sheets = [Sheet("", rows)] if (rows := parse_rows(decode(data))) else []
+    for row in (row for sheet in sheets for row in sheet.rows if len(row.cells) > COLUMNS_MAX):
+        raise TextError(f"has {len(row.cells)} columns; accepted: at most {COLUMNS_MAX}", row.line)
+    return sheets, notes
+
+
+def _from_windows_1252(data: bytes) -> bytes | None:
+    """Return the text in UTF-8; None if the data is binary or Unicode, or has bytes that Windows-1252 lacks."""
+    if b"\0" in data or data.startswith(codecs.BOM_UTF8) or data.decode(errors="ignore").encode() == data:
+        return None
+    try:
+        return data.decode("cp1252").encode()
+    except UnicodeDecodeError:
+        return None
+
+
+def parse_rows(text: str) -> list[SheetRow]:
+    """Split a text at the separator that most rows have. Raises TextError."""
+    if named := re.match(r'"?sep=([;,|\t])"?[;,\t]*(?=\n)', text, re.IGNORECASE):
+        text = text[named.end() :]
+    splits = [_split(text, separator) for separator in (named[1] if named else _separators(text))]
+    rows, unclosed = max(splits, key=lambda one: sum(len(row.cells) > 1 and row.line not in one[1] for row in one[0]))
+    if unclosed:
+        raise TextError(
+            'a quotation mark is not closed; accepted: quotes around a whole cell, as "a, b"', min(unclosed)
+        )
+    if len(rows) == 1 and all(map(is_address, rows[0].cells)):  # the recipients of a mail
+        return [SheetRow(line, (cell,), "", 1) for line, cell in enumerate(rows[0].cells, 1)]
+    titled = [row for row in rows if any(map(is_title, row.cells))]
+    if titled and "@" not in text and all(row.width == 1 for row in titled):  # names such as Meier, Ann
+        return [SheetRow(row.line, (", ".join(row.cells),), "", 1) for row in rows]
+    return rows
+
+
+def _separators(text: str) -> str:
+    """Return the possible separators. Spaces count only between titles, or between one word and an address."""
+    if present := "".join(separator for separator in "\t;," if separator in text):
+        return present
+    first = text.strip().partition("\n")[0]
+    has_titles = not is_title(first) and all(map(is_title, first.split()))
+    return " " if has_titles or re.fullmatch(r"[^\s@]+ +[^\s@<]+@\S+( +[0-9]+)? *", first) else ","
+
+
+def _split(text: str, separator: str) -> tuple[list[SheetRow], set[int]]:
+    """Return the rows that are not empty, and the lines with a quotation mark that is not closed."""
+    # A quoted field, else anything up to the separator; then what ends it.
+    field = re.compile(rf' *(?:"([^"]*(?:""[^"]*)*)" *?|([^{separator}\n]*))([{separator}\n]|\Z)')
+    rows, unclosed, cells = [], set(), list[str]()
+    line = start = 1
+    for found in field.finditer(text):
+        in_quotes, plain, ending = found.groups()
+        if plain and re.fullmatch(r'"[^"]*', plain):
+            unclosed.add(start)
+        if plain and not cells and ending != separator:  # a single column may have comments
+            plain = re.sub(r"\s#(\D.*)?$", "", plain)
+        cells.append(_cleaned(plain if in_quotes is None else in_quotes.replace('""', '"')))
+        line += found[0].count("\n")
+        if ending != separator:
+            width = len(cells)
+            while cells and not cells[-1]:
+                cells.pop()
+            if cells:
+                rows.append(SheetRow(start, tuple(cells), "", width))
+            cells, start = [], line
+    return rows, unclosed
+
+
+def _cleaned(cell: str) -> str:
+    """Return a cell on one line, without a stray separator at its end or single quotes around it."""
+    return re.sub(r"^'(.*)'$", r"\1", re.sub(r" ?[,;]$", "", " ".join(bare(cell).split())))

@@ -1,0 +1,120 @@
+// A list's rows under the organiser's decisions, compared with the voters that the election has or had.
+import { isSecret } from "../links.js";
+import { identity, loadRemoved, loadRoster } from "../roster.js";
+import { wordsOf } from "./doubts.js";
+import { readEntries, textAt } from "./entries.js";
+import { titlesOf } from "./layout.js";
+
+/** @typedef {import("./doubts.js").Entry} Entry */
+/** @typedef {{name: string, email: string, weight?: number}} Person */
+/** @typedef {{id: string, uuid: string, voters: number, weight: number, ballots?: number, removed?: number}} Status */
+/**
+ * A row is `in` the election, left `out`, `open` until the organiser decides, or `listed` already. With the `secret`
+ * of a link of this election, as in a mail-merge file, it brings that link back.
+ * @typedef {Entry & {state: "in" | "out" | "open" | "listed", secret?: string}} Reviewed
+ */
+/**
+ * By line: null for a row that is left out, else the kinds of doubt despite which it was kept.
+ * @typedef {Map<number, string[] | null>} Decisions
+ */
+
+/** @param {Entry} entry */
+export const kindsOf = entry => entry.doubts.map(doubt => doubt.kind);
+
+/** @param {Entry} entry */
+export const hasFault = entry => entry.doubts.some(doubt => doubt.isFault);
+
+/**
+ * Return each row that may be a voter, with its state.
+ * @param {Status} status
+ * @param {import("./sheets.js").Row[]} rows
+ * @param {import("./layout.js").Layout} layout
+ * @param {Decisions} decisions
+ */
+export function review(status, rows, layout, decisions) {
+  const leftOut = new Set([...decisions.keys()].filter(line => !decisions.get(line)));
+  const linkAt = titlesOf(rows, layout.header).findIndex(title => /^link$/i.test(title));
+  /** @type {Reviewed[]} */
+  const entries = readEntries(rows, layout, leftOut).map(entry => {
+    const secret = entry.row.cells[linkAt]?.replace(/\?[^#]*/, "").split(`/elections/${status.id}/vote#`)[1];
+    return { ...entry, secret, state: "in" };
+  });
+  compareWithRoster(status, entries, layout.roles.includes("weight"));
+  for (const entry of entries.filter(one => one.state !== "listed")) {
+    const accepted = decisions.get(entry.row.line);
+    if (accepted === null) entry.state = "out";
+    else if (entry.doubts.some(doubt => doubt.isFault || !accepted?.includes(doubt.kind))) entry.state = "open";
+  }
+  return entries;
+}
+
+/**
+ * Mark the rows that have a link already, may have one, or had one.
+ * @param {Status} status
+ * @param {Reviewed[]} entries
+ * @param {boolean} hasWeights
+ */
+function compareWithRoster(status, entries, hasWeights) {
+  /** @type {Person[]} */
+  const roster = loadRoster(status);
+  const listed = new Map(roster.map(voter => [identity(voter), voter]));
+  const present = new Set(roster.length ? entries.map(identity) : []);
+  const findAbsent = finder(roster.filter(voter => !present.has(identity(voter))));
+  const findRemoved = finder(loadRemoved(status));
+  const restored = entries.filter(entry => entry.secret && !listed.has(identity(entry)));
+  const unknown = status.voters - listed.size - restored.length;
+  for (const entry of entries) {
+    const known = listed.get(identity(entry));
+    /** @type {(kind: string, text: string, isFault?: boolean) => void} */
+    const mark = (kind, text, isFault) => entry.doubts.push({ kind, text, isFault });
+    if (known && hasWeights && known.weight !== entry.weight) {
+      mark("new-weight", `has a link of weight ${known.weight}, which cannot change without a removal`, true);
+    } else if (entry.secret !== undefined) {
+      entry.doubts = entry.doubts.filter(doubt => doubt.isFault);
+      if (!isSecret(entry.secret)) mark("link", "has an incomplete link", true);
+    } else if (known) {
+      entry.state = "listed";
+    } else {
+      const [absent, removed] = [findAbsent(entry), findRemoved(entry)];
+      if (removed) mark("removed", `has the name or address of ${removed}, who was removed from this election`);
+      if (absent)
+        mark("alike", `has the name or address of ${absent}, who is listed already, and may get a second vote`);
+      if (unknown > 0) {
+        mark(
+          "unknown",
+          `may get a second vote: this browser lacks the names of ${unknown} of the enrolled voters, so add their mail-merge file first`,
+        );
+      }
+    }
+  }
+}
+
+/**
+ * Return a function that names the one of these people who has a person's name or address, if there is one.
+ * @param {Person[]} people
+ * @returns {(person: Person) => string | undefined}
+ */
+function finder(people) {
+  /** @param {Person} person */
+  const keysOf = ({ name, email }) => [name, email].filter(Boolean).map(wordsOf);
+  const names = new Map(people.flatMap(one => keysOf(one).map(key => [key, one.name || one.email])));
+  return person => (names.size ? keysOf(person) : []).map(key => names.get(key)).find(Boolean);
+}
+
+/**
+ * Return the rows that get links, as the roster stores them: with the other columns that have a title.
+ * @param {Reviewed[]} entries
+ * @param {string[]} titles
+ * @param {string[]} roles
+ */
+export function votersIn(entries, titles, roles) {
+  const others = [...titles.keys()].filter(
+    column => !["address", "weight"].includes(roles[column]) && !/^(name|email|weight|link|)$/i.test(titles[column]),
+  );
+  return entries
+    .filter(entry => entry.state === "in")
+    .map(({ row, name, email, weight, secret }) => {
+      const more = others.map(column => [titles[column], textAt(row, [column])]);
+      return { name, email, weight, more, secret };
+    });
+}
