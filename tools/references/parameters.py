@@ -15,7 +15,7 @@ from raclette.ledgers import BUILT_IN, make_ledger, traits_of, written_out
 from raclette.ledgers.community.community import ASSUMED
 from raclette.ledgers.community.sender_limit import GAS_PER_DAY_DEFAULT
 from raclette.ledgers.data.ledger import DEPTH_MAX
-from raclette.ledgers.evm.ledger import NEWEST
+from raclette.ledgers.evm.forks import ASSUMED_FORK
 from raclette.ledgers.poll.config import IDLE_SECONDS_MAX
 from raclette.primitives.errors import ConfigError
 from raclette.protocols import PROTOCOLS
@@ -97,7 +97,7 @@ _LEDGER = {
     "stepLimit": (_OFF, "Apply the rule's limit of steps also to the blocks of other nodes."),
     "contracts": (_OFF, "Run contracts. Then `fork`, `forkFields`, `targetGasLimit` and `market` apply as for `evm`."),
     "gasPerDay": (f"`{GAS_PER_DAY_DEFAULT}`", "Gas that each sender but an administrator may use a day; 0: no limit."),
-    "fork": (f'`"{NEWEST.name.lower()}"`', 'The Ethereum fork whose rules apply, such as `"cancun"`.'),
+    "fork": (f'`"{ASSUMED_FORK.name.lower()}"`', 'The Ethereum fork whose rules apply, such as `"cancun"`.'),
     "forkFields": (_OFF, "Give headers their fork's fields, such as `withdrawalsRoot`, instead of London's."),
     "movingBaseFee": (_OFF, "Adjust the base fee as in EIP-1559."),
     "burnBaseFee": (_OFF, "Burn the base fee instead of paying it to the beneficiary."),

@@ -134,11 +134,13 @@ def _open(genesis: Genesis, folder: Path, origin: Origin | None) -> DevChain:
 
 
 def _is_same(plan: Plan, genesis: Genesis) -> bool:
-    """Return whether the plan matches the genesis, ignoring values taken from a forked chain."""
+    """Return whether the plan matches the genesis, ignoring values of a forked chain and defaults that change."""
     place = place_in(genesis)
     timestamp = genesis.timestamp if plan.timestamp is None else plan.timestamp
     if place is None:
-        return _with_people_alone(make_genesis(replace(plan, timestamp=timestamp))) == _with_people_alone(genesis)
+        hardfork = plan.hardfork or genesis.ledger_parameters.get("fork")
+        planned = make_genesis(replace(plan, timestamp=timestamp, hardfork=hardfork))
+        return _with_people_alone(planned) == _with_people_alone(genesis)
     planned = make_genesis(replace(plan, chain_id=plan.chain_id or place.chain_id))
     rich = [key.address for key in keys_of(planned)] == [key.address for key in keys_of(genesis)]
     has_limit = plan.code_size_limit in (None, genesis.ledger_parameters.get("codeSizeLimit"))

@@ -71,7 +71,9 @@ def traits_of(name: str, parameters: Mapping[str, Any] | None = None) -> Traits:
     declared = getattr(module_of(name), "traits", None)
     traits = declared if isinstance(declared, Traits) else Traits()
     is_chosen = traits.optional_contracts and (parameters or {}).get(CONTRACTS) is True
-    return replace(traits, contracts=True) if is_chosen else traits
+    if not is_chosen:
+        return traits
+    return replace(traits, contracts=True, recommended={**traits.recommended, **traits.recommended_with_contracts})
 
 
 def capabilities_of(ledger: Ledger) -> tuple[str, ...]:
@@ -96,7 +98,7 @@ def written_out(name: str, chosen: Mapping[str, Any], *, enrolls: bool = False) 
     `enrolls`: the protocol weighs votes by the validator registry, and the chain is not simulated. A false
     `rollByStake` or `stepLimit` is omitted, so that nodes without that rule accept the file.
     """
-    traits = traits_of(name)
+    traits = traits_of(name, chosen)
     safe = {_ROLL_BY_STAKE: True} if enrolls and traits.open_registry else {}
     if _counts_steps(name):
         safe[STEP_LIMIT] = True

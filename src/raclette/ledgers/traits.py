@@ -37,7 +37,7 @@ class Traits:
     open_registry: bool = False
     # Parameters that a new genesis states, because an absent parameter selects the rule of older chains.
     recommended: Mapping[str, Any] = field(default_factory=dict)
-    # Those of them that simulations omit: no workload uses them, and the results of a seed depend on genesis.
+    # Those of them that simulations omit: no workload needs them, and the results of a seed depend on genesis.
     unsimulated: tuple[str, ...] = ()
     # Return one line per risk of the given parameters: what can happen, and which value is safe.
     cautions: Callable[[Mapping[str, Any]], Iterable[str]] = lambda parameters: ()
@@ -56,6 +56,8 @@ class Traits:
     also: tuple[str, ...] = ()
     # The parameter `contracts` decides whether it runs contracts: see `ledgers.traits_of`.
     optional_contracts: bool = False
+    # Further `recommended` parameters for a chain that chooses those contracts.
+    recommended_with_contracts: Mapping[str, Any] = field(default_factory=dict)
 
     @property
     def capabilities(self) -> tuple[str, ...]:

@@ -321,7 +321,7 @@ def make_ledger_parameters(config: SimConfig) -> dict[str, Any]:
         accounts += accounts_of(config.workload.mischief) + 1  # the last one is theirs
     parameters = written_out(config.ledger, workload_parameters(config, accounts))
     for name in traits_of(config.ledger).unsimulated:
-        del parameters[name]
+        parameters.pop(name, None)
     return prepare(config.ledger, parameters) if config.workload.mischief else parameters
 
 

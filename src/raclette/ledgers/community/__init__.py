@@ -4,7 +4,7 @@ from collections.abc import Mapping, Sequence
 from typing import Any
 
 from raclette.chain.genesis import GAS_LIMIT_DEFAULT
-from raclette.ledgers import bank, data, poll
+from raclette.ledgers import bank, data, evm, poll
 from raclette.ledgers.accounts import read_flag
 from raclette.ledgers.bank.bank import FREE_GAS
 from raclette.ledgers.community.community import ASSUMED, Community
@@ -38,6 +38,8 @@ traits = Traits(
     optional_contracts=True,
     open_registry=True,
     recommended={FREE_GAS: True, GAS_PER_DAY: GAS_PER_DAY_DEFAULT, **poll.traits.recommended},
+    recommended_with_contracts={"fork": evm.traits.recommended["fork"]},
+    unsimulated=evm.traits.unsimulated,
     cautions=lambda parameters: poll.traits.cautions({**ASSUMED, **parameters}),
     hunt_weight=0,
     pages=(*poll.traits.pages, *data.traits.pages),

@@ -7,6 +7,7 @@ commands need only a small module of this package.
 
 from typing import TYPE_CHECKING, Any
 
+from raclette.ledgers.evm.forks import NEWEST
 from raclette.ledgers.traits import Traits
 
 if TYPE_CHECKING:
@@ -19,7 +20,8 @@ traits = Traits(
     model="accounts",
     contracts=True,
     open_registry=True,
-    recommended={"forkFields": True},
+    recommended={"fork": NEWEST.name.lower(), "forkFields": True},
+    unsimulated=("fork",),
     examples=lambda _, people: [
         f"raclette send {people[-1]} 1 --message hi",
         "raclette contract deploy Token Emmental EMM",

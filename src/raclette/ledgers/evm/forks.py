@@ -27,4 +27,7 @@ class Fork(IntEnum):
     OSAKA = 14
 
 
+# The fork that a new genesis names. No rule of an existing chain may depend on it.
 NEWEST = Fork.OSAKA
+# The fork of a genesis that names none. It never changes, because existing chains rely on it.
+ASSUMED_FORK = Fork.OSAKA

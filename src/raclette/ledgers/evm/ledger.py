@@ -40,7 +40,7 @@ from raclette.ledgers.evm.deploy_permission import restrict_creations
 from raclette.ledgers.evm.envelope import message_of, types_of
 from raclette.ledgers.evm.fees import next_base_fee, next_gas_limit
 from raclette.ledgers.evm.fork_schedule import Activation, timetable_of
-from raclette.ledgers.evm.forks import NEWEST, Fork
+from raclette.ledgers.evm.forks import ASSUMED_FORK, NEWEST, Fork
 from raclette.ledgers.evm.machines import MachineFactory, machine_called
 from raclette.ledgers.evm.overrides import SimulatedContext
 from raclette.ledgers.evm.records import (
@@ -122,7 +122,7 @@ class Evm(SimulatedCalls, Bank):
 
         `parameters` are those of `bank`, and:
 
-        - `fork`: a name, or a schedule of forks (`fork_schedule`); default: the newest;
+        - `fork`: a name, or a schedule of forks (`fork_schedule`); default: Osaka;
         - `forkFields`: headers have the fields of their fork; default: those of London;
         - `movingBaseFee`: the base fee follows EIP-1559; default: it stays `base_fee`;
         - `burnBaseFee`: the base fee is burnt; default: the beneficiary gets it;
@@ -134,7 +134,7 @@ class Evm(SimulatedCalls, Bank):
             if key not in _PARAMETERS:
                 question = did_you_mean(key, _PARAMETERS)
                 raise ConfigError(f"config.ledger.{key} is unknown; {question}accepted: {', '.join(_PARAMETERS)}")
-        self._forks = timetable_of(given.pop("fork", NEWEST.name))
+        self._forks = timetable_of(given.pop("fork", ASSUMED_FORK.name))
         self._has_fork_fields = _switch(given, "forkFields")
         self._moves, self._burns = _switch(given, "movingBaseFee"), _switch(given, "burnBaseFee")
         # On an idle chain the fee still falls: see `node.consensus.idle`.
