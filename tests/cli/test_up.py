@@ -303,3 +303,18 @@ def test_interrupted_stop_leaves_no_process(tmp_path: Path) -> None:
             return [process.running for process in (*network.nodes, network.tracker)]
 
     assert asyncio.run(run()) == [False, False]
+
+
+@pytest.mark.slow
+@pytest.mark.live
+def test_up_and_new_network_read_the_same_settings(shell: Shell, tmp_path: Path, monkeypatch) -> None:
+    monkeypatch.chdir(tmp_path)
+    chosen = ("--ledger", "evm", "--set", "ledger.movingBaseFee=true", "--set", "protocol.idle_interval_ms=700")
+    local = ("up", "-n1", "--folder", "local", "--rpc-port", "0", "--seconds", "0")
+    assert "movingBaseFee" in shell.refusal(2, *local, "--ledger", "evm", "--set", "ledger.movingBasefee=true")
+    subprocess.run([sys.executable, "-m", "raclette", *local, *chosen], check=True, capture_output=True, timeout=120)
+    assert shell("new", "network", "far", "--hosts", "127.0.0.1", *chosen).code == 0
+    for folder in ("local", "far/far-1"):
+        config = json.loads(Path(folder, "genesis.json").read_text())["config"]
+        assert (config["ledger"]["movingBaseFee"], config["protocol"]["idle_interval_ms"]) == (True, 700)
+    assert "genesis fixes" in shell.refusal(2, *local, "--set", "ledger.movingBaseFee=false")

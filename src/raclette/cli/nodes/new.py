@@ -17,13 +17,13 @@ from raclette.cli import manual
 from raclette.cli.commands import examples
 from raclette.cli.keystores import new_passphrase
 from raclette.cli.nodes.alloc import read_alloc
+from raclette.cli.nodes.chain_options import LEDGER, Put, read_settings
 from raclette.cli.nodes.tolerance import described_tolerance, told_tolerance
 from raclette.cli.output import Json, console, errors, one_line_errors, print_json
 from raclette.cli.summaries import tell_summary
 from raclette.cli.testbed.inventory import read_inventory
-from raclette.cli.values import read_values
 from raclette.deploy.compose import check_compose, containers, write_compose
-from raclette.deploy.genesis_defaults import free_gas_notes, parse_restricted, with_contracts, with_free_gas
+from raclette.deploy.genesis_defaults import free_gas_notes, parse_restricted
 from raclette.deploy.host_lists import ListedHost, has_inventory, hosts_in
 from raclette.deploy.network_folders import (
     PEER_PORT,
@@ -81,14 +81,7 @@ def network(
     ] = DEFAULT_PROTOCOL,
     ledger: Annotated[str, typer.Option(help="Ledger: see `raclette ledger list`.")] = "bank",
     coins: Annotated[int, typer.Option(min=1, max=10**12, help="Initial supply in coins.")] = 1_000_000,
-    put: Annotated[
-        list[str] | None,
-        typer.Option(
-            "--set",
-            metavar="KEY=VALUE",
-            help="A parameter of the protocol (`raclette protocols`), or with ledger.KEY of the ledger; repeatable.",
-        ),
-    ] = None,
+    put: Put = None,
     chain_id: Annotated[
         int | None, typer.Option(min=1, max=CHAIN_ID_MAX, help="Chain id (default: one that no other chain has).")
     ] = None,
@@ -173,12 +166,8 @@ def network(
     where = parse_tracker(tracker) if tracker else None
     if alloc_cap and alloc is None:
         raise ConfigError("--alloc-cap has no balances to lower; accepted: with --alloc")
-    parameters = read_values(put or [])
-    if contracts:
-        parameters |= {f"ledger.{name}": value for name, value in with_contracts(ledger).items()}
-    if free_gas:
-        parameters, free = with_free_gas(ledger, parameters)
-        parameters |= {f"ledger.{name}": value for name, value in free.items()}
+    chosen = read_settings(put).with_switches(ledger, contracts=contracts, free_gas=free_gas)
+    parameters = chosen.protocol | {LEDGER + key: value for key, value in chosen.ledger.items()}
     plan = Plan(
         machines,
         protocol,

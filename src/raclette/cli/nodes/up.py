@@ -6,7 +6,7 @@ import os
 import shlex
 import signal
 import time
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from contextlib import nullcontext, suppress
 from dataclasses import replace
 from pathlib import Path
@@ -21,18 +21,25 @@ from raclette.chain.genesis import CHAIN_ID_DEFAULT
 from raclette.chain.presets import preset_alloc, sample_key
 from raclette.chain.transaction import CHAIN_ID_MAX
 from raclette.cli.commands import examples
+from raclette.cli.nodes.chain_options import LEDGER, Put, read_settings
 from raclette.cli.nodes.screen import NodeSample, Rates, draw, sample
 from raclette.cli.nodes.tolerance import described_tolerance
 from raclette.cli.output import Json, console, errors, one_line_errors, print_json
 from raclette.cli.sample_network import RPC, SECRET, WALLET, has_own_wallet
-from raclette.cli.values import read_parameters
-from raclette.deploy.genesis_defaults import free_gas_notes, parse_restricted, with_contracts, with_free_gas
-from raclette.deploy.kept_network import FAUCET_COINS, PersistentNetwork, as_kept, claimed, with_wallet_page
+from raclette.deploy.genesis_defaults import free_gas_notes, parse_restricted
+from raclette.deploy.kept_network import (
+    FAUCET_COINS,
+    PersistentNetwork,
+    as_kept,
+    claimed,
+    kept_genesis,
+    with_wallet_page,
+)
 from raclette.deploy.lan import lan_address
 from raclette.deploy.local_network import ACCOUNTS, CONTROL, LocalNetwork, NetworkPlan, ProcessFailed
 from raclette.deploy.running_networks import PASSPHRASE, RunningNetwork, announced, running_networks
 from raclette.deploy.temporary import TemporaryNetwork, find_own_keys
-from raclette.ledgers import ledger_of, traits_of, unknown_ledger
+from raclette.ledgers import ledger_of, make_ledger, traits_of, unknown_ledger, written_out
 from raclette.ledgers.kit import OwnLedger
 from raclette.ledgers.samples import sample_parameters
 from raclette.ledgers.traits import ELECTIONS, has_own_entries
@@ -111,12 +118,7 @@ def up(
             min=1, max=CHAIN_ID_MAX, help="Chain id; wallets such as MetaMask need a different one per network."
         ),
     ] = CHAIN_ID_DEFAULT,
-    put: Annotated[
-        list[str] | None,
-        typer.Option(
-            "--set", metavar="KEY=VALUE", help="A parameter of the protocol (`raclette protocols`); repeatable."
-        ),
-    ] = None,
+    put: Put = None,
     permissions: Annotated[
         str,
         typer.Option(
@@ -172,6 +174,7 @@ def up(
     """
     if wrong := unknown_ledger(ledger):
         raise ConfigError(f"--ledger: {wrong}")
+    typed = read_settings(put)
     temporary = TemporaryNetwork(_sample_addresses())
     with nullcontext() if folder else temporary:
         home = folder.resolve() if folder else temporary.folder
@@ -183,7 +186,7 @@ def up(
             protocol=protocol,
             ledger=ledger,
             accounts=accounts,
-            parameters=read_parameters(put or []),
+            parameters=typed.protocol,
             alloc=alloc,
             ledger_parameters=sample_parameters(ledger, accounts, accounts),
             chain_id=chain_id,
@@ -194,16 +197,14 @@ def up(
             restricted=parse_restricted(permissions),
         )
         plan = as_kept(plan, {name for name in context.params if is_said(context, name)})
-        if contracts:
-            plan = replace(plan, ledger_parameters={**plan.ledger_parameters, **with_contracts(plan.ledger)})
-        if free_gas:
-            chosen, free = with_free_gas(plan.ledger, plan.parameters)
-            is_new = not (home / "genesis.json").exists()
-            plan = replace(
-                plan,
-                parameters=chosen if is_new else plan.parameters,
-                ledger_parameters={**plan.ledger_parameters, **free},
-            )
+        chosen = typed.with_switches(plan.ledger, contracts=contracts, free_gas=free_gas)
+        plan = replace(plan, ledger_parameters={**plan.ledger_parameters, **chosen.ledger})
+        if (kept := kept_genesis(home)) is None:
+            # Refuse a mistake now: in the folder's genesis it would stay.
+            make_ledger(plan.ledger, written_out(plan.ledger, plan.ledger_parameters), plan.chain_id)
+            plan = replace(plan, parameters=chosen.protocol)
+        else:
+            _check_kept(home, kept.ledger_parameters, typed.ledger)
         if lan or lan_at:
             if hosts is not None or not traits_of(plan.ledger).has_pages:
                 lacking = "--hosts" if hosts else f"the ledger {plan.ledger}"
@@ -219,6 +220,14 @@ def up(
         console.print(f"stopped; {said}", markup=False, soft_wrap=True)
     elif temporary.kept:
         errors.print(said, markup=False, soft_wrap=True)
+
+
+def _check_kept(folder: Path, kept: Mapping[str, Any], typed: Mapping[str, Any]) -> None:
+    """Raise ConfigError if --set names another value of a ledger's parameter than the folder's genesis has."""
+    for name, value in typed.items():
+        if kept.get(name) != value:
+            said = f"{folder} has a network with another {LEDGER}{name}, which genesis fixes"
+            raise ConfigError(f"{said}; omit that --set, or name another --folder")
 
 
 def is_said(context: typer.Context, parameter: str) -> bool:

@@ -1,0 +1,41 @@
+"""The options by which `up` and `new network` set the parameters of a genesis."""
+
+from collections.abc import Sequence
+from typing import Annotated, Any, NamedTuple
+
+import typer
+
+from raclette.cli.values import read_parameters
+from raclette.deploy.genesis_defaults import with_contracts, with_free_gas
+
+LEDGER = "ledger."
+Put = Annotated[
+    list[str] | None,
+    typer.Option(
+        "--set",
+        metavar="KEY=VALUE",
+        help="A parameter of the protocol (`raclette protocols`), or with ledger.KEY of the ledger; repeatable.",
+    ),
+]
+
+
+class Settings(NamedTuple):
+    """The parameters that the user has chosen."""
+
+    protocol: dict[str, Any]
+    ledger: dict[str, Any]
+
+    def with_switches(self, ledger: str, *, contracts: bool, free_gas: bool) -> "Settings":
+        """Add what --contracts and --free-gas stand for with this ledger. Raises ConfigError."""
+        of_contracts = with_contracts(ledger) if contracts else {}
+        protocol, of_free_gas = with_free_gas(ledger, self.protocol) if free_gas else (self.protocol, {})
+        return Settings(protocol, self.ledger | of_contracts | of_free_gas)
+
+
+def read_settings(put: Sequence[str] | None) -> Settings:
+    """Parse the values of --set. Raises ConfigError."""
+    values = read_parameters(put or [])
+    return Settings(
+        {name: value for name, value in values.items() if not name.startswith(LEDGER)},
+        {name.removeprefix(LEDGER): value for name, value in values.items() if name.startswith(LEDGER)},
+    )
