@@ -21,7 +21,7 @@ from raclette.chain.header import Header
 from raclette.chain.indexing import Index
 from raclette.chain.ledger import BlockContext, Ledger, StateReader, Transaction
 from raclette.chain.mempool import Mempool
-from raclette.chain.next_block_fees import next_context
+from raclette.chain.next_block_fees import expected_context
 from raclette.chain.presets import even_alloc
 from raclette.chain.receipt import Receipt
 from raclette.chain.state_snapshots import FrozenState, PastState
@@ -260,7 +260,7 @@ class FakeBackend:
         return self.head.hash, self.pool.version
 
     def next_context(self) -> BlockContext:
-        return next_context(self.ledger, self.head)
+        return expected_context(self.ledger, self.head, 0, bytes(20))
 
     oldest_state = first = 0
 

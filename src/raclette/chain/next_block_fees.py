@@ -26,6 +26,14 @@ def next_context(ledger: object, parent: Header) -> BlockContext:
     return BlockContext(parent.number + 1, parent.timestamp, ZERO_ADDRESS, *terms, parent_hash=parent.hash)
 
 
+def expected_context(ledger: object, head: Header, now_s: int, beneficiary: bytes) -> BlockContext:
+    """Return the next block as `pending`, calls and estimates assume it.
+
+    Its time is later than the head's: it usually will be, and contracts do more work once time has passed.
+    """
+    return replace(next_context(ledger, head), timestamp=max(now_s, head.timestamp + 1), beneficiary=beneficiary)
+
+
 def fee_falls(ledger: object, parent: Header) -> bool:
     """Return whether an empty block on `parent` would lower the base fee."""
     if optional_members(ledger).terms_after is None:

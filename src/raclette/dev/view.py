@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Any
 from raclette.chain.header import Header
 from raclette.chain.ledger import BlockContext, Ledger, StateReader, Transaction
 from raclette.chain.mempool import Mempool
-from raclette.chain.next_block_fees import next_context
+from raclette.chain.next_block_fees import expected_context
 from raclette.chain.state_snapshots import FrozenState, PastState
 from raclette.dev.chain import DevChain
 from raclette.dev.ledger import DevLedger
@@ -72,8 +72,10 @@ class DevView(BlockReads):
 
     def next_context(self) -> BlockContext:
         dev = self._dev
-        context = next_context(dev.ledger, dev.head)
-        return replace(context, timestamp=dev.clock.due(dev.head.timestamp), beneficiary=dev.coinbase)
+        due = dev.clock.due(dev.head.timestamp)
+        context = expected_context(dev.ledger, dev.head, due, dev.coinbase)
+        # A test may have fixed the time at that of the head.
+        return context if dev.clock.fixed is None and dev.clock.step is None else replace(context, timestamp=due)
 
     def mempool(self) -> dict[str, Any]:
         return dict(self._dev.pool.stats())

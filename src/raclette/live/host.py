@@ -68,6 +68,7 @@ from raclette.node.host import (
     RatesPeers,
     Transmit,
 )
+from raclette.node.reads import NodeReads
 from raclette.node.view import NodeView
 from raclette.primitives.errors import Misuse, PeerFault, Refused, SelfCheckFailed
 from raclette.primitives.signing import Ed25519Verifier, Verifier
@@ -206,6 +207,8 @@ class LiveHost:
         self.index: Index | None = None
         self.watch = HealthMonitor(self, view)
         self._view = view
+        if isinstance(view, NodeReads):
+            view.clock = self.now
         self._outdated = OutdatedPeers(view, transport)
         # Useful frames of each peer, in the order of the last one.
         self._useful: dict[bytes, int] = {}

@@ -1,16 +1,15 @@
 """The node's implementation of `view.NodeView`: queries of chain, mempool, peers and engine."""
 
-from collections.abc import Iterator, Sequence
-from dataclasses import replace
+from collections.abc import Callable, Iterator, Sequence
 from typing import TYPE_CHECKING, Any
 
 from raclette.chain.header import Header
 from raclette.chain.ledger import BlockContext, Ledger, StateReader, Transaction
 from raclette.chain.mempool import Mempool
-from raclette.chain.next_block_fees import next_context
+from raclette.chain.next_block_fees import expected_context
 from raclette.chain.rewards import Reward, total_of
 from raclette.chain.state_snapshots import FrozenState, PastState
-from raclette.engine.contract import optional_members
+from raclette.engine.contract import optional_members, time_of_day
 from raclette.ledgers import cautions_of
 from raclette.node.block_reads import BlockReads
 from raclette.node.health.condition_rules import BEHIND_BLOCKS
@@ -45,6 +44,8 @@ class NodeReads(BlockReads):
         self.node_id = node.node_id
         self.chain_id = node.chain.chain_id
         self.ledger: Ledger = node.ledger
+        # The time in ns. A live host sets its own clock, since that of an idle node's last event is seconds old.
+        self.clock: Callable[[], int] = lambda: node.out.now
         # Cumulative rewards at each multiple of that; they never change.
         self._issued = [0]
         # The same where payments depend on the branch, from the first multiple on, each with its last block.
@@ -156,9 +157,8 @@ class NodeReads(BlockReads):
 
     def next_context(self) -> BlockContext:
         """Return the context of a block that this node would make now."""
-        context, node = next_context(self.ledger, self.head), self._node
-        timestamp = max(context.timestamp, node.out.now // SECOND)
-        return replace(context, timestamp=timestamp, beneficiary=node.config.beneficiary)
+        now_s = time_of_day(self._chain, self.clock()) // SECOND
+        return expected_context(self.ledger, self.head, now_s, self._node.config.beneficiary)
 
     def mempool(self) -> dict[str, Any]:
         """Return the mempool's counts and bytes."""

@@ -40,7 +40,7 @@ class NextBlock:
     def __init__(self) -> None:
         self._kept: SnapshotCache[Pending] = SnapshotCache()
         self._newest = b""
-        # The view's version when it was built, and the time until which it may be reused regardless.
+        # The view's version and the block's time when it was built, and until when it may be reused regardless.
         self._version: object = None
         self._until = 0.0
         self._making = asyncio.Lock()
@@ -59,10 +59,12 @@ class NextBlock:
         async with self._making:
             newest = self.find(self._newest)
             may_be_old = not view.pending_is_exact and time.monotonic() < self._until
-            if newest is not None and (self._version == view.version or may_be_old):
+            context = view.next_context()
+            version = view.version, context.timestamp
+            if newest is not None and (self._version == version or may_be_old):
                 return newest
-            version, head, candidates = view.version, view.head, _candidates(view.pool.candidates())
-            context, snapshot = view.next_context(), await snapshot_after(head)
+            head, candidates = view.head, _candidates(view.pool.candidates())
+            snapshot = await snapshot_after(head)
             newest, took = await elsewhere(lambda: _make(view.ledger, head, context, candidates, snapshot))
             # A direct state edit does not change the hash, so this may replace an entry.
             self._kept.put(newest.block.hash, newest)

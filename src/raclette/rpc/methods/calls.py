@@ -1,6 +1,7 @@
 """RPC methods for read-only calls, gas estimates, access lists and simulations."""
 
 from collections.abc import Mapping
+from contextlib import suppress
 from dataclasses import replace
 from typing import Any
 
@@ -54,7 +55,13 @@ async def estimate_gas(context: Context, fields: Fields, ref: BlockRef, accounts
     if ref == NEXT:
         return hex(await _estimate_next(context, fields, accounts, block, high))
     question = await make_question(context, fields, require_header(view, ref), accounts, block)
-    return hex(await _estimate_with_fees(context, fields, question, high))
+    least = await _estimate_with_fees(context, fields, question, high)
+    if ref.made is not None and ref.made.transactions and not view.pending_is_exact:
+        # A network may put the pending transactions, and the work that they save this one, into another block.
+        with suppress(RpcError):
+            alone = await _ask_first_in_next(context, fields, accounts, block)
+            least = max(least, await _estimate_with_fees(context, fields, alone, high))
+    return hex(least)
 
 
 async def _check_permitted(context: Context, fields: Fields, ref: BlockRef) -> None:
@@ -86,32 +93,29 @@ async def _estimate_with_fees(context: Context, fields: Fields, question: ReadOn
         return least
 
 
-async def _estimate_next(context: Context, fields: Fields, accounts: Accounts, block: Fields, high: int) -> int:
-    """Return gas that suffices with and without pending transactions. Raises RpcError if both cases fail."""
+async def _ask_first_in_next(context: Context, fields: Fields, accounts: Accounts, block: Fields) -> ReadOnlyCall:
+    """Build the call as the first transaction of the next block."""
     view, head = context.view, context.view.head
     drafted = view.next_context()  # before the head can change
     snapshot = await context.lookup.snapshot(view, head)
-    surroundings = {
-        "number": drafted.number,
-        # What a contract does may depend on whether time has passed since the head, which it will have.
-        "timestamp": max(drafted.timestamp, head.timestamp + 1),
-        "beneficiary": drafted.beneficiary,
-        "base_fee": drafted.base_fee,
-        "gas_limit": drafted.gas_limit,
-        "parent_hash": head.hash,
-        **block,
-    }
+    names = ("number", "timestamp", "beneficiary", "base_fee", "gas_limit", "parent_hash")
+    surroundings = {name: getattr(drafted, name) for name in names} | dict(block)
     after_head = StateSnapshot(
         snapshot.state, lambda number: head.hash if number == head.number else snapshot.block_hash(number)
     )
-    question = await make_question(context, fields, head, accounts, surroundings, after_head)
+    return await make_question(context, fields, head, accounts, surroundings, after_head)
+
+
+async def _estimate_next(context: Context, fields: Fields, accounts: Accounts, block: Fields, high: int) -> int:
+    """Return gas that suffices with and without pending transactions. Raises RpcError if both cases fail."""
+    question = await _ask_first_in_next(context, fields, accounts, block)
     if not _waits_before(context, question.message.sender):
         return await _estimate_with_fees(context, fields, question, high)
     try:
         least = await _estimate_with_fees(context, fields, question, high)
     except RpcError:
         least = 0
-    pending = await context.lookup.pending(view, context.client)
+    pending = await context.lookup.pending(context.view, context.client)
     later = await make_question(context, fields, pending.block.header, accounts, block, pending.snapshot)
     try:
         if least:
