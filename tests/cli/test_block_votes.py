@@ -23,7 +23,7 @@ def test_votes_shows_candidates_voters_weights_and_winner_of_past_heights(shell,
     async def call(method, *given):
         if method == "raclette_blockVotes":
             return block_votes(context, KNOWN_BLOCK.read(*given))
-        return {"raclette_status": {"height": view.head.number}, "raclette_votes": 0}[method]
+        return {"raclette_status": {"height": view.head.number}, "raclette_votes": 0}.get(method)
 
     monkeypatch.setattr(inspection, "at_node", lambda rpc, work: asyncio.run(work(SimpleNamespace(call=call))))
     elections = shell("chain", "votes", "4", "--last", "9", "--json").json

@@ -38,6 +38,7 @@ READS = (
     "chain tx {payment}",
     "chain tx {forwarded}",
     "chain receipt {payment} --out rent.json",
+    "chain committees",
     "chain leader",
     "chain votes",
     "permissions",

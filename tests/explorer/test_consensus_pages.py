@@ -84,6 +84,29 @@ def test_hybrid_block_is_judged_by_the_committee_of_its_day():
 
 
 @pytest.mark.slow
+def test_senate_pages_show_leader_stakes_and_seats():
+    stakes = tuple(share * 10**24 for share in (1, 2, 3, 4))
+    visitor = run("senate", parameters={"seats": 100, "seat_draw": "residual"}, accounts=4, balances=stakes)
+    for place, text in (("block/1", "of 100 seats; 67 are needed"), ("consensus", "Block Leader Director")):
+        told = visitor.read(place)
+        assert "node-0 1,000,000.00 10.0% 10 10.0%" in told
+        assert text in told
+
+
+@pytest.mark.slow
+def test_hybrid_pages_show_elections_and_handovers(monkeypatch):
+    parameters = {"block_interval_s": 1, "committee_size": 4, "stable_depth": 2, "election_interval": 4}
+    visitor = run("hybrid", parameters=parameters, duration=40 * SECOND)
+    last = re.search(r" 2 1-4 .*? (\d+) handed over", visitor.read("consensus"))[1]
+    told = visitor.read(f"block/{last}")
+    assert "This block ends day 2" in told
+    assert "Mined blocks 1-4 each gave their miner a seat" in told
+    monkeypatch.setattr("raclette.protocols.hybrid.report.DAYS_MAX", 1)
+    assert "day 1 is not among them" in visitor.read("block/1")
+    assert "genesis" not in visitor.read("consensus")
+
+
+@pytest.mark.slow
 def test_explorer_shows_configured_and_registered_account_names():
     simulation = Simulation(SimConfig(nodes=4, seed=5, workload=Workload(count=3)))
     simulation.run()

@@ -23,6 +23,9 @@ def run(name: str, **workload: float) -> tuple[list[Past], Simulation]:
     while past is not None:
         found.append(past)
         past = past.before
+    assert simulation.record is not None
+    for past, day in zip(found[::-1], simulation.record.days, strict=False):
+        assert day.state == ("closed by force" if past.end.forced else "handed over")
     return found[::-1], simulation
 
 

@@ -110,6 +110,7 @@ SECTIONS: Mapping[str, Sequence[Entry]] = {
         Entry("chain receipt", "Write or check a file that proves a transaction", "accounts.receipts:receipt"),
         Entry("chain peers", "List a node's peers", "nodes.inspection:peers", "peers"),
         Entry("chain leader", "Show the proposer of the next block", "nodes.inspection:leader", "leader"),
+        Entry("chain committees", "List elected committees and their handovers", "nodes.committees:committees"),
         Entry("chain votes", "Show the open votes, and who elected past blocks", "nodes.inspection:votes", "votes"),
         Entry("chain mine", "Mine a block now", "nodes.mining:mine", "mine"),
         Entry("node", "Run a node or a tracker; enroll a node as a validator", "nodes.node:node"),

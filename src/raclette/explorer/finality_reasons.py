@@ -27,7 +27,7 @@ class Voter(NamedTuple):
 class Signed(NamedTuple):
     """A quorum's signatures on the block itself, or on its descendant `above`.
 
-    `needed` is 0 if an earlier committee signed; `voters` then lists only the signers.
+    `needed` is 0 if the committee is no longer known; `voters` then lists only the signers.
     """
 
     voters: list[Voter]
@@ -72,6 +72,10 @@ def _signed(reader: Reader, header: Header) -> Signed | None:
             if (term := term_of(reader, header)) is not None:
                 needed = term.committee.quorum
                 voters = name_voters(reader, term.record.validators, signers, term.record.seats)
+            elif (committee := reader.committees.of_block(block or header, with_stakes=False)) and committee["members"]:
+                needed = committee["needed"]
+                seats = {bytes.fromhex(member["id"][2:]): member["seats"] for member in committee["members"]}
+                voters = name_voters(reader, list(seats), signers, seats)
             else:
                 needed = reader.declared.votes_needed(reader.consensus, header)
                 voters = name_voters(reader, reader.voters if needed else [], signers)

@@ -32,6 +32,8 @@ from raclette.primitives.amounts import UNITS
 from raclette.primitives.errors import Misuse, RacletteError
 from raclette.primitives.spelling import parse_hex, same_text
 from raclette.protocols import Declaration
+from raclette.rpc.block_votes import node_names
+from raclette.rpc.committees import Committees
 from raclette.rpc.encoding import ResultCache
 from raclette.rpc.errors import RpcError
 from raclette.rpc.http.site import PageRequest
@@ -305,8 +307,12 @@ class Reader:
 
     @cached_property
     def _nodes(self) -> dict[str, str]:
-        links = {link["node_id"]: link["name"] for link in self._host.get("links", ())}
-        return {self.view.node_id.hex(): self._host.get("name", ""), **links}
+        return node_names(self.view.node_id, self._host)
+
+    @cached_property
+    def committees(self) -> Committees:
+        """The reader of committees that are drawn by stake or elected by mining."""
+        return Committees(self.view, self.declared, self._nodes)
 
     def node_name(self, node_id: bytes) -> str:
         """Return a node's self-declared name, or a prefix of its id."""

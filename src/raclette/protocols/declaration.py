@@ -6,12 +6,15 @@ compare protocol names.
 
 from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass, field
-from typing import Any, NamedTuple, TypeAlias
+from typing import TYPE_CHECKING, Any, NamedTuple, TypeAlias
 
 from raclette.chain.header import Header
 from raclette.chain.validator_registry import Member
 from raclette.engine.contract import ChainView, Draft
 from raclette.primitives.signing import NODE_ID_BYTES
+
+if TYPE_CHECKING:  # a validator with a fixed committee does not load it
+    from raclette.protocols.committee_reports import Draw, History, Rotation
 
 Values: TypeAlias = Mapping[str, Any]
 Check: TypeAlias = Callable[[Collection[int], int, Sequence[int], Values], str]
@@ -70,6 +73,9 @@ class Declaration:
             height get votes.
         election_weights: `election_weights(consensus_state, members)` returns the weights by node id in such an
             election, from the enrolled nodes at the parent.
+        draw: `draw(history, header)` returns a block's committee (the next one's for None), where stake draws one for
+            each block (`protocols.committee_reports`).
+        rotation: `rotation(history)` returns the latest committees, where mining elects them.
         day: The number of the committee that ordered a block, where committees take turns; else 0.
         votes_needed: `votes_needed(consensus_state, header)` returns the votes that decide, or 0 if the current voters
             are not those of that block.
@@ -102,6 +108,8 @@ class Declaration:
     proposer: Callable[[Header, Sequence[bytes]], bytes] = lambda header, known: b""
     election: Callable[[int, Header, bytes], dict[bytes, list[bytes]]] | None = None
     election_weights: Callable[[Values, Sequence[Member]], Mapping[bytes, int]] = lambda state, members: {}
+    draw: "Callable[[History, Header | None], Draw | None] | None" = None
+    rotation: "Callable[[History], Rotation] | None" = None
     day: Callable[[Header], int] = lambda header: 0
     votes_needed: Callable[[Values, Header], int] = lambda state, header: state.get("quorum", 0)
 

@@ -1,7 +1,7 @@
 """The election of a block among rival candidates, for RPC and the explorer."""
 
 from collections.abc import Mapping
-from typing import TYPE_CHECKING, NamedTuple
+from typing import TYPE_CHECKING, Any, NamedTuple
 
 from raclette.chain.header import Header
 from raclette.chain.validator_registry import Member, read_roll
@@ -31,6 +31,18 @@ class Election(NamedTuple):
     def weight_of(self, *voters: bytes) -> int | None:
         """Return the weight of these voters together; None if it is unknown."""
         return sum(self.weights.get(voter, 0) for voter in voters) if self.weights else None
+
+
+def node_names(own_id: bytes, host: Mapping[str, Any]) -> dict[str, str]:
+    """Return the names that nodes claim on their links or at the tracker, by hexadecimal id, from `host_info`."""
+    peers = [*(host.get("tracker") or {}).get("peers", ()), *host.get("links", ())]
+    names = {peer["node_id"]: peer["name"] for peer in peers if peer.get("node_id") and peer["name"]}
+    return names | {own_id.hex(): host.get("name", "")}
+
+
+def describe_node(node_id: bytes, names: Mapping[str, str]) -> dict[str, Any]:
+    """Return a node's `id` and `name` (empty if unknown) for JSON."""
+    return {"id": "0x" + node_id.hex(), "name": names.get(node_id.hex(), "")}
 
 
 def election_of(view: NodeView, declared: "Declaration", header: Header) -> Election | None:

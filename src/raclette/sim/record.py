@@ -19,6 +19,8 @@ from raclette.node.wire import ConsensusMessage
 from raclette.primitives.errors import Misuse, PeerFault
 from raclette.primitives.hashing import ZERO_HASH
 from raclette.primitives.units import SECOND
+from raclette.protocols import declaration_of
+from raclette.sim.committee_record import CommitteeRecorder, DayRecord, HolderRecord
 from raclette.sim.faults import Fault
 from raclette.sim.host import Host
 from raclette.sim.network import FRAME_OVERHEAD_BYTES, Frame
@@ -135,7 +137,8 @@ class RunRecord:
     `FRAME_OVERHEAD_BYTES`. `heads` and `finals` are in order of time. `power`: relative hash power or stake; `liars`:
     the lie by node number; `down`: the nodes that do not run at the end. Metrics exclude the time before `warm_up`.
     `traffic`, if known, has the messages and bytes sent from then until the last node had adopted or finalised the
-    chain's last block. `terms` begins with term 0, and is empty if the validators never changed.
+    chain's last block. `terms` begins with term 0, and is empty if the validators never changed. `holders` (by node)
+    is filled where stake draws the committees, and `days` where mining elects them; both include the warm-up.
     """
 
     protocol: str
@@ -161,6 +164,8 @@ class RunRecord:
     warm_up: int = 0
     traffic: list[int] = field(default_factory=list)
     terms: list[TermPeriod] = field(default_factory=list)
+    holders: list[HolderRecord] = field(default_factory=list)
+    days: list[DayRecord] = field(default_factory=list)
 
     def to_json(self) -> dict[str, Any]:
         """Return the record as a JSON object."""
@@ -179,6 +184,8 @@ class RunRecord:
                 "faults": [FaultPeriod(*row) for row in data["faults"]],
                 "orders": [TransactionTimes(*row) for row in data["orders"]],
                 "terms": [TermPeriod(*row) for row in data.get("terms", ())],
+                "holders": [HolderRecord(**row) for row in data.get("holders", ())],
+                "days": [DayRecord(*row) for row in data.get("days", ())],
             }
             return cls(**(data | rows))
         except (KeyError, TypeError) as error:
@@ -281,6 +288,7 @@ class Recorder:
         self._headers: list[Header] = []
         self._heard: dict[bytes, tuple[int, Header]] = {}
         self._blockless: set[str] = set()
+        self._committees = CommitteeRecorder(declaration_of(record.protocol), [host.node_id for host in world.hosts])
         genesis = self._any_view().genesis
         self._add(genesis, 0)
         record.reached[0] = [0] * record.nodes
@@ -302,6 +310,8 @@ class Recorder:
         elif isinstance(notice, NewFinal):
             place = self._place(notice.header, now)
             self.record.finals.append(Finality(now, host.index, place))
+            if host.honest and self._committees.wants(notice.header):
+                self._committees.read(self._view_of(host))
 
     def finish(self, orders: Iterable[TransactionTimes] = ()) -> RunRecord:
         """Add unadopted blocks, sizes and the canonical branch; return the record."""
@@ -316,6 +326,10 @@ class Recorder:
                 record.blocks[place].transactions = len(block.transactions)
         self._mark_winners()
         record.terms = self._terms()
+        for host in world.hosts:
+            if host.honest and host.alive:
+                self._committees.read(self._view_of(host))
+        record.holders, record.days = self._committees.holders, list(self._committees.days.values())
         if record.nodes > 1 and not any(record.power):  # a miner adopts its block at the moment it finds it
             for header, entry in zip(self._headers[1:], record.blocks[1:], strict=True):
                 entry.timed = header.hash in self._heard or header.mix_hash in self._proposed

@@ -298,6 +298,7 @@ def show_verdict(found: Mapping[str, Any], scenario: "Scenario", out: Path | Non
         console.print(Text(note, style="dim"), soft_wrap=True)
     shown = ("scenario", "protocol", "ledger", "nodes", "network", "fidelity", "liars", "digest")
     print_pairs("", non_empty({key: found[key] for key in shown if key in found}))
+    _show_committees(found["runs"][0])
     if found["beyond"]:
         remark("beyond:", found["beyond_why"], "yellow")
     show_violations(found["violations"])
@@ -313,6 +314,17 @@ def show_verdict(found: Mapping[str, Any], scenario: "Scenario", out: Path | Non
     remark(f"{word},", expected, "green" if found["agreed"] else "red")
     if out is not None:
         console.print(f"report: {out / 'report.html'}", markup=False, soft_wrap=True)
+
+
+def _show_committees(run: Mapping[str, Any]) -> None:
+    """Print a run's committees, where stake draws or mining elects them."""
+    from raclette.lab.report.committees import NUMBERS, committee_tables
+
+    for table in committee_tables(run, run["seed"]):
+        console.print()
+        print_table(table.title, table.head, table.rows, numbers=NUMBERS)
+        console.print(Text(table.note, style="dim"))
+        console.print()
 
 
 def _show_metrics(found: Mapping[str, Any], title: str) -> None:

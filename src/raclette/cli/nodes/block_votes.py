@@ -3,6 +3,7 @@
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any
 
+from raclette.cli.nodes.committees import print_blocks
 from raclette.cli.output import console, print_table, short
 from raclette.wallet.client import RpcClient
 from raclette.wallet.pruned_nodes import first_in
@@ -19,7 +20,10 @@ async def fetch_elections(client: RpcClient, height: int | None, count: int) -> 
 
 
 def print_elections(elections: Sequence[Json]) -> None:
-    """Print a row for each candidate."""
+    """Print a row for each candidate, or for each block where a committee decides."""
+    if "committee" in elections[0]:
+        print_blocks([election["committee"] for election in elections])
+        return
     rows = (row for election in elections for row in _rows(election))
     print_table("", ("height", "candidate", "miner", "result", "weight", "voters"), rows, numbers=("height", "weight"))
     console.print("Weights are shares of all voters' weight. Votes that came after the decision may be missing.")

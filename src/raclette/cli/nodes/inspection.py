@@ -12,6 +12,7 @@ from raclette.cli.commands import examples, takes_numbers
 from raclette.cli.connection import at_node
 from raclette.cli.formatting import HASH_DIGITS, lasting, moment, term_in_figures, whose_turn
 from raclette.cli.nodes.block_votes import fetch_elections, print_elections
+from raclette.cli.nodes.committees import fetch_current, print_next
 from raclette.cli.output import (
     REFUSED,
     Json,
@@ -278,7 +279,8 @@ def votes(
     """Show the votes that a node has counted for blocks that are not final yet, by height.
 
     Where blocks are elected among rivals, as under ballot, it also shows candidates, voters, weights and winner of the
-    last five heights. With HEIGHT or --last it shows only such elections, and --json lists them.
+    last five heights. Under senate and hybrid it shows their leaders and committees, with seats, and stakes or mined
+    blocks. With HEIGHT or --last it shows only such past heights, and --json lists them.
     """
     if height or last:
         elections = at_node(rpc, lambda client: fetch_elections(client, height, last or 1))
@@ -286,12 +288,21 @@ def votes(
             print_json(elections)
         elif elections:
             print_elections(elections)
+        elif current := at_node(rpc, fetch_current):
+            console.print(f"no block {height or 1:,} yet: the chain ends at block {current['next']['block'] - 1:,}")
         else:
             console.print("no block was elected among rivals: the chain is shorter, or its protocol has no elections")
         return
     found = ask(rpc, "raclette_votes")
     if json:
         print_json(found)
+    elif at_node(rpc, fetch_current):
+        if elections := at_node(rpc, lambda client: fetch_elections(client, None, ELECTIONS_SHOWN)):
+            print_elections(elections)
+        else:
+            console.print("no block yet; `raclette chain leader` shows who will vote on the first")
+        if found:
+            print_pairs("Open votes", found if isinstance(found, dict) else {"in this round": found})
     elif found is None:
         console.print(readable(_stopped(rpc) or "this protocol has no votes on individual blocks"), markup=False)
     elif isinstance(found, int):
@@ -308,10 +319,15 @@ def votes(
 @examples("raclette chain leader")
 @one_line_errors
 def leader(rpc: Rpc = DEFAULT_RPC, json: bool = Json) -> None:
-    """Print the id of the node that may propose the next block."""
+    """Print the id of the node that may propose the next block.
+
+    Under senate and hybrid, its name and the committee follow; `raclette chain committees --json` has these as JSON.
+    """
     found = ask(rpc, "raclette_leader")
     if json:
         print_json(found)
+    elif current := at_node(rpc, fetch_current):
+        print_next(current)
     else:
         fallback = "this node knows of no leader"
         if found is None:

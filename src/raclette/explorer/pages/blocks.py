@@ -6,6 +6,7 @@ from raclette.explorer.reader import NotFound, Reader
 from raclette.explorer.rendering import PageContent
 from raclette.explorer.transaction_rows import rows_of
 from raclette.explorer.validator_changes import term_of, term_starts
+from raclette.rpc import committee_texts
 
 BLOCKS_A_PAGE = 40
 TRANSACTIONS_A_PAGE = 50
@@ -37,6 +38,8 @@ async def show_one(reader: Reader, name: str) -> PageContent:
         "step": TRANSACTIONS_A_PAGE,
         "rival": _rival(reader, block),
         "grounds": find_grounds(reader, header),
+        "committee": reader.committees.of_block(header) if reader.is_canonical(header) else None,
+        "texts": committee_texts,
         "term": term_of(reader, header),
         "starts": term_starts(reader, STARTS_MAX, header),
     }

@@ -2,7 +2,7 @@
 
 import asyncio
 from collections.abc import Mapping, Sequence
-from typing import NamedTuple
+from typing import Any, NamedTuple
 
 from raclette.chain.header import Header
 from raclette.explorer.finality_reasons import name_voters, weights_of
@@ -10,12 +10,15 @@ from raclette.explorer.protocol_texts import votes_for
 from raclette.explorer.reader import Reader
 from raclette.explorer.rendering import PageContent
 from raclette.explorer.validator_changes import open_proposals, term_starts
+from raclette.rpc import committee_texts
 from raclette.rpc.render import plain
 
 # Columns and rows of the signature table, and most signatures read for it (about 3 microseconds each).
 BLOCKS = 24
 VOTERS_MAX = 60
 SIGNATURES_MAX = 5_000
+# Most blocks listed with their leaders and committees.
+LED_BLOCKS = 8
 # Most terms listed.
 TERMS_MAX = 25
 # Bytes of a proof that are shown.
@@ -46,10 +49,12 @@ async def show(reader: Reader) -> PageContent:
         for number in range(view.head.number, max(0, view.first - 1, view.head.number - BLOCKS), -1)
         if (header := view.canonical(number)) is not None
     ]
+    committees = reader.committees.current()
+    led = await _committees(reader, headers[:LED_BLOCKS]) if committees else []
     votes = await _votes(reader, headers)
     terms = view.terms()
-    # Removed validators keep their rows while blocks with their signatures are shown.
-    signers = set().union(*votes.values()) if terms is not None else set()
+    # Former validators keep their rows while blocks with their signatures are shown.
+    signers = set().union(*votes.values()) if terms is not None or committees else set()
     values = {
         "consensus": consensus,
         "about": declared.description,
@@ -59,6 +64,9 @@ async def show(reader: Reader) -> PageContent:
         "given_up": view.facts().turn.given_up if {"view", "leader"} <= consensus.keys() else None,
         "voters": name_voters(reader, reader.voters, signers)[:VOTERS_MAX],
         "weights": weights_of(consensus),
+        "committees": committees,
+        "led": led,
+        "texts": committee_texts,
         "terms": terms,
         "starts": term_starts(reader, TERMS_MAX),
         "proposals": open_proposals(reader),
@@ -85,6 +93,16 @@ async def _votes(reader: Reader, headers: Sequence[Header]) -> dict[bytes, list[
             found |= votes_for(reader.declared, reader.view, header)
             seen = sum(map(len, found.values()))
             await asyncio.sleep(0)
+    return found
+
+
+async def _committees(reader: Reader, headers: Sequence[Header]) -> list[dict[str, Any]]:
+    """Return the committees of these blocks, without stakes."""
+    found = []
+    for header in headers:
+        if committee := reader.committees.of_block(header, with_stakes=False):
+            found.append(committee)
+        await asyncio.sleep(0)
     return found
 
 

@@ -10,6 +10,8 @@ from raclette.explorer.film.texts import what_broke
 from raclette.lab.figures import Figure
 from raclette.lab.figures.amounts import say, say_time
 from raclette.lab.report.chain_figures import block_tree, growth, waiting, waits
+from raclette.lab.report.committee_figures import seats_by_day, stake_and_leaders
+from raclette.lab.report.committees import committee_tables, committees_of
 from raclette.lab.report.document import Document, Fact
 from raclette.lab.report.names import capital
 from raclette.lab.report.race_figures import depths, earnings, successes
@@ -78,6 +80,10 @@ def write_run_report(
     first, more = _figures(runs, drawn)
     for figure in first:
         document.figure(figure)
+    for table in committee_tables(committees_of(drawn), drawn.seed):
+        document.section(table.title)
+        document.text(table.note)
+        document.table(table.head, table.rows)
     with document.folded("More figures"):
         for figure in more:
             document.figure(figure)
@@ -225,5 +231,6 @@ def _figures(runs: Sequence[Run], drawn: RunRecord) -> tuple[list[Figure], list[
             first, more = [waiting(records), *cost], [grown]
         # Show the tree only after a reorganisation, not for proposals that merely got no votes.
         lost = any(change.removed and drawn.honest[change.node] for change in drawn.heads)
-        first, more = [*first, tree if lost else None], [*more, alone(node_map(drawn))]
+        chosen = alone(stake_and_leaders(drawn) or seats_by_day(drawn))
+        first, more = [*first, tree if lost else None, chosen], [*more, alone(node_map(drawn))]
     return [figure for figure in first if figure is not None], [figure for figure in more if figure is not None]

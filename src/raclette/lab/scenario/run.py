@@ -6,6 +6,7 @@ from hashlib import sha256
 from pathlib import Path
 from typing import Any, NamedTuple
 
+from raclette.lab.report.committees import committees_of
 from raclette.lab.report.run_analysis import RunAnalysis, follow
 from raclette.lab.report.run_summary import answer
 from raclette.lab.scenario.engine import prepare_light, run_light
@@ -36,6 +37,8 @@ class Outcome:
     metrics: dict[str, float]
     record: RunRecord | None = None
     course: RunAnalysis = field(default_factory=RunAnalysis)
+    # The result of `committees_of`.
+    committees: dict[str, Any] = field(default_factory=dict)
 
     @property
     def agreed(self) -> bool:
@@ -94,7 +97,8 @@ def run_seed(
     race = scenario.fidelity == "instant"
     metrics = measure(scenario.metrics, report, kept, race=race) if kept is not None else {}
     course = follow(kept) if kept is not None and not race else RunAnalysis()
-    return Outcome(seed, report, metrics, kept if record else None, course)
+    committees = committees_of(kept) if kept is not None else {}
+    return Outcome(seed, report, metrics, kept if record else None, course, committees)
 
 
 def check_start(resolved: Resolved, folder: Path = Path()) -> None:
@@ -165,7 +169,7 @@ def as_expected(scenario: Scenario, outcomes: Sequence[Outcome]) -> bool:
 
 def verdict(name: str, scenario: Scenario, outcomes: Sequence[Outcome]) -> dict[str, Any]:
     """Return the results for JSON. `runs` has all reports; a single run's keys are also at the top level."""
-    single = dict(outcomes[0].report) if len(outcomes) == 1 else {}
+    single = outcomes[0].report | outcomes[0].committees if len(outcomes) == 1 else {}
     first, race = outcomes[0].report, scenario.fidelity == "instant"
     why = next((found for o in outcomes if (found := resolve(scenario, o.seed).beyond)), "")
     metrics = summarise([outcome.metrics for outcome in outcomes])
@@ -192,5 +196,5 @@ def verdict(name: str, scenario: Scenario, outcomes: Sequence[Outcome]) -> dict[
         "digest": first["digest"] if single else sha256(digests.encode()).hexdigest(),
         "violations": [{"seed": o.seed, **violation} for o in outcomes for violation in o.violations],
         "metrics": metrics,
-        "runs": [outcome.report | {"metrics": outcome.metrics} for outcome in outcomes],
+        "runs": [outcome.report | outcome.committees | {"metrics": outcome.metrics} for outcome in outcomes],
     }

@@ -5,6 +5,7 @@ from raclette.protocols.hybrid.claim import CLAIM, fit_committee
 from raclette.protocols.hybrid.day import day_of
 from raclette.protocols.hybrid.engine import HybridEngine, make_engine
 from raclette.protocols.hybrid.parameters import DEFAULT_INNER, Parameters
+from raclette.protocols.hybrid.report import read_rotation
 
 _QUICK = {"committee_size": 5, "stable_depth": 2, "difficulty_rule": "fixed", "block_interval_s": 1}
 
@@ -17,6 +18,7 @@ DECLARATION = Declaration(
     claim=CLAIM,
     fit=fit_committee,
     proposer=proposer_in_extra_data,
+    rotation=read_rotation,
     day=day_of,
     votes_needed=lambda state, header: state["threshold"] if day_of(header) == state["day"] else 0,
     exam=[{"inner": DEFAULT_INNER, **_QUICK}, {"inner": "simplex", "fruits": 3, **_QUICK}],

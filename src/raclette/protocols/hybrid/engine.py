@@ -50,6 +50,7 @@ from raclette.protocols.hybrid.messages import (
 from raclette.protocols.hybrid.parameters import Parameters
 from raclette.protocols.hybrid.promise_reader import member_reader
 from raclette.protocols.hybrid.records import decode_proof
+from raclette.protocols.hybrid.report import days_in_status
 from raclette.protocols.hybrid.snail import Snail, restore_block
 from raclette.protocols.nakamoto.seal import HashSeal
 from raclette.protocols.parameters import parse_parameters
@@ -386,6 +387,7 @@ class HybridEngine(DecidingEngine):
             "view": inner.get("view", 0),
             "votes": inner.get("votes", {}),
             "inner": inner,
+            **days_in_status(schedule, self.core.parameters, self.day.number),
         }
 
 

@@ -8,6 +8,7 @@ from raclette.primitives.errors import DecodeError
 from raclette.protocols.declaration import Declaration, at_most_one_in
 from raclette.protocols.senate.engine import SenateEngine
 from raclette.protocols.senate.parameters import STAKE_AGE_MAX, Parameters
+from raclette.protocols.senate.report import read_draw
 from raclette.protocols.senate.statements import read_extra
 
 
@@ -30,6 +31,7 @@ DECLARATION = Declaration(
     enroll_delay_max=STAKE_AGE_MAX,
     claim=at_most_one_in(6, "holders", "a sixth of the stake", "which seldom draws a third of the seats"),
     proposer=_director,
+    draw=read_draw,
     votes_needed=lambda state, header: 0,  # each block has its own senate
     exam=[{"seats": 10, "entry_window_ms": 20, "round_timeout_ms": 1_000}],
     explore={"seats": 64, "round_timeout_ms": 400, "round_timeout_cap_ms": 1_600, "entry_window_ms": 20},

@@ -15,7 +15,7 @@ from raclette.ledgers.permissions import PERMISSIONS, permissions_of
 from raclette.live.addresses import is_local
 from raclette.primitives.defaults import DEFAULT_PROTOCOL
 from raclette.primitives.errors import DecodeError, Refused
-from raclette.rpc.block_votes import election_of
+from raclette.rpc.block_votes import describe_node, election_of, node_names
 from raclette.rpc.errors import invalid_parameters
 from raclette.rpc.lookup import find_header, on_branch, require_header, up_to_certified
 from raclette.rpc.methods.state import ask_ledger, list_permissions
@@ -191,34 +191,57 @@ def block_votes(context: Context, ref: BlockRef) -> dict[str, Any] | None:
 
     Each of the `candidates` has `hash`, `miner`, `elected`, `weight` and the `voters` that the block's certificate has.
     Nodes have an `id` and the `name` that they claim. Weights and `totalWeight` are null if the parent's state is gone.
+
+    Under `senate` and `hybrid` the block is the only candidate, and weights are seats. `committee` is then as in
+    `raclette_committees`, with the block's `proposer`, `signers` and `signedSeats`, and whether each member `signed`.
     """
     from raclette.protocols import declaration_of
+    from raclette.rpc.committees import Committees, as_election
 
-    view, host = context.view, context.backend.host_info()
+    view = context.view
     header = find_header(view, ref)
     if header is None or view.canonical(header.number) != header:
         return None
-    election = election_of(view, declaration_of(view.consensus()["protocol"]), header)
+    declared = declaration_of(view.consensus()["protocol"])
+    names = node_names(view.node_id, context.backend.host_info())
+    if committee := Committees(view, declared, names).of_block(header):
+        return as_election(header, committee)
+    election = election_of(view, declared, header)
     if election is None:
         return None
-    names = {link["node_id"]: link["name"] for link in host.get("links", ())} | {
-        view.node_id.hex(): host.get("name", "")
-    }
-
-    def described(node_id: bytes) -> dict[str, Any]:
-        return {"id": hex_data(node_id), "name": names.get(node_id.hex(), "")}
-
     candidates = [
         {
             "hash": hex_data(one.hash),
-            "miner": described(one.miner) if one.miner else None,
+            "miner": describe_node(one.miner, names) if one.miner else None,
             "elected": one.hash == header.hash,
             "weight": election.weight_of(*one.voters),
-            "voters": [described(voter) | {"weight": election.weight_of(voter)} for voter in one.voters],
+            "voters": [describe_node(voter, names) | {"weight": election.weight_of(voter)} for voter in one.voters],
         }
         for one in election.candidates
     ]
     return {"number": header.number, "totalWeight": election.weight_of(*election.weights), "candidates": candidates}
+
+
+def committees(context: Context) -> dict[str, Any] | None:
+    """Return the committee of the `next` block and the latest elected `days`; null unless stake or mining chooses them.
+
+    A committee has `seats`, of which `needed` must sign, and `members` with `id`, `name` and `seats`; that of a `block`
+    also has a `leader` (null if unknown). It is `chosenBy` `stake`, `genesis`, mined `blocks` or `fruits`.
+
+    Under `senate`, each member's `stake` and `totalStake` are decimal text in wei, after block `stakedAt`; they are
+    null if that state is gone.
+
+    Under `hybrid`, a committee has a `day`, a `state`, and the first and last of the `mined` blocks that elected it and
+    of the blocks that it `ordered`; each member lists the blocks that it `mined`. At most 16 days are reported; an
+    older one has no members, and `chosenBy` is null. The next election or handover is due when `minedHeight` reaches
+    `changeDue`.
+    """
+    from raclette.protocols import declaration_of
+    from raclette.rpc.committees import Committees
+
+    view = context.view
+    names = node_names(view.node_id, context.backend.host_info())
+    return Committees(view, declaration_of(view.consensus()["protocol"]), names).current()
 
 
 def leader(context: Context) -> Any:
@@ -379,6 +402,7 @@ def register(table: MethodTable) -> None:
     )(consensus_state)
     add("raclette_votes", Reads.NODE, returns="object or null", example={"17": {"prepares": 3, "commits": 1}})(votes)
     add("raclette_blockVotes", Reads.NODE, block, returns="object or null")(block_votes)
+    add("raclette_committees", Reads.NODE, returns="object or null")(committees)
     add("raclette_leader", Reads.NODE, returns="node id or null", example="0x" + "a1" * 32)(leader)
     add("raclette_certificate", Reads.NODE, block, returns="object or null")(certificate)
     add(

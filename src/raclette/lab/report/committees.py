@@ -1,0 +1,93 @@
+"""Tables of a run's committees: stake against blocks led, and elections with their handovers."""
+
+from collections.abc import Iterator, Mapping, Sequence
+from typing import Any, NamedTuple
+
+from raclette.lab.report.names import counted
+from raclette.rpc.committee_texts import say_ends, say_seats
+from raclette.sim.committee_record import PARTS
+from raclette.sim.record import RunRecord
+
+Json = Mapping[str, Any]
+
+# Most rows of the tables; the JSON has all.
+HOLDERS_MAX, DAYS_MAX = 8, 12
+NUMBERS = ("stake", "seats", "expected", "blocks led", "blocks made")
+
+
+class Table(NamedTuple):
+    """A table of text, with a note on how to read it. The columns in `NUMBERS` are aligned right."""
+
+    title: str
+    head: Sequence[str]
+    rows: Sequence[Sequence[str]]
+    note: str
+
+
+def committees_of(record: RunRecord) -> dict[str, Any]:
+    """Return `holders` (with mean shares from 0 to 1) or `committees` for JSON; nothing if the run had neither."""
+    if blocks := sum(holder.made for holder in record.holders):
+        whole = PARTS * blocks
+        holders = [
+            {"node": node, "stake": one.stake / whole, "seats": one.seats / whole, "led": one.led, "made": one.made}
+            for node, one in enumerate(record.holders)
+            if one.stake
+        ]
+        return {"holders": holders}
+    return {"committees": [day._asdict() for day in record.days]} if record.days else {}
+
+
+def largest_holders(holders: Sequence[Json]) -> dict[str, Json]:
+    """Return the holders by label, largest first, with the smallest summed up in the last of `HOLDERS_MAX`."""
+    ranked = sorted(holders, key=lambda holder: -holder["stake"])
+    alone = len(ranked) if len(ranked) <= HOLDERS_MAX else HOLDERS_MAX - 1
+    found = {f"node {holder['node']}": holder for holder in ranked[:alone]}
+    if rest := ranked[alone:]:
+        found[f"{len(rest)} others"] = {key: sum(one[key] for one in rest) for key in ("stake", "seats", "led", "made")}
+    return found
+
+
+def committee_tables(found: Json, seed: int) -> Iterator[Table]:
+    """Yield the tables for the result of `committees_of`."""
+    if "holders" in found:
+        yield _holders(found["holders"], seed)
+    if "committees" in found:
+        yield _days(found["committees"], seed)
+
+
+def _holders(holders: Sequence[Json], seed: int) -> Table:
+    blocks = sum(holder["made"] for holder in holders)
+    rows = [
+        (
+            label,
+            f"{one['stake']:.1%}",
+            f"{one['seats']:.1%}",
+            f"{one['stake'] * blocks:,.1f}",
+            f"{one['led']:,}",
+            f"{one['made']:,}",
+        )
+        for label, one in largest_holders(holders).items()
+    ]
+    note = (
+        "Each block has a director, which makes it, and a leader, which puts it to the senate's vote. Both are drawn "
+        "by stake, so their counts scatter around the expected one, stake times blocks."
+    )
+    return Table(f"Stake and leaders of {counted(blocks, 'block')}, seed {seed}", ("holder", *NUMBERS), rows, note)
+
+
+def _days(days: Sequence[Json], seed: int) -> Table:
+    rows = [
+        (
+            str(day["day"]),
+            say_ends(day["mined"]) or "genesis",
+            say_seats(((f"node-{node}", seats) for node, seats in enumerate(day["seats"]) if seats), HOLDERS_MAX),
+            say_ends(day["ordered"]) or "none",
+            day["state"],
+        )
+        for day in days[-DAYS_MAX:]
+    ]
+    note = "The mined blocks elect a day's committee. Its last ordered block is the handover to the next."
+    if len(days) > DAYS_MAX:
+        note += f" These are the last {DAYS_MAX} of {len(days):,}; the JSON has all."
+    head = ("day", "mined blocks", "member:seats", "ordered blocks", "state")
+    return Table(f"Committees, seed {seed}", head, rows, note)

@@ -1,0 +1,99 @@
+"""The latest committees: their compact form in the engine's status, and its reader for `Declaration.rotation`."""
+
+from bisect import bisect_right
+from collections.abc import Iterator, Mapping
+from itertools import islice
+from typing import Any
+
+from raclette.protocols.committee_reports import DayState, ElectedDay, History, Rotation
+from raclette.protocols.hybrid.committee_schedule import Day, End, Schedule
+from raclette.protocols.hybrid.day import day_of
+from raclette.protocols.hybrid.parameters import Parameters
+from raclette.protocols.hybrid.snail_chain import SEGMENT_WINDOWS
+
+# Most days reported: an hour with the values of a new genesis. Each adds up to 400 bytes to the status.
+DAYS_MAX = 16
+
+
+def days_in_status(schedule: Schedule, parameters: Parameters, in_charge: int) -> dict[str, Any]:
+    """Return the status fields that `read_rotation` needs.
+
+    A day's `seats` are places in `miners`, separated by spaces. One more day than is reported tells where the next
+    began.
+    """
+    days = list(islice(_in_memory(schedule), DAYS_MAX + 1))[::-1]
+    miners = dict.fromkeys(node for day, _ in days for node in day.members)
+    places = {node: str(place) for place, node in enumerate(miners)}
+    return {
+        "miners": ["0x" + node.hex() for node in miners],
+        "days": [
+            {
+                "number": day.number,
+                "elected": day.elected,
+                "seats": " ".join([places[node] for node in day.seats]),
+                "threshold": day.threshold,
+                "end": None if end is None else end.number,
+                "forced": end is not None and end.forced,
+            }
+            for day, end in days
+        ],
+        "fruit_segment": SEGMENT_WINDOWS * parameters.freshness if parameters.fruits else 0,
+        "change_due": _due(schedule, parameters, in_charge),
+    }
+
+
+def _in_memory(schedule: Schedule) -> Iterator[tuple[Day, End | None]]:
+    """Yield the days and their ends, newest first, without reading the archive: health checks call `status`."""
+    yield schedule.day, None
+    if schedule.before is not None:
+        yield schedule.before, None
+    past = schedule.past
+    while past is not None:
+        yield past.day, past.end
+        past = past.before if past.stored is None else None
+
+
+def _due(schedule: Schedule, parameters: Parameters, in_charge: int) -> int:
+    """Return the snail height of the next regular handover (HYB-32), else election (HYB-10, HYB-16, HYB-19)."""
+    if schedule.day.number > in_charge:
+        return schedule.day.elected + parameters.stable_depth
+    interval = parameters.election_interval
+    if not interval:
+        return max(schedule.number + 1, schedule.since + parameters.committee_size)
+    earliest = max(schedule.number + 1, schedule.since, 0 if parameters.fruits else parameters.committee_size)
+    return earliest + -earliest % interval
+
+
+def read_rotation(history: History) -> Rotation:
+    """Return the latest committees of the snail chain's heaviest branch."""
+    status = history.consensus()
+    miners = [bytes.fromhex(node[2:]) for node in status["miners"]]
+    segment, days, before = status["fruit_segment"], [], 0
+    for day in status["days"]:
+        owners = [miners[int(place)] for place in day["seats"].split()]
+        mined = range(max(0, day["elected"] - (segment or len(owners))) + 1, day["elected"] + 1)
+        last = _last_block(history, day["number"]) if day["end"] is None else day["end"]
+        blocks, state = range(before + 1, last + 1), _state(day, status["day"])
+        days.append(ElectedDay(day["number"], owners, day["threshold"], mined, bool(segment and mined), blocks, state))
+        before = last
+    if days[0].number > 1:  # its first block is unknown
+        del days[0]
+    leader = bytes.fromhex((status["leader"] or "0x")[2:])
+    return Rotation(days[-DAYS_MAX:], status["day"], leader, status["snail"]["number"], status["change_due"])
+
+
+def _state(day: Mapping[str, Any], in_charge: int) -> DayState:
+    if day["forced"]:
+        return "closed by force"
+    if day["end"] is not None or day["number"] < in_charge:
+        return "handed over"
+    return "in charge" if day["number"] == in_charge else "elected"
+
+
+def _last_block(history: History, day: int) -> int:
+    """Return the number of the last block of this or an earlier day, in a logarithmic number of reads."""
+    head = history.head
+    if day_of(head) <= day:
+        return head.number
+    kept = range(history.first, head.number)
+    return history.first - 1 + bisect_right(kept, day, key=lambda number: day_of(history.canonical(number) or head))

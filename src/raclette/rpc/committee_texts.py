@@ -1,0 +1,147 @@
+"""Sentences and tables about the results of `rpc.committees`, in the same words for pages and commands."""
+
+from collections.abc import Iterable, Mapping, Sequence
+from typing import Any, NamedTuple
+
+from raclette.primitives.amounts import DECIMALS, format_amount
+
+Json = Mapping[str, Any]
+
+NUMBERS = ("stake (coins)", "of all stake", "seats", "of all seats", "seats signed")
+_COIN = 10**DECIMALS
+
+
+class Table(NamedTuple):
+    """Column names, and rows of text. The columns in `NUMBERS` are aligned right."""
+
+    head: list[str]
+    rows: list[list[str]]
+
+
+def _table(rows: Sequence[Mapping[str, str]]) -> Table:
+    """Return the rows without the columns that are empty in all."""
+    head = [column for column in (rows[0] if rows else ()) if any(row[column] for row in rows)]
+    return Table(head, [[row[column] for column in head] for row in rows])
+
+
+def say_ends(ends: Sequence[int]) -> str:
+    """Format a first and a last number, or none, as "3-8", "3" or ""."""
+    return "-".join(str(number) for number in dict.fromkeys(ends))
+
+
+def say_seats(seats: Iterable[tuple[str, int]], shown: int = 4) -> str:
+    """Format (name, seats) pairs as "ann:3, bob:1, 2 more", naming the `shown` largest."""
+    ranked = sorted(seats, key=lambda pair: -pair[1])
+    parts = [f"{name}:{count}" for name, count in ranked[:shown]]
+    if len(ranked) > shown:
+        parts.append(f"{len(ranked) - shown:,} more")
+    return ", ".join(parts)
+
+
+def name(node: Json | None) -> str:
+    """Return a node's name, else the beginning of its id."""
+    return "unknown" if node is None else node["name"] or node["id"][2:10]
+
+
+def is_drawn(committee: Json) -> bool:
+    """Return whether the committee was drawn by stake for one block."""
+    return bool(committee["chosenBy"] == "stake")
+
+
+def title(committee: Json) -> str:
+    """Name the committee."""
+    return f"Senate of block {committee['block']:,}" if is_drawn(committee) else f"Committee of day {committee['day']}"
+
+
+def origin(committee: Json) -> str:
+    """Say how the seats were given and how many must sign, and what the node can no longer tell."""
+    match committee["chosenBy"]:
+        case None:
+            signers = ", ".join(map(name, committee.get("signers", ())))
+            unknown = f"A node reports only the latest committees, and day {committee['day']} is not among them."
+            return f"{unknown} The block was signed by {signers}." if signers else unknown
+        case "stake":
+            when = f"after block {committee['stakedAt']:,}" if committee["stakedAt"] else "in genesis"
+            how = f"Seats were drawn by the stakes {when}."
+            if committee["totalStake"] is None:
+                how += " The node no longer has the state that gives these stakes."
+        case "genesis":
+            how = "Genesis gave each validator a seat."
+        case "fruits":
+            how = f"Seats were drawn among the fruits in mined blocks {say_ends(committee['mined'])}."
+        case _:
+            how = f"Mined blocks {say_ends(committee['mined'])} each gave their miner a seat."
+    what = "" if is_drawn(committee) else " each block that the committee has agreed on"
+    return f"{how} {committee['needed']:,} of {committee['seats']:,} seats must sign{what}."
+
+
+def roles(committee: Json) -> str:
+    """Explain the columns of `blocks_table`."""
+    late = "Signatures that came after the decision may be missing."
+    if is_drawn(committee):
+        return f"The director won the lottery and made the block; the leader put it to the vote. {late}"
+    return late
+
+
+def outlook(current: Json) -> str:
+    """Say when the next election or handover is due."""
+    newest = current["days"][-1]
+    event = f"handover to day {newest['day']}" if newest["state"] == "elected" else "next election"
+    return f"Mining has reached block {current['minedHeight']}; the {event} is due at {current['changeDue']}."
+
+
+def members_table(committee: Json) -> Table:
+    """List the members with their seats, and the stake or mined blocks behind those."""
+    total = int(committee.get("totalStake") or 0)
+    rows = [
+        {
+            "senator" if is_drawn(committee) else "member": name(member),
+            "stake (coins)": _coins(int(member["stake"])) if total else "",
+            "of all stake": f"{int(member['stake']) / total:.1%}" if total else "",
+            "seats": f"{member['seats']:,}",
+            "of all seats": f"{member['seats'] / committee['seats']:.1%}",
+            "signed": "yes" if member.get("signed") else "",
+            "mined blocks": ", ".join(map(str, member.get("mined", ()))),
+        }
+        for member in committee["members"]
+    ]
+    return _table(rows)
+
+
+def blocks_table(committees: Sequence[Json]) -> Table:
+    """List blocks with their leaders and largest members."""
+    rows = [
+        {
+            "block": str(one["block"]),
+            "day": str(one.get("day", "")),
+            "leader": name(one["leader"]),
+            "director": name(one["proposer"]) if is_drawn(one) else "",
+            "seats signed": f"{one['signedSeats']:,} of {one['seats']:,}" if one["signedSeats"] else "unknown",
+            "senator:seats" if is_drawn(one) else "member:seats": _largest(one),
+        }
+        for one in committees
+    ]
+    return _table(rows)
+
+
+def days_table(days: Sequence[Json]) -> Table:
+    """List elected committees with their elections and handovers."""
+    rows = [
+        {
+            "day": str(day["day"]),
+            "mined blocks": say_ends(day["mined"]) or "genesis",
+            "member:seats": _largest(day),
+            "ordered blocks": say_ends(day["ordered"]) or "none",
+            "state": day["state"],
+        }
+        for day in days
+    ]
+    return _table(rows)
+
+
+def _largest(committee: Json) -> str:
+    return say_seats((name(member), member["seats"]) for member in committee["members"]) or "unknown"
+
+
+def _coins(wei: int) -> str:
+    return f"{wei / _COIN:,.2f}" if wei >= _COIN else format_amount(wei)

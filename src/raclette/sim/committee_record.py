@@ -1,0 +1,76 @@
+"""The part of a run's record about committees that are drawn by stake or elected by mining."""
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+from typing import NamedTuple
+
+from raclette.chain.header import Header
+from raclette.node.view import NodeView
+from raclette.protocols import Declaration
+from raclette.protocols.committee_reports import Draw, ends_of, members_after
+
+# The unit of shares is one part in so many.
+PARTS = 10**9
+
+
+@dataclass(slots=True)
+class HolderRecord:
+    """A node's sums over the final blocks: its shares of stake and seats in `PARTS`, and the blocks it led and made."""
+
+    stake: int = 0
+    seats: int = 0
+    led: int = 0
+    made: int = 0
+
+
+class DayRecord(NamedTuple):
+    """An elected committee: `seats` by node, and the first and last of its `mined` and `ordered` blocks, if any."""
+
+    day: int
+    seats: list[int]
+    mined: list[int]
+    ordered: list[int]
+    state: str
+
+
+class CommitteeRecorder:
+    """Collector of committees during a run, since nodes keep neither old stakes nor report old days."""
+
+    def __init__(self, declared: Declaration, nodes: Sequence[bytes]) -> None:
+        self._declared = declared
+        self._nodes = nodes
+        self._height = 0
+        self.holders = [HolderRecord() for _ in nodes] if declared.draw else []
+        self.days: dict[int, DayRecord] = {}
+
+    def wants(self, final: Header) -> bool:
+        """Return whether `read` could learn something from a node with this final block."""
+        return bool(self._declared.draw or self._declared.rotation) and final.number > self._height
+
+    def read(self, view: NodeView) -> None:
+        """Add an honest node's committees, unless it is behind a node that was read before."""
+        if view.finalized.number < self._height:
+            return
+        if self._declared.draw is not None:
+            for number in range(self._height + 1, view.finalized.number + 1):
+                if (header := view.canonical(number)) and (draw := self._declared.draw(view, header)):
+                    self._count(view, header, draw)
+        if self._declared.rotation is not None:
+            days = self._declared.rotation(view).days
+            self.days = {number: day for number, day in self.days.items() if number < days[0].number}
+            for day in days:
+                seats = [day.owners.count(node) for node in self._nodes]
+                self.days[day.number] = DayRecord(day.number, seats, ends_of(day.mined), ends_of(day.blocks), day.state)
+        self._height = view.finalized.number
+
+    def _count(self, view: NodeView, header: Header, draw: Draw) -> None:
+        stakes = {member.node_id: member.stake for member in members_after(view, draw.staked_at)}
+        stake, seats = sum(stakes.values()), sum(draw.seats.values())
+        if not stake:  # pruned; no sum includes this block
+            return
+        proposer = self._declared.proposer(header, self._nodes)
+        for node, holder in zip(self._nodes, self.holders, strict=True):
+            holder.stake += PARTS * stakes.get(node, 0) // stake
+            holder.seats += PARTS * draw.seats.get(node, 0) // seats
+            holder.led += node == draw.leader
+            holder.made += node == proposer
