@@ -313,7 +313,7 @@ def test_up_and_new_network_read_the_same_settings(shell: Shell, tmp_path: Path,
     local = ("up", "-n1", "--folder", "local", "--rpc-port", "0", "--seconds", "0")
     assert "movingBaseFee" in shell.refusal(2, *local, "--ledger", "evm", "--set", "ledger.movingBasefee=true")
     subprocess.run([sys.executable, "-m", "raclette", *local, *chosen], check=True, capture_output=True, timeout=120)
-    assert shell("new", "network", "far", "--hosts", "127.0.0.1", *chosen).code == 0
+    assert "keeps the fork osaka" in shell("new", "network", "far", "--hosts", "127.0.0.1", *chosen).err
     for folder in ("local", "far/far-1"):
         config = json.loads(Path(folder, "genesis.json").read_text())["config"]
         assert (config["ledger"]["movingBaseFee"], config["protocol"]["idle_interval_ms"]) == (True, 700)

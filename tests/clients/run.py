@@ -42,7 +42,9 @@ PONDER = "ponder"
 SCRIPTS = (*NPM_SCRIPTS, *FRAMEWORKS, PONDER)
 # These need development-only RPC methods, or (the page) start no network.
 NOT_ON_NETWORKS = ("viem-test", PAGE)
-OURS = ("dev", "up")
+# A network with free gas runs only the page's section about it.
+FREE, FREE_SECTION = "free", "## On a free chain"
+OURS = ("dev", "up", FREE)
 # A fork is a development chain that continues another one.
 CHAINS = (*OURS, "fork", "anvil")
 # Timeouts in seconds: until a started program answers, and for one whole script.
@@ -94,7 +96,7 @@ def started(*command: str) -> Iterator[subprocess.Popen[str]]:
 
 @contextmanager
 def chain(name: str) -> Iterator[dict[str, str]]:
-    """Start a chain; yield its RPC URL and the key of a funded account."""
+    """Start a chain; yield its RPC URL and the key of an account, which has coins unless gas is free."""
     if name == "anvil":
         port = free_port()
         with started("anvil", "--port", str(port), "--silent"):
@@ -105,15 +107,17 @@ def chain(name: str) -> Iterator[dict[str, str]]:
         with chain("dev") as other, chain(f"dev --fork {other['RPC']}") as where:
             yield where
         return
-    words = ["up", "--ledger", "evm", "-n", "1", "--rpc-port", "0"] if name == "up" else [*name.split(), "--port", "0"]
+    network = ["up", "--ledger", "evm", "-n", "1", "--rpc-port", "0"]
+    words = {"up": network, FREE: [*network, "--free-gas"]}.get(name, [*name.split(), "--port", "0"])
     with started(sys.executable, "-m", "raclette", *words, "--json") as running:
         assert running.stdout is not None
         ready = json.loads(running.stdout.readline())
         threading.Thread(target=deque, args=(running.stdout, 0), daemon=True).start()
-        if name != "up":
+        if words[0] != "up":
             yield {"RPC": ready["rpc"], "KEY": ready["accounts"][0]["key"]}
         else:
-            yield {"RPC": ready["nodes"][0]["rpc"], "KEY": "0x" + sample_key(0).secret.hex()}
+            key = os.urandom(32) if name == FREE else sample_key(0).secret
+            yield {"RPC": ready["nodes"][0]["rpc"], "KEY": "0x" + key.hex()}
 
 
 def wait_for(url: str) -> None:
@@ -150,7 +154,7 @@ def tried(script: str, **where: str) -> tuple[int, int]:
     return sum(line.startswith("ok ") for line in lines), len(failures)
 
 
-def typed_page(url: str) -> tuple[int, int]:
+def typed_page(name: str, url: str, key: str) -> tuple[int, int]:
     """Run the commands of ethereum-tools.md in an empty folder, except those that install or start something."""
     folder = BUILD / PAGE
     shutil.rmtree(folder, ignore_errors=True)
@@ -161,19 +165,21 @@ def typed_page(url: str) -> tuple[int, int]:
             file = folder / named[1]
             file.parent.mkdir(parents=True, exist_ok=True)
             file.write_text(block)
-        for line in re.findall(r"^\$ (.*)$", block, re.MULTILINE):
-            if not re.match("raclette|pip|npm install", line):
-                lines += [line, "echo " + shlex.quote(f"ok {line}")]
+    usual, free = text.split(FREE_SECTION)
+    for line in re.findall(r"^\$ (.*)$", free if name == FREE else usual, re.MULTILINE):
+        if not re.match("raclette|pip|npm install", line):
+            lines += [line, "echo " + shlex.quote(f"ok {line}")]
     more = {"WEB3_HTTP_PROVIDER_URI": url, "XDG_CACHE_HOME": str(put_compilers(folder))}
+    variables = environment(**more, **({"ETH_RPC_URL": url, "KEY": key} if name == FREE else {}))
     done = subprocess.run(
-        ["bash"], input="\n".join(lines), cwd=folder, env=environment(**more), capture_output=True, text=True
+        ["bash"], input="\n".join(lines), cwd=folder, env=variables, capture_output=True, text=True, timeout=SCRIPT_S
     )
     said = done.stdout.splitlines()
     good = sum(line.startswith("ok ") for line in said)
     wanted = len(lines) // 2
     if good < wanted:
         print(f"{PAGE}: {lines[2 * good + 1]}\n{done.stdout}{done.stderr}")
-    elif sum(line in ("5", "5n") for line in said) != 3:
+    elif name != FREE and sum(line in ("5", "5n") for line in said) != 3:
         print(f"{PAGE}: not every tool has found 5 in its vault\n{done.stdout}")
         return good - 1, 1
     return good, wanted - good
@@ -194,6 +200,10 @@ def put_compilers(folder: Path) -> Path:
     return cache
 
 
+def runs_on(name: str, script: str) -> bool:
+    return script == PAGE if name == FREE else name != "up" or script not in NOT_ON_NETWORKS
+
+
 def main(names: list[str]) -> int:
     """Run the named scripts (default: all) on the named chains (default: Raclette's); return the exit code."""
     if unknown := set(names) - {*CHAINS, *SCRIPTS}:
@@ -204,8 +214,11 @@ def main(names: list[str]) -> int:
     table, failures = [], 0
     for name in chains:
         with chain(name) as where:
-            for script in [each for each in scripts if name != "up" or each not in NOT_ON_NETWORKS]:
-                good, bad = typed_page(where["RPC"]) if script == PAGE else tried(script, TRIED=name, **where)
+            for script in [each for each in scripts if runs_on(name, each)]:
+                if script == PAGE:
+                    good, bad = typed_page(name, where["RPC"], where["KEY"])
+                else:
+                    good, bad = tried(script, TRIED=name, **where)
                 table.append(f"{name:6} {script:10} {good:3} of {good + bad}")
                 failures += bad
     print(*table, sep="\n")

@@ -3,6 +3,7 @@
 import asyncio
 import json
 from collections.abc import Iterator
+from contextlib import contextmanager
 from hashlib import sha256
 from importlib.resources import files
 from types import SimpleNamespace
@@ -391,3 +392,25 @@ def test_simulation_logs_value_transfers_that_were_not_reverted(world: World) ->
 )
 def test_what_cannot_be_simulated_has_a_code_of_its_own(world: World, plan: Any, code: int) -> None:
     assert error(world, "eth_simulateV1", plan)["code"] == code
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("method", ["eth_call", "eth_estimateGas"])
+def test_failed_call_names_its_unknown_opcode_and_the_fork(method: str) -> None:
+    genesis = Genesis("pbft", "evm", CHAIN_ID, ledger_parameters={"fork": "cancun"})
+    with contextmanager(serve)(backend=FakeBackend(genesis)) as world:
+        said = [error(world, method, {"data": code})["message"] for code in ("0x5f4b", "0x5f1e", "0x5ffe")]
+    remedy = "; this chain follows the fork cancun, so compile with no later evmVersion"
+    assert said == [
+        f"invalid opcode: {name}" for name in (f"opcode 0x4b not defined{remedy}", f"CLZ{remedy}", "INVALID")
+    ]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("is_free", [True, False])
+def test_refusal_of_an_unaffordable_price_says_whether_gas_is_free(is_free: bool) -> None:
+    genesis = Genesis("pbft", "evm", CHAIN_ID, ledger_parameters={"freeGas": is_free})
+    priced = {"from": ALICE.address, "to": BOB.address, "gasPrice": "0x1"}
+    with contextmanager(serve)(backend=FakeBackend(genesis)) as world:
+        asked = {"eth_estimateGas": priced, "eth_call": priced, "eth_sendRawTransaction": _signed(world, BOB.address)}
+        assert ["gas is free" in error(world, *each)["message"] for each in asked.items()] == [is_free] * 3

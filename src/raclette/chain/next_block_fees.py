@@ -20,6 +20,13 @@ def has_free_gas(ledger: object) -> bool:
     return optional_members(ledger).free_gas is True
 
 
+def free_gas_advice(ledger: object, price: int) -> str:
+    """Return the end of a refusal for lack of funds, if the offered `price` is not needed; else nothing."""
+    if not (price and has_free_gas(ledger)):
+        return ""
+    return "; gas is free on this chain, so offer a price of 0 (Hardhat: gasPrice: 0; cast and forge: --legacy)"
+
+
 def next_context(ledger: object, parent: Header) -> BlockContext:
     """Return a provisional context for a block on `parent`, with the earliest possible timestamp."""
     terms = terms_after(ledger, parent)

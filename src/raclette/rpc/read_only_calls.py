@@ -6,10 +6,11 @@ Source: go-ethereum's internal/ethapi and eth/gasestimator (error messages and s
 import asyncio
 from collections.abc import Mapping
 from dataclasses import dataclass, replace
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from raclette.chain.header import ADDRESS_BYTES, Header
 from raclette.chain.ledger import StateReader
+from raclette.chain.next_block_fees import free_gas_advice
 from raclette.chain.storage_keys import is_slot
 from raclette.chain.transaction import (
     ACCESS_LIST,
@@ -22,9 +23,10 @@ from raclette.chain.transaction import (
 )
 from raclette.ledgers.evm.abi import reason_of
 from raclette.ledgers.evm.contract import Message, Result
+from raclette.ledgers.evm.forks import NEWEST, Fork
 from raclette.ledgers.evm.overrides import AccountOverride, SimulatedContext, suppose
 from raclette.ledgers.evm.records import read_account
-from raclette.ledgers.evm.schedule import GAS_TRANSACTION, STIPEND
+from raclette.ledgers.evm.schedule import GAS_TRANSACTION, STIPEND, Op, opcodes_of
 from raclette.primitives.errors import Refused
 from raclette.rpc.config import RpcLimits
 from raclette.rpc.errors import EXECUTION_REVERTED, RpcError, server_error
@@ -35,6 +37,9 @@ from raclette.rpc.state_snapshots import StateSnapshot
 from raclette.rpc.table import Context
 from raclette.rpc.traces.budget import Bounded, Budget
 from raclette.rpc.witness import Witness
+
+if TYPE_CHECKING:  # the Python EVM is imported only for tracing
+    from raclette.ledgers.evm.plain.frame import CallResult, Frame
 
 # Tolerated relative overestimate, since the next block's state differs anyway (geth's value).
 ESTIMATE_ERROR = 0.015
@@ -75,7 +80,7 @@ class ReadOnlyCall:
         try:
             return await self._ask(changes)
         except Refused as refused:
-            raise impossible(refused) from None
+            raise self._impossible(refused) from None
 
     async def attempt(self, gas: int) -> Result | None:
         """Execute the call with `gas`; return None if that is below the intrinsic gas."""
@@ -84,7 +89,27 @@ class ReadOnlyCall:
         except Refused as refused:
             if refused.reason == "intrinsic-gas":
                 return None
-            raise impossible(refused) from None
+            raise self._impossible(refused) from None
+
+    def _impossible(self, refused: Refused) -> RpcError:
+        price = self.message.max_fee if refused.reason == "insufficient-funds" else 0
+        return server_error(f"{refused}{free_gas_advice(self.ledger, price)}")
+
+    async def failure(self, result: Result, **changes: Any) -> RpcError:
+        """Return the error for this call's failure. An unknown opcode is named, if a trace's limits allow it."""
+        if result.error != "invalid-opcode":
+            return failure_of(result)
+
+        def last_opcode() -> int:
+            watcher, message = _LastOpcode(Budget(self.limits)), self.message._replace(**changes)
+            self.ledger.try_out(message, self.context, suppose(self.state, {}), strict=False, watcher=watcher)
+            return watcher.number
+
+        try:
+            number = await self.lookup.trace(self.caller, last_opcode)
+        except (RpcError, Refused):
+            return failure_of(result)
+        return server_error(_unknown_opcode(number, self.ledger.fork_of(self.context, self.state)))
 
     async def _ask(self, changes: dict[str, Any]) -> Result:
         message = self.message._replace(**changes)
@@ -198,6 +223,24 @@ def failure_of(result: Result) -> RpcError:
     return RpcError(EXECUTION_REVERTED, said, hex_data(result.output))
 
 
+class _LastOpcode(Bounded):
+    """An observer of the `number` of the opcode at which a call ends."""
+
+    number = 0
+
+    def leave(self, frame: "Frame", ending: "CallResult") -> None:
+        self.number = frame.code.padded[frame.pc - 1]
+
+
+def _unknown_opcode(number: int, fork: Fork) -> str:
+    """Return geth's message for an opcode that the fork lacks, with the remedy."""
+    if number == Op.INVALID:
+        return "invalid opcode: INVALID"
+    later, rules = opcodes_of(NEWEST)[number], fork.name.lower()
+    name = f"opcode {number:#x} not defined" if later is None else later.name
+    return f"invalid opcode: {name}; this chain follows the fork {rules}, so compile with no later evmVersion"
+
+
 def words_of(error: str) -> str:
     """Return geth's message for an EVM error code."""
     return _FAILURES.get(error, error.replace("-", " "))
@@ -208,7 +251,7 @@ def words_of(error: str) -> str:
 
 async def estimate(question: ReadOnlyCall, high: int) -> int:
     """Return nearly the least gas, at most `high`, with which the call succeeds. Raises RpcError if none does."""
-    message, state = question.message, question.state
+    message, state, asked = question.message, question.state, high
     if message.max_fee:
         high = min(high, max(0, read_account(state, message.sender).balance - message.value) // message.max_fee)
     is_transfer = message.to is not None and not message.data and not question.ledger.code(message.to, state)
@@ -216,9 +259,10 @@ async def estimate(question: ReadOnlyCall, high: int) -> int:
         return GAS_TRANSACTION
     result = await question.attempt(high)
     if result is None or result.error == "out-of-gas":
-        raise server_error(f"gas required exceeds allowance ({high})")
+        advice = free_gas_advice(question.ledger, message.max_fee) if high < asked else ""
+        raise server_error(f"gas required exceeds allowance ({high}){advice}")
     if result.error is not None:
-        raise failure_of(result)
+        raise await question.failure(result, gas=high)
     low = result.gas_used - 1
     # Most calls need what they have used, or what they have passed on as well: 63/64 of the gas, and the stipend.
     for guess in (result.gas_used, (result.gas_used + STIPEND) * 64 // 63):

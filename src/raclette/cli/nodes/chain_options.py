@@ -1,12 +1,14 @@
 """The options by which `up` and `new network` set the parameters of a genesis."""
 
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from typing import Annotated, Any, NamedTuple
 
 import typer
 
+from raclette.chain.genesis import Genesis
 from raclette.cli.values import read_parameters
 from raclette.deploy.genesis_defaults import with_contracts, with_free_gas
+from raclette.ledgers import traits_of
 
 LEDGER = "ledger."
 Put = Annotated[
@@ -39,3 +41,11 @@ def read_settings(put: Sequence[str] | None) -> Settings:
         {name: value for name, value in values.items() if not name.startswith(LEDGER)},
         {name.removeprefix(LEDGER): value for name, value in values.items() if name.startswith(LEDGER)},
     )
+
+
+def fork_notes(genesis: Genesis) -> Iterator[str]:
+    """Yield the limit of a chain with contracts that its founder must know."""
+    if traits_of(genesis.ledger, genesis.ledger_parameters).contracts:
+        fork = genesis.ledger_parameters.get("fork")
+        rules = f"the fork {fork}" if isinstance(fork, str) else "the forks of its genesis"
+        yield f"this chain keeps {rules} for good; pin your compiler's evmVersion"

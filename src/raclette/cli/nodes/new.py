@@ -17,7 +17,7 @@ from raclette.cli import manual
 from raclette.cli.commands import examples
 from raclette.cli.keystores import new_passphrase
 from raclette.cli.nodes.alloc import read_alloc
-from raclette.cli.nodes.chain_options import LEDGER, Put, read_settings
+from raclette.cli.nodes.chain_options import LEDGER, Put, fork_notes, read_settings
 from raclette.cli.nodes.tolerance import described_tolerance, told_tolerance
 from raclette.cli.output import Json, console, errors, one_line_errors, print_json
 from raclette.cli.summaries import tell_summary
@@ -195,7 +195,8 @@ def network(
     found = create_network(folder, plan, new_passphrase, add_files if compose or page else None)
     projects = [] if not compose else [folder / name for name in found.names] if hosts else [folder]
     cautions = find_protocol(protocol).cautions(found.genesis.protocol_parameters)
-    for note in (*_notes_on(protocol), *cautions, *free_gas_notes(found.genesis), *beneficiary_notes(plan)):
+    of_genesis = (*fork_notes(found.genesis), *free_gas_notes(found.genesis))
+    for note in (*_notes_on(protocol), *cautions, *of_genesis, *beneficiary_notes(plan)):
         errors.print(f"note: {note}", markup=False, soft_wrap=True)
     tolerance = tolerance_of(found.genesis, len(machines)) if machines else None
     if tolerance is not None and tolerance.warning:

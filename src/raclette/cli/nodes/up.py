@@ -21,7 +21,7 @@ from raclette.chain.genesis import CHAIN_ID_DEFAULT
 from raclette.chain.presets import preset_alloc, sample_key
 from raclette.chain.transaction import CHAIN_ID_MAX
 from raclette.cli.commands import examples
-from raclette.cli.nodes.chain_options import LEDGER, Put, read_settings
+from raclette.cli.nodes.chain_options import LEDGER, Put, fork_notes, read_settings
 from raclette.cli.nodes.screen import NodeSample, Rates, draw, sample
 from raclette.cli.nodes.tolerance import described_tolerance
 from raclette.cli.output import Json, console, errors, one_line_errors, print_json
@@ -335,7 +335,8 @@ def _invite_phones(link: str) -> None:
 def notes_of(network: PersistentNetwork) -> list[str]:
     """Return warnings about the network's folder and protocol parameters."""
     cautions = find_protocol(network.genesis.protocol).cautions(network.parameters)
-    return [*network.notes, *cautions, *free_gas_notes(network.genesis)]
+    lasting = () if network.plan.is_temporary else fork_notes(network.genesis)
+    return [*network.notes, *cautions, *lasting, *free_gas_notes(network.genesis)]
 
 
 def make_wallet(folder: Path, accounts: int) -> Wallet:

@@ -18,6 +18,7 @@ from typing import Any
 from raclette.chain.address_index import MET, Mention
 from raclette.chain.genesis import GAS_LIMIT_DEFAULT, owners_of, quantity
 from raclette.chain.ledger import BlockContext, Execution, Standing, StateReader, StateWriter, Transaction
+from raclette.chain.next_block_fees import free_gas_advice
 from raclette.chain.receipt import Receipt
 from raclette.chain.transaction import NONCE_MAX, AccessList, EthereumTransaction, decode_authored, intrinsic_gas
 from raclette.chain.validator_registry import GAS_PER_ENTRY, ROLL_ADDRESS, genesis_roll, parse_entry
@@ -156,7 +157,7 @@ class Bank:
             raise Refused(
                 "insufficient-funds",
                 f"insufficient funds for gas * price + value: balance {balance}, tx cost {cost}, "
-                f"overshot {cost - balance}",
+                f"overshot {cost - balance}{free_gas_advice(self, detail.max_fee)}",
             )
         return tuple.__new__(Standing, (next_nonce, balance, cost, None))  # faster than the constructor
 

@@ -18,7 +18,7 @@ from raclette.rpc.methods.fees import bid
 from raclette.rpc.methods.state import ask_ledger
 from raclette.rpc.overrides import ACCOUNTS, BLOCK_FIELDS
 from raclette.rpc.parameter_types import BLOCK, CALL, LATEST, NEXT, BlockRef
-from raclette.rpc.read_only_calls import ReadOnlyCall, estimate, failure_of, find_accesses, make_question, words_of
+from raclette.rpc.read_only_calls import ReadOnlyCall, estimate, find_accesses, make_question, words_of
 from raclette.rpc.render import access_list_json, hex_data
 from raclette.rpc.simulation import PLAN, Plan, Simulation
 from raclette.rpc.state_snapshots import StateSnapshot
@@ -39,7 +39,7 @@ async def call(context: Context, fields: Fields, ref: BlockRef, accounts: Accoun
     question = await make_question(context, fields, require_header(context.view, ref), accounts, block)
     result = await question.ask()
     if result.error is not None:
-        raise failure_of(result)
+        raise await question.failure(result)
     return hex_data(result.output)
 
 
