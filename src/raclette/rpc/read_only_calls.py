@@ -24,9 +24,10 @@ from raclette.chain.transaction import (
 from raclette.ledgers.evm.abi import reason_of
 from raclette.ledgers.evm.contract import Message, Result
 from raclette.ledgers.evm.forks import NEWEST, Fork
+from raclette.ledgers.evm.opcodes import Op
 from raclette.ledgers.evm.overrides import AccountOverride, SimulatedContext, suppose
 from raclette.ledgers.evm.records import read_account
-from raclette.ledgers.evm.schedule import GAS_TRANSACTION, STIPEND, Op, opcodes_of
+from raclette.ledgers.evm.schedule import GAS_TRANSACTION, STIPEND, opcodes_of
 from raclette.primitives.errors import Refused
 from raclette.rpc.config import RpcLimits
 from raclette.rpc.errors import EXECUTION_REVERTED, RpcError, server_error
