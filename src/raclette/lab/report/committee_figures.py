@@ -18,9 +18,12 @@ def stake_and_leaders(record: RunRecord) -> Figure | None:
     blocks = sum(holder["made"] for holder in holders.values())
     layers = [
         Bars(name, list(holders), [100 * holder[key] / whole for holder in holders.values()])
-        for name, key, whole in (("stake", "stake", 1), ("blocks led", "led", blocks), ("blocks made", "made", blocks))
+        for name, key, whole in (("stake", "stake", 1), ("blocks made", "made", blocks), ("blocks led", "led", blocks))
     ]
-    caption = f"Shares of {counted(blocks, 'final block')}. Without faults they approach the stake in a long run."
+    caption = (
+        f"Shares of {counted(blocks, 'final block')}. Without faults, the blocks made approach the stake in a long "
+        "run. The largest holder may lead more."
+    )
     return Figure("stake", "Stake and blocks led", Axis("holder"), Axis("share", unit="%"), layers, caption, wide=True)
 
 

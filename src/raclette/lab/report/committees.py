@@ -12,7 +12,7 @@ Json = Mapping[str, Any]
 
 # Most rows of the tables; the JSON has all.
 HOLDERS_MAX, DAYS_MAX = 8, 12
-NUMBERS = ("stake", "seats", "expected", "blocks led", "blocks made")
+NUMBERS = ("stake", "seats", "expected", "blocks made", "blocks led")
 
 
 class Table(NamedTuple):
@@ -63,14 +63,14 @@ def _holders(holders: Sequence[Json], seed: int) -> Table:
             f"{one['stake']:.1%}",
             f"{one['seats']:.1%}",
             f"{one['stake'] * blocks:,.1f}",
-            f"{one['led']:,}",
             f"{one['made']:,}",
+            f"{one['led']:,}",
         )
         for label, one in largest_holders(holders).items()
     ]
     note = (
-        "Each block has a director, which makes it, and a leader, which puts it to the senate's vote. Both are drawn "
-        "by stake, so their counts scatter around the expected one, stake times blocks."
+        "A lottery picks the director that makes a block: expected is stake times blocks. A leader puts the block to "
+        "the senate's vote. Senators lead in turns, and the largest may come first more often than its stake says."
     )
     return Table(f"Stake and leaders of {counted(blocks, 'block')}, seed {seed}", ("holder", *NUMBERS), rows, note)
 
