@@ -15,6 +15,7 @@ from raclette.cli.output import REFUSED, USAGE, VERDICT_FAILED
 from raclette.primitives.errors import ConfigError, Misuse, Refused
 from raclette.wallet.client import RpcClient
 from raclette.wallet.pins import Pins
+from raclette.wallet.secret_elections import verification
 from raclette.wallet.secret_elections.links import Link, parse_link
 from raclette.wallet.secret_elections.record import _sealed, check_record
 from raclette.wallet.secret_elections.session import Session
@@ -97,10 +98,15 @@ def test_commands_correct_an_election_and_believe_only_proofs(shell, tmp_path, m
         done("extend", "roof", "--lasting=2days")
         done("close", "roof")
         assert "phase closed" in shell.refusal(REFUSED, "election", "extend", "roof", "--lasting=3days")
-        for words in (("verify", "roof", "--verify"), ("decrypt", "roof", "--secret=tea"), ("verify", "roof")):
-            assert "not the address of the pages" in shell.refusal(REFUSED, "election", *words, "--rpc", network.page)
-        assert done("decrypt", "roof", "--secret=tea")["result"] == [[1, 1, 0]]
-        done("export", "roof", "--out=roof.bel")
+        assert done("verify", "roof", "--rpc", network.page)["complete"]
+        assert done("verify", "roof", "--verify", "--rpc", network.page)
+        assert done("decrypt", "roof", "--secret=tea", "--rpc", network.page)["result"] == [[1, 1, 0]]
+        with monkeypatch.context() as patch:  # a busy node drops the state while the ballots are checked
+            order, check = [], verification.check_board
+            patch.setattr(RpcClient, "call", lambda client, *words: order.append(words[0]) or call(client, *words))
+            patch.setattr(verification, "check_board", lambda *given: order.append("check") or check(*given))
+            done("export", "roof", "--out=roof.bel")
+            assert set(order[order.index("check") + 1 :]) == {"eth_chainId", "debug_getRawBlock"}
 
         again = done("open", "again", "Roof?", "--like=roof", "--lasting=1h")
         assert (again["voters"], again["trustees"][0]["name"]) == (3, "Tea")
@@ -133,6 +139,20 @@ def test_forged_record_with_a_true_checksum_is_refused(tmp_path):
         with pytest.raises(Refused):
             check_record(_sealed(fields | forgery), Pins(tmp_path))
     assert check_record(_sealed(fields | {"proof": None}), Pins(tmp_path)).chain is None
+
+
+@pytest.mark.parametrize("proof", [None, {}, False])
+def test_record_without_its_proof_is_not_called_verified(proof, shell, tmp_path):
+    fields = json.loads(RECORD.read_bytes()) | {"proof": proof}
+    del fields["sha256"]
+    (file := tmp_path / "roof.record.json").write_bytes(_sealed(fields))
+    said = shell("election", "verify", str(file)).out
+    assert "roof is checked only in part" in said
+    assert "verified" not in said
+    found = shell("election", "verify", str(file), "--json").json
+    assert (found["complete"], found["chain"]) == (False, None)
+    assert "no proof" in found["lacks"]
+    assert "roof is verified at" in shell("election", "verify", str(RECORD)).out
 
 
 @pytest.mark.parametrize("part", ["protocol", "ledger"])

@@ -9,6 +9,7 @@ from secret_world import Hall
 
 from raclette.rpc.config import RpcConfig
 from raclette.rpc.http.server import RpcServer
+from raclette.rpc.table import MethodTable
 from raclette.wallet.client import RpcClient
 from raclette.wallet.secret_elections.export import write_archive
 from raclette.wallet.secret_elections.session import Session
@@ -32,11 +33,16 @@ class Client(RpcClient):
         return self.change(method, parameters, answer)
 
 
-def run(hall: Hall, work: Callable[[Session], Awaitable[T]], change: Change = lambda *call: call[-1]) -> T:
+def run(
+    hall: Hall,
+    work: Callable[[Session], Awaitable[T]],
+    change: Change = lambda *call: call[-1],
+    methods: MethodTable | None = None,
+) -> T:
     """Run a coroutine with a session of the election "board"."""
 
     async def serve() -> T:
-        server = RpcServer(hall, RpcConfig(port=0))
+        server = RpcServer(hall, RpcConfig(port=0), methods)
         host, port = await server.start()
         try:
             async with Client(f"http://{host}:{port}", hall, change) as client:

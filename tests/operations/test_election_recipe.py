@@ -7,6 +7,7 @@ import os
 import re
 import shlex
 import socket
+import ssl
 import sys
 from contextlib import contextmanager
 from pathlib import Path
@@ -14,7 +15,7 @@ from pathlib import Path
 import pytest
 from chromium import INSECURE_HOST as HOST
 from cli.shell import Shell
-from electors import Elector, close_and_decrypt, hold_ceremony
+from electors import CANDIDATES, NAME, Elector, close_and_decrypt, hold_ceremony
 from expected_voters import FOLDER
 from programs import ROOT, output_of, program, replaced, running
 from waiting import eventually
@@ -83,6 +84,21 @@ def served(sites):
         yield f"https://{HOST}:{port}"
 
 
+def member_at(page, monkeypatch):
+    """Return a function that runs `raclette election` on a computer that knows only the pages' address."""
+    resolve, trust = socket.getaddrinfo, ssl.create_default_context(cafile="cert")
+    monkeypatch.setattr(socket, "getaddrinfo", lambda _, *rest, **options: resolve("127.0.0.1", *rest, **options))
+    monkeypatch.setattr("raclette.wallet.client._trust", lambda: trust)
+    shell = Shell(Path("member").resolve())
+
+    def election(*words):
+        outcome = shell("election", *map(str, words), "--rpc", page, "--json")
+        assert outcome.code == 0, outcome.err
+        return outcome.json
+
+    return election
+
+
 @pytest.mark.slow
 def test_script_adds_the_site_once_and_keeps_the_others(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
@@ -113,4 +129,33 @@ def test_weighted_election_runs_over_https_and_a_wrong_row_is_caught(tmp_path, m
         browser.call("Emulation.setEmulatedMedia", media="print")
         browser.sees("Tie for place 1", "Yes 10 4.7 % 76.9 % No 3 1.4 % 23.1 % Abstain 200 93.9 %")
         assert "Not for real elections" not in browser.text()
+        browser.sees(f"raclette election verify {NAME} --rpc {page}")
+        browser.call("Emulation.setEmulatedMedia", media="screen")
+        record = browser.save_record()
         assert browser.errors == []
+    checked = member_at(page, monkeypatch)("verify", record)
+    assert (checked["complete"], checked["result"][1]) == (True, [10, 3, 200])
+
+
+@pytest.mark.slow
+@pytest.mark.live
+def test_trustees_voters_and_members_use_commands_at_the_public_address(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    with served(publish()) as page, Secretary(tmp_path) as browser:
+        election = member_at(page, monkeypatch)
+        browser.announce(page)
+        browser.add_voters(FOLDER / "workbook.xlsx", 3)
+        office, rows, links = browser.tab, browser.invitations(), browser.trustee_links()
+        Path("by-page").write_text(browser.join_ceremony(links[0]).secret)
+        browser.join_ceremony(links[1])
+        election("ceremony", links[2], "--secret=by-command")
+        for row, answer in zip(rows, ("Yes", "Abstain", "No"), strict=True):
+            election("vote", row["link"], CANDIDATES[0], answer)
+        browser.tab = office
+        browser.use("Close voting now", "cannot be undone")
+        browser.use("Close voting", "Next: decryption")
+        assert election("decrypt", NAME, "--secret=by-page")["result"] is None
+        assert election("decrypt", NAME, "--secret=by-command")["phase"] == "counted"
+        checks = [election("verify", NAME), election("export", NAME, "--out=board.bel")]
+    for checked in (*checks, election("verify", "board.bel")):
+        assert (checked["complete"], checked["result"][1]) == (True, [10, 3, 200])

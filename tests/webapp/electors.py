@@ -136,6 +136,11 @@ class Elector(Member):
         self.use("Cast my vote", "Your vote is recorded")
         return self.code()
 
+    def save_record(self):
+        """Save the record on the result's page, and return its file."""
+        self.use("Save the record", "Keep the file")
+        return self.downloaded("*.record.json")
+
 
 def hold_ceremony(browser):
     """Run the ceremony from the organiser's tab, with a reload in it, and return the trustees."""

@@ -9,11 +9,12 @@ from raclette.ledgers.permissions import SEND, permissions_of
 from raclette.rpc.methods import method_table
 from raclette.rpc.methods.explorers import CURSOR
 from raclette.rpc.methods.terms import terms
-from raclette.rpc.parameter_types import ADDRESS, BOOLEAN, COUNT, HASH, Kind, read_list
+from raclette.rpc.parameter_types import ADDRESS, BOOLEAN, COUNT, HASH, TEXT, Kind, read_list
 from raclette.rpc.render import hex_data
 from raclette.rpc.table import Context, Finds, MethodTable, Parameter, Reads
 from raclette.webapp.activity import PAGE, activity_of, header_at, names_of
 from raclette.webapp.changes import PageChanges, is_ready
+from raclette.webapp.election_transactions import election_transactions
 
 ALLOWED = (
     "eth_estimateGas",
@@ -24,13 +25,15 @@ ALLOWED = (
     "eth_getTransactionReceipt",
     "eth_maxPriorityFeePerGas",
     "eth_sendRawTransaction",
+    "raclette_borders",
     "raclette_faucet",
     "raclette_genesis",
+    "raclette_proveQuery",
     "raclette_proveTransaction",
     "raclette_query",
 )
 # Needed by commands that take an election's link, and so this port as their node.
-FOR_LINKS = ("eth_chainId", "raclette_borders", "raclette_proveQuery")
+FOR_LINKS = ("eth_chainId",)
 # Needed by pages of earlier releases that are still open.
 FOR_OLDER_PAGES = ("raclette_history",)
 _PROOF_FIELDS = ("genesis", "genesisHeader", "head", "recentHeader", "recentCertificate")
@@ -83,4 +86,6 @@ def page_methods(genesis_hash: bytes) -> MethodTable:
     table.add("page_names", Reads.NODE, Parameter("addresses", _ADDRESSES), returns="array")(names_of)
     table.add("page_ballots", Reads.NODE, address, returns="array")(changes.ballots)
     table.add("page_digest", Finds.OWN, address, Parameter("tallies", BOOLEAN, False), returns="text")(changes.digest)
+    election, start = Parameter("election", TEXT), Parameter("start", COUNT, 0)
+    table.add("page_electionTransactions", Finds.OWN, election, start, returns="array")(election_transactions)
     return table

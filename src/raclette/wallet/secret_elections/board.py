@@ -24,7 +24,15 @@ from raclette.primitives.keys import parse_address
 from raclette.wallet.secret_elections.session import FINAL, Session
 
 # Reasons why a node cannot answer, which do not make an election false.
-_NO_VERDICT = ("unknown-election", "no-secret-ballots", "no-blocks", "no-proof", "node-behind", "too-old")
+_NO_VERDICT = (
+    "unknown-election",
+    "no-secret-ballots",
+    "no-blocks",
+    "no-proof",
+    "node-behind",
+    "too-old",
+    "reset-unknown",
+)
 
 
 class Board(NamedTuple):

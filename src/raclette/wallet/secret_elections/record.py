@@ -17,7 +17,7 @@ from raclette.protocols.terms import Border
 from raclette.rpc.render import hex_data
 from raclette.wallet.pins import Pin, Pins
 from raclette.wallet.proven_client import ProvenClient
-from raclette.wallet.secret_elections.board import check_board, expect, mismatch, verifying
+from raclette.wallet.secret_elections.board import Board, check_board, expect, mismatch, verifying
 from raclette.wallet.secret_elections.replay import Replay, Step
 from raclette.wallet.secret_elections.verification import Audit
 from raclette.wallet.trusted_chain import TrustedChain, check_density, read_hex, verified_rules
@@ -35,18 +35,18 @@ class CheckedRecord(NamedTuple):
     chain: bytes | None
 
 
-def _proven_queries(audit: Audit) -> Iterator[tuple[str, list[Any]]]:
+def _proven_queries(board: Board) -> Iterator[tuple[str, list[Any]]]:
     """Yield the queries whose answers fix all transactions of the election, with their order and times."""
-    name, ballots = audit.board.status["id"], audit.board.status["ballots"]
+    name, ballots = board.status["id"], board.status["ballots"]
     yield "secret_election", [name]
-    for log, count in (("trace", len(audit.board.events) - ballots), ("casts", ballots)):
+    for log, count in (("trace", len(board.events) - ballots), ("casts", ballots)):
         yield from ((f"secret_{log}", [name, start]) for start in range(0, count, PAGE_ENTRIES))
 
 
-async def proof_of(audit: Audit, prover: ProvenClient) -> dict[str, Any]:
-    """Fetch the proof of an election that was verified at the prover's block."""
+async def proof_of(board: Board, prover: ProvenClient) -> dict[str, Any]:
+    """Fetch the proof of an election that was read at the prover's block."""
     block = hex_data(prover.header.hash)
-    nodes = [await prover.unverified("raclette_proveQuery", *query, block) for query in _proven_queries(audit)]
+    nodes = [await prover.unverified("raclette_proveQuery", *query, block) for query in _proven_queries(board)]
     return {
         "genesisHeader": hex_data(prover.chain.terms.all[0].base.encoded),
         "genesis": decode(await prover.genesis_file()),
@@ -106,7 +106,7 @@ def check_record(
         if "tally" in fields:
             expect("the tally", fields["tally"], replay.ask("tally"))
         try:
-            return CheckedRecord(audit, fields["proof"] and _check_proof(fields["proof"], audit, replay, pins))
+            return CheckedRecord(audit, _check_proof(fields["proof"], audit, replay, pins) if fields["proof"] else None)
         except PeerFault as fault:
             raise mismatch(f"the validators' proof is false: {fault}") from None
 
@@ -130,7 +130,7 @@ def _check_proof(proof: dict[str, Any], audit: Audit, replay: Replay, pins: Pins
         chain.verify(header, read_hex(proof["certificate"]))
         chain.check_place(header)
     ledger = ledger_of(rules)
-    for (path, arguments), nodes in zip(_proven_queries(audit), proof["state"], strict=True):
+    for (path, arguments), nodes in zip(_proven_queries(audit.board), proof["state"], strict=True):
         state = ProvenState(header.state_root, map(read_hex, nodes))
         found = ledger.query(path, arguments, state)
         state.check()

@@ -3,6 +3,7 @@
 import io
 from collections.abc import Iterator
 from contextlib import contextmanager
+from functools import partial
 from pathlib import Path
 from typing import Annotated, Any
 
@@ -22,7 +23,7 @@ from raclette.store.text_files import read_bytes
 from raclette.wallet import operations
 from raclette.wallet.folder import Wallet
 from raclette.wallet.pins import Pins, parse_fingerprint
-from raclette.wallet.secret_elections.board import mismatch
+from raclette.wallet.secret_elections.board import mismatch, read_board, verifying
 from raclette.wallet.secret_elections.export import write_archive
 from raclette.wallet.secret_elections.pinning import PinnedSession, provable_chain
 from raclette.wallet.secret_elections.record import (
@@ -34,7 +35,7 @@ from raclette.wallet.secret_elections.record import (
     proof_of,
 )
 from raclette.wallet.secret_elections.session import Session
-from raclette.wallet.secret_elections.verification import Audit
+from raclette.wallet.secret_elections.verification import Audit, verify_board
 
 _UNPROVEN = "the record has no proof of validators: nothing confirms its times, or that it lacks no transaction"
 
@@ -50,13 +51,16 @@ def _verdict() -> Iterator[None]:
         raise
 
 
-def _described(audit: Audit) -> tuple[dict[str, Any], str]:
-    """Return an audit's JSON and its line."""
+def _described(audit: Audit, *, lacks_proof: bool = False) -> tuple[dict[str, Any], str]:
+    """Return an audit's JSON and its line. `lacks_proof` is for a record without the validators' proof."""
     status = audit.board.status
     parts = ["the ceremony", f"{status['voted'] if audit.lacks else status['ballots']} ballots", "their sum"]
     parts += [f"{len(audit.board.decryptions)} decryptions", "the result" if status["result"] else "no result yet"]
-    line = f"{status['id']} is verified{' in part' * bool(audit.lacks)} at block {status['height']}: {', '.join(parts)}"
-    return status | {"complete": audit.lacks is None, "lacks": audit.lacks}, line
+    verdict, lacks = "verified in part" if audit.lacks else "verified", audit.lacks
+    if lacks_proof:
+        verdict, lacks = "checked only in part", _UNPROVEN
+    line = f"{status['id']} is {verdict} at block {status['height']}: {', '.join(parts)}"
+    return status | {"complete": lacks is None, "lacks": lacks}, line
 
 
 def _archive_of(audit: Audit) -> bytes:
@@ -92,19 +96,23 @@ def _verify_file(path: Path, reader: Reader, json: bool) -> None:
     if given or reader.verify:
         if chain not in ([given] if given else [pin.fingerprint for pin in pins.all()]):
             fail(f"{path} is not proven for the {'chain of --fingerprint' if given else 'pinned chains'}: {origin}")
-    else:
+    elif chain:
         origin += "; compare the election's fingerprint with the one that the trustees announced"
-    result, line = _described(audit)
+    result, line = _described(audit, lacks_proof=chain is None)
     if not json:
         print_status(result)
     report(result | {"chain": chain} if json else {}, [line, origin], json)
 
 
-@examples("raclette election verify board", "raclette election verify board.record.json")
+@examples(
+    "raclette election verify board",
+    "raclette election verify board --rpc https://vote.example.org",
+    "raclette election verify board.record.json",
+)
 @one_line_errors
 def verify(
     election: Annotated[
-        str, typer.Argument(metavar="ELECTION", help="Name of an election, or a file of `raclette election export`.")
+        str, typer.Argument(metavar="ELECTION", help="Name of an election, or the file of its record or archive.")
     ],
     verify: Verify = False,
     fingerprint: Fingerprint = None,
@@ -144,7 +152,8 @@ def export(
     belenios-tool checks the archive. `raclette election verify` checks the record beside it, *.record.json, offline.
     """
 
-    async def work(session: PinnedSession) -> tuple[Audit, bytes | None]:
+    async def work(session: PinnedSession) -> tuple[Audit, bytes | None, bool]:
+        """Return the audit, the record, and whether that lacks the proof."""
         try:
             await session.status()
         except Refused as refused:
@@ -152,25 +161,28 @@ def export(
                 raise
             warn(str(refused))
             session.prover = None
-        audit = await audited(session)
+        # All of the state is read before the long check, during which a busy node may drop it.
+        with verifying(election):
+            board = await read_board(session)
+            tally = await session.ask("tally", block=hex(board.status["height"]))
+            proof = None if session.prover is None else await proof_of(board, session.prover)
+        audit = await audited(session, partial(verify_board, board))
         if audit.lacks:
             warn("no record is written, since it needs all transactions")
-            return audit, None
-        proof = None if session.prover is None else await proof_of(audit, session.prover)
+            return audit, None, False
         if proof is None:
             warn(_UNPROVEN)
-        tally = await session.ask("tally", block=hex(audit.board.status["height"]))
         record = make_record(audit, await operations.chain_id(session.client), proof, tally)
         chain = None if session.prover is None else session.prover.chain.terms.all[0].base.hash
         check_record(record, Pins(Wallet(None).folder), given=chain)
-        return audit, record
+        return audit, record, proof is None
 
     with _verdict():
-        audit, record = in_session(rpc, election, f"-{at_node(rpc, provable_chain)}", work)
+        audit, record, lacks_proof = in_session(rpc, election, f"-{at_node(rpc, provable_chain)}", work)
     files = {out: _archive_of(audit)} | ({_record_beside(out): record} if record else {})
     for path, content in files.items():
         write_file(path, content)
-    result, line = _described(audit)
+    result, line = _described(audit, lacks_proof=lacks_proof)
     written = {"file": str(out), "bytes": len(files[out]), "record": record and str(_record_beside(out))}
     report(
         result | written, [line, *(f"wrote {path}: {len(content):,} bytes" for path, content in files.items())], json

@@ -1,6 +1,8 @@
 """Read-only queries of secret elections; `spec/belenios.md` documents them. A page costs a few milliseconds."""
 
+from bisect import bisect_left
 from collections.abc import Callable, Mapping, Sequence
+from functools import cache
 from hashlib import sha256
 from typing import Any
 
@@ -13,12 +15,14 @@ from raclette.ledgers.poll.belenios.proofs import proof_json, proofs_json
 from raclette.ledgers.poll.belenios.tally import by_question
 from raclette.ledgers.poll.records import read_height, read_time
 from raclette.ledgers.poll.secret.actions import FIRST_KIND, KINDS, decode_stored
-from raclette.ledgers.poll.secret.records import CASTS, TRACE, Records, count_elections, exists, key_of
+from raclette.ledgers.poll.secret.records import CASTS, TRACE, Event, Records, count_elections, exists, key_of
 from raclette.primitives.errors import Misuse
 from raclette.primitives.keys import checksum_address
 
 # Entries of a page, and the ciphertexts of a page of voters.
 PAGE_ENTRIES, PAGE_CIPHERTEXTS = 200, 250
+# Entries of a page of `secret_events`. The port of the pages reads up to a block for each.
+PAGE_EVENTS = 50
 
 
 def trustee_fingerprint(message: str) -> str:
@@ -142,16 +146,33 @@ def _tally(records: Records, state: StateReader) -> dict[str, Any]:
     return {"sum": by_question(questions, ciphertexts_json(records.get("sum"))), "decryptions": decryptions}
 
 
+def _event_json(event: Event) -> dict[str, Any]:
+    shown = {"sender": checksum_address(event.sender), "data_hash": "0x" + event.data_hash.hex()}
+    return {**event._asdict(), **shown, "kind": KINDS[event.kind - FIRST_KIND].__name__.lower()}
+
+
 def _log(log: str) -> Callable[..., dict[str, Any]]:
     def page(records: Records, state: StateReader, start: Any) -> dict[str, Any]:
-        def entry(place: int) -> dict[str, Any]:
-            event = records.event(log, place)
-            shown = {"sender": checksum_address(event.sender), "data_hash": "0x" + event.data_hash.hex()}
-            return {**event._asdict(), **shown, "kind": KINDS[event.kind - FIRST_KIND].__name__.lower()}
-
-        return _page(start, getattr(records.progress(), log), PAGE_ENTRIES, entry)
+        count = getattr(records.progress(), log)
+        return _page(start, count, PAGE_ENTRIES, lambda place: _event_json(records.event(log, place)))
 
     return page
+
+
+def _events(records: Records, state: StateReader, start: Any) -> dict[str, Any]:
+    """Return a page of both logs together, in the order of their places."""
+    progress = records.progress()
+
+    @cache
+    def traced(index: int) -> Event:
+        return records.event(TRACE, index)
+
+    def entry(place: int) -> dict[str, Any]:
+        before = bisect_left(range(progress.trace), place, key=lambda index: traced(index).place)
+        is_traced = before < progress.trace and traced(before).place == place
+        return _event_json(traced(before) if is_traced else records.event(CASTS, place - before))
+
+    return _page(start, progress.trace + progress.casts, PAGE_EVENTS, entry)
 
 
 def _of_election(answer: Callable[..., Any]) -> Callable[[Sequence[Any], StateReader], Any]:
@@ -174,4 +195,5 @@ SECRET_QUERIES: Mapping[str, tuple[Callable[[Sequence[Any], StateReader], Any], 
     "secret_tally": (_of_election(_tally), 1),
     "secret_trace": (_of_election(_log(TRACE)), 2),
     "secret_casts": (_of_election(_log(CASTS)), 2),
+    "secret_events": (_of_election(_events), 2),
 }

@@ -5,6 +5,7 @@ import { audit, checkedStatus } from "./audit.js";
 import { FINAL, ask, pagesAt } from "./chain.js";
 import { button, card, frame, heading, isUncounted, isWeighted, minorForm, number, pathOf, plural, poll, record, ruleOf, show, textButton, trusteeList, turnout, voidNotice, when } from "./parts.js";
 import { formatTable } from "../lib/csv.js";
+import { readRecord } from "./record.js";
 import { standingsOf } from "./standings.js";
 
 const LINKS_PER_READING = 500, RECEIPT = /^[A-Za-z0-9+/]{43}$/;
@@ -36,6 +37,19 @@ function questionCard(status, question, place) {
     h("td", h("b", number(count))), h("td.muted", share), hasAbstentions && h("td.muted", decidedShare));
   return card(null, head, ties.map(text => banner("warn", h("span.text", text))),
     h("table.result", h("thead", h("tr", titles.map(text => text && h("th", { scope: "col" }, text)))), h("tbody", lines.map(line))));
+}
+
+function recordForm(name) {
+  const file = `${name}.record.json`, saved = h(".stack", { role: "status" });
+  async function save(_, say) {
+    fill(saved);
+    const { text, hasProof } = await readRecord(name, say);
+    download(file, text);
+    fill(saved,
+      !hasProof && banner("warn", "This server sends no proof of its validators, so the record can be checked only in part."),
+      h("small", "Keep the file. Check it without this server: ", h("code", `raclette election verify ${file}`)));
+  }
+  return [minorForm("Save the record", save), saved];
 }
 
 export function start(name) {
@@ -70,7 +84,8 @@ export function start(name) {
       h(".stack.aside", card("Turnout", figures), card("Trustees", h("small", `Decryption needs ${status.threshold} of ${status.trustees.length}.`), trustees),
         h(".screen", card("Changes", changes)),
         card("Verification", facts(["Organiser", h("code", status.organiser)], status.fingerprint && ["Fingerprint", h("code", status.fingerprint)]),
-          h("small", "Check it from the chain: ", h("code", `raclette election verify ${name}`)), status.result && h(".screen.stack", minorForm("Check in this browser", check), checked)))),
+          h("small", "Check it from the chain: ", h("code", `raclette election verify ${name} --rpc ${location.origin}`)),
+          status.result && h(".screen.stack", minorForm("Check in this browser", check), checked, recordForm(name))))),
       h("p.paper", `${location.origin}${pathOf(status)}`),
       h(".buttons.screen", h("a", { href: pathOf(status, "organiser") }, "For the organiser"), h("a", { href: pathOf(status, "trustee") }, "For trustees"))];
   }

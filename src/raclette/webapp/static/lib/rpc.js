@@ -3,8 +3,9 @@ const TIMEOUT_MS = 20_000;
 
 /** The node's answer that it does not do what was asked. `reason` is its code for a refusal, if any. */
 export class NodeError extends Error {
-  constructor({ message, data }) {
+  constructor({ code, message, data }) {
     super(String(message));
+    this.code = code;
     this.reason = data?.reason;
   }
 }

@@ -1,0 +1,66 @@
+"""Download of the signed transactions that an election's logs name: from blocks, or from the port of the pages."""
+
+from collections.abc import AsyncIterator
+from itertools import groupby
+from typing import Any
+
+from raclette.chain.header import Header
+from raclette.ledgers.poll.secret.logged_actions import ActionKey, action_key, logged_key
+from raclette.primitives import rlp
+from raclette.primitives.errors import Refused
+from raclette.rpc.errors import METHOD_NOT_FOUND
+from raclette.wallet.rpc_errors import RpcError
+from raclette.wallet.secret_elections.board import mismatch
+from raclette.wallet.secret_elections.replay import Step
+from raclette.wallet.secret_elections.session import Session
+from raclette.wallet.trusted_chain import read_hex
+
+Events = list[dict[str, Any]]
+
+
+async def read_steps(session: Session, events: Events, chain_id: int) -> list[Step]:
+    """Return the transaction of each event. Raises Refused, and RpcError if the node has pruned one."""
+    for source in (_from_blocks, _from_pages):
+        try:
+            return [step async for step in source(session, events, chain_id)]
+        except RpcError as error:
+            if error.code != METHOD_NOT_FOUND:
+                raise
+        except Refused as refused:
+            if refused.reason != "too-old":  # how a `ProvenClient` reports a missing method
+                raise
+    said = f"{session.client.url} sends neither blocks nor an election's transactions, which the verification needs"
+    raise Refused("no-blocks", f"{said}; ask its operator to upgrade the node, or give a node's RPC as --rpc")
+
+
+async def _from_blocks(session: Session, events: Events, chain_id: int) -> AsyncIterator[Step]:
+    for height, of_block in groupby(events, key=lambda event: event["height"]):
+        header, items, *_ = rlp.decode_list(read_hex(await session.unproven("debug_getRawBlock", hex(height))))
+        raws = [item if isinstance(item, bytes) else rlp.encode(item) for item in rlp.as_list(items)]
+        actions = _by_key(raws, session.name, chain_id)
+        time = Header.decode(rlp.encode(header)).timestamp
+        for event in of_block:
+            yield _step_of(event, time, actions)
+
+
+async def _from_pages(session: Session, events: Events, chain_id: int) -> AsyncIterator[Step]:
+    start = 0
+    while start < len(events):
+        page = await session.unproven("page_electionTransactions", session.name, start)
+        if not page:
+            raise mismatch(f"the node sends {start} of the election's {len(events)} transactions")
+        # A running election can have more transactions by now.
+        for event, (_, time, raw) in zip(events[start : start + len(page)], page, strict=False):
+            yield _step_of(event, time, _by_key([read_hex(raw)], session.name, chain_id))
+        start += len(page)
+
+
+def _by_key(raws: list[bytes], name: str, chain_id: int) -> dict[ActionKey, bytes]:
+    return {key: raw for raw in raws if (key := action_key(raw, name.encode(), chain_id))}
+
+
+def _step_of(event: dict[str, Any], time: int, actions: dict[ActionKey, bytes]) -> Step:
+    raw = actions.get(logged_key(event))
+    if raw is None:
+        raise mismatch(f"block {event['height']} lacks the action {event['kind']} of {event['sender']}")
+    return Step(event["height"], max(event["time"], time), raw)
