@@ -23,6 +23,7 @@ from raclette.dev.start import StartOptions, start
 from raclette.dev.state_files import fingerprint, place_for, read, restore, unpack, write
 from raclette.dev.view import DevView
 from raclette.exams.store import check_store
+from raclette.ledgers.evm.block_hashes import HISTORY_ADDRESS
 from raclette.ledgers.evm.records import read_account, read_code
 from raclette.ledgers.evm.standard_contracts import common_contracts
 from raclette.primitives.errors import ConfigError
@@ -204,7 +205,10 @@ def test_saved_state_keeps_empty_accounts_empty() -> None:
     for address in (PAYER.address, OTHER.address, THIRD.address, CONTRACT):
         assert read_account(again.state, address) == read_account(dev.state, address)
         assert read_account(loaded.state, address) == read_account(dev.state, address)
-    found, expected = ({key: value for key, value in each.entries() if not is_code(key)} for each in (again, dev))
+    found, expected = (
+        {key: value for key, value in each.entries() if not is_code(key) and HISTORY_ADDRESS not in key}
+        for each in (again, dev)
+    )
     assert found == expected
 
 

@@ -14,7 +14,7 @@ from raclette.dev.backend import DevBackend
 from raclette.dev.chain import LIMITS, DevChain
 from raclette.dev.clock import DevClock
 from raclette.dev.rpc_table import Plan, make_genesis
-from raclette.ledgers.evm.simulated_calls import HISTORY_ADDRESS
+from raclette.ledgers.evm.block_hashes import HISTORY_ADDRESS
 from raclette.node.host import NewHead
 from raclette.store.memory import MemoryStore
 
@@ -30,7 +30,9 @@ def one_by_one(backend):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(("interval", "plan"), [(0, {}), (12, {"base_fee": 0}), (2**33, {"base_fee": 0})])
+@pytest.mark.parametrize(
+    ("interval", "plan"), [(0, {}), (12, {"base_fee": 0}), (2**33, {"base_fee": 0}), (0, {"hardfork": "cancun"})]
+)
 def test_bulk_mining_gives_the_blocks_of_mining_one_by_one(interval, plan):
     store = MemoryStore()
     bulk, plain = opened(store, **plan), one_by_one(opened(**plan))
@@ -44,11 +46,13 @@ def test_bulk_mining_gives_the_blocks_of_mining_one_by_one(interval, plan):
 
 @pytest.mark.slow
 @pytest.mark.parametrize("seed", range(8))
-def test_bulk_mining_agrees_with_plain_mining_through_snapshots_and_rollbacks(seed, monkeypatch):
+@pytest.mark.parametrize("hardfork", ["cancun", "osaka"])
+def test_bulk_mining_agrees_with_plain_mining_through_snapshots_and_rollbacks(hardfork, seed, monkeypatch):
     monkeypatch.setattr(backend_module, "IDLE_BLOCKS_MIN", 2)
     monkeypatch.setattr(backend_module, "IDLE_BLOCKS_PER_TURN", 5)
     monkeypatch.setattr(branches, "INPUTS_PRUNED_ABOVE", 0)
-    draw, both = random.Random(seed), (opened(base_fee=0), one_by_one(opened(base_fee=0)))
+    plan = {"base_fee": 0, "hardfork": hardfork}
+    draw, both = random.Random(seed), (opened(**plan), one_by_one(opened(**plan)))
     points = [[backend.dev.remember()] for backend in both]
     for _ in range(60):
         action, amount = draw.choice(["mine", "mine", "edit", "random", "keep", "go", "go", "back"]), draw.randrange(16)

@@ -124,16 +124,36 @@ class Base:
         self._move(batch, parent, merged, trie)
         return before, nodes
 
-    def advance_idle(self, batch: Batch, hashes: Sequence[bytes], last: Header) -> None:
-        """Move up to `last` along blocks that change no state and pay no reward, and write `batch` with the move."""
-        record = encode_undo(0, {})
-        batch.put_all(Table.UNDO, zip(hashes, repeat(record)))
-        self._move(batch, last, {}, self.trie)
+    def advance_idle(self, batch: Batch, hashes: Sequence[bytes], changes: Sequence[Changes], last: Header) -> Changes:
+        """Move up to `last` along blocks without reward, and write `batch` too. Return the overwritten values.
 
-    def retreat_idle(self, batch: Batch, parent: Header) -> None:
-        """Move down to `parent` through blocks that change no state; `batch` deletes their records."""
+        `changes` are those of each block, or empty if no block has any.
+        """
+        before = self.flat.get_many(dict.fromkeys(key for own in changes for key in own))
+        latest = before.copy()
+        if not changes:
+            batch.put_all(Table.UNDO, zip(hashes, repeat(encode_undo(0, {}))))
+        for place, own in enumerate(changes):
+            undo = {key: latest[key] for key in own}
+            batch.put(Table.UNDO, hashes[place], encode_undo(0, undo))
+            self.history.add(batch, self.number + 1 + place, undo)
+            latest.update(own)
+        self._move(batch, last, latest, self._executor.update(self.trie, latest))
+        return before
+
+    def retreat_idle(self, batch: Batch, hashes: Sequence[bytes], parent: Header) -> Changes:
+        """Move down through `hashes`, which `batch` deletes, to their `parent`. Return the overwritten values."""
+        merged = Changes()
         self.history.take_back(batch, parent.number + 1, {})
-        self._move(batch, parent, {}, self.trie)
+        if parent.state_root != self.header.state_root:
+            for number, block_hash in enumerate(hashes, parent.number + 1):
+                undo = self._need_undo(block_hash)[1]
+                self.history.take_back(batch, number, undo)
+                for key, value in undo.items():
+                    merged.setdefault(key, value)
+        before = self.flat.get_many(merged)
+        self._move(batch, parent, merged, self._executor.update(self.trie, merged))
+        return before
 
     def _move(self, batch: Batch, header: Header, changes: Changes, trie: StateTrie) -> None:
         if trie.root_hash != header.state_root:
@@ -158,9 +178,12 @@ class Base:
 
     def need_undo(self, header: Header) -> tuple[Reward, Changes]:
         """Return the undo record of a block at or below the base. Raises StoreDamaged."""
-        record = self._archive.undo(header.hash)
+        return self._need_undo(header.hash)
+
+    def _need_undo(self, block_hash: bytes) -> tuple[Reward, Changes]:
+        record = self._archive.undo(block_hash)
         if record is None:
-            raise damaged(Table.UNDO, header.hash, "missing")
+            raise damaged(Table.UNDO, block_hash, "missing")
         return record
 
     def past(self, header: Header) -> HistoricalState | None:

@@ -447,9 +447,15 @@ class Chain(ChainReads):
             batch.put(Table.META, records.FORMAT_KEY, int_to_bytes(records.FORMAT_WITH_MOVES))
         self._archive.store.write(batch)
 
-    def append_idle(self, headers: Sequence[EncodedHeader]) -> None:
-        """Extend the head's branch, in one batch, by new blocks that are empty, pay no reward and change no state.
+    def idle_trie(self) -> StateTrie:
+        """Return the head's trie, for the state roots of `append_idle`. It is valid until the head moves."""
+        self._need_base_at_head()
+        return self._base.trie
 
+    def append_idle(self, headers: Sequence[EncodedHeader], changes: Sequence[Changes] = ()) -> None:
+        """Extend the head's branch, in one batch, by new blocks that are empty and pay no reward.
+
+        `changes` are those of each block; omit them if no block changes the state.
         The blocks are not executed: the caller guarantees that they are valid. Raises Misuse unless the base can move
         to the head (`layers_kept` 0), InvariantBroken if the last block has another state root.
         """
@@ -461,9 +467,9 @@ class Chain(ChainReads):
         numbers = range(self.head.number + 1, last.number + 1)
         batch.put_all(Table.CANONICAL, zip(map(number_key, numbers), hashes, strict=True))
         batch.put(Table.META, records.HEAD_KEY, last.hash)
-        self._base.advance_idle(batch, hashes, last)
+        before = self._base.advance_idle(batch, hashes, changes, last)
         self.head = last
-        self._base_moved({}, set())
+        self._base_moved(before, set())
 
     def remove_idle(self, count: int) -> list[tuple[Block, Reward]]:
         """Delete the newest `count` blocks, which `append_idle` added, and the side branches that build on them.
@@ -488,10 +494,10 @@ class Chain(ChainReads):
         self._archive.forget_settled(batch, hashes)
         batch.delete_all(Table.CANONICAL, map(number_key, numbers))
         batch.put(Table.META, records.HEAD_KEY, parent.hash)
-        self._base.retreat_idle(batch, parent)
+        before = self._base.retreat_idle(batch, hashes, parent)
         self.head = parent
         self._built.clear()
-        self._base_moved({}, set())
+        self._base_moved(before, set())
         return orphans
 
     def put_back(self, block: Block, reward: Reward) -> None:

@@ -7,6 +7,7 @@ from typing import Any
 from raclette.chain.genesis import Genesis, owners_of
 from raclette.ledgers import ledger_of, ledgers_with, traits_of
 from raclette.ledgers.bank.bank import FREE_GAS
+from raclette.ledgers.evm.block_hashes import history_alloc
 from raclette.ledgers.evm.standard_contracts import common_contracts
 from raclette.ledgers.permissions import (
     ADMIN,
@@ -106,6 +107,7 @@ def with_common_contracts(genesis: Genesis) -> Genesis:
     if not traits_of(genesis.ledger, genesis.ledger_parameters).contracts:
         return genesis
     taken = set(owners_of(genesis.alloc))
-    added = {text: entry for text, entry in common_contracts().items() if parse_address(text) not in taken}
+    contracts = {**common_contracts(), **history_alloc(genesis.ledger_parameters)}
+    added = {text: entry for text, entry in contracts.items() if parse_address(text) not in taken}
     base_fee = genesis.base_fee or (0 if genesis.ledger_parameters.get(FREE_GAS) else BASE_FEE)
     return replace(genesis, alloc={**genesis.alloc, **added}, base_fee=base_fee)

@@ -16,6 +16,7 @@ from raclette.ledgers.bank import directory
 from raclette.ledgers.bank.account import encode_account, encode_integer
 from raclette.ledgers.bank.bank import SUPPLY_WEI_MAX
 from raclette.ledgers.evm import make_ledger
+from raclette.ledgers.evm.block_hashes import without_history
 from raclette.ledgers.evm.records import decode_account, decode_word, read_code
 from raclette.primitives.errors import ConfigError
 from raclette.primitives.hashing import HASH_BYTES, keccak256
@@ -48,16 +49,18 @@ def imported(found: Any, cap: int | None = None) -> tuple[Accounts, list[str]]:
     source, root = _source(found) if given is not found else ("", None)
     # Without a nonce, a contract has 0 in the genesis of geth and Besu, and 1 in Raclette's.
     is_foreign = "alloc" in found and isinstance(config := found.get("config"), dict) and "ledger" not in config
-    accounts = {text: _cleaned(text, entry, is_foreign) for text, entry in given.items()}
+    whole = {text: _cleaned(text, entry, is_foreign) for text, entry in given.items()}
+    accounts = without_history(whole)
+    omitted = "; the history of block hashes (EIP-2935) is omitted" if len(accounts) < len(whole) else ""
     notes = [source] if source else []
     contracts = sum("code" in entry for entry in accounts.values())
     slots = sum(len(entry.get("storage", ())) for entry in accounts.values())
-    if contracts or slots:
-        notes.append(f"contracts: {contracts:,}; storage slots: {slots:,}")
+    if contracts or slots or omitted:
+        notes.append(f"contracts: {contracts:,}; storage slots: {slots:,}{omitted}")
     if unread := [repr(key) for key in _NOT_READ if any(key in entry for entry in given.values())]:
         notes.append(f"keys not read: {', '.join(unread)}")
     if root is not None:
-        _verify(accounts, root, found)
+        _verify(whole, root, found)
         notes.append(f"the accounts match the state root 0x{root.hex()}")
     elif "accounts" in found:
         notes.append("it states no state root, so missing accounts or slots cannot be detected")

@@ -24,7 +24,7 @@ T = TypeVar("T")
 
 # Blocks mined between two yields: a few milliseconds.
 BLOCKS_PER_TURN = 8
-# Empty blocks appended in bulk: at least enough to pay, at most what takes some 20 ms and fits beside the head's branch
+# Empty blocks appended in bulk: at least enough to pay, at most what takes some 0.1 s and fits beside the head's branch
 # (`ChainLimits.side_blocks_max`) when a rollback ends among them.
 IDLE_BLOCKS_MIN, IDLE_BLOCKS_PER_TURN = 64, 1_536
 

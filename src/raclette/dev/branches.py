@@ -7,7 +7,7 @@ from raclette.chain.block import Block
 from raclette.chain.chain import Chain
 from raclette.chain.header import EncodedHeader, Header
 from raclette.chain.rewards import Reward
-from raclette.dev.idle_blocks import IdleRun
+from raclette.dev.idle_blocks import HashRecorder, IdleRun
 from raclette.dev.ledger import DevLedger, Edits
 from raclette.dev.records import write_edits, write_random
 from raclette.store.contract import Store
@@ -43,7 +43,8 @@ class Branches:
 
     def append(self, run: IdleRun) -> Sequence[EncodedHeader]:
         """Make the last block of `run` the head; the run's parent is the head now."""
-        headers = run.headers()
+        recorder = HashRecorder(self._chain) if run.records_hashes else None
+        headers = run.headers(recorder)
         # A reverted branch may begin with the same blocks.
         held = self._chain.held_header
         known = next((at for at, each in enumerate(headers) if held(each.hash) is None), len(headers))
@@ -51,7 +52,7 @@ class Branches:
             self._move_head(headers[known - 1].hash)
         if known < len(headers):
             self._forget_inputs(self._chain.head.hash)
-            self._chain.append_idle(headers[known:])
+            self._chain.append_idle(headers[known:], recorder.changes[known:] if recorder else ())
             self._runs.append((run, len(headers) - known))
         return headers
 

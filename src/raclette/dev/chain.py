@@ -41,6 +41,7 @@ from raclette.dev.records import (
 from raclette.dev.snapshots import Moment, Point, Settings, Snapshots
 from raclette.engine.contract import Draft
 from raclette.ledgers.evm.admission import explain
+from raclette.ledgers.evm.block_hashes import has_standard_history
 from raclette.ledgers.evm.contract import EMPTY_CODE_HASH, AccountChange, Changes, Result
 from raclette.ledgers.evm.records import read_account, write_changes
 from raclette.primitives.errors import Refused
@@ -221,20 +222,22 @@ class DevChain:
     def mine_idle(self, count: int, interval: int = 0) -> Sequence[EncodedHeader]:
         """Append `count` empty blocks without executing them, `interval` seconds apart (0: as the clock has them).
 
-        Returns their headers; none, and nothing changes, unless the head shows that such blocks leave the state and the
-        base fee as they are.
+        Returns their headers; none, and nothing changes, unless the head shows that such blocks leave the base fee as
+        it is, and the state too, except for the standard history of block hashes.
         """
         head, clock = self.head, self.clock
         parent = self.chain.header(head.parent_hash)
-        if parent is None or parent.state_root != head.state_root or head.gas_used or self.pool.stats()["pending"]:
+        if parent is None or head.gas_used or self.pool.stats()["pending"]:
             return ()
         first, step = head.timestamp + interval if interval else clock.due(head.timestamp), interval or clock.step or 1
         last = first + (count - 1) * step
         if clock.fixed is not None or not self.ledger.stays_idle(head, head.number + count, last):
             return ()
-        if (clock.step == 0 and not interval) or self.ledger.runs_system_code(head, self.state):
+        records_hashes = self.ledger.runs_system_code(head, self.state)
+        is_predictable = has_standard_history(self.state) if records_hashes else parent.state_root == head.state_root
+        if (clock.step == 0 and not interval) or not is_predictable:
             return ()
-        run = IdleRun(head, count, first, step, self.coinbase, int_to_bytes(self._returns))
+        run = IdleRun(head, count, first, step, self.coinbase, int_to_bytes(self._returns), records_hashes)
         with collector_paused():
             headers = self._branches.append(run)
         if interval:

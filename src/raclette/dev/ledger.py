@@ -17,6 +17,7 @@ from raclette.chain.transaction import EthereumTransaction
 from raclette.dev.blobs import BLOBS_MAX, without_blobs
 from raclette.dev.console import CONSOLE
 from raclette.ledgers.evm.admission import blob_gas, flaw
+from raclette.ledgers.evm.block_hashes import HISTORY_ADDRESS
 from raclette.ledgers.evm.contract import (
     EMPTY_CODE_HASH,
     Changes,
@@ -33,7 +34,6 @@ from raclette.ledgers.evm.machines import MachineFactory, machine_called
 from raclette.ledgers.evm.overrides import SimulatedContext
 from raclette.ledgers.evm.records import read_account
 from raclette.ledgers.evm.schedule import prices_of
-from raclette.ledgers.evm.simulated_calls import HISTORY_ADDRESS
 from raclette.primitives.errors import Refused
 from raclette.primitives.hashing import keccak256
 

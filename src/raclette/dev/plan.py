@@ -11,6 +11,7 @@ from raclette.chain.transaction import CHAIN_ID_MAX
 from raclette.dev.accounts import PATH, PHRASE, derive_keys
 from raclette.dev.state_files import Saved
 from raclette.ledgers import evm
+from raclette.ledgers.evm.block_hashes import history_alloc
 from raclette.ledgers.evm.forks import NEWEST
 from raclette.ledgers.evm.standard_contracts import common_contracts
 from raclette.primitives.errors import ConfigError, Misuse
@@ -47,7 +48,14 @@ class Plan:
 def make_genesis(plan: Plan, saved: Saved | None = None) -> Genesis:
     """Return the genesis with the `saved` accounts; deterministic if the plan has a time. Raises ConfigError."""
     known = {} if saved is None else {_address(text): entry for text, entry in saved.accounts.items()}
-    alloc: dict[str, Any] = dict(common_contracts())
+    parameters = {
+        **evm.traits.recommended,
+        "fork": plan.hardfork or NEWEST.name.lower(),
+        "movingBaseFee": plan.base_fee != 0,
+        "burnBaseFee": True,
+        **({"codeSizeLimit": plan.code_size_limit} if plan.code_size_limit else {}),
+    }
+    alloc: dict[str, Any] = {**common_contracts(), **history_alloc(parameters)}
     for key in derive_keys(plan.phrase, plan.accounts, plan.path):
         entry: Mapping[str, Any] = known.pop(checksum_address(key.address), {"balance": str(plan.ether * ETHER)})
         # Other programs also look for public test keys in this field.
@@ -57,13 +65,7 @@ def make_genesis(plan: Plan, saved: Saved | None = None) -> Genesis:
         PROTOCOL,
         "evm",
         quantity(plan.chain_id or (saved and saved.chain_id) or CHAIN_ID, "the chain id", low=1, high=CHAIN_ID_MAX),
-        ledger_parameters={
-            **evm.traits.recommended,
-            "fork": plan.hardfork or NEWEST.name.lower(),
-            "movingBaseFee": plan.base_fee != 0,
-            "burnBaseFee": True,
-            **({"codeSizeLimit": plan.code_size_limit} if plan.code_size_limit else {}),
-        },
+        ledger_parameters=parameters,
         alloc=alloc | known,
         timestamp=now if plan.timestamp is None else plan.timestamp,
         gas_limit=plan.gas_limit or GAS_LIMIT_DEFAULT,

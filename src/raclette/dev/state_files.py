@@ -22,6 +22,7 @@ from raclette.dev.chain import DevChain
 from raclette.dev.fork.fork_block import place_in
 from raclette.dev.parameter_types import TIME_MAX
 from raclette.ledgers.bank.directory import is_account_key, read_entry
+from raclette.ledgers.evm.block_hashes import without_history
 from raclette.ledgers.evm.contract import EMPTY_CODE_HASH
 from raclette.ledgers.evm.records import decode_account, encode_account, read_code
 from raclette.ledgers.evm.standard_contracts import common_contracts
@@ -122,7 +123,7 @@ def read(text: str) -> Saved:
     config = found.get("config")
     chain_id = config.get("chainId") if isinstance(config, dict) else None
     return Saved(
-        accounts,
+        without_history(accounts),
         None if time is None else quantity(time, "time", high=TIME_MAX),
         genesis,
         None if chain_id is None else quantity(chain_id, "config.chainId", low=1, high=CHAIN_ID_MAX),

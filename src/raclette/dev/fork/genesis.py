@@ -11,11 +11,11 @@ from raclette.dev.fork.fork_block import KEY, Place
 from raclette.dev.fork.node import OtherNode
 from raclette.dev.fork.remote_state import Origin
 from raclette.dev.plan import Plan, make_genesis
+from raclette.ledgers.evm.block_hashes import HISTORY, HISTORY_ADDRESS
 from raclette.ledgers.evm.fork_schedule import timetable_of
 from raclette.ledgers.evm.forks import NEWEST, Fork
 from raclette.ledgers.evm.ledger import GAS_LIMIT_MAX, OLD_GAS_LIMIT_MAX
 from raclette.ledgers.evm.records import decode_account
-from raclette.ledgers.evm.simulated_calls import HISTORY_ADDRESS
 from raclette.ledgers.evm.standard_contracts import common_contracts
 from raclette.primitives.hashing import HASH_BYTES
 from raclette.primitives.keys import parse_address
@@ -90,6 +90,8 @@ async def _rich(alloc: Mapping[str, Any], origin: Origin, coinbase: bytes) -> di
 
     Their code is dropped: on public networks attackers have delegated these well-known accounts.
     """
+    # A contract of block hashes that the forked chain lacks would answer zero for all of that chain's blocks.
+    alloc = {text: entry for text, entry in alloc.items() if text != HISTORY}
     addresses = {text: parse_address(text) for text in alloc}
     await origin.fetch((*addresses.values(), coinbase, HISTORY_ADDRESS))
     found: dict[str, Any] = {}

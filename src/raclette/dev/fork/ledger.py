@@ -9,8 +9,11 @@ from raclette.chain.ledger import BlockContext, Execution, StateReader, StateWri
 from raclette.dev.fork.remote_state import Origin
 from raclette.dev.fork.state import ForkedState
 from raclette.dev.ledger import DevLedger
-from raclette.ledgers.evm.contract import Message, Result
+from raclette.ledgers.evm.block_hashes import HISTORY_ADDRESS, has_standard_history, history_entry
+from raclette.ledgers.evm.contract import Machine, Message, Result
+from raclette.ledgers.evm.forks import Fork
 from raclette.ledgers.evm.overrides import SimulatedContext
+from raclette.ledgers.evm.records import encode_account, read_account
 from raclette.primitives.hashing import ZERO_HASH
 
 if TYPE_CHECKING:
@@ -37,6 +40,13 @@ class ForkLedger(DevLedger):
             for key, value in forked.changes().items():
                 state.set(key, value)
         return execution
+
+    def open_block(self, context: BlockContext, state: StateWriter) -> tuple[Fork, Machine]:
+        """Write the parent's hash before the standard contract does, which would fetch a remote slot in every block."""
+        if self.fork_of(context, state) >= Fork.PRAGUE and has_standard_history(state):
+            state.set(*history_entry(context.number - 1, context.parent_hash))
+            state.set(HISTORY_ADDRESS, encode_account(read_account(state, HISTORY_ADDRESS), has_storage=True))
+        return super().open_block(context, state)
 
     def journal(self, state: StateReader) -> ForkedState:
         return ForkedState(state, self._origin)

@@ -10,6 +10,7 @@ from raclette.chain.ledger import BlockContext, StateReader, StateWriter
 from raclette.chain.transaction import NONCE_MAX
 from raclette.ledgers.evm.addresses import delegate_of
 from raclette.ledgers.evm.admission import explain, flaw
+from raclette.ledgers.evm.block_hashes import HISTORY_ADDRESS
 from raclette.ledgers.evm.contract import AccountChange, Changes, Environment, Machine, Message, Result
 from raclette.ledgers.evm.deploy_permission import restrict_creations
 from raclette.ledgers.evm.forks import Fork
@@ -24,8 +25,6 @@ from raclette.primitives.keys import checksum_address
 if TYPE_CHECKING:
     from raclette.ledgers.evm.plain.tracing import ExecutionObserver
 
-# The contract in which a chain may keep its last 8,191 block hashes (EIP-2935), if genesis has it.
-HISTORY_ADDRESS = bytes.fromhex("0000f90827f1c53a10cb7a02335b175320002935")
 # BN254 and BLAKE2b: in plain Python one uninterruptible call can take minutes, and traces do not show their internals.
 _SLOW = tuple(number.to_bytes(20) for number in (6, 7, 8, 9))
 # More than any call can cost; the caller has already paid.
@@ -191,7 +190,7 @@ class SimulatedCalls(ABC):
             write_changes(Changes({message.sender: AccountChange(after, {})}, {}), state)
         return result
 
-    def open_block(self, context: BlockContext, state: StateReader) -> tuple[Fork, Machine]:
+    def open_block(self, context: BlockContext, state: StateWriter) -> tuple[Fork, Machine]:
         """Return a block's fork and interpreter, after recording the parent hash (EIP-2935)."""
         fork, machine = self.fork_of(context, state), self.machine(context, state)
         if fork >= Fork.PRAGUE:

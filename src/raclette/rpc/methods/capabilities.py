@@ -57,8 +57,8 @@ def config(context: Context) -> dict[str, Any]:
     view = context.view
     ledger = require_contracts(view)
     # Chains without contracts do not load these.
+    from raclette.ledgers.evm.block_hashes import HISTORY_ADDRESS
     from raclette.ledgers.evm.precompiles import precompiles_of
-    from raclette.ledgers.evm.simulated_calls import HISTORY_ADDRESS
 
     begins, blobs = ledger.begins, ledger.blobs_per_block
     now = view.head

@@ -1,0 +1,51 @@
+"""The contract that keeps a chain's last 8,191 block hashes. Source of address and code: EIP-2935.
+
+From Prague on, every block calls it with its parent's hash. On a chain without the contract, that call does nothing.
+"""
+
+from collections.abc import Mapping
+from typing import Any
+
+from raclette.chain.ledger import StateReader
+from raclette.chain.storage_keys import slot_key
+from raclette.ledgers.bank.account import encode_integer
+from raclette.ledgers.evm.fork_schedule import timetable_of
+from raclette.ledgers.evm.forks import ASSUMED_FORK, Fork
+from raclette.ledgers.evm.records import read_account
+from raclette.primitives.hashing import keccak256
+from raclette.primitives.keys import parse_address
+
+HISTORY = "0x0000F90827F1C53a10cb7A02335B175320002935"
+HISTORY_ADDRESS = parse_address(HISTORY)
+HISTORY_BLOCKS = 8_191
+HISTORY_CODE = (
+    "0x3373fffffffffffffffffffffffffffffffffffffffe14604657602036036042575f35600143038111604257611fff81430311604257"
+    "611fff9006545f5260205ff35b5f5ffd5b5f35611fff60014303065500"
+)
+_CODE_HASH = keccak256(bytes.fromhex(HISTORY_CODE[2:]))
+
+
+def history_alloc(parameters: Mapping[str, Any]) -> dict[str, Mapping[str, str]]:
+    """Return the contract as a genesis `alloc`, if this `config.ledger` reaches Prague. Raises ConfigError."""
+    last = timetable_of(parameters.get("fork", ASSUMED_FORK.name)).forks[0]
+    return {HISTORY: {"code": HISTORY_CODE}} if last >= Fork.PRAGUE else {}
+
+
+def without_history(accounts: Mapping[str, Any]) -> dict[str, Any]:
+    """Return another chain's accounts without the standard contract, whose hashes are wrong on any other chain."""
+    return {text: entry for text, entry in accounts.items() if not _is_history(text, entry)}
+
+
+def _is_history(address: str, entry: Any) -> bool:
+    is_there = address.lower().removeprefix("0x") == HISTORY_ADDRESS.hex()
+    return is_there and isinstance(entry, Mapping) and entry.get("code") == HISTORY_CODE
+
+
+def has_standard_history(state: StateReader) -> bool:
+    """Return whether the contract's address has the code of EIP-2935."""
+    return read_account(state, HISTORY_ADDRESS).code_hash == _CODE_HASH
+
+
+def history_entry(number: int, block_hash: bytes) -> tuple[bytes, bytes]:
+    """Return the state key and value with which the standard contract records a block."""
+    return slot_key(HISTORY_ADDRESS, number % HISTORY_BLOCKS), encode_integer(int.from_bytes(block_hash))
