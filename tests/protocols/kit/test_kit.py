@@ -16,7 +16,8 @@ from raclette.primitives.signing import IdealSignatures
 from raclette.primitives.units import SECOND
 from raclette.protocols.hotstuff import messages as hotstuff_messages
 from raclette.protocols.hotstuff.messages import Timeout
-from raclette.protocols.kit import Hash, Note, Word, message
+from raclette.protocols.kit import Hash, Note, Quorum, Word, message
+from raclette.protocols.kit.codec import Codec
 from raclette.protocols.kit.example import Confirm, Endings, Example, GiveUp, Proposal, Vote
 from raclette.sim.harness.world import EngineWorld
 
@@ -216,3 +217,55 @@ def test_kit_lengthens_timeout_of_replica_that_gives_up_alone() -> None:
     world.submit(b"after")
     assert world.run_until(lambda: world.included_everywhere(world.submitted), 30_000)
     assert world[0].engine.patience.ms > 200
+
+
+@message
+class Report(Word):
+    votes: tuple[Vote, ...]
+
+
+@message
+class Bundle(Note):
+    report: Report | None
+    agreed: Quorum[Report] | None
+
+
+@message
+class Endless(Word):
+    before: "Endless | None"
+
+
+@message
+class WithBody(Word):
+    proposal: Proposal
+
+
+def codec_of(*messages):
+    return Codec(Example.name, replica().committee, messages, Example.proof, lambda proof: BLOCK)
+
+
+@pytest.mark.parametrize("is_quorum", [False, True])
+@pytest.mark.parametrize("is_forged", [False, True])
+def test_a_forged_word_is_refused_at_any_depth(is_quorum, is_forged):
+    codec, vote = codec_of(Bundle), signed(Vote(1, BLOCK), 1)
+    report = Report(2, (signed(Vote(1, BLOCK), 0), replace(vote, block_hash=OTHER) if is_forged else vote))
+    reports = [codec.sign(report, WORLD.signer(node_id)) for node_id in IDS[:3]]
+    sent = Bundle(None, Quorum(report, tuple(one.claim for one in reports))) if is_quorum else Bundle(reports[0], None)
+    received = codec.decode(codec.encode(sent))
+    assert [claim.author for claim in received.claims() if not WORLD.holds(claim)] == [IDS[1]] * is_forged
+    assert (received == sent) != is_forged
+
+
+def test_a_tuple_holds_at_most_one_word_for_each_replica():
+    form, vote = codec_of(Report).forms.of(tuple[Vote, ...]), signed(Vote(1, BLOCK), 1)
+    assert replica().seats_of(form.read(form.write((vote,) * 4))) == 1
+    with pytest.raises(DecodeError, match="5, at most 4"):
+        form.read(form.write((vote,)) * 5)
+    with pytest.raises(Misuse, match="no replica has signed this Vote"):
+        form.write((Vote(1, BLOCK),))
+
+
+@pytest.mark.parametrize(("kind", "cause"), [(Endless, "contains itself"), (WithBody, "a signed word without a block")])
+def test_a_message_without_a_size_limit_is_refused(kind, cause):
+    with pytest.raises(Misuse, match=cause):
+        codec_of(kind)

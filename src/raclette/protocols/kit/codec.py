@@ -13,19 +13,17 @@ from raclette.engine.message import Message
 from raclette.primitives import rlp
 from raclette.primitives.errors import Misuse
 from raclette.primitives.immutable import Immutable
-from raclette.primitives.rlp import Item, as_bytes, int_to_bytes
-from raclette.primitives.signing import SIGNATURE_BYTES, Claim, Signer, digest_of
+from raclette.primitives.rlp import Item, int_to_bytes
+from raclette.primitives.signing import Claim, Signer, digest_of
 from raclette.protocols.certified import Decided, read_decided
-from raclette.protocols.committee import Committee, decode_sender
-from raclette.protocols.kit.field_encodings import HEADER_BYTES_MAX, Form, Forms
+from raclette.protocols.committee import Committee
+from raclette.protocols.kit.field_encodings import AUTHOR_BYTES, HEADER_BYTES_MAX, Form, Forms
 from raclette.protocols.kit.finality import Finality, Proves
 from raclette.protocols.kit.words import Note, Word
 from raclette.protocols.wire import expect, frame, read
 
 WordT = TypeVar("WordT", bound=Word)
 Reader: TypeAlias = tuple[int, Callable[[list[Item]], Message]]
-# Replica number, signature and their RLP prefixes.
-AUTHOR_BYTES = SIGNATURE_BYTES + 10
 # Items of a tuple in a record: far more than rounds can pass without a final block.
 RECORD_ITEMS_MAX = 1 << 24
 
@@ -111,18 +109,12 @@ class Codec(Immutable):
             return HEADER_BYTES_MAX + self.finality.size_max, partial(self._decided, kind)
         form = self.forms.fields(kind)
         if issubclass(kind, Word):
-            return form.size_max + AUTHOR_BYTES, partial(self._word, kind, form)
+            return form.size_max + AUTHOR_BYTES, self.forms.signed(kind).read
         return form.size_max, partial(_note, form)
 
     def _decided(self, kind: type[Any], items: list[Item]) -> Message:
         decided: Message = kind(*read_decided(items, self.finality_claims))
         return decided
-
-    def _word(self, kind: type[Word], form: Form, items: list[Item]) -> Message:
-        fields, sender, signature = expect(items, 3)
-        word: Word = form.read(fields)
-        author = self.committee.ids[decode_sender(self.committee, sender)]
-        return replace(word, claim=Claim(author, self.digest(word), as_bytes(signature, SIGNATURE_BYTES)))
 
 
 def _note(form: Form, items: list[Item]) -> Message:

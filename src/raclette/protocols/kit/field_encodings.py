@@ -1,10 +1,12 @@
 """Message encodings derived from field types, so that a protocol needs no codec of its own.
 
-Fields may be `int` (64 bits), `bool`, `bytes`, `Hash`, an `IntEnum`, a `Header`, a `Quorum` of words, another note, a
-tuple of any of these, or one of them or None. Each value has one encoding and a known maximum size.
+Fields may be `int` (64 bits), `bool`, `bytes`, `Hash`, an `IntEnum`, a `Header`, a `Quorum` of words, a signed word
+without a block, a note, a tuple of any of these, or one of them or None. Each value has one encoding and a known
+maximum size. A tuple of words has at most as many as there are replicas, since each may hold a quorum.
 """
 
 from collections.abc import Callable, Mapping, Sequence
+from dataclasses import replace
 from enum import IntEnum
 from functools import cache, partial
 from types import NoneType, UnionType
@@ -13,8 +15,9 @@ from typing import Annotated, Any, NamedTuple, Union, get_args, get_origin, get_
 from raclette.chain.header import Header
 from raclette.primitives.errors import DecodeError, Misuse
 from raclette.primitives.rlp import Encodable, Item, as_bytes, as_list, bytes_to_int, int_to_bytes
-from raclette.protocols.committee import Committee, decode_votes, encode_votes
-from raclette.protocols.kit.words import Hash, Note, Quorum, Word, told
+from raclette.primitives.signing import SIGNATURE_BYTES, Claim
+from raclette.protocols.committee import Committee, decode_sender, decode_votes, encode_votes
+from raclette.protocols.kit.words import BlockWord, Hash, Note, Quorum, Word, told
 from raclette.protocols.wire import expect, u64
 
 # Limits of plain `bytes` and tuples. A message may need one certificate per replica.
@@ -24,6 +27,8 @@ ITEMS_MAX = 128
 HEADER_BYTES_MAX = 1_024
 # Maximum RLP prefix of an item.
 PREFIX = 5
+# Replica number, signature and their RLP prefixes.
+AUTHOR_BYTES = SIGNATURE_BYTES + 10
 
 
 _SAID: Mapping[Any, str] = {int: "an int from 0 to 2**64 - 1", Hash: "a Hash: 32 bytes"}
@@ -48,6 +53,8 @@ class Forms:
         self._committee = committee
         self._digest = digest
         self._messages: dict[type, Form] = {}
+        # The messages whose forms are being made.
+        self._enclosing: list[type] = []
         self._known: dict[Any, Form] = {
             int: Form(_u64_bytes, u64, 8 + PREFIX),
             bool: Form(lambda value: int_to_bytes(int(value)), _bool, 1),
@@ -72,13 +79,16 @@ class Forms:
         if origin is Quorum:
             return self._quorum(inner[0])
         if origin is tuple and inner[1:] == (...,):
-            return _tuple(self.of(inner[0]), self._items_max)
+            has_words = isinstance(inner[0], type) and issubclass(inner[0], Word)
+            return _tuple(self.of(inner[0]), self._committee.size if has_words else self._items_max)
         if origin in (Union, UnionType) and len(inner) == 2 and NoneType in inner:
             return _optional(self.of(next(one for one in inner if one is not NoneType)))
         if isinstance(kind, type) and issubclass(kind, IntEnum):
             return Form(int_to_bytes, lambda item: _member(kind, item), 8 + PREFIX)
         if isinstance(kind, type) and issubclass(kind, Note):
             return self.fields(kind)
+        if isinstance(kind, type) and issubclass(kind, Word) and not issubclass(kind, BlockWord):
+            return self.signed(kind)
         may_be = " ".join((__doc__ or "").partition("may be ")[2].partition(". ")[0].split())
         raise Misuse(f"{_named(kind)} cannot be encoded; accepted are {may_be}")
 
@@ -86,8 +96,33 @@ class Forms:
         """Return the form of a message's fields, without signature and block body."""
         form = self._messages.get(kind)
         if form is None:
-            form = self._messages[kind] = self._fields(kind)
+            if kind in self._enclosing:
+                raise Misuse(f"{kind.__name__} contains itself, so its size has no limit; name it by a Hash instead")
+            self._enclosing.append(kind)
+            try:
+                form = self._messages[kind] = self._fields(kind)
+            finally:
+                self._enclosing.pop()
         return form
+
+    def signed(self, kind: type[Word]) -> Form:
+        """Return the form of a signed word: its fields, its author's number and the signature."""
+        said, committee = self.fields(kind), self._committee
+
+        def write(word: Word) -> Encodable:
+            if type(word) is not kind:
+                raise TypeError(type(word).__name__)
+            if word.sender not in committee.numbers:
+                raise Misuse(f"no replica has signed this {kind.__name__}; accepted is a word from `heard` or `said`")
+            return [said.write(word), int_to_bytes(committee.numbers[word.sender]), word.claim.signature]
+
+        def read(item: Item) -> Word:
+            fields, sender, signature = expect(as_list(item), 3)
+            word: Word = said.read(fields)
+            author = committee.ids[decode_sender(committee, sender)]
+            return replace(word, claim=Claim(author, self._digest(word), as_bytes(signature, SIGNATURE_BYTES)))
+
+        return Form(write, read, said.size_max + AUTHOR_BYTES + PREFIX)
 
     def _fields(self, kind: type) -> Form:
         if "__dataclass_fields__" not in kind.__dict__:

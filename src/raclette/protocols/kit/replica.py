@@ -9,6 +9,8 @@ again after each message that this replica signs:
     decide:     finalize(block_hash, proof)
     time out:   if over("round", round, patience.ms): say(GiveUp(round)); patience = adapt(ms), made in `__init__`
     query:      heard(Vote, round): each replica's message; said(Vote): our last one, also after a crash
+    forward:    a field of the type tuple[Timeout, ...] holds heard messages; the kit verifies their signatures, and
+                the receiver checks their rounds and seats_of(timeouts)
     persist:    keep(Lock(...)), and kept(Lock) after a crash: a note listed in `messages`; keep(note, round) and
                 kept_notes(kind): one per round, until that round is final
     follow:     final: the last final block; header_of(block_hash, quorum): fetches a missing block
@@ -21,7 +23,7 @@ quorums, reports equivocation with evidence, announces final blocks and retransm
 """
 
 from abc import abstractmethod
-from collections.abc import Callable, Collection, Hashable, Sequence
+from collections.abc import Callable, Collection, Hashable, Iterable, Sequence
 from typing import Any
 
 from pydantic import Field
@@ -158,6 +160,10 @@ class Replica(Learner, DecidingEngine):
         """Return whether `replica` may propose a block in `round`. By default only the leader may."""
         return self.leader(round) == replica
 
+    def seats_of(self, words: Iterable[Word]) -> int:
+        """Return the seats of the words' authors; each author counts once."""
+        return self.committee.weigh({self.committee.numbers[word.sender] for word in words})
+
     def has_work(self, tip: Header) -> bool:
         """Return whether anything waits to be ordered, or to be finalised up to `tip`."""
         return self._pending or self.frame.wanted(tip) or self.owes(tip)
@@ -225,16 +231,18 @@ class Replica(Learner, DecidingEngine):
         self._adapting.append(Patience(self.committee, ms, max(ms, cap_ms)))
         return self._adapting[-1]
 
-    def lose_turn(self, quorum: Quorum[Any]) -> None:
-        """Record that `quorum` ended a round without a block. Call once per such round.
+    def lose_turn(self, quorum: Quorum[Any] | Sequence[Word], round: int | None = None) -> None:
+        """Record that a quorum, or these words, ended their round or `round` without a block. Call once per such round.
 
         Timeouts grow once f+1 live leaders have lost rounds. A round that ends after the local timer is lost too.
         """
         self.turns_lost += 1
-        round = quorum.word.round
+        votes = quorum.votes if isinstance(quorum, Quorum) else [word.claim for word in quorum]
+        if round is None:
+            round = (quorum.word if isinstance(quorum, Quorum) else quorum[0]).round
         if self._turn is not None and self._turn[3] <= round:
             self._turn = None
-        self._on_lost(round, {claim.author for claim in quorum.votes})
+        self._on_lost(round, {claim.author for claim in votes})
 
     def _on_lost(self, round: int, signers: Collection[bytes] = ()) -> None:
         """Lengthen timeouts if the round's leader is among `signers` or has spoken; else wait for its messages."""

@@ -1,7 +1,8 @@
 """Base classes for protocol messages, which are declared as classes with typed fields.
 
 A `Word` is a signed message; the signature covers its kind and every field. A `Quorum` is one word signed by a quorum
-of replicas. A `Note` is unsigned and only as trustworthy as the quorums in it.
+of replicas. A field may hold quorums, and words that others have signed. A `Note` is unsigned and only as trustworthy
+as the signatures in it.
 """
 
 import re
@@ -44,12 +45,12 @@ def message(kind: type[T]) -> type[T]:
 
 @dataclass(frozen=True, slots=True)
 class Note:
-    """Unsigned message that any node may relay. Only the quorums in it are authenticated."""
+    """Unsigned message that any node may relay. Only the quorums and words in it are authenticated."""
 
     kind: ClassVar[str] = "note"
 
     def claims(self) -> tuple[Claim, ...]:
-        """Return the signatures of all contained quorums."""
+        """Return the signatures of all contained quorums and words."""
         return tuple(claims_in(self))
 
 
@@ -74,8 +75,8 @@ class Word:
         return self.claim.author
 
     def claims(self) -> tuple[Claim, ...]:
-        """Return the author's signature and those of all contained quorums."""
-        return (self.claim, *claims_in(self))
+        """Return the author's signature and those of all contained quorums and words."""
+        return tuple(claims_in(self))
 
 
 @dataclass(frozen=True, slots=True)
@@ -114,12 +115,22 @@ def quorums_in(thing: Any) -> Iterator[Quorum[Any]]:
 
 
 def claims_in(thing: Any) -> Iterator[Claim]:
-    """Yield the signatures of all quorums in a message."""
-    return (claim for quorum in quorums_in(thing) for claim in quorum.votes)
+    """Yield all signatures in a message, at any depth; a word's own comes first."""
+    if isinstance(thing, Quorum):
+        yield from thing.votes
+        thing = thing.word
+    elif isinstance(thing, Word):
+        yield thing.claim
+    if isinstance(thing, tuple):
+        for item in thing:
+            yield from claims_in(item)
+    elif isinstance(thing, Note | Word):
+        for name in _deep(cast(Hashable, type(thing))):
+            yield from claims_in(getattr(thing, name))
 
 
 def words_in(thing: Any) -> Iterator[Word]:
-    """Yield all signed words in a message: itself, and one per signer of each quorum."""
+    """Yield all signed words in a message: itself, those in its fields, and one per signer of each quorum."""
     if isinstance(thing, Quorum):
         yield from (replace(thing.word, claim=claim) for claim in thing.votes)
     elif isinstance(thing, tuple):
@@ -132,9 +143,19 @@ def words_in(thing: Any) -> Iterator[Word]:
             yield from words_in(getattr(thing, name))
 
 
+def carried_by(thing: Any) -> Iterator[Word]:
+    """Yield the words in a message's fields, at any depth; for a quorum, its unsigned word."""
+    if isinstance(thing, Note | Word):
+        thing = tuple(getattr(thing, name) for name in _deep(cast(Hashable, type(thing))))
+    for item in thing if isinstance(thing, tuple) else ():
+        if isinstance(item, Quorum | Word):
+            yield item.word if isinstance(item, Quorum) else item
+        yield from carried_by(item)
+
+
 @cache
 def _deep(kind: Any) -> tuple[str, ...]:
-    """Return the fields that may contain a quorum. Cached, since it runs for every message."""
+    """Return the fields that may contain a signature. Cached, since it runs for every message."""
     plain = {int, bool, bytes, Hash, Header}
     types = {one.name: one.type for one in fields(kind)}
     return tuple(name for name in told(kind) if types[name] not in plain)

@@ -4,14 +4,14 @@ A quorum of votes is a block's *certificate*, and ends its round. A block is fin
 round has a certificate. After a timeout, the leader must prove that it extends the highest certificate that a quorum
 knows. That quorum includes an honest voter of any such child, so the leader cannot abandon a final block.
 
-Unlike in the paper, votes go to all replicas. The kit's quorums consist of equal messages, so replicas exchange their
-certificates and repeat `Timeout` until a quorum names the same one; that replaces the paper's aggregated certificate.
+The proof is the *aggregated certificate*: the timeouts of a quorum, each with its sender's highest certificate. Unlike
+in the paper, votes and timeouts go to all replicas, and signatures are listed instead of aggregated.
 
 Source: Mohammad Jalalzai, Jianyu Niu, Chen Feng and Fangyu Gai, "Fast-HotStuff: A Fast and Resilient HotStuff
 Protocol", arXiv 2010.11454.
 """
 
-from typing import Any, ClassVar
+from typing import Any
 
 from pydantic import Field
 
@@ -37,26 +37,25 @@ class Vote(Word):
 
 @message
 class Timeout(Word):
-    """The sender votes no more in this round, and its highest certificate is of `high_round`."""
+    """The sender votes no more in this round, and reports its highest certificate."""
 
-    once: ClassVar[bool] = False
-    high_round: int
+    high: Quorum[Vote] | None
 
 
 @message
 class Proposal(BlockWord):
-    """The leader's block, its parent's certificate (None for the first block), and the latest quorum of timeouts."""
+    """The leader's block, its parent's certificate (None for the first block), and the last round's timeouts."""
 
     parent: Quorum[Vote] | None
-    timeout: Quorum[Timeout] | None
+    timeouts: tuple[Timeout, ...]
 
 
 @message
 class Highest(Note):
-    """The highest quorum of each kind that a replica knows."""
+    """The highest certificate that a replica knows, and the timeouts of a quorum if they ended a later round."""
 
     certificate: Quorum[Vote] | None
-    timeout: Quorum[Timeout] | None
+    timeouts: tuple[Timeout, ...]
 
 
 def round_in(quorum: Quorum[Word] | None) -> int:
@@ -80,75 +79,84 @@ class FastHotstuff(Replica):
     def __init__(self, setup: EngineSetup) -> None:
         super().__init__(setup, parse_parameters(Parameters, setup.parameters))
         self.patience = self.adapt(self.parameters.patience_ms)
-        self.highest = self.kept(Highest) or Highest(None, None)
+        self.highest = self.kept(Highest) or Highest(None, ())
 
     @property
     def round(self) -> int:
         """The current round: the first that no known quorum has ended."""
-        return max(round_in(self.highest.certificate), round_in(self.highest.timeout)) + 1
+        timeouts = self.highest.timeouts
+        return (timeouts[0].round if timeouts else round_in(self.highest.certificate)) + 1
 
     def advance(self) -> None:
         """Propose, vote or time out, as far as the state allows. Called after every event."""
-        round, high, timeout = self.round, self.highest.certificate, self.highest.timeout
+        round, high, timeouts = self.round, self.highest.certificate, self.highest.timeouts
         parent = self.final if high is None else self.header_of(high.word.block_hash, high)
-        is_due = self.leads(round) and not self.heard(Proposal, round) and self.is_justified(round, high, timeout)
+        is_due = self.leads(round) and not self.heard(Proposal, round)
         if is_due and parent is not None and (block := self.draft(parent, round)) is not None:
-            self.say(Proposal(round, block.header, high, timeout, block=block))
+            self.say(Proposal(round, block.header, high, timeouts, block=block))
         if not self.has_timed_out(round):
             for proposal in self.heard(Proposal, round).values():
                 self.vote(proposal)
         others = self.committee.weigh(self.heard(Timeout, round)) > self.committee.faults
         if (parent is None or self.has_work(parent) or others) and self.over("patience", round, self.patience.ms):
-            self.time_out(round)
+            self.say(Timeout(round, high))
 
     def vote(self, proposal: Proposal) -> None:
         """Vote for a block whose parent has a certificate that is high enough."""
         round, header, parent = proposal.round, proposal.header, proposal.parent
         fits = header.number == self.start + 1 if parent is None else header.parent_hash == parent.word.block_hash
-        if fits and self.is_justified(round, parent, proposal.timeout) and self.accepts(proposal):
+        if fits and self.is_justified(round, parent, proposal.timeouts) and self.accepts(proposal):
             self.say(Vote(round, header.hash, header.parent_hash, round_in(parent)))
 
-    def is_justified(self, round: int, parent: Quorum[Vote] | None, timeout: Quorum[Timeout] | None) -> bool:
+    def is_justified(self, round: int, parent: Quorum[Vote] | None, timeouts: tuple[Timeout, ...]) -> bool:
         """Return whether `parent` is of the last round, or as high as any that its quorum of timeouts knew."""
         if round_in(parent) + 1 == round:
             return True
-        if timeout is None or timeout.word.round + 1 != round:
+        if not self.ends(round - 1, timeouts):
             return False
-        return round_in(parent) >= timeout.word.high_round
+        return round_in(parent) >= max(round_in(timeout.high) for timeout in timeouts)
+
+    def ends(self, round: int, timeouts: tuple[Timeout, ...]) -> bool:
+        """Return whether these are the timeouts of a quorum in the round."""
+        return all(timeout.round == round for timeout in timeouts) and self.seats_of(timeouts) >= self.committee.quorum
 
     def has_timed_out(self, round: int) -> bool:
         """Return whether this replica has promised not to vote in the round."""
         said = self.said(Timeout)
         return said is not None and said.round >= round
 
-    def time_out(self, round: int) -> None:
-        """Report our highest certificate, and again whenever we learn a higher one."""
-        said, high_round = self.said(Timeout), round_in(self.highest.certificate)
-        if said is None or (said.round, said.high_round) < (round, high_round):
-            self.tell(self.highest)
-            self.say(Timeout(round, high_round))
-
     def on_quorum(self, quorum: Quorum[Any]) -> None:
-        """Keep the highest quorum of each kind, and finalise the first of two consecutive blocks."""
-        word, highest = quorum.word, self.highest
-        if isinstance(word, Vote) and word.round > round_in(highest.certificate):
-            self.highest = Highest(quorum, highest.timeout)
-        elif isinstance(word, Timeout) and word.round >= self.round:
-            self.lose_turn(quorum)
-            self.highest = Highest(highest.certificate, quorum)
-        self.keep(self.highest)
-        if isinstance(word, Vote) and is_direct(word) and word.parent_round > self.round_of(self.final):
+        """Keep the highest certificate, and finalise the first of two consecutive blocks."""
+        vote = quorum.word
+        if not isinstance(vote, Vote):
+            return
+        if vote.round > round_in(self.highest.certificate):
+            self.rise(Highest(quorum, self.highest.timeouts if vote.round + 1 < self.round else ()))
+        if is_direct(vote) and vote.parent_round > self.round_of(self.final):
             self.finalize(self.proves(quorum), quorum)
 
+    def on_timeout(self, timeout: Timeout) -> None:
+        """Process the timeouts of a round, which may now be those of a quorum."""
+        self.on_highest(Highest(None, tuple(self.heard(Timeout, timeout.round).values())))
+
     def on_proposal(self, proposal: Proposal) -> None:
-        """Process the quorums that a proposal carries."""
-        self.on_highest(Highest(proposal.parent, proposal.timeout))
+        """Process the certificates that a proposal carries."""
+        self.on_highest(Highest(proposal.parent, proposal.timeouts))
 
     def on_highest(self, highest: Highest) -> None:
-        """Process the quorums that a peer shows."""
-        for quorum in (highest.certificate, highest.timeout):
+        """Process all certificates that a peer shows, and leave the round that its timeouts end."""
+        timeouts = highest.timeouts
+        for quorum in (highest.certificate, *(timeout.high for timeout in timeouts)):
             if quorum is not None:
                 self.on_quorum(quorum)
+        if timeouts and timeouts[0].round >= self.round and self.ends(timeouts[0].round, timeouts):
+            self.lose_turn(timeouts)
+            self.rise(Highest(self.highest.certificate, timeouts))
+
+    def rise(self, highest: Highest) -> None:
+        """Adopt a higher certificate or later timeouts, also for a restart."""
+        self.highest = highest
+        self.keep(self.highest)
 
     def on_final(self, proof: Quorum[Vote]) -> None:
         """Process the certificate with which a peer has announced a block."""

@@ -124,7 +124,7 @@ class Tendermint(Replica):
         round, polka = self.round, self.latest.polka
         if polka is not None and polka.word.height != self.height:
             polka = None
-        if self.leads(round) and not self.heard(Proposal, round) and not self.heard(Reproposal, round):
+        if self.leads(round) and not self.heard(Proposal, round) and self.me not in self.heard(Reproposal, round):
             self.propose(round, polka)
         self.prevote(round)
         if polka is not None and polka.word.round == round:
