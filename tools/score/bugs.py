@@ -4,7 +4,7 @@ from importlib.resources import files
 from pathlib import Path
 from typing import NamedTuple
 
-EXAMPLES = ("tendermint", "streamlet", "fast_hotstuff")
+EXAMPLES = ("tendermint", "streamlet", "fast_hotstuff", "qbft")
 
 
 class Bug(NamedTuple):
@@ -63,7 +63,7 @@ KNOWN = (
         "fast_hotstuff",
         "After a timeout, a block need not extend the highest certificate.",
         "Zilliqa/zq2/pull/3212",
-        (("return round_in(parent) >= timeout.word.high_round", "return True"),),
+        (("return round_in(parent) >= max(round_in(timeout.high) for timeout in timeouts)", "return True"),),
     ),
     Bug(
         "any_three_chain",
@@ -71,6 +71,70 @@ KNOWN = (
         "Three blocks finalise although their epochs are not consecutive.",
         "relab/hotstuff/issues/249",
         ((" and parent.word.round + 1 == proposal.round", ""),),
+    ),
+    Bug(
+        "other_block",
+        "qbft",
+        "A block that is proposed again need not be the prepared one.",
+        edits=(
+            (
+                "self.justifies(round, again.changes, again.block_hash)",
+                "self.begins(round, again.changes) and self.required(again.changes) not in (None, NO_BLOCK)",
+            ),
+        ),
+    ),
+    Bug(
+        "small_quorum",
+        "qbft",
+        "2f + 1 round changes suffice, also among 3f + 3 replicas.",
+        edits=((">= self.committee.quorum", ">= 2 * self.committee.faults + 1"),),
+    ),
+    Bug(
+        "unjustified",
+        "qbft",
+        "A new block needs no justification.",
+        edits=(("if is_justified and ", "if "),),
+    ),
+    Bug(
+        "prepared_forgotten",
+        "qbft",
+        "A restart forgets the prepared block.",
+        edits=(("self.keep(Prepared(quorum))", "pass"),),
+    ),
+    Bug(
+        "author_repeated",
+        "qbft",
+        "A justification may repeat an author.",
+        edits=(("self.seats_of(changes) >=", "sum(self.seats_of([change]) for change in changes) >="),),
+    ),
+    Bug(
+        "old_reports",
+        "qbft",
+        "A justification may hold the round changes of an earlier round.",
+        edits=(("change.round == round and", "change.round <= round and"),),
+    ),
+    Bug(
+        "round_unproven",
+        "qbft",
+        "A report's round need not be that of its proof.",
+        edits=(("vote.round == change.prepared_round and ", ""),),
+    ),
+    Bug(
+        "block_unproven",
+        "qbft",
+        "A report's block need not be that of its proof.",
+        edits=((" and vote.block_hash == change.prepared_hash", ""),),
+    ),
+    Bug(
+        "any_report",
+        "qbft",
+        "The first report of a prepared block wins, instead of the highest.",
+        edits=(
+            (
+                "key=lambda change: change.prepared_round",
+                "key=lambda change: change.prepares.word.height if change.prepares else 0",
+            ),
+        ),
     ),
 )
 # These were written after the tactic was finished. A change of the hunt for one of them moves it to `KNOWN`.
@@ -104,7 +168,7 @@ UNSEEN = (
         "fast_hotstuff",
         "A restart forgets the last quorum of timeouts.",
         "radixdlt/babylon-node/pull/243",
-        (("self.keep(self.highest)", "self.keep(Highest(self.highest.certificate, None))"),),
+        (("self.keep(self.highest)", "self.keep(Highest(self.highest.certificate, ()))"),),
     ),
     Bug(
         "parent_unchecked",

@@ -188,6 +188,7 @@ def _caption(config: "HuntConfig", coverage: "Coverage", rate: float) -> str:
 
 def _show(report: "HuntReport") -> None:
     from raclette.lab.hunt.catching_up.faulty_responses import WRONG
+    from raclette.lab.hunt.outcome import FORKS_AMONG
     from raclette.lab.report.names import counted
 
     coverage, mutant = report.coverage, report.config.mutant
@@ -200,8 +201,12 @@ def _show(report: "HuntReport") -> None:
     show_choices(report.config.tactics, report.config.without)
     runs = ", ".join(f"{name} {count:,}" for name, count in coverage.tactics.most_common())
     remark("runs of each tactic:", runs, "dim")
-    common = [row for row in coverage.runs.most_common() if not row[0].startswith(WRONG)][:COVERAGE_ROWS_MAX]
-    rows = [(what, f"{count:,}", f"{coverage.totals[what]:,}") for what, count in common]
+    sizes = sorted(row for row in coverage.runs.items() if row[0].startswith(FORKS_AMONG))
+    if sizes:
+        counts = (f"{size.removeprefix(FORKS_AMONG)} ({counted(count, 'run')})" for size, count in sizes)
+        remark(FORKS_AMONG.strip(), ", ".join(counts), "dim")
+    common = [row for row in coverage.runs.most_common() if not row[0].startswith((WRONG, FORKS_AMONG))]
+    rows = [(what, f"{count:,}", f"{coverage.totals[what]:,}") for what, count in common[:COVERAGE_ROWS_MAX]]
     title = f"what happened in {counted(coverage.seeds, 'run')}"
     print_table(title, ("what", "runs", "in all"), rows, numbers=("runs", "in all"))
     if coverage.excused:
@@ -264,7 +269,8 @@ def run_again(config: "HuntConfig", replay: str, screen: PlaybackFile | None, co
     else:
         raise ConfigError(f"--replay {replay}: no such file; accepted are a seed and a replay file")
     entries: list[Entry] = []
-    listen = entries.append if config.out is not None else None
+    # Only a logged run has a story.
+    listen = entries.append if config.out is not None or content.tactic.name == "forks" else None
     if screen is None:
         outcome = run_schedule(content.tactic, content.schedule, content.mutant, listen, without=content.without)
     else:
@@ -298,6 +304,8 @@ def _show_replay(
                 "breaches": [breach.to_json() for breach in outcome.breaches],
                 "happened": dict(outcome.happened),
                 "digest": outcome.digest,
+                "story": list(outcome.story),
+                "unplayed": list(outcome.unplayed),
                 "schedule": content.schedule.to_json(),
                 **({"page": str(screen.path)} if screen is not None else {}),
             }
@@ -307,11 +315,17 @@ def _show_replay(
         console.print(line, markup=False)
     show_choices(content.tactics, content.without)
     print_pairs("what happened", dict(outcome.happened) | {"digest": outcome.digest})
+    for line in outcome.story:
+        console.print(line, markup=False, highlight=False, soft_wrap=True)
+    for step in outcome.unplayed:
+        remark("could not happen:", step, "yellow")
     for breach in outcome.breaches:
         remark("broken", breach, "red")
         if breach.traceback:
             console.print(breach.traceback, markup=False)
-    if not outcome.breaches:
+    if not outcome.breaches and outcome.unplayed:
+        console.print("[yellow]everything held, but the schedule was not played in full[/yellow]")
+    elif not outcome.breaches:
         console.print("[green]everything held[/green]")
     if screen is not None:
         screen.tell()

@@ -40,7 +40,7 @@ PROTOCOL = Template(
 )
 EXAMPLES = {
     name.replace("_", "-"): PROTOCOL._replace(module=f"raclette.protocols.kit.examples.{name}", name=name)
-    for name in ("tendermint", "streamlet", "fast_hotstuff")
+    for name in ("tendermint", "streamlet", "fast_hotstuff", "qbft")
 }
 EXAMPLES["lock-exercise"] = PROTOCOL._replace(
     module="raclette.cli.templates.tendermint_lock",

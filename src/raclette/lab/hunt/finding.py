@@ -54,7 +54,10 @@ def read_replay(path: Path, protocol: str) -> Replay:
     values = read_json(path)
     if not isinstance(values, dict) or values.get("format") != FORMAT:
         raise ConfigError(f"{path}: accepted is a replay file of format {FORMAT}")
-    if values.get("protocol") != protocol:
+    if values.get("tactic") == "forks" and isinstance(values.get("schedule"), dict):
+        # An attack names only kinds of messages, so it fits every protocol that has them. Its seed matters little.
+        values["schedule"] = {"seed": 0, **values["schedule"], "protocol": protocol}
+    elif values.get("protocol") != protocol:
         raise ConfigError(f"{path}: protocol: this is a run of {values.get('protocol')!r}, not of {protocol!r}")
     tactic = find_tactic(values.get("tactic"), f"{path}: tactic")
     schedule = tactic.read(protocol, values.get("schedule", {}), f"{path}: schedule")
@@ -89,13 +92,24 @@ def keep_finding(
     if replay.without:
         heading = [*heading, f"invariants left out: {', '.join(replay.without)}"]
     folder.mkdir(parents=True, exist_ok=True)
-    (folder / REPLAY).write_text(json.dumps(replay.to_json(), indent=1) + "\n", encoding="utf-8")
+    (folder / REPLAY).write_text(_readable(replay.to_json()) + "\n", encoding="utf-8")
     (folder / TRANSCRIPT).write_text(transcript(replay.schedule, outcome, entries, heading), encoding="utf-8")
     picture = diagram(replay.schedule, outcome, entries)
     if picture:
         (folder / DIAGRAM).write_text(picture, encoding="utf-8")
     else:
         (folder / DIAGRAM).unlink(missing_ok=True)
+
+
+def _readable(value: Any, indent: str = "") -> str:
+    """Format JSON with a line for each key, and one for each object in a list, such as a step."""
+    inner = indent + " "
+    if isinstance(value, dict) and value:
+        lines = (f"{inner}{json.dumps(str(key))}: {_readable(item, inner)}" for key, item in value.items())
+        return "{\n" + ",\n".join(lines) + f"\n{indent}}}"
+    if isinstance(value, list) and value and isinstance(value[0], dict):
+        return "[\n" + ",\n".join(inner + json.dumps(item) for item in value) + f"\n{indent}]"
+    return json.dumps(value)
 
 
 def transcript(schedule: Schedule, outcome: Outcome, entries: Sequence[Entry], heading: Sequence[str]) -> str:

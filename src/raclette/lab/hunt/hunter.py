@@ -234,7 +234,10 @@ def dissect(finding: Finding, folder: Path, config: HuntConfig) -> None:
         return checker in run_schedule(tactic, candidate, config.mutant, without=config.without).checkers
 
     deadline = time.monotonic() + config.shrink_seconds
-    shrunk = Shrinker(fails, lambda: time.monotonic() < deadline).shrink(schedule)
+    shrinker = Shrinker(fails, lambda: time.monotonic() < deadline)
+    shrunk = shrinker.shrink(schedule)
+    if tactic.spell_out is not None and fails(spelled := tactic.spell_out(shrunk.schedule)):
+        shrunk = shrinker.shrink(spelled)
     finding.tries, finding.shrunk = shrunk.tries, shrunk.schedule.describe()
     heading = [
         f"{config.protocol}, seed {finding.seed}: {finding.breach}",

@@ -10,6 +10,8 @@ TIMEOUT = "timeout"
 DIED = "worker-died"
 # Prefix in `Outcome.happened` of a skipped or relaxed check; the reason follows.
 EXCUSED = "excused: "
+# Prefix in `Outcome.happened` of the size of a run that seeks a fork.
+FORKS_AMONG = "forks sought among "
 
 
 @dataclass(frozen=True)
@@ -48,6 +50,8 @@ class Outcome:
     reached: frozenset[str] = field(default=frozenset(), compare=False, repr=False)
     # A logged run in short, where the tactic can tell it.
     story: tuple[str, ...] = field(default=(), compare=False, repr=False)
+    # The schedule's steps that could not happen, each with the reason, where the tactic can tell.
+    unplayed: tuple[str, ...] = field(default=(), compare=False, repr=False)
 
     @property
     def failed(self) -> bool:

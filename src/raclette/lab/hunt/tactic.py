@@ -113,7 +113,8 @@ class Tactic:
     """One way to hunt.
 
     `draw(protocol, seed)` is a pure function. `read(protocol, values, path)` reads a schedule from JSON and raises
-    ConfigError. `applies(protocol)` says whether the tactic can hunt that protocol.
+    ConfigError. `applies(protocol)` says whether the tactic can hunt that protocol. `spell_out(schedule)` replaces what
+    a failing schedule draws during its run by steps that a reader can follow.
     """
 
     name: str
@@ -121,6 +122,7 @@ class Tactic:
     play: Callable[[Any, str, Sink | None], Outcome]
     read: Callable[[str, Mapping[str, Any], str], Schedule]
     applies: Callable[[str], bool] = lambda protocol: True
+    spell_out: Callable[[Any], Schedule] | None = None
 
     def run(self, schedule: Any, sink: Sink | None = None) -> Outcome:
         """Run a schedule to its end; `sink` receives the log. Exceptions of the code under test are not caught."""

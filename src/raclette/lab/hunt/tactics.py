@@ -18,8 +18,9 @@ from raclette.lab.hunt.engines.schedule import EngineSchedule, Fitter, fitted
 from raclette.lab.hunt.engines.steady import draw_steady, play_steady
 from raclette.lab.hunt.engines.steady_load import draw_calm, play_calm
 from raclette.lab.hunt.forks.draw import draw_forks, has_forks
-from raclette.lab.hunt.forks.run_schedule import play_forks
+from raclette.lab.hunt.forks.run_schedule import play_forks, spell_out
 from raclette.lab.hunt.forks.schedule import ForkSchedule
+from raclette.lab.hunt.forks.stored import stored_attacks
 from raclette.lab.hunt.gossip.run_schedule import play as play_gossip
 from raclette.lab.hunt.gossip.schedule import GossipSchedule, draw_gossip
 from raclette.lab.hunt.ledger_seeds import ledger_of_seed
@@ -123,7 +124,7 @@ _ALL = (
     # Engines alone, message by message, with a random mix of faults.
     _of_engines("engines", draw_swarm),
     # Engines of a custom protocol on the kit; one decides alone, and the others are led to another block.
-    Tactic("forks", draw_forks, play_forks, ForkSchedule.from_json, has_forks),
+    Tactic("forks", draw_forks, play_forks, ForkSchedule.from_json, has_forks, spell_out),
     # Engines with twins, and a partition for each round.
     _of_engines("twins", draw_twins),
     # Engines from which single phases of single rounds are withheld.
@@ -164,6 +165,8 @@ def tactic_of(protocol: str, seed: int, chosen: Sequence[str] = ()) -> Tactic:
         check_tactics(protocol, chosen)
         names = sorted(set(chosen))
         return TACTICS[names[seed % len(names)]]
+    if has_forks(protocol) and seed < len(stored_attacks(protocol)):
+        return TACTICS["forks"]
     turns = LEDGER_TURNS if ledger_of_seed(seed) else CUSTOM_TURNS if is_custom else TURNS
     tactic = TACTICS[turns[seed % len(turns)]]
     return tactic if tactic.applies(protocol) else TACTICS["engines"]

@@ -2,6 +2,7 @@
 
 from collections.abc import Iterable, Mapping, Sequence
 from functools import cache
+from types import MappingProxyType
 from typing import Any, NamedTuple
 
 from raclette.chain.block import Block
@@ -12,6 +13,7 @@ from raclette.engine.vote_counting import CountsVotes
 from raclette.primitives.units import MILLISECOND, SECOND
 from raclette.protocols import Protocol
 from raclette.protocols.kit import Word
+from raclette.protocols.kit.messaging import Speaker
 from raclette.sim.harness.adapter import Adapter
 from raclette.sim.harness.invariants import Agreement, FinalityKept, Validity
 from raclette.sim.harness.replica import blocks_between
@@ -80,13 +82,15 @@ class Profile(NamedTuple):
     """Behaviour of a protocol without faults.
 
     It holds the message kinds and the signed ones among them (in order of appearance), the longest timeout, and the
-    work of a block.
+    work of a block. On the kit, both lists end with the declared `words` that only faults cause.
     """
 
     kinds: Sequence[str]
     phases: Sequence[str]
     patience_ms: int
     work: int
+    fault_free_phases: Sequence[str] = ()
+    words: Mapping[str, type[Word]] = MappingProxyType({})
 
 
 @cache
@@ -108,10 +112,14 @@ def profile_of(protocol: Protocol) -> Profile:
     waits = [effect.delay for effect in effects if isinstance(effect, SetTimer) and effect.delay <= PATIENCE_NS_MAX]
     work = next(((1 << 256) // (effect.target + 1) for effect in effects if isinstance(effect, Seal)), 0)
     patience_ms = max(UNIT_MS_LEAST, unit_ms, max(waits, default=SECOND) // MILLISECOND)
-    return Profile(_kinds(said), _kinds(signed), patience_ms, work)
+    engine = world[0].engine
+    declared = engine.messages if isinstance(engine, Speaker) else ()
+    words = {kind.kind: kind for kind in declared if issubclass(kind, Word)}
+    kinds, phases = _kinds([*said, *words.values()]), _kinds([*signed, *words.values()])
+    return Profile(kinds, phases, patience_ms, work, _kinds(signed), words)
 
 
-def _kinds(messages: Iterable[Message]) -> Sequence[str]:
+def _kinds(messages: Iterable[Message | type[Word]]) -> Sequence[str]:
     """Return the distinct kinds in order of appearance."""
     return tuple(dict.fromkeys(message.kind for message in messages))
 

@@ -1,27 +1,51 @@
-"""Drawing of fork schedules: quiet rounds, rounds with delays, the decision, and time for a second one."""
+"""Drawing of fork schedules: quiet rounds, rounds with delays, the decision, and time for a second one.
 
-from collections.abc import Iterator, Sequence
+A value that is repeated in a tuple is drawn that much more often.
+"""
+
+from collections.abc import Iterator
 
 from raclette.lab.hunt.forks.schedule import (
     DECISION,
     FOREVER,
     NO_LIAR,
     NODES,
+    NODES_MAX,
     Delay,
     ForkSchedule,
     Propose,
     Restart,
     Step,
+    committee_of,
 )
+from raclette.lab.hunt.forks.stored import stored_attacks
+from raclette.primitives.errors import ConfigError
 from raclette.primitives.randomness import Random
 from raclette.protocols import find_protocol
+from raclette.protocols.committee import Committee
 from raclette.sim.harness.adapter import find_adapter
+from raclette.sim.harness.fallback_adapter import profile_of
 
 _STREAM = 141
-# Enough for a decision, and for two turns of each leader after it.
-_LATER_ROUNDS = 3 * NODES
+# Replicas beyond the fewest that bear a liar. The fewest are cheapest, but there all usual formulas for a quorum agree.
+# They differ most at two more, 3f + 3.
+_FURTHER_NODES = (0, 0, 0, 0, 0, 0, 0, 0, 1, 2, 2, 3)
+# The first round with delays: mostly at once, or after the up to three blocks that a chained protocol needs for a lock.
+_FIRST_ROUNDS = (1, 1, 2, 3, 4)
+# Rounds with delays. One leaves a lock behind, two leave rival locks, and chained protocols need more for the same.
+_TROUBLED_ROUNDS = (0, 1, 1, 2, 2, 2, 3, 4, 5)
+# Delays in such a round. A second one mostly stops the round before the first matters.
+_DELAYS = (0, 1, 1, 1, 1, 1, 1, 2)
+# How long a delay lasts. What arrives one to three rounds late tests the rules for old quorums.
+_LASTING = (FOREVER, FOREVER, DECISION, 1, 1, 2, 3)
 # A message that arrives this late in a round comes after its votes.
 _LATE_MS = 60
+# Who still hears a delayed phase: nobody, so that only the liar has its quorum; one, who is then locked alone; or just
+# enough for the next quorum.
+_ENOUGH = -1
+_HEARERS = (0, 0, 0, 1, 1, _ENOUGH)
+# Turns of each leader after the delays: one for the decision, and two for a second one.
+_LATER_TURNS = 3
 
 
 def has_forks(protocol: str) -> bool:
@@ -31,49 +55,103 @@ def has_forks(protocol: str) -> bool:
 
 
 def draw_forks(protocol: str, seed: int) -> ForkSchedule:
-    """Draw the schedule of this seed."""
-    random, adapter = Random(seed, _STREAM), find_adapter(protocol)
-    liar = random.below(NODES) if adapter.liars_max(NODES) and random.chance(4, 5) else NO_LIAR
-    honest = tuple(place for place in range(NODES) if place != liar)
-    first = random.choice((1, 1, 2, 3, 4))
-    troubled = range(first, first + random.choice((0, 1, 1, 2, 2, 2, 3, 4, 5)))
-    # A run that heals before the decision tests whether conflicting locks are released.
-    heals_early = len(troubled) > 1 and random.chance(1, 4)
-    rounds = troubled[-1] if heals_early else troubled.stop + _LATER_ROUNDS
-    hearers = (1,) if heals_early else (0, 0, 0, 1, 1, 2)
-    steps: list[Step] = [*_delays(random, troubled, adapter.phases, honest, hearers)]
-    if random.chance(1, 3):
-        steps.append(Restart(DECISION, "", honest))
-    if random.chance(1, 6):
-        steps.append(
-            Restart(random.between(first, troubled.stop), random.choice(adapter.phases), _some(random, honest))
-        )
-    for round in range(1, rounds + 1) if liar != NO_LIAR else ():
-        some = _some(random, honest) if round in troubled and random.chance(1, 4) else honest
-        groups = some, tuple(place for place in honest if place not in some)
-        steps += [Propose(round, random.below(1 << 16), group) for group in groups if group]
-    decides = random.choice((first, troubled.stop))
-    return ForkSchedule(protocol, seed, rounds, decides, liar, random.chance(1, 2), tuple(steps))
+    """Return the schedule of this seed. The first seeds are the protocol's stored attacks, if it has any."""
+    stored = stored_attacks(protocol)
+    return stored[seed] if seed < len(stored) else _Draw(protocol, seed).schedule()
 
 
-def _delays(
-    random: Random, rounds: range, phases: Sequence[str], honest: tuple[int, ...], hearers: Sequence[int]
-) -> Iterator[Delay]:
-    """Yield delays, most of them alike, since a conflict needs the same situation on two branches."""
+class _Draw:
+    """The draws of one seed."""
 
-    def draw() -> tuple[str, int, int, int]:
+    def __init__(self, protocol: str, seed: int) -> None:
+        self.protocol, self.seed, self.random = protocol, seed, Random(seed, _STREAM)
+        self.adapter, self.profile = find_adapter(protocol), profile_of(find_protocol(protocol))
         # The second phase, the votes on a proposal, yields the first quorum.
-        phase = phases[:2][-1] if random.chance(2, 3) else random.choice(phases)
-        deaf = len(honest) - random.choice(hearers)
-        return phase, deaf, random.choice((FOREVER, FOREVER, DECISION, 1, 1, 2, 3)), random.choice((0, _LATE_MS))
+        self.first_vote = self.adapter.phases[:2][-1]
+        self.committee = committee = self._committee()
+        bearable = [place for place, seats in enumerate(committee.weights) if seats <= committee.faults]
+        # A fork without a liar is the plainer finding, so a fifth of the runs have none.
+        has_liar = bearable and self.adapter.liars_max(committee.size) and self.random.chance(4, 5)
+        self.liar = self.random.choice(bearable) if has_liar else NO_LIAR
+        self.honest = tuple(place for place in range(committee.size) if place != self.liar)
 
-    usual = draw()
-    for round in rounds:
-        for _ in range(random.choice((0, 1, 1, 1, 1, 1, 1, 2))):
-            phase, deaf, lasting, ms = usual if random.chance(2, 3) else draw()
-            places = tuple(sorted(random.sample(honest, deaf)))
-            yield Delay(round, phase, places, round + lasting if lasting > 0 else lasting, ms)
+    def schedule(self) -> ForkSchedule:
+        random, committee = self.random, self.committee
+        first = random.choice(_FIRST_ROUNDS)
+        troubled = range(first, first + random.choice(_TROUBLED_ROUNDS))
+        # A run that heals before the decision tests whether conflicting locks are released; most runs seek a fork.
+        heals_early = len(troubled) > 1 and random.chance(1, 4)
+        rounds = troubled[-1] if heals_early else troubled.stop + _LATER_TURNS * committee.size
+        steps: list[Step] = [*self._delays(troubled, (1,) if heals_early else _HEARERS)]
+        # A bare quorum decides in a quarter of the runs, and in most where a wrong formula would give another quorum.
+        has_usual_size = committee.equal and committee.quorum == 2 * committee.faults + 1
+        if not heals_early and random.chance(1 if has_usual_size else 3, 4):
+            steps.append(Delay(troubled.stop, self.first_vote, self._all_but(_ENOUGH)))
+        steps += [*self._restarts(troubled), *self._lies(rounds, troubled)]
+        decides = random.choice((first, troubled.stop))
+        # A lock is tested best if all quorums of the decided block are hidden, and a view change only if they are not.
+        hides = random.chance(1, 2)
+        weights = () if committee.equal else committee.weights
+        return ForkSchedule(
+            self.protocol, self.seed, rounds, decides, self.liar, hides, tuple(steps), committee.size, weights
+        )
 
+    def _committee(self) -> Committee:
+        """Draw the replicas. One run in eight has unequal seats, which finds a protocol that counts heads."""
+        sizes = range(NODES, NODES_MAX - max(_FURTHER_NODES) + 1)
+        fewest = next((nodes for nodes in sizes if self.adapter.liars_max(nodes)), NODES)
+        nodes = fewest + self.random.choice(_FURTHER_NODES)
+        weights = [self.random.choice((1, 1, 2)) for _ in range(nodes)] if self.random.chance(1, 8) else []
+        try:
+            return committee_of(self.protocol, nodes, weights)
+        except ConfigError:  # the protocol refuses this size, or weights
+            return committee_of(self.protocol, fewest, ())
 
-def _some(random: Random, places: tuple[int, ...]) -> tuple[int, ...]:
-    return tuple(sorted(random.sample(places, random.between(1, len(places)))))
+    def _delays(self, rounds: range, hearers: tuple[int, ...]) -> Iterator[Delay]:
+        """Yield delays. Two in three are alike, since a conflict needs the same situation on two branches."""
+        random = self.random
+
+        def draw() -> tuple[str, int, int, int]:
+            # Locks and reports come from the first quorum, so most delays hit it.
+            phase = self.first_vote if random.chance(2, 3) else random.choice(self.adapter.phases)
+            return phase, random.choice(hearers), random.choice(_LASTING), random.choice((0, _LATE_MS))
+
+        usual = draw()
+        for round in rounds:
+            for _ in range(random.choice(_DELAYS)):
+                phase, hearing, lasting, ms = usual if random.chance(2, 3) else draw()
+                # A view change that loses all its messages never ends; without one sender, it rests on the others.
+                senders = () if phase in self.profile.fault_free_phases else (random.choice(self.honest),)
+                until = round + lasting if lasting > 0 else lasting
+                yield Delay(round, phase, self._all_but(hearing), until, ms, senders)
+
+    def _restarts(self, troubled: range) -> Iterator[Restart]:
+        """Yield restarts. They cost time and find only forgotten state, so most runs have none."""
+        random = self.random
+        if random.chance(1, 3):
+            yield Restart(DECISION, "", self.honest)
+        if random.chance(1, 6):
+            round = random.between(troubled.start, troubled.stop)
+            yield Restart(round, random.choice(self.adapter.phases), self._some())
+
+    def _lies(self, rounds: int, troubled: range) -> Iterator[Propose]:
+        """Yield the liar's steps in each round."""
+        random, usual = self.random, self.profile.fault_free_phases
+        for round in range(1, rounds + 1) if self.liar != NO_LIAR else ():
+            # A lie replaces the liar's copies of that kind, and a fork needs its votes: most lies are reports.
+            also = tuple(kind for kind in self.profile.words if random.chance(1 if kind in usual else 12, 16))
+            # Two proposals in a round seldom give a quorum for either, so it equivocates only amid delays.
+            some = self._some() if round in troubled and random.chance(1, 4) else self.honest
+            groups = some, tuple(place for place in self.honest if place not in some)
+            yield from (Propose(round, random.below(1 << 16), group, also) for group in groups if group)
+
+    def _all_but(self, hearers: int) -> tuple[int, ...]:
+        """Draw the honest replicas that miss a phase which so many hear."""
+        order, committee = self.random.sample(self.honest, len(self.honest)), self.committee
+        if hearers == _ENOUGH:
+            spare = committee.seats - committee.quorum
+            hearers = next(count for count in range(len(order) + 1) if committee.weigh(order[count:]) <= spare)
+        return tuple(sorted(order[hearers:]))
+
+    def _some(self) -> tuple[int, ...]:
+        return tuple(sorted(self.random.sample(self.honest, self.random.between(1, len(self.honest)))))

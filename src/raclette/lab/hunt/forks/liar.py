@@ -1,145 +1,128 @@
-"""A Byzantine replica that hears everything, signs what others sign, and proposes on any known parent.
+"""A Byzantine replica that hears everything, signs what others sign, and says what a schedule spells out.
 
-It builds its messages from their declared fields, and uses its engine only to sign.
+It builds its messages from their declared fields, with its own key and the signatures that it has heard. It uses its
+engine only to sign.
 """
 
-from collections.abc import Callable
-from dataclasses import replace
+from collections.abc import Mapping
 from enum import IntEnum
 from types import NoneType
-from typing import Annotated, Any, get_args, get_origin
+from typing import Annotated, Any, TypeVar, get_args, get_origin
 
+from raclette.chain.block import Block
 from raclette.chain.header import Header
 from raclette.engine.contract import Draft
-from raclette.primitives.randomness import Random
-from raclette.primitives.signing import Claim
-from raclette.protocols.blocks import import_block
+from raclette.lab.hunt.forks.knowledge import CHILD_OF, NO_BLOCK, Knowledge
+from raclette.lab.hunt.forks.schedule import Say
+from raclette.primitives.errors import Misuse
 from raclette.protocols.kit import BlockWord, Hash, Note, Quorum, Word
-from raclette.protocols.kit.field_encodings import field_types, hashes_of
+from raclette.protocols.kit.field_encodings import field_types
 from raclette.protocols.kit.finalisation import extra_data
-from raclette.protocols.kit.words import UNSIGNED, quorums_in, told
+from raclette.protocols.kit.words import told
 from raclette.sim.harness.world import Replica
 
-
-def subject_of(word: Word) -> bytes:
-    """Return the hash of the block that a word proposes or votes for; empty if there is none."""
-    if isinstance(word, BlockWord):
-        return word.header.hash
-    names = hashes_of(type(word))
-    return getattr(word, names[0]) if names else b""
+T = TypeVar("T")
 
 
-class _Unknown(Exception):
-    """A message needs a quorum that the liar does not have."""
+class CannotSay(Exception):
+    """A message names something that the liar has not heard, or a value that does not fit its field."""
 
 
 class Liar:
-    """The knowledge and the messages of the Byzantine `replica`."""
+    """The messages of the Byzantine `replica`. `kinds` has the protocol's words, and `built` its own blocks."""
 
     def __init__(self, replica: Replica) -> None:
-        self.replica, self._engine = replica, replica.engine
-        self._blocks = {replica.chain.genesis.hash: replica.chain.genesis}
-        self._votes: dict[bytes, dict[int, Claim]] = {}
-        self._quorums: dict[bytes, Quorum[Any]] = {}
-        words = [kind for kind in self._engine.messages if issubclass(kind, Word)]
-        self._proposals = [kind for kind in words if issubclass(kind, BlockWord)]
-        # Words that hold a quorum may propose its block again.
-        self._reproposals = [
-            kind
-            for kind in words
-            if kind not in self._proposals and any(get_origin(one) is Quorum for one in field_types(kind).values())
-        ]
+        self.replica, self.knowledge = replica, Knowledge(replica)
+        self.kinds: dict[str, type[Word]] = {one.kind: one for one in replica.engine.messages if issubclass(one, Word)}
+        self.built: set[bytes] = set()
 
-    def hear(self, word: Word) -> Word | None:
-        """Learn an honest replica's word. Return it with the liar's signature, unless it is a proposal."""
-        for quorum in quorums_in(word):
-            self._quorums.setdefault(self._engine.codec.digest(quorum.word), quorum)
-        if isinstance(word, BlockWord):
-            if word.block is not None and import_block(self.replica.chain, word.block):
-                self._blocks[word.header.hash] = word.header
-            return None
-        echo, committee = self._sign(word), self._engine.committee
-        votes = self._votes.setdefault(word.claim.digest, {self.replica.number: echo.claim})
-        votes[committee.numbers[word.sender]] = word.claim
-        if committee.weigh(votes) >= committee.quorum:
-            claims = tuple(votes[number] for number in committee.fewest(votes))
-            self._quorums.setdefault(word.claim.digest, Quorum(replace(word, claim=UNSIGNED), claims))
+    def echo(self, word: Word) -> Word:
+        """Return an honest replica's word with the liar's signature."""
+        echo = self._sign(word)
+        self.knowledge.count(echo)
         return echo
 
-    def propose(self, round: int, choice: int, avoids: Callable[[bytes], bool]) -> Word | None:
-        """Return a proposal outside the branch that it `avoids`, mostly on the latest block that has a quorum."""
-        random = Random(choice)
-        certified = {subject_of(quorum.word) for quorum in self._quorums.values()}
-        takes_any = random.chance(1, 8)
-        parents = [
-            header
-            for header in self._blocks.values()
-            if (takes_any or header.hash in certified or not header.number)
-            and not avoids(header.hash)
-            and self._engine.round_of(header) < round
-        ]
-        parent = _mostly_last(random, parents)
-        reproposals = self._reproposals if parent.number and random.chance(1, 2) else []
-        for kind in (
-            *random.sample(reproposals, len(reproposals)),
-            *random.sample(self._proposals, len(self._proposals)),
-        ):
-            try:
-                return self._sign(self._build(kind, round, parent, random))
-            except _Unknown:
-                continue
-        return None
+    def say(self, step: Say) -> Word:
+        """Return the signed word of this step. Raises CannotSay."""
+        try:
+            word: Word = self._build(self.kinds[step.phase], step.fields, step.round)
+        except Misuse as wrong:
+            raise CannotSay(str(wrong)) from None
+        if isinstance(word, BlockWord):
+            self.knowledge.add_block(word)
+        return word
 
     def _sign(self, word: Word) -> Word:
-        signed: Word = self._engine.codec.sign(word, self._engine.signer)
+        engine = self.replica.engine
+        signed: Word = engine.codec.sign(word, engine.signer)
         return signed
 
-    def _build(self, kind: type, round: int, parent: Header, random: Random) -> Any:
-        types = field_types(kind)
-        values = {name: self._value(types[name], round, parent, random) for name in told(kind)}
-        if issubclass(kind, Word):
-            values["round"] = round
+    def _build(self, kind: type, fields: Mapping[str, Any], round: int) -> Any:
+        """Return a note, or a signed word. Without the field `round`, a word is of the step's `round`."""
+        fields = {"round": f"round {round}", **fields} if issubclass(kind, Word) else dict(fields)
+        if set(fields) != set(told(kind)):
+            raise CannotSay(f"{kind.__name__} has the fields {', '.join(told(kind))}, not {', '.join(fields)}")
+        block_name = fields.pop("header") if issubclass(kind, BlockWord) else None
+        values = {name: self._value(field_types(kind)[name], value, round) for name, value in fields.items()}
         if issubclass(kind, BlockWord):
-            # Another beneficiary makes it another block.
-            draft = Draft(parent.timestamp, random.bytes(20), extra_data=extra_data(self.replica.node_id, round))
-            block = self.replica.chain.build(parent, draft)
-            self._blocks[block.hash] = block.header
+            block = self._block(str(block_name), values["round"])
             values |= {"header": block.header, "block": block}
-        return kind(**values)
+        return self._sign(kind(**values)) if issubclass(kind, Word) else kind(**values)
 
-    def _value(self, kind: Any, round: int, parent: Header, random: Random) -> Any:
-        """Return a plausible value of a field's type, for a proposal on `parent`."""
-        origin, inner = get_origin(kind), get_args(kind)
+    def _block(self, name: str, round: int) -> Block:
+        """Return a known block, or build a new child of one."""
+        chain, header = self.replica.chain, _look_up(self.knowledge.blocks, name.removeprefix(CHILD_OF))
+        if not name.startswith(CHILD_OF):
+            return chain.block(header.hash) or Block(header, ())
+        # Another beneficiary makes it another block.
+        beneficiary = len(self.built).to_bytes(20)
+        draft = Draft(header.timestamp, beneficiary, extra_data=extra_data(self.replica.node_id, round))
+        block = chain.build(header, draft)
+        self.built.add(block.hash)
+        return block
+
+    def _value(self, kind: Any, written: Any, round: int) -> Any:
+        """Return the value of a field of this type, as a schedule writes it."""
+        origin, inner, known = get_origin(kind), get_args(kind), self.knowledge
         if kind == Hash:
-            return parent.hash
+            hashes = {NO_BLOCK: bytes(32)} | {name: header.hash for name, header in known.blocks.items()}
+            return _look_up(hashes, written)
         if origin is Quorum:
-            return self._quorum(inner[0], parent, random)
+            return _look_up(known.quorums_of(inner[0]), written)
         if origin is Annotated:
-            return bytes(inner[1]) if inner[0] is bytes else self._value(inner[0], round, parent, random)
-        if origin is not None:  # a tuple, or an optional value
-            try:
-                item = self._value(next(one for one in inner if one is not NoneType), round, parent, random)
-            except _Unknown:
-                return () if origin is tuple else None
-            return (item,) if origin is tuple else item
-        if issubclass(kind, Note):
-            return self._build(kind, round, parent, random)
-        if issubclass(kind, IntEnum):
-            return random.choice(list(kind))
-        numbers = (0, self._engine.round_of(parent), round - 1, parent.number + 1)
-        plain: dict[type, tuple[Any, ...]] = {int: numbers, bool: (False, True), bytes: (b"",), Header: (parent,)}
-        return random.choice(plain[kind])
+            return self._value(inner[0], written, round)
+        if origin is tuple:
+            if not isinstance(written, list):
+                raise CannotSay(f"{written!r} is not a list")
+            return tuple(self._value(inner[0], item, round) for item in written)
+        if origin is not None:
+            return None if written is None else self._value(present_type(kind), written, round)
+        if issubclass(kind, Note | Word) and isinstance(written, Mapping):
+            return self._build(kind, written, round)
+        if issubclass(kind, Word):
+            return _look_up(known.words_of(kind), written)
+        return _look_up(known.blocks, written) if kind is Header else self._plain(kind, written)
 
-    def _quorum(self, kind: type, parent: Header, random: Random) -> Quorum[Any]:
-        """Return a quorum of this kind, mostly one for the parent."""
-        known = [quorum for quorum in self._quorums.values() if type(quorum.word) is kind]
-        if hashes_of(kind) and random.chance(5, 6):
-            known = [quorum for quorum in known if subject_of(quorum.word) == parent.hash]
-        if not known:
-            raise _Unknown
-        chosen: Quorum[Any] = _mostly_last(random, known)
-        return chosen
+    def _plain(self, kind: type, written: Any) -> Any:
+        try:
+            if kind is int and isinstance(written, str) and written.startswith("round "):
+                written = self.knowledge.rounds_before + int(written.removeprefix("round "))
+            if kind is bytes and isinstance(written, str):
+                return bytes.fromhex(written.removeprefix("0x"))
+            if issubclass(kind, IntEnum) or (type(written) is kind and written in range(1 << 64)):
+                return kind(written)
+        except ValueError:
+            pass
+        raise CannotSay(f"{written!r} is not a value of the type {kind.__name__}")
 
 
-def _mostly_last(random: Random, items: list[Any]) -> Any:
-    return items[-1] if random.chance(2, 3) else random.choice(items)
+def present_type(optional: Any) -> Any:
+    """Return X for the type `X | None`."""
+    return next(one for one in get_args(optional) if one is not NoneType)
+
+
+def _look_up(things: Mapping[str, T], name: Any) -> T:
+    if not isinstance(name, str) or name not in things:
+        known = ", ".join(map(repr, things)) or "nothing of this type"
+        raise CannotSay(f"the liar has not heard {name!r}; it knows {known}")
+    return things[name]

@@ -1,16 +1,21 @@
 """Execution of a fork schedule: its rounds, then a healed network, which must make progress without the liar."""
 
+from collections.abc import Sequence
+from contextlib import suppress
+from dataclasses import replace
+
 from raclette.lab.hunt.engines.reached_situations import ReachedSituations
 from raclette.lab.hunt.engines.run_schedule import HEALED, await_progress, replica_id
-from raclette.lab.hunt.forks.schedule import NODES, ForkSchedule
+from raclette.lab.hunt.forks.schedule import Delay, ForkSchedule, Restart, Step, parameters_of
 from raclette.lab.hunt.forks.world import ForkWorld
-from raclette.lab.hunt.outcome import EXCUSED, Breach, Outcome
+from raclette.lab.hunt.outcome import EXCUSED, FORKS_AMONG, Breach, Outcome
 from raclette.lab.hunt.parameters import WithDefaults
 from raclette.lab.hunt.tactic import Sink
 from raclette.sim.harness.adapter import find_adapter
-from raclette.sim.harness.world import Violation
+from raclette.sim.harness.world import Checker, Violation
 
-_AFTER_DECISION = 2 * NODES
+# Turns of each leader after the decision: a rival block may need one for its quorum, and one to become final.
+_TURNS_AFTER_DECISION = 2
 # Timeouts after which a run is long. Adaptive timeouts have then grown, and recovery would cost more than the run.
 _LONG = 12
 
@@ -18,21 +23,10 @@ _LONG = 12
 def play_forks(schedule: ForkSchedule, tactic: str, sink: Sink | None = None) -> Outcome:
     """Run the schedule with the protocol's checkers. Exceptions other than Violation propagate."""
     adapter, situations = find_adapter(schedule.protocol), ReachedSituations()
-    ids = [replica_id(number) for number in range(NODES)]
-    parameters, checkers = adapter.parameters({}, ids), [*adapter.checkers(), situations]
-    world = ForkWorld(
-        adapter.factory(), parameters, ids, seed=schedule.seed, liars=schedule.lies, checkers=checkers, sink=sink
-    )
-    world.wire, world.parameters = False, WithDefaults(parameters, schedule.protocol, parameters)
+    world = _world_of(schedule, [*adapter.checkers(), situations], sink)
     breaches: tuple[Breach, ...] = ()
     try:
-        world.begin(schedule)
-        unit = adapter.unit_ms(world.parameters)
-        # Timeouts double, so a round may last as long as all before it.
-        while _run_round(world, 3 * unit + 2 * world.elapsed_ms) and world.round <= schedule.rounds:
-            if world.decision is not None and world.round > world.decision.round + _AFTER_DECISION:
-                break
-        world.end()
+        unit = _run_rounds(world, schedule)
         if world.elapsed_ms > _LONG * unit:
             world.excuse("liveness: not asked after a long search for a fork")
         else:
@@ -41,10 +35,42 @@ def play_forks(schedule: ForkSchedule, tactic: str, sink: Sink | None = None) ->
     except Violation as violation:
         breaches = (Breach(violation.checker, violation.detail, world.now - world.start_time, violation.node),)
     counts = {**world.tally, **adapter.tally(world), "liars": len(world.liars), "events": world.events}
+    counts[f"{FORKS_AMONG}{schedule.nodes} replicas" + " with unequal seats" * bool(schedule.weights)] = 1
     counts |= {EXCUSED + reason: 1 for reason in world.excuses}
     happened = {key: count for key, count in sorted(counts.items()) if count}
     story = () if sink is None else world.story.lines()
-    return Outcome(schedule.seed, tactic, breaches, happened, f"{world.digest:016x}", frozenset(situations.seen), story)
+    digest, reached = f"{world.digest:016x}", frozenset(situations.seen)
+    return Outcome(schedule.seed, tactic, breaches, happened, digest, reached, story, world.unplayed)
+
+
+def spell_out(schedule: ForkSchedule) -> ForkSchedule:
+    """Return the schedule with the liar's drawn messages written out."""
+    world = _world_of(schedule, find_adapter(schedule.protocol).checkers(), None)
+    # The run is known to fail, by a violation or by any exception of the protocol.
+    with suppress(Exception):
+        _run_rounds(world, schedule)
+    steps: list[Step] = [*(step for step in schedule.steps if isinstance(step, Delay | Restart)), *world.said]
+    return replace(schedule, steps=tuple(sorted(steps, key=lambda step: step.round)))
+
+
+def _world_of(schedule: ForkSchedule, checkers: Sequence[Checker], sink: Sink | None) -> ForkWorld:
+    factory, ids = find_adapter(schedule.protocol).factory(), [replica_id(place) for place in range(schedule.nodes)]
+    parameters = parameters_of(schedule.protocol, schedule.nodes, schedule.weights)
+    world = ForkWorld(factory, parameters, ids, seed=schedule.seed, liars=schedule.lies, checkers=checkers, sink=sink)
+    world.wire, world.parameters = False, WithDefaults(parameters, schedule.protocol, parameters)
+    return world
+
+
+def _run_rounds(world: ForkWorld, schedule: ForkSchedule) -> int:
+    """Run until the network heals, and return the protocol's first timeout in milliseconds."""
+    world.begin(schedule)
+    unit = find_adapter(schedule.protocol).unit_ms(world.parameters)
+    # Timeouts double, so a round may last as long as all before it; three first ones cover a timer for each phase.
+    while _run_round(world, 3 * unit + 2 * world.elapsed_ms) and world.round <= schedule.rounds:
+        if world.decision is not None and world.round > world.decision.round + _TURNS_AFTER_DECISION * schedule.nodes:
+            break
+    world.end()
+    return unit
 
 
 def _run_round(world: ForkWorld, ms: int) -> bool:

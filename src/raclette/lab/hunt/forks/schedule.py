@@ -1,16 +1,24 @@
 """Schedules of the tactic `forks`. Rounds count from 1, also where the protocol takes them from the clock."""
 
-from collections.abc import Iterator, Mapping
+import json
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
-from typing import TypeAlias
+from typing import Any, TypeAlias
 
 from raclette.lab.hunt import codec
+from raclette.lab.hunt.engines.run_schedule import replica_id
 from raclette.lab.hunt.tactic import Schedule, with_one_removed
 from raclette.primitives.errors import ConfigError
 from raclette.primitives.spelling import accepted_are
+from raclette.protocols import find_protocol
+from raclette.protocols.committee import Committee
+from raclette.protocols.kit import Parameters
+from raclette.protocols.kit.words import told
+from raclette.protocols.parameters import parse_parameters
 from raclette.sim.harness.adapter import find_adapter
+from raclette.sim.harness.fallback_adapter import profile_of
 
-NODES, ROUNDS_MAX = 4, 64
+NODES, NODES_MAX, ROUNDS_MAX = 4, 16, 64
 NO_LIAR = -1
 # Values of `Delay.until` and `Restart.round` that are no round.
 FOREVER, DECISION = 0, -1
@@ -21,19 +29,38 @@ def names(places: tuple[int, ...]) -> str:
     return ", ".join(f"r{place}" for place in places)
 
 
+def parameters_of(protocol: str, nodes: int, weights: Sequence[int]) -> dict[str, Any]:
+    """Return the protocol's parameters for so many replicas, with these seats or one each."""
+    parameters = find_adapter(protocol).parameters({}, [replica_id(number) for number in range(nodes)])
+    return parameters | ({"weights": list(weights)} if weights else {})
+
+
+def committee_of(protocol: str, nodes: int, weights: Sequence[int]) -> Committee:
+    """Return the committee of these replicas. Raises ConfigError if the protocol refuses it."""
+    model = find_protocol(protocol).parameters
+    if not issubclass(model, Parameters):
+        raise ConfigError(f"{protocol} is not built on the kit; the tactic `forks` needs a protocol that is")
+    return parse_parameters(model, parameters_of(protocol, nodes, weights)).committee(0)
+
+
 @dataclass(frozen=True, slots=True)
 class Delay:
-    """One phase of a round, and all that carries its quorum, reaches the `places` only `ms` into the round `until`."""
+    """One phase of a round, and all that carries its words, reaches the `places` only `ms` into the round `until`.
+
+    With `senders`, that holds only for what these replicas send.
+    """
 
     round: int
     phase: str
     places: tuple[int, ...]
     until: int = FOREVER
     ms: int = 0
+    senders: tuple[int, ...] = ()
 
     def __str__(self) -> str:
         when = {FOREVER: "", DECISION: " until the decision"}.get(self.until, f" until round {self.until}")
-        return f"round {self.round}: {self.phase} does not reach {names(self.places)}{when}"
+        whose = f" from {names(self.senders)}" if self.senders else ""
+        return f"round {self.round}: {self.phase}{whose} does not reach {names(self.places)}{when}"
 
 
 @dataclass(frozen=True, slots=True)
@@ -55,18 +82,36 @@ class Restart:
 
 @dataclass(frozen=True, slots=True)
 class Propose:
-    """If the liar leads the round, it sends the `places` a proposal, whose parent and proofs it draws from `choice`."""
+    """The liar sends the `places` a proposal if it leads the round, and `also` words of these kinds in any case.
+
+    It draws their fields from `choice` during the run. A finding has the resulting steps of `Say` instead.
+    """
 
     round: int
     choice: int
     places: tuple[int, ...]
+    also: tuple[str, ...] = ()
 
     def __str__(self) -> str:
-        return f"round {self.round}: if the liar leads, it proposes to {names(self.places)}"
+        also = f"; it sends them {', '.join(self.also)} in any case" if self.also else ""
+        return f"round {self.round}: if the liar leads, it proposes to {names(self.places)}{also}"
 
 
-Step: TypeAlias = Delay | Restart | Propose
-STEPS: Mapping[str, type[Step]] = {"delay": Delay, "restart": Restart, "propose": Propose}
+@dataclass(frozen=True, slots=True)
+class Say:
+    """Early in the round, the liar sends the `places` a word with these fields, instead of its copies of that phase."""
+
+    round: int
+    phase: str
+    places: tuple[int, ...]
+    fields: Mapping[str, Any] = field(default_factory=dict)
+
+    def __str__(self) -> str:
+        return f"round {self.round}: the liar sends {names(self.places)} a {self.phase} {json.dumps(self.fields)}"
+
+
+Step: TypeAlias = Delay | Restart | Propose | Say
+STEPS: Mapping[str, type[Step]] = {"delay": Delay, "restart": Restart, "propose": Propose, "say": Say}
 
 
 @dataclass(frozen=True)
@@ -74,7 +119,8 @@ class ForkSchedule(Schedule):
     """Inputs of a run, which heals after `rounds`.
 
     The *decision* is the first block that becomes final from the round `decides` on. Its replica is cut off, and no
-    vote for its branch arrives any more; with `hides`, no quorum of such votes either. Later delays have no effect.
+    vote for its branch arrives any more; with `hides`, no quorum or report of such votes either. Delays of later
+    rounds have no effect, unless they name senders.
     """
 
     protocol: str
@@ -84,11 +130,14 @@ class ForkSchedule(Schedule):
     liar: int = NO_LIAR
     hides: bool = False
     steps: tuple[Step, ...] = field(default=(), metadata={codec.FAMILY: STEPS})
+    nodes: int = NODES
+    weights: tuple[int, ...] = ()
+    about: str = ""
     parts_field = "steps"
 
     @property
     def places(self) -> int:
-        return NODES
+        return self.nodes
 
     @property
     def lies(self) -> Mapping[int, str]:
@@ -96,7 +145,8 @@ class ForkSchedule(Schedule):
 
     def simpler(self) -> Iterator["ForkSchedule"]:
         if self.lies:
-            yield replace(self, liar=NO_LIAR)
+            faults = tuple(step for step in self.steps if isinstance(step, Delay | Restart))
+            yield replace(self, liar=NO_LIAR, steps=faults)
         if self.hides:
             yield replace(self, hides=False)
         if self.decides > 1:
@@ -109,8 +159,10 @@ class ForkSchedule(Schedule):
 
     def describe(self) -> list[str]:
         liar = f"; the liar r{self.liar} signs whatever an honest replica signs" if self.lies else ""
+        seats = f" with {', '.join(map(str, self.weights))} seats" if self.weights else ""
         return [
-            f"{NODES} {self.protocol} engines for {self.rounds} rounds{liar}",
+            *([self.about] if self.about else []),
+            f"{self.nodes} {self.protocol} engines{seats} for {self.rounds} rounds{liar}",
             f"the first replica that finalises a block from round {self.decides} on is cut off, and later votes "
             f"{'and quorums ' * self.hides}for that block are lost",
             *map(str, sorted(self.steps, key=lambda step: step.round)),
@@ -119,12 +171,28 @@ class ForkSchedule(Schedule):
     def check(self, path: str) -> None:
         if not 1 <= self.rounds <= ROUNDS_MAX:
             raise ConfigError(f"{path}.rounds: {self.rounds}; accepted are 1 to {ROUNDS_MAX}")
-        if not NO_LIAR <= self.liar < NODES:
-            raise ConfigError(f"{path}.liar: {self.liar}; accepted are 0 to {NODES - 1}, and {NO_LIAR} for none")
-        phases = find_adapter(self.protocol).phases
+        if not 2 <= self.nodes <= NODES_MAX:
+            raise ConfigError(f"{path}.nodes: {self.nodes}; accepted are 2 to {NODES_MAX}")
+        if not NO_LIAR <= self.liar < self.nodes:
+            raise ConfigError(f"{path}.liar: {self.liar}; accepted are 0 to {self.nodes - 1}, and {NO_LIAR} for none")
+        committee_of(self.protocol, self.nodes, self.weights)
         for number, step in enumerate(self.steps):
-            if not set(step.places) <= set(range(NODES)):
-                raise ConfigError(f"{path}.steps.{number}: places are 0 to {NODES - 1}")
-            if not isinstance(step, Propose) and step.round != DECISION and step.phase not in phases:
-                known = accepted_are(step.phase, phases)
-                raise ConfigError(f"{path}.steps.{number}.phase: {step.phase!r} is unknown; {known}")
+            self._check_step(step, f"{path}.steps.{number}")
+
+    def _check_step(self, step: Step, path: str) -> None:
+        words = profile_of(find_protocol(self.protocol)).words
+        if not {*step.places, *(step.senders if isinstance(step, Delay) else ())} <= set(range(self.nodes)):
+            raise ConfigError(f"{path}: places are 0 to {self.nodes - 1}")
+        if isinstance(step, Restart) and step.round == DECISION:
+            return
+        phases = list(words) if isinstance(step, Propose | Say) else [*find_adapter(self.protocol).phases]
+        for phase in step.also if isinstance(step, Propose) else [step.phase]:
+            if phase not in phases:
+                raise ConfigError(f"{path}.phase: {phase!r} is unknown; {accepted_are(phase, phases)}")
+        if isinstance(step, Say):
+            if not self.lies:
+                raise ConfigError(f"{path}: only a liar can say this; name its place with the key `liar`")
+            fields = told(words[step.phase])
+            if {"round", *step.fields} != set(fields):
+                given, accepted = (", ".join(keys) or "none" for keys in (step.fields, fields[1:]))
+                raise ConfigError(f"{path}.fields: {given}; a {step.phase} needs {accepted}")

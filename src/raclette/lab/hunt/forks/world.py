@@ -7,22 +7,31 @@ from typing import NamedTuple
 
 from raclette.chain.block import Block
 from raclette.chain.header import Header
-from raclette.engine.effects import Broadcast, Publish, Send
+from raclette.engine.effects import Broadcast, Fetch, Publish, Send
 from raclette.engine.message import Message
-from raclette.lab.hunt.forks.liar import Liar, subject_of
-from raclette.lab.hunt.forks.schedule import DECISION, Delay, ForkSchedule, Propose, Restart
+from raclette.lab.hunt.forks.draw_lies import draw_lies
+from raclette.lab.hunt.forks.knowledge import subject_of
+from raclette.lab.hunt.forks.liar import CannotSay, Liar
+from raclette.lab.hunt.forks.schedule import DECISION, Delay, ForkSchedule, Propose, Restart, Say, Step
 from raclette.lab.hunt.forks.story import Story
 from raclette.primitives.units import MILLISECOND
+from raclette.protocols import find_protocol
 from raclette.protocols.certified import Decided
-from raclette.protocols.kit import BlockWord, Word
+from raclette.protocols.kit import BlockWord, Note, Word
 from raclette.protocols.kit.replica import REPEAT
-from raclette.protocols.kit.words import quorums_in
+from raclette.protocols.kit.words import carried_by, words_in
+from raclette.sim.harness.fallback_adapter import profile_of
 from raclette.sim.harness.world import EngineWorld, Replica
 
 # The liar's vote reaches those who voted alike first, since a replica counts only one.
 _ECHO_NS = 20 * MILLISECOND
 # The time after which all connected replicas have entered a new round.
 _ENTERED_NS = 30 * MILLISECOND
+_UNPLAYED = {
+    Delay: "no such message was on its way",
+    Restart: "the run did not get there",
+    Say: "the run did not enter this round",
+}
 
 
 class _Decision(NamedTuple):
@@ -33,7 +42,10 @@ class _Decision(NamedTuple):
 
 
 class ForkWorld(EngineWorld):
-    """Engines under a `ForkSchedule`. `round` is the latest of any honest, connected replica."""
+    """Engines under a `ForkSchedule`. `round` is the latest of any honest, connected replica.
+
+    `said` has the liar's messages, drawn or written.
+    """
 
     def begin(self, schedule: ForkSchedule) -> None:
         """Start the honest replicas."""
@@ -46,14 +58,38 @@ class ForkWorld(EngineWorld):
         self._held: list[tuple[Replica, Replica, Message, bytes, int]] = []
         self._sent: set[Hashable] = set()
         self._words: set[Hashable] = set()
+        self._notes: dict[int, list[Note]] = {}
         self._headers: dict[bytes, Header] = {}
         self._honest, self._began = self.replicas, self.now
+        self._fault_free = profile_of(find_protocol(schedule.protocol)).fault_free_phases
+        self.said: list[Say] = []
+        # Steps that have had no effect so far, and why.
+        self._unplayed = [(step, _UNPLAYED[type(step)]) for step in schedule.steps if type(step) in _UNPLAYED]
+        # The (round, phase, receiver) in which a lie replaces the liar's copies, since a replica keeps the first word.
+        self._lied = {
+            (step.round, phase, place)
+            for step in schedule.steps
+            if isinstance(step, Propose | Say)
+            for phase in (step.also if isinstance(step, Propose) else [step.phase])
+            for place in step.places
+        }
+        self.story = Story(self.ids)
         for place in schedule.lies:
             self[place].boot(self.new_chain(), {})
             self._liar = Liar(self[place])
-        self.story = Story()
         for replica in self._honest:
             replica.start()
+        self.story.rounds_before = min(replica.engine.round for replica in self._honest) - 1
+        if self._liar is not None:
+            self._liar.knowledge.rounds_before = self.story.rounds_before
+
+    @property
+    def unplayed(self) -> tuple[str, ...]:
+        """The steps that could not happen, each with the reason."""
+        return tuple(f"{step}: {why}" for step, why in self._unplayed)
+
+    def _played(self, step: Step) -> None:
+        self._unplayed = [(other, why) for other, why in self._unplayed if other is not step]
 
     def end(self) -> None:
         """Stop the liar and all faults. Messages that are still held are lost."""
@@ -63,10 +99,7 @@ class ForkWorld(EngineWorld):
 
     def follow_rounds(self) -> None:
         """Take the steps of a round that has just begun."""
-        rounds = [replica.engine.round for replica in self._honest]
-        if not self.round:
-            self.story.rounds_before = min(rounds) - 1
-        round = max(rounds) - self.story.rounds_before
+        round = max(replica.engine.round for replica in self._honest) - self.story.rounds_before
         if round <= self.round:
             return
         before, self.round = self.round, round
@@ -80,8 +113,8 @@ class ForkWorld(EngineWorld):
         for step in self.schedule.steps:
             if isinstance(step, Delay) and before < step.until <= round:
                 self.at(step.ms * MILLISECOND, partial(self._release, step))
-            elif isinstance(step, Propose) and step.round == round:
-                self.at(_ENTERED_NS, partial(self._propose, step))
+            elif isinstance(step, Propose | Say) and step.round == round:
+                self.at(_ENTERED_NS, partial(self._lie, step))
 
     # Sending
 
@@ -94,24 +127,47 @@ class ForkWorld(EngineWorld):
         self._record(sender, word)
         if self.is_healed:
             return
-        if self._liar is not None and (echo := self._liar.hear(word)) is not None:
-            liar = self._liar.replica
-            self._record(liar, echo)
-            for replica in self._honest:
-                self.at(0 if replica is sender else _ECHO_NS, partial(self.deliver, liar, replica, echo))
+        if self._liar is not None:
+            if is_new:
+                self._liar.knowledge.hear(word, sender.engine.final.number + 1)
+            self._echo(self._liar, sender, word)
         for step in self._restarts:
             if is_new and sender.place in step.places and self._is_of(step, word):
+                self._played(step)
                 self.at(0, partial(self._restart, sender))
 
-    def _propose(self, step: Propose) -> None:
-        liar, round = self._liar, self.story.rounds_before + step.round
-        if liar is None or self.is_healed or not liar.replica.engine.may_propose(liar.replica.number, round):
+    def _echo(self, liar: Liar, sender: Replica, word: Word) -> None:
+        if isinstance(word, BlockWord):
             return
-        if (proposal := liar.propose(round, step.choice, self._is_decided)) is not None:
-            self.tally["false-proposals"] += 1
-            self._record(liar.replica, proposal)
-            for place in step.places:
-                self.tell(liar.replica, self[place], proposal)
+        echo, round = liar.echo(word), word.round - self.story.rounds_before
+        for replica in self._honest:
+            if (round, word.kind, replica.place) not in self._lied:
+                self._record(liar.replica, echo)
+                self.at(0 if replica is sender else _ECHO_NS, partial(self.deliver, liar.replica, replica, echo))
+
+    def _lie(self, step: Propose | Say) -> None:
+        liar = self._liar
+        if liar is None or self.is_healed:
+            return
+        self._played(step)
+        for lie in draw_lies(liar, step, self._is_decided) if isinstance(step, Propose) else [step]:
+            try:
+                word = liar.say(lie)
+            except CannotSay as why:
+                self._unplayed.append((lie, str(why)))
+                continue
+            self.said.append(lie)
+            self.tally["false-proposals" if isinstance(word, BlockWord) else "false-words"] += 1
+            self._record(liar.replica, word)
+            for place in lie.places:
+                self.tell(liar.replica, self[place], word)
+
+    def fetch(self, replica: Replica, effect: Fetch) -> None:
+        """Let the liar serve its own blocks, whoever is asked."""
+        liar = self._liar
+        if liar is not None and not self.is_healed and effect.block_hash in liar.built:
+            effect = effect._replace(peer=liar.replica.node_id)
+        super().fetch(replica, effect)
 
     def _record(self, sender: Replica, word: Word) -> None:
         if word.claim in self._words:
@@ -120,7 +176,16 @@ class ForkWorld(EngineWorld):
         if isinstance(word, BlockWord):
             self._headers[word.header.hash] = word.header
         if self.sink is not None:
+            self._tell_notes(sender)
             self.story.sign(sender.place, word)
+
+    def _tell_notes(self, replica: Replica) -> None:
+        """Tell the notes that a replica has stored since its last word."""
+        notes = [note for kind in replica.engine.messages for note in replica.engine.kept_notes(kind)]
+        for note in notes:
+            if note not in self._notes.get(replica.place, ()):
+                self.story.keep(self.round, replica.place, note)
+        self._notes[replica.place] = notes
 
     def deliver(self, sender: Replica, receiver: Replica, message: Message) -> None:
         """Send each message once in a round; retransmissions would only cost time."""
@@ -144,15 +209,23 @@ class ForkWorld(EngineWorld):
         if not self.is_healed:
             words = [message] if isinstance(message, Word) else []
             # The liar's proposals arrive, whatever they reveal.
-            carried = [quorum.word for quorum in quorums_in(message)] if sender.honest else []
+            carried = list(carried_by(message)) if sender.honest else []
             if self.drops(sender, receiver, message):
                 return
             if self._tells_decision(message, words, carried):
                 for word in words:
                     self.story.lose(receiver.place, word)
                 return
-            delays = (step for step in self._delays if receiver.place in step.places)
-            if any(self._is_of(step, word) for step in delays for word in (*words, *carried)):
+            delays = [
+                step
+                for step in self._delays
+                if receiver.place in step.places
+                and (not step.senders or sender.place in step.senders)
+                and any(self._is_of(step, word) for word in (*words, *carried))
+            ]
+            for step in delays:
+                self._played(step)
+            if delays:
                 self.tally["withheld-phases"] += 1
                 for word in words:
                     self.story.lose(receiver.place, word)
@@ -186,15 +259,14 @@ class ForkWorld(EngineWorld):
         super().on_finalize(replica, block, certificate)
         if self.decision or self.is_healed or not is_first or not certificate or self.round < self.schedule.decides:
             return
-        quorums = list(quorums_in(replica.engine.codec.finality.decode(block.header, certificate).proof))
-        last = sorted(quorums, key=lambda quorum: quorum.word.round)[-1:]
-        proof = frozenset(claim.digest for quorum in last for claim in quorum.votes)
+        words = words_in(replica.engine.codec.finality.decode(block.header, certificate).proof)
+        proof = frozenset(word.claim.digest for word in sorted(words, key=lambda word: word.round)[-1:])
         self.decision = _Decision(block.header, self.round, proof)
         self.tally["lone-decisions"] += 1
         self.story.tell(self.round, f"{replica.name} is cut off before the others learn of that")
         self.isolate(replica.place)
         self._honest = [other for other in self._honest if other is not replica]
-        self._delays = [step for step in self._delays if step.round <= self.round]
+        self._delays = [step for step in self._delays if step.round <= self.round or step.senders]
         for step in self.schedule.steps:
             if isinstance(step, Delay) and step.until == DECISION:
                 self.at(0, partial(self._release, step))
@@ -203,9 +275,11 @@ class ForkWorld(EngineWorld):
     def _restart_after_decision(self) -> None:
         if self.decision is None or self.is_healed:
             return
-        places = {place for step in self._restarts if step.round == DECISION for place in step.places}
+        steps = [step for step in self._restarts if step.round == DECISION]
+        for step in steps:
+            self._played(step)
         for replica in self._honest:
-            if replica.place in places:
+            if any(replica.place in step.places for step in steps):
                 self._restart(replica)
 
     def _tells_decision(self, message: Message, words: list[Word], carried: list[Word]) -> bool:
@@ -216,7 +290,12 @@ class ForkWorld(EngineWorld):
             return self._is_decided(message.header.hash)
         if any(claim.digest in self.decision.proof for claim in message.claims()):
             return True
-        return any(self._is_decided(subject_of(word)) for word in (words + carried if self.schedule.hides else words))
+        hidden = words + carried if self.schedule.hides else filter(self._is_proposal_or_vote, words)
+        return any(self._is_decided(subject_of(word)) for word in hidden)
+
+    def _is_proposal_or_vote(self, word: Word) -> bool:
+        """Return False for a report, which only a view change sends, or which proves what it says."""
+        return isinstance(word, BlockWord) or (word.kind in self._fault_free and len(word.claims()) == 1)
 
     def _is_decided(self, block_hash: bytes) -> bool:
         """Return whether this is the decided block, or a descendant."""

@@ -1,0 +1,180 @@
+"""Drawing of a liar's messages during a run, from what it has heard by then.
+
+Fields that are drawn alone seldom fit together, and the first check refuses them. So all fields of a message are filled
+around one *rival* block, and each departs from that only now and then.
+"""
+
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import suppress
+from enum import IntEnum
+from typing import Annotated, Any, TypeVar, get_args, get_origin
+
+from raclette.chain.header import Header
+from raclette.lab.hunt.forks.knowledge import CHILD_OF, GENESIS, NO_BLOCK, subject_of
+from raclette.lab.hunt.forks.liar import CannotSay, Liar, present_type
+from raclette.lab.hunt.forks.schedule import Propose, Say
+from raclette.primitives.randomness import Random
+from raclette.protocols.kit import BlockWord, Hash, Note, Quorum, Word
+from raclette.protocols.kit.field_encodings import field_types, hashes_of
+from raclette.protocols.kit.words import quorums_in, told
+
+T = TypeVar("T")
+
+
+def draw_lies(liar: Liar, step: Propose, avoids: Callable[[bytes], bool]) -> Iterator[Say]:
+    """Yield the messages of a step, about blocks outside the branch that the liar `avoids`.
+
+    Replay files hold only the step's `choice`, so the draws of the proposal must keep their order.
+    """
+    random, engine = Random(step.choice), liar.replica.engine
+    round = liar.knowledge.rounds_before + step.round
+    blocks = {name: header for name, header in liar.knowledge.blocks.items() if not avoids(header.hash)}
+    certified = {subject_of(quorum.word) for quorum in liar.knowledge.quorums.values()}
+    # Most protocols check that a parent has a quorum, so only a few proposals test that.
+    takes_any = random.chance(1, 8)
+    parents = [
+        name
+        for name, header in blocks.items()
+        if (takes_any or header.hash in certified or name == GENESIS) and engine.round_of(header) < round
+    ]
+    parent = _mostly_last(random, parents)
+    if engine.may_propose(liar.replica.number, round):
+        for kind in _proposal_kinds(liar, random, parent):
+            with suppress(CannotSay):
+                yield Say(step.round, kind.kind, step.places, _Around(liar, random, round, parent).fields(kind))
+                break
+    # The latest other block may have no quorum, or be the one that the liar has just proposed.
+    latest = [name for name, header in liar.knowledge.blocks.items() if not avoids(header.hash)][-1]
+    rival = random.choice((parent, latest))
+    for phase in step.also:
+        with suppress(CannotSay):
+            yield Say(step.round, phase, step.places, _report(liar, random, round, rival, liar.kinds[phase]))
+
+
+def _proposal_kinds(liar: Liar, random: Random, parent: str) -> list[type[Word]]:
+    """Return the kinds to try in turn. Half the time, words that hold a quorum propose its block again."""
+    new = [kind for kind in liar.kinds.values() if issubclass(kind, BlockWord)]
+    again = [kind for kind in liar.kinds.values() if kind not in new and _needs_quorum(kind)]
+    again = again if parent != GENESIS and random.chance(1, 2) else []
+    return [*random.sample(again, len(again)), *random.sample(new, len(new))]
+
+
+def _needs_quorum(kind: type) -> bool:
+    return any(get_origin(one) is Quorum for one in field_types(kind).values())
+
+
+def _report(liar: Liar, random: Random, round: int, rival: str, kind: type) -> dict[str, Any]:
+    """Draw a word about the rival. Half of those that can prove something deny knowing any block instead."""
+    can_prove = any(get_origin(inner) is Quorum for one in field_types(kind).values() for inner in get_args(one))
+    return _Report(liar, random, round, GENESIS if can_prove and random.chance(1, 2) else rival).fields(kind)
+
+
+class _Around:
+    """The fields of a proposal for the protocol's `round`, on the block with the name `block`."""
+
+    def __init__(self, liar: Liar, random: Random, round: int, block: str) -> None:
+        self.liar, self.known, self.random, self.round = liar, liar.knowledge, random, round
+        self.block, self.header = block, liar.knowledge.blocks[block]
+
+    def fields(self, kind: type) -> dict[str, Any]:
+        """Draw the fields of a message, as a schedule writes them. Raises CannotSay if it needs an unknown quorum."""
+        fields = {name: self.value(name, field_types(kind)[name]) for name in told(kind)}
+        if issubclass(kind, Word):
+            del fields["round"]
+        if issubclass(kind, BlockWord):
+            fields["header"] = CHILD_OF + self.block
+        return fields
+
+    def value(self, name: str, kind: Any) -> Any:
+        """Draw the value of one field."""
+        origin, inner = get_origin(kind), get_args(kind)
+        if kind == Hash:
+            return self.block
+        if origin is Quorum:
+            return self._quorum(inner[0])
+        if origin is Annotated:
+            return bytes(inner[1]).hex() if inner[0] is bytes else self.value(name, inner[0])
+        if origin is tuple and isinstance(inner[0], type) and issubclass(inner[0], Word):
+            return self._forwarded(inner[0])
+        if origin is not None:  # a tuple, or an optional value
+            try:
+                item = self.value(name, present_type(kind))
+            except CannotSay:
+                return [] if origin is tuple else None
+            return [item] if origin is tuple else item
+        if issubclass(kind, Word):
+            return self.random.choice(self._forwarded(kind) or [self.fields(kind)])
+        if issubclass(kind, Note):
+            return self.fields(kind)
+        if issubclass(kind, IntEnum):
+            return self.random.choice(list(kind)).value
+        # A number in a proposal is mostly nothing, the parent's round, the last round, or the new height.
+        parent_round = self.liar.replica.engine.round_of(self.header)
+        numbers = (0, self.named(parent_round), self.named(self.round - 1), self.header.number + 1)
+        plain: dict[type, tuple[Any, ...]] = {int: numbers, bool: (False, True), bytes: ("",), Header: (self.block,)}
+        return self.random.choice(plain[kind])
+
+    def named(self, round: int) -> str | int:
+        """Return a round of the protocol as a schedule writes it."""
+        return f"round {round - self.known.rounds_before}" if round else 0
+
+    def _quorum(self, kind: type) -> str:
+        """Draw a quorum for the block. A few are for any block, in case the protocol does not compare the two."""
+        known = self.known.quorums_of(kind)
+        if hashes_of(kind) and self.random.chance(5, 6):
+            known = {name: quorum for name, quorum in known.items() if subject_of(quorum.word) == self.header.hash}
+        if not known:
+            raise CannotSay
+        return _mostly_last(self.random, list(known))
+
+    def _forwarded(self, kind: type[Word]) -> list[Any]:
+        """Draw words of one round to forward: the liar's own, then those that report least."""
+        random, committee, heard = self.random, self.liar.replica.engine.committee, self.known.words_of(kind)
+        # Votes must be for the block, and reports need not be; the types do not say which these are.
+        about = {name: word for name, word in heard.items() if subject_of(word) == self.header.hash}
+        heard = about if about and random.chance(1, 2) else heard
+        if not heard:
+            return []
+        round = _mostly_last(random, sorted({word.round for word in heard.values()}))
+        names = sorted((name for name in heard if heard[name].round == round), key=lambda name: _reported(heard[name]))
+        own: list[Any] = []
+        with suppress(CannotSay):
+            own = [{"round": self.named(round), **_report(self.liar, random, round, self.block, kind)}]
+        least = [name for name in names if _reported(heard[name]) == _reported(heard[names[0]])]
+        selections = (
+            (own + names)[: committee.quorum],  # just enough, without the highest
+            (own + names)[: committee.size],  # all, which a correct protocol accepts
+            (own + least)[: committee.size],  # only the lowest, even if they are too few
+            ((own + least) * committee.size)[: committee.size],  # the same, filled up by repeating authors
+        )
+        return random.choice(selections)
+
+
+class _Report(_Around):
+    """The fields of a word that votes for the block or reports it; genesis stands for no block."""
+
+    def fields(self, kind: type) -> dict[str, Any]:
+        # The numbers follow the proof, which is therefore drawn first.
+        fields = super().fields(kind)
+        proven = [quorum.word.round for name, quorum in self.known.quorums.items() if name in fields.values()]
+        # A claim without proof names the last round, which beats every true report.
+        claimed = max(proven, default=0 if self.block == GENESIS else self.round - 1)
+        for name in fields:
+            # One number in four keeps its free draw, in case the protocol does not compare it with the proof.
+            if field_types(kind)[name] is int and self.random.chance(3, 4):
+                fields[name] = self.known.height if self.known.is_height.get(name) else self.named(claimed)
+        return fields
+
+    def value(self, name: str, kind: Any) -> Any:
+        return NO_BLOCK if kind == Hash and self.block == GENESIS else super().value(name, kind)
+
+
+def _reported(word: Word) -> tuple[int, ...]:
+    """Return how much a word reports: the latest round that it proves, then its numbers."""
+    numbers = (value for name in told(type(word)) if isinstance(value := getattr(word, name), int))
+    return max((quorum.word.round for quorum in quorums_in(word)), default=0), *numbers
+
+
+def _mostly_last(random: Random, items: Sequence[T]) -> T:
+    """Draw mostly the latest item, which passes most checks, and else any, which tests the checks of its age."""
+    return items[-1] if random.chance(2, 3) else random.choice(items)

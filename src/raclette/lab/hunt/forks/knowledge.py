@@ -1,0 +1,93 @@
+"""The blocks, quorums and signed words that a liar has heard, under the names by which a schedule refers to them.
+
+The names are "genesis", "block 2" (proposed in round 2), "quorum of prevote 2" and "timeout 2 of r1". A second thing
+with the same name gets " #2".
+"""
+
+from collections.abc import Hashable
+from dataclasses import replace
+from itertools import count
+from typing import Any, TypeVar
+
+from raclette.chain.header import Header
+from raclette.primitives.signing import Claim
+from raclette.protocols.blocks import import_block
+from raclette.protocols.kit import BlockWord, Quorum, Word
+from raclette.protocols.kit.field_encodings import hashes_of
+from raclette.protocols.kit.words import UNSIGNED, quorums_in, told
+from raclette.sim.harness.world import Replica
+
+T = TypeVar("T")
+GENESIS, NO_BLOCK, CHILD_OF = "genesis", "no block", "child of "
+
+
+def subject_of(word: Word) -> bytes:
+    """Return the hash of the block that a word proposes, votes for or reports; empty if there is none."""
+    if isinstance(word, BlockWord):
+        return word.header.hash
+    names = hashes_of(type(word))
+    block_hash: bytes = getattr(word, names[0]) if names else b""
+    return block_hash if any(block_hash) else b""
+
+
+class Knowledge:
+    """What `replica` has heard, oldest first. The protocol's rounds are `rounds_before` above those of the names."""
+
+    def __init__(self, replica: Replica) -> None:
+        self._chain, self._committee = replica.chain, replica.engine.committee
+        self.rounds_before = 0
+        self.blocks: dict[str, Header] = {GENESIS: replica.chain.genesis}
+        self.quorums: dict[str, Quorum[Any]] = {}
+        self.words: dict[str, Word] = {}
+        # The height on which the last speaker works, and whether a field has always held its speaker's height.
+        self.height = 1
+        self.is_height: dict[str, bool] = {}
+        self._named: set[Hashable] = set()
+        self._votes: dict[bytes, dict[int, Claim]] = {}
+
+    def hear(self, word: Word, height: int) -> None:
+        """Learn the word of an honest replica that works on `height`."""
+        self.height = height
+        for name in told(type(word)):
+            self.is_height[name] = self.is_height.get(name, True) and getattr(word, name) == height
+        for quorum in quorums_in(word):
+            self._add_quorum(quorum)
+        if isinstance(word, BlockWord):
+            self.add_block(word)
+        else:
+            name = f"{word.kind} {word.round - self.rounds_before} of r{self._committee.numbers[word.sender]}"
+            self._add(self.words, name, word.claim, word)
+            self.count(word)
+
+    def add_block(self, proposal: BlockWord) -> None:
+        """Learn the block of a proposal."""
+        if proposal.block is not None and import_block(self._chain, proposal.block):
+            header = proposal.header
+            self._add(self.blocks, f"block {proposal.round - self.rounds_before}", header.hash, header)
+
+    def count(self, word: Word) -> None:
+        """Count a signature towards the quorum of equal words."""
+        committee, votes = self._committee, self._votes.setdefault(word.claim.digest, {})
+        votes[committee.numbers[word.sender]] = word.claim
+        if committee.weigh(votes) >= committee.quorum:
+            claims = tuple(votes[number] for number in committee.fewest(votes))
+            self._add_quorum(Quorum(replace(word, claim=UNSIGNED), claims))
+
+    def quorums_of(self, kind: type) -> dict[str, Quorum[Any]]:
+        """Return the quorums of one kind of word, by name."""
+        return {name: quorum for name, quorum in self.quorums.items() if type(quorum.word) is kind}
+
+    def words_of(self, kind: type) -> dict[str, Word]:
+        """Return the honest words of one kind, by name."""
+        return {name: word for name, word in self.words.items() if type(word) is kind}
+
+    def _add_quorum(self, quorum: Quorum[Any]) -> None:
+        name = f"quorum of {quorum.word.kind} {quorum.word.round - self.rounds_before}"
+        self._add(self.quorums, name, quorum.votes[0].digest, quorum)
+
+    def _add(self, things: dict[str, T], name: str, identity: Hashable, thing: T) -> None:
+        if identity in self._named:
+            return
+        self._named.add(identity)
+        names = (name if number == 1 else f"{name} #{number}" for number in count(1))
+        things[next(one for one in names if one not in things)] = thing

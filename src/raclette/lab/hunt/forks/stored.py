@@ -1,0 +1,33 @@
+"""Stored attacks on the kit's examples. The hunt plays them first against a subclass, such as a course's solution."""
+
+from contextlib import suppress
+from functools import cache
+from pathlib import Path
+
+from raclette.lab.hunt.forks.schedule import ForkSchedule
+from raclette.primitives.errors import ConfigError
+from raclette.protocols import Protocol, find_protocol
+from raclette.protocols.kit import examples
+from raclette.store.text_files import read_json
+
+# A folder of replay files for each example that has any.
+ATTACKS = Path(examples.__file__).with_name("attacks")
+
+
+def stored_attacks(protocol: str) -> tuple[ForkSchedule, ...]:
+    """Return the attacks on the example that the protocol extends; each has its place as its seed."""
+    return _read(find_protocol(protocol))
+
+
+@cache
+def _read(protocol: Protocol) -> tuple[ForkSchedule, ...]:
+    engine = protocol.module.make_engine
+    modules = (base.__module__.rpartition(".") for base in (engine.__mro__ if isinstance(engine, type) else ()))
+    folders = [ATTACKS / name for package, _, name in modules if package == examples.__name__]
+    attacks: list[ForkSchedule] = []
+    for file in sorted(file for folder in folders for file in folder.glob("*.json")):
+        # A subclass may have replaced the messages that an attack needs.
+        with suppress(ConfigError):
+            values = read_json(file)["schedule"] | {"seed": len(attacks)}
+            attacks.append(ForkSchedule.from_json(protocol.name, values, file.name))
+    return tuple(attacks)
