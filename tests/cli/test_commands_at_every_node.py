@@ -94,6 +94,8 @@ ON_FOLDERS = (
     "db backup {data} {own}.backup",
     "db restore {own}.backup {own}-restored --genesis cheese/genesis.json",
 )
+# These change the folder of a stopped node. They need no old block, and must succeed.
+ON_RECORDS = ("db mark-lost {data} --yes",)
 # The other commands, by the reason. A group stands for all its commands.
 OMITTED = {
     "runs a chain of its own, or none": "demo, up, dev, new, sim, scenarios, sweep, protocols, lab, hunt, exam",
@@ -118,7 +120,7 @@ NOT_PUBLIC = re.compile(r"contract trace|contract call .*--verify|chain peers|db
 
 
 def test_lists_cover_the_table_of_commands() -> None:
-    run = {commands.find(line.split())[0] for line in (*READS, *ACTIONS, *ON_FOLDERS)}
+    run = {commands.find(line.split())[0] for line in (*READS, *ACTIONS, *ON_FOLDERS, *ON_RECORDS)}
     omitted = {tuple(name.split()) for names in OMITTED.values() for name in names.split(", ")}
     groups = {path for path in omitted if path in commands.ENTRIES and not commands.ENTRIES[path].function}
     runnable = {path for path, entry in commands.ENTRIES.items() if entry.function and path[:1] not in groups}
@@ -177,4 +179,7 @@ def test_every_command_answers_in_full_or_names_the_cause(
             assert ("is known to have block 1" in asked.out) == is_warned, asked
         net.stop(*net.running)
         faults += [fault for line in ON_FOLDERS for fault in faults_on_folder(net, line)]
+        for line in ON_RECORDS:
+            for index in (PRUNED, PARTIAL):
+                net.do(line, index)
     assert not faults, "\n".join(faults)
