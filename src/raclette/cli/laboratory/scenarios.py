@@ -38,6 +38,8 @@ if TYPE_CHECKING:
     from raclette.lab.scenario import Outcome, Scenario, ScenarioFile
 
 SHOWN_FAILURES_MAX = 20
+# Rows below a run's results: the verdict, the path of a page or report, and the shell's prompt.
+CLOSING_ROWS = 4
 
 
 Beyond = Annotated[
@@ -289,15 +291,7 @@ def show_verdict(found: Mapping[str, Any], scenario: "Scenario", out: Path | Non
     from raclette.lab.report.names import counted
 
     tell(found["cautions"])
-    console.print(Text(found["title"] or found["scenario"], style="bold"))
-    for sentence in found["answer"]:
-        console.print(Text(sentence))
-    console.print()
-    _show_metrics(found, counted(len(found["seeds"]), "run"))
-    for note in found["notes"]:
-        console.print(Text(note, style="dim"), soft_wrap=True)
-    shown = ("scenario", "protocol", "ledger", "nodes", "network", "fidelity", "liars", "digest")
-    print_pairs("", non_empty({key: found[key] for key in shown if key in found}))
+    _show_results(found)
     _show_committees(found["runs"][0])
     if found["beyond"]:
         remark("beyond:", found["beyond_why"], "yellow")
@@ -314,6 +308,25 @@ def show_verdict(found: Mapping[str, Any], scenario: "Scenario", out: Path | Non
     remark(f"{word},", expected, "green" if found["agreed"] else "red")
     if out is not None:
         console.print(f"report: {out / 'report.html'}", markup=False, soft_wrap=True)
+
+
+def _show_results(found: Mapping[str, Any]) -> None:
+    """Print the conclusion, metrics and settings. Repeat the conclusion if these scroll it out of the terminal."""
+    from raclette.lab.report.names import counted
+
+    conclusion = Text("".join(f"{sentence}\n" for sentence in found["answer"]))
+    with console.capture() as results:
+        console.print(Text(found["title"] or found["scenario"], style="bold"))
+        console.print(conclusion)
+        _show_metrics(found, counted(len(found["seeds"]), "run"))
+        for note in found["notes"]:
+            console.print(Text(note, style="dim"), soft_wrap=not console.is_terminal)
+        shown = ("scenario", "protocol", "ledger", "nodes", "network", "fidelity", "liars", "digest")
+        print_pairs("", non_empty({key: found[key] for key in shown if key in found}))
+    print(results.get(), end="", file=console.file, flush=True)
+    if console.is_terminal and results.get().count("\n") + CLOSING_ROWS > console.height:
+        console.print()
+        console.print(conclusion, end="")
 
 
 def _show_committees(run: Mapping[str, Any]) -> None:
