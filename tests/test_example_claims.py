@@ -49,6 +49,8 @@ CLAIMS = {
     "hybrid-rotation": lambda run: pays_all(run) and run.days > 2,
     "hybrid-vanish": lambda run: pays_all(run) and run.report["crashes"] == 4 and run.days > 0,
 }
+# test_readme_designs.py runs the first seed of these.
+IN_TERMINAL = {"tx-rate", "hybrid-rotation", "nakamoto-private-double-spend"}
 
 
 def test_every_scenario_that_the_pages_show_has_a_claim():
@@ -57,9 +59,14 @@ def test_every_scenario_that_the_pages_show_has_a_claim():
 
 
 @pytest.mark.parametrize(
-    "later", [pytest.param(0, marks=pytest.mark.slow), *(pytest.param(n, marks=pytest.mark.long) for n in (1, 2, 3))]
+    ("name", "later"),
+    [
+        pytest.param(name, later, marks=pytest.mark.long if later else pytest.mark.slow)
+        for name in CLAIMS
+        for later in range(4)
+        if later or name not in IN_TERMINAL
+    ],
 )
-@pytest.mark.parametrize("name", CLAIMS)
 def test_scenario_shows_its_claim(name, later):
     scenario, nodes = read_scenario(open_scenario(name)), []
     outcome = run_seed(scenario, scenario.seeds[0] + later, after=lambda run: nodes.append(run.world.hosts[-1].node))

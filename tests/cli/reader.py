@@ -43,6 +43,7 @@ class Reader:
         self._meeting: Meeting | None = None
         self._screen: Callable[[], str] = str
         self._url = ""
+        self.printed = ""  # standard output of the last command
         self._known: dict[str, str] = {}
         # `true` stands in for the browser. Compiled code is shared with the other tests.
         cache = default_cache() or home / "cache"
@@ -80,6 +81,7 @@ class Reader:
         return text.replace(DEFAULT_URL, self._url)
 
     def _mistake(self, line: Line, done: Outcome) -> str:
+        self.printed = done.out
         if done.code != line.exit_code:
             return f"exit code {done.code}\n{done.out}{done.err}"
         for name, pattern in {"HASH": r"\b0x[0-9a-f]{64}\b", "ADDRESS": r"(?<= at )0x\w{40}\b"}.items():

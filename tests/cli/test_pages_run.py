@@ -21,8 +21,8 @@ SECONDS_MAX = {"": 0, "quick": 59, "all": math.inf}[ASKED]
 # These pages kill nodes or check certificates, so they always need processes.
 REAL = {"first-network", "verify", "community"}
 # test_new_module.py also tests the modules that these pages create, and test_verify.py and
-# test_community_commands.py the commands.
-LONG = {"write-a-protocol", "write-a-ledger", "verify", "community"}
+# test_community_commands.py the commands. test_five_designs.py runs the recipe of join-and-tracker.
+LONG = {"write-a-protocol", "write-a-ledger", "verify", "community", "join-and-tracker"}
 
 
 def marks_of(page: Path) -> list[pytest.MarkDecorator]:

@@ -196,7 +196,7 @@ def one_run() -> RunResult:
     return simulated(SimConfig(nodes=2, workload=Workload(count=2), duration=10**9))
 
 
-def test_commands_of_the_designs_that_audit_or_start_processes_run(
+def test_commands_of_the_designs_that_start_processes_run(
     shell: Shell, one_run: RunResult, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     async def run(bed: Any, config: SimConfig, folder: Path, profiles: Path | None, *rest: Any) -> RunResult:
@@ -207,15 +207,10 @@ def test_commands_of_the_designs_that_audit_or_start_processes_run(
     monkeypatch.setattr(command, "_simulated", stand_in)
     monkeypatch.chdir(tmp_path)
     (tmp_path / "inventory.toml").write_text('control = "127.0.0.1"\n[[hosts]]\nssh = "me@there"\nslots = 64\n')
-    lines = [
-        line
-        for line in mentioned(ROOT / "docs" / "project" / "five-designs.md")
-        if line.words[2] in ("audit", "testbed")
-    ]
-    assert len(lines) >= 6
+    lines = [line for line in mentioned(ROOT / "docs" / "project" / "five-designs.md") if line.words[2] == "testbed"]
+    assert len(lines) >= 5
     for line in dict.fromkeys(line.text for line in lines):
-        words = line.split()[1:]
-        done = shell(*words, *(["--blocks", "2"] if words[1] == "audit" else []))
+        done = shell(*line.split()[1:])
         assert done.code == 0, (line, done.err)
 
 

@@ -11,69 +11,117 @@ from typing import Any
 import pytest
 from waiting import eventually
 
-from cli.pages import ROOT, Line, parse
+from cli.pages import ROOT, Line, parse, typed
 from cli.reader import Reader
-from cli.shell import Shell
+from cli.shell import PASSPHRASE, Shell
 from raclette import Block, Blockchain, Peer, Tracker
 from raclette.cli import prompts
 from raclette.cli.nodes import up
+from raclette.deploy import network_folders
 from raclette.deploy.kept_network import PersistentNetwork
 from raclette.deploy.local_network import NetworkPlan
 from raclette.lab.experiments import find
-from raclette.lab.scenario.library import library
+from raclette.lab.scenario.library import scenario_names
 from raclette.ledgers import LEDGERS
 from raclette.live.config import NodeConfigFile, load_config
 from raclette.protocols import PROTOCOLS
 
-PAGE = (ROOT / "docs" / "project" / "five-designs.md").read_text("utf-8")
+FILE = ROOT / "docs" / "project" / "five-designs.md"
+PAGE = FILE.read_text("utf-8")
 SECTIONS = {text.split()[0].rstrip("."): text for text in PAGE.split("\n## ")[1:]}
 SPAN = re.compile("`([^`]+)`")
 # The recipient, amount and message for the prompts of `send`.
-ANSWERS = "bob\n2.5\nfor the cheese\n"
+ANSWERS = "ben\n2.5\nfor the cheese\n"
+CONSOLE_ANSWERS = "ben\n3\nfor the wine\n"
 # The start of commands that need more machines or much time, and the test that runs them.
 ELSEWHERE = {
-    "raclette node tracker": "tests/cli/test_pages_run.py::test_what_a_page_says_works",
-    "raclette join": "tests/cli/test_pages_run.py::test_what_a_page_says_works",
     "raclette node --profile": "tests/cli/test_testbed_run.py::test_",
-    "raclette lab audit": "tests/cli/test_testbed_series.py::test_commands_of_the_designs_that_audit",
-    "raclette lab testbed": "tests/cli/test_testbed_series.py::test_commands_of_the_designs_that_audit",
-    "raclette demo": "tests/cli/test_demo.py::test_demo_scales_both_steps",
+    "raclette lab audit": "tests/test_readme_designs.py::test_design_a",
+    "raclette lab testbed": "tests/cli/test_testbed_series.py::test_commands_of_the_designs_that_start",
+    "raclette demo": "tests/test_readme_designs.py::test_design_b",
     "raclette hunt": "tests/cli/test_hunt_commands.py::test_",
     "raclette lab compare": "tests/lab/test_compare.py::test_",
-    "python voting.py": "tests/test_examples.py::test_two_voting_programs_count_the_same_votes",
     "make test": "Makefile::test:",
     "pip wheel": "pyproject.toml::[build-system]",
 }
+# Patterns for what the commands of each section print on its network.
+SHOWN = {
+    "A": {
+        "raclette console": r"in block",
+        "raclette send bob 1": r"1 to bob: in block",
+        "raclette chain peers": r"node-\d",
+        "raclette chain votes": r"node-\d +elected +\d+% +node-\d \d+%",
+    },
+    "B": {
+        "raclette chain peers": r"ben +0x\S+ +127\.0\.0\.1:\d+",
+        "raclette send": r"2\.5 to ben: pending",
+        "raclette console": r"3 to ben: pending",
+        "raclette inbox ben": r"block 2: ann to ben, 1\s+for the cheese",
+        "raclette chain mine": r"block 3, mined by this node",  # the section's third: no peer mines unasked
+        "raclette chain block 0": r"RacletteCheese",
+    },
+    "D": {
+        "raclette chain leader": r"node-\d leads the vote",
+        "raclette chain votes": r"(?s)Senate of block.*stake.*seats.*node-\d +100,000\.00 +25\.0% +256",
+        "raclette join HOST:PORT": r"senate, ledger coins",
+    },
+    "E": {
+        "raclette chain leader": r"(?s)node-\d leads the vote.*the next election is due at 128",
+        "raclette chain votes": r"Committee of day 1, at block",
+        "raclette chain committees": r"1 +genesis +node-\d:1.*in charge",
+    },
+    "Experiments": {"raclette election vote sample-0 raclette": r"in block"},
+}
+# Options that shorten the wait for a block. The long test runs without them.
+FASTER = {"raclette up --protocol ballot": " --set window_ms=500 --set initial_difficulty=100000"}
+
+
+def recipe(section: str) -> list[str]:
+    """Return the commands that start the section's network."""
+    text = SECTIONS[section]
+    return re.findall(r"Start with `(.+?)`", text) or [line.text for line in typed(FILE) if f"$ {line.text}" in text]
 
 
 def cells(section: str) -> Iterator[list[str]]:
-    """Yield the code spans of the section's start command, then of each row's commands."""
-    text = SECTIONS[section]
-    yield re.findall(r"Start with `(.+?)`", text)
-    for line in text.splitlines():
+    """Yield the code spans of each row's commands."""
+    for line in SECTIONS[section].splitlines():
         if line.startswith("| ") and not line.startswith("| design |"):
             yield SPAN.findall(line.split("|")[3 if section == "Experiments" else 2])
 
 
 class Student:
-    """Runner of a section's rows in order. With `is_real`, networks are processes, else one in-process node."""
+    """Runner of a section's commands on real nodes."""
 
-    def __init__(self, shell: Shell, home: Path, is_real: bool) -> None:
-        self._shell, self._home, self._is_real = shell, home, is_real
-        self.reader = Reader(shell, home, is_real)
+    def __init__(self, shell: Shell, home: Path) -> None:
+        self._shell, self._home = shell, home
+        self._tracker = ""
+        self.reader = Reader(shell, home, is_real=True)
+        self.printed: dict[str, str] = {}  # the last output of each command
+        self.variants: list[str] = []  # the rows' other networks, which were written but not started
+
+    def type(self, code: str) -> None:
+        """Run a command that must succeed, or start one that keeps running."""
+        assert self.reader.type(Line("", code, "")) == "", code
+        self.printed[code] = self.reader.printed
+        if code.startswith("raclette up"):
+            self._tracker = re.findall(r"raclette join (\S+)", self.reader.printed)[0]
 
     def run(self, spans: list[str]) -> None:
         """Run the commands of one cell; what follows `raclette console` is typed at its prompt."""
         for place, code in enumerate(spans):
             if code == "raclette console":
-                lines = "".join(f"{line}\n{ANSWERS * (line == 'send')}" for line in spans[place + 1 :])
-                done = self._shell("console", typed=lines.replace("NAME", "erin"))
-                assert (done.code, "in block" in done.out) == (0, True), done.out + done.err
+                lines = "".join(f"{line}\n{CONSOLE_ANSWERS * (line == 'send')}" for line in spans[place + 1 :])
+                self._answer(code, ["console"], lines.replace("NAME", "erin"))
                 return
             self._run(code)
 
+    def _answer(self, code: str, words: list[str], answers: str = "") -> None:
+        own_wallet = {"RACLETTE_PASSPHRASE": PASSPHRASE} if self._shell.env["RACLETTE_WALLET"] else {}
+        done = self._shell(*words, typed=answers, **own_wallet)
+        assert (done.code, "error:" in done.err) == (0, False), done.out + done.err
+        self.printed[code] = done.out
+
     def _run(self, code: str) -> None:
-        scenarios = {entry.name for entry in library()}
         words = shlex.split(code)
         match words:
             case _ if test := next((test for start, test in ELSEWHERE.items() if code.startswith(start)), ""):
@@ -83,21 +131,20 @@ class Student:
                 (self._home / "node.toml").write_text(code)
                 load_config(NodeConfigFile, self._home / "node.toml")
             case ["raclette", "sim", name, *_] | [name]:  # tests/lab/test_scenario_running.py runs every scenario
-                assert name in {*scenarios, *PROTOCOLS, *LEDGERS}
+                assert name in {*scenario_names(), *PROTOCOLS, *LEDGERS}
             case ["raclette", "lab", "run", name, *_]:
                 tests = (file.read_text("utf-8") for file in (ROOT / "tests" / "lab").glob("test_*.py"))
                 assert find(name)
                 assert any(f'"{name}"' in text for text in tests), name
-            case ["raclette", "up", *_] if not self._is_real or parse(words[1:])[1]["nodes"] > 4:
+            case ["raclette", "up", *_] if self._tracker:  # later rows still need the section's network
                 self._write_network(words[1:])
-                if not self._is_real:
-                    assert self.reader.type(Line("", code, "")) == ""
+                self.variants.append(code)
+            case ["raclette", "join", "HOST:PORT"]:
+                self._answer(code, ["join", self._tracker, "--no-start"])
             case ["raclette", "send"]:
-                assert "2.5 to bob: in block" in self._shell("send", typed=ANSWERS).out
-            case ["raclette", "chain", "mine"] if not self._is_real:
-                parse(words[1:])  # the in-process node has no miner
+                self._answer(code, ["send"], ANSWERS)
             case _:
-                assert self.reader.type(Line("", code, "")) == "", code
+                self.type(code)
 
     def _write_network(self, words: list[str]) -> None:
         """Write the files of the network that `raclette up` would start."""
@@ -113,19 +160,30 @@ class Student:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("is_real", [False, pytest.param(True, marks=[pytest.mark.long, pytest.mark.live])])
+@pytest.mark.live
+@pytest.mark.parametrize(
+    "is_full", [pytest.param(False, id="short"), pytest.param(True, id="full", marks=pytest.mark.long)]
+)
 @pytest.mark.parametrize("section", [name for name in SECTIONS if name != "C"])
 def test_rows_of_a_design_run_on_its_network(
-    section: str, is_real: bool, shell: Shell, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+    section: str, is_full: bool, shell: Shell, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.chdir(tmp_path)
     monkeypatch.setattr(prompts, "is_terminal", lambda: True)
+    monkeypatch.setattr(network_folders, "LOCAL_DIFFICULTY", 1_000)
     (tmp_path / "scan.dcm").write_bytes(b"a scan")
     (tmp_path / "home").mkdir()
-    student = Student(shell, tmp_path / "home", is_real)
+    student = Student(shell, tmp_path / "home")
     try:
+        for code in recipe(section):
+            student.type(code if is_full else code + FASTER.get(code, ""))
         for spans in cells(section):
             student.run(spans)
+        for code, pattern in SHOWN[section].items():
+            assert re.search(pattern, student.printed[code]), f"{code} prints:\n{student.printed[code]}"
+        for code in student.variants:
+            if is_full and parse(shlex.split(code)[1:])[1]["nodes"] <= 4:
+                student.type(code)
     finally:
         student.reader.leave()
 
