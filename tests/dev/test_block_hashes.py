@@ -66,3 +66,12 @@ def test_fork_adds_no_history_to_a_chain_without_one(tmp_path):
     origin = World(DevChain(make_genesis(Plan(hardfork="cancun"))))
     with closing(origin), closing(continued(origin.url, tmp_path / "cache.db")) as fork:
         assert fork.ask("eth_getCode", HISTORY, "latest") == "0x"
+
+
+def test_an_estimate_sees_the_hash_that_the_next_block_records(world, tmp_path):
+    # Asks the history for the hash of `block.number - 1`, and stores it; a zero would cost 20,000 gas less.
+    call = {"data": f"0x600143035f5260205f60205f73{HISTORY[2:]}5afa505f515f55"}
+    world.ask("anvil_mine", "0x3")
+    with closing(continued(world.url, tmp_path / "cache.db")) as fork:
+        for chain in (world, fork):
+            assert int(chain.ask("eth_estimateGas", call), 16) == int(chain.ask("eth_estimateGas", call, "pending"), 16)

@@ -6,7 +6,7 @@ from dataclasses import replace
 from typing import Any
 
 from raclette.chain.ledger import StateReader
-from raclette.ledgers.evm.overrides import AccountOverride
+from raclette.ledgers.evm.overrides import AccountOverride, suppose
 from raclette.ledgers.evm.schedule import GAS_TRANSACTION
 from raclette.ledgers.permissions import PERMISSIONS_ADDRESS, SEND, permissions_of
 from raclette.primitives.errors import Refused
@@ -100,8 +100,11 @@ async def _ask_first_in_next(context: Context, fields: Fields, accounts: Account
     snapshot = await context.lookup.snapshot(view, head)
     names = ("number", "timestamp", "beneficiary", "base_fee", "gas_limit", "parent_hash")
     surroundings = {name: getattr(drafted, name) for name in names} | dict(block)
+    # The block's system calls run before its first transaction.
+    state = suppose(snapshot.state, {})
+    require_contracts(view).advance((), drafted, state)
     after_head = StateSnapshot(
-        snapshot.state, lambda number: head.hash if number == head.number else snapshot.block_hash(number)
+        state, lambda number: head.hash if number == head.number else snapshot.block_hash(number)
     )
     return await make_question(context, fields, head, accounts, surroundings, after_head)
 
