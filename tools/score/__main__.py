@@ -43,15 +43,21 @@ def hunt(bug: Bug) -> Result:
     return result
 
 
+def source_of(bug: Bug) -> str:
+    """Return a link to the bug's report, if it has one."""
+    if not bug.source:
+        return "a check of the paper"
+    owner, repository, _, number = bug.source.split("/")
+    return f"[{owner}/{repository} {number}](https://github.com/{bug.source})"
+
+
 def table(title: str, results: Sequence[Result]) -> Iterator[str]:
     """Yield the lines for one half of the bugs."""
     yield f"\n**{title}: {sum(result.last.failed for result in results)} of {len(results)} found.**\n"
     yield "| example | bug | source | found | seeds | CPU seconds |\n|---|---|---|---|---|---|"
     for result in results:
         bug = result.bug
-        owner, repository, _, number = bug.source.split("/")
-        link = f"[{owner}/{repository} {number}](https://github.com/{bug.source})"
-        yield f"| `{bug.example}` | {bug.what} | {link} | {result.cells} |"
+        yield f"| `{bug.example}` | {bug.what} | {source_of(bug)} | {result.cells} |"
 
 
 def main(page: Path) -> int:
@@ -61,10 +67,10 @@ def main(page: Path) -> int:
         groups = [pool.map_async(hunt, bugs, 1) for bugs in (examples, KNOWN, UNSEEN)]
         correct, known, unseen = (group.get() for group in groups)
     lines = [
-        f"Measured with Raclette {__version__} by `make score`, which takes about ten CPU minutes. Each bug gets the",
+        f"Measured with Raclette {__version__} by `make score`, which takes about 20 CPU minutes. Each bug gets the",
         f"ordinary hunt from seed 0, for at most {BUG_SECONDS} CPU seconds.",
         *table("Bugs on which the tactic was tuned", known),
-        *table("Bugs that were written afterwards", unseen),
+        *table("Bugs on which it was not tuned", unseen),
         "\n| correct example | found | seeds | CPU seconds |\n|---|---|---|---|",
         *(f"| `{result.bug.name}` | {result.cells} |" for result in correct),
     ]

@@ -1,4 +1,4 @@
-"""Published bugs, each as an edit of an example's source."""
+"""Published and classic bugs, each as an edit of an example's source."""
 
 from importlib.resources import files
 from pathlib import Path
@@ -8,7 +8,10 @@ EXAMPLES = ("tendermint", "streamlet", "fast_hotstuff", "qbft")
 
 
 class Bug(NamedTuple):
-    """A bug that `source`, an issue or pull request on GitHub, reports for this or a related protocol."""
+    """A bug that `source`, an issue or pull request on GitHub, reports for this or a related protocol.
+
+    A bug without a source leaves out one check of the protocol's paper.
+    """
 
     name: str
     example: str
@@ -137,7 +140,7 @@ KNOWN = (
         ),
     ),
 )
-# These were written after the tactic was finished. A change of the hunt for one of them moves it to `KNOWN`.
+# No draw was changed for these. A change of the hunt for one of them moves it to `KNOWN`.
 UNSEEN = (
     Bug(
         "late_precommit",

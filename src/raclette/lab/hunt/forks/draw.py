@@ -5,6 +5,7 @@ A value that is repeated in a tuple is drawn that much more often.
 
 from collections.abc import Iterator
 
+from raclette.lab.hunt.forks.draw_lies import is_report
 from raclette.lab.hunt.forks.schedule import (
     DECISION,
     FOREVER,
@@ -89,8 +90,8 @@ class _Draw:
             steps.append(Delay(troubled.stop, self.first_vote, self._all_but(_ENOUGH)))
         steps += [*self._restarts(troubled), *self._lies(rounds, troubled)]
         decides = random.choice((first, troubled.stop))
-        # A lock is tested best if all quorums of the decided block are hidden, and a view change only if they are not.
-        hides = random.chance(1, 2)
+        # A lock is tested best if all quorums of the decided block are hidden, and reports only if they are not.
+        hides = random.chance(1, 6 if any(map(is_report, self.profile.words.values())) else 2)
         weights = () if committee.equal else committee.weights
         return ForkSchedule(
             self.protocol, self.seed, rounds, decides, self.liar, hides, tuple(steps), committee.size, weights

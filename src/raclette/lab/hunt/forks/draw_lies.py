@@ -59,14 +59,19 @@ def _proposal_kinds(liar: Liar, random: Random, parent: str) -> list[type[Word]]
     return [*random.sample(again, len(again)), *random.sample(new, len(new))]
 
 
+def is_report(kind: type) -> bool:
+    """Return whether a word without a block may hold a quorum or none, as one that tells what its sender knows."""
+    inner_types = (inner for one in field_types(kind).values() for inner in get_args(one))
+    return not issubclass(kind, BlockWord) and any(get_origin(inner) is Quorum for inner in inner_types)
+
+
 def _needs_quorum(kind: type) -> bool:
     return any(get_origin(one) is Quorum for one in field_types(kind).values())
 
 
 def _report(liar: Liar, random: Random, round: int, rival: str, kind: type) -> dict[str, Any]:
-    """Draw a word about the rival. Half of those that can prove something deny knowing any block instead."""
-    can_prove = any(get_origin(inner) is Quorum for one in field_types(kind).values() for inner in get_args(one))
-    return _Report(liar, random, round, GENESIS if can_prove and random.chance(1, 2) else rival).fields(kind)
+    """Draw a word about the rival. Half of the reports deny knowing any block instead."""
+    return _Report(liar, random, round, GENESIS if is_report(kind) and random.chance(1, 2) else rival).fields(kind)
 
 
 class _Around:
@@ -157,16 +162,22 @@ class _Report(_Around):
         # The numbers follow the proof, which is therefore drawn first.
         fields = super().fields(kind)
         proven = [quorum.word.round for name, quorum in self.known.quorums.items() if name in fields.values()]
-        # A claim without proof names the last round, which beats every true report.
-        claimed = max(proven, default=0 if self.block == GENESIS else self.round - 1)
+        claimed = max(proven, default=0)
+        # The last round beats every true report. Half of the claims with a proof name it too.
+        if self.block != GENESIS and (not proven or self.random.chance(1, 2)):
+            claimed = self.round - 1
         for name in fields:
-            # One number in four keeps its free draw, in case the protocol does not compare it with the proof.
-            if field_types(kind)[name] is int and self.random.chance(3, 4):
+            # A few numbers keep their free draw, since they may be neither height nor round.
+            if field_types(kind)[name] is int and self.random.chance(7, 8):
                 fields[name] = self.known.height if self.known.is_height.get(name) else self.named(claimed)
         return fields
 
     def value(self, name: str, kind: Any) -> Any:
-        return NO_BLOCK if kind == Hash and self.block == GENESIS else super().value(name, kind)
+        if self.block == GENESIS:
+            return NO_BLOCK if kind == Hash else super().value(name, kind)
+        # A third of the proofs are borrowed from the latest block that has one.
+        proofs = self.known.quorums_of(get_args(kind)[0]) if get_origin(kind) is Quorum else {}
+        return [*proofs][-1] if proofs and self.random.chance(1, 3) else super().value(name, kind)
 
 
 def _reported(word: Word) -> tuple[int, ...]:

@@ -1,0 +1,170 @@
+"""Tests of written attacks, and of the course's grading by the stored ones."""
+
+import json
+import re
+from pathlib import Path
+
+import pytest
+from score.bugs import KNOWN, Bug
+from typer.testing import CliRunner
+
+from raclette.cli.app import app
+from raclette.lab.hunt.forks.stored import ATTACKS, stored_attacks
+from raclette.lab.hunt.trial import run_seed
+
+pytestmark = pytest.mark.slow
+MANUAL = Path(__file__).parents[2] / "docs/extend/write-an-attack.md"
+BUGS = {bug.name: bug for bug in KNOWN}
+ANSWER = """
+from raclette.protocols.kit.examples.tendermint import Lock, Parameters, Precommit, Tendermint
+
+
+class Mint(Tendermint):
+    name = "mint"
+    held = None
+
+    def lock(self, polka):
+        old = self.kept(Lock)
+        self.held = Lock(polka.block_hash, polka.height, polka.round)
+        if True:
+            self.keep(self.held)
+
+    def may_prevote(self, block_hash, polka_round):
+        lock = self.kept(Lock)
+        if lock is None or lock.height < self.height:
+            return True
+        return lock.block_hash == block_hash or lock.round < polka_round
+
+
+make_engine = Mint
+"""
+LATER, SAME, STORES = "lock.round < polka_round", "lock.block_hash == block_hash or ", "if True"
+KEEPS_ITS_ROUND = STORES, "if old is None or old.block_hash != polka.block_hash"
+FORKING = (
+    KEEPS_ITS_ROUND,
+    (STORES, "if False"),
+    (STORES, "if old is None or old.height < polka.height"),
+    (STORES, "if old is None or old.height < polka.height or old.block_hash == polka.block_hash"),
+    ("lock = self.kept(Lock)", "lock = self.held"),
+    ("lock.height < self.height", "lock.height <= self.height"),
+    (LATER, "polka_round > 0"),
+    (LATER, "lock.round != polka_round"),
+    (LATER, "lock.round > polka_round > 0"),
+    (LATER, "lock.round <= polka_round + 1"),
+    (LATER, f"{LATER} or lock.round + 3 < self.round"),
+)
+STALLING = (
+    (LATER, "False"),
+    (LATER, "lock.round + 1 < polka_round"),
+    (LATER, "lock.round + 1 == polka_round"),
+    (SAME, ""),
+    (" or lock.height < self.height", ""),
+)
+RIGHT = (
+    (LATER, LATER),
+    (LATER, "lock.round <= polka_round"),
+    (SAME + LATER, "lock.round <= polka_round"),
+    ("lock = self.kept(Lock)", "lock = self.said(Precommit)"),
+)
+
+
+@pytest.fixture(autouse=True)
+def _folder(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+
+
+def write_lock(old, new):
+    assert ANSWER.count(old) == 1
+    Path("mint.py").write_text(ANSWER.replace(old, new))
+
+
+def graded(edit):
+    """Return the runs of the stored attacks, which are the hunt's first seeds."""
+    write_lock(*edit)
+    count = len(list(ATTACKS.glob("tendermint/*.json")))
+    assert len(stored_attacks("mint")) == count > 0
+    return (run_seed("mint", seed) for seed in range(count))
+
+
+def hunt(line, code):
+    done = CliRunner().invoke(app, ["hunt", *line.split()])
+    assert done.exit_code == code, done.output
+    return " ".join(done.output.split())
+
+
+def write_the_manuals_attack(old="", new=""):
+    text = re.search(r"```json\n(.*?)```", MANUAL.read_text("utf-8"), re.DOTALL)[1]
+    assert old in text
+    Path("attack.json").write_text(text.replace(old, new))
+
+
+@pytest.mark.parametrize("edit", FORKING + STALLING, ids=" -> ".join)
+def test_a_stored_attack_fails_each_wrong_lock(edit):
+    checker = "agreement" if edit in FORKING else "liveness"
+    assert any(checker in run.checkers for run in graded(edit))
+
+
+@pytest.mark.parametrize("edit", RIGHT, ids=" -> ".join)
+def test_each_right_lock_survives_all_steps_of_the_stored_attacks(edit):
+    assert {(run.breaches, run.unplayed) for run in graded(edit)} == {((), ())}
+
+
+@pytest.mark.parametrize("name", [bug.name for bug in KNOWN if bug.example == "qbft"])
+def test_each_bug_of_qbft_has_a_stored_attack_that_the_example_survives(name):
+    Path("attack.json").write_bytes((ATTACKS / f"qbft/{name}.json").read_bytes())
+    BUGS[name].write(Path())
+    Bug("correct", "qbft").write(Path())
+    assert "broken agreement" in hunt(f"{name} --replay attack.json", 1)
+    assert hunt("correct --replay attack.json", 0).endswith("everything held")
+
+
+def test_stored_attacks_do_not_count_in_the_score():
+    BUGS["lock_ignored"].write(Path())
+    assert stored_attacks("lock_ignored") == ()
+
+
+def test_a_replay_file_of_0_15_draws_the_same_lie():
+    write_lock(*KEEPS_ITS_ROUND)
+    attack = json.loads((ATTACKS / "tendermint/4-locked-again.json").read_text())
+    attack["schedule"]["seed"] = 1
+    attack["schedule"]["steps"][-1] = {"kind": "propose", "round": 4, "choice": 10, "places": [2, 3]}
+    Path("old.json").write_text(json.dumps(attack))
+    told = hunt("mint --replay old.json", 1)
+    assert "r0 reproposal, with the quorum of prevote B of round 2" in told
+    assert "r3 store lock A, height 1, round 1" in told
+
+
+def test_the_manuals_attack_forks_only_the_protocol_with_the_bug():
+    write_the_manuals_attack()
+    BUGS["author_repeated"].write(Path())
+    Bug("correct", "qbft").write(Path())
+    assert "broken agreement" in hunt("author_repeated --replay attack.json", 1)
+    assert hunt("correct --replay attack.json", 0).endswith("everything held")
+
+
+@pytest.mark.parametrize(
+    ("old", "new", "code", "cause"),
+    [
+        ("2 of r3", "7 of r3", 0, "the liar has not heard 'round-change 7 of r3'; it knows 'round-change 2 of r"),
+        ('"prepared_round": 0', '"prepared_round": "none"', 0, "'none' is not a value of the type int"),
+        ('"say", "round": 2', '"say", "round": 9', 0, "the run did not enter this round"),
+        ('"phase": "commit"', '"phase": "reproposal"', 0, "no such message was on its way"),
+        ('"changes"', '"change"', 2, "a proposal needs header, changes"),
+        ('"liar": 2', '"liar": -1', 2, "only a liar can say this"),
+    ],
+)
+def test_a_mistake_in_an_attack_does_not_look_like_safety(old, new, code, cause):
+    write_the_manuals_attack(old, new)
+    Bug("correct", "qbft").write(Path())
+    told = hunt("correct --replay attack.json", code)
+    assert cause in told
+    assert not told.endswith("everything held")
+
+
+def test_a_finding_spells_out_each_lie_on_one_line():
+    BUGS["unjustified"].write(Path())
+    assert "forks sought among 4 replicas" in hunt("unjustified --tactic forks --seeds 12 --jobs 1 --out found", 1)
+    text = Path("found/replay.json").read_text()
+    assert re.search(r'"say".*"child of', text)
+    assert "choice" not in text
+    assert "could not happen" not in hunt("unjustified --replay found/replay.json", 1)
