@@ -67,6 +67,7 @@ def test_commands_correct_an_election_and_believe_only_proofs(shell, tmp_path, m
         ada, ben, cy, _ = links("roof", "voters-1")
         joined = shell("election", "ceremony", *links("roof", "trustees-1"), "--secret=tea", "--rpc", network.page)
         assert "[ ] Abstain" in joined.err
+        assert 'Counted as an abstention: "Abstain".' in joined.err
         assert "is on chain" in shell("election", "vote", re.sub("-[0-9a-f]{32}", "-" + "0" * 32, ada), "no").err
         assert "but yours is" in shell.refusal(
             REFUSED, "election", "vote", re.sub("pin=\\w+", "pin=" + "2" * 22, ada), "no"

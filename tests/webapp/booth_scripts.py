@@ -14,7 +14,7 @@ from raclette.webapp.site import StaticSite
 
 MODULES = (
     "belenios/group belenios/ballots belenios/ceremony audit links roster standings trustee ../lib/bytes ../lib/csv"
-    " voterlist lists/sheets lists/layout lists/entries lists/review"
+    " motions runoff voterlist lists/sheets lists/layout lists/entries lists/review"
 )
 
 

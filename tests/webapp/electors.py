@@ -70,6 +70,7 @@ class Elector(Member):
         self.type({"Minimum of ballots": "2", "Names of the trustees": "\n".join(TRUSTEES)})
         self.look("new")
         self.use("Preview the ballot", "as voters will see it", *CANDIDATES, *TRUSTEES)
+        self.sees("Counted as an abstention: a blank vote.", 'Counted as an abstention: "Abstain".')
         self.look("ballot-preview")
         self.use("Open election", "Next: the key ceremony")
 

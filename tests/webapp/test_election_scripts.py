@@ -12,7 +12,7 @@ from booth_scripts import booth_scripts
 from raclette.ledgers.poll.belenios import ballots, group
 from raclette.ledgers.poll.belenios.proofs import proof_json, sign_message
 from raclette.ledgers.poll.secret.claims import binding_text
-from raclette.ledgers.poll.secret.standings import standings_of
+from raclette.ledgers.poll.secret.standings import ABSTENTIONS, abstention_note, standings_of
 from raclette.primitives import rlp
 from raclette.primitives.keys import parse_address
 from raclette.store.spreadsheets import as_cell
@@ -188,6 +188,52 @@ def test_page_and_command_sort_the_result_and_name_ties(page, question, counts, 
     shown = page.run("return m.standingsOf(...given, 5, '(blank)')", [question, counts])
     (printed,) = standings_of({"questions": [question | {"question": "?"}], "result": [counts], "voted_weight": 5})
     assert (shown["lines"], shown["ties"]) == ([*map(list, printed.lines)], printed.ties) == (lines, ties)
+
+
+def test_page_and_command_know_the_same_abstentions(page):
+    assert {language: words["abstain"] for language, words in page.run("return m.MOTIONS").items()} == ABSTENTIONS
+
+
+@pytest.mark.parametrize(
+    ("yes", "no", "abstain"),
+    [
+        ("Ja", "Nein", "Enthaltung"),
+        ("dafür", "dagegen", "Ich enthalte mich."),
+        ("Oui", "Non", "Abstention"),
+        ("Pour", "Contre", "Je m\u2019abstiens"),
+        ("Sí", "No", "Abstención"),
+        ("SI", "NO", "ABSTENCION"),
+    ],
+)
+def test_motion_is_carried_without_its_abstentions_and_has_no_run_off(page, yes, no, abstain):
+    question = {"question": "?", "answers": [no, abstain, yes], "max": 1}
+    lines = [[yes, 2, "40.0 %", "66.7 %"], [no, 1, "20.0 %", "33.3 %"], [abstain, 2, "40.0 %", ""]]
+    shown = page.run("return m.standingsOf(given, [1, 2, 2], 5, '')", question)
+    (printed,) = standings_of({"questions": [question], "result": [[1, 2, 2]], "voted_weight": 5})
+    assert (shown["lines"], shown["ties"]) == ([*map(list, printed.lines)], printed.ties) == (lines, [])
+    carried_and_tied = {"questions": [question, question], "result": [[1, 2, 2], [2, 1, 2]]}
+    assert page.run("return m.runoffQuestions(given)", carried_and_tied) == []
+
+
+@pytest.mark.parametrize(
+    ("question", "note"),
+    [
+        (
+            {"answers": ["Ida", "Enthaltung"], "max": 1, "blank": True},
+            'Counted as an abstention: "Enthaltung" and a blank vote.',
+        ),
+        ({"answers": ["Ida", "Jon", "Enthaltung"], "max": 2}, "No answer counts as an abstention."),
+        ({"answers": ["Abstain from the merger", "Astenuto", "李"], "max": 1}, "No answer counts as an abstention."),
+    ],
+)
+def test_previews_name_the_abstention(page, question, note):
+    assert page.run("return m.abstentionNote(given)", question) == abstention_note(question) == note
+
+
+def test_run_off_of_candidates_keeps_the_abstention_out_of_the_tie(page):
+    question = {"answers": ["Ida", "Jon", "Kim", "Enthaltung"], "max": 1}
+    status = {"questions": [question, question], "result": [[2, 1, 2, 5], [2, 1, 0, 2]]}
+    assert page.run("return m.runoffQuestions(given)", status) == [{"answers": ["Ida", "Kim", "Enthaltung"], "max": 1}]
 
 
 def test_voter_of_a_void_election_is_told_so(page):

@@ -9,16 +9,18 @@ from raclette.cli import prompts
 from raclette.cli.elections.secret.voter import rule_of
 from raclette.cli.summaries import tell_summary
 from raclette.ledgers.poll.belenios.ballots import Question
+from raclette.ledgers.poll.secret.standings import abstention_note
 from raclette.wallet.secret_elections.members import Member
 
 Yes = Annotated[bool, typer.Option("--yes", help="With trustees: do not ask after the preview.")]
 
 
 def ballot_lines(title: str, questions: Sequence[Question]) -> list[str]:
-    """Format the ballot."""
+    """Format the ballot, and name its abstentions."""
     lines = [title] * (title != questions[0].text)
     for question in questions:
         lines += [f"{question.text} ({rule_of(question)})", *(f"  [ ] {answer}" for answer in question.answers)]
+        lines.append(f"  {abstention_note(question.as_json())}")
     return lines
 
 

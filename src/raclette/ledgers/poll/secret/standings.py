@@ -3,10 +3,17 @@
 `webapp/static/booth/standings.js` does the same for the pages.
 """
 
+import unicodedata
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any, NamedTuple
 
-_MOTION = ["Yes", "No", "Abstain"]
+# As in `webapp/static/booth/motions.js`.
+ABSTENTIONS = {
+    "English": ["Abstain", "Abstention", "I abstain"],
+    "German": ["Enthaltung", "Stimmenthaltung", "Ich enthalte mich"],
+    "French": ["Abstention", "Je m'abstiens"],
+    "Spanish": ["Abstención", "Me abstengo"],
+}
 
 
 class Line(NamedTuple):
@@ -26,15 +33,33 @@ class Standings(NamedTuple):
     ties: list[str]
 
 
+def _plain(text: str) -> str:
+    return "".join(filter(str.isalnum, unicodedata.normalize("NFKD", text).lower()))
+
+
+def abstentions_of(question: Mapping[str, Any]) -> list[str]:
+    """Return the answers that abstain; none if a voter may choose several."""
+    known = {_plain(word) for words in ABSTENTIONS.values() for word in words}
+    return [answer for answer in question["answers"] if question["max"] == 1 and _plain(answer) in known]
+
+
+def abstention_note(question: Mapping[str, Any]) -> str:
+    """Return the preview's sentence on what counts as an abstention."""
+    named = [f'"{answer}"' for answer in abstentions_of(question)]
+    if question.get("blank"):
+        named.append("a blank vote")
+    return f"Counted as an abstention: {' and '.join(named)}." if named else "No answer counts as an abstention."
+
+
 def standings_of(status: Mapping[str, Any]) -> Iterator[Standings]:
     """Yield each question of the query `secret_election`; none before the result."""
     voted = status["voted_weight"]
     for question, counts in zip(status["questions"], status["result"] or (), strict=False):
-        abstaining = [("(blank)", counts[0])] if question.get("blank") else []
-        ranked = list(zip(question["answers"], counts[len(abstaining) :], strict=True))
-        if question["answers"] == _MOTION and question["max"] == 1:
-            abstaining.insert(0, ranked.pop())
-        ranked.sort(key=lambda pair: -pair[1])
+        blank = [("(blank)", counts[0])] if question.get("blank") else []
+        counted = list(zip(question["answers"], counts[len(blank) :], strict=True))
+        abstentions = abstentions_of(question)
+        abstaining = [pair for pair in counted if pair[0] in abstentions] + blank
+        ranked = sorted((pair for pair in counted if pair[0] not in abstentions), key=lambda pair: -pair[1])
         decided = voted - sum(count for _, count in abstaining)
         lines = [Line(answer, count, _share(count, voted), _share(count, decided)) for answer, count in ranked]
         lines += [Line(answer, count, _share(count, voted), "") for answer, count in abstaining]

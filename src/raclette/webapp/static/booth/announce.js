@@ -11,6 +11,7 @@ import { demand } from "./belenios/group.js";
 import { LATEST, ask, submit } from "./chain.js";
 import { committeeFields, readCommittee, readLines, readNumber } from "./committee.js";
 import { endField } from "./corrections.js";
+import { OFFERED, abstentionNote } from "./motions.js";
 import { manage } from "./organiser.js";
 import { button, card, frame, labelled, linesOf, markSample, show, textButton, tick, title, when } from "./parts.js";
 import { runoffQuestions } from "./runoff.js";
@@ -18,7 +19,8 @@ import { signIn } from "./signin.js";
 import { questionPart } from "./voter.js";
 
 const QUESTIONS_MAX = 16, CIPHERTEXTS_MAX = 100, WEEK_MS = 7 * 86_400_000;
-const KINDS = { one: "One of several", some: "Up to a number of several", motion: "Yes, no or abstain" };
+const KINDS = { one: "One of several", some: "Up to a number of several" };
+const MOTION_KINDS = new Map(OFFERED.map(answers => [`Motion: ${answers.join(", ")}`, answers]));
 
 function readText(text, what, least, most) {
   const line = linesOf(text).join(" "), size = utf8(line).length;
@@ -27,19 +29,27 @@ function readText(text, what, least, most) {
   return line;
 }
 
+function kindOf({ answers, max, blank }) {
+  if (max > 1) return "some";
+  const motion = [...MOTION_KINDS].find(([, offered]) => offered.join("\n") === answers.join("\n"));
+  return motion && !blank ? motion[0] : "one";
+}
+
 function questionEditor(id, remove, given) {
-  const kind = h("select", { name: `kind-${id}`, onchange: () => arrange() }, Object.entries(KINDS).map(([value, text]) => h("option", { value }, text)));
+  const kind = h("select", { name: `kind-${id}`, onchange: () => arrange() },
+    Object.entries(KINDS).map(([value, text]) => h("option", { value }, text)),
+    [...MOTION_KINDS.keys()].map(text => h("option", text)));
   const answers = labelled("Answers", h("textarea", { name: `answers-${id}`, rows: 4 }, given?.answers.join("\n")), "One on each line, 2 to 32.");
   const most = field("Most answers that a voter may choose", { name: `most-${id}`, inputmode: "numeric", value: given?.max ?? 2 }), blank = tick("Allow a blank vote", { name: `blank-${id}`, checked: given?.blank });
   const arrange = () => {
-    answers.hidden = blank.hidden = kind.value === "motion";
+    answers.hidden = blank.hidden = MOTION_KINDS.has(kind.value);
     most.hidden = kind.value !== "some";
   };
-  if (given) kind.value = given.answers.join() === "Yes,No,Abstain" ? "motion" : given.max > 1 ? "some" : "one";
+  if (given) kind.value = kindOf(given);
   arrange();
   const read = (values, place) => {
     const question = readText(values[`question-${id}`], `Question ${place}`, 1, 256);
-    if (kind.value === "motion") return { question, answers: ["Yes", "No", "Abstain"], min: 1, max: 1 };
+    if (MOTION_KINDS.has(kind.value)) return { question, answers: MOTION_KINDS.get(kind.value), min: 1, max: 1 };
     const listed = readLines(values[`answers-${id}`], `answers to question ${place}`, 2, 32), isBlank = Boolean(values[`blank-${id}`]);
     const max = most.hidden ? 1 : readNumber(values[`most-${id}`], `The most answers to question ${place}`, listed.length);
     return { question, answers: listed, min: most.hidden || isBlank ? 1 : 0, max, blank: isBlank };
@@ -101,7 +111,7 @@ export async function start() {
     const opened = sheet("The ballot as voters will see it",
       h("h3.text", heading),
       description && h("p.muted.text", description),
-      questions.map((question, place) => questionPart(question, place).element),
+      questions.map((question, place) => h(".stack.tight", questionPart(question, place).element, h("small", abstentionNote(question)))),
       facts(["End", when(closes)], ["Minimum of ballots", minimum], ["Trustees", trustees], ["Needed to decrypt", terms.threshold]),
       form("Open election", announce, banner("warn", "The questions cannot be changed later.")),
       textButton("Back to the form", () => opened.close()));

@@ -1,11 +1,13 @@
 // What a run-off or the next election takes from an earlier one.
 import { ask, FINAL } from "./chain.js";
+import { abstentionsOf, isMotion } from "./motions.js";
 import { enrolledAt, loadRoster, validLink } from "./roster.js";
 
 /** @typedef {{question: string, answers: string[], max: number, blank?: boolean}} Question */
 
 /**
  * Return a question for each tie that decides a seat, with the tied answers and the seats that are left.
+ * An abstention stays on the ballot, but takes no part in a tie. A motion has no run-off.
  * @param {{questions: Question[], result: number[][] | null}} status
  * @returns {Question[]}
  */
@@ -13,10 +15,12 @@ export function runoffQuestions({ questions, result }) {
   return (result ?? []).flatMap((row, place) => {
     const { answers, max } = questions[place];
     const counts = row.slice(-answers.length);
-    const [last, next] = [...counts].sort((a, b) => b - a).slice(max - 1);
-    if (last !== next || answers.join() === "Yes,No,Abstain") return [];
-    const tied = answers.filter((_, i) => counts[i] === last);
-    return [{ ...questions[place], answers: tied, max: max - counts.filter(count => count > last).length }];
+    const abstentions = abstentionsOf(questions[place]);
+    const competing = counts.filter((_, i) => !abstentions.includes(answers[i]));
+    const [last, next] = competing.sort((a, b) => b - a).slice(max - 1);
+    if (next === undefined || last !== next || isMotion(questions[place])) return [];
+    const kept = answers.filter((answer, i) => counts[i] === last || abstentions.includes(answer));
+    return [{ ...questions[place], answers: kept, max: max - competing.filter(count => count > last).length }];
   });
 }
 

@@ -1,4 +1,5 @@
 // A question's counts as people read them, as in `ledgers/poll/secret/standings.py`.
+import { abstentionsOf } from "./motions.js";
 
 /**
  * @param {number} count
@@ -15,9 +16,11 @@ const share = (count, total) => (total ? `${(Math.round((1000 * count) / total) 
  * @param {string} blankLabel
  */
 export function standingsOf({ answers, max, blank }, counts, voted, blankLabel) {
-  const abstaining = blank ? [{ answer: blankLabel, count: counts[0] }] : [];
-  const ranked = answers.map((answer, i) => ({ answer, count: counts[abstaining.length + i] }));
-  if (answers.join("\n") === "Yes\nNo\nAbstain" && max === 1) abstaining.unshift(...ranked.splice(2));
+  const counted = answers.map((answer, i) => ({ answer, count: counts[blank ? i + 1 : i] }));
+  const abstentions = abstentionsOf({ answers, max });
+  const abstaining = counted.filter(({ answer }) => abstentions.includes(answer));
+  if (blank) abstaining.push({ answer: blankLabel, count: counts[0] });
+  const ranked = counted.filter(one => !abstaining.includes(one));
   ranked.sort((a, b) => b.count - a.count);
   const decided = abstaining.reduce((rest, { count }) => rest - count, voted);
   const lines = [

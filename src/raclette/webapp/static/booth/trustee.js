@@ -12,6 +12,7 @@ import { decrypt } from "./belenios/tally.js";
 import { FINAL, LATEST, ask, isDecrypted, publish, resume, submit, submitUnlessCounted, weightedVoters } from "./chain.js";
 import { exposureOf } from "./exposure.js";
 import { grouped, isSecret, linkKey, newSecret, readSecret, trusteeKey } from "./links.js";
+import { abstentionNote } from "./motions.js";
 import { button, card, caution, frame, heading, isOpen, isUncounted, outcome, pathOf, poll, publicLink, record, ruleOf, show, textButton, trusteeList, turnout, voidNotice, when } from "./parts.js";
 import { linkedPin, linkedSecret } from "./pins.js";
 
@@ -93,7 +94,7 @@ export function start(name) {
       h("p", "You are the trustee ", h("b", h("bdi", who)), ". You need this secret to open the result after the election. It cannot be reset: save it or write it down, and show it to no other person."),
       h(".large-code", copyable(grouped(seed), "the secret")), button("Save as a file", save, "save"), h("button.primary", { onclick: second }, "I have saved it"));
     first();
-    const question = one => h("div", h("b.text", one.question), " ", h("small", ruleOf(one)), h("ul", one.answers.map(answer => h("li.text", answer))));
+    const question = one => h("div", h("b.text", one.question), " ", h("small", `${ruleOf(one)} ${abstentionNote(one)}`), h("ul", one.answers.map(answer => h("li.text", answer))));
     const terms = `Join only if they are what was agreed. Decryption needs ${status.threshold} of the trustees, and at least ${status.minimum} ballots.`;
     return [card("Check the questions", status.questions.map(question), h("small", terms)), card(null, body), card("Trustees", others)];
   }

@@ -1,0 +1,62 @@
+// The words of motions and abstentions. `ledgers/poll/secret/standings.py` has the same abstentions.
+
+/** @typedef {{answers: string[], max: number, blank?: boolean}} Question */
+
+// The form offers the first word of each list.
+export const MOTIONS = {
+  English: {
+    yes: ["Yes", "For", "In favour", "In favor"],
+    no: ["No", "Against"],
+    abstain: ["Abstain", "Abstention", "I abstain"],
+  },
+  German: {
+    yes: ["Ja", "Dafür", "Zustimmung"],
+    no: ["Nein", "Dagegen", "Ablehnung"],
+    abstain: ["Enthaltung", "Stimmenthaltung", "Ich enthalte mich"],
+  },
+  French: { yes: ["Oui", "Pour"], no: ["Non", "Contre"], abstain: ["Abstention", "Je m'abstiens"] },
+  Spanish: { yes: ["Sí", "A favor"], no: ["No", "En contra"], abstain: ["Abstención", "Me abstengo"] },
+};
+
+/** The answers of each motion that the form offers. */
+export const OFFERED = Object.values(MOTIONS).map(({ yes, no, abstain }) => [yes[0], no[0], abstain[0]]);
+
+/** @param {string} text */
+const plain = text =>
+  text
+    .normalize("NFKD")
+    .toLowerCase()
+    .replace(/[^\p{L}\p{N}]/gu, "");
+
+/**
+ * @param {string} answer
+ * @param {"yes" | "no" | "abstain"} meaning
+ */
+const means = (answer, meaning) =>
+  Object.values(MOTIONS).some(words => words[meaning].map(plain).includes(plain(answer)));
+
+/**
+ * Return the answers that abstain; none if a voter may choose several.
+ * @param {Question} question
+ */
+export const abstentionsOf = ({ answers, max }) => answers.filter(answer => max === 1 && means(answer, "abstain"));
+
+/**
+ * Return whether the answers are yes, no and an abstention, in any order.
+ * @param {Question} question
+ */
+export function isMotion(question) {
+  const { answers } = question;
+  const hasSides = answers.some(one => means(one, "yes")) && answers.some(one => means(one, "no"));
+  return answers.length === 3 && hasSides && abstentionsOf(question).length === 1;
+}
+
+/**
+ * Return the preview's sentence on what counts as an abstention.
+ * @param {Question} question
+ */
+export function abstentionNote(question) {
+  const named = abstentionsOf(question).map(answer => `"${answer}"`);
+  if (question.blank) named.push("a blank vote");
+  return named.length ? `Counted as an abstention: ${named.join(" and ")}.` : "No answer counts as an abstention.";
+}
