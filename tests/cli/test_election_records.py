@@ -101,7 +101,13 @@ def test_commands_correct_an_election_and_believe_only_proofs(shell, tmp_path, m
         assert "phase closed" in shell.refusal(REFUSED, "election", "extend", "roof", "--lasting=3days")
         assert done("verify", "roof", "--rpc", network.page)["complete"]
         assert done("verify", "roof", "--verify", "--rpc", network.page)
-        assert done("decrypt", "roof", "--secret=tea", "--rpc", network.page)["result"] == [[1, 1, 0]]
+        decrypted = shell("election", "decrypt", "roof", "--secret=tea", "--rpc", network.page, "--json")
+        assert decrypted.json["result"] == [[1, 1, 0]]
+        assert "opening: 4 voters added since: 1 voters removed since: 2" in " ".join(decrypted.err.split())
+        assert done("tally", "roof", "--rpc", network.page)["result"] == [[1, 1, 0]]
+        assert "no election" in shell.refusal(REFUSED, "election", "tally", "rof", "--rpc", network.page)
+        tallied = done("tally", "roof", "--verify", "--rpc", network.page)["result"]
+        assert tallied["electorate"] == decrypted.json["electorate"]
         with monkeypatch.context() as patch:  # a busy node drops the state while the ballots are checked
             order, check = [], verification.check_board
             patch.setattr(RpcClient, "call", lambda client, *words: order.append(words[0]) or call(client, *words))

@@ -156,6 +156,7 @@ def test_trustees_voters_and_members_use_commands_at_the_public_address(tmp_path
         browser.use("Close voting", "Next: decryption")
         assert election("decrypt", NAME, "--secret=by-page")["result"] is None
         assert election("decrypt", NAME, "--secret=by-command")["phase"] == "counted"
+        assert election("tally", NAME)["result"][1] == [10, 3, 200]
         checks = [election("verify", NAME), election("export", NAME, "--out=board.bel")]
     for checked in (*checks, election("verify", "board.bel")):
         assert (checked["complete"], checked["result"][1]) == (True, [10, 3, 200])

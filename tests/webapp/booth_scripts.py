@@ -16,6 +16,7 @@ MODULES = (
     "belenios/group belenios/ballots belenios/ceremony audit links roster standings trustee ../lib/bytes ../lib/csv"
     " motions runoff voterlist lists/sheets lists/layout lists/entries lists/review"
 )
+FIXED_ANSWERS = {"page_isSample": False, "page_electorate": None}
 
 
 class _Files(BaseHTTPRequestHandler):
@@ -30,7 +31,7 @@ class _Files(BaseHTTPRequestHandler):
         self.server.asked.append(asked)
         queries, name = self.server.queries, asked["method"] == "raclette_query" and asked["params"][0]
         answer = {"result": queries[name]} if name in queries else {"error": {"message": "unanswered"}}
-        answer = {"result": False} if asked["method"] == "page_isSample" else answer
+        answer = {"result": FIXED_ANSWERS[asked["method"]]} if asked["method"] in FIXED_ANSWERS else answer
         self.reply(json.dumps(answer).encode(), "")
 
     def reply(self, body, kind):

@@ -87,9 +87,11 @@ class Elector(Member):
         self.look("preview")
         self.use("Make links", f"{count} voter", "added")
 
-    def invitations(self):
-        """Save the mail-merge file, and return its rows."""
+    def invitations(self, only=None):
+        """Save the mail-merge file, and return its rows. `only` is the label of a limit to tick."""
         self.use("Get invitations", "Address in the links")
+        if only:
+            self.tick(only)
         self.look("invitations")
         self.use("Save mail-merge file")
         rows = read_table(path := self.downloaded("*-invitations.csv"))

@@ -10,8 +10,20 @@ import shutil
 import signal
 from pathlib import Path
 
+import httpx
 import pytest
-from electors import CANDIDATES, MARKUP, MOTION, NAME, TITLE, TRUSTEES, Elector, close_and_decrypt, hold_ceremony
+from electors import (
+    CANDIDATES,
+    MARKUP,
+    MOTION,
+    NAME,
+    TITLE,
+    TRUSTEES,
+    Elector,
+    close_and_decrypt,
+    hold_ceremony,
+    read_table,
+)
 from members import network_up
 
 from raclette.wallet.client import RpcClient
@@ -45,6 +57,25 @@ def checker(findings, screens=None):
     return look
 
 
+def add_late_voters(browser, folder):
+    """Add six voters to MEMBERS, of whom two have voted, and check the organiser's lists."""
+    late = ["Kai", "Lou", "Max", "Noa", "Oda", "Pia"]
+    (folder / "late.csv").write_text("name,email,weight\n" + "".join(f"{name},{name}@example.org,4\n" for name in late))
+    browser.add_voters(folder / "late.csv", 6)
+    browser.sees("Voters added since 6 (weight 24)", "Oda", "Show more (1 left)")
+    assert "Pia" not in browser.text()
+    browser.use("Show more", "Pia")
+    assert "Show more" not in browser.text()
+    assert [row["name"] for row in browser.invitations("Only the 6 voters added last")] == late
+    browser.use("Save who has voted")
+    assert [tuple(row.values()) for row in read_table(browser.downloaded("*-turnout.csv"))] == [
+        ("Müller; Jörg", "j@example.org", "3", "yes"),
+        ("'=Eve", "e@example.org", "1", "no"),
+        ("Ida", "i@example.org", "2", "yes"),
+        *((name, f"{name}@example.org", "4", "no") for name in late),
+    ]
+
+
 def short_election(network, browser, folder):
     (folder / "members.csv").write_bytes(MEMBERS.encode("cp1252"))
     browser.announce(network.page)
@@ -69,11 +100,18 @@ def short_election(network, browser, folder):
     browser.look("public")
     browser.visit(replacement)
     browser.vote([], 0)
+    browser.tab = office
+    add_late_voters(browser, folder)
 
     counts = close_and_decrypt(browser, office, trustees)
     expected = [*zip((*CANDIDATES, "(blank)", "Yes", "No", "Abstain"), "300032203", strict=True)]
     assert [(row["choice"], row["votes"]) for row in counts] == expected
     assert counts[-1]["question"] == "'" + MOTION
+    assert [counts[0][f"{part}_weight"] for part in ("opening", "added", "removed")] == ["6", "24", "0"]
+    network.run("election", "tally", NAME, "--csv", folder / "tally.csv", "--rpc", network.page)
+    assert read_table(folder / "tally.csv") == counts
+    explored = httpx.get(f"{network.ready['nodes'][0]['rpc']}/explorer/election/{NAME}", trust_env=False)
+    assert "<dt>Voters added since</dt><dd>6 (weight 24)</dd>" in explored.text
     browser.visit(rows[1]["link"], "Voting has ended", "No ballot of this link was recorded")
     browser.look("late")
     assert run(network.ready["nodes"][0]["rpc"], verify).board.status["result"] == [[2, 3, 0, 0, 0, 3], [2, 0, 3]]
@@ -154,7 +192,10 @@ def test_board_election_is_corrected_and_its_tie_goes_to_a_run_off(tmp_path, mon
         browser.vote([0, 1], 0)
         network.run("election", "vote", links[1], f"{CANDIDATES[0]},{CANDIDATES[2]}", "yes")
         assert count(NAME, office, trustees)[:3] == [4, 2, 2]
-        browser.sees("1 voter removed", "Voting extended", "Tie for place 2")
+        browser.sees("1 voter removed (weight 7)", "Voting extended", "Tie for place 2")
+        browser.call("Emulation.setEmulatedMedia", media="print")
+        browser.sees("at the opening 4 (weight 12)", "removed since 1 (weight 7)", "at the end 3 (weight 5)")
+        browser.call("Emulation.setEmulatedMedia", media="screen")
 
         office, links = follow(NAME, "Run-off")
         trustees = hold_ceremony(browser)
@@ -174,7 +215,8 @@ def test_board_election_is_corrected_and_its_tie_goes_to_a_run_off(tmp_path, mon
     from test_belenios_tool import failed_checks, tool
 
     for exported in archives:
-        assert network.run("election", "verify", exported["file"])["result"] == exported["result"]
+        checked = network.run("election", "verify", exported["file"])
+        assert (checked["result"], checked["electorate"]) == (exported["result"], exported["electorate"])
         if shutil.which("belenios-tool"):  # as under `make belenios`
             (folder := tmp_path / exported["id"]).mkdir()
             assert failed_checks(Path(exported["file"]).read_bytes(), folder) == set()

@@ -34,6 +34,7 @@ from raclette.primitives.spelling import parse_hex, same_text
 from raclette.protocols import Declaration
 from raclette.rpc.block_votes import node_names
 from raclette.rpc.committees import Committees
+from raclette.rpc.elections import Electorates
 from raclette.rpc.encoding import ResultCache
 from raclette.rpc.errors import RpcError
 from raclette.rpc.http.site import PageRequest
@@ -114,6 +115,7 @@ class ReaderCaches:
         self.artifacts, self.names = artifacts, names
         self.visitors = Visitors()
         self.tokens = Tokens()
+        self.electorates = Electorates()
 
 
 class BlockSummary(NamedTuple):
@@ -221,6 +223,12 @@ class Reader:
             return self.view.ledger.query(path, arguments, self.state)
         except Misuse:
             return None
+
+    async def secret_election(self, name: str) -> dict[str, Any] | None:
+        """Return a secret election's status with its `electorate`; None if there is no such election."""
+        if (status := self.ask("secret_election", name)) is None:
+            return None
+        return {**status, "electorate": await self.kept.electorates.read(self.view, status, self.state)}
 
     def choice(self, election: str, number: int) -> str:
         """Return a choice's text, or its number (from 1) if the election or the choice is unknown."""

@@ -56,9 +56,12 @@ def secret_counts(status: Mapping[str, Any]) -> Iterator[tuple[str, list[tuple[s
 
 
 def secret_tally_csv(status: Mapping[str, Any]) -> bytes:
-    """Encode the answer to the query `secret_election`, one row per answer."""
-    about = ("phase", "voters", "voted", "weight", "voted_weight")
-    rows = ((status["id"], text, *row, *map(status.get, about)) for text, rows in secret_counts(status) for row in rows)
+    """Encode the answer to the query `secret_election` with its `electorate`, one row per answer."""
+    about = {name: status.get(name) for name in ("phase", "voters", "voted", "weight", "voted_weight")}
+    electorate = status.get("electorate")
+    for part in ("opening", "added", "removed"):
+        about |= {f"{part}_{unit}": electorate and electorate[part][unit] for unit in ("voters", "weight")}
+    rows = ((status["id"], text, *row, *about.values()) for text, rows in secret_counts(status) for row in rows)
     return to_csv([("election", "question", "choice", "votes", *about), *rows])
 
 

@@ -1,11 +1,10 @@
 """The signed transactions of one secret election, without the other content of their blocks."""
 
-import asyncio
 from itertools import groupby
 
-from raclette.chain.block import Block
-from raclette.ledgers.poll.secret.logged_actions import ActionKey, action_key, logged_key
+from raclette.ledgers.poll.secret.logged_actions import logged_key
 from raclette.primitives.units import KIBIBYTE
+from raclette.rpc.elections import actions_in
 from raclette.rpc.errors import server_error
 from raclette.rpc.lookup import find_block
 from raclette.rpc.methods.state import ask_ledger
@@ -32,7 +31,7 @@ async def election_transactions(context: Context, name: str, start: int) -> list
     for height, of_block in groupby(events["entries"], key=lambda event: event["height"]):
         if (block := find_block(context.view, BlockRef(number=height))) is None:
             raise server_error(f"this node lacks block {height}")
-        actions = await _actions_in(block, name.encode(), context.view.chain_id)
+        actions = await actions_in(block, name.encode(), context.view.chain_id)
         for event in of_block:
             raw = actions[logged_key(event)]
             entries.append((height, event["time"], hex_data(raw)))
@@ -43,13 +42,3 @@ async def election_transactions(context: Context, name: str, start: int) -> list
         if searched >= SEARCHED_BYTES_MAX:
             break
     return entries
-
-
-async def _actions_in(block: Block, name: bytes, chain_id: int) -> dict[ActionKey, bytes]:
-    """Return the transactions that may be the election's. Consensus and other clients get a turn after each."""
-    found = {}
-    for raw in block.transactions:
-        if key := action_key(raw, name, chain_id):
-            found[key] = raw
-            await asyncio.sleep(0)
-    return found

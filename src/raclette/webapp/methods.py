@@ -6,10 +6,12 @@ from typing import Any
 from raclette.chain.presets import is_sample
 from raclette.ledgers import capabilities_of
 from raclette.ledgers.permissions import SEND, permissions_of
+from raclette.rpc.elections import Electorates
 from raclette.rpc.methods import method_table
 from raclette.rpc.methods.explorers import CURSOR
+from raclette.rpc.methods.state import ask_ledger
 from raclette.rpc.methods.terms import terms
-from raclette.rpc.parameter_types import ADDRESS, BOOLEAN, COUNT, HASH, TEXT, Kind, read_list
+from raclette.rpc.parameter_types import ADDRESS, BLOCK, BOOLEAN, COUNT, HASH, TEXT, BlockRef, Kind, read_list
 from raclette.rpc.render import hex_data
 from raclette.rpc.table import Context, Finds, MethodTable, Parameter, Reads
 from raclette.webapp.activity import PAGE, activity_of, header_at, names_of
@@ -75,6 +77,14 @@ def page_methods(genesis_hash: bytes) -> MethodTable:
             "hasBlock": (header is not None and header.hash == seen) if seen and is_known else None,
         }
 
+    electorates = Electorates()
+
+    async def electorate(context: Context, name: str, ref: BlockRef) -> dict[str, Any] | None:
+        """Describe a secret election's voters at its opening, and the corrections since; null without a key."""
+        _, state = await context.lookup.require_state(context.view, ref)
+        status = ask_ledger(context, "secret_election", [name], state)
+        return None if status is None else await electorates.read(context.view, status, state)
+
     table, of_node = MethodTable(), method_table().methods
     table.methods = {name: of_node[name] for name in (*ALLOWED, *FOR_LINKS, *FOR_OLDER_PAGES)}
     address, block = Parameter("address", ADDRESS), (Parameter("number", COUNT, 0), Parameter("hash", HASH, None))
@@ -88,4 +98,5 @@ def page_methods(genesis_hash: bytes) -> MethodTable:
     table.add("page_digest", Finds.OWN, address, Parameter("tallies", BOOLEAN, False), returns="text")(changes.digest)
     election, start = Parameter("election", TEXT), Parameter("start", COUNT, 0)
     table.add("page_electionTransactions", Finds.OWN, election, start, returns="array")(election_transactions)
+    table.add("page_electorate", Finds.OWN, election, Parameter("block", BLOCK), returns="object")(electorate)
     return table

@@ -35,7 +35,7 @@ from raclette.cli.options import typed as typed_command
 from raclette.cli.output import Json, console, errors, one_line_errors, print_pairs, print_table
 from raclette.cli.sending import Sender, tell
 from raclette.cli.shared_options import DEFAULT_RPC, Again, Csv, Folder, From, Id, Rpc, Wait
-from raclette.cli.verified import Fingerprint, Reader, Verify
+from raclette.cli.verified import Fingerprint, Reader, Verify, warn
 from raclette.ledgers.poll.actions import Action, Commit, Open, Reveal, Vote
 from raclette.ledgers.poll.election import Election, commitment
 from raclette.ledgers.poll.limits import VOTERS_PER_ACTION_MAX
@@ -43,6 +43,7 @@ from raclette.ledgers.traits import ELECTIONS
 from raclette.primitives.errors import ConfigError, Refused
 from raclette.primitives.keys import AccountKey, checksum_address
 from raclette.primitives.spelling import did_you_mean, same_text
+from raclette.rpc.errors import METHOD_NOT_FOUND
 from raclette.store.files import write_file
 from raclette.store.spreadsheets import secret_tally_csv, tally_csv
 from raclette.wallet import operations
@@ -51,8 +52,10 @@ from raclette.wallet.elections import action_step, enrolment_steps, not_enrolled
 from raclette.wallet.folder import Wallet
 from raclette.wallet.kept_ballots import keep_seed, make_salt, new_seed, read_salts
 from raclette.wallet.rpc_errors import Unreachable
+from raclette.wallet.secret_elections.electorate import with_electorate
 from raclette.wallet.secret_elections.links import VOTER
 from raclette.wallet.secret_elections.lists.choices import Choices
+from raclette.wallet.secret_elections.session import Session
 from raclette.wallet.sending import Keeper
 
 # Of voters that have nothing to reveal.
@@ -66,7 +69,11 @@ Named = Annotated[str, typer.Argument(metavar="ELECTION", help="Name of the elec
 
 async def _ask(client: RpcClient, path: str, *arguments: Any) -> Any:
     """Query the ledger. Raises Refused if it has no elections."""
-    await operations.require_capability(client, ELECTIONS, "elections are held")
+    try:
+        await operations.require_capability(client, ELECTIONS, "elections are held")
+    except RpcError as error:
+        if error.code != METHOD_NOT_FOUND:  # the port of the pages answers queries, but has no `raclette_status`
+            raise
     return await client.call("raclette_query", path, list(arguments))
 
 
@@ -288,7 +295,7 @@ def tally(
 
     async def work(client: RpcClient) -> tuple[dict[str, Any], Deadline | None]:
         if (status := await _ask_secret(client, "election", election)) is not None:
-            return status, None
+            return await with_electorate(Session(client, election), status, warn), None
         return await _election(client, election, "tally"), await _ending(client, election)
 
     reader = Reader(rpc, wallet, verify, fingerprint)

@@ -7,6 +7,7 @@ from typing import Any
 from raclette.chain.presets import is_sample
 from raclette.explorer.reader import NotFound, Reader
 from raclette.explorer.rendering import PageContent, clock, count, span
+from raclette.ledgers.poll.secret.electorate import electorate_lines
 from raclette.ledgers.poll.secret.standings import standings_of
 from raclette.primitives.keys import parse_address
 from raclette.store.spreadsheets import secret_counts
@@ -33,9 +34,15 @@ async def show_many(reader: Reader) -> PageContent:
 
 async def show_one(reader: Reader, name: str) -> PageContent:
     """Show an election's question and tally."""
-    if (status := reader.ask("secret_election", name)) is not None:
-        shown = {"election": status, "questions": list(secret_counts(status)), "closes": clock(status["closes_at"])}
-        shown |= {"standings": list(standings_of(status)), "is_sample": is_sample(parse_address(status["organiser"]))}
+    if (status := await reader.secret_election(name)) is not None:
+        shown = {
+            "election": status,
+            "questions": list(secret_counts(status)),
+            "closes": clock(status["closes_at"]),
+            "standings": list(standings_of(status)),
+            "is_sample": is_sample(parse_address(status["organiser"])),
+            "electorate": electorate_lines(status),
+        }
         return PageContent("secret_election.html", status["title"], shown)
     tally = reader.ask("tally", name)
     if tally is None:

@@ -32,7 +32,7 @@ async def history(reader: Reader, name: str) -> PageContent:
 
 async def tally(reader: Reader, name: str) -> PageContent:
     """Return an election's tally."""
-    if (status := reader.ask("secret_election", name)) is not None:
+    if (status := await reader.secret_election(name)) is not None:
         return PageContent("", download=(f"tally-{status['id']}.csv", secret_tally_csv(status)))
     found = reader.ask("tally", name)
     if found is None:

@@ -101,7 +101,7 @@ def check_record(
             replay.apply(Step(height, time, read_hex(raw)))
             progress(done, len(fields["transactions"]))
         replay.end(fields["height"], fields["time"])
-        audit = Audit(replay.board(), replay.ballots, None, replay.steps)
+        audit = Audit(replay.board(), replay.ballots, None, replay.steps, replay.electorate())
         check_board(audit.board)
         if "tally" in fields:
             expect("the tally", fields["tally"], replay.ask("tally"))

@@ -8,6 +8,7 @@ from raclette.ledgers.poll.actions import POLL_ADDRESS, decode_action
 from raclette.ledgers.poll.belenios.ballots import Ballot
 from raclette.ledgers.poll.records import advance_time, organiser_key, write_height
 from raclette.ledgers.poll.secret.actions import Cast, SecretAction
+from raclette.ledgers.poll.secret.electorate import electorate_of, events_to_weigh, weigh
 from raclette.ledgers.poll.secret.execution import perform_secret
 from raclette.ledgers.poll.secret.queries import SECRET_QUERIES
 from raclette.primitives.keys import checksum_address, parse_address
@@ -63,6 +64,13 @@ class Replay:
         while page := self.ask(path, len(entries))["entries"]:
             entries += page
         return entries
+
+    def electorate(self) -> dict[str, Any] | None:
+        """Return the voters at the opening, and the corrections since."""
+        status, trace = self.ask("election"), self._pages("trace")
+        needed = events_to_weigh(status, trace)
+        transactions = (self.steps[event["place"]].raw for event in needed)
+        return electorate_of(status, trace, weigh(needed, transactions, self._chain_id))
 
     def board(self) -> Board:
         """Return the election's public data."""

@@ -44,15 +44,15 @@ async def _from_blocks(session: Session, events: Events, chain_id: int) -> Async
 
 
 async def _from_pages(session: Session, events: Events, chain_id: int) -> AsyncIterator[Step]:
-    start = 0
-    while start < len(events):
-        page = await session.unproven("page_electionTransactions", session.name, start)
-        if not page:
-            raise mismatch(f"the node sends {start} of the election's {len(events)} transactions")
-        # A running election can have more transactions by now.
-        for event, (_, time, raw) in zip(events[start : start + len(page)], page, strict=False):
-            yield _step_of(event, time, _by_key([read_hex(raw)], session.name, chain_id))
-        start += len(page)
+    page: dict[int, Any] = {}
+    for event in events:
+        if (place := event["place"]) not in page:
+            entries = await session.unproven("page_electionTransactions", session.name, place)
+            if not entries:
+                raise mismatch(f"the node sends no final transaction of the election for block {event['height']}")
+            page = dict(enumerate(entries, place))
+        _, time, raw = page[place]
+        yield _step_of(event, time, _by_key([read_hex(raw)], session.name, chain_id))
 
 
 def _by_key(raws: list[bytes], name: str, chain_id: int) -> dict[ActionKey, bytes]:

@@ -4,6 +4,7 @@ from collections.abc import Callable, Sequence
 from typing import Any, NamedTuple
 
 from raclette.ledgers.poll.belenios.ballots import Ballot
+from raclette.ledgers.poll.secret.electorate import electorate_of
 from raclette.rpc.errors import PRUNED
 from raclette.wallet.rpc_errors import RpcError
 from raclette.wallet.secret_elections.board import (
@@ -24,13 +25,14 @@ class Audit(NamedTuple):
     """An election that passed verification.
 
     `ballots` are all accepted ones, in their order. If the node has deleted blocks of the election, `lacks` says what
-    is therefore unchecked, `ballots` is None, and there are no `steps`.
+    is therefore unchecked, `ballots` is None, there are no `steps`, and `electorate` lacks the corrections' weights.
     """
 
     board: Board
     ballots: list[Ballot] | None
     lacks: str | None
     steps: Sequence[Step] = ()
+    electorate: dict[str, Any] | None = None
 
 
 async def verify(session: Session, progress: Callable[[int, int], None] = lambda done, count: None) -> Audit:
@@ -61,13 +63,13 @@ async def _replay(session: Session, board: Board) -> Audit:
             "each voter's last ballot, the sum, the decryptions and the result. Not verified: the signatures of "
             "organiser and links, the times, and ballots that were replaced. A node with all blocks has them"
         )
-        return Audit(board, None, lacks)
+        return Audit(board, None, lacks, electorate=electorate_of(status, board.events, {}))
     replay = Replay(session.name, chain, status["organiser"])
     for step in steps:
         replay.apply(step)
     replay.end(status["height"], status["time"])
     _compare(board, replay.ask)
-    return Audit(board, replay.ballots, None, replay.steps)
+    return Audit(board, replay.ballots, None, replay.steps, replay.electorate())
 
 
 def _compare(board: Board, ask: Callable[..., Any]) -> None:

@@ -10,6 +10,7 @@ from raclette.cli.elections.election_deadline import format_time
 from raclette.cli.output import console, print_json, print_pairs, print_table, readable
 from raclette.cli.progress_bars import progress_bar
 from raclette.cli.verified import warn
+from raclette.ledgers.poll.secret.electorate import electorate_lines
 from raclette.ledgers.poll.secret.records import CANCELLED, CEREMONY, CLOSED, VOID, VOTING
 from raclette.ledgers.poll.secret.standings import standings_of
 from raclette.primitives.keys import parse_address
@@ -59,14 +60,14 @@ def next_step(status: dict[str, Any]) -> str:
 
 
 def changes_of(status: dict[str, Any]) -> dict[str, Any]:
-    """Return what the organiser has changed since the announcement."""
+    """Return what the organiser has changed since the announcement. The status includes `electorate`."""
     found = {
         "late voters": status["late"],
         "replaced links": status["replaced"],
         "closed early": status["closed_early"],
     }
     extension = {"extended from": format_time(status["extended_from"])} if "extended_from" in status else {}
-    return found | {"removed voters": status.get("removed", 0)} | extension
+    return electorate_lines(status) | found | {"removed voters": status.get("removed", 0)} | extension
 
 
 def print_trustees(status: dict[str, Any]) -> None:

@@ -124,17 +124,13 @@ def decrypt(
 
     async def work(session: Session) -> dict[str, Any]:
         audit = await audited(session, trustee.review)
-        status = audit.board.status
+        status = audit.board.status | {"electorate": audit.electorate}
         warn_unless_proven(pin, "your secret", "add --fingerprint, or use a node that you trust")
-        _say(
-            "; ".join(
-                [turnout_of(status), *(f"{name}: {readable(value)}" for name, value in changes_of(status).items())]
-            )
-        )
+        _say(turnout_of(status), *(f"{name}: {readable(value)}" for name, value in changes_of(status).items()))
         _say(exposure_of([voter["weight"] for voter in audit.board.voters if voter["ballots"]]))
         if status["result"] is None and prompts.is_terminal():
             typer.confirm("Decrypt the sum of these ballots?", err=True, abort=True)
-        return await trustee.decrypt(session, own, audit)
+        return await trustee.decrypt(session, own, audit) | {"electorate": audit.electorate}
 
     status = in_session(rpc, election, pin, work)
     if not json:

@@ -10,6 +10,7 @@ import { demand } from "./belenios/group.js";
 import { FINAL, ask, isDecrypted, publish, rest, submit } from "./chain.js";
 import { committeeFields, forgetLinks, readCommittee, secretOf } from "./committee.js";
 import { NO_CORRECTIONS, correctionButtons } from "./corrections.js";
+import { withElectorate } from "./electorate.js";
 import { exposureOf } from "./exposure.js";
 import { linkUrl } from "./links.js";
 import {
@@ -65,7 +66,7 @@ export function manage(name, key) {
     pin ??= await pinOf(found);
     mayCorrect ??= await query("corrections");
     if (hasNewLinks || (found.voted !== read.voted && age > REREAD_MS_PER_VOTER * found.voters)) [enrolled, read, readAt] = [await enrolledAt(found), found, Date.now()];
-    [status, roster] = [found, loadRoster(found)];
+    [status, roster] = [await withElectorate(found), loadRoster(found)];
     draw();
   });
 

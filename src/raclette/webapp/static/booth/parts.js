@@ -4,6 +4,7 @@ import { fill, h } from "../lib/dom.js";
 import { icon } from "../lib/icons.js";
 import { Unreachable, call } from "../lib/rpc.js";
 import { pause } from "./chain.js";
+import { electorateLines } from "./electorate.js";
 
 const POLL_MS = 1000, HIDDEN_MS = 4000;
 const PHASES = { ceremony: "Being prepared", voting: "Open", closed: "Closed", counted: "Counted", void: "Void", cancelled: "Cancelled" };
@@ -105,9 +106,10 @@ export const turnout = status => h(".stack.tight",
   h(".spread.baseline", h("p", h("b.figure", number(status.voted)), ` of ${number(status.voters)} voted`), h("b", `${Math.floor(100 * status.voted / (status.voters || 1))} %`)),
   h("progress", { max: status.voters || 1, value: status.voted, "aria-hidden": "true" }));
 
-/** Return the figures that show what the organiser has changed. */
+/** Return the figures that show what the organiser has changed. The status comes from `withElectorate`. */
 export const record = status => facts(
   isWeighted(status) && ["Weight that voted", `${number(status.voted_weight)} of ${number(status.weight)}`],
+  ...electorateLines(status),
   ["Minimum of ballots", number(status.minimum)], ["Ballots cast again", number(status.ballots - status.voted)],
   ["Late voters", number(status.late)], ["Replaced links", number(status.replaced)], ["Removed voters", number(status.removed ?? 0)],
   status.extended_from && ["Extended from", when(status.extended_from)], !isOpen(status) && ["Closed early", status.closed_early ? "Yes" : "No"]);

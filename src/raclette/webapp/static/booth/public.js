@@ -3,6 +3,7 @@ import { banner, facts, field } from "../lib/components.js";
 import { download, fill, h } from "../lib/dom.js";
 import { audit, checkedStatus } from "./audit.js";
 import { FINAL, ask, pagesAt } from "./chain.js";
+import { hasWeights, weightNote, withElectorate } from "./electorate.js";
 import { button, card, frame, heading, isUncounted, isWeighted, minorForm, number, pathOf, plural, poll, record, ruleOf, show, textButton, trusteeList, turnout, voidNotice, when } from "./parts.js";
 import { formatTable } from "../lib/csv.js";
 import { readRecord } from "./record.js";
@@ -22,9 +23,18 @@ function countsOf({ answers, blank }, counts, blankLabel) {
 }
 
 function resultTable(status) {
-  const totals = ["phase", "voters", "voted", "weight", "voted_weight"];
-  return formatTable([["election", "question", "choice", "votes", ...totals], ...status.questions.flatMap((question, i) =>
-    countsOf(question, status.result[i], "(blank)").map(pair => [status.id, question.question, ...pair, ...totals.map(name => status[name])]))]);
+  const totals = new Map(["phase", "voters", "voted", "weight", "voted_weight"].map(name => [name, status[name]]));
+  for (const part of ["opening", "added", "removed"]) {
+    for (const unit of ["voters", "weight"]) totals.set(`${part}_${unit}`, status.electorate[part][unit] ?? "");
+  }
+  return formatTable([["election", "question", "choice", "votes", ...totals.keys()], ...status.questions.flatMap((question, i) =>
+    countsOf(question, status.result[i], "(blank)").map(pair => [status.id, question.question, ...pair, ...totals.values()]))]);
+}
+
+function changeRow(status, { place, kind, size, time, height }) {
+  const correction = status.electorate?.corrections.find(one => one.place === place);
+  const weight = correction && hasWeights(status) ? weightNote(correction) : "";
+  return h("li", h("span.about", h("b", CHANGES[kind](size), weight), h("small", `${when(time)} · block ${height}`)));
 }
 
 function questionCard(status, question, place) {
@@ -91,7 +101,7 @@ export function start(name) {
   }
 
   const refresh = poll(async () => {
-    ({ status } = await checkedStatus(name));
+    status = await withElectorate((await checkedStatus(name)).status);
     show(`${status.phase} ${status.closes_at}`, layout);
     fill(figures, turnout(status), record(status));
     fill(trustees, trusteeList(status));
@@ -99,7 +109,7 @@ export function start(name) {
     if (state === read) return;
     if (linked && !read) await find({ receipt: linked });
     const events = (await pagesAt(status, "trace")).filter(event => CHANGES[event.kind]), voters = await pagesAt(status, "voters", wanted);
-    fill(changes, events.map(({ kind, size, time, height }) => h("li", h("span.about", h("b", CHANGES[kind](size)), h("small", `${when(time)} · block ${height}`)))));
+    fill(changes, events.map(event => changeRow(status, event)));
     const listed = voters.map(voter => voter.receipt).filter(Boolean).sort();
     fill(receipts, h("small", status.voted ? `Each voter's last ballot: ${number(listed.length)} of ${number(status.voted)}` : "No ballots yet."),
       listed.length > 0 && h("ul.receipts", { tabindex: 0, "aria-label": "Receipts", "data-key": "receipts" }, listed.map(text => h("li", h("code", text === linked ? h("mark", text) : text)))),

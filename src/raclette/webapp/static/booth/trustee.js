@@ -10,6 +10,7 @@ import { decryptionKey, makeMessage, roundOf, trusteeWith } from "./belenios/cer
 import { fingerprint, textOf } from "./belenios/group.js";
 import { decrypt } from "./belenios/tally.js";
 import { FINAL, LATEST, ask, isDecrypted, publish, resume, submit, submitUnlessCounted, weightedVoters } from "./chain.js";
+import { withElectorate } from "./electorate.js";
 import { exposureOf } from "./exposure.js";
 import { grouped, isSecret, linkKey, newSecret, readSecret, trusteeKey } from "./links.js";
 import { abstentionNote } from "./motions.js";
@@ -52,7 +53,7 @@ export function start(name) {
     const proven = own ? trusteeWith(ceremony, own.seed) : 0;
     place = link ? status.trustees.findIndex(one => one.link === link.address) + 1 : proven;
     fill(others, trusteeList(status, (_, number) => number === place && h("span.pill", "You")));
-    fill(figures, turnout(status), record(status));
+    fill(figures, turnout(status), record(await withElectorate(status)));
     if (status.result || isUncounted(status)) return screen("over", over);
     fill(exposure, caution(exposureOf((await weightedVoters(status)).filter(voter => isOpen(status) || voter.ballots))));
     if (link && !place) return screen("invalid", () => outcome("alert.bad", "This link is not valid", "It is incomplete, or the ceremony was restarted with new links. Ask the organiser for yours."));

@@ -1,0 +1,46 @@
+// The voters at the opening and the corrections since, as `ledgers/poll/secret/electorate.py` describes them.
+import { quantity } from "../lib/bytes.js";
+import { call } from "../lib/rpc.js";
+
+/** @typedef {{voters: number, weight: number | null}} Group */
+/** @typedef {{opening: Group, added: Group, removed: Group, corrections: (Group & {place: number})[]}} Electorate */
+/** @typedef {Group & {id: string, height: number, phase: string, fingerprint: string | null, removed?: number}} Status */
+
+/** @type {{state: string, electorate: Electorate | null} | undefined} */
+let last;
+
+/**
+ * Return the status with its `electorate`, which is read again only after a change.
+ * @param {Status} status
+ */
+export async function withElectorate(status) {
+  const state = [status.fingerprint, status.voters, status.removed].join();
+  if (state !== last?.state) {
+    last = { state, electorate: await call("page_electorate", status.id, quantity(status.height)) };
+  }
+  return { ...status, electorate: last.electorate };
+}
+
+/** @param {Group} group */
+export const weightNote = ({ weight }) => ` (weight ${weight?.toLocaleString("en") ?? "unknown"})`;
+
+/** @param {Status & {electorate: Electorate}} status */
+export function hasWeights(status) {
+  const { opening, added, removed } = status.electorate;
+  return [opening, added, removed, status].some(group => group.weight !== group.voters);
+}
+
+/**
+ * Return the figures as [label, text]; none before the key is made.
+ * @param {Status & {electorate: Electorate | null}} status
+ */
+export function electorateLines({ electorate, ...status }) {
+  if (!electorate) return [];
+  /** @type {[string, Group][]} */
+  const groups = [["at the opening", electorate.opening]];
+  if (electorate.corrections.length)
+    groups.push(["added since", electorate.added], ["removed since", electorate.removed]);
+  groups.push([status.phase === "voting" ? "now" : "at the end", status]);
+  const note = hasWeights({ ...status, electorate }) ? weightNote : () => "";
+  return groups.map(([label, group]) => [`Voters ${label}`, group.voters.toLocaleString("en") + note(group)]);
+}
