@@ -74,4 +74,4 @@ if not _descriptor._USE_C_DESCRIPTORS:
   _globals['_LISTED']._serialized_start=2045
   _globals['_LISTED']._serialized_end=2129
 # @@protoc_insertion_point(module_scope)
-# sha256 of the .proto: 77bc311a9605a48e6ef8fa43a308b82f341e93659788b0939b5011687b5b9870
+# sha256 of the .proto: 47a98fd3b93bddf4a56153fc8903333efcc4ebb63dd039289d041d299f4050f2
