@@ -248,7 +248,7 @@ def _show_votes(coverage: "Coverage") -> None:
     rows = [(pattern, *(f"{coverage.reached[f'{kind}: {pattern}']:,}" for kind in kinds)) for pattern in PATTERNS]
     if kinds:
         print_table("runs with rare situations", ("an honest message", *kinds), rows, numbers=kinds)
-    console.print("A hunt samples schedules, so it cannot prove that a protocol is safe.")
+    console.print("No run failed. A hunt samples schedules, so it cannot prove that a protocol is safe.")
 
 
 def run_again(config: "HuntConfig", replay: str, screen: PlaybackFile | None, command: str, json: bool) -> None:
