@@ -8,6 +8,7 @@ import sys
 from contextlib import ExitStack, contextmanager
 
 import pytest
+from eth_account import Account
 from waiting import eventually
 
 from cli.meeting import START_S
@@ -63,6 +64,20 @@ def test_imported_key_never_gets_the_public_passphrase(url, shell, home):
     (home / "key").write_text("11" * 32)
     assert shell("wallet", "import", "mine", str(home / "key"), typed="private\nprivate\n").code == 0
     assert (home / ".raclette" / "wallet" / "mine.json").exists()
+
+
+@pytest.mark.parametrize("line", ["wallet import mine {home}/key", "new mine --wallet {home}/.raclette/wallet"])
+def test_console_gives_an_own_key_neither_the_sample_wallet_nor_its_passphrase(url, shell, home, line):
+    (home / "key").write_text("11" * 32)
+    done = shell("console", typed=f"{line.format(home=home)}\nsend bob 1\n", RACLETTE_PASSPHRASE="private")
+    assert done.code == 0  # the sample accounts still pay
+    assert Account.decrypt((home / ".raclette" / "wallet" / "mine.json").read_text(), "private")
+
+
+def test_console_keeps_its_network_and_warns_of_a_test_account(url, shell):
+    with announced(OTHER):
+        done = shell("console", "--rpc", url, typed="new erin\nsend erin 1\n")
+    assert (done.code, done.err.count("using `raclette up`"), done.err.count("public passphrase")) == (0, 1, 1)
 
 
 def test_two_networks_are_named_and_one_must_be_chosen(url, shell):

@@ -5,6 +5,7 @@ import re
 import shlex
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
+from contextvars import ContextVar
 from typing import Any
 
 from raclette.deploy.running_networks import PASSPHRASE, RunningNetwork, running_networks
@@ -13,6 +14,8 @@ from raclette.primitives.errors import Misuse
 RPC, WALLET, SECRET = "RACLETTE_RPC", "RACLETTE_WALLET", "RACLETTE_PASSPHRASE"
 # What these store must outlast a temporary network, and must not get its public passphrase.
 _OF_OWN_WALLET = ("wallet import", "wallet pin")
+# The network of the open console. Only those of its lines that take defaults get the sample wallet and passphrase.
+_of_console: ContextVar[RunningNetwork | None] = ContextVar("network of the console", default=None)
 
 
 def has_own_wallet() -> bool:
@@ -44,8 +47,10 @@ def sample_defaults(command: str, context: Any) -> Iterator[None]:
     url = rpc or network.urls[0]
     if "rpc" in parameters:
         parameters["rpc"] = url
-    errors.print(f"note: {_note(command, parameters, url)}", markup=False, soft_wrap=True, style="dim")
-    with _variables({WALLET: str(network.wallet), SECRET: PASSPHRASE}):
+    if _of_console.get() is None or command == "wallet new":
+        errors.print(f"note: {_note(command, parameters, url)}", markup=False, soft_wrap=True, style="dim")
+    variables = {WALLET: str(network.wallet), SECRET: PASSPHRASE}
+    with _console_on(network) if command == "console" else _variables(variables):
         yield
 
 
@@ -53,6 +58,8 @@ def _network_for(command: str, parameters: Mapping[str, Any], rpc: str) -> Runni
     """Return the network whose defaults apply; `rpc` is the node that the user has chosen, if any."""
     if not _takes_defaults(command, parameters, rpc):
         return None
+    if (kept := _of_console.get()) is not None:
+        return kept if "rpc" not in parameters or rpc.rstrip("/") in kept.urls else None
     networks = running_networks()
     if command == "join":
         networks = [one for one in networks if parameters["node"] == one.tracker]
@@ -101,6 +108,16 @@ def _note(command: str, parameters: Mapping[str, Any], url: str) -> str:
         )
     has_wallet = command == "join" or "wallet" in parameters
     return f"using `raclette up` at {url}" + (" and its sample accounts" if has_wallet else "")
+
+
+@contextmanager
+def _console_on(network: RunningNetwork) -> Iterator[None]:
+    """Keep the network for the commands within the block, even if another starts or the user gets a wallet."""
+    token = _of_console.set(network)
+    try:
+        yield
+    finally:
+        _of_console.reset(token)
 
 
 @contextmanager
