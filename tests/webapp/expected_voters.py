@@ -40,6 +40,15 @@ TEXTS = {
     "Name,Email,,Name,Email\nAnn,a@x.ch,,Bo,b@x.ch\n": [1],
     "Name,Email of sponsor,Email of member\nAnn,s@x.ch,a@x.ch\n": [1],
     "Name,Email,May vote\nAnn,a@x.ch,yes\nBo,b@x.ch,no\nCy,c@x.ch,\n": [3, 4],
+    "Name,Email,May vote\nAnn,a@x.ch,\nBo,b@x.ch,no\nCy,c@x.ch,\n": [3],
+    "Nom;Courriel;Droit de vote\nAnn;a@x.ch;FAUX\nBo;b@x.ch;VRAI\n": [2],
+    "Ann;Mitglied\nBo;Mitglied\nCy;Vorstand\n": [1],
+    "Member,Role\nAnn,Member\n": [["Ann", "", 1]],
+    "Person,Role\nAnn,Chair\nBo,Member\nCy,Member\n": [1],
+    "Name,Email,Votes this year\nAnn,a@x.ch,5\nBo,b@x.ch,70\n": [1],
+    "Name,Jahrgang,Year joined\nAnn,1980,2011\n": [["Ann", "", 1]],
+    "Nom;Courriel;Nombre\nAnn;a@x.ch;3\nBo;b@x.ch;7\n": [1],
+    "member,town\n101,Bern\n102,Thun\n": [["101", "", 1], ["102", "", 1]],
 }
 _TITLES = (
     ("First name", "Last name", "Email", "Votes", "No.", "Joined"),

@@ -50,7 +50,10 @@ def _denials(body: Sequence[SheetRow], column: int, title: str) -> set[str]:
     """Return the values by which a column denies a vote: if its title is about that, and it has other values too."""
     is_standing = means("standing", title)
     values = {row.at(column) for row in body} if is_standing or means("status", title) else set()
-    found = {value for value in values if means("no", value) or (is_standing and value in ("", "-"))}
+    found = {value for value in values if means("no", value)}
+    blanks = values & {"", "-"}
+    if is_standing and found | blanks != values:  # a blank denies only beside a value that allows
+        found |= blanks
     return set() if found == values else found
 
 

@@ -21,10 +21,12 @@ WORDS = {
     "weight": "weights?|votes|shares|gewicht|stimmen|poids|voix|votos",
     "code": "(member(ship)? |mitglieds? ?)?(nr|no|n|nº|id|number|nummer|num[ée]ro|número)|plz|postleitzahl|zip( code)?"
     "|post(al)? ?code|code postal|c[oó]digo postal|cp|cap|npa|.*phone( number)?|t[ée]l([eé]fon.*)?|mobile?|handy"
-    "|age|alter|.*year.*|.*jahr.*|joined|eintritt",
+    "|age|alter|joined|eintritt"
+    "|(birth |entry )?year( of birth| of entry| joined)?|(geburts|eintritts|beitritts)?jahr(gang)?",
     "standing": ".*(berechtigt|stimmrecht|eligible|vot[eoi]).*|a[ck]tive?",
     "status": "statu[st]|estado",
-    "no": "no|n|nein|non|false|falsch|0|left|former|deceased|ina[ck]tive?|ausgetreten|ehemalig|verstorben|baja",
+    "no": "no|n|nein|non|false|falsch|faux|falso|0"
+    "|left|former|deceased|ina[ck]tive?|ausgetreten|ehemalig|verstorben|baja",
 }
 _TITLES = ("first", "last", "full", "vague", "address", "weight")
 _PATTERNS = {kind: re.compile(pattern) for kind, pattern in WORDS.items()}
@@ -92,12 +94,20 @@ def guess_header(rows: Sequence[SheetRow]) -> tuple[int, bool]:
     head = [row for row in rows if not is_comment(row)][:HEAD_ROWS]
     start = next((place for place, row in enumerate(head) if any(map(is_address, row.cells))), len(head))
     # Below an address, as in a letterhead, a header needs two titles.
-    titled = [row for place, row in enumerate(head) if sum(map(is_title, row.cells)) > (place >= start)]
+    titled = [row for place, row in enumerate(head) if _count_titles(row, rows) > (place >= start)]
     if titled:
         return next((row for row in titled if len(row.cells) > 1), titled[0]).line, True
     if not start:
         return 0, True
     return max(head[:start], key=lambda row: len(row.cells) > 1 and start < len(head)).line, False
+
+
+def _count_titles(row: SheetRow, rows: Sequence[SheetRow]) -> int:
+    """Count a row's titles. A word such as Member is a value if its column repeats it."""
+    return sum(
+        is_title(cell) and not (means("vague", cell) and sum(one.at(column) == cell for one in rows) > 1)
+        for column, cell in enumerate(row.cells)
+    )
 
 
 def titles_of(rows: Sequence[SheetRow], header: int) -> list[str]:
@@ -132,13 +142,15 @@ def guess_layout(rows: Sequence[SheetRow], header: int) -> Layout:
     is_plain = roles == [UNUSED, ADDRESS, UNUSED] and not any(titles[1:]) and 2 in holding(_NUMBER.fullmatch)
     weights = [2] if is_plain else titled("weight")
     assign(weights, WEIGHT, is_sure=len(weights) == 1)
-    names = titled("first") + titled("last")
-    if not (titled("first") and titled("last")):
+    first = [one for one in titled("first") if one not in holding(_NUMBER.fullmatch)]  # Nombre is French for number
+    names = first + titled("last")
+    if not (first and titled("last")):
         names += titled("full")
     wordy = holding(lambda cell: cell[0].isalpha() and "@" not in cell)
     if any(titles[1:]):  # a column without a title has remarks, unless it is the first
         wordy = [column for column in wordy if titles[column] or not column]
-    names = names or [one for one in titled("vague") if one in wordy][:1] or wordy
+    vague = [one for one in titled("vague") if one in holding(bool)]
+    names = names or vague[:1] or wordy
     if not names and not addresses:
         names = holding(bool)[:1]
     known = [titles[column] for column in names if titles[column]]

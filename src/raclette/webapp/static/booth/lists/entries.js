@@ -67,7 +67,10 @@ export function readEntries(rows, layout, leftOut = new Set()) {
 function denialsOf(body, column, title) {
   const isStanding = means("standing", title);
   const values = new Set(isStanding || means("status", title) ? body.map(row => row.cells[column] ?? "") : []);
-  const found = [...values].filter(value => means("no", value) || (isStanding && ["", "-"].includes(value)));
+  const found = [...values].filter(value => means("no", value));
+  const blanks = ["", "-"].filter(value => values.has(value));
+  // A blank denies only beside a value that allows.
+  if (isStanding && found.length + blanks.length < values.size) found.push(...blanks);
   return new Set(found.length === values.size ? [] : found);
 }
 

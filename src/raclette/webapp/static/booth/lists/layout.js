@@ -22,10 +22,11 @@ export const WORDS = {
   code:
     "(member(ship)? |mitglieds? ?)?(nr|no|n|nº|id|number|nummer|num[ée]ro|número)|plz|postleitzahl|zip( code)?" +
     "|post(al)? ?code|code postal|c[oó]digo postal|cp|cap|npa|.*phone( number)?|t[ée]l([eé]fon.*)?|mobile?" +
-    "|handy|age|alter|.*year.*|.*jahr.*|joined|eintritt",
+    "|handy|age|alter|joined|eintritt" +
+    "|(birth |entry )?year( of birth| of entry| joined)?|(geburts|eintritts|beitritts)?jahr(gang)?",
   standing: ".*(berechtigt|stimmrecht|eligible|vot[eoi]).*|a[ck]tive?",
   status: "statu[st]|estado",
-  no: "no|n|nein|non|false|falsch|0|left|former|deceased|ina[ck]tive?|ausgetreten|ehemalig|verstorben|baja",
+  no: "no|n|nein|non|false|falsch|faux|falso|0|left|former|deceased|ina[ck]tive?|ausgetreten|ehemalig|verstorben|baja",
 };
 const TITLES = ["first", "last", "full", "vague", "address", "weight"];
 const PATTERNS = Object.fromEntries(Object.entries(WORDS).map(([kind, words]) => [kind, new RegExp(`^(${words})$`)]));
@@ -117,8 +118,15 @@ export function guessHeader(rows) {
   const head = rows.filter(row => !isComment(row)).slice(0, HEAD_ROWS);
   const found = head.findIndex(row => row.cells.some(isAddress));
   const start = found < 0 ? head.length : found;
+  /**
+   * A word such as Member is a value if its column repeats it.
+   * @param {string} cell
+   * @param {number} column
+   */
+  const namesColumn = (cell, column) =>
+    isTitle(cell) && !(means("vague", cell) && rows.filter(row => row.cells[column] === cell).length > 1);
   // Below an address, as in a letterhead, a header needs two titles.
-  const titled = head.filter((row, place) => row.cells.filter(isTitle).length > Number(place >= start));
+  const titled = head.filter((row, place) => row.cells.filter(namesColumn).length > Number(place >= start));
   if (titled.length) return [(titled.find(row => row.cells.length > 1) ?? titled[0]).line, true];
   if (!start) return [0, true];
   return [(head.slice(0, start).find(row => row.cells.length > 1 && found >= 0) ?? head[0]).line, false];
@@ -166,17 +174,13 @@ export function guessLayout(rows, header) {
   const isPlain = roles.join() === "unused,address,unused" && !hasTitles && holding(NUMBER).includes(2);
   const weights = isPlain ? [2] : titled("weight");
   assign(weights, "weight", weights.length === 1);
-  const full = titled("first").length && titled("last").length ? [] : titled("full");
+  const first = titled("first").filter(column => !mostly(NUMBER, body, column)); // Nombre is French for number
+  const full = first.length && titled("last").length ? [] : titled("full");
   // A column without a title has remarks, unless it is the first.
   const wordy = holding(/^\p{L}[^@]*$/u).filter(column => !hasTitles || titles[column] || !column);
-  const vague = titled("vague").filter(column => wordy.includes(column));
+  const vague = titled("vague").filter(column => mostly(/./, body, column));
   const any = addresses.length ? [] : holding(/./);
-  const names = firstFilled(
-    [...titled("first"), ...titled("last"), ...full],
-    vague.slice(0, 1),
-    wordy,
-    any.slice(0, 1),
-  );
+  const names = firstFilled([...first, ...titled("last"), ...full], vague.slice(0, 1), wordy, any.slice(0, 1));
   const known = names.map(column => titles[column]).filter(Boolean);
   assign(names, "name", new Set(known).size === known.length && full.length < 2);
   if (!weights.length) {
