@@ -94,6 +94,7 @@ def test_commands_correct_an_election_and_believe_only_proofs(shell, tmp_path, m
         assert done("remove", "roof", "Cy", "Di")["voters"] == 2
         assert "has removed" in shell.refusal(REFUSED, "election", "vote", cy, "no")
         assert "still has" in shell.refusal(USAGE, "election", "add-voters", "roof", "-vAda,Ben,Cy,Eve")
+        assert "still has" in shell.refusal(USAGE, "election", "add-voters", "roof", "-vAda", "-vCy <cy@x.ch>")
         assert done("add-voters", "roof", "-vDi")["voters"] == 3
         assert "counts from now" in shell.refusal(REFUSED, "election", "extend", "roof", "--lasting=5min")
         done("extend", "roof", "--lasting=2days")

@@ -195,10 +195,10 @@ def add_secret(desk: Desk, members: Sequence[Member], json: bool) -> None:
     page = next(iter(history.values()))[0].page
     removed = at_node(desk.rpc, lambda client: _removed_people(Session(client, desk.name), files))
     history = {identity: links for identity, links in history.items() if identity not in removed}
-    if (back := [one for one in members if one.identity in removed]) and any(
-        one.identity in history for one in members
-    ):
-        said = f"the list still has {listing(back)}, removed from {desk.name}"
+    of_removed = {text for identity in removed for text in identity if text}
+    back = [one for one in members if one.identity not in history and of_removed.intersection(one.identity)]
+    if back and any(one.identity in history for one in members):
+        said = f"the list still has {listing(back)}, with the name or address of a voter removed from {desk.name}"
         raise ConfigError(f"{said}; delete those rows, or invite them again in a list without the earlier voters")
     for member in members:
         if member.identity in history and (saved := history[member.identity][-1].member).weight != member.weight:
