@@ -7,7 +7,7 @@ from secret_world import LEDGERS, NAME, ORGANISER, Hall, voter_link
 from raclette.ledgers.poll.secret import queries
 from raclette.ledgers.poll.secret.actions import Invite, Remove, Replace
 from raclette.ledgers.poll.secret.electorate import electorate_lines
-from raclette.primitives.errors import Pruned
+from raclette.primitives.errors import Pruned, Refused
 from raclette.wallet.secret_elections.electorate import with_electorate
 from raclette.wallet.secret_elections.verification import verify
 from raclette.webapp.methods import page_methods
@@ -88,3 +88,24 @@ def test_pruned_node_counts_voters_and_calls_their_weight_unknown(monkeypatch):
     lines = lines_of(hall, warnings.append)
     assert [*lines.values()] == ["3 (weight unknown)", "2 (weight unknown)", "2 (weight unknown)", "3 (weight 1,237)"]
     assert ["block 1" in warning for warning in warnings] == [True, True]
+
+
+def test_audit_has_four_fields_and_ignores_the_electorate_that_a_node_states():
+    def lie(method, parameters, answer):
+        return answer | {"electorate": None} if parameters[:1] == ("secret_election",) else answer
+
+    hall = corrected()
+    hall.finalise()
+    board, _ballots, _lacks, _steps = run(hall, verify, lie)
+    assert board.status["electorate"]["added"] == {"voters": 2, "weight": 742}
+
+
+@pytest.mark.parametrize("page", [[None], [[1, 2]], 7])
+def test_tally_refuses_malformed_transactions(page):
+    def lie(method, parameters, answer):
+        return page if method == "page_electionTransactions" else answer
+
+    hall = corrected()
+    hall.finalise()
+    with pytest.raises(Refused, match="malformed"):
+        run(hall, lambda session: with_electorate(session, hall.ask("election"), pytest.fail), lie, page_methods(b""))

@@ -45,6 +45,10 @@ class Board(NamedTuple):
     decryptions: dict[int, tally.Decryption]
     events: list[dict[str, Any]]
 
+    def with_electorate(self, electorate: dict[str, Any] | None) -> "Board":
+        """Return the board with `electorate` in its status."""
+        return self._replace(status=self.status | {"electorate": electorate})
+
 
 def mismatch(detail: str) -> Refused:
     """Return the error for data that a valid chain cannot hold."""

@@ -13,15 +13,15 @@ from raclette.wallet.secret_elections.transactions import read_steps
 
 async def with_electorate(session: Session, status: dict[str, Any], warn: Callable[[str], None]) -> dict[str, Any]:
     """Add `electorate` to a status. If the node does not send the transactions, warn, and leave weights unknown."""
-    trace = await session.pages("trace", hex(status["height"]))
-    weights = {}
-    if needed := events_to_weigh(status, trace):
-        chain = int(await session.unproven("eth_chainId"), 16)
-        try:
-            steps = await read_steps(session, needed, chain)
-        except (RpcError, Refused) as error:
-            warn(f"the weight of the corrections is unknown: {error}")
-        else:
-            with verifying(session.name):
+    with verifying(session.name):
+        trace = await session.pages("trace", hex(status["height"]))
+        weights = {}
+        if needed := events_to_weigh(status, trace):
+            chain = int(await session.unproven("eth_chainId"), 16)
+            try:
+                steps = await read_steps(session, needed, chain)
+            except (RpcError, Refused) as error:
+                warn(f"the weight of the corrections is unknown: {error}")
+            else:
                 weights = weigh(needed, (step.raw for step in steps), chain)
-    return status | {"electorate": electorate_of(status, trace, weights)}
+        return status | {"electorate": electorate_of(status, trace, weights)}

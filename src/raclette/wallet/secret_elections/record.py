@@ -101,7 +101,7 @@ def check_record(
             replay.apply(Step(height, time, read_hex(raw)))
             progress(done, len(fields["transactions"]))
         replay.end(fields["height"], fields["time"])
-        audit = Audit(replay.board(), replay.ballots, None, replay.steps, replay.electorate())
+        audit = Audit(replay.board().with_electorate(replay.electorate()), replay.ballots, None, replay.steps)
         check_board(audit.board)
         if "tally" in fields:
             expect("the tally", fields["tally"], replay.ask("tally"))

@@ -32,7 +32,11 @@ class Audit(NamedTuple):
     ballots: list[Ballot] | None
     lacks: str | None
     steps: Sequence[Step] = ()
-    electorate: dict[str, Any] | None = None
+
+    @property
+    def electorate(self) -> dict[str, Any] | None:
+        """The voters at the opening, and the corrections since. Not a field, since callers unpack the tuple."""
+        return self.board.status.get("electorate")
 
 
 async def verify(session: Session, progress: Callable[[int, int], None] = lambda done, count: None) -> Audit:
@@ -63,13 +67,13 @@ async def _replay(session: Session, board: Board) -> Audit:
             "each voter's last ballot, the sum, the decryptions and the result. Not verified: the signatures of "
             "organiser and links, the times, and ballots that were replaced. A node with all blocks has them"
         )
-        return Audit(board, None, lacks, electorate=electorate_of(status, board.events, {}))
+        return Audit(board.with_electorate(electorate_of(status, board.events, {})), None, lacks)
     replay = Replay(session.name, chain, status["organiser"])
     for step in steps:
         replay.apply(step)
     replay.end(status["height"], status["time"])
     _compare(board, replay.ask)
-    return Audit(board, replay.ballots, None, replay.steps, replay.electorate())
+    return Audit(board.with_electorate(replay.electorate()), replay.ballots, None, replay.steps)
 
 
 def _compare(board: Board, ask: Callable[..., Any]) -> None:

@@ -60,7 +60,7 @@ def _described(audit: Audit, *, lacks_proof: bool = False) -> tuple[dict[str, An
     if lacks_proof:
         verdict, lacks = "checked only in part", _UNPROVEN
     line = f"{status['id']} is {verdict} at block {status['height']}: {', '.join(parts)}"
-    return status | {"electorate": audit.electorate, "complete": lacks is None, "lacks": lacks}, line
+    return status | {"complete": lacks is None, "lacks": lacks}, line
 
 
 def _archive_of(audit: Audit) -> bytes:

@@ -124,7 +124,7 @@ def decrypt(
 
     async def work(session: Session) -> dict[str, Any]:
         audit = await audited(session, trustee.review)
-        status = audit.board.status | {"electorate": audit.electorate}
+        status = audit.board.status
         warn_unless_proven(pin, "your secret", "add --fingerprint, or use a node that you trust")
         _say(turnout_of(status), *(f"{name}: {readable(value)}" for name, value in changes_of(status).items()))
         _say(exposure_of([voter["weight"] for voter in audit.board.voters if voter["ballots"]]))
