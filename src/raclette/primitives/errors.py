@@ -63,6 +63,12 @@ class Misuse(RacletteError, ValueError):
     """The caller passed something that can never work."""
 
 
+class UnknownQuery(Misuse):
+    """A ledger has no query of this name."""
+
+    reason = "unknown-query"
+
+
 class Pruned(RacletteError):
     """A request for `what`, which lies below block `first`, the lowest that this node keeps."""
 

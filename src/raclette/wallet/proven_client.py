@@ -12,7 +12,7 @@ from raclette.chain.header import Header
 from raclette.chain.ledger import Ledger
 from raclette.chain.proofs import ProvenState
 from raclette.ledgers import ledger_of, traits_of
-from raclette.primitives.errors import ConfigError, DecodeError, Misuse, PeerFault, Refused
+from raclette.primitives.errors import ConfigError, DecodeError, Misuse, PeerFault, Refused, UnknownQuery
 from raclette.primitives.hashing import keccak256
 from raclette.primitives.keys import is_like_address
 from raclette.primitives.text import TextError, decode
@@ -184,6 +184,8 @@ class ProvenClient(RpcClient):
                     return plain(await self._query(path, arguments))
                 except ConfigError:
                     raise
+                except UnknownQuery as error:
+                    raise RpcError(SERVER_ERROR, str(error), {"reason": error.reason}) from None
                 except Misuse as error:
                     raise RpcError(SERVER_ERROR, str(error)) from None
             case "eth_getBalance", (address, "latest"):

@@ -2,7 +2,7 @@
 
 from typing import Any
 
-from raclette.primitives.errors import RacletteError
+from raclette.primitives.errors import RacletteError, UnknownQuery
 
 
 class RpcError(RacletteError):
@@ -17,6 +17,11 @@ class RpcError(RacletteError):
     def is_unknown_method(self) -> bool:
         """Whether the node lacks the method, as an old one does. A node that withholds it names its setting."""
         return self.code == -32601 and "rpc.methods" not in str(self)
+
+    @property
+    def is_unknown_query(self) -> bool:
+        """Whether the ledger lacks the query. Older nodes send no reason, so their text decides."""
+        return self.data == {"reason": UnknownQuery.reason} or "no query" in str(self)
 
 
 class Unreachable(RacletteError):

@@ -150,14 +150,9 @@ async def _has_timed_elections(client: RpcClient) -> bool:
     try:
         return bool(await client.call("raclette_query", "rules", []) >= 3)
     except RpcError as error:
-        if not is_unknown_query(error):
+        if not error.is_unknown_query:
             raise
         return False
-
-
-def is_unknown_query(error: RpcError) -> bool:
-    """Return whether the node lacks the query. Its error code is that of any invalid parameter, so the text decides."""
-    return "has no query" in str(error)
 
 
 async def _idle_every(client: RpcClient) -> float | None:
@@ -165,7 +160,7 @@ async def _idle_every(client: RpcClient) -> float | None:
     try:
         found: float | None = await client.call("raclette_query", "idle_seconds", [])
     except RpcError as error:
-        if not is_unknown_query(error):
+        if not error.is_unknown_query:
             raise
         names = await client.call("raclette_query", "elections", [])
         found = (await client.call("raclette_query", "election", names[-1:])).get("idle_seconds") if names else None

@@ -20,7 +20,6 @@ from raclette.cli.elections.election_deadline import (
     Deadline,
     Schedule,
     ending_of,
-    is_unknown_query,
     parse_duration,
     schedule_of,
 )
@@ -82,7 +81,7 @@ async def _ask_secret(client: RpcClient, path: str, *arguments: Any) -> Any:
     try:
         return await _ask(client, f"secret_{path}", *arguments)
     except RpcError as error:
-        if not is_unknown_query(error):
+        if not error.is_unknown_query:
             raise
         return None
 

@@ -26,7 +26,7 @@ from raclette.ledgers.bank import directory
 from raclette.ledgers.bank.account import decode_account, encode_account
 from raclette.ledgers.bank.execution import Execute
 from raclette.ledgers.permissions import PERMISSIONS, enforces_permissions, first_permissions, read_permissions
-from raclette.primitives.errors import ConfigError, DecodeError, InvalidBlock, Misuse, Refused
+from raclette.primitives.errors import ConfigError, DecodeError, InvalidBlock, Misuse, Refused, UnknownQuery
 from raclette.primitives.keys import ADDRESS_BYTES, checksum_address, parse_address
 from raclette.primitives.spelling import did_you_mean, quoted
 
@@ -210,7 +210,7 @@ class Bank:
         if path == PERMISSIONS and self.permission_rules is not None:
             return self.permission_rules.query(arguments, state)
         if path not in QUERIES:
-            raise Misuse(f"the bank has no query {path!r}; accepted: {', '.join(QUERIES)}")
+            raise UnknownQuery(f"the bank has no query {path!r}; accepted: {', '.join(QUERIES)}")
         if len(arguments) != 1:
             raise Misuse(f"query {path!r} takes one argument, not {len(arguments)}")
         return QUERIES[path](arguments[0], state)

@@ -30,7 +30,7 @@ from raclette.ledgers.coins.records import Unspent, amount_of, read_coins, read_
 from raclette.ledgers.coins.script import lock_to, owner_of
 from raclette.ledgers.coins.transaction import INDEX_BYTES, OUTPOINT_BYTES, Coin, Output, Spend, decode_spend
 from raclette.ledgers.permissions import PERMISSIONS
-from raclette.primitives.errors import ConfigError, DecodeError, Misuse, Refused
+from raclette.primitives.errors import ConfigError, DecodeError, Misuse, Refused, UnknownQuery
 from raclette.primitives.hashing import keccak256
 from raclette.primitives.keys import ADDRESS_BYTES, checksum_address, parse_address
 from raclette.primitives.spelling import parse_hex, quoted
@@ -166,7 +166,7 @@ class Coins:
         that output, or None unless unspent; "account", "public_key" and "whois" as in `bank`, without a nonce.
         """
         if path not in _QUERIES:
-            raise Misuse(f"the coins ledger has no query {path!r}; accepted: {', '.join(_QUERIES)}")
+            raise UnknownQuery(f"the coins ledger has no query {path!r}; accepted: {', '.join(_QUERIES)}")
         answer, most = _QUERIES[path]
         if not 1 <= len(arguments) <= most:
             raise Misuse(f"query {path!r} takes {'one argument' if most == 1 else '1 or 2'}, not {len(arguments)}")

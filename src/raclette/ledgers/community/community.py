@@ -28,7 +28,7 @@ from raclette.ledgers.poll import POLL_ADDRESS, Poll
 from raclette.ledgers.poll.config import PARAMETERS as POLL_PARAMETERS
 from raclette.ledgers.poll.organisers import check_one_list, set_first_organisers, update_organisers
 from raclette.ledgers.traits import CONTRACTS
-from raclette.primitives.errors import ConfigError, InvalidBlock, Misuse, Refused
+from raclette.primitives.errors import ConfigError, InvalidBlock, Misuse, Refused, UnknownQuery
 
 # Values of absent parameters. Chains depend on them, so they do not follow what `poll` recommends.
 ASSUMED: Mapping[str, Any] = {FREE_GAS: True, "keepFailed": True, "idleSeconds": 1, "everyScript": True, "rules": 3}
@@ -188,7 +188,7 @@ class Community(Bank):
             if path in self._queries or path in self._poll.queries:
                 raise
         accepted = ", ".join(dict.fromkeys((*self.host_queries, *self._poll.queries, *self._queries)))
-        raise Misuse(f"the {self.name} ledger has no query {path!r}; accepted: {accepted}")
+        raise UnknownQuery(f"the {self.name} ledger has no query {path!r}; accepted: {accepted}")
 
 
 def _among(parameters: Mapping[str, Any], names: Sequence[str]) -> dict[str, Any]:

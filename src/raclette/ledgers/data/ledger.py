@@ -44,6 +44,7 @@ from raclette.primitives.errors import (
     Refused,
     StoreDamaged,
     StoreRefused,
+    UnknownQuery,
 )
 from raclette.primitives.hashing import keccak256
 from raclette.primitives.keys import ADDRESS_BYTES, checksum_address, parse_address
@@ -216,7 +217,7 @@ class Data:
                 return self.stake(_address(account), state)
             case "nonce", [_]:
                 return 0
-        raise Misuse(f"no query {path!r} with {len(arguments)} arguments; accepted: {', '.join(_QUERIES)}")
+        raise UnknownQuery(f"no query {path!r} with {len(arguments)} arguments; accepted: {', '.join(_QUERIES)}")
 
     def _changes_permissions(self, entry: Entry) -> bool:
         return self.permission_rules is not None and entry.data.startswith(PERMISSIONS_ADDRESS)

@@ -77,7 +77,7 @@ from raclette.ledgers.poll.secret.actions import Cast, Correction, SecretAction
 from raclette.ledgers.poll.secret.execution import perform_secret
 from raclette.ledgers.poll.secret.queries import SECRET_QUERIES
 from raclette.ledgers.poll.secret.rules import is_invited, pending_check, secret_obstacle
-from raclette.primitives.errors import ConfigError, InvalidBlock, Misuse, Refused
+from raclette.primitives.errors import ConfigError, InvalidBlock, Misuse, Refused, UnknownQuery
 from raclette.primitives.keys import checksum_address
 
 # Recommended parameters of a new genesis.
@@ -346,7 +346,7 @@ class Poll(Accounts):
             return self._has_corrections
         if path not in self.queries:
             accepted = ", ".join((*self.queries, IDLE_SECONDS, RULES, CORRECTIONS))
-            raise Misuse(f"the poll ledger has no query {path!r}; accepted: {accepted}")
+            raise UnknownQuery(f"the poll ledger has no query {path!r}; accepted: {accepted}")
         answer, wanted = self.queries[path]
         if len(arguments) != wanted:
             raise Misuse(f"query {path!r} takes {wanted} arguments, not {len(arguments)}")

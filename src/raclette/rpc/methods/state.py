@@ -10,9 +10,9 @@ from raclette.chain.trie.proof import verify_proof
 from raclette.ledgers.bank.account import EMPTY_CODE_HASH
 from raclette.ledgers.permissions import PERMISSIONS
 from raclette.primitives import rlp
-from raclette.primitives.errors import Misuse
+from raclette.primitives.errors import Misuse, UnknownQuery
 from raclette.primitives.hashing import keccak256
-from raclette.rpc.errors import TOO_MANY, RpcError, invalid_parameters, server_error
+from raclette.rpc.errors import SERVER_ERROR, TOO_MANY, RpcError, invalid_parameters, server_error
 from raclette.rpc.lookup import has_contracts, require_accounts, state_not_kept
 from raclette.rpc.parameter_types import (
     ADDRESS,
@@ -46,6 +46,8 @@ def ask_ledger(context: Context, path: str, arguments: list[Any], state: StateRe
     """Run a ledger query. Raises RpcError if the ledger has no such query."""
     try:
         return context.view.ledger.query(path, arguments, state)
+    except UnknownQuery as error:
+        raise RpcError(SERVER_ERROR, str(error), {"reason": error.reason}) from None
     except Misuse as error:
         raise server_error(str(error)) from None
 

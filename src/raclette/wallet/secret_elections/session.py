@@ -31,7 +31,7 @@ class Session:
         try:
             return await self.client.call("raclette_query", f"secret_{path}", [self.name, *arguments], *where)
         except RpcError as error:
-            if "has no query" not in str(error):
+            if not error.is_unknown_query:
                 raise
             said = "this chain has no secret ballots: they need a genesis of poll or community with secretBallots"
             raise Refused("no-secret-ballots", said) from None
@@ -41,7 +41,7 @@ class Session:
         try:
             return bool(await self.client.call("raclette_query", "corrections", []))
         except RpcError as error:
-            if "has no query" not in str(error):
+            if not error.is_unknown_query:
                 raise
             return None
 
