@@ -29,8 +29,8 @@ def read_table(path):
 class Elector(Member):
     """A browser for any role. `look(member, screen)` is called on each screen that is worth a check or a picture."""
 
-    def __init__(self, folder, look=lambda member, screen: None):
-        super().__init__(folder)
+    def __init__(self, folder, look=lambda member, screen: None, **options):
+        super().__init__(folder, **options)
         self.look = lambda screen: look(self, screen)
 
     def visit(self, address, *texts):

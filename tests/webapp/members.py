@@ -8,6 +8,7 @@ from contextlib import contextmanager
 
 import httpx
 from chromium import INSECURE_HOST, Page
+from page_texts import ALL_TEXTS, pseudo_language_script, untranslated, without_marks
 from waiting import eventually
 
 _KEY_CODES = {"Tab": 9, "Enter": 13, "Escape": 27, " ": 32, "End": 35, "ArrowUp": 38, "ArrowDown": 40}
@@ -17,6 +18,7 @@ _FOCUSED = """(element => element.tabIndex < 0 ? "" :
     (element.ariaLabel ?? element.labels?.[0]?.innerText ?? element.innerText).replace(/\\s+/g, " ").trim()
 )(document.activeElement)"""
 _REPORT_POLICY = "addEventListener('securitypolicyviolation', event => reportError(event.violatedDirective))"
+_TOO_WIDE = "[...document.querySelectorAll('html, dialog')].filter(one => one.scrollWidth > one.clientWidth).length"
 TABS_MAX = 40
 
 
@@ -57,9 +59,14 @@ def network_up(folder, *options):
 
 
 class Member(Page):
-    """A new browser profile on a phone's screen. Violations of the content security policy count as `errors`."""
+    """A new browser profile on a phone's screen. Violations of the content security policy count as `errors`.
 
-    def __init__(self, folder, scheme="light", locale="en-US"):
+    With `pseudo`, pages are in the pseudo-language. The methods still take and return English, and each screen that
+    `sees` has awaited must be translated and fit.
+    """
+
+    def __init__(self, folder, scheme="light", locale="en-US", *, pseudo=False):
+        self.pseudo = pseudo
         self.scheme, self.downloads = scheme, folder / "downloads"
         super().__init__(folder / "profile", width=390, height=800, flags="--kiosk")
         self.call("Emulation.setLocaleOverride", locale=locale)
@@ -76,6 +83,8 @@ class Member(Page):
         self.emulate(390, self.scheme)
         self.call("Emulation.setFocusEmulationEnabled", enabled=True)
         self.call("Page.addScriptToEvaluateOnNewDocument", source=_REPORT_POLICY)
+        if self.pseudo:
+            self.call("Page.addScriptToEvaluateOnNewDocument", source=pseudo_language_script())
         self.call("Page.setInterceptFileChooserDialog", enabled=True)
         return tab
 
@@ -92,7 +101,7 @@ class Member(Page):
 
     def text(self):
         """Return the visible text of the open sheet, or else of the page, with single spaces."""
-        return " ".join(self.ask(_TEXT).split())
+        return " ".join(without_marks(self.ask(_TEXT)).split())
 
     def sees(self, *texts):
         """Wait until all `texts` are visible."""
@@ -100,6 +109,10 @@ class Member(Page):
             eventually(lambda: all(map(self.text().__contains__, texts)), str(texts), seconds=60, every=0.05)
         except AssertionError as error:
             raise AssertionError(f"{error}; the page says: {self.text()}; errors: {self.errors}") from None
+        if self.pseudo and texts:
+            forgotten = untranslated(self.ask(ALL_TEXTS))
+            assert not forgotten, f"the screen with {texts} does not translate {forgotten}"
+            assert not self.ask(_TOO_WIDE), f"the screen with {texts} scrolls sideways"
 
     def press(self, key):
         event = {"key": key, "windowsVirtualKeyCode": _KEY_CODES[key]}
@@ -108,11 +121,11 @@ class Member(Page):
 
     def focus(self, name, *, is_whole=False):
         """Press Tab until the focus is on a control whose name is `name`, or begins with it."""
-        passed = [self.ask(_FOCUSED)]
+        passed = [without_marks(self.ask(_FOCUSED))]
         while not (passed[-1] == name if is_whole else passed[-1].startswith(name)):
             assert len(passed) < TABS_MAX, f"Tab does not reach {name!r}, only {set(passed)}"
             self.press("Tab")
-            passed.append(self.ask(_FOCUSED))
+            passed.append(without_marks(self.ask(_FOCUSED)))
 
     def use(self, name, *then):
         """Activate the control `name` once it is shown, and wait for the texts `then`."""
@@ -166,5 +179,4 @@ class Member(Page):
 
     def findings(self):
         """Return axe-core's serious findings, script errors, and whether the page or sheet scrolls sideways."""
-        wide = "[...document.querySelectorAll('html, dialog')].filter(one => one.scrollWidth > one.clientWidth).length"
-        return self.violations() + self.errors + ["too wide"] * self.ask(wide)
+        return self.violations() + self.errors + ["too wide"] * self.ask(_TOO_WIDE)

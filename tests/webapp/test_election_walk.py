@@ -133,7 +133,7 @@ def test_election_runs_from_form_to_result(tmp_path, ledger, screens):
     findings = {}
     with (
         network_up(tmp_path / "network", f"--ledger={ledger}", "-n1") as network,
-        Elector(tmp_path, checker(findings, screens)) as browser,
+        Elector(tmp_path, checker(findings, screens), pseudo=True) as browser,
     ):
         short_election(network, browser, tmp_path)
         assert browser.errors == []

@@ -32,7 +32,7 @@ def test_two_members_join_pay_write_vote_and_stamp(tmp_path, nodes, schemes):
 
     with (
         network_up(tmp_path / "network", "--ledger=community", f"-n{nodes}") as network,
-        Member(tmp_path / "maria", schemes[0]) as maria,
+        Member(tmp_path / "maria", schemes[0], pseudo=True) as maria,
         Member(tmp_path / "jonas", schemes[1], "de-DE") as jonas,
     ):
         # Maria's origin is secure, so her key has a passphrase. Jonas comes over plain HTTP, as a phone does.

@@ -1,7 +1,7 @@
 """The files of `static`, served under a content security policy that allows nothing else.
 
 `static/NAME.html` is served at `/NAME`, and `index.html` at `/`. The import map replaces their `<!--imports-->`.
-`elections.html` also serves the routes below `/elections`.
+`elections.html` also serves the routes below `/elections`. Their `data-languages` gets the names of `texts/*.json`.
 
 Pages name the other files below `/v/DIGEST`, in place of `/v/0`. The digest covers all files, so browsers keep them
 without asking again.
@@ -46,6 +46,7 @@ _KINDS = {
     ".html": HTML,
     ".css": "text/css; charset=utf-8",
     ".js": "text/javascript; charset=utf-8",
+    ".json": "application/json",
     ".svg": "image/svg+xml",
     ".woff2": "font/woff2",
 }
@@ -67,9 +68,11 @@ class StaticSite:
         files = sorted(file for file in STATIC.rglob("*") if file.is_file())
         self._files = {file.relative_to(STATIC).as_posix(): file.read_bytes() for file in files}
         self._digest = sha256(b"".join(self._files.values()))[:6].hex()
+        languages = " ".join(file.stem for file in files if file.match("texts/*.json"))
         for name, body in self._files.items():
             if name.endswith(".html"):
                 mapped = body.replace(b"<!--imports-->", b'<script type="importmap">%b</script>' % _IMPORT_MAP)
+                mapped = mapped.replace(b'data-languages=""', f'data-languages="{languages}"'.encode())
                 self._files[name] = mapped.replace(b'"/v/0/', f'"/v/{self._digest}/'.encode())
 
     async def answer(self, visit: PageRequest) -> Page:

@@ -1,11 +1,12 @@
 // The check of an election in one block's state, like `check_board` in `wallet/secret_elections/board.py`.
+import { t } from "../lib/texts.js";
 import { checkBallot, electionText, parametersOf, sizeOf } from "./belenios/ballots.js";
 import { checkCeremony, isShared, trusteeFingerprint } from "./belenios/ceremony.js";
 import { ZERO, compact, demand, fingerprint, sum, textOf, timesPublic } from "./belenios/group.js";
 import { checkDecryption, plainPoints } from "./belenios/tally.js";
 import { FINAL, ask, askAt, ceremonyAt, pagesAt, rest } from "./chain.js";
 
-const failure = error => new Error(`The check failed: ${error.message}. Do not rely on this node, and tell the trustees and the organiser.`);
+const failure = error => new Error(t("The check failed: {problem}. Do not rely on this node, and tell the trustees and the organiser.", { problem: error.message }));
 const expect = (what, stated, found) => demand(compact(stated) === compact(found), `the node's ${what} differs from the one computed here`);
 
 /** Verify the ceremony so far, and that the status has its fingerprints and key. Return the trustees' keys, or null. */
@@ -66,10 +67,10 @@ export async function checkBoard({ status, ceremony, voters, tally }, progress =
 
 /** Read the block of `status` and check it. Return {ceremony, ciphertexts}. `say` gets texts of progress. */
 export async function audit(status, say) {
-  say("Reading the ballots…");
+  say(t("Reading the ballots…"));
   const board = { status, ceremony: await ceremonyAt(status), voters: await pagesAt(status, "ballots"), tally: await askAt(status, "tally") };
   try {
-    return { ceremony: board.ceremony, ciphertexts: await checkBoard(board, (done, count) => say(`Checking ballot ${done + 1} of ${count}…`)) };
+    return { ceremony: board.ceremony, ciphertexts: await checkBoard(board, (done, count) => say(t("Checking ballot {number} of {count}…", { number: done + 1, count }))) };
   } catch (error) {
     throw failure(error);
   }

@@ -4,6 +4,7 @@ import { quantity, toHex } from "../lib/bytes.js";
 import { consentAt } from "../lib/consent.js";
 import { send, settle, unsettled } from "../lib/outbox.js";
 import { call, chainInfo } from "../lib/rpc.js";
+import { t } from "../lib/texts.js";
 import { signTransaction } from "../lib/transactions.js";
 import * as actions from "./actions.js";
 import { findCounts, plainPoints, sumOf } from "./belenios/tally.js";
@@ -11,7 +12,7 @@ import { askAbout } from "./held.js";
 
 export const FINAL = "finalized", LATEST = "latest";
 const SLICE_MS = 100;
-const FAILED = "The chain did not accept this, since the election has changed meanwhile or the account lacks the right. Nothing was changed.";
+const FAILED = t("The chain did not accept this, since the election has changed meanwhile or the account lacks the right. Nothing was changed.");
 export const pause = milliseconds => new Promise(done => setTimeout(done, milliseconds));
 
 let restedAt = 0;
@@ -59,8 +60,8 @@ async function finality(sending) {
     await pause(wait);
     found = await (found.state === "held" ? askAbout(found) : settle(found));
   }
-  if (found.state === "cancelling") throw new Error("A transaction of this account is being cancelled. Open the wallet page to finish that.");
-  if (found.state === "cancelled") throw new Error("Another tab has stopped sending it.");
+  if (found.state === "cancelling") throw new Error(t("A transaction of this account is being cancelled. Open the wallet page to finish that."));
+  if (found.state === "cancelled") throw new Error(t("Another tab has stopped sending it."));
   if (found.state === "failed") throw new Error(found.block ? FAILED : found.problem);
   return found;
 }

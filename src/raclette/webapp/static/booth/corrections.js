@@ -1,13 +1,15 @@
 // The organiser's forms that extend and cancel an election.
 import { banner, field } from "../lib/components.js";
 import { h } from "../lib/dom.js";
+import { t } from "../lib/texts.js";
 import * as actions from "./actions.js";
 import { demand } from "./belenios/group.js";
 import { submit } from "./chain.js";
-import { button, isOpen, plural, tick, when } from "./parts.js";
+import { button, isOpen, tick, when } from "./parts.js";
 
-export const NO_CORRECTIONS =
-  "This chain cannot remove voters, extend or cancel: its genesis lacks “corrections”, which new chains have.";
+export const NO_CORRECTIONS = t(
+  "This chain cannot remove voters, extend or cancel: its genesis lacks “corrections”, which new chains have.",
+);
 const DAY_S = 86_400;
 
 /**
@@ -17,7 +19,7 @@ const DAY_S = 86_400;
  */
 export function endField(label, date) {
   const value = new Date(date.getTime() - 60_000 * date.getTimezoneOffset()).toISOString().slice(0, 16);
-  const hint = `In your time zone, ${Intl.DateTimeFormat().resolvedOptions().timeZone}.`;
+  const hint = t("In your time zone, {timeZone}.", { timeZone: Intl.DateTimeFormat().resolvedOptions().timeZone });
   return field(label, { name: "end", type: "datetime-local", value }, hint);
 }
 
@@ -31,37 +33,44 @@ export function correctionButtons(key, current, confirm) {
   function extend() {
     const { id, closes_at: before } = current();
     confirm(
-      "Extend the voting",
-      "Extend",
+      t("Extend the voting"),
+      t("Extend"),
       ({ end }) => {
         const closes = Math.floor(new Date(end).getTime() / 1000);
-        demand(closes > before, `The new end must be after ${when(before)}.`);
-        demand(isOpen(current()), "Voting has ended, so it cannot be extended.");
+        demand(closes > before, t("The new end must be after {time}.", { time: when(before) }));
+        demand(isOpen(current()), t("Voting has ended, so it cannot be extended."));
         return submit(key, () => actions.extend(id, closes));
       },
-      h("p", `It now ends on ${when(before)}. The public page shows the change; tell the voters yourself.`),
-      endField("New end", new Date(1000 * (before + DAY_S))),
+      h(
+        "p",
+        t("It now ends on {time}. The public page shows the change; tell the voters yourself.", { time: when(before) }),
+      ),
+      endField(t("New end"), new Date(1000 * (before + DAY_S))),
     );
   }
 
   function cancel() {
-    const consent = "No ballot is to be counted";
+    const consent = t("No ballot is to be counted");
     confirm(
-      "Cancel this election?",
-      "Cancel for good",
+      t("Cancel this election?"),
+      t("Cancel for good"),
       ({ isSure }) => {
-        demand(isSure, `Tick “${consent}”, or close this sheet.`);
+        demand(isSure, t("Tick “{consent}”, or close this sheet.", { consent }));
         return submit(key, () => actions.cancel(current().id));
       },
-      banner(
-        "bad",
-        `It has ${plural(current().voted, "ballot")}. This cannot be undone, and the public page shows it.`,
-      ),
+      banner("bad", [
+        t("It has {count} ballot.|It has {count} ballots.", { count: current().voted }),
+        " ",
+        t("This cannot be undone, and the public page shows it."),
+      ]),
       tick(consent, { name: "isSure" }),
     );
   }
 
   const status = current();
   const mayCancel = isOpen(status) || (status.phase === "closed" && !status.trustees.some(one => one.decrypted));
-  return [isOpen(status) && button("Extend the voting", extend), mayCancel && button("Cancel the election", cancel)];
+  return [
+    isOpen(status) && button(t("Extend the voting"), extend),
+    mayCancel && button(t("Cancel the election"), cancel),
+  ];
 }

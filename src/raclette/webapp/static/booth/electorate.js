@@ -1,6 +1,7 @@
 // The voters at the opening and the corrections since, as `ledgers/poll/secret/electorate.py` describes them.
 import { quantity } from "../lib/bytes.js";
 import { call } from "../lib/rpc.js";
+import { number, t } from "../lib/texts.js";
 
 /** @typedef {{voters: number, weight: number | null}} Group */
 /** @typedef {{opening: Group, added: Group, removed: Group, corrections: (Group & {place: number})[]}} Electorate */
@@ -22,7 +23,8 @@ export async function withElectorate(status) {
 }
 
 /** @param {Group} group */
-export const weightNote = ({ weight }) => ` (weight ${weight?.toLocaleString("en") ?? "unknown"})`;
+export const weightNote = ({ weight }) =>
+  ` (${weight === null ? t("weight unknown") : t("weight {weight}", { weight: number(weight) })})`;
 
 /** @param {Status & {electorate: Electorate}} status */
 export function hasWeights(status) {
@@ -37,10 +39,10 @@ export function hasWeights(status) {
 export function electorateLines({ electorate, ...status }) {
   if (!electorate) return [];
   /** @type {[string, Group][]} */
-  const groups = [["at the opening", electorate.opening]];
+  const groups = [[t("Voters at the opening"), electorate.opening]];
   if (electorate.corrections.length)
-    groups.push(["added since", electorate.added], ["removed since", electorate.removed]);
-  groups.push([status.phase === "voting" ? "now" : "at the end", status]);
+    groups.push([t("Voters added since"), electorate.added], [t("Voters removed since"), electorate.removed]);
+  groups.push([status.phase === "voting" ? t("Voters now") : t("Voters at the end"), status]);
   const note = hasWeights({ ...status, electorate }) ? weightNote : () => "";
-  return groups.map(([label, group]) => [`Voters ${label}`, group.voters.toLocaleString("en") + note(group)]);
+  return groups.map(([label, group]) => [label, number(group.voters) + note(group)]);
 }

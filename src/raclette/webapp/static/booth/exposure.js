@@ -1,4 +1,6 @@
 // The voters whose choices a result would reveal through their weights, as in `wallet/secret_elections/exposure.py`.
+import { t } from "../lib/texts.js";
+
 const TOTAL_MAX = 1_000_000;
 const WORK_MAX = 50_000_000;
 export const VOTERS_READ_MAX = 500;
@@ -63,6 +65,15 @@ export function exposureOf(voters, own) {
   // Pages draw every second, and the computation can take as long.
   if (last.given !== weights.join()) last = { given: weights.join(), found: new Set(exposedWeights(weights)) };
   const count = weights.filter(weight => last.found.has(weight)).length;
-  const whose = `${count} of ${weights.length} voters${last.found.has(own) ? ", yours among them" : ""}`;
-  return count ? `Through their weights, the result is likely to reveal the votes of ${whose}.` : "";
+  if (!count) return "";
+  const total = weights.length;
+  return last.found.has(own)
+    ? t(
+        "Through their weights, the result is likely to reveal the votes of {count} of {total} voters, yours among them.",
+        { count, total },
+      )
+    : t("Through their weights, the result is likely to reveal the votes of {count} of {total} voters.", {
+        count,
+        total,
+      });
 }

@@ -3,6 +3,7 @@ import { POLL } from "../lib/actions.js";
 import { form, sheet } from "../lib/components.js";
 import { h } from "../lib/dom.js";
 import { discard, sendAgain, settle } from "../lib/outbox.js";
+import { dateTime, t } from "../lib/texts.js";
 
 /**
  * Ask whether to send a held record, and return it with its new state. Closing the sheet discards it.
@@ -10,14 +11,17 @@ import { discard, sendAgain, settle } from "../lib/outbox.js";
  */
 export async function askAbout(record) {
   if (record.to !== POLL)
-    throw new Error("This account has an unsent transaction. Send or cancel it on the wallet page.");
-  const date = record.consent ? ` on ${new Date(1000 * record.consent.device).toLocaleString()}` : " earlier";
+    throw new Error(t("This account has an unsent transaction. Send or cancel it on the wallet page."));
+  const time = record.consent && dateTime(record.consent.device);
+  const question = time
+    ? t("What you confirmed in this browser on {time} did not reach the chain. Do you still want to send it?", { time })
+    : t("What you confirmed in this browser earlier did not reach the chain. Do you still want to send it?");
   const isWanted = await new Promise(done => {
     const opened = sheet(
-      "Not sent yet",
-      h("p", `What you confirmed in this browser${date} did not reach the chain. Do you still want to send it?`),
-      form("Send now", () => opened.dialog.close("send")),
-      h("button.link", { onclick: () => opened.close() }, "Discard"),
+      t("Not sent yet"),
+      h("p", question),
+      form(t("Send now"), () => opened.dialog.close("send")),
+      h("button.link", { onclick: () => opened.close() }, t("Discard")),
     );
     opened.dialog.addEventListener("close", () => done(opened.dialog.returnValue === "send"));
   });
@@ -25,6 +29,6 @@ export async function askAbout(record) {
   // Another tab may have sent it while the sheet was open.
   const found = await settle(record);
   if (found.state !== "held") return found;
-  const caution = discard(record) ? "" : " An earlier attempt may still arrive: check this page again later.";
-  throw new Error(`It was discarded.${caution}`);
+  if (discard(record)) throw new Error(t("It was discarded."));
+  throw new Error(t("It was discarded. An earlier attempt may still arrive: check this page again later."));
 }

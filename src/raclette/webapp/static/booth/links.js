@@ -1,6 +1,7 @@
 // Secrets, links and their accounts (SEC-3, SEC-4), like `wallet/secret_elections/links.py`.
 import { randomBytes } from "@noble/hashes/utils.js";
 import { toNumber } from "../lib/bytes.js";
+import { t } from "../lib/texts.js";
 import { accountKey } from "../lib/transactions.js";
 import { hashOf } from "./belenios/group.js";
 
@@ -19,7 +20,7 @@ export const grouped = secret => secret.replace(/(.{5})(.{6})(.{5})/, "$1-$2-$3-
 export function readSecret(text, what) {
   const letters = text.replace(/[\s\u2010-\u2015-]/g, "");
   if (isSecret(letters)) return letters;
-  throw new Error(`${what} is mistyped or incomplete: it has ${letters.length} characters. Expected: ${LETTERS} letters and digits, none of them 0, O, I or l.`);
+  throw new Error(t("{what} is mistyped or incomplete: it has {count} characters. Expected: {length} letters and digits, none of them 0, O, I or l.", { what, count: letters.length, length: LETTERS }));
 }
 
 export const linkKey = secret => accountKey(hashOf(`raclette/link|${secret}`));

@@ -1,4 +1,5 @@
 // The words of motions and abstentions. `ledgers/poll/secret/standings.py` has the same abstentions.
+import { listOf, t } from "../lib/texts.js";
 
 /** @typedef {{answers: string[], max: number, blank?: boolean}} Question */
 
@@ -57,6 +58,8 @@ export function isMotion(question) {
  */
 export function abstentionNote(question) {
   const named = abstentionsOf(question).map(answer => `"${answer}"`);
-  if (question.blank) named.push("a blank vote");
-  return named.length ? `Counted as an abstention: ${named.join(" and ")}.` : "No answer counts as an abstention.";
+  if (question.blank) named.push(t("a blank vote"));
+  return named.length
+    ? t("Counted as an abstention: {answers}.", { answers: listOf(named) })
+    : t("No answer counts as an abstention.");
 }

@@ -2,6 +2,7 @@
 import { empty, row } from "../lib/components.js";
 import { fill, h } from "../lib/dom.js";
 import { icon } from "../lib/icons.js";
+import { t } from "../lib/texts.js";
 import { FINAL, ask } from "./chain.js";
 import { number, pathOf, phasePill, poll, show, textButton, title } from "./parts.js";
 
@@ -10,8 +11,8 @@ const PAGE = 20;
 export function start() {
   const list = h(".stack"), names = [], known = new Map();
   let wanted = PAGE;
-  show("list", () => [h(".spread", title("Secret elections"), h("a.primary.small", { href: "/elections?new" }, "New election")),
-    h("p.muted", "To vote, open the link in your invitation."), list]);
+  show("list", () => [h(".spread", title(t("Secret elections")), h("a.primary.small", { href: "/elections?new" }, t("New election"))),
+    h("p.muted", t("To vote, open the link in your invitation.")), list]);
   const refresh = poll(async () => {
     for (let more = true; more;) {
       const page = await ask(FINAL, "elections", names.length);
@@ -22,9 +23,9 @@ export function start() {
     for (const name of latest) if (!["counted", "void", "cancelled"].includes(known.get(name)?.phase)) known.set(name, await ask(FINAL, "election", name));
     const entry = status => row({
       href: pathOf(status), key: status.id, picture: h(".badge", icon("vote")), title: h("bdi", status.title),
-      detail: `${number(status.voted)} of ${number(status.voters)} voted`, end: phasePill(status),
+      detail: t("{voted} of {voters} voted", { voted: number(status.voted), voters: number(status.voters) }), end: phasePill(status),
     });
-    fill(list, h(".card.list", names.length ? latest.map(name => entry(known.get(name))) : empty("vote", "No elections yet", "When an organiser opens one, it appears here.")),
-      names.length > wanted && textButton("Show older", () => [wanted += PAGE, refresh()]));
+    fill(list, h(".card.list", names.length ? latest.map(name => entry(known.get(name))) : empty("vote", t("No elections yet"), t("When an organiser opens one, it appears here."))),
+      names.length > wanted && textButton(t("Show older"), () => [wanted += PAGE, refresh()]));
   });
 }

@@ -2,22 +2,23 @@
 import { banner, facts, form } from "../lib/components.js";
 import { fill, h } from "../lib/dom.js";
 import { icon } from "../lib/icons.js";
+import { languageSwitch } from "../lib/languages.js";
 import { Unreachable, call } from "../lib/rpc.js";
+import { language, number, rich, t } from "../lib/texts.js";
 import { pause } from "./chain.js";
 import { electorateLines } from "./electorate.js";
 
 const POLL_MS = 1000, HIDDEN_MS = 4000;
-const PHASES = { ceremony: "Being prepared", voting: "Open", closed: "Closed", counted: "Counted", void: "Void", cancelled: "Cancelled" };
+const PHASES = { ceremony: t("Being prepared"), voting: t("Open"), closed: t("Closed"), counted: t("Counted"), void: t("Void"), cancelled: t("Cancelled") };
 const rehearsal = h(".stack", { hidden: true });
 const content = h(".stack"), trouble = h(".stack.screen", { role: "status" }), role = h("span.muted");
 document.getElementById("app").replaceChildren(h("main.page.stack",
-  h("header.spread.screen", h("a.brand", { href: "/elections" }, h("img", { src: "/icon.svg", alt: "" }), "Elections"), role),
-  !isSecureContext && banner("warn", [h("b", "Not for real elections. "), "This connection is not encrypted, so others in this network can change the page and read your choice."]),
-  rehearsal, trouble, content));
+  h("header.spread.screen", h("a.brand", { href: "/elections" }, h("img", { src: "/icon.svg", alt: "" }), t("Elections")), role),
+  !isSecureContext && banner("warn", [h("b", t("Not for real elections."), " "), t("This connection is not encrypted, so others in this network can change the page and read your choice.")]),
+  rehearsal, trouble, content, languageSwitch()));
 
-export const number = value => value.toLocaleString("en");
-export const plural = (count, noun) => `${number(count)} ${noun}${count === 1 ? "" : "s"}`;
-export const when = seconds => new Date(1000 * seconds).toLocaleString("en-GB", { day: "numeric", month: "long", year: "numeric", hour: "2-digit", minute: "2-digit", timeZoneName: "short" });
+export { number };
+export const when = (seconds, { locale } = language) => new Date(1000 * seconds).toLocaleString(locale, { day: "numeric", month: "long", year: "numeric", hour: "2-digit", minute: "2-digit", timeZoneName: "short" });
 export const pathOf = (status, page) => `/elections/${status.id}${page ? `/${page}` : ""}`;
 export const isWeighted = status => status.weight !== status.voters;
 export const isOpen = status => ["ceremony", "voting"].includes(status.phase);
@@ -27,7 +28,7 @@ export const card = (title, ...children) => h("section.card.stack", title && h("
 export const button = (label, onclick, picture) => h("button.secondary", { type: "button", onclick, "data-key": label }, picture && icon(picture), label);
 export const textButton = (label, onclick) => h("button.link", { type: "button", onclick, "data-key": label }, label);
 export const tick = (label, attributes) => h("label.choice", h("input", { type: "checkbox", ...attributes }), h("span", label));
-export const publicLink = (status, label = "Open the election's page") => h("a.secondary", { href: pathOf(status) }, label);
+export const publicLink = (status, label = t("Open the election's page")) => h("a.secondary", { href: pathOf(status) }, label);
 export const linesOf = text => text.split(/[\r\n]+/).map(line => line.replace(/\s+/g, " ").trim()).filter(Boolean);
 
 /** Name the reader's role in the header. The organiser's and the public page are wide. */
@@ -39,7 +40,7 @@ export function frame(label, isWide) {
 /** Mark the page, also in print, if the organiser is a sample account. */
 export async function markSample(organiser) {
   if (!(await call("page_isSample", organiser))) return;
-  fill(rehearsal, banner("warn", [h("b", "Not for real elections. "), "The organiser is a sample account. Its key is public, so anyone can add voters or replace links."]));
+  fill(rehearsal, banner("warn", [h("b", t("Not for real elections."), " "), t("The organiser is a sample account. Its key is public, so anyone can add voters or replace links.")]));
   rehearsal.hidden = false;
 }
 
@@ -57,7 +58,7 @@ export function show(key, build) {
 
 export const title = text => h("h1.text", { tabindex: -1 }, text);
 export const heading = status => h(".stack.tight.heading",
-  h(".spread", h("small", `${isOpen(status) ? "Ends" : "Ended"} ${when(status.closes_at)}`), phasePill(status)),
+  h(".spread", h("small", isOpen(status) ? t("Ends {time}", { time: when(status.closes_at) }) : t("Ended {time}", { time: when(status.closes_at) })), phasePill(status)),
   title(status.title), status.description && h("p.muted.text", status.description));
 
 /** Return a card that states one outcome. `picture` is an icon's name with its colour, such as "check.good"; null is a spinner. */
@@ -68,7 +69,7 @@ export const outcome = (picture, headline, text, ...more) => card(null, h(".stac
 export function poll(step) {
   let running = Promise.resolve();
   const now = () => (running = running.then(step).then(() => fill(trouble), error =>
-    fill(trouble, banner("bad", error instanceof Unreachable ? "No connection to the node. This page keeps trying." : error.message))));
+    fill(trouble, banner("bad", error instanceof Unreachable ? t("No connection to the node. This page keeps trying.") : error.message))));
   (async () => {
     for (;; await pause(document.hidden ? HIDDEN_MS : POLL_MS)) await now();
   })();
@@ -90,35 +91,37 @@ export function minorForm(...parts) {
 }
 
 export function ruleOf({ min, max, blank }) {
-  const rule = min === max ? `Choose ${max === 1 ? "one" : max}` : min ? `Choose ${min} to ${max}` : `Choose up to ${max}`;
-  return blank ? `${rule}, or vote blank.` : `${rule}.`;
+  if (min === max) return blank ? t("Choose one, or vote blank.|Choose {count}, or vote blank.", { count: max }) : t("Choose one.|Choose {count}.", { count: max });
+  if (min) return blank ? t("Choose {min} to {max}, or vote blank.", { min, max }) : t("Choose {min} to {max}.", { min, max });
+  return blank ? t("Choose up to {max}, or vote blank.", { max }) : t("Choose up to {max}.", { max });
 }
 
 /** Return the sentence that says which trustees could read a ballot. */
 export function readers({ threshold, trustees }) {
   const names = trustees.flatMap(({ name }, i) => [i > 0 && ", ", h("bdi", name)]);
-  if (trustees.length === 1) return ["The only trustee (", names, ") could read it alone, which is weaker than with several trustees"];
-  if (threshold === 1) return ["Each of the trustees (", names, ") could read it alone, which is weaker than needing several"];
-  return [threshold === trustees.length ? `All ${threshold} trustees (` : `Any ${threshold} of the ${trustees.length} trustees (`, names, ") together could read it"];
+  if (trustees.length === 1) return rich("The only trustee ({names}) could read it alone, which is weaker than with several trustees.", { names });
+  if (threshold === 1) return rich("Each of the trustees ({names}) could read it alone, which is weaker than needing several.", { names });
+  if (threshold === trustees.length) return rich("All {threshold} trustees ({names}) together could read it.", { threshold, names });
+  return rich("Any {threshold} of the {total} trustees ({names}) together could read it.", { threshold, total: trustees.length, names });
 }
 
 export const turnout = status => h(".stack.tight",
-  h(".spread.baseline", h("p", h("b.figure", number(status.voted)), ` of ${number(status.voters)} voted`), h("b", `${Math.floor(100 * status.voted / (status.voters || 1))} %`)),
+  h(".spread.baseline", h("p", rich("{voted} of {voters} voted", { voted: h("b.figure", number(status.voted)), voters: number(status.voters) })), h("b", `${Math.floor(100 * status.voted / (status.voters || 1))} %`)),
   h("progress", { max: status.voters || 1, value: status.voted, "aria-hidden": "true" }));
 
 /** Return the figures that show what the organiser has changed. The status comes from `withElectorate`. */
 export const record = status => facts(
-  isWeighted(status) && ["Weight that voted", `${number(status.voted_weight)} of ${number(status.weight)}`],
+  isWeighted(status) && [t("Weight that voted"), t("{part} of {total}", { part: number(status.voted_weight), total: number(status.weight) })],
   ...electorateLines(status),
-  ["Minimum of ballots", number(status.minimum)], ["Ballots cast again", number(status.ballots - status.voted)],
-  ["Late voters", number(status.late)], ["Replaced links", number(status.replaced)], ["Removed voters", number(status.removed ?? 0)],
-  status.extended_from && ["Extended from", when(status.extended_from)], !isOpen(status) && ["Closed early", status.closed_early ? "Yes" : "No"]);
+  [t("Minimum of ballots"), number(status.minimum)], [t("Ballots cast again"), number(status.ballots - status.voted)],
+  [t("Late voters"), number(status.late)], [t("Replaced links"), number(status.replaced)], [t("Removed voters"), number(status.removed ?? 0)],
+  status.extended_from && [t("Extended from"), when(status.extended_from)], !isOpen(status) && [t("Closed early"), status.closed_early ? t("Yes") : t("No")]);
 
 /** Return the trustees with their fingerprints and progress. `extra(trustee, place)` adds to a row. */
 export function trusteeList(status, extra = () => null) {
-  const state = ({ rounds, decrypted }) => (decrypted ? h("span.pill.good", "Decrypted")
-    : !status.election ? h(rounds ? "span.pill.good" : "span.pill", rounds ? `Step ${rounds} of ${status.rounds}` : "Not joined")
-      : status.phase !== "voting" && !isUncounted(status) && h("span.pill", "Missing"));
+  const state = ({ rounds, decrypted }) => (decrypted ? h("span.pill.good", t("Decrypted"))
+    : !status.election ? h(rounds ? "span.pill.good" : "span.pill", rounds ? t("Step {number} of {total}", { number: rounds, total: status.rounds }) : t("Not joined"))
+      : status.phase !== "voting" && !isUncounted(status) && h("span.pill", t("Missing")));
   return h("ul.entries", status.trustees.map((one, i) =>
     h("li", h("span.about", h("b.text", one.name), one.fingerprint && h("code", one.fingerprint)), extra(one, i + 1), state(one))));
 }
@@ -127,9 +130,10 @@ export const caution = text => text && banner("warn", text);
 
 /** Return the notice of an election that is void or cancelled. */
 export const voidNotice = status => (status.phase === "cancelled"
-  ? outcome("alert.bad", "This election is cancelled", "The organiser has cancelled it. The ballots stay encrypted, and there is no count.")
+  ? outcome("alert.bad", t("This election is cancelled"), t("The organiser has cancelled it. The ballots stay encrypted, and there is no count."))
   : tooFewNotice(status));
 
-const tooFewNotice = status => outcome("alert.bad", "This election is void", status.election
-  ? `It ended with ${plural(status.voted, "ballot")}, below its minimum of ${number(status.minimum)}. The ballots stay encrypted, and there is no count.`
-  : "It ended before the trustees had made its key.");
+const tooFewNotice = status => outcome("alert.bad", t("This election is void"), status.election
+  ? [t("It ended with {count} ballot, below its minimum of {minimum}.|It ended with {count} ballots, below its minimum of {minimum}.", { count: status.voted, minimum: number(status.minimum) }),
+    " ", t("The ballots stay encrypted, and there is no count.")]
+  : t("It ended before the trustees had made its key."));

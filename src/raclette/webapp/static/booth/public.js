@@ -1,19 +1,21 @@
 // An election's public page: result, questions, turnout, trustees, changes and receipts, from the last final block.
 import { banner, facts, field } from "../lib/components.js";
 import { download, fill, h } from "../lib/dom.js";
+import { rich, t } from "../lib/texts.js";
 import { audit, checkedStatus } from "./audit.js";
 import { FINAL, ask, pagesAt } from "./chain.js";
 import { hasWeights, weightNote, withElectorate } from "./electorate.js";
-import { button, card, frame, heading, isUncounted, isWeighted, minorForm, number, pathOf, plural, poll, record, ruleOf, show, textButton, trusteeList, turnout, voidNotice, when } from "./parts.js";
+import { button, card, frame, heading, isUncounted, isWeighted, minorForm, number, pathOf, poll, record, ruleOf, show, textButton, trusteeList, turnout, voidNotice, when } from "./parts.js";
 import { formatTable } from "../lib/csv.js";
 import { readRecord } from "./record.js";
 import { standingsOf } from "./standings.js";
 
 const LINKS_PER_READING = 500, RECEIPT = /^[A-Za-z0-9+/]{43}$/;
 const CHANGES = {
-  announce: () => "Election announced", invite: size => `${plural(size, "voter")} invited`, replace: size => `${plural(size, "link")} replaced`,
-  restart: () => "Key ceremony restarted", close: () => "Closed early", decrypt: () => "A trustee decrypted the total", publish: () => "Result published",
-  remove: size => `${plural(size, "voter")} removed`, extend: () => "Voting extended", cancel: () => "Election cancelled",
+  announce: () => t("Election announced"), invite: count => t("{count} voter invited|{count} voters invited", { count }),
+  replace: count => t("{count} link replaced|{count} links replaced", { count }),
+  restart: () => t("Key ceremony restarted"), close: () => t("Closed early"), decrypt: () => t("A trustee decrypted the total"), publish: () => t("Result published"),
+  remove: count => t("{count} voter removed|{count} voters removed", { count }), extend: () => t("Voting extended"), cancel: () => t("Election cancelled"),
 };
 
 /** Return a question's [answer, count] pairs in the ballot's order, with blank votes last. */
@@ -34,14 +36,14 @@ function resultTable(status) {
 function changeRow(status, { place, kind, size, time, height }) {
   const correction = status.electorate?.corrections.find(one => one.place === place);
   const weight = correction && hasWeights(status) ? weightNote(correction) : "";
-  return h("li", h("span.about", h("b", CHANGES[kind](size), weight), h("small", `${when(time)} · block ${height}`)));
+  return h("li", h("span.about", h("b", CHANGES[kind](size), weight), h("small", t("{time} · block {height}", { time: when(time), height }))));
 }
 
 function questionCard(status, question, place) {
   const head = h("div", h("h2.text", question.question), h("small", ruleOf(question)));
   if (!status.result) return card(null, head, h("ul.entries", question.answers.map(answer => h("li", h("span.text", answer)))));
-  const { lines, ties, hasAbstentions } = standingsOf(question, status.result[place], status.voted_weight, "Blank votes");
-  const titles = ["Answer", isWeighted(status) ? "Weight" : "Votes", "Share", hasAbstentions && ["Without", h("br"), "abstentions"]];
+  const { lines, ties, hasAbstentions } = standingsOf(question, status.result[place], status.voted_weight, t("Blank votes"));
+  const titles = [t("Answer"), isWeighted(status) ? t("Weight") : t("Votes"), t("Share"), hasAbstentions && rich("Without{lineBreak}abstentions", { lineBreak: h("br") })];
   const line = ([answer, count, share, decidedShare]) => h("tr",
     h("th", { scope: "row" }, h("span.text", answer), h("progress", { max: status.voted_weight, value: count, "aria-hidden": "true" })),
     h("td", h("b", number(count))), h("td.muted", share), hasAbstentions && h("td.muted", decidedShare));
@@ -56,25 +58,27 @@ function recordForm(name) {
     const { text, hasProof } = await readRecord(name, say);
     download(file, text);
     fill(saved,
-      !hasProof && banner("warn", "This server sends no proof of its validators, so the record can be checked only in part."),
-      h("small", "Keep the file. Check it without this server: ", h("code", `raclette election verify ${file}`)));
+      !hasProof && banner("warn", t("This server sends no proof of its validators, so the record can be checked only in part.")),
+      h("small", t("Keep the file. Check it without this server:"), " ", h("code", `raclette election verify ${file}`)));
   }
-  return [minorForm("Save the record", save), saved];
+  return [minorForm(t("Save the record"), save), saved];
 }
 
 export function start(name) {
-  frame("Public page", true);
+  frame(t("Public page"), true);
   const figures = h(".stack"), trustees = h(".stack"), changes = h("ul.entries"), receipts = h(".stack.tight"), verdict = h(".stack", { role: "status" });
   const linked = RECEIPT.test(location.hash.slice(1)) ? location.hash.slice(1) : "";
   let status, read, wanted = LINKS_PER_READING;
 
   async function find({ receipt }) {
     fill(verdict);
-    if (!RECEIPT.test(receipt.trim())) throw new Error("A receipt has 43 letters, digits, + and /. Your voting code is no receipt; keep it secret.");
+    if (!RECEIPT.test(receipt.trim())) throw new Error(t("A receipt has 43 letters, digits, + and /. Your voting code is no receipt; keep it secret."));
     const found = await ask(FINAL, "receipt", name, receipt.trim());
-    fill(verdict, !found ? banner("bad", "No ballot has this receipt.")
-      : isUncounted(status) ? banner("warn", `The ballot with this receipt was recorded, but the election is ${status.phase}.`)
-      : found.counts ? banner("good", `The ballot with this receipt is ${status.result ? "counted" : "recorded"}.`) : banner("warn", "This ballot was replaced by a later one of the same link."));
+    fill(verdict, !found ? banner("bad", t("No ballot has this receipt."))
+      : isUncounted(status) ? banner("warn", status.phase === "void" ? t("The ballot with this receipt was recorded, but the election is void.")
+        : t("The ballot with this receipt was recorded, but the election is cancelled."))
+      : found.counts ? banner("good", status.result ? t("The ballot with this receipt is counted.") : t("The ballot with this receipt is recorded."))
+      : banner("warn", t("This ballot was replaced by a later one of the same link.")));
   }
 
   function layout() {
@@ -82,22 +86,22 @@ export function start(name) {
     const check = async (_, say) => {
       fill(checked);
       await audit({ ...shown, height: status.height }, say); // the result on this page, not a new answer of the node
-      fill(checked, banner("good", "The key, all ballots, their sum and the result are correct."));
+      fill(checked, banner("good", t("The key, all ballots, their sum and the result are correct.")));
     };
     return [heading(status), linked && verdict,
-      status.result && h(".buttons.screen", button("Print result", () => print(), "file"), button("Save as CSV", () => download(`${name}-result.csv`, resultTable(shown), "text/csv"), "save")),
+      status.result && h(".buttons.screen", button(t("Print result"), () => print(), "file"), button(t("Save as CSV"), () => download(`${name}-result.csv`, resultTable(shown), "text/csv"), "save")),
       isUncounted(status) && voidNotice(status),
-      status.phase === "ceremony" && banner("info", "Voting begins when the trustees have made the key."),
-      status.phase === "closed" && banner("info", `The result appears when ${status.threshold} of the trustees have decrypted the total.`),
+      status.phase === "ceremony" && banner("info", t("Voting begins when the trustees have made the key.")),
+      status.phase === "closed" && banner("info", t("The result appears when {threshold} of the trustees have decrypted the total.", { threshold: status.threshold })),
       h(".columns", h(".stack", status.questions.map((question, i) => questionCard(status, question, i)),
-        h(".screen", card("Receipts", minorForm("Find receipt", find, field("Your receipt", { name: "receipt", value: linked })), !linked && verdict, receipts))),
-      h(".stack.aside", card("Turnout", figures), card("Trustees", h("small", `Decryption needs ${status.threshold} of ${status.trustees.length}.`), trustees),
-        h(".screen", card("Changes", changes)),
-        card("Verification", facts(["Organiser", h("code", status.organiser)], status.fingerprint && ["Fingerprint", h("code", status.fingerprint)]),
-          h("small", "Check it from the chain: ", h("code", `raclette election verify ${name} --rpc ${location.origin}`)),
-          status.result && h(".screen.stack", minorForm("Check in this browser", check), checked, recordForm(name))))),
+        h(".screen", card(t("Receipts"), minorForm(t("Find receipt"), find, field(t("Your receipt"), { name: "receipt", value: linked })), !linked && verdict, receipts))),
+      h(".stack.aside", card(t("Turnout"), figures), card(t("Trustees"), h("small", t("Decryption needs {threshold} of {count}.", { threshold: status.threshold, count: status.trustees.length })), trustees),
+        h(".screen", card(t("Changes"), changes)),
+        card(t("Verification"), facts([t("Organiser"), h("code", status.organiser)], status.fingerprint && [t("Fingerprint"), h("code", status.fingerprint)]),
+          h("small", t("Check it from the chain:"), " ", h("code", `raclette election verify ${name} --rpc ${location.origin}`)),
+          status.result && h(".screen.stack", minorForm(t("Check in this browser"), check), checked, recordForm(name))))),
       h("p.paper", `${location.origin}${pathOf(status)}`),
-      h(".buttons.screen", h("a", { href: pathOf(status, "organiser") }, "For the organiser"), h("a", { href: pathOf(status, "trustee") }, "For trustees"))];
+      h(".buttons.screen", h("a", { href: pathOf(status, "organiser") }, t("For the organiser")), h("a", { href: pathOf(status, "trustee") }, t("For trustees")))];
   }
 
   const refresh = poll(async () => {
@@ -111,9 +115,9 @@ export function start(name) {
     const events = (await pagesAt(status, "trace")).filter(event => CHANGES[event.kind]), voters = await pagesAt(status, "voters", wanted);
     fill(changes, events.map(event => changeRow(status, event)));
     const listed = voters.map(voter => voter.receipt).filter(Boolean).sort();
-    fill(receipts, h("small", status.voted ? `Each voter's last ballot: ${number(listed.length)} of ${number(status.voted)}` : "No ballots yet."),
-      listed.length > 0 && h("ul.receipts", { tabindex: 0, "aria-label": "Receipts", "data-key": "receipts" }, listed.map(text => h("li", h("code", text === linked ? h("mark", text) : text)))),
-      voters.length < status.voters && textButton("Show more", () => [wanted += 4 * LINKS_PER_READING, refresh()]));
+    fill(receipts, h("small", status.voted ? t("Each voter's last ballot: {count} of {voted}", { count: number(listed.length), voted: number(status.voted) }) : t("No ballots yet.")),
+      listed.length > 0 && h("ul.receipts", { tabindex: 0, "aria-label": t("Receipts"), "data-key": "receipts" }, listed.map(text => h("li", h("code", text === linked ? h("mark", text) : text)))),
+      voters.length < status.voters && textButton(t("Show more"), () => [wanted += 4 * LINKS_PER_READING, refresh()]));
     read = state;
   });
 }

@@ -3,6 +3,7 @@ import { sha256 } from "@noble/hashes/sha2.js";
 import { keccak_256 } from "@noble/hashes/sha3.js";
 import { concat, fromHex, quantity, toHex, utf8 } from "../lib/bytes.js";
 import { call, chainInfo, NodeError } from "../lib/rpc.js";
+import { t } from "../lib/texts.js";
 import { ask, askAt, FINAL, pagesAt } from "./chain.js";
 
 /** @typedef {{id: string, height: number, ballots: number}} Status */
@@ -80,12 +81,13 @@ async function readTransactions(name, count, say) {
   /** @type {unknown[]} */
   const transactions = [];
   while (transactions.length < count) {
-    say(`Reading ${transactions.length + 1} of ${count}…`);
+    say(t("Reading {number} of {count}…", { number: transactions.length + 1, count }));
     const page = await call("page_electionTransactions", name, transactions.length).catch(error => {
       if (error.code !== PRUNED) throw error;
-      throw new Error("This server has deleted old blocks of the election. Ask the organiser for a saved record.");
+      throw new Error(t("This server has deleted old blocks of the election. Ask the organiser for a saved record."));
     });
-    if (!page?.length) throw new Error(`The node sends only ${transactions.length} of ${count} transactions.`);
+    if (!page?.length)
+      throw new Error(t("The node sends only {part} of {count} transactions.", { part: transactions.length, count }));
     transactions.push(...page);
   }
   return transactions;
@@ -97,11 +99,11 @@ async function readTransactions(name, count, say) {
  * @param {(text: string) => void} say gets texts of progress
  */
 export async function readRecord(name, say) {
-  say("Reading the proof…");
+  say(t("Reading the proof…"));
   const { chainId } = await chainInfo();
   const certified = await readCertified();
   const status = await ask(certified ? toHex(keccak_256(fromHex(certified.header))) : FINAL, "election", name);
-  if (!status?.result) throw new Error("The validators have not certified the result yet. Try again in a moment.");
+  if (!status?.result) throw new Error(t("The validators have not certified the result yet. Try again in a moment."));
 
   // The state comes first: a busy node soon drops it, but keeps the transactions.
   const tally = await askAt(status, "tally");

@@ -1,6 +1,7 @@
 // The organiser's list of voters, which exists only in this browser: [{name, email, weight, more, links, batch}].
 // A voter keeps every link that was drawn for it, and the chain says which one is valid. So no interruption loses a link.
 import * as storage from "../lib/storage.js";
+import { t } from "../lib/texts.js";
 import * as actions from "./actions.js";
 import { LATEST, ask, pagesAt, rest, resume, submit } from "./chain.js";
 import { linkKey, linkUrl, newLink } from "./links.js";
@@ -29,10 +30,10 @@ function change(status, edit) {
 export async function addVoters(status, voters, say) {
   const added = [], enrolled = voters.some(voter => voter.secret) && await enrolledAt(await ask(LATEST, "election", status.id));
   for (const { secret, ...voter } of voters) {
-    say(`Making link ${added.length + 1} of ${voters.length}…`);
+    say(t("Making link {number} of {count}…", { number: added.length + 1, count: voters.length }));
     const link = secret ? { secret, account: linkKey(secret).address } : newLink();
     if (secret && !enrolled.has(link.account) && !(await ask(LATEST, "voter", status.id, link.account))) {
-      throw new Error(`The link of ${voter.name || voter.email} is not of this election; perhaps the file is from a rehearsal. For new links, delete its column "link". Nothing was added.`);
+      throw new Error(t("The link of {name} is not of this election; perhaps the file is from a rehearsal. For new links, delete its column \"link\". Nothing was added.", { name: voter.name || voter.email }));
     }
     added.push({ ...voter, links: [link], wasEnrolled: Boolean(secret) });
     await rest();
@@ -60,7 +61,7 @@ export async function enrol(key, name, say) {
   }
   waiting.sort((a, b) => (a.account.toLowerCase() < b.account.toLowerCase() ? -1 : 1));
   for (let start = 0; start < waiting.length; start += actions.LINKS_PER_ACTION) {
-    say(`Enrolling: ${start} of ${waiting.length}…`);
+    say(t("Enrolling: {start} of {count}…", { start, count: waiting.length }));
     await submit(key, () => actions.invite(name, waiting.slice(start, start + actions.LINKS_PER_ACTION)));
   }
 }

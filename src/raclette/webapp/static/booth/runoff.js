@@ -1,4 +1,5 @@
 // What a run-off or the next election takes from an earlier one.
+import { t } from "../lib/texts.js";
 import { ask, FINAL } from "./chain.js";
 import { abstentionsOf, isMotion } from "./motions.js";
 import { enrolledAt, loadRoster, validLink } from "./roster.js";
@@ -36,7 +37,11 @@ export async function votersOf(name) {
   const voters = roster.filter(voter => validLink(voter, enrolled));
   if (!voters.length || voters.length < status.voters) {
     throw new Error(
-      `This browser has ${voters.length} of the ${status.voters} voters of ${name}. Add them from your file.`,
+      t("This browser has {count} of the {voters} voters of {name}. Add them from your file.", {
+        count: voters.length,
+        voters: status.voters,
+        name,
+      }),
     );
   }
   const columns = [...new Set(voters.flatMap(voter => voter.more.map(([column]) => column)))];

@@ -1,11 +1,15 @@
 // A question's counts as people read them, as in `ledgers/poll/secret/standings.py`.
+import { language, listOf, t } from "../lib/texts.js";
 import { abstentionsOf } from "./motions.js";
+
+const ONE_DECIMAL = { minimumFractionDigits: 1 };
 
 /**
  * @param {number} count
  * @param {number} total
  */
-const share = (count, total) => (total ? `${(Math.round((1000 * count) / total) / 10).toFixed(1)} %` : "");
+const share = (count, total) =>
+  total ? `${(Math.round((1000 * count) / total) / 10).toLocaleString(language.code, ONE_DECIMAL)} %` : "";
 
 /**
  * Return the `lines`, with the most votes first and abstentions last, and a sentence for each of the `ties`.
@@ -29,8 +33,10 @@ export function standingsOf({ answers, max, blank }, counts, voted, blankLabel) 
   ];
   const ties = ranked.slice(0, max).flatMap((first, i) => {
     const tied = ranked.filter(({ count }) => count === first.count);
-    const names = tied.map(({ answer }) => answer).join(" and ");
-    return tied.length > 1 && tied[0] === first ? [`Tie for place ${i + 1}: ${names}.`] : [];
+    const names = listOf(tied.map(({ answer }) => answer));
+    return tied.length > 1 && tied[0] === first
+      ? [t("Tie for place {number}: {names}.", { number: i + 1, names })]
+      : [];
   });
   return { lines, ties, hasAbstentions: decided < voted };
 }

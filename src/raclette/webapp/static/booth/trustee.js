@@ -3,6 +3,7 @@ import { banner, copyable, field, form } from "../lib/components.js";
 import { download, fill, h } from "../lib/dom.js";
 import { unsettled } from "../lib/outbox.js";
 import * as storage from "../lib/storage.js";
+import { rich, t } from "../lib/texts.js";
 import * as actions from "./actions.js";
 import { audit, checkedStatus } from "./audit.js";
 import { parametersOf } from "./belenios/ballots.js";
@@ -17,25 +18,25 @@ import { abstentionNote } from "./motions.js";
 import { button, card, caution, frame, heading, isOpen, isUncounted, outcome, pathOf, poll, publicLink, record, ruleOf, show, textButton, trusteeList, turnout, voidNotice, when } from "./parts.js";
 import { linkedPin, linkedSecret } from "./pins.js";
 
-const OTHER_SUM = "This browser has decrypted another total of this election. Two totals would reveal the ballots in which they differ, so nothing was decrypted. Tell the other trustees.";
+const OTHER_SUM = t("This browser has decrypted another total of this election. Two totals would reveal the ballots in which they differ, so nothing was decrypted. Tell the other trustees.");
 
 /** Check the election in the last final block, and send the partial decryption of the sum that was computed here. */
 export async function decryptTotal(name, seed, say) {
   const status = await ask(FINAL, "election", name), key = trusteeKey(seed);
-  if (!["closed", "counted"].includes(status.phase)) throw new Error("The election is not closed in a final block, so nothing was decrypted.");
+  if (!["closed", "counted"].includes(status.phase)) throw new Error(t("The election is not closed in a final block, so nothing was decrypted."));
   const { ceremony, ciphertexts } = await audit(status, say), trustee = trusteeWith(ceremony, seed);
-  if (!trustee) throw new Error("This secret belongs to no trustee of this election.");
+  if (!trustee) throw new Error(t("This secret belongs to no trustee of this election."));
   const slot = `decrypted/${key.address}`, total = fingerprint(ciphertexts.flat().map(textOf).join());
   if ((storage.load(slot) ?? total) !== total) throw new Error(OTHER_SUM);
   if (status.result || status.trustees[trustee - 1].decrypted) return;
-  if ((await ask(LATEST, "election", name)).phase === "cancelled") throw new Error("The election was cancelled, so nothing was decrypted.");
+  if ((await ask(LATEST, "election", name)).phase === "cancelled") throw new Error(t("The election was cancelled, so nothing was decrypted."));
   storage.save(slot, total);
-  say("Decrypting the total…");
+  say(t("Decrypting the total…"));
   await submitUnlessCounted(key, name, actions.decrypt(name, trustee, decrypt(parametersOf(status.election), ciphertexts, decryptionKey(ceremony, trustee, seed))));
 }
 
 export function start(name) {
-  frame("Trustee");
+  frame(t("Trustee"));
   const link = isSecret(linkedSecret()) ? linkKey(linkedSecret()) : null, exposure = h(".stack"), others = h(".stack"), figures = h(".stack");
   // `own` is {seed, isSaved}. With a link it is stored, so that a reload continues, until the trustee has decrypted.
   let status, ceremony, own, place, isBusy = false;
@@ -52,25 +53,25 @@ export function start(name) {
     if (link && !status.trustees[place - 1]?.decrypted) own = storage.load(slot());
     const proven = own ? trusteeWith(ceremony, own.seed) : 0;
     place = link ? status.trustees.findIndex(one => one.link === link.address) + 1 : proven;
-    fill(others, trusteeList(status, (_, number) => number === place && h("span.pill", "You")));
+    fill(others, trusteeList(status, (_, number) => number === place && h("span.pill", t("You"))));
     fill(figures, turnout(status), record(await withElectorate(status)));
     if (status.result || isUncounted(status)) return screen("over", over);
     fill(exposure, caution(exposureOf((await weightedVoters(status)).filter(voter => isOpen(status) || voter.ballots))));
-    if (link && !place) return screen("invalid", () => outcome("alert.bad", "This link is not valid", "It is incomplete, or the ceremony was restarted with new links. Ask the organiser for yours."));
+    if (link && !place) return screen("invalid", () => outcome("alert.bad", t("This link is not valid"), t("It is incomplete, or the ceremony was restarted with new links. Ask the organiser for yours.")));
     if (!place || (ceremony.messages[0][place - 1] && proven !== place)) return screen("enter", enter);
     if (proven && status.trustees[place - 1].account !== trusteeKey(own.seed).address) {
-      return screen("taken", () => outcome("alert.bad", "Your place was taken over", "Your key was registered with an account that is not yours. Tell the other trustees: the election must not go on."));
+      return screen("taken", () => outcome("alert.bad", t("Your place was taken over"), t("Your key was registered with an account that is not yours. Tell the other trustees: the election must not go on.")));
     }
     if (!status.election) return own?.isSaved ? advance() : screen("secret", () => choose());
     if (status.phase === "voting") return screen("ready", ready);
     if (!status.trustees[place - 1].decrypted) return screen("decrypt", decryption);
     if (link) storage.remove(slot());
-    screen("waiting", () => [outcome(null, "You have decrypted your part", `The result appears when ${status.threshold} of the trustees have. You can close this page while others are missing. This browser no longer stores your secret.`), card("Trustees", others)]);
+    screen("waiting", () => [outcome(null, t("You have decrypted your part"), t("The result appears when {threshold} of the trustees have. You can close this page while others are missing. This browser no longer stores your secret.", { threshold: status.threshold })), card(t("Trustees"), others)]);
     if (isDecrypted(status)) await publish(trusteeKey(own.seed), status);
   });
 
   async function advance() {
-    screen("rounds", () => [outcome(null, "Making the election's key", "Leave this page open. It continues by itself when all trustees are here."), card("Trustees", others)]);
+    screen("rounds", () => [outcome(null, t("Making the election's key"), t("Leave this page open. It continues by itself when all trustees are here.")), card(t("Trustees"), others)]);
     const round = roundOf(ceremony), account = trusteeKey(own.seed), sender = round === 1 ? link : account;
     if (ceremony.messages[round - 1][place - 1]) return;
     if (unsettled(sender.address).length) return resume(sender.address);
@@ -80,46 +81,47 @@ export function start(name) {
   function choose() {
     if (!own) keep({ seed: newSecret(), isSaved: false });
     const { seed } = own, who = status.trustees[place - 1].name, body = h(".stack");
-    const save = () => download(`${name}-trustee-${place}-secret.txt`, [status.title, `Trustee: ${who}`, "", "Secret:", grouped(seed), "",
-      `After the election, enter it at ${location.origin}${pathOf(status, "trustee")}?pin=${linkedPin() || status.uuid}`, "Show it to no other person. Delete it after the result.", ""].join("\r\n"), "text/plain");
+    const save = () => download(`${name}-trustee-${place}-secret.txt`, [status.title, t("Trustee: {name}", { name: who }), "", t("Secret:"), grouped(seed), "",
+      t("After the election, enter it at {address}", { address: `${location.origin}${pathOf(status, "trustee")}?pin=${linkedPin() || status.uuid}` }), t("Show it to no other person. Delete it after the result."), ""].join("\r\n"), "text/plain");
     const confirm = async values => {
-      if (readSecret(values.secret, "The secret") !== seed) throw new Error("This is not your secret. Check its capital and small letters, or go back and save it again.");
+      if (readSecret(values.secret, t("The secret")) !== seed) throw new Error(t("This is not your secret. Check its capital and small letters, or go back and save it again."));
       keep({ seed, isSaved: true });
       refresh();
     };
     const second = () => {
-      body.replaceChildren(h("h2", "Step 2 of 2: enter your secret"), form("Join the ceremony with these questions", confirm, field("Your secret", { name: "secret" }, "Read it from your file or paper, to be sure that you have it.")), textButton("Back", first));
+      body.replaceChildren(h("h2", t("Step 2 of 2: enter your secret")), form(t("Join the ceremony with these questions"), confirm, field(t("Your secret"), { name: "secret" }, t("Read it from your file or paper, to be sure that you have it."))), textButton(t("Back"), first));
       body.querySelector("input").focus();
     };
-    const first = () => body.replaceChildren(h("h2", "Step 1 of 2: save your secret"),
-      h("p", "You are the trustee ", h("b", h("bdi", who)), ". You need this secret to open the result after the election. It cannot be reset: save it or write it down, and show it to no other person."),
-      h(".large-code", copyable(grouped(seed), "the secret")), button("Save as a file", save, "save"), h("button.primary", { onclick: second }, "I have saved it"));
+    const first = () => body.replaceChildren(h("h2", t("Step 1 of 2: save your secret")),
+      h("p", rich("You are the trustee {name}.", { name: h("b", h("bdi", who)) }), " ", t("You need this secret to open the result after the election. It cannot be reset: save it or write it down, and show it to no other person.")),
+      h(".large-code", copyable(grouped(seed), t("Copy the secret"))), button(t("Save as a file"), save, "save"), h("button.primary", { onclick: second }, t("I have saved it")));
     first();
     const question = one => h("div", h("b.text", one.question), " ", h("small", `${ruleOf(one)} ${abstentionNote(one)}`), h("ul", one.answers.map(answer => h("li.text", answer))));
-    const terms = `Join only if they are what was agreed. Decryption needs ${status.threshold} of the trustees, and at least ${status.minimum} ballots.`;
-    return [card("Check the questions", status.questions.map(question), h("small", terms)), card(null, body), card("Trustees", others)];
+    const terms = t("Join only if they are what was agreed. Decryption needs {threshold} of the trustees, and at least {minimum} ballots.", { threshold: status.threshold, minimum: status.minimum });
+    return [card(t("Check the questions"), status.questions.map(question), h("small", terms)), card(null, body), card(t("Trustees"), others)];
   }
 
   function enter() {
     const check = async values => {
-      const seed = readSecret(values.secret, "The secret"), found = trusteeWith(ceremony, seed);
-      if (!found || (link && found !== place)) throw new Error(`This secret belongs to ${found ? "another trustee" : "no trustee of this election"}. Check its capital and small letters.`);
+      const seed = readSecret(values.secret, t("The secret")), found = trusteeWith(ceremony, seed);
+      if (!found) throw new Error(t("This secret belongs to no trustee of this election. Check its capital and small letters."));
+      if (link && found !== place) throw new Error(t("This secret belongs to another trustee. Check its capital and small letters."));
       keep({ seed, isSaved: true });
       await refresh();
     };
-    return [card("Enter your secret", h("p.muted", "You saved it at the key ceremony. It stays on this device."), form("Continue", check, field("Your secret", { name: "secret" }))),
-      link && own?.isSaved ? banner("bad", "This link was used with another secret than the one that you saved here. Unless you joined on another device, tell the other trustees: the election must not go on.")
-        : banner("warn", link ? "This link has been used. If you never got a secret, tell the other trustees: the election must not go on." : "To join the ceremony for the first time, open the whole link from the organiser.")];
+    return [card(t("Enter your secret"), h("p.muted", t("You saved it at the key ceremony. It stays on this device.")), form(t("Continue"), check, field(t("Your secret"), { name: "secret" }))),
+      link && own?.isSaved ? banner("bad", t("This link was used with another secret than the one that you saved here. Unless you joined on another device, tell the other trustees: the election must not go on."))
+        : banner("warn", link ? t("This link has been used. If you never got a secret, tell the other trustees: the election must not go on.") : t("To join the ceremony for the first time, open the whole link from the organiser."))];
   }
 
   const ready = () => [
-    outcome("check.good", "The key is made", "Read your fingerprint aloud. All others check that their page shows it beside your name. If it differs, the election must not go on.",
+    outcome("check.good", t("The key is made"), t("Read your fingerprint aloud. All others check that their page shows it beside your name. If it differs, the election must not go on."),
       h("code.fingerprint", status.trustees[place - 1].fingerprint)),
-    card("Trustees", others),
-    card("Tell the voters", h("p.muted", "Announce the election's fingerprint yourself. Each ballot shows it."), copyable(status.fingerprint, "the election's fingerprint")),
-    card("What comes next", h("p.muted", `Voting ends on ${when(status.closes_at)}, or earlier if the organiser closes it. Then open this page again, with your secret, to decrypt the total.`), figures),
-    link && h("small", "This browser stores your secret, unencrypted, until you decrypt. Remove it if others use this device."),
-    link && textButton("Remove my secret from this device", () => [storage.remove(slot()), refresh()])];
+    card(t("Trustees"), others),
+    card(t("Tell the voters"), h("p.muted", t("Announce the election's fingerprint yourself. Each ballot shows it.")), copyable(status.fingerprint, t("Copy the election's fingerprint"))),
+    card(t("What comes next"), h("p.muted", t("Voting ends on {time}, or earlier if the organiser closes it. Then open this page again, with your secret, to decrypt the total.", { time: when(status.closes_at) })), figures),
+    link && h("small", t("This browser stores your secret, unencrypted, until you decrypt. Remove it if others use this device.")),
+    link && textButton(t("Remove my secret from this device"), () => [storage.remove(slot()), refresh()])];
 
   function decryption() {
     const run = async (_, say) => {
@@ -127,14 +129,14 @@ export function start(name) {
       await decryptTotal(name, own.seed, say).finally(() => { isBusy = false; });
       await refresh();
     };
-    return [card("Voting has ended", h("p.muted", "Decrypt only if these figures are what you expect. Few ballots, many late or removed voters, replaced links, or early closing can expose single votes."), figures,
-      form("Check ballots and decrypt", run), h("small", "This page checks every ballot, adds them up, and decrypts only that total. For thousands of ballots, the command is faster: raclette docs secret-elections.")),
-    card("Trustees", others)];
+    return [card(t("Voting has ended"), h("p.muted", t("Decrypt only if these figures are what you expect. Few ballots, many late or removed voters, replaced links, or early closing can expose single votes.")), figures,
+      form(t("Check ballots and decrypt"), run), h("small", t("This page checks every ballot, adds them up, and decrypts only that total. For thousands of ballots, the command is faster: raclette docs secret-elections."))),
+    card(t("Trustees"), others)];
   }
 
   function over() {
     storage.keys(`election/${status.uuid}/trustee/`).forEach(storage.remove);
-    return [status.result ? outcome("check.good", "The result is published", "Your work is done.", publicLink(status, "See the result")) : voidNotice(status),
-      banner("info", "Delete your saved secret now: with enough of these secrets, single ballots can be read. This browser has deleted its copy.")];
+    return [status.result ? outcome("check.good", t("The result is published"), t("Your work is done."), publicLink(status, t("See the result"))) : voidNotice(status),
+      banner("info", t("Delete your saved secret now: with enough of these secrets, single ballots can be read. This browser has deleted its copy."))];
   }
 }

@@ -4,6 +4,7 @@ import { download, h } from "../lib/dom.js";
 import { icon } from "../lib/icons.js";
 import { unsettled } from "../lib/outbox.js";
 import * as storage from "../lib/storage.js";
+import { t } from "../lib/texts.js";
 import * as actions from "./actions.js";
 import { checkedStatus } from "./audit.js";
 import { credentialSecret, makeBallot, parametersOf } from "./belenios/ballots.js";
@@ -17,10 +18,10 @@ import { linkedSecret } from "./pins.js";
 const BALLOTS_MAX = 10;
 
 export function start(name) {
-  frame("Voter");
+  frame(t("Voter"));
   const secret = linkedSecret();
   if (!isSecret(secret)) {
-    return show("cut", () => [title("Vote"), outcome("alert.bad", "This link is incomplete", "It must end in # and 22 letters and digits. Copy the whole link from your invitation, or scan its code again.")]);
+    return show("cut", () => [title(t("Vote")), outcome("alert.bad", t("This link is incomplete"), t("It must end in # and 22 letters and digits. Copy the whole link from your invitation, or scan its code again."))]);
   }
   const key = linkKey(secret);
   // `changing` is the receipt that the voter wants to replace.
@@ -33,7 +34,7 @@ export function start(name) {
     if (isSending) return;
     ({ status } = await checkedStatus(name));
     if (unsettled(key.address).length) {
-      screen("resume", () => outcome(null, "Your ballot is on its way", "It is not recorded yet. Keep this page open."));
+      screen("resume", () => outcome(null, t("Your ballot is on its way"), t("It is not recorded yet. Keep this page open.")));
       await resume(key.address).catch(error => { problem = error.message; });
       ({ status } = await checkedStatus(name));
     }
@@ -41,55 +42,56 @@ export function start(name) {
     if (found && status.phase === "voting") exposure = exposureOf(await weightedVoters(status, VOTERS_READ_MAX), found.weight);
     if (isSending) return;
     voter = found;
-    if (isComing) screen("coming", () => outcome(null, "Your invitation is being recorded", "This page continues by itself."));
+    if (isComing) screen("coming", () => outcome(null, t("Your invitation is being recorded"), t("This page continues by itself.")));
     else draw();
   });
 
   function draw() {
-    const lost = problem && banner("bad", `Your last ballot was not recorded. ${problem}`);
+    const lost = problem && banner("bad", t("Your last ballot was not recorded. {problem}", { problem }));
     const notice = (picture, headline, text) => screen(headline, () => [lost, outcome(picture, headline, text, publicLink(status))]);
-    if (!voter) return notice("alert.bad", "This link is no invitation", "It is not on this election's list. Check that it is complete, or ask the organiser for a new one.");
-    if (voter.removed) return notice("alert.bad", "This link was removed", "The organiser has taken it off the list of voters. If you may vote, report that to the trustees.");
-    if (voter.replaced) return notice("alert.bad", "This link was replaced", "The organiser has made a new link for you. If you did not ask for that, report it to the trustees.");
+    if (!voter) return notice("alert.bad", t("This link is no invitation"), t("It is not on this election's list. Check that it is complete, or ask the organiser for a new one."));
+    if (voter.removed) return notice("alert.bad", t("This link was removed"), t("The organiser has taken it off the list of voters. If you may vote, report that to the trustees."));
+    if (voter.replaced) return notice("alert.bad", t("This link was replaced"), t("The organiser has made a new link for you. If you did not ask for that, report it to the trustees."));
     if (isUncounted(status)) return screen("void", () => [voidNotice(status), publicLink(status)]);
     const credential = storage.load(slot());
     if (voter.ballots && !(credential && fits(credential))) return screen("used", () => [lost, used()]);
     if (voter.ballots && (changing !== voter.receipt || status.phase !== "voting")) return screen("counted", () => [lost, counted(credential)]);
-    if (status.phase === "ceremony") return notice("lock", "Voting has not begun", "Your link is valid. The trustees are still making the election's key; the ballot appears here when they have finished.");
-    if (status.phase !== "voting") return notice("lock", "Voting has ended", `It ended on ${when(status.closes_at)}. No ballot of this link was recorded.`);
+    if (status.phase === "ceremony") return notice("lock", t("Voting has not begun"), t("Your link is valid. The trustees are still making the election's key; the ballot appears here when they have finished."));
+    if (status.phase !== "voting") return notice("lock", t("Voting has ended"), t("It ended on {time}. No ballot of this link was recorded.", { time: when(status.closes_at) }));
     screen("ballot", () => [lost, ballot()]);
   }
 
   function used() {
     const restore = values => {
-      const credential = grouped(readSecret(values.credential, "The voting code"));
-      if (!fits(credential)) throw new Error("This voting code does not belong to this link. Check its capital and small letters.");
+      const credential = grouped(readSecret(values.credential, t("The voting code")));
+      if (!fits(credential)) throw new Error(t("This voting code does not belong to this link. Check its capital and small letters."));
       storage.save(slot(), credential);
       draw();
     };
-    return [outcome("alert", "This link is already used", "A ballot of this link is recorded. If you did not cast it, report that to the organiser and the trustees."),
-      status.phase !== "voting" ? publicLink(status) : card("Voted on another device?",
-        form("Continue", restore, field("Voting code", { name: "credential" }, "It is on your receipt. With it, you can vote again.")))];
+    return [outcome("alert", t("This link is already used"), t("A ballot of this link is recorded. If you did not cast it, report that to the organiser and the trustees.")),
+      status.phase !== "voting" ? publicLink(status) : card(t("Voted on another device?"),
+        form(t("Continue"), restore, field(t("Voting code"), { name: "credential" }, t("It is on your receipt. With it, you can vote again."))))];
   }
 
   function counted(credential) {
     const page = `${pathOf(status)}#${voter.receipt}`, mayChange = status.phase === "voting" && voter.ballots < BALLOTS_MAX;
     const save = () => download(`${name}-receipt.txt`, [
-      status.title, "", `Receipt (public): ${voter.receipt}`, `Listed at: ${location.origin}${page}`, "",
-      "Voting code (SECRET):", credential, "With this code and your link, you can vote again until the end.", ""].join("\r\n"), "text/plain");
+      status.title, "", t("Receipt (public): {receipt}", { receipt: voter.receipt }), t("Listed at: {address}", { address: location.origin + page }), "",
+      t("Voting code (SECRET):"), credential, t("With this code and your link, you can vote again until the end."), ""].join("\r\n"), "text/plain");
     const forget = () => {
       storage.remove(slot());
       location.replace(page);
     };
+    const [isCounted, isRecorded] = problem ? [t("Your earlier vote is counted"), t("Your earlier vote is recorded")] : [t("Your vote is counted"), t("Your vote is recorded")];
     return [
-      outcome("check.good", `Your ${problem ? "earlier " : ""}vote is ${status.result ? "counted" : "recorded"}`, "Your encrypted ballot is in a final block. Its receipt does not show your choice.",
-        copyable(voter.receipt, "the receipt"), h("button.primary", { onclick: save }, icon("save"), "Save receipt"),
-        h("a.secondary", { href: page }, status.result ? "See the result" : "Find it on the election's page")),
-      mayChange && card("Changed your mind?", h("p.muted", `You can vote again until ${when(status.closes_at)}; only your last ballot counts. On another device you need your link and this voting code.`),
-        h(".stack.tight", h("b", "Voting code: keep it secret"), copyable(credential, "the voting code")),
-        button("Vote again", () => [changing = voter.receipt, problem = null, draw()])),
-      status.phase === "voting" && !mayChange && banner("info", `You have cast ${BALLOTS_MAX} ballots, which is the limit. The last one counts.`),
-      textButton("Remove my code from this device", forget)];
+      outcome("check.good", status.result ? isCounted : isRecorded, t("Your encrypted ballot is in a final block. Its receipt does not show your choice."),
+        copyable(voter.receipt, t("Copy the receipt")), h("button.primary", { onclick: save }, icon("save"), t("Save receipt")),
+        h("a.secondary", { href: page }, status.result ? t("See the result") : t("Find it on the election's page"))),
+      mayChange && card(t("Changed your mind?"), h("p.muted", t("You can vote again until {time}; only your last ballot counts. On another device you need your link and this voting code.", { time: when(status.closes_at) })),
+        h(".stack.tight", h("b", t("Voting code: keep it secret")), copyable(credential, t("Copy the voting code"))),
+        button(t("Vote again"), () => [changing = voter.receipt, problem = null, draw()])),
+      status.phase === "voting" && !mayChange && banner("info", t("You have cast {max} ballots, which is the limit. The last one counts.", { max: BALLOTS_MAX })),
+      textButton(t("Remove my code from this device"), forget)];
   }
 
   function ballot() {
@@ -102,31 +104,32 @@ export function start(name) {
       const exponent = credentialSecret(election.uuid, storage.load(slot()));
       isSending = true;
       try {
-        say("Encrypting…");
+        say(t("Encrypting…"));
         await pause(20);
         await submit(key, nonce => {
           const made = makeBallot(election, exponent, selected, key.address, nonce);
-          say("Not recorded yet. Keep this page open…");
+          say(t("Not recorded yet. Keep this page open…"));
           return actions.cast(name, nonce, made);
         });
         problem = null;
       } catch (error) {
-        throw new Error(`Your ballot was not recorded. ${problem = error.message}`);
+        problem = error.message;
+        throw new Error(t("Your ballot was not recorded. {problem}", { problem }));
       } finally {
         isSending = false;
         await refresh();
       }
     };
     return [
-      voter.ballots > 0 && banner("info", "A new ballot replaces your earlier one.", textButton("Keep it", () => [changing = null, draw()])),
-      h("section.card.stack.tight.secrecy", h("h2", icon("lock"), "Who could learn your choice"),
-        h("p", "Your choice is encrypted on this device. ", readers(status), "; trustees are to open only the total."),
-        h("p", "The operator of this page, often the organiser, could change it and read your choice."),
-        h("p", "The encrypted ballot stays public for ever: leaked trustee secrets or future computers could reveal it."),
-        h("p", "The organiser sees whether you voted, and could use links that their owners leave unused. If yours says “already used”, report it."),
-        isWeighted(status) && h("p", h("b", `Your vote has the weight ${number(voter.weight)}. `), exposure || "If few vote with it, the result can reveal your choice.")),
-      form("Cast my vote", cast, parts.map(part => part.element)),
-      h("small.footnote", "Fingerprint of this election, to compare with the one that the trustees announced: ", h("code", election.fingerprint))];
+      voter.ballots > 0 && banner("info", t("A new ballot replaces your earlier one."), textButton(t("Keep it"), () => [changing = null, draw()])),
+      h("section.card.stack.tight.secrecy", h("h2", icon("lock"), t("Who could learn your choice")),
+        h("p", t("Your choice is encrypted on this device."), " ", readers(status), " ", t("Trustees are to open only the total.")),
+        h("p", t("The operator of this page, often the organiser, could change it and read your choice.")),
+        h("p", t("The encrypted ballot stays public for ever: leaked trustee secrets or future computers could reveal it.")),
+        h("p", t("The organiser sees whether you voted, and could use links that their owners leave unused. If yours says “already used”, report it.")),
+        isWeighted(status) && h("p", h("b", t("Your vote has the weight {weight}.", { weight: number(voter.weight) })), " ", exposure || t("If few vote with it, the result can reveal your choice."))),
+      form(t("Cast my vote"), cast, parts.map(part => part.element)),
+      h("small.footnote", t("Fingerprint of this election, to compare with the one that the trustees announced:"), " ", h("code", election.fingerprint))];
   }
 }
 
@@ -138,18 +141,18 @@ export function questionPart(question, place) {
   const onchange = ({ target }) => {
     for (const input of element.querySelectorAll(":checked")) if ((input.value < 0) !== (target.value < 0)) input.checked = false;
     const excess = checked().length - max;
-    warning.textContent = excess > 0 ? `You have chosen ${max + excess}; at most ${max} are allowed.` : "";
+    warning.textContent = excess > 0 ? t("You have chosen {count}; at most {max} are allowed.", { count: max + excess, max }) : "";
   };
   const warning = h("p.problem", { role: "alert" });
   const element = h(".card", h("fieldset", { onchange }, h("legend", h("h2.text", question.question), h("small", ruleOf(question))),
-    h(".stack.tight", answers.map((answer, i) => option(h("span.text", answer), i)), (blank || !min) && option(blank ? "Blank vote" : "None of these", -1), warning)));
+    h(".stack.tight", answers.map((answer, i) => option(h("span.text", answer), i)), (blank || !min) && option(blank ? t("Blank vote") : t("None of these"), -1), warning)));
   const selected = () => {
     const numbers = checked();
     if (numbers[0] === -1) return [];
     if (numbers.length >= Math.max(min, 1) && numbers.length <= max) return numbers;
-    warning.textContent = `${ruleOf(question)} You have chosen ${numbers.length || "nothing"}.`;
+    warning.textContent = [ruleOf(question), numbers.length ? t("You have chosen {count}.", { count: numbers.length }) : t("You have chosen nothing.")].join(" ");
     element.querySelector("input").focus();
-    throw new Error(`Nothing was sent. Check your answer to question ${place + 1}.`);
+    throw new Error(t("Nothing was sent. Check your answer to question {number}.", { number: place + 1 }));
   };
   return { element, selected };
 }

@@ -1,10 +1,11 @@
 // Receiver and data of the transactions that register a name, vote and stamp a file.
 import { sha256 } from "@noble/hashes/sha2.js";
 import { concat, reservedAddress, rlp, utf8 } from "./bytes.js";
+import { t } from "./texts.js";
 
 export const DIRECTORY = reservedAddress("directory"), POLL = reservedAddress("poll");
 export const NOTARY = reservedAddress("notary"), ENTRIES = reservedAddress("entries");
-export const NAME_RULE = "1 to 32 of a-z, 0-9 and -, beginning with a letter or digit";
+export const NAME_RULE = t("A name is 1 to 32 of a-z, 0-9 and -, beginning with a letter or digit.");
 export const isName = text => /^[a-z0-9][a-z0-9-]{0,31}$/.test(text);
 
 export const registration = (key, name) => ({ to: DIRECTORY, data: concat(key.publicKey, utf8(name)) });

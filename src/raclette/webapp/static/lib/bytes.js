@@ -2,6 +2,7 @@
 import { secp256k1 } from "@noble/curves/secp256k1.js";
 import { keccak_256 } from "@noble/hashes/sha3.js";
 import { bytesToHex, concatBytes, hexToBytes, utf8ToBytes } from "@noble/hashes/utils.js";
+import { t } from "./texts.js";
 
 export { concatBytes as concat, utf8ToBytes as utf8 };
 export const toHex = bytes => "0x" + bytesToHex(bytes);
@@ -32,10 +33,10 @@ export function checksummed(address) {
 
 /** Return a typed address in checksummed form. Throws if its length or its capitals are wrong. */
 export function parseAddress(text) {
-  if (!/^0x[0-9a-f]{40}$/i.test(text)) throw new Error("An address is 0x and 40 characters of 0-9 and a-f.");
+  if (!/^0x[0-9a-f]{40}$/i.test(text)) throw new Error(t("An address is 0x and 40 characters of 0-9 and a-f."));
   const address = checksummed(text), digits = text.slice(2);
   if (/[a-f]/.test(digits) && /[A-F]/.test(digits) && digits !== address.slice(2)) {
-    throw new Error("This address has a typing error: its capitals do not match its checksum.");
+    throw new Error(t("This address has a typing error: its capitals do not match its checksum."));
   }
   return address;
 }

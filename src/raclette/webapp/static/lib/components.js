@@ -1,6 +1,7 @@
 // Components of `style.css`: sheets, forms, banners, rows and notices.
 import { fill, h } from "./dom.js";
 import { icon } from "./icons.js";
+import { t } from "./texts.js";
 
 /** @typedef {(values: any, progress: (text: string) => boolean) => any} Submit */
 
@@ -9,7 +10,7 @@ const isShown = element => element.isConnected && element.closest("dialog")?.ope
 
 /** Show a form's progress. Throws if the user has left the form, which ends its work. */
 export function proceed(progress, text) {
-  if (!progress(text)) throw new Error("Cancelled.");
+  if (!progress(text)) throw new Error(t("Cancelled."));
 }
 
 /** Return a listener for the share of work that is done, which calls `proceed`. */
@@ -24,7 +25,7 @@ export function sheet(title, ...children) {
     if (opener && document.activeElement === document.body) document.querySelector(`[data-key="${CSS.escape(opener)}"]`)?.focus();
   };
   const dialog = h("dialog.sheet", { "aria-labelledby": heading.id, onclose },
-    h("header", heading, h("button.round", { "aria-label": "Close", onclick: close }, icon("close"))), body);
+    h("header", heading, h("button.round", { "aria-label": t("Close"), onclick: close }, icon("close"))), body);
   const show = (text, ...content) => {
     heading.textContent = text;
     body.replaceChildren(...h("div", content).childNodes);
@@ -76,7 +77,7 @@ export const banner = (kind, text, action) =>
 
 /** Return the banner for plain HTTP outside loopback, or null on a secure origin. */
 export const insecureBanner = () =>
-  isSecureContext ? null : banner("warn", [h("b", "Test money only. "), "This connection is not encrypted."]);
+  isSecureContext ? null : banner("warn", [h("b", t("Test money only."), " "), t("This connection is not encrypted.")]);
 
 export const empty = (name, title, text, action) => h(".empty", h(".badge.large", icon(name)), h("h3", title), h("p", text), action);
 
@@ -99,15 +100,15 @@ export function toast(text) {
   setTimeout(() => notice.remove(), 5000);
 }
 
-/** Return a selectable text with a button that copies it. Plain HTTP has no clipboard API. */
+/** Return a selectable text with a button, named `label`, that copies it. Plain HTTP has no clipboard API. */
 export function copyable(text, label) {
   const shown = h("code", text), said = h("span.unseen", { role: "status" });
   const onclick = async () => {
     getSelection().selectAllChildren(shown);
     const isCopied = document.execCommand("copy");
     fill(button, icon(isCopied ? "check" : "copy"));
-    fill(said, isCopied ? "Copied" : "Selected");
+    fill(said, isCopied ? t("Copied") : t("Selected"));
   };
-  const button = h("button.round", { type: "button", "aria-label": `Copy ${label}`, onclick }, icon("copy"));
+  const button = h("button.round", { type: "button", "aria-label": label, onclick }, icon("copy"));
   return h(".copyable", shown, button, said);
 }

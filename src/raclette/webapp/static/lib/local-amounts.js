@@ -1,5 +1,6 @@
 // Amounts as a member types and reads them. `locale` defaults to the browser's; links use `amounts.js` instead.
 import { COIN, formatAmount, parseAmount } from "./amounts.js";
+import { t } from "./texts.js";
 
 const TEXT_MAX = 120;
 const SHORT_STEP = 10n ** 14n;
@@ -49,7 +50,8 @@ export function readAmounts(text, locale) {
     const isNumber = (/^\d*$/.test(whole) || GROUPED.test(whole)) && /^\d*$/.test(part) && !more.length;
     return isNumber && (whole || part) ? [parseAmount(`${whole.replace(/\D/g, "")}.${part}`)] : [];
   });
-  if (!readings.length) throw new Error(`Enter an amount in digits, such as 2${decimalMark(locale)}50.`);
+  if (!readings.length)
+    throw new Error(t("Enter an amount in digits, such as {example}.", { example: `2${decimalMark(locale)}50` }));
   return [...new Set(readings)].sort((a, b) => (a < b ? -1 : 1));
 }
 
@@ -83,5 +85,9 @@ export function editableAmount(wei, locale) {
   return readAmounts(text, locale).length > 1 ? `${text}0` : text;
 }
 
-/** @param {bigint} wei */
-export const coins = wei => `${showAmount(wei)} ${wei === COIN ? "coin" : "coins"}`;
+/**
+ * @param {bigint} wei
+ * @param {string} amount how the number is written
+ */
+export const coins = (wei, amount = showAmount(wei)) =>
+  t("{amount} coin|{amount} coins", { amount, count: Number(formatAmount(wei)) });

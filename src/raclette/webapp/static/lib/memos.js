@@ -4,6 +4,7 @@ import { secp256k1 } from "@noble/curves/secp256k1.js";
 import { hmac } from "@noble/hashes/hmac.js";
 import { sha256 } from "@noble/hashes/sha2.js";
 import { addressOf, concat, fromHex, fromNumber, toNumber, utf8 } from "./bytes.js";
+import { t } from "./texts.js";
 
 export const TEXT_BYTES_MAX = 4096;
 const PREFIX = utf8("memo\x01"), POINT_END = 38, BOX_END = 70, OVERHEAD = 86;
@@ -22,7 +23,7 @@ export const isSealed = data =>
 export function seal(text, { key, receiverKey, chainId, nonce }) {
   const plain = utf8(text);
   if (plain.length > TEXT_BYTES_MAX) {
-    throw new Error(`A message has at most ${TEXT_BYTES_MAX} bytes; this one has ${plain.length}.`);
+    throw new Error(t("A message has at most {max} bytes; this one has {count}.", { max: TEXT_BYTES_MAX, count: plain.length }));
   }
   const envelope = envelopeOf({ chainId, from: key.address, to: addressOf(receiverKey), nonce });
   const seed = toNumber(derive(key.secret, "ephemeral", envelope, plain));

@@ -7,6 +7,7 @@ import { quantity, toHex } from "./bytes.js";
 import { consentAt, isCurrent } from "./consent.js";
 import { call, chainInfo, NodeError } from "./rpc.js";
 import * as storage from "./storage.js";
+import { t } from "./texts.js";
 import { signTransaction } from "./transactions.js";
 
 /**
@@ -46,16 +47,22 @@ const UNDECIDED = new Set([
   "outbox-full",
 ]);
 const SETTLED = ["safe", "final", "failed", "cancelled"];
-const WAITING = "An earlier transaction of this account is still on its way. Wait for it or cancel it, then try again.";
-const RESTARTED =
-  "The chain was restarted or has lost blocks, so your last transaction was not sent again. Check your activity.";
-const OVERTAKEN =
-  "Your last transaction was not executed: another one took its turn, perhaps from another tab or device.";
-const REVERTED = "Your last transaction failed in its block. It has cost only its fee.";
-const ELSEWHERE =
-  "An earlier attempt may have reached other nodes, so it can still go through until this account sends something else.";
-const PRUNED =
-  "The node lacks the blocks that tell whether your last transaction was executed. Check your balance before you repeat it.";
+const WAITING = t(
+  "An earlier transaction of this account is still on its way. Wait for it or cancel it, then try again.",
+);
+const RESTARTED = t(
+  "The chain was restarted or has lost blocks, so your last transaction was not sent again. Check your activity.",
+);
+const OVERTAKEN = t(
+  "Your last transaction was not executed: another one took its turn, perhaps from another tab or device.",
+);
+const REVERTED = t("Your last transaction failed in its block. It has cost only its fee.");
+const ELSEWHERE = t(
+  "An earlier attempt may have reached other nodes, so it can still go through until this account sends something else.",
+);
+const PRUNED = t(
+  "The node lacks the blocks that tell whether your last transaction was executed. Check your balance before you repeat it.",
+);
 
 /** @param {Outgoing} record */
 const keyOf = ({ from, hash }) => `outbox/${from}/${hash}`;
@@ -261,7 +268,7 @@ async function submit(record, nodeTime) {
       const caution = !isUnsent && Number(record.value) ? `. ${ELSEWHERE}` : "";
       return {
         state: "failed",
-        problem: `The node refused your last transaction: ${error.message}${caution}`,
+        problem: t("The node refused your last transaction: {problem}", { problem: error.message }) + caution,
         reason: error.reason,
       };
     }

@@ -1,10 +1,13 @@
 // JSON-RPC to the server of the page; `webapp/methods.py` lists the methods.
+import { explain } from "./refusals.js";
+import { t } from "./texts.js";
+
 const TIMEOUT_MS = 20_000;
 
 /** The node's answer that it does not do what was asked. `reason` is its code for a refusal, if any. */
 export class NodeError extends Error {
   constructor({ code, message, data }) {
-    super(String(message));
+    super(explain(String(message), data?.reason));
     this.code = code;
     this.reason = data?.reason;
   }
@@ -13,7 +16,7 @@ export class NodeError extends Error {
 /** A request without an answer. The node may have carried it out. */
 export class Unreachable extends Error {
   constructor() {
-    super("No connection to the node. Check your network, then try again.");
+    super(t("No connection to the node. Check your network, then try again."));
   }
 }
 

@@ -1,4 +1,6 @@
 // JSON values in the browser's local storage. Tabs cannot lock it, so each record that matters has a key of its own.
+import { t } from "./texts.js";
+
 const PREFIX = "raclette/1/";
 
 /** Return the value, or null if it is missing or damaged, or if storage is disabled. */
@@ -15,7 +17,7 @@ export function save(key, value) {
   try {
     localStorage.setItem(PREFIX + key, JSON.stringify(value));
   } catch {
-    throw new Error("This browser's storage is full or disabled. Allow this site to store data, then try again.");
+    throw new Error(t("This browser's storage is full or disabled. Allow this site to store data, then try again."));
   }
 }
 

@@ -2,10 +2,11 @@
 import { secp256k1 } from "@noble/curves/secp256k1.js";
 import { keccak_256 } from "@noble/hashes/sha3.js";
 import { addressOf, concat, fromHex, rlp, toHex, toNumber } from "./bytes.js";
+import { t } from "./texts.js";
 
 /** Return {secret, publicKey, address} for a secret of 32 bytes, or for a random one. Throws if it is no key. */
 export function accountKey(secret = secp256k1.utils.randomSecretKey()) {
-  if (!secp256k1.utils.isValidSecretKey(secret)) throw new Error("This is not a valid private key.");
+  if (!secp256k1.utils.isValidSecretKey(secret)) throw new Error(t("This is not a valid private key."));
   const publicKey = secp256k1.getPublicKey(secret, true);
   return { secret, publicKey, address: addressOf(publicKey) };
 }

@@ -3,6 +3,7 @@ import { randomBytes } from "@noble/hashes/utils.js";
 import { fromHex, toHex } from "../lib/bytes.js";
 import { decryptKey, encryptKey } from "../lib/keystore.js";
 import * as storage from "../lib/storage.js";
+import { t } from "../lib/texts.js";
 import { accountKey } from "../lib/transactions.js";
 
 export const PASSPHRASE_MIN = 10;
@@ -34,7 +35,7 @@ export function keep(key, keystore) {
   const earlier = slotsOf(key.address);
   if (earlier.length && !keystore) return storedAccount(key.address);
   storage.save(slot, account);
-  if (JSON.stringify(storage.load(slot)) !== JSON.stringify(account)) throw new Error("This browser has not stored the key. Nothing was changed.");
+  if (JSON.stringify(storage.load(slot)) !== JSON.stringify(account)) throw new Error(t("This browser has not stored the key. Nothing was changed."));
   earlier.forEach(copy => storage.remove(copy.slot));
   choose(key.address);
   navigator.storage?.persist?.(); // asks the browser not to evict it
@@ -50,8 +51,8 @@ export async function protect(key, passphrase, onProgress) {
 
 /** Return a new passphrase from a form's values. Throws if it is short or was not repeated. */
 export function newPassphrase({ passphrase, again }) {
-  if ([...passphrase].length < PASSPHRASE_MIN) throw new Error(`Choose a passphrase of at least ${PASSPHRASE_MIN} characters.`);
-  if (passphrase !== again) throw new Error("The two passphrases differ.");
+  if ([...passphrase].length < PASSPHRASE_MIN) throw new Error(t("Choose a passphrase of at least {min} characters.", { min: PASSPHRASE_MIN }));
+  if (passphrase !== again) throw new Error(t("The two passphrases differ."));
   return passphrase;
 }
 

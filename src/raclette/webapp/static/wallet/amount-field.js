@@ -3,15 +3,16 @@ import { COIN } from "../lib/amounts.js";
 import { field } from "../lib/components.js";
 import { h } from "../lib/dom.js";
 import { coins, editableAmount, readAmounts } from "../lib/local-amounts.js";
+import { t } from "../lib/texts.js";
 
 /**
  * Return the field and a function that reads it in wei. That throws, and offers both readings, for an ambiguous text.
  * @param {{value?: bigint, autofocus?: boolean, hint?: string | false}} options
  */
 export function amountField({ value, autofocus, hint }) {
-  const choices = h(".stack.tight", { role: "group", "aria-label": "Possible amounts" });
+  const choices = h(".stack.tight", { role: "group", "aria-label": t("Possible amounts") });
   const attributes = { name: "amount", inputmode: "decimal", placeholder: "0", autofocus };
-  const element = field("Amount", { ...attributes, oninput: () => choices.replaceChildren() }, hint);
+  const element = field(t("Amount"), { ...attributes, oninput: () => choices.replaceChildren() }, hint);
   const input = element.querySelector("input");
   element.classList.add("amount");
   input.value = value ? editableAmount(value) : "";
@@ -25,8 +26,8 @@ export function amountField({ value, autofocus, hint }) {
       input.form.requestSubmit();
     };
     const whole = wei / COIN;
-    const exact = wei === COIN ? coins(wei) : `${whole} coins`;
-    const label = wei % COIN ? `${coins(wei)} (less than ${whole + 1n})` : exact;
+    const exact = coins(wei, String(whole));
+    const label = wei % COIN ? t("{amount} (less than {limit})", { amount: coins(wei), limit: whole + 1n }) : exact;
     return h("button.secondary", { type: "button", onclick }, label);
   }
 
@@ -34,7 +35,9 @@ export function amountField({ value, autofocus, hint }) {
     const readings = readAmounts(input.value);
     if (readings.length === 1) return readings[0];
     choices.replaceChildren(...readings.map(choice));
-    throw new Error(`“${input.value.trim()}” may have decimals or thousands. Choose the amount that you mean.`);
+    throw new Error(
+      t("“{value}” may have decimals or thousands. Choose the amount that you mean.", { value: input.value.trim() }),
+    );
   }
 
   return { elements: [element, choices], read };

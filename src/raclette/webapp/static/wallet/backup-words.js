@@ -4,6 +4,7 @@
 // opening another account.
 import { entropyToMnemonic, mnemonicToEntropy, mnemonicToSeedSync, validateMnemonic } from "@scure/bip39";
 import { wordlist } from "@scure/bip39/wordlists/english.js";
+import { t } from "../lib/texts.js";
 import { accountKey } from "../lib/transactions.js";
 
 const FORMAT_1 = "cheese";
@@ -25,15 +26,17 @@ export async function keyFromWords(text) {
   const isBackup = words.length === BACKUP_LENGTH;
   if (!isBackup && !PHRASE_LENGTHS.includes(words.length)) {
     throw new Error(
-      "Enter the 25 words of a backup, a recovery phrase of 12, 15, 18, 21 or 24 words, " +
-        "or a private key of 64 hexadecimal digits.",
+      t(
+        "Enter the 25 words of a backup, a recovery phrase of 12, 15, 18, 21 or 24 words, or a private key of 64 hexadecimal digits.",
+      ),
     );
   }
   const unknown = words.findIndex(word => !wordlist.includes(word));
-  if (unknown >= 0) throw new Error(`Word ${unknown + 1} is not in the English list of recovery words.`);
+  if (unknown >= 0)
+    throw new Error(t("Word {number} is not in the English list of recovery words.", { number: unknown + 1 }));
   const phrase = words.slice(isBackup ? 1 : 0).join(" ");
   if ((isBackup && words[0] !== FORMAT_1) || !validateMnemonic(phrase, wordlist)) {
-    throw new Error("The phrase's checksum is wrong: check the words and their order.");
+    throw new Error(t("The phrase's checksum is wrong: check the words and their order."));
   }
   if (isBackup) return accountKey(mnemonicToEntropy(phrase, wordlist));
   const { HDKey } = await import("@scure/bip32");

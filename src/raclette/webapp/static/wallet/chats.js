@@ -4,7 +4,9 @@ import { banner, empty, form, proceed, row, sheet, toast } from "../lib/componen
 import { consentAt, isCurrent } from "../lib/consent.js";
 import { fill, h } from "../lib/dom.js";
 import { icon, identicon } from "../lib/icons.js";
+import { coins } from "../lib/local-amounts.js";
 import * as storage from "../lib/storage.js";
+import { t } from "../lib/texts.js";
 import { findRecipient, remember } from "./contacts.js";
 import { pager, peerTitle, signed, when } from "./home.js";
 import { openPay, preparePayment, reviewPayment } from "./pay.js";
@@ -21,7 +23,7 @@ let announced;
 export function announceMessages() {
   if (session.balance === null) return;
   const fresh = announced && unread().find(item => !announced.has(item.hash));
-  if (fresh) toast(`New message from ${labelOf(fresh.peer)}`);
+  if (fresh) toast(t("New message from {name}", { name: labelOf(fresh.peer) }));
   announced = new Set(messages().map(item => item.hash));
 }
 
@@ -34,7 +36,7 @@ export function openNewChat() {
     opened.close();
     location.hash = `#/chat/${recipient.address}`;
   };
-  const opened = sheet("New message", form("Continue", start, recipientField("", "to")));
+  const opened = sheet(t("New message"), form(t("Continue"), start, recipientField("", "to")));
 }
 
 export function chatsView() {
@@ -46,50 +48,50 @@ export function chatsView() {
       const count = waiting.filter(other => other.peer === item.peer).length;
       return row({
         key: item.peer, href: `#/chat/${item.peer}`, picture: identicon(item.peer), title: peerTitle(item.peer),
-        detail: [item.isOwn && "You: ", h("bdi", item.text)], end: [h("small", when(item)), count > 0 && h("span.count", count, h("span.unseen", " unread"))],
+        detail: [item.isOwn && `${t("You")}: `, h("bdi", item.text)], end: [h("small", when(item)), count > 0 && h("span.count", count, h("span.unseen", " ", t("unread")))],
       });
     };
     fill(element,
-      session.balance !== null && !session.name && banner("info", "You need a name to receive messages.", h("button.link", { onclick: openName, "data-key": "name" }, "Choose one")),
-      h(".card.list", rows.cut(latest).map(conversation), !all.length && empty("chat", "No messages yet", "Messages are encrypted: only you and the other person can read them.")),
-      h("button.primary", { onclick: openNewChat, "data-key": "new" }, icon("plus"), "New message"), rows.end(latest));
+      session.balance !== null && !session.name && banner("info", t("You need a name to receive messages."), h("button.link", { onclick: openName, "data-key": "name" }, t("Choose one"))),
+      h(".card.list", rows.cut(latest).map(conversation), !all.length && empty("chat", t("No messages yet"), t("Messages are encrypted: only you and the other person can read them."))),
+      h("button.primary", { onclick: openNewChat, "data-key": "new" }, icon("plus"), t("New message")), rows.end(latest));
   };
-  return { title: "Messages", update, element };
+  return { title: t("Messages"), update, element };
 }
 
 export function chatView(peer) {
-  const head = h(".chat-head"), notes = h(".stack.tight"), log = h(".bubbles", { role: "log", "aria-label": "Conversation" });
-  const input = h("input", { name: "text", "aria-label": "Message", placeholder: "Message", autocomplete: "off" });
+  const head = h(".chat-head"), notes = h(".stack.tight"), log = h(".bubbles", { role: "log", "aria-label": t("Conversation") });
+  const input = h("input", { name: "text", "aria-label": t("Message"), placeholder: t("Message"), autocomplete: "off" });
   const rows = pager();
   let last, delivery;
   const write = async ({ text }, progress) => {
     if (!text.trim()) return;
     const typedAt = consentAt(0);
     await delivery; // an account sends one transaction at a time
-    if (!isCurrent(typedAt, 0)) throw new Error("This message has waited for more than five minutes. Send it again if you still want to.");
+    if (!isCurrent(typedAt, 0)) throw new Error(t("This message has waited for more than five minutes. Send it again if you still want to."));
     const recipient = await findRecipient(peer);
     if (recipient.former) {
       proceed(progress);
-      const opened = sheet("Preview");
+      const opened = sheet(t("Preview"));
       await reviewPayment(opened, recipient, 0n, text.trim()).catch(error => Promise.reject(error, opened.close()));
     } else {
-      delivery = submit(await preparePayment(recipient, 0n, text.trim())).catch(error => notify(`${error.message} Your message was “${text}”.`));
+      delivery = submit(await preparePayment(recipient, 0n, text.trim())).catch(error => notify(`${error.message} ${t("Your message was “{text}”.", { text })}`));
     }
     input.value = input.value.startsWith(text) ? input.value.slice(text.length) : input.value;
   };
-  const composer = form([icon("up"), h("span.unseen", "Send")], write, input);
+  const composer = form([icon("up"), h("span.unseen", t("Send"))], write, input);
   composer.className = "composer";
   composer.querySelector("button").className = "round gold";
-  const bubble = item => h(item.isOwn ? ".bubble.own" : ".bubble", h("span.unseen", item.isOwn ? "You: " : `${labelOf(peer)}: `),
-    item.amount !== 0n && h("p.paid", signed(item.amount), " coins"), item.text && h(item.isDamaged ? "i" : "p.text", item.text), h("small", when(item)));
+  const bubble = item => h(item.isOwn ? ".bubble.own" : ".bubble", h("span.unseen", `${item.isOwn ? t("You") : labelOf(peer)}: `),
+    item.amount !== 0n && h("p.paid", coins(item.amount, signed(item.amount))), item.text && h(item.isDamaged ? "i" : "p.text", item.text), h("small", when(item)));
   const update = () => {
     const all = items().filter(item => item.peer === peer && (item.kind === "message" || item.kind === "payment"));
     const shown = rows.cut(all).reverse(), similar = lookalikeWarning({ name: knownName(peer), address: peer });
-    fill(head, h("a.round", { href: "#/chats", "aria-label": "All messages", "data-key": "back" }, icon("back")), identicon(peer),
+    fill(head, h("a.round", { href: "#/chats", "aria-label": t("All messages"), "data-key": "back" }, icon("back")), identicon(peer),
       h("span.lines", h("b", peerTitle(peer)), h("small", shortAddress(peer))),
-      h("button.secondary.small", { onclick: () => openPay({ to: knownName(peer) ?? peer }), "data-key": "pay" }, "Pay"));
-    fill(notes, hasMoved(peer) && banner("bad", `“${labelOf(peer)}” had another address when you last saw it. This may be a different person.`),
-      similar && banner("bad", similar), rows.end(all), h("small.sealed", icon("lock"), "Texts are encrypted; times and amounts are public."));
+      h("button.secondary.small", { onclick: () => openPay({ to: knownName(peer) ?? peer }), "data-key": "pay" }, t("Pay")));
+    fill(notes, hasMoved(peer) && banner("bad", t("“{name}” had another address when you last saw it. This may be a different person.", { name: labelOf(peer) })),
+      similar && banner("bad", similar), rows.end(all), h("small.sealed", icon("lock"), t("Texts are encrypted; times and amounts are public.")));
     // Keep unchanged bubbles, so that screen readers announce only new ones.
     shown.map(bubble).forEach((fresh, i) => fresh.isEqualNode(log.children[i] ?? null) || (log.children[i]?.replaceWith(fresh), fresh.parentNode || log.append(fresh)));
     while (log.children.length > shown.length) log.lastChild.remove();
@@ -98,5 +100,5 @@ export function chatView(peer) {
     const newest = !document.hidden && unread().find(item => item.peer === peer);
     if (newest) storage.trySave(readKey(peer), newest.block);
   };
-  return { title: "Conversation", isFull: true, update, element: h(".chat", head, notes, log, composer) };
+  return { title: t("Conversation"), isFull: true, update, element: h(".chat", head, notes, log, composer) };
 }

@@ -3,6 +3,7 @@ import { NAME_RULE, isName } from "../lib/actions.js";
 import { addressOf, checksummed, fromHex, parseAddress } from "../lib/bytes.js";
 import { query } from "../lib/rpc.js";
 import * as storage from "../lib/storage.js";
+import { t } from "../lib/texts.js";
 
 export const contacts = () => storage.keys("contact/").map(key => ({ name: key.slice("contact/".length), address: storage.load(key) }));
 export const remember = ({ name, address }) => name && storage.trySave(`contact/${name}`, address);
@@ -26,11 +27,11 @@ export async function nameOf(address) {
  */
 export async function findRecipient(text) {
   const typed = text.trim().replace(/^@/, ""), isAddress = /^0x/i.test(typed) && typed.length > 32;
-  if (!typed) throw new Error("Enter a name or an address.");
-  if (!isAddress && !isName(typed.toLowerCase())) throw new Error(`A name is ${NAME_RULE}.`);
+  if (!typed) throw new Error(t("Enter a name or an address."));
+  if (!isAddress && !isName(typed.toLowerCase())) throw new Error(NAME_RULE);
   const name = isAddress ? await nameOf(parseAddress(typed)) : typed.toLowerCase();
   const entry = name && await query("whois", name);
-  if (!isAddress && !entry) throw new Error(`No account is called “${name}” on this chain. Check the spelling, or use an address.`);
+  if (!isAddress && !entry) throw new Error(t("No account is called “{name}” on this chain. Check the spelling, or use an address.", { name }));
   const address = checksummed(isAddress ? typed : entry.address);
   return { address, name, publicKey: name && checkedKey(entry?.public_key, address), former: formerAddress(name, address) };
 }
@@ -41,5 +42,5 @@ function checkedKey(text, address) {
   } catch {
     // A malformed key is a false one too.
   }
-  throw new Error("The node named a false key for this recipient, with which it could read your message. Nothing was sent; tell the operator.");
+  throw new Error(t("The node named a false key for this recipient, with which it could read your message. Nothing was sent; tell the operator."));
 }

@@ -4,17 +4,19 @@ import { field, form, insecureBanner, percent, row } from "../lib/components.js"
 import { h } from "../lib/dom.js";
 import { icon, identicon } from "../lib/icons.js";
 import { decryptKey, readKeystore } from "../lib/keystore.js";
+import { languageSwitch } from "../lib/languages.js";
+import { t } from "../lib/texts.js";
 import { accountKey } from "../lib/transactions.js";
 import { PASSPHRASE_MIN, accounts, choose, chosenAccount, keep, keyFromText, markBackedUp, newPassphrase, protect } from "./accounts.js";
 
-const NO_IMPORT = "Keys cannot be imported here: others in this network can change a page that comes without HTTPS.";
+const NO_IMPORT = t("Keys cannot be imported here: others in this network can change a page that comes without HTTPS.");
 
 export const passphraseFields = autofocus => [
-  field("Passphrase", { name: "passphrase", type: "password", autocomplete: "new-password", autofocus },
-    `At least ${PASSPHRASE_MIN} characters. It cannot be reset.`),
-  field("Passphrase again", { name: "again", type: "password", autocomplete: "new-password" }),
+  field(t("Passphrase"), { name: "passphrase", type: "password", autocomplete: "new-password", autofocus },
+    t("At least {min} characters. It cannot be reset.", { min: PASSPHRASE_MIN })),
+  field(t("Passphrase again"), { name: "again", type: "password", autocomplete: "new-password" }),
 ];
-export const passphraseField = autofocus => field("Passphrase", { name: "passphrase", type: "password", autocomplete: "current-password", autofocus });
+export const passphraseField = autofocus => field(t("Passphrase"), { name: "passphrase", type: "password", autocomplete: "current-password", autofocus });
 const link = (label, onclick) => h("button.link", { type: "button", onclick }, label);
 
 /** Show screens in `root` until an account is open, and return {account, key}. `isAdding` skips the stored accounts. */
@@ -30,7 +32,7 @@ export function enter(root, isAdding) {
   return new Promise(done => {
     const add = (key, keystore) => done({ key, account: keep(key, keystore) });
     const addProtected = async (key, values, progress) =>
-      done({ key, account: await protect(key, newPassphrase(values), percent(progress, "Encrypting")) });
+      done({ key, account: await protect(key, newPassphrase(values), percent(progress, t("Encrypting"))) });
 
     function open(account) {
       const opened = key => {
@@ -38,43 +40,44 @@ export function enter(root, isAdding) {
         done({ key, account });
       };
       if (account.secret) return opened(accountKey(fromHex(account.secret)));
-      show("Welcome back",
-        h(".card.list", row({ picture: identicon(account.address), title: shortAddress(account.address), detail: "Locked", end: icon("lock") })),
-        form("Unlock", async ({ passphrase }, progress) =>
-          opened(await decryptKey(account.keystore, passphrase, percent(progress, "Unlocking"))), passphraseField(true)),
-        link("Use another account", welcome));
+      show(t("Welcome back"),
+        h(".card.list", row({ picture: identicon(account.address), title: shortAddress(account.address), detail: t("Locked"), end: icon("lock") })),
+        form(t("Unlock"), async ({ passphrase }, progress) =>
+          opened(await decryptKey(account.keystore, passphrase, percent(progress, t("Unlocking")))), passphraseField(true)),
+        link(t("Use another account"), welcome), languageSwitch());
     }
 
     function welcome() {
       const known = accounts().map(account => row({
-        picture: identicon(account.address), title: shortAddress(account.address), detail: "In this browser", end: icon("next"), onclick: () => open(account),
+        picture: identicon(account.address), title: shortAddress(account.address), detail: t("In this browser"), end: icon("next"), onclick: () => open(account),
       }));
-      show("Your community, in one wallet",
-        h("p.muted", "Pay by name and send private messages. Your key is made in this browser and stays here."),
+      show(t("Your community, in one wallet"),
+        h("p.muted", t("Pay by name and send private messages. Your key is made in this browser and stays here.")),
         known.length > 0 && h(".card.list", known),
-        form("Create account", isSecureContext ? create : () => add(accountKey())),
-        isSecureContext && h("button.secondary", { onclick: restore }, "Import an account"),
-        h("small", "Had an account here? Accounts are missing after the browser's data is cleared, in a private window, or at another address of this page. ",
-          isSecureContext ? "Import your backup file to get yours back." : NO_IMPORT));
+        form(t("Create account"), isSecureContext ? create : () => add(accountKey())),
+        isSecureContext && h("button.secondary", { onclick: restore }, t("Import an account")),
+        h("small", t("Had an account here? Accounts are missing after the browser's data is cleared, in a private window, or at another address of this page."), " ",
+          isSecureContext ? t("Import your backup file to get yours back.") : NO_IMPORT),
+        languageSwitch());
     }
 
     function create() {
-      const skip = form("Skip: test money only", () => add(accountKey()));
+      const skip = form(t("Skip: test money only"), () => add(accountKey()));
       skip.querySelector("button").className = "secondary";
-      show("Choose a passphrase", h("p.muted", "It encrypts your key in this browser and in your backup."),
-        form("Create account", (values, progress) => addProtected(accountKey(), values, progress), passphraseFields(true)),
-        skip, link("Back", welcome));
+      show(t("Choose a passphrase"), h("p.muted", t("It encrypts your key in this browser and in your backup.")),
+        form(t("Create account"), (values, progress) => addProtected(accountKey(), values, progress), passphraseFields(true)),
+        skip, link(t("Back"), welcome));
     }
 
     function restore() {
       const submit = async ({ file, passphrase }, progress) => {
         const keystore = await readKeystore(file);
-        const key = await decryptKey(keystore, passphrase, percent(progress, "Unlocking"));
+        const key = await decryptKey(keystore, passphrase, percent(progress, t("Unlocking")));
         markBackedUp(key.address);
         add(key, passphrase.trim() && keystore); // an empty passphrase protects nothing
       };
-      show("Import a backup", form("Import", submit, field("Keystore file", { name: "file", type: "file", autofocus: true }), passphraseField()),
-        link("Use a recovery phrase, backup words or private key", recover), link("Back", welcome));
+      show(t("Import a backup"), form(t("Import"), submit, field(t("Keystore file"), { name: "file", type: "file", autofocus: true }), passphraseField()),
+        link(t("Use a recovery phrase, backup words or private key"), recover), link(t("Back"), welcome));
     }
 
     function recover() {
@@ -83,9 +86,9 @@ export function enter(root, isAdding) {
         markBackedUp(key.address);
         await addProtected(key, values, progress);
       };
-      show("Import a phrase or key",
-        form("Import", submit, field("Recovery phrase or private key", { name: "secret", autofocus: true }, "Or the 25 words of your backup."), passphraseFields()),
-        link("Back", restore));
+      show(t("Import a phrase or key"),
+        form(t("Import"), submit, field(t("Recovery phrase or private key"), { name: "secret", autofocus: true }, t("Or the 25 words of your backup.")), passphraseFields()),
+        link(t("Back"), restore));
     }
 
     const account = chosenAccount();

@@ -5,6 +5,7 @@ import * as cache from "../lib/cache.js";
 import { isSealed, openSealed } from "../lib/memos.js";
 import { depthOf } from "../lib/outbox.js";
 import { call } from "../lib/rpc.js";
+import { t } from "../lib/texts.js";
 
 /**
  * @import {Key} from "../lib/outbox.js"
@@ -14,7 +15,9 @@ import { call } from "../lib/rpc.js";
  */
 
 const ROWS_MAX = 20_000;
-const CUT = `This page shows the newest ${ROWS_MAX} transactions. The command “raclette history” has all.`;
+const CUT = t("This page shows the newest {max} transactions. The command “raclette history” has all.", {
+  max: ROWS_MAX,
+});
 /** @type {Map<string | null, string>} */
 const KINDS = new Map([
   [DIRECTORY, "name"],
@@ -71,7 +74,7 @@ export class Item {
   /** The message. It is decrypted when it is first shown, which takes milliseconds. */
   get text() {
     if (this.#text === undefined) this.#text = this.#open?.();
-    return this.#text === null ? "This message cannot be decrypted." : this.#text;
+    return this.#text === null ? t("This message cannot be decrypted.") : this.#text;
   }
 
   get isDamaged() {
@@ -119,7 +122,7 @@ export class History {
     for (let page = newest; page.next && fresh.length < ROWS_MAX; fresh.push(...page.rows)) {
       onProgress(fresh.length);
       page = await fetchPage(page.next);
-      if (!page) throw new Error("the chain has changed while the history was read");
+      if (!page) throw new Error(t("the chain has changed while the history was read"));
     }
     const [settled = 0] = known.anchor;
     const rows = [...fresh, ...known.rows.filter(row => row.block <= settled)].slice(0, ROWS_MAX);

@@ -8,6 +8,7 @@ import { shortAmount, showAmount } from "../lib/local-amounts.js";
 import { unsettled } from "../lib/outbox.js";
 import { call } from "../lib/rpc.js";
 import * as storage from "../lib/storage.js";
+import { dateTime, t } from "../lib/texts.js";
 import { isBackedUp, storedAccount } from "./accounts.js";
 import { openBackup } from "./backup.js";
 import { openPay } from "./pay.js";
@@ -16,22 +17,22 @@ import { badge, openName } from "./profile.js";
 import { can, hasMoved, isFaucet, items, knownName, labelOf, notify, refresh, session } from "./session.js";
 
 const ROWS_AT_ONCE = 50;
-const NOT_LOADED = "A part of this page could not be loaded. Check your connection, then reload.";
+const NOT_LOADED = t("A part of this page could not be loaded. Check your connection, then reload.");
 const FIRST_MONEY = 25n * COIN;
 const KINDS = {
-  name: ["at", "Name registered"], vote: ["vote", "Vote cast"], stamp: ["stamp", "File stamped"],
-  enrolment: ["vote", "Invited to vote"], entry: ["file", "Entry recorded"], call: ["code", "Other transaction"],
+  name: ["at", t("Name registered")], vote: ["vote", t("Vote cast")], stamp: ["stamp", t("File stamped")],
+  enrolment: ["vote", t("Invited to vote")], entry: ["file", t("Entry recorded")], call: ["code", t("Other transaction")],
 };
-const STATES = { waiting: "Sending…", held: "Not sent", cancelling: "Cancelling…", included: "Confirming…", failed: "Failed" };
+const STATES = { waiting: t("Sending…"), held: t("Not sent"), cancelling: t("Cancelling…"), included: t("Confirming…"), failed: t("Failed") };
 
-export const fullTime = seconds => new Date(1000 * seconds).toLocaleString([], { dateStyle: "medium", timeStyle: "medium" });
+export const fullTime = seconds => dateTime(seconds, { dateStyle: "medium", timeStyle: "medium" });
 export const signed = (wei, format = shortAmount) => (wei < 0n ? `−${format(-wei)}` : `+${format(wei)}`);
-export const peerTitle = address => [isFaucet(address) ? h("span.pill.good", labelOf(address)) : labelOf(address), hasMoved(address) && h("span.moved", " · new address")];
+export const peerTitle = address => [isFaucet(address) ? h("span.pill.good", labelOf(address)) : labelOf(address), hasMoved(address) && h("span.moved", " · ", t("new address"))];
 
 /** Return an item's state if it is not final, else its time of day or its date. */
 export function when({ state, time }) {
   const date = new Date(1000 * time), isToday = date.toDateString() === new Date().toDateString();
-  return STATES[state] ?? date.toLocaleString([], isToday ? { timeStyle: "short" } : { dateStyle: "medium" });
+  return STATES[state] ?? dateTime(date / 1000, isToday ? { timeStyle: "short" } : { dateStyle: "medium" });
 }
 
 /** Return a view's limit on rows. `cut(list)` gives those to draw, and `end(list)` why some may be missing and a button for more. */
@@ -43,7 +44,7 @@ export function pager() {
   };
   const end = list => {
     const note = session.historyProblem || session.history?.note;
-    return [note && banner("info", note), list.length > count && h("button.link", { onclick, "data-key": "older" }, "Show older")];
+    return [note && banner("info", note), list.length > count && h("button.link", { onclick, "data-key": "older" }, t("Show older"))];
   };
   return { cut: list => list.slice(0, count), end };
 }
@@ -54,7 +55,7 @@ async function saveStatement() {
   const module = await import("./statement.js").catch(() => null);
   await refresh();
   const problem = module ? session.outage || session.historyProblem : NOT_LOADED;
-  if (problem) return notify(`No statement was saved. ${problem}`);
+  if (problem) return notify(t("No statement was saved. {problem}", { problem }));
   const text = module.statementOf(session.history, address => (isFaucet(address) ? labelOf(address) : knownName(address)));
   download(`raclette-statement-${session.name ?? session.key.address.slice(0, 10)}.csv`, text, "text/csv");
 }
@@ -67,31 +68,31 @@ const hasFirstMoney = () => items().some(item => isFaucet(item.peer) && item.amo
   || ((session.historyProblem || session.history.note) && storage.load(faucetKey()));
 
 export function homeView() {
-  const card = h("section.balance", { "aria-label": "Balance" }), actions = h(".actions"), steps = h(".card.list"), list = h(".stack.tight");
+  const card = h("section.balance", { "aria-label": t("Balance") }), actions = h(".actions"), steps = h(".card.list"), list = h(".stack.tight");
   const action = (name, label, onclick) => h("button", { onclick, "data-key": label }, h("span", icon(name)), label);
   const step = (name, title, detail, onclick) => row({ picture: badge(name), title, detail, end: icon("next"), onclick, key: title });
   const rows = pager();
   const update = () => {
     const { balance, name, chain, key: { address } } = session, all = items(), isLoaded = balance !== null;
     const shown = isLoaded ? shortAmount(balance) : "…";
-    fill(card, h("p", "Balance"), h(shown.length > 9 ? "p.total.long" : "p.total", h("span", { title: isLoaded && showAmount(balance) }, shown), " ", h("span.unit", "coins")),
-      h(".spread", h("b", name ? `@${name}` : "No name yet"), h("code", shortAddress(address))));
-    fill(actions, action("up", "Pay", () => openPay()), action("qr", "Receive", openReceive),
-      can("messages") && action("chat", "Message", () => (location.hash = "#/chats/new")), action("shield", "Back up", openBackup));
+    fill(card, h("p", t("Balance")), h(shown.length > 9 ? "p.total.long" : "p.total", h("span", { title: isLoaded && showAmount(balance) }, shown), " ", h("span.unit", t("coins"))),
+      h(".spread", h("b", name ? `@${name}` : t("No name yet")), h("code", shortAddress(address))));
+    fill(actions, action("up", t("Pay"), () => openPay()), action("qr", t("Receive"), openReceive),
+      can("messages") && action("chat", t("Message"), () => (location.hash = "#/chats/new")), action("shield", t("Back up"), openBackup));
     fill(steps, isLoaded && [
-      chain.faucet && !hasFirstMoney() && step("down", "Get your first coins", "Free, from the faucet", askFaucet),
-      can("names") && !name && step("at", "Choose a name", "To be paid and get messages", openName),
-      balance > 0n && !isBackedUp(address) && step("shield", "Back up your account", "Your key is only in this browser", openBackup),
+      chain.faucet && !hasFirstMoney() && step("down", t("Get your first coins"), t("Free, from the faucet"), askFaucet),
+      can("names") && !name && step("at", t("Choose a name"), t("To be paid and get messages"), openName),
+      balance > 0n && !isBackedUp(address) && step("shield", t("Back up your account"), t("Your key is only in this browser"), openBackup),
     ]);
     const moves = all.filter(item => item.kind !== "message" || item.amount);
-    const statement = moves.length > 0 && h("button.link", { onclick: saveStatement, "data-key": "statement" }, "Statement (CSV)");
-    fill(list, h(".spread", h("h2", "Activity"), statement), isLoaded && h(".card.list", rows.cut(moves).map(activityRow),
-      !moves.length && empty("wallet", "No activity yet", "Payments that you send and receive appear here.")), rows.end(moves));
+    const statement = moves.length > 0 && h("button.link", { onclick: saveStatement, "data-key": "statement" }, t("Statement (CSV)"));
+    fill(list, h(".spread", h("h2", t("Activity")), statement), isLoaded && h(".card.list", rows.cut(moves).map(activityRow),
+      !moves.length && empty("wallet", t("No activity yet"), t("Payments that you send and receive appear here."))), rows.end(moves));
     if (balance > 0n && storedAccount(address) && !storage.load(`backup/${address}`) && !document.querySelector("dialog")) {
       if (storage.trySave(`backup/${address}`, "asked")) openBackup();
     }
   };
-  return { title: "Wallet", update, element: h(".home", h(".stack", card, actions, steps), list) };
+  return { title: t("Wallet"), update, element: h(".home", h(".stack", card, actions, steps), list) };
 }
 
 async function askFaucet() {
@@ -100,15 +101,15 @@ async function askFaucet() {
     // The faucet pays a named request once, so a second click is harmless.
     const { again } = await call("raclette_faucet", session.key.address, quantity(amount), "", "wallet-page");
     storage.trySave(faucetKey(), true);
-    toast(again ? "The faucet has already sent your coins." : `${showAmount(amount)} coins are on their way.`);
+    toast(again ? t("The faucet has already sent your coins.") : t("{amount} coins are on their way.", { amount: showAmount(amount) }));
   } catch (error) {
-    notify(`The faucet has not paid: ${error.message}`);
+    notify(t("The faucet has not paid: {problem}", { problem: error.message }));
   }
 }
 
 function activityRow(item) {
   const [picture, title] = KINDS[item.kind] ?? [];
-  const direction = item.peer === session.key.address ? "To yourself" : item.isOwn ? "Sent" : "Received";
+  const direction = item.peer === session.key.address ? t("To yourself") : item.isOwn ? t("Sent") : t("Received");
   return row({
     key: item.hash,
     onclick: () => openDetails(item),
@@ -121,9 +122,9 @@ function activityRow(item) {
 
 function openDetails({ kind, peer, isOwn, amount, fee, text, time, block, state, hash }) {
   const record = !block && state !== "cancelling" && unsettled(session.key.address).find(one => one.hash === hash);
-  const opened = sheet(KINDS[kind]?.[1] ?? (isOwn ? "Sent" : "Received"),
+  const opened = sheet(KINDS[kind]?.[1] ?? (isOwn ? t("Sent") : t("Received")),
     amount !== 0n && h(".stack.tight.centre.large", peer && identicon(peer), h("p.sum", signed(amount, showAmount))),
-    facts(peer && [isOwn || kind === "call" ? "To" : "From", peerTitle(peer)], peer && ["Address", h("code", peer)], text && ["Message", h("p.text", text)],
-      ["Status", STATES[state] ?? (state === "safe" ? "Confirmed by later blocks" : "Final")], time && ["Time", fullTime(time)], block && ["Block", block], fee > 0n && ["Fee", showAmount(fee)]),
-    copyable(hash, "transaction hash"), record && cancelButton(record, () => opened.close()));
+    facts(peer && [isOwn || kind === "call" ? t("To") : t("From"), peerTitle(peer)], peer && [t("Address"), h("code", peer)], text && [t("Message"), h("p.text", text)],
+      [t("Status"), STATES[state] ?? (state === "safe" ? t("Confirmed by later blocks") : t("Final"))], time && [t("Time"), fullTime(time)], block && [t("Block"), block], fee > 0n && [t("Fee"), showAmount(fee)]),
+    copyable(hash, t("Copy transaction hash")), record && cancelButton(record, () => opened.close()));
 }

@@ -3,6 +3,7 @@ import { checksummed, shortAddress } from "../lib/bytes.js";
 import { banner, insecureBanner, toast } from "../lib/components.js";
 import { fill, h } from "../lib/dom.js";
 import { icon, identicon } from "../lib/icons.js";
+import { t } from "../lib/texts.js";
 import { isExposed, keep, storedAccount } from "./accounts.js";
 import { openBackup } from "./backup.js";
 import { announceMessages, chatView, chatsView, openNewChat, unread } from "./chats.js";
@@ -19,10 +20,10 @@ import { can, dismiss, notices, refresh, session, startSession } from "./session
 import { openBallots, votesView } from "./votes.js";
 
 const TABS = [
-  { path: "", label: "Wallet", picture: "wallet", view: homeView },
-  { path: "chats", label: "Messages", picture: "chat", view: chatsView, needs: "messages", count: () => unread().length },
-  { path: "votes", label: "Votes", picture: "vote", view: votesView, needs: "elections", count: openBallots },
-  { path: "notary", label: "Notary", picture: "stamp", view: notaryView, needs: "stamps" },
+  { path: "", label: t("Wallet"), picture: "wallet", view: homeView },
+  { path: "chats", label: t("Messages"), picture: "chat", view: chatsView, needs: "messages", count: () => unread().length },
+  { path: "votes", label: t("Votes"), picture: "vote", view: votesView, needs: "elections", count: openBallots },
+  { path: "notary", label: t("Notary"), picture: "stamp", view: notaryView, needs: "stamps" },
 ];
 const root = document.getElementById("app"), title = h("h1", { tabindex: -1 }), profile = h("div");
 const banners = h(".stack.tight", { role: "status" }), content = h(".content"), tabs = h(".tabs");
@@ -52,10 +53,10 @@ function draw() {
   session.account = storedAccount(session.key.address) ?? session.account; // another tab may have changed the passphrase
   view.update();
   const { key: { address }, name } = session;
-  fill(profile, h("button.me", { onclick: openProfile, "data-key": "me" }, h("span.unseen", "Account "), h("b", name ?? shortAddress(address)), identicon(address)));
+  fill(profile, h("button.me", { onclick: openProfile, "data-key": "me" }, h("span.unseen", t("Account"), " "), h("b", name ?? shortAddress(address)), identicon(address)));
   fill(tabs, offered().map(({ path, label, picture, count }) =>
     h("a", { href: `#/${path}`, "data-key": label, "aria-current": path === tab.path && "page" }, icon(picture), label,
-      count?.() > 0 && h("span.count", count(), h("span.unseen", " new")))));
+      count?.() > 0 && h("span.count", count(), h("span.unseen", " ", t("new"))))));
   fill(banners, currentBanners());
   announceMessages();
 }
@@ -65,15 +66,15 @@ function currentBanners() {
   const button = (label, action) => h("button.link", { "data-key": label, onclick: () => [action(), draw()] }, label);
   return [
     insecureBanner(),
-    outage ? banner("bad", outage) : chain?.ready === false && banner("info", "The node is not up to date. Balances may be old, and sending may be slow."),
-    !storedAccount(key.address) && banner("bad", "This browser's storage was cleared. Your key now exists only in this tab.", button("Keep it", () => {
+    outage ? banner("bad", outage) : chain?.ready === false && banner("info", t("The node is not up to date. Balances may be old, and sending may be slow.")),
+    !storedAccount(key.address) && banner("bad", t("This browser's storage was cleared. Your key now exists only in this tab."), button(t("Keep it"), () => {
       session.account = keep(key, account.keystore);
       openBackup();
     })),
-    isExposed(key.address) && banner("bad", "This browser also has your key without its passphrase.", button("Set a passphrase", openPassphrase)),
+    isExposed(key.address) && banner("bad", t("This browser also has your key without its passphrase."), button(t("Set a passphrase"), openPassphrase)),
     pendingBanners(),
     !maySend && banner("warn", NOT_PERMITTED),
-    notices().map(text => banner("warn", text, button("Dismiss", () => dismiss(text)))),
+    notices().map(text => banner("warn", text, button(t("Dismiss"), () => dismiss(text)))),
   ];
 }
 
@@ -85,17 +86,17 @@ for (const type of ["dragover", "dragleave", "drop"]) {
     document.body.classList.toggle("dragging", type === "dragover");
     if (type !== "drop" || !view || document.querySelector("dialog[open]")) return;
     if (can("stamps")) openFiles([...event.dataTransfer.files]);
-    else toast("This chain has no notary.");
+    else toast(t("This chain has no notary."));
   });
 }
 
 startSession(await enter(root, location.hash === "#/accounts"));
 const brand = h(".brand", h("img", { src: "icon.svg", alt: "" }), "Raclette");
 const progress = h("p.muted", { role: "status" });
-root.replaceChildren(h("main.page", h("h1", "Connecting…"), h(".spinner"), progress));
+root.replaceChildren(h("main.page", h("h1", t("Connecting…")), h(".spinner"), progress));
 session.onChange = () => fill(progress, session.historyProblem);
 await refresh(false);
-root.replaceChildren(h("main.stack", h("header.spread", title, profile), banners, content), h("nav", { "aria-label": "Sections" }, brand, tabs));
+root.replaceChildren(h("main.stack", h("header.spread", title, profile), banners, content), h("nav", { "aria-label": t("Sections") }, brand, tabs));
 session.onChange = draw;
 addEventListener("hashchange", route);
 route();

@@ -5,6 +5,7 @@ import { h } from "../lib/dom.js";
 import { identicon } from "../lib/icons.js";
 import { coins, showAmount } from "../lib/local-amounts.js";
 import { seal } from "../lib/memos.js";
+import { dateTime, rich, t } from "../lib/texts.js";
 import { amountField } from "./amount-field.js";
 import { findRecipient, remember } from "./contacts.js";
 import { hasPaid, lookalikeWarning, recipientField } from "./recipients.js";
@@ -18,22 +19,22 @@ const REPEAT_S = 600;
 
 /** Sign a payment with an optional message. Throws if the recipient cannot get a message. */
 export function preparePayment({ address, publicKey }, value, text) {
-  if (text && !publicKey) throw new Error("This account has no name yet, so it has published no key and cannot receive messages.");
+  if (text && !publicKey) throw new Error(t("This account has no name yet, so it has published no key and cannot receive messages."));
   const data = text ? envelope => seal(text, { key: session.key, receiverKey: publicKey, ...envelope }) : undefined;
   return prepareOwn({ to: address, value, data });
 }
 
 /** Open the form, filled from a `PaymentRequest` if there is one. */
 export function openPay({ to = "", value: asked, message, problem } = {}) {
-  const amount = amountField({ value: asked, autofocus: Boolean(to), hint: session.balance !== null && `You have ${coins(session.balance)}` });
+  const amount = amountField({ value: asked, autofocus: Boolean(to), hint: session.balance !== null && t("You have {amount}", { amount: coins(session.balance) }) });
   const next = async values => {
     const value = amount.read(), text = values.message?.trim() ?? "";
-    if (!value && !text) throw new Error("Enter an amount above 0.");
-    await reviewPayment(opened, await findRecipient(values.to), value, text, () => opened.show("Pay", entry));
+    if (!value && !text) throw new Error(t("Enter an amount above 0."));
+    await reviewPayment(opened, await findRecipient(values.to), value, text, () => opened.show(t("Pay"), entry));
   };
-  const entry = form("Preview", next, problem && banner("warn", problem), recipientField(to, "amount"), amount.elements,
-    can("messages") && field("Message", { name: "message", value: message, placeholder: "Optional", autocapitalize: "sentences" }, "Only you and the recipient can read it."));
-  const opened = sheet("Pay", entry);
+  const entry = form(t("Preview"), next, problem && banner("warn", problem), recipientField(to, "amount"), amount.elements,
+    can("messages") && field(t("Message"), { name: "message", value: message, placeholder: t("Optional"), autocapitalize: "sentences" }, t("Only you and the recipient can read it.")));
+  const opened = sheet(t("Pay"), entry);
 }
 
 export async function reviewPayment(opened, recipient, value, text, back) {
@@ -41,28 +42,31 @@ export async function reviewPayment(opened, recipient, value, text, back) {
   const record = await preparePayment(recipient, value, text), { address, former } = recipient;
   learnName(recipient);
   const label = labelOf(address), similar = lookalikeWarning(recipient);
-  const isFirst = value > 0n && !hasPaid(address), scope = session.historyProblem || session.history.note ? ", as far as the history goes" : "";
+  const isFirst = value > 0n && !hasPaid(address);
+  const first = session.historyProblem || session.history.note
+    ? t("This is your first payment to {name}, as far as the history goes. It cannot be taken back.", { name: label })
+    : t("This is your first payment to {name}. It cannot be taken back.", { name: label });
   const isRepeat = value > 0n && items().some(item => item.peer === address && item.amount === -value && !(session.chain.time - item.time > REPEAT_S));
   const doubts = [
-    former && [`“${label}” had another address when you last saw it: ${former}. This may be a different person.`, "I have checked the new address"],
-    similar && [similar, "I have checked the spelling"],
-    KEYLESS.test(address) && ["This address has no owner. Coins that are sent to it are lost.", "Send them anyway"],
-    isRepeat && [`You have just paid ${label} the same amount.`, "Pay a second time"],
+    former && [t("“{name}” had another address when you last saw it: {former}. This may be a different person.", { name: label, former }), t("I have checked the new address")],
+    similar && [similar, t("I have checked the spelling")],
+    KEYLESS.test(address) && [t("This address has no owner. Coins that are sent to it are lost."), t("Send them anyway")],
+    isRepeat && [t("You have just paid {name} the same amount.", { name: label }), t("Pay a second time")],
   ].filter(Boolean);
   review(opened, record, {
-    title: "Preview",
-    label: value ? `Pay ${coins(value)}` : "Send message",
-    top: h(".stack.tight.centre.large", identicon(address), value > 0n && h("p.sum", showAmount(value)), h("p", "to ", h("b", label))),
-    details: [["Address", h("code", address)], text && ["Message", h("p.text", text)]],
-    warnings: [isFirst && banner("info", `This is your first payment to ${label}${scope}. It cannot be taken back.`),
+    title: t("Preview"),
+    label: value ? t("Pay {amount}", { amount: coins(value) }) : t("Send message"),
+    top: h(".stack.tight.centre.large", identicon(address), value > 0n && h("p.sum", showAmount(value)), h("p", rich("to {name}", { name: h("b", label) }))),
+    details: [[t("Address"), h("code", address)], text && [t("Message"), h("p.text", text)]],
+    warnings: [isFirst && banner("info", first),
       doubts.map(([warning, consent], i) => [banner("bad", warning), h("label.choice", h("input", { type: "checkbox", name: i }), consent)])],
     check: values => {
       const open = doubts.find((_, i) => !values[i]);
-      if (open) throw new Error(`Tick “${open[1]}”, or close this sheet.`);
+      if (open) throw new Error(t("Tick “{consent}”, or close this sheet.", { consent: open[1] }));
       remember(recipient);
     },
-    done: () => [value ? "Paid" : "Sent", [value > 0n && h("p.sum", showAmount(value)), h("p", "to ", h("b", label)),
-      h("small", `${new Date().toLocaleString([], { dateStyle: "medium", timeStyle: "short" })} · reference ${shortAddress(record.hash)}`)]],
+    done: () => [value ? t("Paid") : t("Sent"), [value > 0n && h("p.sum", showAmount(value)), h("p", rich("to {name}", { name: h("b", label) })),
+      h("small", t("{time} · reference {hash}", { time: dateTime(Date.now() / 1000), hash: shortAddress(record.hash) }))]],
   });
-  if (back) opened.dialog.querySelector("form").append(h("button.link", { type: "button", onclick: back }, "Edit"));
+  if (back) opened.dialog.querySelector("form").append(h("button.link", { type: "button", onclick: back }, t("Edit")));
 }

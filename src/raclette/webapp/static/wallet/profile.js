@@ -4,7 +4,9 @@ import { shortAddress } from "../lib/bytes.js";
 import { copyable, field, form, row, sheet } from "../lib/components.js";
 import { h } from "../lib/dom.js";
 import { icon, identicon } from "../lib/icons.js";
+import { languageSwitch } from "../lib/languages.js";
 import { query } from "../lib/rpc.js";
+import { rich, t } from "../lib/texts.js";
 import { isBackedUp } from "./accounts.js";
 import { openBackup } from "./backup.js";
 import { openPassphrase, openRemoval } from "./protection.js";
@@ -17,17 +19,17 @@ export const badge = (name, kind = "") => h(`.badge.${kind}`, icon(name));
 export function openName() {
   const next = async values => {
     const name = values.name.trim().replace(/^@/, "").toLowerCase();
-    if (!isName(name)) throw new Error(`A name is ${NAME_RULE}.`);
-    if (await query("whois", name)) throw new Error(`The name “${name}” is taken.`);
+    if (!isName(name)) throw new Error(NAME_RULE);
+    if (await query("whois", name)) throw new Error(t("The name “{name}” is taken.", { name }));
     review(opened, await prepareOwn(registration(session.key, name)), {
-      title: "Preview",
-      label: "Register name",
-      top: h(".stack.tight.centre.large", identicon(session.key.address), h("p.sum", `@${name}`), h("p.muted", "A name is public, and cannot be changed.")),
-      done: () => ["Name registered", h("p", "Others can now pay and write to ", h("b", name), ".")],
+      title: t("Preview"),
+      label: t("Register name"),
+      top: h(".stack.tight.centre.large", identicon(session.key.address), h("p.sum", `@${name}`), h("p.muted", t("A name is public, and cannot be changed."))),
+      done: () => [t("Name registered"), h("p", rich("Others can now pay and write to {name}.", { name: h("b", name) }))],
     });
   };
-  const opened = sheet("Choose a name", h("p.muted", "Others use it to pay you and to send you messages."),
-    form("Preview", next, field("Name", { name: "name", autofocus: true, placeholder: "maria" }, "Letters a-z, digits and hyphens.")));
+  const opened = sheet(t("Choose a name"), h("p.muted", t("Others use it to pay you and to send you messages.")),
+    form(t("Preview"), next, field(t("Name"), { name: "name", autofocus: true, placeholder: "maria" }, t("Letters a-z, digits and hyphens."))));
 }
 
 export function openProfile() {
@@ -40,15 +42,16 @@ export function openProfile() {
     history.replaceState(null, "", hash);
     location.reload();
   };
-  const opened = sheet("Account",
-    h(".stack.tight.centre.large", identicon(address), h("h3", name ? `@${name}` : shortAddress(address))), copyable(address, "address"),
+  const opened = sheet(t("Account"),
+    h(".stack.tight.centre.large", identicon(address), h("h3", name ? `@${name}` : shortAddress(address))), copyable(address, t("Copy address")),
     h("div",
-      choice("shield", "Save a backup", isBackedUp(address) ? "As a file or as words" : "None has been checked yet", openBackup),
-      isSecureContext && (account.keystore ? choice("lock", "Change the passphrase", "Your key is stored encrypted", openPassphrase)
-        : choice("lock", "Set a passphrase", "Your key is stored unencrypted", openPassphrase)),
-      choice("at", "Contacts", "Show and remove them", openContacts),
-      choice("plus", "Other accounts", "This one stays in the browser", leave("#/accounts")),
-      account.keystore && choice("lock", "Lock", "Ask for the passphrase again", leave("#/")),
-      choice("close", "Remove this account", "From this browser", openRemoval)),
-    chain && h("small.centre", `Chain ${chain.chainId} · genesis ${shortAddress(chain.genesisHash)}`));
+      choice("shield", t("Save a backup"), isBackedUp(address) ? t("As a file or as words") : t("None has been checked yet"), openBackup),
+      isSecureContext && (account.keystore ? choice("lock", t("Change the passphrase"), t("Your key is stored encrypted"), openPassphrase)
+        : choice("lock", t("Set a passphrase"), t("Your key is stored unencrypted"), openPassphrase)),
+      choice("at", t("Contacts"), t("Show and remove them"), openContacts),
+      choice("plus", t("Other accounts"), t("This one stays in the browser"), leave("#/accounts")),
+      account.keystore && choice("lock", t("Lock"), t("Ask for the passphrase again"), leave("#/")),
+      choice("close", t("Remove this account"), t("From this browser"), openRemoval)),
+    languageSwitch(),
+    chain && h("small.centre", t("Chain {chainId} · genesis {genesisHash}", { chainId: chain.chainId, genesisHash: shortAddress(chain.genesisHash) })));
 }

@@ -3,6 +3,7 @@ import { banner, field, form, percent, sheet, toast } from "../lib/components.js
 import { h } from "../lib/dom.js";
 import { decryptKey } from "../lib/keystore.js";
 import { coins } from "../lib/local-amounts.js";
+import { t } from "../lib/texts.js";
 import { isBackedUp, newPassphrase, protect, removeAccount } from "./accounts.js";
 import { passphraseFields } from "./entrance.js";
 import { forgetHistory } from "./history.js";
@@ -15,38 +16,41 @@ export function openPassphrase() {
   /** @type {Submit} */
   const save = async (values, progress) => {
     const passphrase = newPassphrase(values);
-    if (keystore) await decryptKey(keystore, values.current, percent(progress, "Unlocking"));
-    session.account = await protect(session.key, passphrase, percent(progress, "Encrypting"));
+    if (keystore) await decryptKey(keystore, values.current, percent(progress, t("Unlocking")));
+    session.account = await protect(session.key, passphrase, percent(progress, t("Encrypting")));
     opened.close();
-    toast("The passphrase is set.");
+    toast(t("The passphrase is set."));
     session.onChange();
   };
   const current = { name: "current", type: "password", autocomplete: "current-password", autofocus: true };
   const opened = sheet(
-    keystore ? "Change the passphrase" : "Set a passphrase",
-    h("p.muted", "It encrypts your key in this browser. Backups that you have made stay as they are."),
-    form("Save passphrase", save, keystore && field("Current passphrase", current), passphraseFields(!keystore)),
+    keystore ? t("Change the passphrase") : t("Set a passphrase"),
+    h("p.muted", t("It encrypts your key in this browser. Backups that you have made stay as they are.")),
+    form(t("Save passphrase"), save, keystore && field(t("Current passphrase"), current), passphraseFields(!keystore)),
   );
 }
 
 export function openRemoval() {
   const { address } = session.key;
-  const consent = "Delete the key from this browser";
+  const consent = t("Delete the key from this browser");
   /** @type {Submit} */
   const remove = async ({ isSure }) => {
-    if (!isSure) throw new Error(`Tick “${consent}”, or close this sheet.`);
+    if (!isSure) throw new Error(t("Tick “{consent}”, or close this sheet.", { consent }));
     removeAccount(address);
     await forgetHistory(address);
     history.replaceState(null, "", "#/accounts");
     location.reload();
   };
-  const money = session.balance === null ? "its money" : coins(session.balance);
+  const money = session.balance === null ? t("its money") : coins(session.balance);
   sheet(
-    "Remove this account",
+    t("Remove this account"),
     h("code", address),
     isBackedUp(address)
-      ? banner("warn", `Only your backup can then open the account, with ${money}.`)
-      : banner("bad", `This account has no checked backup. Without one, you lose its name and ${money} for ever.`),
-    form("Remove account", remove, h("label.choice", h("input", { type: "checkbox", name: "isSure" }), consent)),
+      ? banner("warn", t("Only your backup can then open the account, with {money}.", { money }))
+      : banner(
+          "bad",
+          t("This account has no checked backup. Without one, you lose its name and {money} for ever.", { money }),
+        ),
+    form(t("Remove account"), remove, h("label.choice", h("input", { type: "checkbox", name: "isSure" }), consent)),
   );
 }

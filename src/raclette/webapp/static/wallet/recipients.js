@@ -3,6 +3,7 @@ import { shortAddress } from "../lib/bytes.js";
 import { empty, field, row, sheet } from "../lib/components.js";
 import { h } from "../lib/dom.js";
 import { identicon } from "../lib/icons.js";
+import { t } from "../lib/texts.js";
 import { contacts, forget } from "./contacts.js";
 import { items, knownName, session } from "./session.js";
 import { findLookalike } from "./similarity.js";
@@ -31,7 +32,10 @@ export function lookalikeWarning(party) {
     ...contacts(),
   ]);
   if (!other) return "";
-  return `“${party.name ?? party.address}” looks like “${other.name ?? other.address}”, which is another account.`;
+  return t("“{name}” looks like “{other}”, which is another account.", {
+    name: party.name ?? party.address,
+    other: other.name ?? other.address,
+  });
 }
 
 /**
@@ -40,7 +44,7 @@ export function lookalikeWarning(party) {
  * @param {string} next
  */
 export function recipientField(value, next) {
-  const element = field("To", { name: "to", value, placeholder: "Name or address", autofocus: !value });
+  const element = field(t("To"), { name: "to", value, placeholder: t("Name or address"), autofocus: !value });
   const input = element.querySelector("input");
   const places = new Map(payees().map((address, place) => [address, place]));
   /** @param {Party} contact */
@@ -56,7 +60,7 @@ export function recipientField(value, next) {
       };
       return h("button", { type: "button", onclick }, identicon(address), name);
     });
-  return [!value && h(".people", { role: "group", "aria-label": "Contacts" }, chips), element];
+  return [!value && h(".people", { role: "group", "aria-label": t("Contacts") }, chips), element];
 }
 
 export function openContacts() {
@@ -66,15 +70,19 @@ export function openContacts() {
       forget(name);
       show();
     };
-    const end = h("button.link", { onclick, "aria-label": `Remove ${name}` }, "Remove");
+    const end = h("button.link", { onclick, "aria-label": t("Remove {name}", { name }) }, t("Remove"));
     return row({ picture: identicon(address), title: name, detail: shortAddress(address), end });
   }
 
   function show() {
-    const none = empty("at", "No contacts", "An account becomes a contact when you pay it or start a conversation.");
-    opened.show("Contacts", contacts().length ? h("div", contacts().map(entry)) : none);
+    const none = empty(
+      "at",
+      t("No contacts"),
+      t("An account becomes a contact when you pay it or start a conversation."),
+    );
+    opened.show(t("Contacts"), contacts().length ? h("div", contacts().map(entry)) : none);
   }
 
-  const opened = sheet("Contacts");
+  const opened = sheet(t("Contacts"));
   show();
 }

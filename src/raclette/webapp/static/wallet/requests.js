@@ -1,5 +1,6 @@
 // Links that ask for a payment: `#/pay/RECIPIENT?amount=2.5&message=TEXT`. They fill the form, and never pay.
 import { formatAmount, parseAmount } from "../lib/amounts.js";
+import { t } from "../lib/texts.js";
 
 // Longer messages make a QR code too fine for a phone's screen.
 export const MESSAGE_BYTES_MAX = 140;
@@ -13,7 +14,8 @@ export const MESSAGE_BYTES_MAX = 140;
  */
 export function requestLink(origin, { to, value, message = "" }) {
   const size = new TextEncoder().encode(message).length;
-  if (size > MESSAGE_BYTES_MAX) throw new Error(`The message has ${size} bytes; shorten it to ${MESSAGE_BYTES_MAX}.`);
+  if (size > MESSAGE_BYTES_MAX)
+    throw new Error(t("The message has {size} bytes; shorten it to {max}.", { size, max: MESSAGE_BYTES_MAX }));
   const query = new URLSearchParams();
   if (value) query.set("amount", formatAmount(value));
   if (message) query.set("message", message);
@@ -33,6 +35,6 @@ export function readRequest(text) {
   try {
     return { ...request, value: parseAmount(query.getAll("amount").join(",")) };
   } catch {
-    return { ...request, problem: "The amount in this link cannot be read. Ask its sender, and enter it yourself." };
+    return { ...request, problem: t("The amount in this link cannot be read. Ask its sender, and enter it yourself.") };
   }
 }

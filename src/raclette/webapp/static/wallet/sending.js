@@ -5,18 +5,19 @@ import { h } from "../lib/dom.js";
 import { icon } from "../lib/icons.js";
 import { coins, showAmount } from "../lib/local-amounts.js";
 import { prepare } from "../lib/outbox.js";
+import { t } from "../lib/texts.js";
 import { cancelButton } from "./pending.js";
 import { report, session, submit } from "./session.js";
 
-export const NOT_PERMITTED = "This account lacks the permission to send. Give your address to an administrator of the chain.";
-const feeText = wei => (wei ? `at most ${showAmount(wei)}` : "None");
+export const NOT_PERMITTED = t("This account lacks the permission to send. Give your address to an administrator of the chain.");
+const feeText = wei => (wei ? t("at most {amount}", { amount: showAmount(wei) }) : t("None"));
 
 /** Sign a transaction of the open account, as `prepare` does. Throws if the account may not send or afford it. */
 export async function prepareOwn(transaction) {
   const check = cost => {
-    if (cost > session.balance) throw new Error(`This needs ${coins(cost)}, with any fee, but you have ${coins(session.balance)}.`);
+    if (cost > session.balance) throw new Error(t("This needs {cost}, with any fee, but you have {balance}.", { cost: coins(cost), balance: coins(session.balance) }));
   };
-  if (session.balance === null) throw new Error("The wallet has not reached the node yet.");
+  if (session.balance === null) throw new Error(t("The wallet has not reached the node yet."));
   if (!session.maySend) throw new Error(NOT_PERMITTED);
   check(transaction.value ?? 0n);
   const record = await prepare(session.key, transaction);
@@ -30,25 +31,26 @@ export async function prepareOwn(transaction) {
  */
 export function review(sheet, record, { title, label, top, details = [], warnings, check, done }) {
   const fee = BigInt(record.fee), cost = fee + BigInt(record.value);
-  const after = cost > 0n && ["Balance after", (fee ? "at least " : "") + showAmount(session.balance - cost)];
+  const left = cost > 0n && showAmount(session.balance - cost);
+  const after = left && [t("Balance after"), fee ? t("at least {amount}", { amount: left }) : left];
   const close = text => h("button.primary", { onclick: sheet.close }, text);
   const confirm = async values => {
-    if (!isCurrent(record.consent, record.consent.node)) throw new Error("This preview is more than five minutes old. Close it, and start again.");
+    if (!isCurrent(record.consent, record.consent.node)) throw new Error(t("This preview is more than five minutes old. Close it, and start again."));
     check?.(values);
-    sheet.show("Sending", h(".stack.centre.outcome", h(".spinner"),
-      h("p.muted", "Waiting for the chain. If the connection is lost or the page reloads, the wallet continues for five minutes, and then asks you. It never sends twice.")),
+    sheet.show(t("Sending"), h(".stack.centre.outcome", h(".spinner"),
+      h("p.muted", t("Waiting for the chain. If the connection is lost or the page reloads, the wallet continues for five minutes, and then asks you. It never sends twice."))),
       cancelButton(record, sheet.close));
     try {
       if (!(await submit(record)).block) return sheet.close(); // held or cancelled, which a banner shows
       const [heading, content, action] = done();
-      sheet.show(heading, h(".stack.centre.outcome", h(".badge.large.good", icon("check")), content), action, close("Done"));
+      sheet.show(heading, h(".stack.centre.outcome", h(".badge.large.good", icon("check")), content), action, close(t("Done")));
     } catch (error) {
       if (!sheet.dialog.open) report(record, error.message);
-      sheet.show("Not completed", h(".stack.centre.outcome", h(".badge.large.bad", icon("alert")), h("p", { role: "alert" }, error.message)), close("Close"));
+      sheet.show(t("Not completed"), h(".stack.centre.outcome", h(".badge.large.bad", icon("alert")), h("p", { role: "alert" }, error.message)), close(t("Close")));
     }
   };
   // The focus stays on the heading, so that a repeated Enter of the previous step does not confirm.
-  const confirmation = form(label, confirm, top, facts(...details, ["Fee", feeText(fee)], after), warnings);
+  const confirmation = form(label, confirm, top, facts(...details, [t("Fee"), feeText(fee)], after), warnings);
   // Nor does the second click of a double click.
   confirmation.addEventListener("click", event => event.detail > 1 && event.preventDefault());
   sheet.show(title, confirmation);

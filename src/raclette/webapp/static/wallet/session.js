@@ -6,6 +6,7 @@ import { showAmount } from "../lib/local-amounts.js";
 import { cancellationOf, deliver, settle, unsettled, useUpNonce } from "../lib/outbox.js";
 import { call, chainInfo, NodeError, query, Unreachable } from "../lib/rpc.js";
 import * as storage from "../lib/storage.js";
+import { t } from "../lib/texts.js";
 import { formerAddress } from "./contacts.js";
 import { History, Item } from "./history.js";
 
@@ -20,12 +21,12 @@ const BUSY_MS = 30_000;
 const FULL_POLL_MS = 600_000;
 const NAMES_AT_ONCE = 100;
 // It has spaces, which no member's name has.
-const FAUCET = "Faucet of this node";
-const RESTARTED =
-  "The chain was restarted or has lost blocks. " +
-  "Your key is unchanged, but earlier balances, names and messages may be gone.";
+const FAUCET = t("Faucet of this node");
+const RESTARTED = t(
+  "The chain was restarted or has lost blocks. Your key is unchanged, but earlier balances, names and messages may be gone.",
+);
 /** @type {Record<string, string>} */
-const SUBJECTS = { name: "Your name", vote: "Your vote or election change", stamp: "Your stamp" };
+const SUBJECTS = { name: t("Your name"), vote: t("Your vote or election change"), stamp: t("Your stamp") };
 
 export const session = {
   // `startSession` sets these two before any view exists.
@@ -84,8 +85,11 @@ export function items() {
  * @param {Outgoing} record
  */
 export function titleOf(record) {
-  if (BigInt(record.value)) return `Payment of ${showAmount(BigInt(record.value))} to ${labelOf(record.to)}`;
-  return SUBJECTS[new Item(record, session.key, 0).kind ?? ""] ?? `Your message to ${labelOf(record.to)}`;
+  if (BigInt(record.value))
+    return t("Payment of {amount} to {name}", { amount: showAmount(BigInt(record.value)), name: labelOf(record.to) });
+  return (
+    SUBJECTS[new Item(record, session.key, 0).kind ?? ""] ?? t("Your message to {name}", { name: labelOf(record.to) })
+  );
 }
 
 /** @param {string} text */
@@ -122,8 +126,8 @@ export function report(record, outcome) {
  */
 function reportCancellation(record) {
   if (cancellationOf(record) !== "cancelling") return;
-  if (record.state === "cancelled") report(record, "It is cancelled, and can no longer go through.");
-  else if (record.block) report(record, "It went through before it could be cancelled.");
+  if (record.state === "cancelled") report(record, t("It is cancelled, and can no longer go through."));
+  else if (record.block) report(record, t("It went through before it could be cancelled."));
 }
 
 /**
@@ -153,8 +157,8 @@ export async function refresh(isForced = true) {
   /** @param {Error} error */
   const describe = error =>
     error instanceof Unreachable
-      ? "No connection to the node. Trying again…"
-      : `The wallet cannot update: ${error.message}`;
+      ? t("No connection to the node. Trying again…")
+      : t("The wallet cannot update: {problem}", { problem: error.message });
   running = running.then(() => poll(isForced)).then(() => "", describe);
   session.outage = await running;
   session.onChange();
@@ -206,7 +210,7 @@ async function advance(record) {
   if (found.state === "failed") report(found, found.problem);
   else if (found.state === "cancelling") await useUpNonce(session.key, found);
   else if (found.state !== record.state && cancellationOf(found)) reportCancellation(found);
-  else if (found.block && !record.block) toast("Your last transaction has gone through.");
+  else if (found.block && !record.block) toast(t("Your last transaction has gone through."));
 }
 
 /**
@@ -242,13 +246,13 @@ async function readAccount() {
 async function readHistory() {
   try {
     await session.history?.refresh(count => {
-      session.historyProblem = `Reading your history: ${count} transactions so far…`;
+      session.historyProblem = t("Reading your history: {count} transactions so far…", { count });
       session.onChange();
     });
     session.historyProblem = "";
   } catch (error) {
     if (!(error instanceof NodeError)) throw error;
-    session.historyProblem = `The history is not available: ${error.message}`;
+    session.historyProblem = t("The history is not available: {problem}", { problem: error.message });
   }
 }
 

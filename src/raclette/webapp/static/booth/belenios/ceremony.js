@@ -3,6 +3,7 @@
 import { gcm } from "@noble/ciphers/aes.js";
 import { bytesToHex, hexToBytes } from "@noble/hashes/utils.js";
 import { utf8 } from "../../lib/bytes.js";
+import { t } from "../../lib/texts.js";
 import {
   GROUP, checkKnowledge, checkMessage, compact, demand, hashOf, hashToScalar, pointOf, proveKnowledge, randomScalar, reduced, scalarOf,
   signMessage, sum, textOf, times, timesPublic, total,
@@ -64,7 +65,7 @@ export function decryptionKey(ceremony, trustee, seed) {
       demand(times(share).equals(evaluate(coefficientsOf(polynomial), trustee)), "it contradicts the published polynomial");
       return share;
     } catch (error) {
-      throw new Error(`Trustee ${i + 1} sent a false share (${error.message}). The organiser must restart the ceremony.`);
+      throw new Error(t("Trustee {number} sent a false share ({problem}). The organiser must restart the ceremony.", { number: i + 1, problem: error.message }));
     }
   })));
 }

@@ -1,4 +1,12 @@
 // The doubts that come from comparing a list's rows: sums, gaps and repetitions.
+import { t } from "../../lib/texts.js";
+
+/** @type {Record<string, (line: number) => string>} */
+const SAME = {
+  voter: line => t("has the same voter as row {line}", { line }),
+  name: line => t("has the same name as row {line}", { line }),
+  address: line => t("has the same address as row {line}", { line }),
+};
 
 /**
  * What is odd about a row. One with a fault can only be left out.
@@ -36,7 +44,7 @@ export const wordsOf = text =>
 export function compareRows(entries, leftOut) {
   const weighed = entries.filter(entry => entry.weight);
   for (const entry of new Set([...sums(weighed), ...sums([...weighed].reverse())])) {
-    entry.doubts.push({ kind: "sum", text: "looks like a row of sums" });
+    entry.doubts.push({ kind: "sum", text: t("looks like a row of sums") });
   }
   markGaps(entries);
   markRepetitions(entries, leftOut);
@@ -73,9 +81,9 @@ function markGaps(entries) {
   const columns = new Set(hasMail ? [] : entries.flatMap(entry => [...entry.row.cells.keys()]));
   const usual = [...columns].filter(i => 2 * entries.filter(entry => entry.row.cells[i]).length >= entries.length);
   for (const { row, name, email, doubts } of entries.filter(entry => entry.name || entry.email)) {
-    if (hasMail && !email) doubts.push({ kind: "no-address", text: "has no mail address, unlike other rows" });
-    else if (hasNames && !name) doubts.push({ kind: "no-name", text: "has no name, unlike other rows" });
-    else if (!usual.every(i => row.cells[i])) doubts.push({ kind: "gap", text: "lacks a cell that most rows have" });
+    if (hasMail && !email) doubts.push({ kind: "no-address", text: t("has no mail address, unlike other rows") });
+    else if (hasNames && !name) doubts.push({ kind: "no-name", text: t("has no name, unlike other rows") });
+    else if (!usual.every(i => row.cells[i])) doubts.push({ kind: "gap", text: t("lacks a cell that most rows have") });
   }
 }
 
@@ -93,7 +101,7 @@ function markRepetitions(entries, leftOut) {
     const same = keys.find(key => lines.has(key));
     if (same) {
       const [what] = same.split(" ", 1);
-      const text = `has the same ${what} as row ${lines.get(same)}`;
+      const text = SAME[what](lines.get(same));
       doubts.push({ kind: `same-${what}`, text, isFault: what === "voter" });
     }
     for (const key of leftOut.has(row.line) ? [] : keys) {

@@ -1,4 +1,5 @@
 // The rows of a list as voters, under a layout, each with the doubts about it.
+import { t } from "../../lib/texts.js";
 import { compareRows } from "./doubts.js";
 import { columnsOf, isAddress, isComment, isTitle, mailbox, means, titlesOf } from "./layout.js";
 
@@ -90,21 +91,27 @@ function weightOf(cell) {
  * @returns {Doubts}
  */
 function* ofLooks({ line, cells, look }, header, denials) {
-  if (look) yield { kind: look, text: look === "hidden" ? "is hidden or filtered out" : "is struck out" };
-  if (line < header.line) yield { kind: "above", text: "stands above the header" };
+  if (look) yield { kind: look, text: look === "hidden" ? t("is hidden or filtered out") : t("is struck out") };
+  if (line < header.line) yield { kind: "above", text: t("stands above the header") };
   const all = cells.join("\n");
   if (all === header.cells.join("\n") || (!all.includes("@") && cells.filter(isTitle).length > 1)) {
-    yield { kind: "header", text: "looks like the names of columns" };
+    yield { kind: "header", text: t("looks like the names of columns") };
   }
   if (header.width > 1 && cells.length > header.width) {
-    yield { kind: "cells", text: `has ${cells.length} cells below a header of ${header.width}` };
+    yield {
+      kind: "cells",
+      text: t("has {count} cells below a header of {width}", { count: cells.length, width: header.width }),
+    };
   }
   if (/^#\D/.test(cells[0]) && cells[0].search(ERROR) !== 0) {
-    yield { kind: "comment", text: "begins with #, and may be a comment" };
+    yield { kind: "comment", text: t("begins with #, and may be a comment") };
   }
   for (const [column, values] of denials) {
     if (values.has(cells[column] ?? "")) {
-      yield { kind: "standing", text: `has ${quoted(cells[column])} under ${quoted(header.cells[column])}` };
+      yield {
+        kind: "standing",
+        text: t("has {cell} under {column}", { cell: quoted(cells[column]), column: quoted(header.cells[column]) }),
+      };
     }
   }
 }
@@ -117,14 +124,18 @@ function* ofLooks({ line, cells, look }, header, denials) {
 function* ofValues({ name, email, weight }, written) {
   const error = ERROR.exec(`${name} ${written}`)?.[0];
   if (error) {
-    const text = error === NO_RESULT ? "has a formula without a stored result" : `has the error ${error}`;
+    const text =
+      error === NO_RESULT ? t("has a formula without a stored result") : t("has the error {error}", { error });
     yield { kind: "error", text, isFault: true };
   } else if (!weight) {
-    const accepted = "a whole number from 1 (for fractions, multiply all weights by 10 or 100)";
-    yield { kind: "weight", text: `has the weight ${quoted(written)}, instead of ${accepted}`, isFault: true };
+    const text = t(
+      "has the weight {weight}, instead of a whole number from 1 (for fractions, multiply all weights by 10 or 100)",
+      { weight: quoted(written) },
+    );
+    yield { kind: "weight", text, isFault: true };
   }
-  if (!name && !email) yield { kind: "empty", text: "has neither a name nor a mail address", isFault: true };
+  if (!name && !email) yield { kind: "empty", text: t("has neither a name nor a mail address"), isFault: true };
   if (email && !isAddress(email)) {
-    yield { kind: "bad-address", text: `has ${quoted(email)}, which is not one valid mail address` };
+    yield { kind: "bad-address", text: t("has {cell}, which is not one valid mail address", { cell: quoted(email) }) };
   }
 }

@@ -1,9 +1,10 @@
 // The preview of one sheet: the organiser chooses its header, the roles of its columns, and its rows.
 import { banner, facts } from "../../lib/components.js";
 import { fill, h } from "../../lib/dom.js";
+import { listOf, t } from "../../lib/texts.js";
 import { demand } from "../belenios/group.js";
 import { exposureOf } from "../exposure.js";
-import { caution, labelled, number, plural } from "../parts.js";
+import { caution, labelled, number } from "../parts.js";
 import { WEIGHT_MAX } from "./entries.js";
 import { columnsOf, guessHeader, guessLayout, titlesOf } from "./layout.js";
 import { hasFault, kindsOf, review, votersIn } from "./review.js";
@@ -44,9 +45,9 @@ export class SheetPreview {
     this.table = new ListTable({ onRole: this.setRole.bind(this), onDecide: this.decide.bind(this) });
     const lines = rows
       .slice(0, HEADERS_MAX)
-      .map(row => h("option", { value: row.line }, `Row ${row.line}: ${excerpt(row)}`));
+      .map(row => h("option", { value: row.line }, t("Row {line}: {row}", { line: row.line, row: excerpt(row) })));
     const onchange = () => this.setHeader(Number(this.header.value));
-    this.header = h("select", { onchange }, h("option", { value: 0 }, "None"), lines);
+    this.header = h("select", { onchange }, h("option", { value: 0 }, t("None")), lines);
     const refilter = () => {
       this.drawTable();
       this.table.turnTo(0);
@@ -54,16 +55,16 @@ export class SheetPreview {
     this.shown = h(
       "select",
       { onchange: refilter },
-      h("option", { value: "" }, "All rows"),
-      h("option", "Marked rows"),
+      h("option", { value: "" }, t("All rows")),
+      h("option", t("Marked rows")),
     );
     this.search = h("input", { type: "search", oninput: refilter });
     this.questions = h(".stack.tight");
     this.summary = h(".stack.tight", { role: "status" });
     const controls = [
-      labelled("Names of the columns", this.header),
-      labelled("Show", this.shown),
-      labelled("Rows that contain", this.search),
+      labelled(t("Names of the columns"), this.header),
+      labelled(t("Show"), this.shown),
+      labelled(t("Rows that contain"), this.search),
     ];
     this.element = h(".stack", h(".controls", controls), this.questions, this.table.element, this.summary);
     this.update();
@@ -76,16 +77,22 @@ export class SheetPreview {
   /** Return the voters to add. Throws while a choice is open. */
   voters() {
     this.update(); // another tab may have added voters
-    demand(this.isHeaderSure, "Nothing was added. Say whether the first row names the columns.");
+    demand(this.isHeaderSure, t("Nothing was added. Say whether the first row names the columns."));
     demand(
       !this.layout.roles.some(role => role.endsWith("?")),
-      "Nothing was added. Choose the roles of the marked columns.",
+      t("Nothing was added. Choose the roles of the marked columns."),
     );
     const open = this.entries.filter(entry => entry.state === "open").length;
-    demand(!open, `Nothing was added. Keep or leave out ${plural(open, "marked row")}.`);
+    demand(
+      !open,
+      t(
+        "Nothing was added. Keep or leave out {count} marked row.|Nothing was added. Keep or leave out {count} marked rows.",
+        { count: open },
+      ),
+    );
     const voters = votersIn(this.entries, this.titles, this.layout.roles);
     const weight = this.status.weight + weightOf(voters.filter(voter => !voter.secret));
-    demand(weight <= WEIGHT_MAX, `The weights add up to ${weight}; accepted: ${WEIGHT_MAX}.`);
+    demand(weight <= WEIGHT_MAX, t("The weights add up to {weight}; accepted: {max}.", { weight, max: WEIGHT_MAX }));
     return voters;
   }
 
@@ -138,18 +145,23 @@ export class SheetPreview {
     const having = state => this.entries.filter(entry => entry.state === state);
     const fresh = having("in").filter(entry => !entry.secret);
     const others = {
-      "Links brought back": having("in").length - fresh.length,
-      "Listed already": having("listed").length,
-      "Left out": having("out").length,
-      "To decide": having("open").length,
+      [t("Links brought back")]: having("in").length - fresh.length,
+      [t("Listed already")]: having("listed").length,
+      [t("Left out")]: having("out").length,
+      [t("To decide")]: having("open").length,
     };
     const counts = Object.entries(others).map(([label, count]) => count > 0 && [label, number(count)]);
     const read = new Set([this.layout.header, ...this.entries.map(entry => entry.row.line)]);
     const titles = this.rows.filter(row => !read.has(row.line)).slice(0, TITLES_MAX);
     fill(
       this.summary,
-      facts(["New voters", number(fresh.length)], ["Their weight", number(weightOf(having("in")))], ...counts),
-      titles.map(row => h("small.text", `Row ${row.line} is left out as a title or comment: ${excerpt(row)}`)),
+      facts([t("New voters"), number(fresh.length)], [t("Their weight"), number(weightOf(having("in")))], ...counts),
+      titles.map(row =>
+        h(
+          "small.text",
+          t("Row {line} is left out as a title or comment: {row}", { line: row.line, row: excerpt(row) }),
+        ),
+      ),
       caution(exposureOf([...this.enrolled, ...fresh])),
     );
   }
@@ -157,25 +169,37 @@ export class SheetPreview {
   *layoutQuestions() {
     const { header, roles } = this.layout;
     if (!this.isHeaderSure) {
-      yield banner("warn", `Row ${header} may name the columns, or be a voter: ${this.titles.join(" ")}`, [
-        action("It names the columns", "header", () => this.setHeader(header)),
-        action("It is a voter", "voter", () => this.setHeader(0)),
-      ]);
+      yield banner(
+        "warn",
+        t("Row {line} may name the columns, or be a voter: {row}", { line: header, row: this.titles.join(" ") }),
+        [
+          action(t("It names the columns"), "header", () => this.setHeader(header)),
+          action(t("It is a voter"), "voter", () => this.setHeader(0)),
+        ],
+      );
     }
     if (roles.includes("name?") && roles.includes("address?")) {
-      yield caution("Lists stand side by side. Choose the columns of one, and add the file again for the other.");
+      yield caution(t("Lists stand side by side. Choose the columns of one, and add the file again for the other."));
       return;
     }
-    for (const role of ["name", "address", "weight"]) {
+    for (const role of /** @type {const} */ (["name", "address", "weight"])) {
       const columns = columnsOf(roles, `${role}?`);
       if (!columns.length) continue;
-      const names = columns.map(column => `"${this.titles[column] || column + 1}"`).join(" or ");
+      const names = listOf(
+        columns.map(column => `"${this.titles[column] || column + 1}"`),
+        "disjunction",
+      );
+      const questions = {
+        name: t("Column {names} could hold the name. Choose its role in the table.", { names }),
+        address: t("Column {names} could hold the address. Choose its role in the table.", { names }),
+        weight: t("Column {names} could hold the weight. Choose its role in the table.", { names }),
+      };
       const leaveUnused = () => {
         for (const column of columns) roles[column] = "unused";
         this.update();
       };
-      const none = role === "weight" && action("One vote each", "no-weights", leaveUnused);
-      yield banner("warn", `Column ${names} could hold the ${role}. Choose its role in the table.`, none);
+      const none = role === "weight" && action(t("One vote each"), "no-weights", leaveUnused);
+      yield banner("warn", questions[role], none);
     }
   }
 
@@ -195,14 +219,22 @@ export class SheetPreview {
       const [first, ...others] = entries;
       const kept = all.filter(entry => entry.state === "in").length;
       const text = [
-        `Row ${first.row.line}: "${first.name || first.email || excerpt(first.row)}" ${doubtsOf(first)}.`,
-        others.length > 0 && ` Likewise ${plural(others.length, "more row")}.`,
-        !open.length && h("b", ` Kept: ${number(kept)} of ${number(all.length)}.`),
+        t('Row {line}: "{name}" {doubts}.', {
+          line: first.row.line,
+          name: first.name || first.email || excerpt(first.row),
+          doubts: doubtsOf(first),
+        }),
+        others.length > 0 && [
+          " ",
+          t("Likewise {count} more row.|Likewise {count} more rows.", { count: others.length }),
+        ],
+        !open.length && h("b", " ", t("Kept: {kept} of {count}.", { kept: number(kept), count: number(all.length) })),
       ];
-      const which = others.length ? ` all ${number(entries.length)}` : "";
+      const count = entries.length;
       return banner(open.length ? "warn" : "info", text, [
-        action(`Leave out${which}`, `out-${kinds}`, () => this.decide(entries, false)),
-        !hasFault(first) && action(`Keep${which}`, `in-${kinds}`, () => this.decide(entries, true)),
+        action(t("Leave out|Leave out all {count}", { count }), `out-${kinds}`, () => this.decide(entries, false)),
+        !hasFault(first) &&
+          action(t("Keep|Keep all {count}", { count }), `in-${kinds}`, () => this.decide(entries, true)),
       ]);
     });
   }

@@ -1,4 +1,5 @@
 // A list's rows under the organiser's decisions, compared with the voters that the election has or had.
+import { t } from "../../lib/texts.js";
 import { isSecret } from "../links.js";
 import { identity, loadRemoved, loadRoster } from "../roster.js";
 import { wordsOf } from "./doubts.js";
@@ -68,21 +69,32 @@ function compareWithRoster(status, entries, hasWeights) {
     /** @type {(kind: string, text: string, isFault?: boolean) => void} */
     const mark = (kind, text, isFault) => entry.doubts.push({ kind, text, isFault });
     if (known && hasWeights && known.weight !== entry.weight) {
-      mark("new-weight", `has a link of weight ${known.weight}, which cannot change without a removal`, true);
+      mark(
+        "new-weight",
+        t("has a link of weight {weight}, which cannot change without a removal", { weight: known.weight }),
+        true,
+      );
     } else if (entry.secret !== undefined) {
       entry.doubts = entry.doubts.filter(doubt => doubt.isFault);
-      if (!isSecret(entry.secret)) mark("link", "has an incomplete link", true);
+      if (!isSecret(entry.secret)) mark("link", t("has an incomplete link"), true);
     } else if (known) {
       entry.state = "listed";
     } else {
       const [absent, removed] = [findAbsent(entry), findRemoved(entry)];
-      if (removed) mark("removed", `has the name or address of ${removed}, who was removed from this election`);
+      if (removed)
+        mark("removed", t("has the name or address of {name}, who was removed from this election", { name: removed }));
       if (absent)
-        mark("alike", `has the name or address of ${absent}, who is listed already, and may get a second vote`);
+        mark(
+          "alike",
+          t("has the name or address of {name}, who is listed already, and may get a second vote", { name: absent }),
+        );
       if (unknown > 0) {
         mark(
           "unknown",
-          `may get a second vote: this browser lacks the names of ${unknown} of the enrolled voters, so add their mail-merge file first`,
+          t(
+            "may get a second vote: this browser lacks the names of {count} of the enrolled voters, so add their mail-merge file first",
+            { count: unknown },
+          ),
         );
       }
     }

@@ -1,4 +1,5 @@
 // The sheets of a list's file: those of a workbook, or the one of a text.
+import { t } from "../../lib/texts.js";
 import { isAddress, isTitle } from "./layout.js";
 
 /**
@@ -10,8 +11,9 @@ import { isAddress, isTitle } from "./layout.js";
 
 export const FILE_BYTES_MAX = 5_000_000;
 const COLUMNS_MAX = 100;
-const NO_TEXT =
-  "This file is neither text nor an .xlsx workbook. In Excel or LibreOffice, choose Save As and the type CSV; or copy the cells and paste them here.";
+const NO_TEXT = t(
+  "This file is neither text nor an .xlsx workbook. In Excel or LibreOffice, choose Save As and the type CSV; or copy the cells and paste them here.",
+);
 
 /** @type {(bytes: Uint8Array, ...marks: number[]) => boolean} */
 const starts = (bytes, ...marks) => marks.every((mark, i) => bytes[i] === mark);
@@ -57,7 +59,8 @@ function parseRows(whole) {
   const splits = (named ? [named[1]] : separators(text)).map(separator => split(text, separator));
   const scores = splits.map(one => one.rows.filter(row => row.cells.length > 1 && !one.unclosed.has(row.line)).length);
   const { rows, unclosed } = splits[scores.indexOf(Math.max(...scores))];
-  if (unclosed.size) throw new Error(`Row ${[...unclosed][0]} has a quotation mark that is not closed.`);
+  if (unclosed.size)
+    throw new Error(t("Row {line} has a quotation mark that is not closed.", { line: [...unclosed][0] }));
   if (rows.length === 1 && rows[0].cells.every(isAddress)) {
     // The recipients of a mail.
     return rows[0].cells.map((cell, place) => ({ line: place + 1, cells: [cell], look: "", width: 1 }));
@@ -68,7 +71,14 @@ function parseRows(whole) {
     return rows.map(row => ({ ...row, cells: [row.cells.join(", ")], width: 1 }));
   }
   const wide = rows.find(row => row.cells.length > COLUMNS_MAX);
-  if (wide) throw new Error(`Row ${wide.line} has ${wide.cells.length} columns; accepted: at most ${COLUMNS_MAX}.`);
+  if (wide)
+    throw new Error(
+      t("Row {line} has {count} columns; accepted: at most {max}.", {
+        line: wide.line,
+        count: wide.cells.length,
+        max: COLUMNS_MAX,
+      }),
+    );
   return rows;
 }
 

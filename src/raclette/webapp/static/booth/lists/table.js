@@ -1,5 +1,6 @@
 // The table of a list: a role above each column, and a tick for each row. It shows one page of rows at a time.
 import { h } from "../../lib/dom.js";
+import { listOf, t } from "../../lib/texts.js";
 import { number } from "../parts.js";
 import { hasFault } from "./review.js";
 
@@ -11,7 +12,7 @@ import { hasFault } from "./review.js";
  */
 
 const PAGE_ROWS = 100;
-const ROLES = { name: "Name", address: "Address", weight: "Weight", unused: "Unused" };
+const ROLES = { name: t("Name"), address: t("Address"), weight: t("Weight"), unused: t("Unused") };
 /** @type {Record<string, number>} */
 const STEPS = { ArrowUp: -1, ArrowDown: 1, PageUp: -PAGE_ROWS, PageDown: PAGE_ROWS, Home: -Infinity, End: Infinity };
 
@@ -28,7 +29,7 @@ export function redraw(element, ...children) {
 }
 
 /** @param {Reviewed} entry */
-export const doubtsOf = entry => entry.doubts.map(doubt => doubt.text).join(", and ");
+export const doubtsOf = entry => listOf(entry.doubts.map(doubt => doubt.text));
 
 export class ListTable {
   /** @param {Listeners} listeners */
@@ -55,17 +56,20 @@ export class ListTable {
       "tr",
       h("th", { scope: "col" }, this.tickOfAll()),
       columns,
-      hasNotes && h("th", { scope: "col" }, "Note"),
+      hasNotes && h("th", { scope: "col" }, t("Note")),
     );
     const body = page.map((entry, place) => this.row(entry, first + place, hasNotes));
-    redraw(this.cells, h("table", { "aria-label": "The list" }, h("thead", head), h("tbody", body)));
+    redraw(this.cells, h("table", { "aria-label": t("The list") }, h("thead", head), h("tbody", body)));
     /** @type {(label: string, place: number) => unknown} */
     const turn = (label, place) =>
       entries.length > PAGE_ROWS &&
       h("button.link", { type: "button", "data-key": label, onclick: () => this.turnTo(place) }, label);
-    const shown = `${number(first + 1)} to ${number(first + page.length)} of ${number(entries.length)} rows`;
-    const hint = h("small", page.length ? `${shown}. Arrow keys move, and Space ticks.` : "No rows.");
-    redraw(this.pager, turn("Previous", first - PAGE_ROWS), hint, turn("Next", first + PAGE_ROWS));
+    const shown = { first: number(first + 1), last: number(first + page.length), total: number(entries.length) };
+    const hint = h(
+      "small",
+      page.length ? t("{first} to {last} of {total} rows. Arrow keys move, and Space ticks.", shown) : t("No rows."),
+    );
+    redraw(this.pager, turn(t("Previous"), first - PAGE_ROWS), hint, turn(t("Next"), first + PAGE_ROWS));
   }
 
   /** @param {number} place */
@@ -86,21 +90,26 @@ export class ListTable {
       );
     return h(
       "label",
-      h("input", { type: "checkbox", checked, onchange, "aria-label": "All shown rows", "data-key": "all" }),
-      "All",
+      h("input", { type: "checkbox", checked, onchange, "aria-label": t("All shown rows"), "data-key": "all" }),
+      t("All"),
     );
   }
 
   /** @param {number} column */
   heading(column) {
     const role = this.content.roles[column];
-    const title = this.content.titles[column] || `Column ${column + 1}`;
+    const title = this.content.titles[column] || t("Column {number}", { number: column + 1 });
     const isOpen = role.endsWith("?");
     const onchange = () => this.listeners.onRole(column, select.value);
     const select = h(
       "select",
-      { onchange, "aria-label": `Role of ${title}`, "aria-invalid": isOpen && "true", "data-key": `role-${column}` },
-      isOpen && h("option", { value: role }, "Choose…"),
+      {
+        onchange,
+        "aria-label": t("Role of {title}", { title }),
+        "aria-invalid": isOpen && "true",
+        "data-key": `role-${column}`,
+      },
+      isOpen && h("option", { value: role }, t("Choose…")),
       Object.entries(ROLES).map(([value, label]) => h("option", { value, selected: value === role }, label)),
     );
     return h("th", { scope: "col" }, select, title);
@@ -125,12 +134,12 @@ export class ListTable {
       this.draw();
       this.cells.querySelector('[tabindex="0"]').focus();
     };
-    const note = state === "listed" ? "is listed already" : doubtsOf(entry);
+    const note = state === "listed" ? t("is listed already") : doubtsOf(entry);
     const tick = h("input", {
       type: "checkbox",
       checked: state === "in",
       tabindex: place === this.cursor ? 0 : -1,
-      "aria-label": `Row ${row.line}: ${entry.name || entry.email} ${note}`.trim(),
+      "aria-label": t("Row {line}: {row}", { line: row.line, row: `${entry.name || entry.email} ${note}`.trim() }),
       "data-key": `row-${row.line}`,
       onchange,
       onkeydown,

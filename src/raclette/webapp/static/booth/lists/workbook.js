@@ -1,6 +1,7 @@
 // The sheets of a workbook (.xlsx) as text, with what makes a row look absent, as `store/workbooks.py` reads them.
 import { unzipSync } from "fflate/browser.js";
 import { Parser } from "saxen";
+import { t } from "../../lib/texts.js";
 import { NO_RESULT } from "./entries.js";
 
 /** @typedef {{strings: Tag[], styles: {isDate: boolean, isStruck: boolean}[], epoch: number}} Book */
@@ -53,7 +54,7 @@ export function readWorkbook(bytes) {
   } catch (error) {
     const cause = error instanceof Error ? error.message : error;
     throw new Error(
-      `This workbook cannot be read: ${cause}. In Excel or LibreOffice, choose Save As and the type CSV.`,
+      t("This workbook cannot be read: {cause}. In Excel or LibreOffice, choose Save As and the type CSV.", { cause }),
     );
   }
 }

@@ -1,0 +1,43 @@
+// The choice of a language: the reader's own, or else the browser's. The server lists the catalogues in the page.
+import { h } from "./dom.js";
+import * as storage from "./storage.js";
+import { ENGLISH, Language, language, setLanguage, t } from "./texts.js";
+
+export const LANGUAGES = [ENGLISH, ...(document.documentElement.dataset.languages?.match(/\S+/g) ?? [])];
+
+/**
+ * Fetch a language's catalogue. Throws without a connection.
+ * @param {string} code
+ */
+export async function loadLanguage(code) {
+  if (code === language.code) return language;
+  if (code === ENGLISH) return new Language(code, {});
+  const response = await fetch(new URL(`../texts/${code}.json`, import.meta.url));
+  return new Language(code, await response.json());
+}
+
+export async function chooseLanguage() {
+  const wanted = [storage.load("language"), ...navigator.languages.flatMap(tag => [tag, tag.split("-")[0]])];
+  setLanguage(await loadLanguage(wanted.find(code => LANGUAGES.includes(code)) ?? ENGLISH));
+}
+
+/**
+ * Return the options of a `select`, each language under its own name.
+ * @param {string} selected
+ */
+export const languageOptions = selected =>
+  LANGUAGES.map(code => {
+    const name = new Intl.DisplayNames(code, { type: "language" }).of(code) ?? code;
+    const attributes = { value: code, lang: code, selected: code === selected };
+    return h("option", attributes, name[0].toLocaleUpperCase(code) + name.slice(1));
+  });
+
+/** Return the switch, which stores the choice and loads the page again. */
+export function languageSwitch() {
+  const select = h("select.language.screen", { "aria-label": t("Language") }, languageOptions(language.code));
+  select.addEventListener("change", () => {
+    storage.trySave("language", select.value);
+    location.reload();
+  });
+  return LANGUAGES.length > 1 && select;
+}

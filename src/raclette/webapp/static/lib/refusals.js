@@ -1,0 +1,47 @@
+// A node's error in the page's language. Its reason code decides; its English message follows with the values.
+import { ENGLISH, language, t } from "./texts.js";
+
+/** @type {Record<string, string>} */
+const REASONS = {
+  "already-enrolled": t("This voter is already on the list."),
+  "bad-proof": t("A cryptographic proof is invalid."),
+  "decryption-begun": t("The trustees have begun to decrypt."),
+  "duplicate-ballot": t("This ballot was already cast."),
+  "duplicate-decryption": t("This trustee has already decrypted."),
+  "duplicate-vote": t("This account has already voted."),
+  "election-cancelled": t("The election is cancelled."),
+  "election-closed": t("Voting has ended."),
+  "election-counted": t("The election is already counted."),
+  "election-exists": t("There is already an election with this name."),
+  "election-open": t("Voting has not ended yet."),
+  "election-pending": t("Voting has not begun."),
+  "election-void": t("The election is void."),
+  "fee-below-base": t("The fee has risen. Try again."),
+  "insufficient-funds": t("The balance is too low."),
+  "link-removed": t("This link was removed."),
+  "link-replaced": t("This link was replaced."),
+  "link-used": t("This link is already used."),
+  "no-organiser": t("This account is not the organiser, or may not organise elections."),
+  "no-trustee": t("This account is no trustee of this election."),
+  "not-enrolled": t("This account is not on the list of voters."),
+  "not-later": t("The new end must be later than the present one."),
+  "pool-full": t("The node is overloaded. Try again later."),
+  syncing: t("The node is not up to date. Try again later."),
+  "too-few-ballots": t("The election has fewer ballots than its minimum."),
+  "too-few-trustees": t("Too few trustees have decrypted."),
+  "too-many-ballots": t("This link has reached its limit of ballots."),
+  "too-many-elections": t("This account has reached its limit of elections."),
+  "too-much-weight": t("The sum of the weights is too large."),
+  "unknown-election": t("This chain has no such election."),
+  "wrong-round": t("The key ceremony is at another step."),
+};
+
+/**
+ * @param {string} message
+ * @param {string} [reason]
+ */
+export function explain(message, reason = "") {
+  if (language.code === ENGLISH) return message;
+  const sentence = Object.hasOwn(REASONS, reason) ? REASONS[reason] : t("The node reports an error.");
+  return t("{sentence} (In English: {message})", { sentence, message });
+}

@@ -1,0 +1,42 @@
+"""Tests of the pages' catalogues of texts. The walks in Chromium find untranslated texts and overflow."""
+
+import json
+import re
+
+import pytest
+from page_texts import CALL, STRING, english, scripts, untranslated
+
+from raclette.webapp.site import STATIC
+
+# These write files that programs read, or know the words of several languages.
+NOT_TRANSLATED = ("wallet/statement.js", "booth/motions.js")
+
+
+def placeholders(text):
+    return set(re.findall(r"\{(\w+)\}", text))
+
+
+@pytest.mark.parametrize("file", sorted(STATIC.glob("texts/*.json")), ids=lambda file: file.stem)
+def test_a_catalogue_has_each_text_with_its_placeholders(file):
+    catalogue, texts = json.loads(file.read_text("utf-8")), english()
+    assert [key for key in texts if key not in catalogue] == [], "missing"
+    assert [key for key in catalogue if key not in texts] == [], "unused"
+    for key, text in texts.items():
+        if isinstance(text, str):
+            assert placeholders(catalogue[key]) == placeholders(text), key
+            continue
+        assert placeholders(catalogue[key]["other"]) == placeholders(text["other"]), key
+        for category, form in catalogue[key].items():
+            assert category in ("zero", "one", "two", "few", "many", "other"), key
+            assert placeholders(form) | {"count"} == placeholders(key) | {"count"}, key
+
+
+def test_each_sentence_of_a_script_is_a_literal_key():
+    for name, text in scripts().items():
+        rest = re.sub(f"{CALL}(?:{STRING})(?=\\s*[,)])", "", text)
+        assert name == "lib/texts.js" or not re.search(CALL, rest), f"{name} computes a key"
+        assert name in NOT_TRANSLATED or re.findall(r"""["`] ?[A-Z][a-z]+ [a-z$].*""", rest) == [], name
+
+
+def test_a_scripts_text_outside_the_brackets_is_found():
+    assert untranslated("⟦Pay ⟦2 coins⟧⟧\nIn favour\nJonas Keller") == ["In favour"]
