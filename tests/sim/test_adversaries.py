@@ -13,6 +13,9 @@ from raclette.node.host import HostEffect, Transmit
 from raclette.primitives.errors import Misuse, PeerFault
 from raclette.primitives.randomness import Random
 from raclette.primitives.units import MILLISECOND, SECOND
+from raclette.protocols import PROTOCOLS, Protocol
+from raclette.protocols.kit.examples import qbft
+from raclette.protocols.kit.lab.adversary import KitAdversary
 from raclette.sim.config import SimConfig, Workload
 from raclette.sim.faults import Crash, Impair
 from raclette.sim.harness.adapter import find_adapter
@@ -87,6 +90,17 @@ def test_gate_refuses_and_accepts_each_forgery_as_declared(protocol: str) -> Non
     adversary = run.frames.adversary
     outcomes = {name: set(map(run.accepts, run.forged(name))) for name in (*adversary.REFUSED, *adversary.ACCEPTED)}
     assert outcomes == {name: {name in adversary.ACCEPTED} for name in outcomes}
+
+
+@pytest.mark.slow
+def test_gate_refuses_a_forged_word_inside_a_validly_signed_message(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setitem(PROTOCOLS, "qbft", Protocol("qbft", own=qbft))
+    run = Run("qbft", patience_ms=200)
+    for name in KitAdversary.REFUSED_INNER:
+        assert name in run.frames.adversary.forgeries(refused=True)
+        forged = list(run.forged(name))
+        assert any(isinstance(one, qbft.Proposal) and run.world.verifier.holds(one.claim) for one in forged)
+        assert not any(map(run.accepts, forged))
 
 
 @pytest.mark.slow

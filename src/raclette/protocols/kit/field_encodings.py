@@ -13,6 +13,7 @@ from types import NoneType, UnionType
 from typing import Annotated, Any, NamedTuple, Union, get_args, get_origin, get_type_hints
 
 from raclette.chain.header import Header
+from raclette.primitives import rlp
 from raclette.primitives.errors import DecodeError, Misuse
 from raclette.primitives.rlp import Encodable, Item, as_bytes, as_list, bytes_to_int, int_to_bytes
 from raclette.primitives.signing import SIGNATURE_BYTES, Claim
@@ -88,7 +89,7 @@ class Forms:
         if isinstance(kind, type) and issubclass(kind, Note):
             return self.fields(kind)
         if isinstance(kind, type) and issubclass(kind, Word) and not issubclass(kind, BlockWord):
-            return self.signed(kind)
+            return _within_size(self.signed(kind))
         may_be = " ".join((__doc__ or "").partition("may be ")[2].partition(". ")[0].split())
         raise Misuse(f"{_named(kind)} cannot be encoded; accepted are {may_be}")
 
@@ -256,6 +257,17 @@ def _tuple(form: Form, most: int) -> Form:
         return tuple(map(form.read, items))
 
     return Form(write, read, most * form.size_max + PREFIX)
+
+
+def _within_size(form: Form) -> Form:
+    """Refuse an inner word above its own limit, as with a long header. A replica that forwarded it would be blamed."""
+
+    def read(item: Item) -> Any:
+        if (size := len(rlp.encode(item))) > form.size_max:
+            raise DecodeError("field-size", f"a word of {size} bytes, at most {form.size_max}")
+        return form.read(item)
+
+    return form._replace(read=read)
 
 
 def _optional(form: Form) -> Form:

@@ -15,7 +15,7 @@ from raclette.primitives.signing import Claim
 from raclette.protocols.kit import BlockWord, Note, Quorum, Word
 from raclette.protocols.kit.field_encodings import hashes_of
 from raclette.protocols.kit.replica import Standing
-from raclette.protocols.kit.words import quorums_in, told
+from raclette.protocols.kit.words import carried_by, quorums_in, told
 from raclette.sim.harness.adversary import FAR, Adversary, Position
 
 
@@ -24,6 +24,8 @@ class KitAdversary(Adversary[None]):
 
     LIES = dict.fromkeys((*Adversary.LIES, "both", "outdated", "alone", "omit", "add"), ())
     REFUSED = ("too-few", "self-signed-certificate", "relabelled-certificate", "word-in-anothers-name")
+    # Also refused, and drawn only in protocols whose messages carry signed words.
+    REFUSED_INNER = ("inner-word-in-anothers-name", "altered-inner-word")
     ACCEPTED = ("stale-certificate", "boast", "word-of-another-round")
     PROPOSALS = (BlockWord,)
 
@@ -35,12 +37,16 @@ class KitAdversary(Adversary[None]):
         self._quorums: dict[type, dict[int, Quorum[Any]]] = {}
         # Unsigned messages that carry certificates.
         self._notes: deque[Note] = deque(maxlen=self.capacity)
+        # Messages that carry signed words.
+        self._carriers: deque[Message] = deque(maxlen=self.capacity)
 
     @property
     def has_vote(self) -> bool:
         return self.replica.node_id in self.replica.engine.committee.numbers
 
     def overhear(self, message: Message) -> None:
+        if any(word.sender for word in carried_by(message)):
+            self._carriers.append(message)
         quorums = list(quorums_in(message))
         if quorums and isinstance(message, Note):
             self._notes.append(message)
@@ -137,6 +143,10 @@ class KitAdversary(Adversary[None]):
 
     # --- additional messages ------------------------------------------------------------------------------------------
 
+    def forgeries(self, *, refused: bool) -> Sequence[str]:
+        names = super().forgeries(refused=refused)
+        return (*names, *self.REFUSED_INNER) if names and refused and self._carriers else names
+
     def forge(self, name: str) -> Any:
         engine, random = self.replica.engine, self.random
         match name:
@@ -149,9 +159,21 @@ class KitAdversary(Adversary[None]):
             case "boast":
                 far = random.choice((1, 10, FAR))
                 return Standing(engine.round + far, engine.final.number + far)
+            case _ if name in self.REFUSED_INNER:
+                return self._with_false_word(name, random.choice(self._carriers)) if self._carriers else None
             case _ if self._notes:
                 return _with_quorums(random.choice(self._notes), lambda quorum: self._false_quorum(name, quorum))
         return None
+
+    def _with_false_word(self, name: str, message: Message) -> Any:
+        """Return the message, validly signed, with one inner word in another's name or moved to another round."""
+        word = self.random.choice([word for word in carried_by(message) if word.sender])
+        others = [other for other in self.replica.engine.committee.ids if other != word.sender]
+        if name == "inner-word-in-anothers-name" and others:
+            false = replace(word, claim=word.claim._replace(author=self.random.choice(others)))
+        else:
+            false = replace(word, round=word.round - 1 if word.round else 1)
+        return self.signed(_with_parts(message, lambda part: part is word, lambda _: false))
 
     def _false_quorum(self, name: str, quorum: Quorum[Any]) -> Quorum[Any]:
         """Return the certificate with one vote, for the next round, or signed in all names; a stale one as it is."""
@@ -199,9 +221,14 @@ def _block_of(quorum: Quorum[Any]) -> bytes:
 
 def _with_quorums(thing: Any, change: Callable[[Quorum[Any]], Quorum[Any]]) -> Any:
     """Return a copy with `change` applied to every quorum in it."""
-    if isinstance(thing, Quorum):
+    return _with_parts(thing, lambda part: isinstance(part, Quorum), change)
+
+
+def _with_parts(thing: Any, is_chosen: Callable[[Any], bool], change: Callable[[Any], Any]) -> Any:
+    """Return a copy with `change` applied to every chosen part, at any depth."""
+    if is_chosen(thing):
         return change(thing)
     if isinstance(thing, tuple):
-        return tuple(_with_quorums(item, change) for item in thing)
-    fields = {name: _with_quorums(value, change) for name, value in _fields(thing).items()}
+        return tuple(_with_parts(item, is_chosen, change) for item in thing)
+    fields = {name: _with_parts(value, is_chosen, change) for name, value in _fields(thing).items()}
     return replace(thing, **fields) if fields else thing
