@@ -13,7 +13,7 @@ from raclette.chain.validator_registry import Member
 from raclette.exams import mining
 from raclette.exams.engine import direct, invariants
 from raclette.exams.engine.suite import questions
-from raclette.exams.engine.world import EXAM_ENGINES, ExamWorld
+from raclette.exams.engine.world import ExamWorld
 from raclette.primitives.question import Question
 from raclette.protocols import Protocol, find_protocol
 
@@ -43,9 +43,15 @@ def exam_runs(
         complete, roll = partial(_with_validators, protocol, parameters), partial(_registry, protocol)
         bears_one = not chosen and _bears_one(protocol)
         generic = questions(
-            protocol.make, complete, seed=seed, roll=roll, model=protocol.parameters, bears_one=bears_one
+            protocol.make,
+            complete,
+            seed=seed,
+            roll=roll,
+            model=protocol.parameters,
+            bears_one=bears_one,
+            engines=protocol.fewest_nodes,
         )
-        make = partial(ExamWorld, protocol.make, complete, seed, roll=roll)
+        make = partial(ExamWorld, protocol.make, complete, seed, roll=roll, engines=protocol.fewest_nodes)
         own = invariants.questions(protocol, make, chosen=chosen or (), without=without)
         classes = direct.questions(
             protocol,
@@ -74,7 +80,9 @@ def world_of(name: str, *, silent: int | None = None) -> ExamWorld:
     protocol = find_protocol(name)
     parameters = _easy(protocol) | dict(protocol.declared.exam[0])
     validators = partial(_with_validators, protocol, parameters)
-    return ExamWorld(protocol.make, validators, roll=partial(_registry, protocol), silent=silent)
+    return ExamWorld(
+        protocol.make, validators, roll=partial(_registry, protocol), silent=silent, engines=protocol.fewest_nodes
+    )
 
 
 def examine(name: str, *, without: Collection[str] = ()) -> None:
@@ -99,7 +107,7 @@ def _with_validators(protocol: Protocol, parameters: Mapping[str, Any], ids: Seq
 
 def _bears_one(protocol: Protocol) -> bool:
     """Return whether the protocol claims to tolerate the loss of any one of the exam's engines."""
-    claims = protocol.declared.claim is None and not protocol.enrolls and protocol.liars(EXAM_ENGINES) > 0
+    claims = protocol.declared.claim is None and not protocol.enrolls and protocol.liars(protocol.fewest_nodes) > 0
     return protocol.is_of_kit or claims
 
 

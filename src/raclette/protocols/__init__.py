@@ -35,6 +35,9 @@ if TYPE_CHECKING:
 # The order of lists and tables. A folder that is not named here follows in alphabetical order.
 _LISTED_FIRST = ("nakamoto", "pbft", "ballot", "hotstuff", "mysticeti", "simplex", "senate", "hybrid")
 
+# Committee sizes that the exam and the hunt can start from.
+TOOL_SIZES = range(4, 17)
+
 
 @dataclass(frozen=True)
 class Protocol:
@@ -85,7 +88,22 @@ class Protocol:
     @property
     def liars(self) -> Callable[[int], int]:
         """The function that says how many of so many nodes may be Byzantine; a declared `claim` is more exact."""
-        return self.declared.liars or (lambda nodes: (nodes - 1) // 3 if self.parameters.bears_liars else 0)
+        return self.declared.liars or self._liars_by_parameters
+
+    def _liars_by_parameters(self, nodes: int) -> int:
+        if not self.parameters.bears_liars:
+            return 0
+        stated = self.parameters.thresholds(nodes)
+        return (nodes - 1) // 3 if stated is None else stated[0]
+
+    @property
+    def fewest_nodes(self) -> int:
+        """The committee size that tools start from: four, or more if `thresholds` needs that to tolerate a fault."""
+        for nodes in TOOL_SIZES:
+            stated = self.parameters.thresholds(nodes)
+            if stated is None or stated[0] > 0:
+                return nodes
+        return TOOL_SIZES[0]
 
     def lab(self, part: str) -> ModuleType | None:
         """Import a module of the protocol's `lab` package, such as "invariants"; return None if it has none.

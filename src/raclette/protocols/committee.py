@@ -9,7 +9,7 @@ evenly spread with `alternate`), and all its seats fail together. A certificate 
 statement. Its signers are encoded as a bit field, which cannot express a duplicate.
 """
 
-from collections.abc import Collection, Container, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Container, Iterable, Iterator, Mapping, Sequence
 from fractions import Fraction
 from functools import lru_cache
 from operator import itemgetter
@@ -17,7 +17,7 @@ from typing import Annotated, Any, TypeAlias
 
 from pydantic import AfterValidator, BeforeValidator, Field, ValidationInfo, field_validator
 
-from raclette.primitives.errors import DecodeError, Misuse
+from raclette.primitives.errors import ConfigError, DecodeError, Misuse
 from raclette.primitives.immutable import Immutable
 from raclette.primitives.rlp import (
     Item,
@@ -51,7 +51,8 @@ class Committee(Immutable):
     """Replicas in genesis order; a replica's number is its index. Raises Misuse for invalid weights.
 
     `size` counts replicas; `seats`, `faults` and `quorum` count seats. `weights` gives each replica's seats (empty: one
-    each, `equal`), `turns` the leader of each seat. With `lies` False, a majority is a quorum.
+    each, `equal`), `turns` the leader of each seat. With `lies` False, a majority is a quorum. `thresholds` is the
+    method of `ProtocolParameters`; raises ConfigError if its values are out of range.
     """
 
     __slots__ = ("chain_id", "equal", "faults", "ids", "numbers", "quorum", "seats", "size", "turns", "weights")
@@ -64,6 +65,7 @@ class Committee(Immutable):
         *,
         alternate: bool = False,
         lies: bool = True,
+        thresholds: Callable[[int], tuple[int, int] | None] = ProtocolParameters.thresholds,
     ) -> None:
         self.ids = tuple(ids)
         self.chain_id = chain_id
@@ -77,6 +79,15 @@ class Committee(Immutable):
         self.seats = len(self.turns)
         self.faults = (self.seats - 1) // (3 if lies else 2)
         self.quorum = (self.seats + (self.faults if lies else 0) + 2) // 2
+        if (stated := thresholds(self.seats)) is not None:
+            faults, quorum = stated
+            # The node relies on the usual values as bounds.
+            if not (0 <= faults <= self.faults and self.quorum <= quorum <= self.seats - faults):
+                raise ConfigError(
+                    f"`thresholds` gives {faults} faults and a quorum of {quorum} for {self.seats} seats; accepted are "
+                    f"0 to {self.faults} faults, and a quorum from {self.quorum} to the seats minus the faults"
+                )
+            self.faults, self.quorum = stated
 
     @property
     def unequal(self) -> dict[str, int]:
@@ -242,7 +253,14 @@ class CommitteeParameters(ProtocolParameters):
 
     def committee(self, chain_id: int) -> Committee:
         """Build the committee for this chain."""
-        return Committee(self.node_ids, chain_id, self.weights, alternate=self.alternate, lies=self.bears_liars)
+        return Committee(
+            self.node_ids,
+            chain_id,
+            self.weights,
+            alternate=self.alternate,
+            lies=self.bears_liars,
+            thresholds=self.thresholds,
+        )
 
     @property
     def voters(self) -> int:
@@ -256,7 +274,12 @@ class CommitteeParameters(ProtocolParameters):
     def cautions(self) -> Iterator[str]:
         """Warn of too few validators, of one with too many seats, and of one that leads many turns in a row."""
         weights = self.weights or [1] * len(self.validators)
-        if self.bears_liars:
+        if (stated := self.thresholds(sum(weights))) is not None:
+            if max(weights) > stated[0]:
+                cause = f"weights {max(weights)}" if max(weights) > 1 else f"validators {len(weights)}"
+                tolerated = f"this protocol tolerates {stated[0]} faulty of {sum(weights)} seats"
+                yield f"{cause}: one faulty validator can split or stop the chain; {tolerated}"
+        elif self.bears_liars:
             yield from cautions_of(weights)
         elif 2 * max(weights) >= sum(weights):
             yield f"validators {len(weights)}: one crash may stop the chain; three with one seat each tolerate one"

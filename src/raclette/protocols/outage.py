@@ -22,15 +22,17 @@ class Tolerance(NamedTuple):
     nodes: int
     offline: int
     halts_after_s: int | None
+    has_own_thresholds: bool = False
 
     @property
     def warning(self) -> str | None:
         """Warning text if the chain tolerates fewer offline nodes than other parameters would, else None."""
-        usual = max(1, (self.nodes - 1) // 3)
+        usual = 1 if self.has_own_thresholds else max(1, (self.nodes - 1) // 3)
         if self.nodes == 1 or self.halts_after_s is None or self.offline >= usual:
             return None
         soon = f"within {_spelled(self.halts_after_s)} on average" if self.halts_after_s else "at once"
-        safe = f"{self.offline} may be offline" if self.offline else "four equal nodes tolerate one"
+        advice = "this protocol needs more nodes" if self.has_own_thresholds else "four equal nodes tolerate one"
+        safe = f"{self.offline} may be offline" if self.offline else advice
         are = "are" if self.offline else "is"
         return f"if {self.offline + 1} of {self.nodes} nodes {are} offline, the chain halts {soon}; {safe}"
 
@@ -51,7 +53,8 @@ def tolerance(parameters: ProtocolParameters, stakes: Sequence[int]) -> Toleranc
             return None
         if chance > NEGLIGIBLE:
             blocks = 0 if chance == 1 else 1 / chance
-            return Tolerance(len(stakes), offline - 1, round(blocks * parameters.block_ms / MS_PER_S))
+            seconds = round(blocks * parameters.block_ms / MS_PER_S)
+            return Tolerance(len(stakes), offline - 1, seconds, parameters.thresholds(len(stakes)) is not None)
     return Tolerance(len(stakes), max(0, len(stakes) - 1), None)
 
 

@@ -39,6 +39,14 @@ class ProtocolParameters(BaseModel):
     )
 
     @classmethod
+    def thresholds(cls, seats: int) -> tuple[int, int] | None:
+        """Return the tolerated faults and the quorum among so many seats; None for those of `protocols.committee`.
+
+        A protocol with a committee may state fewer faults and a larger quorum, up to `seats - faults`.
+        """
+        return None
+
+    @classmethod
     def names(cls) -> list[str]:
         """Return all parameter names, the protocol's own first."""
         return sorted(cls.model_fields, key=lambda name: name in ProtocolParameters.model_fields)

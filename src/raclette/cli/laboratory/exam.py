@@ -27,8 +27,8 @@ if TYPE_CHECKING:
     from raclette.sim.harness.recording import Recorded
 
 
-# Latency measurement of a custom protocol: members, message delay in ms, and payments.
-PROGRESS_NODES, PROGRESS_HOPS_MS, PROGRESS_PAYMENTS = (4,), (5, 300, 1_000), 6
+# Latency measurement of a custom protocol: message delay in ms, and payments.
+PROGRESS_HOPS_MS, PROGRESS_PAYMENTS = (5, 300, 1_000), 6
 FORK_SEEDS = 30
 
 
@@ -92,7 +92,8 @@ def exam(
     if not passed:
         raise typer.Exit(VERDICT_FAILED)
     if not json and _is_own_protocol(name):
-        tried = f"the checks above, in short runs of four replicas with seed {seed}. That does not show safety"
+        replicas = find_protocol(name).fewest_nodes
+        tried = f"the checks above, in short runs of {replicas} replicas with seed {seed}. That does not show safety"
         remark("passed:", f"{tried}; `raclette hunt {name}` tries more schedules.", "green")
 
 
@@ -112,7 +113,7 @@ def _progress(name: str, chosen: Mapping[str, Any]) -> list["Latency"]:
         hops = sorted({min(hop, slots.hop_ms_max) for hop in hops})
         errors.print(f"skipped: progress with messages slower than {hops[-1]} ms (rounds follow the clock)")
     found: list[Latency] = []
-    for case in cases_of([name], PROGRESS_NODES, hops, {name: chosen}):
+    for case in cases_of([name], [find_protocol(name).fewest_nodes], hops, {name: chosen}):
         found.append(measure(replace(case, payments=PROGRESS_PAYMENTS)))
         if found[-1].median_ms is None:
             break

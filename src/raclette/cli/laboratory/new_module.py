@@ -40,7 +40,7 @@ PROTOCOL = Template(
 )
 EXAMPLES = {
     name.replace("_", "-"): PROTOCOL._replace(module=f"raclette.protocols.kit.examples.{name}", name=name)
-    for name in ("tendermint", "streamlet", "fast_hotstuff", "qbft")
+    for name in ("tendermint", "streamlet", "fast_hotstuff", "qbft", "minimmit")
 }
 EXAMPLES["lock-exercise"] = PROTOCOL._replace(
     module="raclette.cli.templates.tendermint_lock",
@@ -72,6 +72,7 @@ Name = Annotated[str, typer.Argument(help="A Python module name; NAME.py is writ
     "raclette new protocol agora",
     "raclette new protocol coinflip --mining",
     "raclette new protocol mint --like tendermint",
+    "raclette new protocol swift --like minimmit",
 )
 @one_line_errors
 def protocol(

@@ -32,6 +32,8 @@ from raclette.primitives.errors import ConfigError, RacletteError
 from raclette.primitives.keys import AccountKey, checksum_address
 from raclette.primitives.keystore import SCRYPT_WORK_FAST
 from raclette.primitives.units import ETHER, SECOND
+from raclette.protocols import find_protocol
+from raclette.protocols.committee import BFT_MIN
 from raclette.wallet import operations
 from raclette.wallet.folder import Wallet
 from raclette.wallet.pending_transactions import INCLUSION_TIMEOUT_S, included
@@ -72,6 +74,11 @@ def demo(
     """Run five real nodes through a crash, a restart and a late join; then repeat it in the simulator."""
     if wrong := unknown_ledger(ledger):
         raise ConfigError(f"--ledger: {wrong}")
+    if (fewest := find_protocol(protocol).fewest_nodes) > BFT_MIN:
+        raise ConfigError(
+            f"--protocol: the demo kills one of four validators, and {protocol} needs {fewest} to tolerate that; "
+            f"run `raclette up --protocol {protocol} --nodes {fewest}` instead"
+        )
     with kept_if_it_fails(keep) as folder:
         with Timeline(quiet=json) as timeline:
             wallet = None if keep is None else Wallet(keep / "wallet")

@@ -148,7 +148,7 @@ class _LateWorld(ExamWorld):
 
 
 def _check_late_node(exam: ExamWorld) -> None:
-    world = _LateWorld(exam.factory, exam.parameters, 1, exam.sealer, lambda ids: exam.roll)
+    world = _LateWorld(exam.factory, exam.parameters, 1, exam.sealer, lambda ids: exam.roll, engines=len(exam.ids))
     world.drops = lambda sender, receiver, message: receiver is world[-1] and world.now < EXAM_START + OFFLINE_NS
     world.run()
     late, other = world[-1].chain.head.number, world[0].chain.head.number

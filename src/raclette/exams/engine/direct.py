@@ -69,13 +69,13 @@ def questions(
     """Yield and run the checks, and yield a `Skipped` for each that is left out. Raises InvariantBroken.
 
     `complete` adds the validators to `parameters`, of which the user has set those in `chosen`. With `bears_one`, the
-    protocol must tolerate the loss of one engine of four. `without` names invariants to skip.
+    protocol must tolerate the loss of one engine. `without` names invariants to skip.
     """
 
     def maker(kind: type[WorldT], given: Mapping[str, Any] = parameters, seed: int = seed) -> Callable[[], WorldT]:
-        fresh = complete(protocol.parameters.written_out(given), EXAM_IDS)
+        fresh = complete(protocol.parameters.written_out(given), EXAM_IDS[: protocol.fewest_nodes])
         sealer = _sealed if protocol.seals else search_nonce
-        return partial(kind, partial(_engine, protocol), fresh, seed, sealer, roll)
+        return partial(kind, partial(_engine, protocol), fresh, seed, sealer, roll, engines=protocol.fewest_nodes)
 
     if "validators" in chosen:
         yield from (Skipped(question.asks, "it needs the exam's own `validators`") for question in _ALL)

@@ -8,7 +8,7 @@ from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from typing import Any
 
 from raclette.engine.message import Message
-from raclette.exams.engine.world import EXAM_ENGINES, ExamWorld, fail
+from raclette.exams.engine.world import ExamWorld, fail
 from raclette.primitives.question import Question, Skipped
 from raclette.protocols import Protocol
 from raclette.protocols.parameters import ProtocolParameters, parse_parameters
@@ -23,7 +23,7 @@ ADVERSARY_EVENTS = 800
 # The adversary replaces one in so many messages for which it has a lie, and sends at most so many retorts.
 LIE_ONE_IN, RETORTS_MAX = 2, 20
 _CRASH = "the protocol's invariants hold when a replica crashes and restarts"
-_ADVERSARY = "the protocol's invariants hold when one of four replicas is Byzantine"
+_ADVERSARY = "the protocol's invariants hold when one replica is Byzantine"
 
 
 class _WithDefaults(dict[str, Any]):
@@ -55,7 +55,7 @@ def questions(
     yield from _check(protocol, world, given, _CRASH, without)
     # Weights are harmless: the liar is the lightest replica.
     caution = caution_about(parse_parameters(protocol.parameters, given), set(chosen) - {"weights"})
-    fitted = find_adapter(protocol.name).with_one_liar(given, EXAM_ENGINES)
+    fitted = find_adapter(protocol.name).with_one_liar(given, len(world.ids))
     if caution or fitted is None:
         yield Skipped(_ADVERSARY, caution or "the protocol does not claim to tolerate that")
     else:

@@ -42,7 +42,14 @@ class _Replay(ExamWorld):
     def __init__(self, recorded: Sequence[ExamWorld], *, behind: int = 0) -> None:
         """Start the new node with a clock that is `behind` ns slow."""
         first = recorded[0]
-        super().__init__(first.factory, first.parameters, 1, lambda header, target: None, lambda ids: first.roll)
+        super().__init__(
+            first.factory,
+            first.parameters,
+            1,
+            lambda header, target: None,
+            lambda ids: first.roll,
+            engines=len(first.ids),
+        )
         self.unanswered: list[Fetch] = []
         self.now = self.start_time = max(world.now for world in recorded) - behind
         self.node, needs_certificate = self[-1], first[0].engine.needs_certificate

@@ -116,7 +116,7 @@ def check_certificates(exam: ExamWorld) -> None:
             if len(set(signers)) < len(signers):
                 fail("a certificate counts no signature twice")
             if len(signers) == 1 and _counts_alike(exam):
-                fail("a single signature is no certificate if one of four nodes may be Byzantine")
+                fail("a single signature is no certificate if one node may be Byzantine")
             if 0 < len(signers) < signed:
                 left = changed
 
@@ -189,7 +189,9 @@ def check_boundary_values(exam: ExamWorld, model: type[BaseModel]) -> None:
     for parameters in (*ends, *(draw_parameters(model, exam.parameters, exam.rng, CHANGES) for _ in range(SETS))):
         said = {name: value for name, value in parameters.items() if value != exam.parameters.get(name)}
         try:
-            world = ExamWorld(exam.factory, parameters, 1, _at_most(exam.sealer), lambda ids: exam.roll)
+            world = ExamWorld(
+                exam.factory, parameters, 1, _at_most(exam.sealer), lambda ids: exam.roll, engines=len(exam.ids)
+            )
             world.run(EVENTS)
         except ConfigError as error:
             fail(f"what its model accepts, an engine accepts: {error}")

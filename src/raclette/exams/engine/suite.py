@@ -1,6 +1,6 @@
 """Conformance tests of a consensus engine. Every engine must pass `check_engine`; a failure names the property.
 
-Four engines run on light chains in a small synchronous network. The checks use their messages, records and
+Four or more engines run on light chains in a small synchronous network. The checks use their messages, records and
 certificates:
 
 - the engine is deterministic: the same events give the same effects;
@@ -45,6 +45,7 @@ from raclette.exams.engine.rules import check_boundary_values, check_certificate
 from raclette.exams.engine.signatures import check_signatures
 from raclette.exams.engine.votes import check_ballots, check_batches, check_gathering
 from raclette.exams.engine.world import (
+    EXAM_ENGINES,
     EXAM_EVENTS,
     EXAM_START,
     FAULTS_START,
@@ -94,14 +95,17 @@ def questions(
     roll: ExamRoll | None = None,
     model: type[BaseModel] | None = None,
     bears_one: bool = False,
+    engines: int = EXAM_ENGINES,
 ) -> Iterator[Question]:
     """Run the exam step by step, yielding each question before its check.
 
-    With `bears_one`, the protocol must tolerate the loss of one engine of four.
+    With `bears_one`, the protocol must tolerate the loss of one of the `engines`.
     """
-    make = partial(ExamWorld, factory, parameters, seed, sealer or search_nonce, roll or (lambda ids: ()))
+    make = partial(
+        ExamWorld, factory, parameters, seed, sealer or search_nonce, roll or (lambda ids: ()), engines=engines
+    )
     yield Question(
-        "four engines agree on blocks and produce valid certificates",
+        f"{engines} engines agree on blocks and produce valid certificates",
         "the leader proposes on `Pending`; on a quorum of votes, return Adopt, then Finalize with a certificate that "
         "`check_certificate` accepts",
     )
@@ -147,7 +151,7 @@ def questions(
         "vote twice",
     )
     _check_records(exam)
-    asks = "transactions are executed when one of four replicas has failed"
+    asks = "transactions are executed when one replica has failed"
     yield Question(asks, "after a timeout, another replica must take over each task of the failed one")
     if not check_absence(degraded, bears_one=bears_one):
         yield Skipped(asks, "the chain halts, which this protocol or these parameters may allow")
@@ -207,7 +211,9 @@ def _stalled(normal: ExamWorld) -> ExamWorld:
         for step in replica.history
         if isinstance(step.event, Received) and any(isinstance(effect, Finalize) for effect in step.effects)
     }
-    world = ExamWorld(normal.factory, normal.parameters, 1, normal.sealer, lambda ids: normal.roll)
+    world = ExamWorld(
+        normal.factory, normal.parameters, 1, normal.sealer, lambda ids: normal.roll, engines=len(normal.ids)
+    )
     world.drops = lambda sender, receiver, message: message.kind in lost and world.now >= FAULTS_START
     world.run(STALLED_EVENTS)
     return world
@@ -290,7 +296,7 @@ def check_absence(degraded: ExamWorld, *, bears_one: bool) -> bool:
         return True
     most = max(chains, key=lambda chain: len(chain.pool))
     if bears_one or len(most.included) > len(most.pool):
-        fail(f"transactions are executed when one of four replicas has failed: {len(most.pool)} stay pending")
+        fail(f"transactions are executed when one replica has failed: {len(most.pool)} stay pending")
     return False
 
 

@@ -1,4 +1,4 @@
-"""The engine world of the exam: four engines, ordered delivery after 1 ms, real seals, and a history of each engine."""
+"""The engine world of the exam: ordered delivery after 1 ms, real seals, and a history of each engine."""
 
 from collections import Counter
 from collections.abc import Callable, Iterator, Mapping, Sequence
@@ -17,13 +17,15 @@ from raclette.primitives.errors import InvariantBroken
 from raclette.primitives.hashing import sha256d
 from raclette.primitives.signing import IdealSignatures
 from raclette.primitives.units import MILLISECOND, SECOND
+from raclette.protocols import TOOL_SIZES
 from raclette.sim.harness.recording import record
 from raclette.sim.harness.replica import Replica
 from raclette.sim.harness.world import EPOCH_S, EngineWorld
 
-# Engines in the exam's world: the fewest that survive one fault.
+# Engines in the exam's world: the fewest that survive one fault, unless a protocol states its `thresholds`.
 EXAM_ENGINES = 4
-EXAM_IDS = tuple(bytes((0xE0 + number,)) * 32 for number in range(EXAM_ENGINES))
+# A world takes as many of these as it has engines.
+EXAM_IDS = tuple(bytes((0xE0 + number,)) * 32 for number in range(max(TOOL_SIZES)))
 # Events each exam runs through; enough for dozens of blocks of any engine that makes them in under a second.
 EXAM_EVENTS = 3_000
 # Nonces tried for one `Seal`; the exam's parameters should make work that easy.
@@ -98,17 +100,19 @@ class ExamWorld(EngineWorld):
         sealer: Sealer = search_nonce,
         roll: ExamRoll = lambda ids: (),
         silent: int | None = None,
+        engines: int = EXAM_ENGINES,
     ) -> None:
         """Create the world. The engine number `silent` serves no blocks, and sends nothing from FAULTS_START on."""
-        super().__init__(factory, parameters(EXAM_IDS) if callable(parameters) else parameters, EXAM_IDS, seed=seed)
+        ids = EXAM_IDS[:engines]
+        super().__init__(factory, parameters(ids) if callable(parameters) else parameters, ids, seed=seed)
         self.genesis = Header(parent_hash=bytes(32), number=0, timestamp=EPOCH_S)
         self.signatures = IdealSignatures(b"exam")
         # The exam checks the codec itself.
         self.wire, self.delay = False, (1, 1)
         self.sealer = sealer
         self.finds_nonces = True
-        self.roll = roll(EXAM_IDS)
-        self.silent = None if silent is None else EXAM_IDS[silent]
+        self.roll = roll(ids)
+        self.silent = None if silent is None else ids[silent]
         self.silent_from = FAULTS_START
         self.sent: list[tuple[bytes, Message]] = []
         self._fired: Counter[str] = Counter()

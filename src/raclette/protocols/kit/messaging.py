@@ -112,8 +112,8 @@ class Speaker(CommitteeCore):
             if seats < committee.quorum:
                 raise ConfigError(
                     f"{self.name}: {type(message).__name__} holds a quorum of {quorum.word.kind} with {seats} of "
-                    f"{committee.seats} seats; the kit has one quorum size, here {committee.quorum}. A protocol with "
-                    "several thresholds needs an engine without the kit (raclette docs write-a-protocol)"
+                    f"{committee.seats} seats; the kit has one quorum size, here {committee.quorum}. Send a smaller "
+                    "certificate as a tuple of words (raclette docs write-a-protocol)"
                 )
 
     def said(self, kind: type[WordT]) -> WordT | None:

@@ -81,7 +81,10 @@ class Term:
 
     def committee_of(self, record: TermRecord) -> Committee:
         """Return the seats and quorum of any record under this protocol."""
-        return Committee(record.validators, self.domain, record.weights, lies=self.protocol.parameters.bears_liars)
+        model = self.protocol.parameters
+        return Committee(
+            record.validators, self.domain, record.weights, lies=model.bears_liars, thresholds=model.thresholds
+        )
 
     @cached_property
     def problem(self) -> str:

@@ -30,7 +30,7 @@ from raclette.sim.checkers.engine_invariants import OnReplicas
 from raclette.sim.checkers.term_archive import TermArchive
 from raclette.sim.harness import invariants
 from raclette.sim.harness.checker import Violation
-from raclette.sim.harness.seats import quorum_of, weigh
+from raclette.sim.harness.seats import quorum_under, weigh
 from raclette.sim.host import Host
 from raclette.sim.world import World
 
@@ -148,8 +148,8 @@ def _is_proven_by_filler(view: NodeView, header: Header) -> bool:
 
 def _check_approvals(world: World, term: Term, border: Header, approvals: Approvals) -> None:
     """Raise Violation unless quorums of the old and the new seats, and all newcomers, signed the border's record."""
-    old, new, lies = term.record.seats, approvals.record.seats, term.protocol.parameters.bears_liars
+    old, new, model = term.record.seats, approvals.record.seats, term.protocol.parameters
     signers = {claim.author for claim in approvals.claims() if world.verifier.holds(claim)}
-    has_quorums = all(weigh(seats, signers) >= quorum_of(sum(seats.values()), lies=lies) for seats in (old, new))
+    has_quorums = all(weigh(seats, signers) >= quorum_under(model, sum(seats.values())) for seats in (old, new))
     if not (has_quorums and new.keys() - old.keys() <= signers and border.mix_hash == approvals.record.hash):
         raise Violation("certificates", f"border {border.number} lacks approvals of the record that it names")

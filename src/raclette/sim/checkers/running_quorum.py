@@ -5,7 +5,7 @@ from collections.abc import Collection, Mapping
 from raclette.primitives.units import SECOND
 from raclette.protocols import find_protocol
 from raclette.sim.checkers.contract import Base, Subject
-from raclette.sim.harness.seats import quorum_of, weigh
+from raclette.sim.harness.seats import quorum_under, weigh
 from raclette.sim.validator_changes import latest_terms
 from raclette.sim.world import DETECT_NS, World
 
@@ -20,7 +20,7 @@ class RunningQuorum(Base):
 
     def __init__(self, subject: Subject) -> None:
         super().__init__(subject.view_of)
-        self._lies = find_protocol(subject.config.protocol).parameters.bears_liars
+        self._model = find_protocol(subject.config.protocol).parameters
         self._due = min(change.at for change in subject.config.changes)
         self._looked, self._checked = 0, 1
         # By node id: its crashes, and the first and the last time at which it may have run.
@@ -56,4 +56,4 @@ class RunningQuorum(Base):
         return self._is_quorum(old, signers) and self._is_quorum(new, signers) and new.keys() <= {*old, *signers}
 
     def _is_quorum(self, seats: Mapping[bytes, int], nodes: Collection[bytes]) -> bool:
-        return weigh(seats, nodes) >= quorum_of(sum(seats.values()), lies=self._lies)
+        return weigh(seats, nodes) >= quorum_under(self._model, sum(seats.values()))

@@ -12,7 +12,7 @@ from raclette.protocols.terms.engine import APPROVED, TERMS_BEGUN
 from raclette.protocols.terms.instance import RECORDS
 from raclette.sim.checkers.contract import Base, Subject
 from raclette.sim.checkers.term_archive import TermArchive
-from raclette.sim.harness.seats import quorum_of, weigh
+from raclette.sim.harness.seats import quorum_under, weigh
 from raclette.sim.host import Host
 from raclette.sim.upkeep import running_nodes, stored_resets
 from raclette.sim.world import World
@@ -110,7 +110,7 @@ def _essentials(term: Term) -> tuple[object, ...]:
 
 
 def _quorum(term: Term) -> int:
-    return quorum_of(sum(term.record.weights), lies=term.protocol.parameters.bears_liars)
+    return quorum_under(term.protocol.parameters, sum(term.record.weights))
 
 
 def _wrong_status(view: NodeView, term: Term) -> Iterator[str]:

@@ -47,14 +47,19 @@ def require_weight(replica: "Replica", what: str, held: int, total: int, needed:
         raise Violation("certificates", f"{what} has signatures of only {held} of {total} {unit}", replica.number)
 
 
-def require_signers(replica: "Replica", signers: Set[bytes], what: str, *, lies: bool = True) -> None:
-    """Raise Violation unless these node ids all belong to the genesis committee and own a quorum of its seats."""
+def require_signers(
+    replica: "Replica", signers: Set[bytes], what: str, *, lies: bool = True, quorum: int | None = None
+) -> None:
+    """Raise Violation unless these node ids all belong to the genesis committee and own a quorum of its seats.
+
+    `quorum` replaces the usual size.
+    """
     seats = dict(zip(replica.world.ids, weights_of(replica.world), strict=False))
     if not signers <= seats.keys():
         raise Violation("certificates", f"{what} has a signer that is not a validator", replica.number)
     total = sum(seats.values())
     held, unit = sum(seats[signer] for signer in signers), "validators" if total == len(seats) else "seats"
-    require_weight(replica, what, held, total, quorum_of(total, lies=lies), unit)
+    require_weight(replica, what, held, total, quorum or quorum_of(total, lies=lies), unit)
 
 
 def signers_of(replica: "Replica", claims: Sequence[Claim], what: str) -> set[bytes]:

@@ -7,6 +7,7 @@ f = floor((n - 1) / 3) may be liars'; a quorum has ceil((n + f + 1) / 2), so tha
 from collections.abc import Iterable, Mapping
 
 from raclette.protocols.committee import Committee
+from raclette.protocols.parameters import ProtocolParameters
 
 
 def faults_of(seats: int, *, lies: bool = True) -> int:
@@ -17,6 +18,18 @@ def faults_of(seats: int, *, lies: bool = True) -> int:
 def quorum_of(seats: int, *, lies: bool = True) -> int:
     """Return the smallest size at which two sets share f + 1 seats, or without `lies` one seat."""
     return -(-(seats + (faults_of(seats) if lies else 0) + 1) // 2)
+
+
+def faults_under(model: type[ProtocolParameters], seats: int) -> int:
+    """Return f for a protocol with these parameters: as it states, or else the usual one."""
+    stated = model.thresholds(seats)
+    return faults_of(seats, lies=model.bears_liars) if stated is None else stated[0]
+
+
+def quorum_under(model: type[ProtocolParameters], seats: int) -> int:
+    """Return the quorum of a protocol with these parameters: as it states, or else the usual one."""
+    stated = model.thresholds(seats)
+    return quorum_of(seats, lies=model.bears_liars) if stated is None else stated[1]
 
 
 def seats_of(committee: Committee) -> dict[bytes, int]:

@@ -19,6 +19,7 @@ from raclette.primitives.signing import SIGNATURE_BYTES, Claim
 from raclette.primitives.units import SECOND
 from raclette.sim.harness.adapter import find_adapter
 from raclette.sim.harness.quorum_rules import Patience, faults_of, quorum_of, turns_of
+from raclette.sim.harness.seats import faults_under, quorum_under
 from raclette.sim.harness.slots import slots_of
 from raclette.sim.harness.world import EngineWorld
 
@@ -152,12 +153,12 @@ def ask(case: Case) -> None:
 
 
 def _ask_numbers(case: Case, engine: Any, weights: Sequence[int]) -> None:
-    seats, status, lies = sum(weights), engine.status(), case.read.bears_liars
+    seats, status, model = sum(weights), engine.status(), type(case.read)
     expect("validators", list(engine.validators()), case.ids)
     if "quorum" in status:  # optional for custom engines
         expect("seats", status["seats"], seats)
-        expect("faults borne", status["faults"], faults_of(seats, lies=lies))
-        expect("seats of a quorum", status["quorum"], quorum_of(seats, lies=lies))
+        expect("faults borne", status["faults"], faults_under(model, seats))
+        expect("seats of a quorum", status["quorum"], quorum_under(model, seats))
     expect("what genesis earns", engine.reward(0), 0)
 
 
@@ -278,8 +279,8 @@ def _ask_decisions(case: Case, timing: Mapping[str, Any], weights: Sequence[int]
     """
     subsets = [chosen for count in range(1, case.nodes + 1) for chosen in combinations(range(case.nodes), count)]
     seats = {chosen: sum(weights[number] for number in chosen) for chosen in subsets}
-    quorum = quorum_of(sum(weights), lies=case.read.bears_liars)
-    tolerated = faults_of(sum(weights), lies=case.read.bears_liars)
+    quorum = quorum_under(type(case.read), sum(weights))
+    tolerated = faults_under(type(case.read), sum(weights))
     needed = sum(weights) - tolerated if find_adapter(case.protocol).may_be_clocked else quorum
     enough = min((chosen for chosen in subsets if seats[chosen] >= needed), key=lambda chosen: (seats[chosen], chosen))
     short = max((chosen for chosen in subsets if seats[chosen] < quorum), key=lambda chosen: seats[chosen], default=())

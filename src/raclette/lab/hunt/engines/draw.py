@@ -16,6 +16,7 @@ from raclette.lab.hunt.engines.plans import plans_of
 from raclette.lab.hunt.engines.schedule import EngineSchedule
 from raclette.lab.hunt.engines.steps import Crash, Cut, KindLoss, LinkFaults, MessageFault, RoundCut, Skew, Step, Submit
 from raclette.lab.hunt.engines.unasked_messages import TRICKS, Unsolicited
+from raclette.lab.hunt.sizes import fitted_size, varied_size
 from raclette.primitives.randomness import Random
 from raclette.sim.harness.adapter import Adapter
 from raclette.sim.harness.replica import FINAL, WORD
@@ -59,7 +60,8 @@ FEATURES = (
 
 def _mostly_small(adapter: Adapter, seed: int, size: int) -> int:
     """Return four in place of most larger sizes, if that tolerates a liar: it finds most bugs for less work."""
-    return 4 if adapter.liars_max(4) and Random(seed, _STREAM_SMALL).chance(2, 3) else size
+    bears_liar = adapter.liars_max(fitted_size(adapter.protocol, 4))
+    return 4 if bears_liar and Random(seed, _STREAM_SMALL).chance(2, 3) else size
 
 
 class SwarmBuilder:
@@ -69,7 +71,7 @@ class SwarmBuilder:
         self.adapter = adapter
         self.random = random = Random(seed, _STREAM_SWARM)
         self.features = [name for name in FEATURES if random.chance(3 if name == "lies" else 2, 4)]
-        self.nodes = _mostly_small(adapter, seed, random.choice(SIZES))
+        self.nodes = fitted_size(adapter.protocol, _mostly_small(adapter, seed, random.choice(SIZES)))
         few = Random(seed, _STREAM_FEW)
         if few.chance(1, FEW_ONE_IN):
             self.nodes = few.between(1, FEW_MAX)
@@ -312,7 +314,7 @@ def _aimed(steps: Sequence[Step], random: Random) -> Iterator[Step]:
 def draw_twins(adapter: Adapter, seed: int) -> EngineSchedule:
     """Draw the twins scenario of this seed; its only faults are twins and per-round partitions."""
     random = Random(seed, _STREAM_TWINS)
-    nodes = _mostly_small(adapter, seed, random.choice((4, 4, 4, 5, 7)))
+    nodes = varied_size(adapter.protocol, seed, _mostly_small(adapter, seed, random.choice((4, 4, 4, 5, 7))))
     parameters: dict[str, Any] = adapter.draw_parameters(random)
     unit = adapter.unit_ms(parameters)
     twins = sorted(random.sample(range(nodes), random.between(1, max(1, adapter.liars_max(nodes)))))

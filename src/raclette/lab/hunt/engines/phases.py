@@ -15,6 +15,7 @@ from dataclasses import replace
 from raclette.lab.hunt.engines.lies import Lie
 from raclette.lab.hunt.engines.schedule import EngineSchedule
 from raclette.lab.hunt.engines.steps import Crash, PhaseCut, RoundCut, Step, Submit
+from raclette.lab.hunt.sizes import varied_size
 from raclette.primitives.randomness import Random
 from raclette.sim.harness.adapter import Adapter
 
@@ -38,7 +39,7 @@ class _Builder:
     def __init__(self, adapter: Adapter, seed: int) -> None:
         self.adapter = adapter
         self.random = random = Random(seed, _STREAM)
-        self.nodes = random.choice(SIZES)
+        self.nodes = varied_size(adapter.protocol, seed, random.choice(SIZES))
         self.parameters = adapter.draw_parameters(random)
         self.unit = adapter.unit_ms(self.parameters)
         self.rounds = random.choice(ROUNDS)

@@ -26,6 +26,7 @@ from raclette.lab.hunt.engines.steps import Crash, KindLoss, LinkFaults, Step, S
 from raclette.lab.hunt.engines.withheld_certificates import WITHHELD_CERTIFICATE
 from raclette.lab.hunt.outcome import Breach, Outcome
 from raclette.lab.hunt.parameters import of_new_genesis
+from raclette.lab.hunt.sizes import fitted_size
 from raclette.lab.hunt.tactic import Sink
 from raclette.primitives.randomness import Random
 from raclette.primitives.units import MILLISECOND
@@ -80,7 +81,7 @@ def draw_steady(adapter: Adapter, seed: int) -> EngineSchedule:
 
 def _draw_plain(adapter: Adapter, seed: int) -> EngineSchedule:
     random = Random(seed, _STREAM)
-    nodes = random.choice(SIZES)
+    nodes = fitted_size(adapter.protocol, random.choice(SIZES))
     parameters = of_new_genesis(adapter.protocol, adapter.draw_parameters(random))
     unit = adapter.unit_ms(parameters)
     hop = max(1, unit * random.choice(HOPS_PERCENT + HOPS_OF_SMALL * (nodes <= SMALL)) // 100)
@@ -174,7 +175,7 @@ def _with_lies(adapter: Adapter, random: Random, schedule: EngineSchedule) -> En
 
 def _with_withheld_certificates(adapter: Adapter, random: Random, schedule: EngineSchedule) -> EngineSchedule:
     """Let as many members as tolerated withhold certificates, on a fast network and for several rotations."""
-    nodes = random.choice(TIGHT_SIZES)
+    nodes = fitted_size(adapter.protocol, random.choice(TIGHT_SIZES))
     liars = tuple(sorted(random.sample(range(nodes), adapter.liars_max(nodes))))
     if not liars or adapter.seals:
         return schedule

@@ -25,6 +25,7 @@ from raclette.lab.hunt.engines.schedule import EngineSchedule
 from raclette.lab.hunt.engines.steps import Crash, KindLoss, Step, StepRunner, Submit, height_of, transaction_of
 from raclette.lab.hunt.engines.unasked_messages import TRICKS, Unsolicited
 from raclette.lab.hunt.outcome import EXCUSED, Outcome
+from raclette.lab.hunt.sizes import fitted_size
 from raclette.lab.hunt.tactic import Sink
 from raclette.primitives.randomness import Random
 from raclette.primitives.spelling import quoted
@@ -53,7 +54,7 @@ LEADERS = 2
 def draw_calm(adapter: Adapter, seed: int) -> EngineSchedule:
     """Draw the schedule of this seed."""
     random = Random(seed, _STREAM)
-    nodes = random.choice(SIZES)
+    nodes = fitted_size(adapter.protocol, random.choice(SIZES))
     parameters = adapter.draw_parameters(random)
     while not adapter.suits_calm(parameters):
         parameters = adapter.draw_parameters(random)

@@ -15,6 +15,7 @@ from raclette.lab.hunt.nodes.faults import MAKERS, SKEW_MAX_S, FaultPeriod
 from raclette.lab.hunt.nodes.machines import with_machines
 from raclette.lab.hunt.nodes.schedule import NodeSchedule
 from raclette.lab.hunt.parameters import varied
+from raclette.lab.hunt.sizes import fitted_size
 from raclette.lab.tolerance import too_many
 from raclette.ledgers import BUILT_IN, DEFAULT_LEDGER, traits_of
 from raclette.ledgers.samples import SAMPLES
@@ -84,6 +85,7 @@ def draw_network(protocol: str, seed: int, *, small: bool = False) -> SimConfig:
     mines = entry.seals and not rotates
     sizes = _WEIGHED_SIZES if entry.enrolls else (3, 4, 5, 6, 8) if mines else (4, 4, 4, 4, 5, 7)
     nodes = random.choice([size for size in sizes if size <= _SMALL_NODES_MAX] if small else sizes)
+    nodes = fitted_size(protocol, nodes)
     end = random.between(*(ROTATING_PERIOD_NS if rotates else (PERIOD_MIN_NS, PERIOD_MAX_NS)))
     liars = _draw_liars(random, protocol, nodes)
     if small and random.chance(1, 2):

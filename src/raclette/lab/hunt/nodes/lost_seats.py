@@ -6,7 +6,7 @@ from dataclasses import replace
 from raclette.primitives.units import SECOND
 from raclette.protocols import find_protocol
 from raclette.sim.config import SimConfig, planned_terms
-from raclette.sim.harness.seats import quorum_of
+from raclette.sim.harness.seats import quorum_under
 from raclette.sim.validator_changes import ValidatorChange
 
 # Time without a fault or a new change within which all changes must be complete.
@@ -41,7 +41,7 @@ def _complete_at(config: SimConfig, change: ValidatorChange) -> int:
 
 def _has_quorum(config: SimConfig, seats: Mapping[int, int], without: Collection[int]) -> bool:
     """Return whether the seats of all other nodes are a quorum."""
-    quorum = quorum_of(sum(seats.values()), lies=find_protocol(config.protocol).parameters.bears_liars)
+    quorum = quorum_under(find_protocol(config.protocol).parameters, sum(seats.values()))
     return sum(weight for node, weight in seats.items() if node not in without) >= quorum
 
 

@@ -11,7 +11,7 @@ from raclette.primitives.units import MILLISECOND, SECOND
 from raclette.protocols import find_protocol
 from raclette.protocols.terms import RULES_KNOWN, has_terms
 from raclette.sim.config import SimConfig
-from raclette.sim.harness.seats import quorum_of
+from raclette.sim.harness.seats import quorum_under
 from raclette.sim.validator_changes import ValidatorChange
 
 
@@ -52,9 +52,9 @@ def _draw_change(config: SimConfig, random: Random, at: int, lost: Collection[in
 
 def _can_go_on(config: SimConfig, survivors: list[int]) -> bool:
     """Return whether the survivors are a quorum of any term so far."""
-    lies = find_protocol(config.protocol).parameters.bears_liars
+    model = find_protocol(config.protocol).parameters
     return any(
-        sum(seats.get(node, 0) for node in survivors) >= quorum_of(sum(seats.values()), lies=lies)
+        sum(seats.get(node, 0) for node in survivors) >= quorum_under(model, sum(seats.values()))
         for seats in seats_by_term(config)
     )
 

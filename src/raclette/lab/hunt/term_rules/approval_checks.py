@@ -13,7 +13,7 @@ from raclette.primitives.units import SECOND
 from raclette.protocols.terms.engine import APPROVED, TICK
 from raclette.protocols.terms.presence import SignsOfLife
 from raclette.protocols.terms.record import BORDER, Approvals, TermRecord
-from raclette.sim.harness.seats import faults_of, weigh
+from raclette.sim.harness.seats import faults_under, weigh
 
 
 class ApprovalChecks:
@@ -201,7 +201,7 @@ class ApprovalChecks:
             timely = model.timely(proposal.approvals, now).signers
             waits = not (term.suffice(record, timely) and model.runs(record, now - RECENT_S))
             bench.expect(bool(proposal.shortfall), waits, "whether a proposal is said to wait")
-        faults = faults_of(sum(term.seats.values()), lies=term.lies)
+        faults = faults_under(term.model, sum(term.seats.values()))
         backed = (record for record, signers in listed.items() if weigh(term.seats, signers) > faults)
         bench.expect(set(bench.engine.newcomers()), set().union(*map(term.newcomers, backed)), "newcomers with links")
         frame = bench.inner_setup.frame

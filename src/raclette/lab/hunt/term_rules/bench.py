@@ -101,7 +101,7 @@ class Bench:
         weights = tuple(founders.values())
         parameters = adapter.parameters({**drawn, "weights": list(weights)}, list(founders))
         record = TermRecord(0, ZERO_HASH, tuple(founders), weights, encode_parameters(parameters))
-        self.first = SpecTerm(record, GENESIS, CHAIN_ID, self._protocol.parameters.bears_liars)
+        self.first = SpecTerm(record, GENESIS, CHAIN_ID, self._protocol.parameters)
         self.chain = LightChain(CHAIN_ID, GENESIS)
         self.setup = EngineSetup(parameters, self.chain, SIGNATURES.signer(own), own[:20], {})
         self.now = EPOCH_S * SECOND

@@ -9,8 +9,9 @@ from raclette.chain.header import Header
 from raclette.primitives import rlp
 from raclette.primitives.randomness import Random
 from raclette.primitives.signing import digest_of
+from raclette.protocols.parameters import ProtocolParameters
 from raclette.protocols.terms.record import Approvals, Border, TermRecord, encode_parameters
-from raclette.sim.harness.seats import quorum_of, weigh
+from raclette.sim.harness.seats import quorum_under, weigh
 
 
 def label(number: int, base: int, domain: int) -> bytes:
@@ -20,12 +21,12 @@ def label(number: int, base: int, domain: int) -> bytes:
 
 @dataclass(frozen=True)
 class SpecTerm:
-    """The term above `base`. Quorums are majorities unless the protocol tolerates `lies`."""
+    """The term above `base`. The protocol's `model` of parameters gives the quorums."""
 
     record: TermRecord
     base: Header
     domain: int
-    lies: bool
+    model: type[ProtocolParameters]
 
     @property
     def number(self) -> int:
@@ -51,7 +52,7 @@ class SpecTerm:
     def following(self, border: Border) -> "SpecTerm":
         """Return the term after the border (TERM-5)."""
         digest = digest_of("raclette/terms/domain", border.record.hash, border.header.hash)
-        return SpecTerm(border.record, border.header, int.from_bytes(digest[:8], "big") | 1 << 63, self.lies)
+        return SpecTerm(border.record, border.header, int.from_bytes(digest[:8], "big") | 1 << 63, self.model)
 
     def members(self, record: TermRecord) -> list[bytes]:
         """Return the validators of this term and of the record."""
@@ -61,7 +62,7 @@ class SpecTerm:
         return set(record.validators).difference(self.seats)
 
     def is_quorum(self, seats: Mapping[bytes, int], nodes: Collection[bytes]) -> bool:
-        return weigh(seats, nodes) >= quorum_of(sum(seats.values()), lies=self.lies)
+        return weigh(seats, nodes) >= quorum_under(self.model, sum(seats.values()))
 
     def suffice(self, record: TermRecord, signers: Collection[bytes]) -> bool:
         """Return whether approvals of these signers are complete (TERM-11)."""

@@ -79,7 +79,7 @@ class TermRunner(StepRunner):
         super().__init__(world, outer, schedule.steps)
         world.protocol = find_protocol(schedule.protocol)
         first = self._scope_of(world.genesis, parameters)
-        self.changes = Changes(first, self._scope_of, lies=world.protocol.parameters.bears_liars)
+        self.changes = Changes(first, self._scope_of, model=world.protocol.parameters)
         self._rules = ApprovalRules(self.changes.terms, self.changes.suffice)
         world.checkers += self.changes, self._rules, BorderMessages(self.changes)
         world.before_event, world.on_verified = self._before_event, self.changes.verified

@@ -16,7 +16,8 @@ from raclette.primitives.errors import InvalidCertificate
 from raclette.primitives.signing import Claim
 from raclette.protocols.kit.words import UNSIGNED, BlockWord, Quorum, Word
 from raclette.sim.harness.invariants import Evidence
-from raclette.sim.harness.quorum_rules import require_quorum
+from raclette.sim.harness.quorum_rules import require_signers, signers_of, weights_of
+from raclette.sim.harness.seats import quorum_under
 from raclette.sim.harness.world import Checker, Replica, Violation
 
 # What a message carries that holds no quorum.
@@ -94,7 +95,8 @@ class Quorums(Checker):
         is_for_word = sent == word if sent is not None else replica.engine.codec.digest(word) in digests
         if len(digests) > 1 or (digests and not is_for_word):
             raise Violation("certificates", f"{where}: signatures of another message", replica.number)
-        require_quorum(replica, quorum.votes, where, lies=replica.engine.parameters.bears_liars)
+        needed = quorum_under(type(replica.engine.parameters), sum(weights_of(replica.world)))
+        require_signers(replica, signers_of(replica, quorum.votes, where), where, quorum=needed)
 
 
 __all__ = ["Evidence", "Quorums"]

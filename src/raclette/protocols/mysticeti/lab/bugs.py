@@ -19,7 +19,7 @@ _init = Committee.__init__
 _restore = Speaker._restore
 
 
-def _quorum_of_f_and_1(self: Committee, ids: Any, chain_id: int, weights: Any = (), **turns: bool) -> None:
+def _quorum_of_f_and_1(self: Committee, ids: Any, chain_id: int, weights: Any = (), **turns: Any) -> None:
     _init(self, ids, chain_id, weights, **turns)
     self.quorum = self.faults + 1
 

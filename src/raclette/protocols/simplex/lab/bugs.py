@@ -42,7 +42,7 @@ def _leave_and_give_up(self: Voting, certificate: Certificate, me: int) -> None:
         self.core.broadcast(vote)
 
 
-def _quorum_of_f_and_1(self: Committee, ids: Any, chain_id: int, weights: Any = (), **turns: bool) -> None:
+def _quorum_of_f_and_1(self: Committee, ids: Any, chain_id: int, weights: Any = (), **turns: Any) -> None:
     _init(self, ids, chain_id, weights, **turns)
     self.quorum = self.faults + 1
 

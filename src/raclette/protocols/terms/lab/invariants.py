@@ -15,13 +15,14 @@ from raclette.engine.events import Event, Received, Started, TimerFired
 from raclette.engine.message import Message, author_of, block_of
 from raclette.primitives.errors import DecodeError, InvalidCertificate
 from raclette.primitives.units import SECOND
+from raclette.protocols.parameters import ProtocolParameters
 from raclette.protocols.terms.history import read_border, unlabelled
 from raclette.protocols.terms.messages import Enveloped
 from raclette.protocols.terms.record import BORDER, FILLER, Approvals, TermRecord
 from raclette.sim.harness.invariants import Agreement, Certificates, FinalityKept, Innocence, Validity
 from raclette.sim.harness.quorum_rules import signers_of
 from raclette.sim.harness.replica import blocks_between
-from raclette.sim.harness.seats import quorum_of, weigh
+from raclette.sim.harness.seats import quorum_under, weigh
 from raclette.sim.harness.term_world import TermReplica
 from raclette.sim.harness.world import Checker, EngineWorld, Replica, Violation
 
@@ -75,9 +76,13 @@ class Changes(Checker):
     """
 
     def __init__(
-        self, first: TermScope, scope_of: Callable[[Header, Mapping[str, Any]], TermScope], *, lies: bool
+        self,
+        first: TermScope,
+        scope_of: Callable[[Header, Mapping[str, Any]], TermScope],
+        *,
+        model: type[ProtocolParameters],
     ) -> None:
-        self.terms, self._scope_of, self._lies = [first], scope_of, lies
+        self.terms, self._scope_of, self._model = [first], scope_of, model
         self.proposed: dict[bytes, tuple[TermRecord, Header]] = {}
         # Borders above which an honest validator has proposed or voted for a filler.
         self.filled: set[bytes] = set()
@@ -94,7 +99,7 @@ class Changes(Checker):
     def suffice(self, record: TermRecord, signers: Collection[bytes]) -> bool:
         """Return whether these are quorums of both sets, with every newcomer (TERM-11)."""
         old, new = self.terms[record.number - 1].seats, dict(zip(record.validators, record.weights, strict=True))
-        has_quorums = all(weigh(one, signers) >= quorum_of(sum(one.values()), lies=self._lies) for one in (old, new))
+        has_quorums = all(weigh(one, signers) >= quorum_under(self._model, sum(one.values())) for one in (old, new))
         return has_quorums and all(node_id in old or node_id in signers for node_id in new)
 
     def _term_at(self, height: int) -> TermScope:
@@ -159,7 +164,7 @@ class Changes(Checker):
         """Check a certificate that a replica has accepted: its block can be final, and its term has signed it."""
         seats = self._term_at(header.number).seats
         is_rival = self._agreed.decided.get(header.number, header.hash) != header.hash
-        is_signed = weigh(seats, signers) >= quorum_of(sum(seats.values()), lies=self._lies)
+        is_signed = weigh(seats, signers) >= quorum_under(self._model, sum(seats.values()))
         if replica.honest and (header.nonce == FILLER or is_rival or not is_signed):
             detail = f"{replica.name} accepts a certificate of block {header.number}, which its term has not made final"
             Violation(BORDERS, detail, replica.number).report()
@@ -249,7 +254,9 @@ class Changes(Checker):
             raise Violation(APPROVED, f"{what} with too few approvals in its certificate", replica.number)
         if witness != header and (witness.nonce, witness.mix_hash) != (FILLER, header.hash):
             raise Violation(BORDERS, f"{what} by the certificate of another block", replica.number)
-        Certificates(lies=self._lies).check(cast(Replica, _Member(cast(TermReplica, replica), scope)), witness, inner)
+        Certificates(lies=self._model.bears_liars).check(
+            cast(Replica, _Member(cast(TermReplica, replica), scope)), witness, inner
+        )
         if scope is self.terms[-1]:
             self.terms.append(self._scope_of(header, record.parameters))
         return inner if witness == header else b""

@@ -24,14 +24,14 @@ _restore = records.restore
 
 
 def _quorum_of_2f(
-    self: Committee, ids: Sequence[bytes], chain_id: int, weights: Sequence[int] = (), **turns: bool
+    self: Committee, ids: Sequence[bytes], chain_id: int, weights: Sequence[int] = (), **turns: Any
 ) -> None:
     _init(self, ids, chain_id, weights, **turns)
     self.quorum = max(1, 2 * self.faults)
 
 
 def _quorum_of_f_and_1(
-    self: Committee, ids: Sequence[bytes], chain_id: int, weights: Sequence[int] = (), **turns: bool
+    self: Committee, ids: Sequence[bytes], chain_id: int, weights: Sequence[int] = (), **turns: Any
 ) -> None:
     _init(self, ids, chain_id, weights, **turns)
     self.quorum = self.faults + 1

@@ -1,0 +1,20 @@
+"""Committee sizes for custom protocols. The sizes drawn for built-in protocols stay as they are."""
+
+from raclette.primitives.randomness import Random
+from raclette.protocols import find_protocol
+from raclette.protocols.committee import BFT_MIN
+
+_STREAM = 7_502
+# At 3f + 3 replicas the usual formulas for a quorum differ most: two sets of 2f + 1 need not even meet.
+_LOOSE_SIZE, _LOOSE_ONE_IN = 6, 5
+
+
+def fitted_size(protocol: str, nodes: int) -> int:
+    """Add to a size drawn for 3f + 1 the further replicas that the protocol needs to tolerate a fault."""
+    return nodes + find_protocol(protocol).fewest_nodes - BFT_MIN
+
+
+def varied_size(protocol: str, seed: int, nodes: int) -> int:
+    """Return the fitted size; for a custom protocol sometimes that of 3f + 3 instead."""
+    is_loose = find_protocol(protocol).own is not None and Random(seed, _STREAM).chance(1, _LOOSE_ONE_IN)
+    return fitted_size(protocol, _LOOSE_SIZE if is_loose else nodes)
