@@ -9,7 +9,7 @@ from itertools import product
 
 from raclette.lab.hunt.catching_up.faulty_responses import ENGINE, OLDER, STATUS, FaultyResponse, ways_of
 from raclette.lab.hunt.catching_up.meetings.draw import draw_meeting
-from raclette.lab.hunt.catching_up.schedule import ABSENCES, ALONE, DOWN, KINDS, LateSchedule, Return
+from raclette.lab.hunt.catching_up.schedule import ABSENCES, ALONE, DOWN, KINDS, NODES, LateSchedule, Return
 from raclette.lab.hunt.nodes.draw import weighted_ledgers
 from raclette.lab.hunt.shares import turn_of
 from raclette.ledgers import DEFAULT_LEDGER, traits_of
@@ -58,8 +58,9 @@ def draw_late(protocol: str, seed: int) -> LateSchedule:
     """Draw the schedule of this seed."""
     random = Random(seed, _STREAM)
     turn = turn_of("catching-up", seed)
-    # An engine that votes is helped by others, too, which hides what sync does wrong.
-    votes = turn % 4 == 3
+    # An engine that votes is helped by others, too, which hides what sync does wrong. The others must also be a
+    # quorum without it.
+    votes = turn % 4 == 3 and find_protocol(protocol).fewest_nodes <= NODES
     # A voter must keep its voting record.
     absences = (DOWN, ALONE) if votes else ABSENCES
     parted = _draw_parted(random, protocol) if votes else ()

@@ -7,6 +7,7 @@ from collections.abc import Callable, Mapping
 from dataclasses import replace
 
 from raclette.lab.hunt.nodes.faults import FaultPeriod
+from raclette.lab.hunt.sizes import fitted_size
 from raclette.ledgers import DEFAULT_LEDGER
 from raclette.primitives.randomness import Random
 from raclette.primitives.units import HOUR, SECOND
@@ -80,7 +81,7 @@ TROUBLES: Mapping[str, Callable[[FaultPeriod], Fault]] = {
 def _long_absence(config: SimConfig, random: Random) -> SimConfig:
     """Replace all faults by one long absence with a slow return, so that any penalty is due to that."""
     mines = find_protocol(config.protocol).seals
-    nodes = min(config.nodes, _NODES)
+    nodes = min(config.nodes, fitted_size(config.protocol, _NODES))
     away = random.between(*(_AWAY_MINING_S if mines else _AWAY_S)) * SECOND
     rate = 1 if mines else _RATE
     node, times = random.below(nodes), random.between(*_TIMES_RETURNED)
