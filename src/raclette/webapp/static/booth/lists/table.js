@@ -112,7 +112,7 @@ export class ListTable {
       isOpen && h("option", { value: role }, t("Choose…")),
       Object.entries(ROLES).map(([value, label]) => h("option", { value, selected: value === role }, label)),
     );
-    return h("th", { scope: "col" }, select, title);
+    return h("th", { scope: "col" }, select, h("bdi", title));
   }
 
   /**
