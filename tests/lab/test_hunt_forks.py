@@ -38,7 +38,7 @@ def test_a_schedule_that_breaks_a_planted_bug_leaves_the_example_whole(bug):
     assert FORKS.run(FORKS.draw("correct", seed)).breaches == ()
 
 
-@pytest.mark.parametrize("example", EXAMPLES)
+@pytest.mark.parametrize("example", [name for name in EXAMPLES if name != "minimmit"])  # see test_minimmit.py
 def test_each_example_is_short_and_passes_the_exam(example):
     command(f"new protocol copied --like {example.replace('_', '-')}")
     assert len(Path("copied.py").read_text().splitlines()) < 250

@@ -4,7 +4,7 @@ from importlib.resources import files
 from pathlib import Path
 from typing import NamedTuple
 
-EXAMPLES = ("tendermint", "streamlet", "fast_hotstuff", "qbft")
+EXAMPLES = ("tendermint", "streamlet", "fast_hotstuff", "qbft", "minimmit")
 
 
 class Bug(NamedTuple):

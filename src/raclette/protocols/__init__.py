@@ -93,14 +93,14 @@ class Protocol:
     def _liars_by_parameters(self, nodes: int) -> int:
         if not self.parameters.bears_liars:
             return 0
-        stated = self.parameters.thresholds(nodes)
+        stated = self.parameters.faults_and_quorum(nodes)
         return (nodes - 1) // 3 if stated is None else stated[0]
 
     @property
     def fewest_nodes(self) -> int:
-        """The committee size that tools start from: four, or more if `thresholds` needs that to tolerate a fault."""
+        """The committee size that tools start from: four, or more if the protocol needs that to tolerate a fault."""
         for nodes in TOOL_SIZES:
-            stated = self.parameters.thresholds(nodes)
+            stated = self.parameters.faults_and_quorum(nodes)
             if stated is None or stated[0] > 0:
                 return nodes
         return TOOL_SIZES[0]

@@ -51,8 +51,8 @@ class Committee(Immutable):
     """Replicas in genesis order; a replica's number is its index. Raises Misuse for invalid weights.
 
     `size` counts replicas; `seats`, `faults` and `quorum` count seats. `weights` gives each replica's seats (empty: one
-    each, `equal`), `turns` the leader of each seat. With `lies` False, a majority is a quorum. `thresholds` is the
-    method of `ProtocolParameters`; raises ConfigError if its values are out of range.
+    each, `equal`), `turns` the leader of each seat. With `lies` False, a majority is a quorum. `faults_and_quorum` is
+    the method of `ProtocolParameters`; raises ConfigError if its values are out of range.
     """
 
     __slots__ = ("chain_id", "equal", "faults", "ids", "numbers", "quorum", "seats", "size", "turns", "weights")
@@ -65,7 +65,7 @@ class Committee(Immutable):
         *,
         alternate: bool = False,
         lies: bool = True,
-        thresholds: Callable[[int], tuple[int, int] | None] = ProtocolParameters.thresholds,
+        faults_and_quorum: Callable[[int], tuple[int, int] | None] = ProtocolParameters.faults_and_quorum,
     ) -> None:
         self.ids = tuple(ids)
         self.chain_id = chain_id
@@ -79,13 +79,14 @@ class Committee(Immutable):
         self.seats = len(self.turns)
         self.faults = (self.seats - 1) // (3 if lies else 2)
         self.quorum = (self.seats + (self.faults if lies else 0) + 2) // 2
-        if (stated := thresholds(self.seats)) is not None:
+        if (stated := faults_and_quorum(self.seats)) is not None:
             faults, quorum = stated
             # The node relies on the usual values as bounds.
             if not (0 <= faults <= self.faults and self.quorum <= quorum <= self.seats - faults):
                 raise ConfigError(
-                    f"`thresholds` gives {faults} faults and a quorum of {quorum} for {self.seats} seats; accepted are "
-                    f"0 to {self.faults} faults, and a quorum from {self.quorum} to the seats minus the faults"
+                    f"`faults_and_quorum` gives {faults} faults and a quorum of {quorum} for {self.seats} seats; "
+                    f"accepted are 0 to {self.faults} faults, and a quorum from {self.quorum} to the seats minus the "
+                    "faults"
                 )
             self.faults, self.quorum = stated
 
@@ -259,7 +260,7 @@ class CommitteeParameters(ProtocolParameters):
             self.weights,
             alternate=self.alternate,
             lies=self.bears_liars,
-            thresholds=self.thresholds,
+            faults_and_quorum=self.faults_and_quorum,
         )
 
     @property
@@ -274,7 +275,7 @@ class CommitteeParameters(ProtocolParameters):
     def cautions(self) -> Iterator[str]:
         """Warn of too few validators, of one with too many seats, and of one that leads many turns in a row."""
         weights = self.weights or [1] * len(self.validators)
-        if (stated := self.thresholds(sum(weights))) is not None:
+        if (stated := self.faults_and_quorum(sum(weights))) is not None:
             if max(weights) > stated[0]:
                 cause = f"weights {max(weights)}" if max(weights) > 1 else f"validators {len(weights)}"
                 tolerated = f"this protocol tolerates {stated[0]} faulty of {sum(weights)} seats"

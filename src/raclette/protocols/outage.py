@@ -54,7 +54,7 @@ def tolerance(parameters: ProtocolParameters, stakes: Sequence[int]) -> Toleranc
         if chance > NEGLIGIBLE:
             blocks = 0 if chance == 1 else 1 / chance
             seconds = round(blocks * parameters.block_ms / MS_PER_S)
-            return Tolerance(len(stakes), offline - 1, seconds, parameters.thresholds(len(stakes)) is not None)
+            return Tolerance(len(stakes), offline - 1, seconds, parameters.faults_and_quorum(len(stakes)) is not None)
     return Tolerance(len(stakes), max(0, len(stakes) - 1), None)
 
 

@@ -39,7 +39,7 @@ class ProtocolParameters(BaseModel):
     )
 
     @classmethod
-    def thresholds(cls, seats: int) -> tuple[int, int] | None:
+    def faults_and_quorum(cls, seats: int) -> tuple[int, int] | None:
         """Return the tolerated faults and the quorum among so many seats; None for those of `protocols.committee`.
 
         A protocol with a committee may state fewer faults and a larger quorum, up to `seats - faults`.

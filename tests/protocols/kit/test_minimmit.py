@@ -15,6 +15,8 @@ from raclette.protocols.kit import example
 from raclette.protocols.kit.examples import minimmit
 from raclette.protocols.kit.examples.minimmit import Minimmit, Notarisation, Nullify, Parameters, Vote
 from raclette.protocols.outage import tolerance
+from raclette.protocols.terms.history import Term
+from raclette.protocols.terms.record import TermRecord
 from raclette.sim.harness.world import EngineWorld
 
 BLOCK, OTHER = bytes(31) + b"\x01", bytes(31) + b"\x02"
@@ -63,9 +65,19 @@ def test_committee_and_warnings_follow_the_stated_thresholds(seats, faults, quor
 
 @pytest.mark.parametrize("stated", [(2, 4), (1, 3), (1, 6), (-1, 5)])
 def test_committee_refuses_thresholds_out_of_range(stated, monkeypatch):
-    monkeypatch.setattr(Parameters, "thresholds", staticmethod(lambda seats: stated))
+    monkeypatch.setattr(Parameters, "faults_and_quorum", staticmethod(lambda seats: stated))
     with pytest.raises(ConfigError, match="accepted are 0 to 1 faults, and a quorum from 4"):
         Parameters(validators=validators(6)).committee(1)
+
+
+def test_a_peers_record_of_a_size_without_thresholds_is_refused_in_order(monkeypatch):
+    monkeypatch.setattr(Parameters, "faults_and_quorum", staticmethod(lambda seats: (1, seats - 1)))
+    ids = tuple(map(replica_id, range(6)))
+    term = Term(PROTOCOLS["minimmit"], TermRecord(0, bytes(32), ids, (1,) * 6, b"{}"), world_of().genesis, 1)
+    small = TermRecord(1, term.id, ids[:2], (1, 1), b"{}")
+    assert "proposed" in term.shortfall(small, ids[1:])
+    with pytest.raises(ConfigError, match="for 2 seats"):
+        term.check_parameters(small)
 
 
 def test_host_does_not_batch_votes_under_stated_thresholds():

@@ -22,7 +22,7 @@ from raclette.sim.harness.recording import record
 from raclette.sim.harness.replica import Replica
 from raclette.sim.harness.world import EPOCH_S, EngineWorld
 
-# Engines in the exam's world: the fewest that survive one fault, unless a protocol states its `thresholds`.
+# Engines in the exam's world: the fewest that survive one fault, unless a protocol states its `faults_and_quorum`.
 EXAM_ENGINES = 4
 # A world takes as many of these as it has engines.
 EXAM_IDS = tuple(bytes((0xE0 + number,)) * 32 for number in range(max(TOOL_SIZES)))

@@ -491,7 +491,7 @@ class Replica(Learner, DecidingEngine):
             return None
         if not message.once or type(message) in self._handlers or len(message.claims()) > 1:
             return None
-        if not message.needs_quorum and self.parameters.thresholds(committee.seats) is not None:
+        if not message.needs_quorum and self.parameters.faults_and_quorum(committee.seats) is not None:
             # Such a protocol may act at any count, such as 2f+1, which a batch would hide.
             return None
         place = (message.kind, message.round)

@@ -3,7 +3,7 @@
 from bisect import bisect_left
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
-from functools import cached_property
+from functools import cached_property, partial
 from struct import Struct
 from typing import Any, NamedTuple, cast
 
@@ -82,9 +82,12 @@ class Term:
     def committee_of(self, record: TermRecord) -> Committee:
         """Return the seats and quorum of any record under this protocol."""
         model = self.protocol.parameters
-        return Committee(
-            record.validators, self.domain, record.weights, lies=model.bears_liars, thresholds=model.thresholds
-        )
+        usual = partial(Committee, record.validators, self.domain, record.weights, lies=model.bears_liars)
+        try:
+            return usual(faults_and_quorum=model.faults_and_quorum)
+        except ConfigError:
+            # Any peer can send a record of a size that the protocol's formula lacks; `check_parameters` refuses it.
+            return usual()
 
     @cached_property
     def problem(self) -> str:

@@ -22,13 +22,13 @@ def quorum_of(seats: int, *, lies: bool = True) -> int:
 
 def faults_under(model: type[ProtocolParameters], seats: int) -> int:
     """Return f for a protocol with these parameters: as it states, or else the usual one."""
-    stated = model.thresholds(seats)
+    stated = model.faults_and_quorum(seats)
     return faults_of(seats, lies=model.bears_liars) if stated is None else stated[0]
 
 
 def quorum_under(model: type[ProtocolParameters], seats: int) -> int:
     """Return the quorum of a protocol with these parameters: as it states, or else the usual one."""
-    stated = model.thresholds(seats)
+    stated = model.faults_and_quorum(seats)
     return quorum_of(seats, lies=model.bears_liars) if stated is None else stated[1]
 
 

@@ -31,7 +31,7 @@ class Parameters(kit.Parameters):
     patience_ms: int = Field(1_500, ge=20, le=600_000, description="Initial round timeout, in milliseconds.")
 
     @classmethod
-    def thresholds(cls, seats: int) -> tuple[int, int]:
+    def faults_and_quorum(cls, seats: int) -> tuple[int, int]:
         """Return the tolerated faults and the size of a `Quorum`."""
         faults = (seats - 1) // 5
         return faults, seats - faults
