@@ -68,7 +68,7 @@ class Member(Page):
     def __init__(self, folder, scheme="light", locale="en-US", *, pseudo=False):
         self.pseudo = pseudo
         self.scheme, self.downloads = scheme, folder / "downloads"
-        super().__init__(folder / "profile", width=390, height=800, flags="--kiosk")
+        super().__init__(folder / "profile", width=390, height=800, flags="--kiosk --accept-lang=en-US")
         self.call("Emulation.setLocaleOverride", locale=locale)
         self.call("Browser.setDownloadBehavior", behavior="allow", downloadPath=str(self.downloads))
 
@@ -112,7 +112,7 @@ class Member(Page):
         if self.pseudo and texts:
             forgotten = untranslated(self.ask(ALL_TEXTS))
             assert not forgotten, f"the screen with {texts} does not translate {forgotten}"
-            assert not self.ask(_TOO_WIDE), f"the screen with {texts} scrolls sideways"
+            assert not self.is_too_wide(), f"the screen with {texts} scrolls sideways"
 
     def press(self, key):
         event = {"key": key, "windowsVirtualKeyCode": _KEY_CODES[key]}
@@ -177,6 +177,9 @@ class Member(Page):
         self.use("Pay", "Amount")
         self.enter({"To": to, "Amount": amount, "Message": message})
 
+    def is_too_wide(self):
+        return bool(self.ask(_TOO_WIDE))
+
     def findings(self):
         """Return axe-core's serious findings, script errors, and whether the page or sheet scrolls sideways."""
-        return self.violations() + self.errors + ["too wide"] * self.ask(_TOO_WIDE)
+        return self.violations() + self.errors + ["too wide"] * self.is_too_wide()
