@@ -1,6 +1,8 @@
-"""An election and a payment in each translation, in Chromium at 390 pixels."""
+"""An election with its mail, and a payment, in each translation, in Chromium at 390 pixels."""
 
 import json
+import re
+from urllib.parse import parse_qsl, unquote, urlsplit
 
 import pytest
 from electors import Elector, read_table
@@ -17,6 +19,7 @@ LANGUAGES = [
     for file in sorted(STATIC.glob("texts/*.json"))
 ]
 TRUSTEE, ADDRESS = "<b>{name}</b>", "0x" + "12" * 20
+OPENED = "Drafts opened: {count} of {total}."
 LOADED = "performance.getEntries().map(entry => [entry.name, entry.transferSize ?? 0])"
 
 
@@ -25,6 +28,7 @@ class Reader(Elector):
 
     def __init__(self, folder, code):
         super().__init__(folder, locale="de-DE")
+        self.language = code
         self.catalogue = json.loads((STATIC / f"texts/{code}.json").read_text("utf-8"))
         agent = self.ask("navigator.userAgent")
         self.call("Emulation.setUserAgentOverride", userAgent=agent, acceptLanguage=f"rm-CH,{code}-CH,en")
@@ -39,6 +43,15 @@ class Reader(Elector):
 
     def focus(self, name, **how):
         super().focus(self.translated(name), **how)
+
+    def open_draft(self, name):
+        """Use a person's `mailto:` link without starting a mail program, and return its fields."""
+        self.ask("addEventListener('click', event => event.preventDefault(), {once: true})")
+        draft = urlsplit(self.ask("document.querySelector('dialog[open] a').href"))
+        self.use(self.translated("Open the draft for {name}", name=name), "Back to the last draft")
+        fields = dict(parse_qsl(draft.query))
+        assert list(fields) == ["subject", "body"]
+        return fields | {"to": unquote(draft.path), "link": re.search(r"http\S+", fields["body"])[0]}
 
     def select(self, selector, value):
         found = f"Object.assign(document.querySelector({selector!r}), {{value: {value!r}}})"
@@ -64,7 +77,7 @@ def pay(network, browser, code):
 
 
 def invite(network, browser):
-    """Open an election, and return the links of its trustee and of a voter."""
+    """Open an election, and return the link in the mail to its trustee."""
     browser.visit(network.page + "/elections?new")
     browser.sign_in("Add a question")
     browser.type({"Title": "Beitrag", "Question": "Soll er steigen?", "Answers": "Ja\nNein\nEnthaltung"})
@@ -72,35 +85,76 @@ def invite(network, browser):
     browser.use("Preview the ballot", "The ballot as voters will see it")
     browser.use("Open election", "Next: the key ceremony.")
     browser.use("Add voters", "Or paste cells")
-    browser.type({"Or paste cells": "Name;E-Mail\nJörg;j@example.org\nIda;i@example.org"})
+    browser.type({"Or paste cells": "Name;E-Mail\nJörg & {link};j&cc=x@example.org\nIda;i@example.org\nKai;"})
     browser.use("Preview", "New voters")
+    browser.use(browser.catalogue["Keep|Keep all {count}"]["one"])
     browser.use("Make links", "Get invitations")
-    link = browser.invitations()[0]["link"]
-    browser.use("Get invitations", "Language of the slips")
+    browser.use("Get invitations", "Language of slips and mail")
     browser.select("dialog[open] select", "en")
     browser.use("Make QR slips", "Print", "Scan to vote, until")
     browser.use("Back", "Get invitations")
     browser.focus(browser.translated("Link for {name}", name=TRUSTEE))
     browser.press("Enter")
     browser.sees("Give it to this person only.")
-    return browser.code(), link
+    browser.select("dialog[open] select", browser.language)
+    browser.use("Write mail", "Subject")
+    return browser.open_draft(TRUSTEE)["link"]
+
+
+def write_mail(network, browser, *then):
+    browser.visit(network.page + "/elections/beitrag/organiser")
+    browser.sign_in()
+    browser.use("Get invitations")
+    browser.use("Write mail", "Subject", *then)
+
+
+def mail_invitation(network, browser):
+    """Return the link in the first voter's draft."""
+    write_mail(network, browser, browser.translated("No mail address, so make slips for: {names}", names="Kai"))
+    draft = browser.open_draft("Jörg & {link}")
+    assert draft["to"] == "j&cc=x@example.org"
+    assert draft["subject"].split() == browser.translated("Invitation to vote: {title}", title="Beitrag").split()
+    assert "Jörg & {link}" in draft["body"]
+    write_mail(network, browser, browser.translated(OPENED, count=1, total=2), "Ida")
+    return draft["link"]
+
+
+def mail_reminder(network, browser):
+    write_mail(network, browser)
+    browser.select("dialog[open] select", "reminder")
+    browser.sees(browser.translated(OPENED, count=0, total=1))
+    for text, cause in {
+        "Bitte": "{link} must be in the text, and not in the subject.",
+        "{link} " + "ä" * 400: "This text is too long for a draft. Shorten it, or save it for the command.",
+    }.items():
+        browser.type({"Text": text})
+        browser.sees(cause)
+    browser.type({"Subject": "100 % #1?", "Text": "{name}:\n{link}"})
+    draft = browser.open_draft("Ida")
+    assert (draft["subject"], draft["body"]) == ("100 % #1?", f"Ida:\r\n{draft['link']}")
+    browser.use("Save the text")
+    assert browser.downloaded("*-reminder.txt").read_text() == "100 % #1?\n\n{name}:\n{link}\n"
+    browser.press("Escape")
 
 
 def elect(network, browser):
-    trustees_link, voters_link = invite(network, browser)
+    trustees_link = invite(network, browser)
     browser.visit(trustees_link, browser.translated("You are the trustee {name}.", name=TRUSTEE))
     browser.use("Save as a file")
     saved = browser.downloaded("*-secret.txt")
     assert pin_in(saved.read_text("utf-8")) == pin_in(trustees_link) != ""
     browser.use("I have saved it", "Step 2 of 2: enter your secret")
     browser.enter({"Your secret": secret_in(saved, "secret")}, "The key is made")
-    browser.visit(voters_link, "Who could learn your choice", TRUSTEE)
+    browser.visit(mail_invitation(network, browser), "Who could learn your choice", TRUSTEE)
+    browser.call("Network.clearBrowserCache")
+    browser.reload()
+    browser.sees("Cast my vote")
+    assert 100_000 < sum(size for _, size in browser.ask(LOADED)) < 300_000
     browser.tick("Ja")
     browser.use("Cast my vote", "Your vote is recorded")
     browser.use("Save receipt")
     assert secret_in(browser.downloaded("*-receipt.txt"), "credential") == browser.code(1).replace("-", "")
-    browser.visit(network.page + "/elections/beitrag/organiser")
-    browser.sign_in()
+    mail_reminder(network, browser)
     browser.use("Close voting now", "Close voting now?")
     browser.use("Close voting", "Next: decryption.")
     browser.visit(trustees_link)

@@ -1,11 +1,11 @@
 // The organiser's page: trustees' links, voters and their invitations, turnout, and closing.
 import { banner, copyable, empty, field, form, sheet } from "../lib/components.js";
 import { download, fill, h } from "../lib/dom.js";
-import { languageOptions, loadLanguage } from "../lib/languages.js";
+import { loadLanguage } from "../lib/languages.js";
 import { qrCode } from "../lib/qr.js";
 import { query } from "../lib/rpc.js";
 import * as storage from "../lib/storage.js";
-import { language, t } from "../lib/texts.js";
+import { t } from "../lib/texts.js";
 import * as actions from "./actions.js";
 import { checkedStatus } from "./audit.js";
 import { demand } from "./belenios/group.js";
@@ -15,8 +15,9 @@ import { NO_CORRECTIONS, correctionButtons } from "./corrections.js";
 import { withElectorate } from "./electorate.js";
 import { exposureOf } from "./exposure.js";
 import { linkUrl } from "./links.js";
+import { forgetMail, openMail, votersLanguage, votersLanguageField } from "./mail.js";
 import {
-  button, card, caution, frame, heading, isOpen, isWeighted, labelled, minorForm, number, poll, publicLink, record, show, textButton, tick, title,
+  button, card, caution, frame, heading, isOpen, isWeighted, minorForm, number, poll, publicLink, record, show, textButton, tick, title,
   trusteeList, turnout, voidNotice, when,
 } from "./parts.js";
 import { pinOf } from "./pins.js";
@@ -96,7 +97,7 @@ export function manage(name, key) {
     const restart = () => confirm(t("Restart the ceremony"), t("Restart"), values => submit(key, () => actions.restart(name, readCommittee(values))),
       h("p.muted", t("All trustees get new links, and begin again.")), committeeFields(status));
     fill(trustees, trusteeList(status, one => secretOf(one) && !status.result &&
-      h("button.link", { "aria-label": t("Link for {name}", { name: one.name }), "data-key": one.link, onclick: () => sheet(one.name, linkParts("trustee", secretOf(one))) }, t("Link"))),
+      h("button.link", { "aria-label": t("Link for {name}", { name: one.name }), "data-key": one.link, onclick: () => openTrustee(one) }, t("Link"))),
     status.phase === "ceremony" && textButton(t("Restart with other trustees or links"), restart));
     drawVoters();
   }
@@ -121,11 +122,37 @@ export function manage(name, key) {
     return [shown, addressField(update).element];
   }
 
+  function openTrustee(trustee) {
+    const secret = secretOf(trustee);
+    const write = async () => {
+      const link = linkUrl(base(), name, "trustee", secret, pin);
+      await openMail(() => status, ["trustee"], () => [{ account: trustee.link, name: trustee.name, email: "", link }]);
+      opened.close();
+    };
+    const opened = sheet(trustee.name, linkParts("trustee", secret), minorForm(t("Write mail"), write, votersLanguageField(status)));
+  }
+
+  /** Return the form that replaces a sheet by the drafts for those of `chosen()` whose link is valid and unused. */
+  function mailForm(chosen, closeSheet) {
+    const recipient = voter => {
+      const link = validLink(voter, enrolled);
+      if (!link || enrolled.get(link.account).ballots || status.phase !== "voting") return [];
+      return { account: link.account, name: nameOf(voter), email: voter.email, link: linkUrl(base(), name, "vote", link.secret, pin) };
+    };
+    return minorForm(t("Write mail"), async () => {
+      demand(status.election, t("Send them after the key ceremony."));
+      const voters = chosen();
+      enrolled = await enrolledAt(status);
+      await openMail(() => status, ["invitation", "reminder"], () => voters.flatMap(recipient));
+      closeSheet();
+    });
+  }
+
   function drawVoters() {
     const words = search.querySelector("input").value.toLowerCase().split(/\s+/), linked = roster.filter(voter => validLink(voter, enrolled));
     const matching = roster.filter(voter => words.every(word => `${voter.name} ${voter.email}`.toLowerCase().includes(word)));
     const waiting = roster.filter(voter => isWaiting(voter, enrolled)).length, unknown = status.voters - linked.length;
-    const forget = () => confirm(t("Delete the list?"), t("Delete"), () => [forgetRoster(status), forgetLinks(status)], h("p", t("This browser forgets this election's names, addresses and links.")));
+    const forget = () => confirm(t("Delete the list?"), t("Delete"), () => [forgetRoster(status), forgetLinks(status), forgetMail(status)], h("p", t("This browser forgets this election's names, addresses and links.")));
     const finish = () => confirm(t("Enrol the saved links"), t("Enrol"), (_, say) => enrol(key, name, say), h("p", t("Their enrolment was interrupted. No voter gets a second link.")));
     reuse.hidden = !earlier || status.voters > 0 || !isOpen(status);
     search.hidden = roster.length <= ROWS;
@@ -166,7 +193,8 @@ export function manage(name, key) {
       say(t("Replacing…"));
       const fresh = await replaceLink(key, status, link.account);
       await refresh();
-      opened.show(nameOf(voter), banner("good", t("This is the new link. The old one no longer works.")), linkParts("vote", fresh.secret));
+      opened.show(nameOf(voter), banner("good", t("This is the new link. The old one no longer works.")), linkParts("vote", fresh.secret),
+        mailForm(() => [{ ...voter, links: [fresh] }], opened.close));
     };
     const remove = () => {
       opened.close();
@@ -175,7 +203,8 @@ export function manage(name, key) {
         status.voters <= status.minimum && caution(t("Fewer voters remain than the minimum of {count} ballot.|Fewer voters remain than the minimum of {count} ballots.", { count: status.minimum })));
     };
     const opened = sheet(nameOf(voter), linkParts("vote", link.secret), enrolled.get(link.account).ballots ? banner("info", t("This link is used, so it cannot be replaced or removed."))
-      : [minorForm(t("Replace this link"), replace, h("small", t("For a link that was lost or misdirected. The public page counts replaced links."))),
+      : [mailForm(() => [voter], () => opened.close()),
+        minorForm(t("Replace this link"), replace, h("small", t("For a link that was lost or misdirected. The public page counts replaced links."))),
         mayCorrect ? textButton(t("Remove this voter"), remove) : h("small", NO_CORRECTIONS)]);
   }
 
@@ -192,8 +221,8 @@ export function manage(name, key) {
       const voters = chosen();
       download(`${name}-invitations.csv`, mailMerge(status, base(), voters, enrolled, pin), "text/csv");
     };
-    const slips = async (values, say) => {
-      const made = [], printed = await loadLanguage(values.language);
+    const slips = async (_, say) => {
+      const made = [], printed = await loadLanguage(votersLanguage(status));
       for (const voter of chosen()) {
         say(t("Making slip {count}…", { count: made.length + 1 }));
         made.push(slip(voter, printed));
@@ -207,7 +236,7 @@ export function manage(name, key) {
     const opened = sheet(t("Invitations"), !status.election && banner("warn", t("Send them after the key ceremony.")), address.element, status.voted > 0 && unused,
       latest.length > 0 && latest.length < roster.length && late,
       form(t("Save mail-merge file"), save), h("small", t("The file has each voter's name, email and link. It is also your backup: keep it private.")),
-      minorForm(t("Make QR slips"), slips, labelled(t("Language of the slips"), h("select", { name: "language" }, languageOptions(language.code)))));
+      votersLanguageField(status), mailForm(chosen, () => opened.close()), minorForm(t("Make QR slips"), slips));
   }
 
   function slip(voter, printed) {
