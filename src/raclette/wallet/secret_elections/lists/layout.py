@@ -18,7 +18,7 @@ WORDS = {
     "full": "((full|member|voter|your) ?)?name|nom( complet)?|nombre completo|naam",
     "vague": "voter|member|mitglied|membre|socio",
     "address": "(adresse |indirizzo )?(e ?)?mail( ?add?resse?)?|courriel|correo( electr[oó]nico)?",
-    "weight": "weights?|votes|shares|gewicht|stimmen|poids|voix|votos",
+    "weight": "weights?|votes|shares|(stimm)?gewicht|stimmen|poids|voix|votos",
     "code": "(member(ship)? |mitglieds? ?)?(nr|no|n|nº|id|number|nummer|num[ée]ro|número)|plz|postleitzahl|zip( code)?"
     "|post(al)? ?code|code postal|c[oó]digo postal|cp|cap|npa|.*phone( number)?|t[ée]l([eé]fon.*)?|mobile?|handy"
     "|age|alter|joined|eintritt"

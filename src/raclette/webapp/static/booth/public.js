@@ -43,7 +43,7 @@ function questionCard(status, question, place) {
   const head = h("div", h("h2.text", question.question), h("small", ruleOf(question)));
   if (!status.result) return card(null, head, h("ul.entries", question.answers.map(answer => h("li", h("span.text", answer)))));
   const { lines, ties, hasAbstentions } = standingsOf(question, status.result[place], status.voted_weight, t("Blank votes"));
-  const titles = [t("Answer"), isWeighted(status) ? t("Weight") : t("Votes"), t("Share"), hasAbstentions && rich("Without{lineBreak}abstentions", { lineBreak: h("br") })];
+  const titles = [t("Answer"), isWeighted(status) ? t("Weight") : t("Vote|Votes", { count: status.voted }), t("Share"), hasAbstentions && rich("Without{lineBreak}abstentions", { lineBreak: h("br") })];
   const line = ([answer, count, share, decidedShare]) => h("tr",
     h("th", { scope: "row" }, h("span.text", answer), h("progress", { max: status.voted_weight, value: count, "aria-hidden": "true" })),
     h("td", h("b", number(count))), h("td.muted", share), hasAbstentions && h("td.muted", decidedShare));

@@ -70,7 +70,7 @@ export function start(name) {
     };
     return [outcome("alert", t("This link is already used"), t("A ballot of this link is recorded. If you did not cast it, report that to the organiser and the trustees.")),
       status.phase !== "voting" ? publicLink(status) : card(t("Voted on another device?"),
-        form(t("Continue"), restore, field(t("Voting code"), { name: "credential" }, t("It is on your receipt. With it, you can vote again."))))];
+        form(t("Continue"), restore, field(t("Voting code"), { name: "credential" }, t("It is in your saved receipt file. With it, you can vote again."))))];
   }
 
   function counted(credential) {
@@ -121,7 +121,7 @@ export function start(name) {
       }
     };
     return [
-      voter.ballots > 0 && banner("info", t("A new ballot replaces your earlier one."), textButton(t("Keep it"), () => [changing = null, draw()])),
+      voter.ballots > 0 && banner("info", t("A new ballot replaces your earlier one."), textButton(t("Keep the earlier one"), () => [changing = null, draw()])),
       h("section.card.stack.tight.secrecy", h("h2", icon("lock"), t("Who could learn your choice")),
         h("p", t("Your choice is encrypted on this device."), " ", readers(status), " ", t("Trustees are to open only the total.")),
         h("p", t("The operator of this page, often the organiser, could change it and read your choice.")),
