@@ -14,7 +14,7 @@ from raclette.webapp.site import StaticSite
 
 MODULES = (
     "belenios/group belenios/ballots belenios/ceremony audit links roster standings trustee ../lib/bytes ../lib/csv"
-    " motions runoff voterlist lists/sheets lists/layout lists/entries lists/review"
+    " belenios/shares motions runoff voterlist lists/sheets lists/layout lists/entries lists/review"
 )
 FIXED_ANSWERS = {"page_isSample": False, "page_electorate": None}
 

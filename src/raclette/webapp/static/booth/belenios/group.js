@@ -3,7 +3,6 @@
 import { ed25519 } from "@noble/curves/ed25519.js";
 import { sha256 } from "@noble/hashes/sha2.js";
 import { bytesToHex, hexToBytes, randomBytes } from "@noble/hashes/utils.js";
-import { base64nopad } from "@scure/base";
 import { toNumber, utf8 } from "../../lib/bytes.js";
 
 export const GROUP = "Ed25519", { BASE, ZERO } = ed25519.Point, { ORDER } = ed25519.Point.Fn;
@@ -14,7 +13,7 @@ export const total = points => points.reduce((all, one) => all.add(one), ZERO);
 export const randomScalar = () => reduced(toNumber(randomBytes(64)));
 export const hashOf = text => sha256(utf8(text));
 export const hashToScalar = text => reduced(toNumber(hashOf(text)));
-export const fingerprint = text => base64nopad.encode(hashOf(text));
+export const fingerprint = text => btoa(String.fromCharCode(...hashOf(text))).replace(/=+$/, "");
 
 /** Throw unless a condition holds. */
 export function demand(holds, problem) {
