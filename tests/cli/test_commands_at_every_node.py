@@ -105,6 +105,7 @@ OMITTED = {
     "has no chain": "node tracker",
     "needs another protocol or ledger, and reads only the state": "chain mine, node enroll, ledger send",
     "needs a deadline to pass, and reads only the state": "election reveal",
+    "needs a mail server, and reads only the state": "election mail",
     "finds its record as `file get` does": "file unshare",
     "reads as `validators approve` does": "validators withdraw, validators renew",
     "reads only the last final block": "validators reset",

@@ -36,6 +36,7 @@ An empty variable of this table counts as unset, except that an empty `RACLETTE_
 | `RACLETTE_RPC` | the node that `send`, `balance`, `chain`, `console` … ask: `http://127.0.0.1:8545` |
 | `RACLETTE_WALLET` | folder of the [keystores](../concepts/glossary.md#money): `~/.raclette/wallet` |
 | `RACLETTE_PASSPHRASE` | passphrase of the account, for scripts; else it is asked for |
+| `RACLETTE_SMTP_PASSWORD` | password of the mail account in `election mail`; else it is asked for |
 | `RACLETTE_FORK`, `RACLETTE_MNEMONIC` | secret values of `--fork` and `--mnemonic` of \
 [`dev`](../contracts/development-chain.md#fork-a-chain) |
 | `RACLETTE_FILES` | folder of [shared files](../use/files-and-entries.md#files), which nodes serve: \

@@ -78,6 +78,7 @@ SECTIONS: Mapping[str, Sequence[Entry]] = {
         Entry("election reveal", "Reveal a sealed vote", "elections.polls:reveal", "reveal"),
         Entry("election tally", "Count an election's votes", "elections.polls:tally", "tally"),
         Entry("election list", "List the elections", "elections.polls:elections", "elections"),
+        Entry("election mail", "Secret ballots: mail links and reminders", "elections.secret.mail:mail"),
         Entry("election turnout", "Secret ballots: list who has voted", "elections.secret.organiser:turnout"),
         Entry("election replace", "Secret ballots: replace unused links", "elections.secret.organiser:replace"),
         Entry("election remove", "Secret ballots: remove unused links", "elections.secret.corrections:remove"),

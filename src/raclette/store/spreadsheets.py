@@ -13,7 +13,8 @@ from raclette.primitives.text import STEERING
 
 # Where a spreadsheet may begin a formula: at the start of a cell, and after a semicolon, which is the separator in many
 # locales. The signs are "=+-@" and their full-width forms.
-_FORMULA = re.compile(r"""(^|;)(?=[\s"]*[-=+@\uff1d\uff0b\uff0d\uff20])""")
+_BEFORE_SIGN = r"""(?=[\s"]*[-=+@\uff1d\uff0b\uff0d\uff20])"""
+_FORMULA = re.compile(f"(^|;){_BEFORE_SIGN}")
 # The last second of the year 9999.
 _DATE_MAX = 253_402_300_799
 BLANK = "(blank)"
@@ -26,6 +27,11 @@ def as_cell(value: object) -> str:
     if isinstance(value, bool):
         return "yes" if value else "no"
     return "" if value is None else _FORMULA.sub(r"\1'", STEERING.sub("\ufffd", str(value)))
+
+
+def from_cell(text: str) -> str:
+    """Remove the apostrophes that `as_cell` puts before formulas."""
+    return re.sub(f"(^|;)'{_BEFORE_SIGN}", r"\1", text)
 
 
 def to_csv(rows: Iterable[Sequence[object]]) -> bytes:

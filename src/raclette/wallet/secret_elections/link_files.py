@@ -7,7 +7,7 @@ their slips. A finished batch is never changed.
 import csv
 import io
 import re
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from html import escape
 from pathlib import Path
 from typing import NamedTuple
@@ -49,6 +49,26 @@ def _invitation(row: dict[str, str]) -> Invitation:
     return Invitation(Member(row["name"], row["email"], int(row["weight"]), more), *parse_link(row["link"]))
 
 
+def read_invitations(path: Path) -> list[Invitation]:
+    """Read a mail-merge file. Raises ConfigError, OSError."""
+    # The header has the delimiter, which a spreadsheet program may have changed.
+    text = read_text(path)
+    rows = csv.DictReader(io.StringIO(text), delimiter=";" if re.match('"?name"?;', text) else ",", restval="")
+    try:
+        return [_invitation(row) for row in rows if any(row.values())]
+    except (KeyError, ValueError, csv.Error):
+        said = f"line {rows.line_num} is damaged; accepted: the columns {', '.join(COLUMNS)}"
+        raise ConfigError(f"{path}: {said}") from None
+
+
+def by_person(invitations: Iterable[Invitation]) -> dict[tuple[str, str], list[Invitation]]:
+    """Group invitations by their member's identity, keeping their order."""
+    found: dict[tuple[str, str], list[Invitation]] = {}
+    for one in invitations:
+        found.setdefault(one.member.identity, []).append(one)
+    return found
+
+
 class LinkFiles:
     """The batches of one role in the election `name`: `voters-1.csv`, `voters-2.csv`, …, or `trustees-1.csv`, …"""
 
@@ -63,25 +83,14 @@ class LinkFiles:
         return self.folder / f"{_STEMS[self.role]}-{number}.csv"
 
     def _read(self, number: int) -> list[Invitation]:
-        # The header has the delimiter, which a spreadsheet program may have changed.
-        text = read_text(self.path(number))
-        rows = csv.DictReader(io.StringIO(text), delimiter=";" if re.match('"?name"?;', text) else ",", restval="")
-        try:
-            found = [_invitation(row) for row in rows if any(row.values())]
-        except (KeyError, ValueError, csv.Error):
-            said = f"line {rows.line_num} is damaged; accepted: the columns {', '.join(COLUMNS)}"
-            raise ConfigError(f"{self.path(number)}: {said}") from None
+        found = read_invitations(self.path(number))
         if {(one.link.name, one.link.role) for one in found} != {(self.name, self.role)}:
             raise ConfigError(f"{self.path(number)} is not a list of {_STEMS[self.role]} of {self.name}")
         return found
 
     def by_person(self) -> dict[tuple[str, str], list[Invitation]]:
         """Return each person's invitations, oldest first."""
-        found: dict[tuple[str, str], list[Invitation]] = {}
-        for batch in self.batches.values():
-            for one in batch:
-                found.setdefault(one.member.identity, []).append(one)
-        return found
+        return by_person(one for batch in self.batches.values() for one in batch)
 
     def add(self, members: Sequence[Member], page: str) -> list[Invitation]:
         """Draw a link for each member, and save them durably as the next batch. Raises OSError."""

@@ -87,7 +87,11 @@ async def read_roll(session: Session, files: LinkFiles) -> dict[str, dict[str, A
 
 def find_person(files: LinkFiles, who: str) -> list[Invitation]:
     """Return the invitations of the one person with this name, mail address or both. Raises ConfigError."""
-    history = files.by_person()
+    return find_among(files.by_person(), who, files.folder)
+
+
+def find_among(history: dict[tuple[str, str], list[Invitation]], who: str, source: Path) -> list[Invitation]:
+    """Apply `find_person` to invitations that were read from `source`, grouped by person."""
     found = [links for key, links in history.items() if key == member_of(who).identity or plain(who) in key]
     if len(found) == 1 and who.strip():
         return found[0]
@@ -95,7 +99,7 @@ def find_person(files: LinkFiles, who: str) -> list[Invitation]:
         said = f"{who!r} could be {listing(links[0].member for links in found)}"
         raise ConfigError(f'{said}; accepted: one person, as "Name <address>"')
     known = [text for links in history.values() for text in links[0].member[:2] if text]
-    raise ConfigError(f"{files.folder} has no voter {who!r}; {did_you_mean(who, known)}accepted: a name or address")
+    raise ConfigError(f"{source} has no voter {who!r}; {did_you_mean(who, known)}accepted: a name or address")
 
 
 def current_link(history: Sequence[Invitation], roll: dict[str, dict[str, Any]]) -> Invitation | None:

@@ -1,0 +1,199 @@
+"""`raclette election mail`: invitations and reminders through the organiser's mail server."""
+
+import os
+import re
+import time
+from collections.abc import Sequence
+from enum import StrEnum
+from pathlib import Path
+from typing import Annotated, Any
+
+import typer
+
+from raclette.cli import prompts
+from raclette.cli.commands import examples
+from raclette.cli.elections.secret.desk import account_of, find_among
+from raclette.cli.elections.secret.pinned import in_session
+from raclette.cli.elections.secret.results import mark_sample, report
+from raclette.cli.elections.secret.secret_input import ask
+from raclette.cli.output import Json, errors, fail, one_line_errors, readable
+from raclette.cli.progress_bars import progress_bar
+from raclette.ledgers.poll.secret.records import CEREMONY, VOTING
+from raclette.primitives.errors import ConfigError, Refused
+from raclette.wallet.secret_elections.link_files import Invitation, by_person
+from raclette.wallet.secret_elections.mail import messages
+from raclette.wallet.secret_elections.mail.journal import SENT, UNCERTAIN, open_journal
+from raclette.wallet.secret_elections.mail.mailing import Mailing
+from raclette.wallet.secret_elections.mail.smtp import Server
+from raclette.wallet.secret_elections.mail.sources import read_source
+from raclette.wallet.secret_elections.members import member_of
+from raclette.wallet.secret_elections.session import Session
+from raclette.webapp.site import STATIC
+
+PASSWORD_VARIABLE = "RACLETTE_SMTP_PASSWORD"
+STARTTLS_PORT, IMPLICIT_PORT = 587, 465
+_LISTS = {
+    "without_address": "without a usable address; give them slips",
+    "uncertain": "uncertain, since sending was interrupted; ask them, or use --again NAME",
+    "remaining": "still to be mailed",
+}
+
+
+class Tls(StrEnum):
+    """When a connection begins to use TLS."""
+
+    STARTTLS = "starttls"
+    IMPLICIT = "implicit"
+
+
+def _server(address: str, tls: Tls | None, user: str) -> Server:
+    """Parse --server, and read the password. Raises ConfigError."""
+    found = re.fullmatch(r"([\w.-]+)(?::([1-9][0-9]{0,4}))?", address)
+    if found is None or int(found[2] or 0) > 65535:
+        raise ConfigError(f"--server {address!r} is no mail server; accepted: HOST or HOST:PORT")
+    port = int(found[2] or (IMPLICIT_PORT if tls is Tls.IMPLICIT else STARTTLS_PORT))
+    password = user and (os.environ.get(PASSWORD_VARIABLE) or ask(f"Mail password of {user}", is_hidden=True))
+    if not (user + password).isascii():
+        raise ConfigError("the mail user or password is not ASCII; accepted: an ASCII one, such as an app password")
+    return Server(found[1], port, tls is Tls.IMPLICIT if tls else port == IMPLICIT_PORT, user, password)
+
+
+def _letter(message: Path | None, language: str | None, remind: bool) -> messages.Letter:
+    if message is None:
+        return messages.translated(
+            messages.REMINDER if remind else messages.INVITATION, language or "en", STATIC / "texts"
+        )
+    if language:
+        raise ConfigError("--language chooses a built-in text, and --message your own; accepted: one of them")
+    return messages.read_letter(message)
+
+
+def _unused(invitations: Sequence[Invitation], rpc: str | None) -> tuple[dict[str, Any], dict[str, Invitation]]:
+    """Return the election's status, and the links that are valid and have not voted, by account."""
+
+    async def read(session: Session) -> tuple[dict[str, Any], list[dict[str, Any]]]:
+        status = await session.status()
+        if status["phase"] == CEREMONY:
+            raise Refused("election-pending", f"{session.name} has not begun; mail when the trustees have made the key")
+        if status["phase"] != VOTING:
+            raise Refused("election-closed", f"{session.name} is {status['phase']}, so its links cannot vote")
+        # A query for each link, in the list's order, would tell the node whose it is.
+        return status, await session.pages("voters", hex(status["height"]))
+
+    first = next((one for one in invitations if one.link.pin), invitations[0])
+    status, roll = in_session(rpc or first.page, first.link.name, first.link.pin, read)
+    links = {account_of(one): one for one in invitations}
+    if not any(voter["account"] in links for voter in roll):
+        raise ConfigError(f"none of these links is valid in {first.link.name}; accepted: the current invitations")
+    unused = {voter["account"] for voter in roll if not voter["ballots"]}
+    return status, {account: one for account, one in links.items() if account in unused}
+
+
+def _named(
+    names: Sequence[str], invitations: Sequence[Invitation], unused: dict[str, Invitation], source: Path
+) -> dict[str, Invitation]:
+    """Return the unused links of the people in --again. Raises ConfigError."""
+    people, found = by_person(invitations), {}
+    for name in names:
+        accounts = [account for account in map(account_of, find_among(people, name, source)) if account in unused]
+        if not accounts:
+            raise ConfigError(f"--again {name!r}: this link is used, removed or replaced; accepted: an unused one")
+        found[accounts[0]] = unused[accounts[0]]
+    return found
+
+
+def _tell(text: str) -> None:
+    errors.print("\n".join(map(readable, text.split("\n"))), markup=False, emoji=False, soft_wrap=True)
+
+
+def _send(mailing: Mailing, server: Server, pause: int, *, test: bool, yes: bool) -> None:
+    """Show one message, send a test and ask unless `yes`, then send all unless `test`."""
+    sample, count = mailing.sample(), len(mailing.remaining())
+    _tell(f"From: {mailing.sender}\nSubject: {sample.subject}\n\n{sample.text}\n")
+    _tell(f"to send: {count:,}; sent earlier, according to {mailing.journal.path}: {len(mailing.in_state(SENT)):,}")
+    if test or not yes:
+        mailing.send_test(server)
+        _tell(f"a test with a dummy link was sent to {mailing.sender.email}")
+        if test:
+            return
+        typer.confirm("Check that it has arrived. Send the real links?", err=True, abort=True)
+    with progress_bar() as bar:
+        task = bar.add_task("mailing", total=count)
+        for _ in mailing.deliver(server):
+            bar.advance(task)
+            time.sleep(pause)
+
+
+def _report(mailing: Mailing, skipped: int, json: bool) -> None:
+    """Print what was sent, and who still lacks a message."""
+    members = {account: one.member for account, one in mailing.voters.items()}
+    sent = [*mailing.noted.values()].count(SENT)
+    earlier, round_ = len(mailing.in_state(SENT)) - sent, mailing.journal.round
+    result = {"election": mailing.status["id"], "round": round_, "journal": str(mailing.journal.path)}
+    result |= {"sent": sent, "sent_earlier": earlier, "skipped": skipped}
+    lines = [f"sent: {sent:,}; sent earlier: {earlier:,}; links skipped as used, removed or replaced: {skipped:,}"]
+    if round_ and earlier and not sent:
+        lines.append(f"for a further reminder, use --round {round_ + 1}")
+    lists = {
+        "without_address": [account for account, one in members.items() if not messages.is_address(one.email)],
+        "uncertain": mailing.in_state(UNCERTAIN),
+        "remaining": mailing.remaining(),
+    }
+    for key, accounts in lists.items():
+        people = [(members[account], mailing.refusals.get(account)) for account in accounts]
+        result[key] = [{"name": one.name, "email": one.email, "refusal": refusal} for one, refusal in people]
+        if people:
+            lines.append(f"{len(people):,} {_LISTS[key]}:")
+            lines += [f"  {one}, refused: {refusal}" if refusal else f"  {one}" for one, refusal in people]
+    report(result, lines, json)
+
+
+@examples(
+    "raclette election mail board-invitations.csv --server smtp.example.org --sender club@example.org",
+    "raclette election mail board-links --server smtp.example.org --sender club@example.org --remind",
+)
+@one_line_errors
+def mail(
+    links: Annotated[Path, typer.Argument(help="The page's mail-merge file, or the folder of links.")],
+    server: Annotated[str, typer.Option(help="Your SMTP server, as HOST or HOST:PORT; the port is 587 by default.")],
+    sender: Annotated[str, typer.Option(help="Your mail address, or `Name <address>`.")],
+    user: Annotated[str | None, typer.Option(help="The login, if it is not that address; empty for none.")] = None,
+    tls: Annotated[Tls | None, typer.Option(help="By default implicit on port 465, else starttls.")] = None,
+    message: Annotated[Path | None, typer.Option(help="File with your subject, an empty line and your text.")] = None,
+    language: Annotated[str | None, typer.Option(help="Language of the built-in text, such as de; else en.")] = None,
+    remind: Annotated[bool, typer.Option("--remind", help="Remind those who have not voted.")] = False,
+    round_: Annotated[int | None, typer.Option("--round", min=1, help="With --remind: 2 for a second one.")] = None,
+    again: Annotated[list[str] | None, typer.Option(help="Mail only this voter, even twice; repeatable.")] = None,
+    pause: Annotated[int, typer.Option(min=0, max=120, help="Seconds to wait after each message.")] = 0,
+    test: Annotated[bool, typer.Option("--test", help="Send only the test, to the sender.")] = False,
+    yes: Annotated[bool, typer.Option("--yes", help="Send without a test and without asking.")] = False,
+    rpc: Annotated[str | None, typer.Option(help="URL of a node, in place of the address in the links.")] = None,
+    json: bool = Json,
+) -> None:
+    """Mail each voter's link through your own mail server. After an interruption, repeat the command.
+
+    The password is asked for, or read from $RACLETTE_SMTP_PASSWORD. Your mail provider can read the links: see
+    `raclette docs invitations-by-mail`.
+    """
+    author = member_of(sender)
+    if not messages.is_address(author.email):
+        raise ConfigError(f"--sender {sender!r} is no mail address; accepted: an ASCII address, or Name <address>")
+    if round_ and not remind:
+        raise ConfigError(f"--round {round_} counts reminders; add --remind")
+    if not (yes or test or prompts.is_terminal()):
+        raise ConfigError("there is no terminal to ask on; accepted: --test for a test message, or --yes to send all")
+    letter, invitations = _letter(message, language, remind), read_source(links)
+    status, unused = _unused(invitations, rpc)
+    mark_sample(status)
+    voters = _named(again, invitations, unused, links) if again else unused
+    path = (links if links.is_dir() else links.parent) / f"{invitations[0].link.name}-mail.journal"
+    with open_journal(path, round_ or int(remind)) as journal:
+        mailing = Mailing(voters, status, letter, author, journal, is_repeat=bool(again))
+        login = _server(server, tls, author.email if user is None else user) if mailing.remaining() else None
+        try:
+            if login:
+                _send(mailing, login, pause, test=test, yes=yes)
+        finally:
+            _report(mailing, len(invitations) - len(unused), json)
+    if not test and (lacking := len(mailing.remaining()) + len(mailing.in_state(UNCERTAIN))):
+        fail(f"messages that are refused or uncertain: {lacking:,}")

@@ -1,0 +1,85 @@
+"""One round of mail: who gets a message, its delivery, and what remains."""
+
+from collections.abc import Iterator, Mapping
+from dataclasses import dataclass, field
+from datetime import UTC, datetime
+from functools import partial
+from typing import Any
+
+from raclette.wallet.secret_elections.link_files import Invitation
+from raclette.wallet.secret_elections.mail import smtp
+from raclette.wallet.secret_elections.mail.journal import REFUSED, SENT, UNCERTAIN, Journal
+from raclette.wallet.secret_elections.mail.messages import Letter, encode, is_address
+from raclette.wallet.secret_elections.members import Member
+
+# Two days before the end of the year 9999, so that each time zone has a date for it.
+_END_MAX = 253_402_128_000
+
+
+def local_end(seconds: int) -> str:
+    """Format a time in this computer's zone, in a form that suits every language."""
+    text = datetime.fromtimestamp(min(seconds, _END_MAX), UTC).astimezone().isoformat(" ", "minutes")
+    return f"{text[:16]} (UTC{text[16:]})"
+
+
+@dataclass
+class Mailing:
+    """Mail to `voters`, the unused links by account. With `is_repeat`, earlier messages to them do not count."""
+
+    voters: Mapping[str, Invitation]
+    status: Mapping[str, Any]
+    letter: Letter
+    sender: Member
+    journal: Journal
+    is_repeat: bool = False
+    # The states that this run has noted, and the server's replies to refused recipients, by account.
+    noted: dict[str, str] = field(default_factory=dict)
+    refusals: dict[str, str] = field(default_factory=dict)
+
+    def in_state(self, state: str | None) -> list[str]:
+        """Return the accounts with a usable address in a state of the journal; None selects the untried."""
+        states = self.noted if self.is_repeat else self.journal.states
+        return [key for key, one in self.voters.items() if states.get(key) == state and is_address(one.member.email)]
+
+    def remaining(self) -> list[str]:
+        """Return the accounts still to be mailed. Refused ones come last, so that none blocks the untried."""
+        return self.in_state(None) + self.in_state(REFUSED)
+
+    def _letter_to(self, voter: Invitation) -> Letter:
+        about = {"title": self.status["title"], "end": local_end(self.status["closes_at"])}
+        return self.letter.filled(about | {"name": voter.member.name or voter.member.email, "link": voter.url})
+
+    def sample(self) -> Letter:
+        """Return the next message, with a link that cannot vote."""
+        voter = self.voters[self.remaining()[0]]
+        return self._letter_to(voter._replace(link=voter.link._replace(secret="TEST")))
+
+    def send_test(self, server: smtp.Server) -> None:
+        """Send the sample to the sender. Raises MailError."""
+        address = self.sender.email
+        with smtp.connected(server) as connection:
+            smtp.send(connection, address, address, encode(self.sample(), self.sender, address))
+
+    def _note(self, account: str, state: str) -> None:
+        self.noted[account] = state
+        self.journal.note(account, state)
+
+    def deliver(self, server: smtp.Server) -> Iterator[None]:
+        """Send the remaining messages, and yield after each. Raises MailError, OSError."""
+        with smtp.connected(server) as connection:
+            for account in self.remaining():
+                voter, earlier = self.voters[account], self.journal.states.get(account, REFUSED)
+                message = encode(self._letter_to(voter), self.sender, voter.member.email)
+                before = partial(self._note, account, UNCERTAIN)
+                try:
+                    smtp.send(connection, self.sender.email, voter.member.email, message, before)
+                except smtp.MessageRefused as refusal:
+                    # A refused repeat must not make the journal forget the first message.
+                    self.journal.note(account, earlier)
+                    self.noted[account] = REFUSED
+                    if not isinstance(refusal, smtp.RecipientRefused):
+                        raise
+                    self.refusals[account] = str(refusal)
+                else:
+                    self._note(account, SENT)
+                yield

@@ -1,0 +1,123 @@
+"""The connection to the organiser's mail server. It sends no password or message without verified TLS."""
+
+import re
+import smtplib
+import ssl
+from collections.abc import Callable, Iterator
+from contextlib import closing, contextmanager, suppress
+from dataclasses import dataclass, field
+
+from raclette.primitives.errors import RacletteError
+
+TIMEOUT_S = 120
+# The name in the greeting, which servers copy into each message; the default is this computer's.
+_OWN_NAME = "[127.0.0.1]"
+
+
+class MailError(RacletteError):
+    """A failure of the mail server or of the connection to it."""
+
+
+class MessageRefused(MailError):
+    """A message that certainly was not sent."""
+
+
+class RecipientRefused(MessageRefused):
+    """A refusal that concerns one address; the connection stays usable."""
+
+
+@dataclass(frozen=True)
+class Server:
+    """A mail server, and the login to it; there is none if `user` is empty."""
+
+    host: str
+    port: int
+    has_implicit_tls: bool
+    user: str
+    password: str = field(repr=False)
+
+    def __str__(self) -> str:
+        return f"{self.host}:{self.port}"
+
+
+def _reply(code: int, text: bytes | str) -> str:
+    """Format a server's reply on one line, without the secret of a link that a spam filter quotes."""
+    words = (text.decode(errors="replace") if isinstance(text, bytes) else text).split()
+    return re.sub(r"(#|%23)\w{8,}", "#…", " ".join([str(code), *words]))
+
+
+def _concerns_recipient(code: int, text: bytes) -> bool:
+    """Return whether a reply to RCPT is about the address or its mailbox (RFC 3463), and not about the sender."""
+    if detailed := re.match(rb"[45]\.(\d+\.\d+)", text):
+        return detailed[1].startswith((b"1.", b"2.")) and detailed[1] not in (b"1.7", b"1.8")
+    return code in (450, 501, 550, 551, 553)
+
+
+def _check(code: int, text: bytes | str) -> None:
+    if code // 100 != 2:
+        raise MessageRefused(f"the mail server refused a message: {_reply(code, text)}")
+
+
+@contextmanager
+def _explained(server: Server) -> Iterator[None]:
+    """Convert the errors of connecting and logging in to MailError."""
+    try:
+        yield
+    except ssl.SSLCertVerificationError as error:
+        said = f"the certificate of {server} is not trusted ({error.verify_message})"
+        raise MailError(f"{said}; check the server's name, or set $SSL_CERT_FILE to your own authority's") from None
+    except smtplib.SMTPAuthenticationError as error:
+        said = f"{server} refused the login ({_reply(error.smtp_code, error.smtp_error)})"
+        raise MailError(f"{said}; check --user and the password, which may have to be an app password") from None
+    except (OSError, UnicodeError) as error:
+        raise MailError(f"cannot use the mail server {server} ({error}); check --server, --tls and --user") from None
+
+
+def _open(server: Server, trust: ssl.SSLContext) -> smtplib.SMTP:
+    with _explained(server):
+        if server.has_implicit_tls:
+            return smtplib.SMTP_SSL(server.host, server.port, _OWN_NAME, timeout=TIMEOUT_S, context=trust)
+        return smtplib.SMTP(server.host, server.port, _OWN_NAME, timeout=TIMEOUT_S)
+
+
+@contextmanager
+def connected(server: Server) -> Iterator[smtplib.SMTP]:
+    """Connect, verify the certificate, and log in. Raises MailError."""
+    trust = ssl.create_default_context()
+    with closing(_open(server, trust)) as connection:
+        with _explained(server):
+            connection.ehlo_or_helo_if_needed()
+            if not server.has_implicit_tls:
+                if not connection.has_extn("starttls"):
+                    raise MailError(f"{server} offers no TLS; accepted: a port with TLS, usually 587 or 465")
+                connection.starttls(context=trust)
+                connection.ehlo_or_helo_if_needed()
+            if server.user:
+                connection.login(server.user, server.password)
+        yield connection
+        with suppress(OSError):
+            connection.quit()
+
+
+def send(
+    connection: smtplib.SMTP, sender: str, recipient: str, message: bytes, before: Callable[[], None] = lambda: None
+) -> None:
+    """Send one message; `before` runs at the last moment at which it cannot have arrived. Raises MailError."""
+    try:
+        _check(*connection.mail(sender))
+        code, text = connection.rcpt(recipient)
+        if _concerns_recipient(code, text):
+            connection.rset()
+            raise RecipientRefused(_reply(code, text))
+        _check(code, text)
+        before()
+        code, text = connection.data(message)
+    except smtplib.SMTPDataError as error:
+        raise MessageRefused(
+            f"the mail server refused a message: {_reply(error.smtp_code, error.smtp_error)}"
+        ) from None
+    except smtplib.SMTPException as error:
+        raise MailError(f"the connection to the mail server was lost ({error})") from None
+    if code < 0:
+        raise MailError("the mail server's reply to a message is unreadable")
+    _check(code, text)

@@ -1,0 +1,31 @@
+"""The links to mail, from the page's mail-merge file or the commands' folder."""
+
+from pathlib import Path
+
+from raclette.primitives.errors import ConfigError
+from raclette.store.spreadsheets import from_cell
+from raclette.wallet.secret_elections.link_files import Invitation, LinkFiles, read_invitations
+from raclette.wallet.secret_elections.links import VOTER
+
+
+def read_source(path: Path) -> list[Invitation]:
+    """Return the voters' invitations to one election, with names as they were typed. Raises ConfigError, OSError."""
+    found = read_invitations(path / "voters-1.csv" if path.is_dir() else path)
+    if found and path.is_dir():
+        found = [one for batch in LinkFiles(path, found[0].link.name, VOTER).batches.values() for one in batch]
+    if {one.link.role for one in found} != {VOTER}:
+        raise ConfigError(f"{path} is not a list of voters; accepted: a mail-merge file, or the folder of links")
+    if len({one.link.name for one in found}) > 1 or len({one.link.pin for one in found} - {""}) > 1:
+        raise ConfigError(f"{path} has links of several elections; accepted: those of one")
+    owners = {one.link.secret: one.member for one in found}
+    for one in found:
+        if (other := owners[one.link.secret]) != one.member:
+            raise ConfigError(f"{path}: {one.member} and {other} have the same link; accepted: one row for each link")
+    return [*map(_as_typed, found)]
+
+
+def _as_typed(invitation: Invitation) -> Invitation:
+    member = invitation.member
+    return invitation._replace(
+        member=member._replace(name=from_cell(member.name), email=from_cell(member.email).strip())
+    )

@@ -1,0 +1,240 @@
+"""Tests of `raclette election mail`, against an SMTP server on loopback."""
+
+import email
+import email.policy
+import os
+import re
+import signal
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+from electors import Elector
+from members import network_up
+
+from cli.mail_server import SENDER, mail_server
+from cli.shell import up_here
+from raclette.cli import prompts
+from raclette.cli.output import REFUSED, USAGE, VERDICT_FAILED
+from raclette.primitives.errors import ConfigError, StoreRefused
+from raclette.wallet.client import RpcClient
+from raclette.wallet.secret_elections.link_files import read_invitations
+from raclette.wallet.secret_elections.mail import messages
+from raclette.wallet.secret_elections.mail.journal import SENT, UNCERTAIN, open_journal
+from raclette.wallet.secret_elections.mail.mailing import local_end
+from raclette.wallet.secret_elections.mail.sources import read_source
+from raclette.wallet.secret_elections.members import Member
+from raclette.webapp.site import STATIC
+
+ADDRESSES = [f"voter{number}@example.org" for number in range(1000)]
+MAIL = ("election", "mail", "board-links")
+JOURNAL = Path("board-links/board-mail.journal")
+
+
+def election(shell, *words):
+    outcome = shell("election", *words, "--json")
+    assert outcome.code == 0, outcome.err
+    return outcome.json
+
+
+def announce(shell, page, count):
+    voters = ",".join(ADDRESSES[:count])
+    election(shell, "open", "board", "Fee", "-v", voters, "-vOtto", "--trustee=Tea", "--lasting=1h", "--page", page)
+
+
+def links(batch="voters-1"):
+    return [one.url for one in read_invitations(Path(f"board-links/{batch}.csv"))]
+
+
+def make_key(shell):
+    election(shell, "ceremony", *links("trustees-1"), "--secret=tea")
+
+
+def mail(shell, box, *words, typed="", **environment):
+    return shell(*MAIL, *box.options, *words, "--json", typed=typed, **box.environment | environment)
+
+
+def listed(outcome, key):
+    return [one["email"] for one in outcome.json[key]]
+
+
+def received_links(box):
+    return [re.search(r"http\S+", message.get_content())[0] for message in box.messages]
+
+
+@pytest.fixture
+def announced(shell, tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    with up_here("poll", tmp_path / "network", shell):
+        announce(shell, shell.env["RACLETTE_RPC"], 5)
+        yield shell
+
+
+@pytest.fixture
+def voting(announced):
+    make_key(announced)
+    return announced
+
+
+def mail_across_a_kill(shell, folder, tls, count):
+    """Kill the command while a message awaits its confirmation, repeat it, and return the received links."""
+    JOURNAL.unlink(missing_ok=True)
+    with mail_server(folder, tls) as box:
+        command = [sys.executable, "-m", "raclette", *MAIL, *box.options, "--yes"]
+        box.on_message = lambda _: len(box.messages) == count // 2 and process.kill()
+        with subprocess.Popen(command, env=os.environ | box.environment) as process:
+            assert process.wait() == -signal.SIGKILL
+        resumed = mail(shell, box, "--yes")
+    assert (resumed.code, listed(resumed, "uncertain")) == (VERDICT_FAILED, [ADDRESSES[count // 2 - 1]])
+    assert (box.recipients, received_links(box)) == (ADDRESSES[:count], links()[:count])
+    return received_links(box)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("tls", ["starttls", "implicit"])
+def test_mail_arrives_once_across_a_kill(voting, tmp_path, tls):
+    election(voting, "vote", mail_across_a_kill(voting, tmp_path, tls, 5)[-1], "yes")
+
+
+@pytest.mark.long
+@pytest.mark.live
+def test_thousand_invitations_arrive_once_and_one_votes_in_a_browser(shell, tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    with network_up(tmp_path / "network", "--ledger=poll", "-n1") as network:
+        shell.env |= network.ready["environment"]
+        announce(shell, network.page, 1000)
+        make_key(shell)
+        for tls in ("starttls", "implicit"):
+            received = mail_across_a_kill(shell, tmp_path, tls, 1000)
+        with Elector(tmp_path) as browser:
+            browser.visit(received[-1], "Cast my vote")
+            browser.tick("Yes")
+            browser.use("Cast my vote", "Your vote is recorded")
+
+
+@pytest.mark.slow
+def test_mail_waits_for_key_and_consent_and_keeps_links_private(announced, tmp_path, monkeypatch):
+    calls, call = [], RpcClient.call
+    with mail_server(tmp_path) as box:
+        assert "has not begun" in announced.refusal(REFUSED, *MAIL, *box.options, "--yes")
+        make_key(announced)
+        assert "--yes" in announced.refusal(USAGE, *MAIL, *box.options)
+        assert mail(announced, box, "--test").code == 0
+        monkeypatch.setattr(prompts, "is_terminal", lambda: True)
+        assert listed(mail(announced, box, typed="n\n"), "remaining") == ADDRESSES[:5]
+        monkeypatch.setattr(RpcClient, "call", lambda self, *asked: calls.append(asked) or call(self, *asked))
+        sent = mail(announced, box, typed="y\n")
+    assert box.recipients == [SENDER] * 3 + ADDRESSES[:5]
+    assert all(link.endswith("#TEST") for link in received_links(box)[:3])
+    assert (sent.code, [one["name"] for one in sent.json["without_address"]]) == (0, ["Otto"])
+    assert calls
+    assert "@" not in f"{calls}{JOURNAL.read_text()}"
+    for one in read_source(Path("board-links")):
+        assert one.link.secret not in f"{calls}{JOURNAL.read_text()}{sent.out}{sent.err}"
+        assert one.link.key.address.hex() not in str(calls).lower()
+
+
+@pytest.mark.slow
+def test_mail_sends_nothing_without_verified_tls_and_login(voting, tmp_path):
+    untrusted = {"SSL_CERT_FILE": None}
+    for server, environment, cause in (
+        (["starttls"], {"RACLETTE_SMTP_PASSWORD": "brie"}, "refused the login"),
+        (["starttls"], untrusted, "not trusted"),
+        (["implicit"], untrusted, "not trusted"),
+        (["starttls", "DNS:other.example.org"], {}, "mismatch"),
+        ([None], {}, "offers no TLS"),
+    ):
+        with mail_server(tmp_path, *server) as box:
+            failed = mail(voting, box, "--yes", **environment)
+        assert cause in failed.err
+        assert (failed.code, listed(failed, "remaining"), box.messages) == (VERDICT_FAILED, ADDRESSES[:5], [])
+        assert bool(box.logins) == ("login" in cause)
+
+
+@pytest.mark.slow
+def test_mail_resumes_after_refusal_quota_and_lost_connection(voting, tmp_path):
+    with mail_server(tmp_path) as box:
+        box.refused, box.quota = {ADDRESSES[0]: "550 5.1.1 No such user"}, 1
+        stopped = voting(*MAIL, *box.options, "--yes", **box.environment)
+        assert "Daily quota" in stopped.err
+        assert "4 still to be mailed" in stopped.out
+        assert f"{ADDRESSES[0]}, refused: 550 5.1.1 No such user" in stopped.out
+        assert listed(mail(voting, box, "--yes", "--again", ADDRESSES[1]), "remaining") == [ADDRESSES[1]]
+
+        box.refused, box.quota, box.on_message = {}, None, lambda transport: transport.abort()
+        lost = mail(voting, box, "--yes")
+        assert "was lost" in lost.err
+        assert (listed(lost, "uncertain"), len(lost.json["remaining"])) == ([ADDRESSES[3]], 3)
+
+        box.on_message = lambda transport: None
+        assert mail(voting, box, "--yes").json["sent"] == 3
+        assert mail(voting, box, "--yes", "--again", ADDRESSES[3]).json["sent"] == 1
+        assert mail(voting, box, "--yes").code == 0
+    assert (sorted(box.recipients[:5]), box.recipients[5:]) == (ADDRESSES[:5], [ADDRESSES[3]])
+
+
+@pytest.mark.slow
+def test_reminder_skips_used_removed_and_replaced_links_and_names_the_new_end(voting, tmp_path):
+    with mail_server(tmp_path) as box:
+        mail(voting, box, "--yes")
+        election(voting, "vote", links()[0], "yes")
+        election(voting, "remove", "board", ADDRESSES[1])
+        election(voting, "replace", "board", ADDRESSES[2])
+        end = election(voting, "extend", "board", "--lasting=9days")["closes_at"]
+        assert [mail(voting, box, "--yes", "--remind").json["sent"] for _ in range(2)] == [3, 0]
+        assert received_links(box)[5:] == [*links()[3:5], *links("voters-2")]
+        assert f"Voting ends on {local_end(end)}" in box.messages[-1].get_content()
+        Path("own.txt").write_text("Bald: {title}\r\n\r\nGrüße\r\n{link}", "utf-8-sig")
+        assert mail(voting, box, "--yes", "--remind", "--round=2", "--message=own.txt").json["sent"] == 3
+        assert (box.messages[-1]["Subject"], box.messages[-1].get_content()[:5]) == ("Bald: Fee", "Grüße")
+
+
+@pytest.mark.parametrize("text", ["a\nBcc: eve@example.org", "<b>{link}</b>", "=?utf-8?q?a=0ABcc:_x?=", "é李" * 90])
+def test_message_keeps_names_and_titles_as_text(text):
+    letter = messages.INVITATION.filled({"name": text, "title": text, "end": "noon", "link": "LINK"})
+    data = messages.encode(letter, Member("Club", SENDER), ADDRESSES[0])
+    message, line = email.message_from_bytes(data, policy=email.policy.default), text.replace("\n", " ")
+    assert (message["Subject"], message["Bcc"]) == (f"Invitation to vote: {line}", None)
+    assert (message.get_content_type(), message.get_content().splitlines()[0]) == ("text/plain", f"Hello {line},")
+    assert b"\n" not in data.replace(b"\r\n", b"")
+
+
+@pytest.mark.parametrize(
+    ("text", "cause"),
+    [("A\n{link}", "empty line"), ("A\n\nB", "lacks"), ("{link}\n\n{link}", "log"), ("A\n\n{nam}{link}", "unknown")],
+)
+def test_message_file_is_checked(tmp_path, text, cause):
+    (path := tmp_path / "message").write_text(text)
+    with pytest.raises(ConfigError) as refusal:
+        messages.read_letter(path)
+    assert cause in str(refusal.value).removeprefix(str(path))
+
+
+def test_every_catalogue_has_the_built_in_texts():
+    for language in {"de", *(path.stem for path in STATIC.glob("texts/*.json"))}:
+        for letter in (messages.INVITATION, messages.REMINDER):
+            assert "{link}" in messages.translated(letter, language, STATIC / "texts").text
+
+
+def test_mail_merge_file_loses_its_apostrophes_and_may_not_repeat_a_link(tmp_path):
+    link = f"https://vote.example.org/elections/board/vote#{'2' * 22}"
+    (path := tmp_path / "list.csv").write_text(f"name,email,weight,link\n't Hart;'=1,'+a@example.org,1,{link}\n")
+    assert read_source(path)[0].member == Member("'t Hart;=1", "+a@example.org")
+    path.write_text(f"{path.read_text()}Bo,bo@example.org,1,{link}\n")
+    with pytest.raises(ConfigError, match="the same link"):
+        read_source(path)
+
+
+def test_journal_reads_format_1_with_a_torn_line_and_refuses_other_formats_and_writers(tmp_path):
+    path, account = tmp_path / "journal", "0x" + "ab" * 20
+    path.write_text(f"raclette mail journal, format 1\n0 {account} uncertain\n1 {account} sent\n0 {account} se")
+    for state in (UNCERTAIN, SENT):
+        with open_journal(path, 0) as journal:
+            assert journal.states == {account: state}
+            journal.note(account, SENT)
+            with pytest.raises(StoreRefused), open_journal(path, 0):
+                pass
+    path.write_text("raclette mail journal, format 2\n")
+    with pytest.raises(ConfigError, match="later version"), open_journal(path, 0):
+        pass
