@@ -83,7 +83,8 @@ def mail_across_a_kill(shell, folder, tls, count):
     with mail_server(folder, tls) as box:
         command = [sys.executable, "-m", "raclette", *MAIL, *box.options, "--yes"]
         box.on_message = lambda _: len(box.messages) == count // 2 and process.kill()
-        with subprocess.Popen(command, env=os.environ | box.environment) as process:
+        environment = os.environ | box.environment | {"RACLETTE_WALLET": shell.env["RACLETTE_WALLET"]}
+        with subprocess.Popen(command, env=environment) as process:
             assert process.wait() == -signal.SIGKILL
         resumed = mail(shell, box, "--yes")
     assert (resumed.code, listed(resumed, "uncertain")) == (VERDICT_FAILED, [ADDRESSES[count // 2 - 1]])
@@ -133,6 +134,13 @@ def test_mail_waits_for_key_and_consent_and_keeps_links_private(announced, tmp_p
     for one in read_source(Path("board-links")):
         assert one.link.secret not in f"{calls}{JOURNAL.read_text()}{sent.out}{sent.err}"
         assert one.link.key.address.hex() not in str(calls).lower()
+
+
+@pytest.mark.slow
+def test_mail_asks_the_node_in_the_links_and_not_a_running_sample_network(voting, tmp_path, monkeypatch):
+    monkeypatch.setattr("raclette.cli.sample_network.running_networks", lambda: pytest.fail("looked for a network"))
+    with mail_server(tmp_path) as box:
+        assert mail(voting, box, "--yes", RACLETTE_RPC=None).json["sent"] == 5
 
 
 @pytest.mark.slow

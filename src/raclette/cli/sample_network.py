@@ -89,7 +89,9 @@ def _takes_defaults(command: str, parameters: Mapping[str, Any], rpc: str) -> bo
     if command == "db stats" and parameters["path"]:
         return False
     # A link names its node, and a voter's credential belongs into the own wallet.
-    if command == "election ceremony" or (command == "election vote" and re.search("^-$|[/#]", parameters["election"])):
+    if command in ("election ceremony", "election mail"):
+        return False
+    if command == "election vote" and re.search("^-$|[/#]", parameters["election"]):
         return False
     return command == "join" or "wallet" in parameters or ("rpc" in parameters and not rpc)
 

@@ -156,9 +156,9 @@ def _report(mailing: Mailing, skipped: int, json: bool) -> None:
 def mail(
     links: Annotated[Path, typer.Argument(help="The page's mail-merge file, or the folder of links.")],
     server: Annotated[str, typer.Option(help="Your SMTP server, as HOST or HOST:PORT; the port is 587 by default.")],
-    sender: Annotated[str, typer.Option(help="Your mail address, or `Name <address>`.")],
+    sender: Annotated[str, typer.Option(help="Your mail address; after a name, in angle brackets.")],
     user: Annotated[str | None, typer.Option(help="The login, if it is not that address; empty for none.")] = None,
-    tls: Annotated[Tls | None, typer.Option(help="By default implicit on port 465, else starttls.")] = None,
+    tls: Annotated[Tls | None, typer.Option(metavar="MODE", help="starttls, or implicit as on port 465.")] = None,
     message: Annotated[Path | None, typer.Option(help="File with your subject, an empty line and your text.")] = None,
     language: Annotated[str | None, typer.Option(help="Language of the built-in text, such as de; else en.")] = None,
     remind: Annotated[bool, typer.Option("--remind", help="Remind those who have not voted.")] = False,
