@@ -4,7 +4,6 @@ import os
 import re
 import time
 from collections.abc import Sequence
-from enum import StrEnum
 from pathlib import Path
 from typing import Annotated, Any
 
@@ -39,23 +38,18 @@ _LISTS = {
 }
 
 
-class Tls(StrEnum):
-    """When a connection begins to use TLS."""
-
-    STARTTLS = "starttls"
-    IMPLICIT = "implicit"
-
-
-def _server(address: str, tls: Tls | None, user: str) -> Server:
+def _server(address: str, tls: str | None, user: str) -> Server:
     """Parse --server, and read the password. Raises ConfigError."""
     found = re.fullmatch(r"([\w.-]+)(?::([1-9][0-9]{0,4}))?", address)
     if found is None or int(found[2] or 0) > 65535:
         raise ConfigError(f"--server {address!r} is no mail server; accepted: HOST or HOST:PORT")
-    port = int(found[2] or (IMPLICIT_PORT if tls is Tls.IMPLICIT else STARTTLS_PORT))
+    if tls not in (None, "starttls", "implicit"):
+        raise ConfigError(f"--tls {tls!r} is unknown; accepted: starttls or implicit")
+    port = int(found[2] or (IMPLICIT_PORT if tls == "implicit" else STARTTLS_PORT))
     password = user and (os.environ.get(PASSWORD_VARIABLE) or ask(f"Mail password of {user}", is_hidden=True))
     if not (user + password).isascii():
         raise ConfigError("the mail user or password is not ASCII; accepted: an ASCII one, such as an app password")
-    return Server(found[1], port, tls is Tls.IMPLICIT if tls else port == IMPLICIT_PORT, user, password)
+    return Server(found[1], port, tls == "implicit" if tls else port == IMPLICIT_PORT, user, password)
 
 
 def _letter(message: Path | None, language: str | None, remind: bool) -> messages.Letter:
@@ -155,15 +149,17 @@ def _report(mailing: Mailing, skipped: int, json: bool) -> None:
 @one_line_errors
 def mail(
     links: Annotated[Path, typer.Argument(help="The page's mail-merge file, or the folder of links.")],
-    server: Annotated[str, typer.Option(help="Your SMTP server, as HOST or HOST:PORT; the port is 587 by default.")],
+    server: Annotated[str, typer.Option(metavar="HOST[:PORT]", help="Your SMTP server; port 587 by default.")],
     sender: Annotated[str, typer.Option(help="Your mail address; after a name, in angle brackets.")],
     user: Annotated[str | None, typer.Option(help="The login, if it is not that address; empty for none.")] = None,
-    tls: Annotated[Tls | None, typer.Option(metavar="MODE", help="starttls, or implicit as on port 465.")] = None,
-    message: Annotated[Path | None, typer.Option(help="File with your subject, an empty line and your text.")] = None,
+    tls: Annotated[str | None, typer.Option(metavar="MODE", help="starttls, or implicit as on port 465.")] = None,
+    message: Annotated[
+        Path | None, typer.Option(metavar="FILE", help="Your subject, an empty line, your text.")
+    ] = None,
     language: Annotated[str | None, typer.Option(help="Language of the built-in text, such as de; else en.")] = None,
     remind: Annotated[bool, typer.Option("--remind", help="Remind those who have not voted.")] = False,
     round_: Annotated[int | None, typer.Option("--round", min=1, help="With --remind: 2 for a second one.")] = None,
-    again: Annotated[list[str] | None, typer.Option(help="Mail only this voter, even twice; repeatable.")] = None,
+    again: Annotated[list[str] | None, typer.Option(metavar="NAME", help="Mail only this voter, even twice.")] = None,
     pause: Annotated[int, typer.Option(min=0, max=120, help="Seconds to wait after each message.")] = 0,
     test: Annotated[bool, typer.Option("--test", help="Send only the test, to the sender.")] = False,
     yes: Annotated[bool, typer.Option("--yes", help="Send without a test and without asking.")] = False,
