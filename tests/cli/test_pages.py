@@ -87,7 +87,7 @@ def test_page_references_exist(page: Path, shell: Shell, tmp_path: Path, monkeyp
     wrong = [mistake_in(line, shell, is_typed=True) for line in typed(page)]
     wrong += [mistake_in(line, shell, is_typed=False) for line in mentioned(page)]
     text = page.read_text(encoding="utf-8")
-    programs = {Path(file).name for file in re.findall(r"`python (\S+\.py)`", text)}
+    programs = {Path(file).name for file in re.findall(r"`python (\S+\.py)`", text) if not (ROOT / file).exists()}
     wrong += [f"{page.name}: no {file}" for file in programs if not (ROOT / "examples" / file).exists()]
     for link in re.findall(r"\]\((?!https?:)([^)]+)\)", text):
         name, _, heading = link.partition("#")
