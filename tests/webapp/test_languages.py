@@ -74,6 +74,9 @@ def pay(network, browser, code):
     browser.use(browser.translated("Pay {amount}", amount=amount), "Paid")
     browser.use("Done", "22,5")
     assert int(network.call("eth_getBalance", ADDRESS, "latest"), 16) == 5 * ETHER // 2
+    refusal = json.dumps({"message": "have 1 want 2", "data": {"reason": "insufficient-funds"}})
+    said = browser.ask(f"import('/lib/rpc.js').then(m => new m.NodeError({refusal}).message)")
+    assert said.startswith(browser.catalogue["The balance is too low."]) and "have 1 want 2" in said
 
 
 def invite(network, browser):
