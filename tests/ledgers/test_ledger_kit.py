@@ -20,7 +20,15 @@ from raclette.exams.ledger.suite import LedgerSamples, check_ledger
 from raclette.ledgers.kit import ACTIONS, Book, OpenBook, OwnLedger, sign_action
 from raclette.ledgers.steps import Steps
 from raclette.ledgers.user_code import TooLarge, call_user_code
-from raclette.primitives.errors import ConfigError, InvariantBroken, MachineRefuses, Misuse, Refused, StoreRefused
+from raclette.primitives.errors import (
+    ConfigError,
+    InvariantBroken,
+    MachineRefuses,
+    Misuse,
+    Refused,
+    StoreRefused,
+    UnknownQuery,
+)
 
 CHAIN = 7
 ALICE, BOB = sample_key(0), sample_key(1)
@@ -108,6 +116,8 @@ def test_invalid_query_or_parameter_error_lists_the_accepted_ones() -> None:
         Counter(CHAIN).query("note", ["brie"], state)
     with pytest.raises(Misuse, match="'note': AttributeError: 'int' object has no attribute 'lower'"):
         Counter(CHAIN).query("note", [5], state)
+    with pytest.raises(UnknownQuery, match="'secret_elections' is unknown"):
+        Counter(CHAIN).query("secret_elections", [], state)
     with pytest.raises(ConfigError, match=r"config\.ledger\.last is unknown; accepted: first"):
         Counter(CHAIN, parameters={"last": 1})
 

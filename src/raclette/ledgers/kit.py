@@ -55,7 +55,7 @@ from raclette.ledgers.steps import (
     steps_for,
 )
 from raclette.ledgers.user_code import GuardedState, TooLarge, call_user_code, describe_error, text_of
-from raclette.primitives.errors import MachineRefuses, Misuse, Refused, StoreDamaged, StoreRefused
+from raclette.primitives.errors import MachineRefuses, Misuse, Refused, StoreDamaged, StoreRefused, UnknownQuery
 from raclette.primitives.keys import ADDRESS_BYTES, AccountKey, checksum_address
 from raclette.primitives.spelling import accepted_are
 
@@ -345,7 +345,8 @@ class OwnLedger(Accounts):
         if method is None:
             known = [each.removeprefix(kind) for each in dir(self) if each.startswith(kind)]
             known += _STANDARD if kind == _ASK else ()
-            raise Misuse(f"{name!r:.60} is unknown; {accepted_are(name[:60], known)}")
+            error = UnknownQuery if kind == _ASK else Misuse
+            raise error(f"{name!r:.60} is unknown; {accepted_are(name[:60], known)}")
         try:
             _signature(method).bind(self, *arguments)
         except TypeError as wrong:
