@@ -75,8 +75,10 @@ def pay(network, browser, code):
     browser.use("Done", "22,5")
     assert int(network.call("eth_getBalance", ADDRESS, "latest"), 16) == 5 * ETHER // 2
     refusal = json.dumps({"message": "have 1 want 2", "data": {"reason": "insufficient-funds"}})
-    said = browser.ask(f"import('/lib/rpc.js').then(m => new m.NodeError({refusal}).message)")
-    assert said.startswith(browser.catalogue["The balance is too low."]) and "have 1 want 2" in said
+    module = next(name for name, _ in loaded if name.endswith("/lib/rpc.js"))
+    said = browser.ask(f"import({module!r}).then(m => new m.NodeError({refusal}).message)")
+    assert said.startswith(browser.catalogue["The balance is too low."])
+    assert "have 1 want 2" in said
 
 
 def invite(network, browser):
@@ -177,4 +179,6 @@ def test_a_member_pays_and_votes_in_the_browsers_language_and_switches_to_englis
         browser.catalogue = {}
         browser.sees("Print result", "100.0 %")
         browser.visit(network.page, "22,5 coins")
+        near_one = "[10000n, 9999n].map(part => m.coins(part * 10n ** 14n))"
+        assert browser.ask(f"import('/lib/local-amounts.js').then(m => {near_one})") == ["1 coin", "0,9999 coins"]
         assert browser.errors == []

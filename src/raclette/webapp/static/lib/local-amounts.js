@@ -86,8 +86,14 @@ export function editableAmount(wei, locale) {
 }
 
 /**
+ * Return the number that selects an amount's plural form.
+ * @param {bigint} wei
+ */
+export const pluralCount = wei => Number(formatAmount(wei < 0n ? -wei : wei));
+
+/**
  * @param {bigint} wei
  * @param {string} amount how the number is written
  */
 export const coins = (wei, amount = showAmount(wei)) =>
-  t("{amount} coin|{amount} coins", { amount, count: Number(formatAmount(wei)) });
+  t("{amount} coin|{amount} coins", { amount, count: pluralCount(wei) });

@@ -17,7 +17,8 @@ export class Language {
   constructor(code, catalogue) {
     this.code = code;
     this.catalogue = catalogue;
-    this.plurals = new Intl.PluralRules(code);
+    // The default of three decimals would make 0.9999 coins a singular.
+    this.plurals = new Intl.PluralRules(code, { maximumFractionDigits: 18 });
     this.numbers = new Intl.NumberFormat(code);
     // English has the day before the month, and no comma before "and".
     this.locale = code === ENGLISH ? "en-GB" : code;

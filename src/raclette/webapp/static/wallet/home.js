@@ -4,7 +4,7 @@ import { quantity, shortAddress } from "../lib/bytes.js";
 import { banner, copyable, empty, facts, row, sheet, toast } from "../lib/components.js";
 import { download, fill, h } from "../lib/dom.js";
 import { icon, identicon } from "../lib/icons.js";
-import { shortAmount, showAmount } from "../lib/local-amounts.js";
+import { pluralCount, shortAmount, showAmount } from "../lib/local-amounts.js";
 import { unsettled } from "../lib/outbox.js";
 import { call } from "../lib/rpc.js";
 import * as storage from "../lib/storage.js";
@@ -75,7 +75,8 @@ export function homeView() {
   const update = () => {
     const { balance, name, chain, key: { address } } = session, all = items(), isLoaded = balance !== null;
     const shown = isLoaded ? shortAmount(balance) : "…";
-    fill(card, h("p", t("Balance")), h(shown.length > 9 ? "p.total.long" : "p.total", h("span", { title: isLoaded && showAmount(balance) }, shown), " ", h("span.unit", t("coins"))),
+    const unit = t("coin|coins", { count: pluralCount(balance ?? 0n) });
+    fill(card, h("p", t("Balance")), h(shown.length > 9 ? "p.total.long" : "p.total", h("span", { title: isLoaded && showAmount(balance) }, shown), " ", h("span.unit", unit)),
       h(".spread", h("b", name ? `@${name}` : t("No name yet")), h("code", shortAddress(address))));
     fill(actions, action("up", t("Pay"), () => openPay()), action("qr", t("Receive"), openReceive),
       can("messages") && action("chat", t("Message"), () => (location.hash = "#/chats/new")), action("shield", t("Back up"), openBackup));
@@ -101,7 +102,8 @@ async function askFaucet() {
     // The faucet pays a named request once, so a second click is harmless.
     const { again } = await call("raclette_faucet", session.key.address, quantity(amount), "", "wallet-page");
     storage.trySave(faucetKey(), true);
-    toast(again ? t("The faucet has already sent your coins.") : t("{amount} coins are on their way.", { amount: showAmount(amount) }));
+    toast(again ? t("The faucet has already sent your coins.")
+      : t("{amount} coin is on its way.|{amount} coins are on their way.", { amount: showAmount(amount), count: pluralCount(amount) }));
   } catch (error) {
     notify(t("The faucet has not paid: {problem}", { problem: error.message }));
   }
