@@ -20,7 +20,7 @@ class Mailbox:
 
     def __init__(self):
         self.messages, self.recipients, self.logins = [], [], 0
-        self.refused, self.quota = {}, None
+        self.refused, self.quota, self.needs_login = {}, None, True
         self.on_message = lambda transport: None
 
     def log_in(self, server, session, envelope, mechanism, given):
@@ -28,7 +28,7 @@ class Mailbox:
         return AuthResult(success=tuple(given) == (SENDER.encode(), PASSWORD.encode()), handled=False)
 
     async def handle_RCPT(self, server, session, envelope, address, options):  # noqa: N802
-        if not session.authenticated:
+        if self.needs_login and not session.authenticated:
             return "530 5.7.0 Log in first"
         if address in self.refused:
             return self.refused[address]

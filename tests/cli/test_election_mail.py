@@ -7,13 +7,14 @@ import re
 import signal
 import subprocess
 import sys
+import time
 from pathlib import Path
 
 import pytest
 from electors import Elector
 from members import network_up
 
-from cli.mail_server import SENDER, mail_server
+from cli.mail_server import PASSWORD, SENDER, mail_server
 from cli.shell import up_here
 from raclette.cli import prompts
 from raclette.cli.output import REFUSED, USAGE, VERDICT_FAILED
@@ -196,6 +197,62 @@ def test_reminder_skips_used_removed_and_replaced_links_and_names_the_new_end(vo
         Path("own.txt").write_text("Bald: {title}\r\n\r\nGrüße\r\n{link}", "utf-8-sig")
         assert mail(voting, box, "--yes", "--remind", "--round=2", "--message=own.txt").json["sent"] == 3
         assert (box.messages[-1]["Subject"], box.messages[-1].get_content()[:5]) == ("Bald: Fee", "Grüße")
+
+
+@pytest.mark.slow
+def test_mail_logs_in_as_another_user_or_not_at_all(voting, tmp_path):
+    with mail_server(tmp_path) as box:
+        other = ('--sender="Club, The" <board@example.org>', "--user", SENDER)
+        assert mail(voting, box, "--test", *other, typed=PASSWORD, RACLETTE_SMTP_PASSWORD=None).code == 0
+        assert box.messages[0]["From"].addresses[0].display_name == "Club, The"
+        assert "contradicts" in voting.refusal(USAGE, *MAIL, *box.options, *other, "--no-login")
+        box.needs_login = False
+        assert mail(voting, box, "--yes", "--no-login", RACLETTE_SMTP_PASSWORD=None).json["sent"] == 5
+        assert "no test was sent" in mail(voting, box, "--test").err
+    assert box.logins == 1
+
+
+@pytest.mark.slow
+def test_mail_warns_of_an_outdated_file_and_continues_with_the_new_one(voting, tmp_path):
+    election(voting, "replace", "board", ADDRESSES[2])
+    old, new = (Path(f"board-links/voters-{number}.csv").read_bytes() for number in (1, 2))
+    Path("list.csv").write_bytes(old)
+    Path("list (1).csv").write_bytes(old + new.partition(b"\n")[2])
+    with mail_server(tmp_path) as box:
+        assert "list lacks: 1;" in voting("election", "mail", "list.csv", *box.options, "--yes", **box.environment).err
+        start = time.monotonic()
+        resumed = voting("election", "mail", "list (1).csv", *box.options, "--yes", "--pause=1", **box.environment)
+        assert time.monotonic() - start >= 1
+    assert "list lacks" not in resumed.err
+    assert received_links(box)[4:] == links("voters-2")
+
+
+@pytest.mark.slow
+def test_mail_warns_of_local_links_unproven_answers_and_a_past_end(voting, tmp_path, monkeypatch):
+    call = RpcClient.call
+
+    async def lying(self, *asked):
+        answer = await call(self, *asked)
+        return answer | {"closes_at": -(10**15)} if "secret_election" in asked else answer
+
+    with mail_server(tmp_path) as box:
+        said = mail(voting, box, "--test").err
+        assert "only on this machine" in said
+        assert "not proven" in said
+        assert "voting ended" not in said
+        monkeypatch.setattr(RpcClient, "call", lying)
+        assert "voting ended" in mail(voting, box, "--test").err
+
+
+@pytest.mark.parametrize("delimiter", ",;\t")
+def test_mail_merge_file_may_have_its_columns_moved_but_not_repeated(tmp_path, delimiter):
+    link = f"https://vote.example.org/elections/board/vote#{'2' * 22}"
+    text = f'"link",email,name,weight,work\r\n{link},a@example.org,Åsa,1,b@example.org\r\n'.replace(",", delimiter)
+    (path := tmp_path / "list.csv").write_text(text, "utf-8-sig")
+    assert read_source(path)[0].member[:2] == ("Åsa", "a@example.org")
+    path.write_text(text.replace("work", "email"), "utf-8-sig")
+    with pytest.raises(ConfigError, match="several columns 'email'"):
+        read_source(path)
 
 
 @pytest.mark.parametrize("text", ["a\nBcc: eve@example.org", "<b>{link}</b>", "=?utf-8?q?a=0ABcc:_x?=", "é李" * 90])

@@ -53,12 +53,18 @@ def read_invitations(path: Path) -> list[Invitation]:
     """Read a mail-merge file. Raises ConfigError, OSError."""
     # The header has the delimiter, which a spreadsheet program may have changed.
     text = read_text(path)
-    rows = csv.DictReader(io.StringIO(text), delimiter=";" if re.match('"?name"?;', text) else ",", restval="")
+    header = text.partition("\n")[0].replace('"', "")
+    delimiter = next((one for one in ",;\t" if set(COLUMNS) <= set(header.split(one))), ",")
+    rows = csv.DictReader(io.StringIO(text), delimiter=delimiter, restval="")
     try:
-        return [_invitation(row) for row in rows if any(row.values())]
+        found = [_invitation(row) for row in rows if any(row.values())]
     except (KeyError, ValueError, csv.Error):
         said = f"line {rows.line_num} is damaged; accepted: the columns {', '.join(COLUMNS)}"
         raise ConfigError(f"{path}: {said}") from None
+    for title in COLUMNS:
+        if (rows.fieldnames or ()).count(title) > 1:
+            raise ConfigError(f"{path} has several columns {title!r}; rename all but one")
+    return found
 
 
 def by_person(invitations: Iterable[Invitation]) -> dict[tuple[str, str], list[Invitation]]:

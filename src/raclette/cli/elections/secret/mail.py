@@ -4,6 +4,7 @@ import os
 import re
 import time
 from collections.abc import Sequence
+from email.utils import unquote
 from pathlib import Path
 from typing import Annotated, Any
 
@@ -13,16 +14,17 @@ from raclette.cli import prompts
 from raclette.cli.commands import examples
 from raclette.cli.elections.secret.desk import account_of, find_among
 from raclette.cli.elections.secret.pinned import in_session
-from raclette.cli.elections.secret.results import mark_sample, report
+from raclette.cli.elections.secret.results import mark_sample, report, warn_if_local
 from raclette.cli.elections.secret.secret_input import ask
 from raclette.cli.output import Json, errors, fail, one_line_errors, readable
 from raclette.cli.progress_bars import progress_bar
+from raclette.cli.verified import warn
 from raclette.ledgers.poll.secret.records import CEREMONY, VOTING
 from raclette.primitives.errors import ConfigError, Refused
 from raclette.wallet.secret_elections.link_files import Invitation, by_person
 from raclette.wallet.secret_elections.mail import messages
 from raclette.wallet.secret_elections.mail.journal import SENT, UNCERTAIN, open_journal
-from raclette.wallet.secret_elections.mail.mailing import Mailing
+from raclette.wallet.secret_elections.mail.mailing import Mailing, local_end
 from raclette.wallet.secret_elections.mail.smtp import Server
 from raclette.wallet.secret_elections.mail.sources import read_source
 from raclette.wallet.secret_elections.members import member_of
@@ -80,6 +82,12 @@ def _unused(invitations: Sequence[Invitation], rpc: str | None) -> tuple[dict[st
     if not any(voter["account"] in links for voter in roll):
         raise ConfigError(f"none of these links is valid in {first.link.name}; accepted: the current invitations")
     unused = {voter["account"] for voter in roll if not voter["ballots"]}
+    if not first.link.pin.partition("-")[2]:
+        warn("these links name no chain, so title, end and who has voted are not proven; use a node that you trust")
+    if status["closes_at"] <= time.time():
+        warn(f"by this computer's clock, voting ended on {local_end(status['closes_at'])}; check clock and node")
+    if absent := len(unused - links.keys()):
+        warn(f"unused links that this list lacks: {absent:,}; to mail those too, give the newest, complete list")
     return status, {account: one for account, one in links.items() if account in unused}
 
 
@@ -151,7 +159,8 @@ def mail(
     links: Annotated[Path, typer.Argument(help="The page's mail-merge file, or the folder of links.")],
     server: Annotated[str, typer.Option(metavar="HOST[:PORT]", help="Your SMTP server; port 587 by default.")],
     sender: Annotated[str, typer.Option(help="Your mail address; after a name, in angle brackets.")],
-    user: Annotated[str | None, typer.Option(help="The login, if it is not that address; empty for none.")] = None,
+    user: Annotated[str | None, typer.Option(help="The login, if it is not that address.")] = None,
+    no_login: Annotated[bool, typer.Option("--no-login", help="For a server that needs no password.")] = False,
     tls: Annotated[str | None, typer.Option(metavar="MODE", help="starttls, or implicit as on port 465.")] = None,
     message: Annotated[
         Path | None, typer.Option(metavar="FILE", help="Your subject, an empty line, your text.")
@@ -174,6 +183,9 @@ def mail(
     author = member_of(sender)
     if not messages.is_address(author.email):
         raise ConfigError(f"--sender {sender!r} is no mail address; accepted: an ASCII address, or Name <address>")
+    author = author._replace(name=unquote(author.name))
+    if user and no_login:
+        raise ConfigError(f"--user {user!r} contradicts --no-login; accepted: one of them")
     if round_ and not remind:
         raise ConfigError(f"--round {round_} counts reminders; add --remind")
     if not (yes or test or prompts.is_terminal()):
@@ -181,14 +193,18 @@ def mail(
     letter, invitations = _letter(message, language, remind), read_source(links)
     status, unused = _unused(invitations, rpc)
     mark_sample(status)
+    for page in sorted({one.page for one in unused.values()}):
+        warn_if_local(page)
     voters = _named(again, invitations, unused, links) if again else unused
     path = (links if links.is_dir() else links.parent) / f"{invitations[0].link.name}-mail.journal"
     with open_journal(path, round_ or int(remind)) as journal:
         mailing = Mailing(voters, status, letter, author, journal, is_repeat=bool(again))
-        login = _server(server, tls, author.email if user is None else user) if mailing.remaining() else None
+        login = _server(server, tls, "" if no_login else user or author.email) if mailing.remaining() else None
         try:
             if login:
                 _send(mailing, login, pause, test=test, yes=yes)
+            elif test:
+                warn("no test was sent, since no voter remains to be mailed")
         finally:
             _report(mailing, len(invitations) - len(unused), json)
     if not test and (lacking := len(mailing.remaining()) + len(mailing.in_state(UNCERTAIN))):

@@ -3,7 +3,6 @@
 from collections.abc import Sequence
 from pathlib import Path
 from typing import Annotated, Any
-from urllib.parse import urlsplit
 
 import typer
 
@@ -13,7 +12,7 @@ from raclette.cli.elections.election_deadline import format_time
 from raclette.cli.elections.secret.desk import Desk as Desk
 from raclette.cli.elections.secret.desk import account_of, current_link, find_person, read_roll, require_phase
 from raclette.cli.elections.secret.preview import ballot_lines, confirm_links
-from raclette.cli.elections.secret.results import Named, next_step, report, turnout_of
+from raclette.cli.elections.secret.results import Named, next_step, report, turnout_of, warn_if_local
 from raclette.cli.elections.secret.terms import Links, Threshold, Trustees
 from raclette.cli.elections.secret.voter_list import read_members
 from raclette.cli.output import Json, one_line_errors, print_json, print_table
@@ -135,8 +134,7 @@ def open_secret(
         return await session.status(), new, await pin_of(session)
 
     status, new, pin = desk.run(work)
-    if urlsplit(page).hostname in ("localhost", "127.0.0.1", "::1"):
-        warn(f"links to {page} work only on this machine")
+    warn_if_local(page)
     if status["threshold"] == 1:
         warn("one trustee alone can read every ballot")
     if least > status["voters"]:

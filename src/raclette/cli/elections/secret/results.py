@@ -2,6 +2,7 @@
 
 from collections.abc import Awaitable, Callable, Iterable
 from typing import Annotated, Any
+from urllib.parse import urlsplit
 
 import typer
 
@@ -27,6 +28,12 @@ def mark_sample(status: dict[str, Any]) -> None:
     """Warn if the election's organiser is a sample account."""
     if "organiser" in status and is_sample(parse_address(status["organiser"])):
         warn("not for real elections: the organiser is a sample account, whose key is public")
+
+
+def warn_if_local(page: str) -> None:
+    """Warn if voters on other machines cannot open links to this address."""
+    if urlsplit(page).hostname in ("localhost", "127.0.0.1", "::1"):
+        warn(f"links to {page} work only on this machine")
 
 
 def report(result: dict[str, Any], lines: Iterable[str], json: bool) -> None:

@@ -18,7 +18,7 @@ _END_MAX = 253_402_128_000
 
 def local_end(seconds: int) -> str:
     """Format a time in this computer's zone, in a form that suits every language."""
-    text = datetime.fromtimestamp(min(seconds, _END_MAX), UTC).astimezone().isoformat(" ", "minutes")
+    text = datetime.fromtimestamp(max(0, min(seconds, _END_MAX)), UTC).astimezone().isoformat(" ", "minutes")
     return f"{text[:16]} (UTC{text[16:]})"
 
 
