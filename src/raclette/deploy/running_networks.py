@@ -14,6 +14,7 @@ from typing import NamedTuple
 from raclette.primitives.errors import ConfigError
 from raclette.store.files import claim_folder, make_folder
 from raclette.store.paths import parse_path
+from raclette.store.text_files import read_json
 
 FOLDER = "~/.raclette/running"
 # Of the sample accounts. Their keys are public knowledge, so their passphrase may be.
@@ -64,11 +65,11 @@ def running_networks() -> list[RunningNetwork]:
 
 
 def _read_if_locked(path: Path) -> RunningNetwork | None:
-    with suppress(OSError, ValueError, LookupError), path.open(encoding="utf-8") as file:
+    with suppress(OSError, ConfigError, LookupError), path.open(encoding="utf-8") as file:
         try:
             fcntl.flock(file, fcntl.LOCK_SH | fcntl.LOCK_NB)
         except BlockingIOError:
-            said = json.load(file)
+            said = read_json(path)
             return RunningNetwork._make(said[key] for key in RunningNetwork._fields)
         path.unlink()
     return None
