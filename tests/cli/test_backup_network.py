@@ -75,7 +75,7 @@ def test_network_continues_after_one_node_and_after_all_are_restored(
             store, _ = open_existing(first.folder / "db")
             left_out = {key for key, _ in store.scan(Table.META) if not belongs(Table.META, key)}
             store.close()
-            assert left_out <= {b"node/weight", b"node/record-new"}, (
+            assert left_out <= {b"node/weight", b"node/record-new", b"live/stamp"}, (
                 "a new row of `meta`: decide whether backups need it"
             )
             for node in network.nodes:

@@ -98,7 +98,8 @@ def use(ground: Ground, database: Path) -> None:
 
 def run(*words: str) -> subprocess.CompletedProcess[str]:
     """`raclette` with these words: a process of its own, but forked from this one, which has all imports already."""
-    if multiprocessing.get_start_method() == "spawn":  # macOS, whose system libraries can crash after a fork
+    # After a fork, macOS's system libraries can crash, and a node waits for RocksDB's threads of an earlier test.
+    if multiprocessing.get_start_method() == "spawn" or (words[0] == "node" and "--check" not in words):
         command = [sys.executable, "-m", "raclette", *words]
         return subprocess.run(command, stdin=subprocess.DEVNULL, capture_output=True, text=True, timeout=ENDS_WITHIN_S)
     with tempfile.TemporaryFile("w+") as out, tempfile.TemporaryFile("w+") as err:

@@ -79,9 +79,10 @@ def test_observer_that_loses_its_eager_link_grafts_another() -> None:
 
 def test_validator_that_misses_the_seals_takes_the_certificate_from_the_announcement() -> None:
     cluster = Cluster(patient=True, protocol="mysticeti")
-    cluster.keep = lambda sender, receiver, sent: receiver != 3 or sent.kind != "seal"
+    # Not node 3, which announces this block.
+    cluster.keep = lambda sender, receiver, sent: receiver != 2 or sent.kind != "seal"
     frames_for(cluster, transfers(cluster.start(), 1), 100)
-    chain = cluster.node(3).chain
+    chain = cluster.node(2).chain
     assert chain.head.number == 1
     assert chain.certificate(chain.head.hash)
 
