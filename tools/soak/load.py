@@ -33,6 +33,8 @@ class Load:
         self._network, self._rate, self._random = network, rate, Random(seed)
         # Hash -> when a node first showed the transfer in a final block.
         self._final_at: dict[str, float] = {}
+        # Hash -> the node whose answer a sender awaits.
+        self._asking: dict[str, str] = {}
         self._is_stopping = False
 
     async def send(self) -> None:
@@ -55,10 +57,15 @@ class Load:
         while name not in self._final_at and not self._is_stopping:
             if nodes := [node for node in self._network.nodes if node.is_open]:
                 node = self._random.choice(nodes)
-                with suppress(Unreachable, RpcError, TimeoutError):
+                self._asking[name] = node.name
+                try:
                     await asyncio.wait_for(node.client.call("eth_sendRawTransaction", "0x" + raw.hex()), ANSWER_S)
                     transfer.acknowledged_by, transfer.acknowledged_at = node.name, time.monotonic()
                     return
+                except (Unreachable, RpcError, TimeoutError):
+                    pass
+                finally:
+                    del self._asking[name]
             await asyncio.sleep(LOOK_S)
 
     async def observe(self) -> None:
@@ -100,6 +107,8 @@ class Load:
         """Wait until what these nodes have acknowledged so far is final. The audit reports what is not in time."""
         names, deadline = {node.name for node in nodes}, time.monotonic() + PATIENCE_S
         owed = {name for name, transfer in self.history.transfers.items() if transfer.acknowledged_by in names}
+        # A node may acknowledge these just before it stops, and then be the only one that has them.
+        owed |= {name for name, asked in self._asking.items() if asked in names}
         while not owed <= self._final_at.keys() and time.monotonic() < deadline:
             await asyncio.sleep(LOOK_S)
 
