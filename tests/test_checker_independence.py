@@ -27,6 +27,7 @@ IMPORTED = {
     "Rule": "tells whether a mining rule keeps the default fork choice",
     **dict.fromkeys(("decode_certificate", "decode_inner", "decode_proof", "decode_records"), DECODES),
     **dict.fromkeys(("label_of", "read_border", "unlabelled"), DECODES),
+    "Speaker": "tells whether an engine declares its messages",
     "TermsEngine": "finds the protocol's own engine inside it",
     "entry_digest": SIGNS,
 }

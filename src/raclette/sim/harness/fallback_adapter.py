@@ -13,6 +13,7 @@ from raclette.engine.vote_counting import CountsVotes
 from raclette.primitives.units import MILLISECOND, SECOND
 from raclette.protocols import Protocol
 from raclette.protocols.kit import Word
+from raclette.protocols.kit.messaging import Speaker
 from raclette.sim.harness.adapter import Adapter
 from raclette.sim.harness.invariants import Agreement, FinalityKept, Validity
 from raclette.sim.harness.replica import blocks_between
@@ -111,7 +112,8 @@ def profile_of(protocol: Protocol) -> Profile:
     waits = [effect.delay for effect in effects if isinstance(effect, SetTimer) and effect.delay <= PATIENCE_NS_MAX]
     work = next(((1 << 256) // (effect.target + 1) for effect in effects if isinstance(effect, Seal)), 0)
     patience_ms = max(UNIT_MS_LEAST, unit_ms, max(waits, default=SECOND) // MILLISECOND)
-    declared = getattr(world[0].engine, "messages", ()) if protocol.is_of_kit else ()
+    engine = world[0].engine
+    declared = engine.messages if isinstance(engine, Speaker) else ()
     words = {kind.kind: kind for kind in declared if issubclass(kind, Word)}
     kinds, phases = _kinds([*said, *words.values()]), _kinds([*signed, *words.values()])
     return Profile(kinds, phases, patience_ms, work, _kinds(signed), words)
