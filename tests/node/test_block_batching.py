@@ -8,6 +8,7 @@ from cluster import Cluster
 
 from raclette.ledgers.bank.samples import sample_transfers
 from raclette.node.consensus.block_batching import LOOK_INTERVAL, MANY
+from raclette.node.health.health_facts import facts_of
 from raclette.primitives.units import MILLISECOND
 
 GATHER = 50 * MILLISECOND
@@ -73,7 +74,7 @@ def test_look_for_a_large_parent_does_not_delay_the_child_of_a_small_one() -> No
     assert [node.batching.holds(chain, parent) for parent in parents] == [True, False]
 
 
-def test_block_is_proposed_although_a_health_check_has_seen_its_delay_end() -> None:
+def test_block_is_proposed_although_another_caller_has_seen_its_delay_end() -> None:
     cluster = Cluster(gather=GATHER).start()
     *many, last = sample_transfers(MANY + 2, 1, cluster.genesis.chain_id, accounts=20)
     for raw in many:
@@ -87,3 +88,12 @@ def test_block_is_proposed_although_a_health_check_has_seen_its_delay_end() -> N
     assert node.chain.has_pending(node.chain.head)
     cluster.run(2 * GATHER // MILLISECOND)
     assert not len(node.mempool)
+
+
+def test_health_check_leaves_batching_alone(monkeypatch) -> None:
+    """It runs between turns, so that a replay of the node's inputs would differ."""
+    cluster = Cluster(gather=GATHER).start()
+    cluster.keep = lambda sender, receiver, sent: False
+    cluster.submit(1, *sample_transfers(1, 1, cluster.genesis.chain_id, accounts=20))
+    monkeypatch.setattr(cluster.node(1).batching, "holds", lambda *_: pytest.fail("batching was asked"))
+    assert facts_of(cluster.node(1)).waits

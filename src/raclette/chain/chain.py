@@ -195,6 +195,18 @@ class Chain(ChainReads):
             self._callbacks.on_refused([(transaction, "not-executable")])
         return False
 
+    def has_executable(self) -> bool:
+        """Return whether a pooled transaction could follow the head, for callers between the node's turns.
+
+        Unlike `has_pending`, it starts no delay and drops no transaction.
+        """
+        layer = self._layer(self.head)
+        candidates = enumerate(self._callbacks.candidates(self._unadopted(self.head)))
+        return layer is not None and any(
+            looks == PENDING_LOOKS_MAX or self._executor.is_executable(transaction, layer)
+            for looks, transaction in candidates
+        )
+
     def pending_from(self, account: bytes) -> bool:
         """Return whether the account has an executable transaction in the mempool."""
         return self._callbacks.has_pending_from(account)

@@ -114,5 +114,5 @@ class BlockBatching:
         if any(delay.until for delay in self._delays.values()):
             self._out.set_timer(OWNER, TIMER, LOOK_INTERVAL)
         else:
-            # Also if `holds` has ended the delay: its caller may have been a health check, not the engine.
+            # Also if `holds` has ended the delay: its caller need not have been the engine.
             self._look_again()

@@ -45,7 +45,7 @@ def facts_of(node: "Node") -> Facts:
         offered=min((said.first for said in links.told() if said.height > node.chain.head.number), default=0),
         heard=bool(links.told()),
         peers=len(links),
-        waits=engine.needs_certificate and len(node.mempool) > 0 and node.chain.has_pending(node.chain.head),
+        waits=engine.needs_certificate and len(node.mempool) > 0 and node.chain.has_executable(),
         is_block_due=node.chain.due == node.chain.head.hash,
         voters=voters,
         draws="replica" not in words,
