@@ -41,8 +41,8 @@ _DELAYS = (0, 1, 1, 1, 1, 1, 1, 2)
 _LASTING = (FOREVER, FOREVER, DECISION, 1, 1, 2, 3)
 # A message that arrives this late in a round comes after its votes.
 _LATE_MS = 60
-# Who still hears a delayed phase: nobody, so that only the liar has its quorum; one, who is then locked alone; or just
-# enough for the next quorum.
+# Honest replicas that still hear a delayed phase: none, so that only the liar has its quorum; one, which is then locked
+# alone; or just enough for the next quorum.
 _ENOUGH = -1
 _HEARERS = (0, 0, 0, 1, 1, _ENOUGH)
 # Turns of each leader after the delays: one for the decision, and two for a second one.

@@ -114,6 +114,11 @@ Step: TypeAlias = Delay | Restart | Propose | Say
 STEPS: Mapping[str, type[Step]] = {"delay": Delay, "restart": Restart, "propose": Propose, "say": Say}
 
 
+def phases_of(step: Step) -> tuple[str, ...]:
+    """Return the phases that a step names."""
+    return step.also if isinstance(step, Propose) else (step.phase,)
+
+
 @dataclass(frozen=True)
 class ForkSchedule(Schedule):
     """Inputs of a run, which heals after `rounds`.
@@ -186,7 +191,7 @@ class ForkSchedule(Schedule):
         if isinstance(step, Restart) and step.round == DECISION:
             return
         phases = list(words) if isinstance(step, Propose | Say) else [*find_adapter(self.protocol).phases]
-        for phase in step.also if isinstance(step, Propose) else [step.phase]:
+        for phase in phases_of(step):
             if phase not in phases:
                 raise ConfigError(f"{path}.phase: {phase!r} is unknown; {accepted_are(phase, phases)}")
         if isinstance(step, Say):

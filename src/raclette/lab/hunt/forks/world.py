@@ -12,7 +12,7 @@ from raclette.engine.message import Message
 from raclette.lab.hunt.forks.draw_lies import draw_lies
 from raclette.lab.hunt.forks.knowledge import subject_of
 from raclette.lab.hunt.forks.liar import CannotSay, Liar
-from raclette.lab.hunt.forks.schedule import DECISION, Delay, ForkSchedule, Propose, Restart, Say, Step
+from raclette.lab.hunt.forks.schedule import DECISION, Delay, ForkSchedule, Propose, Restart, Say, Step, phases_of
 from raclette.lab.hunt.forks.story import Story
 from raclette.primitives.units import MILLISECOND
 from raclette.protocols import find_protocol
@@ -70,7 +70,7 @@ class ForkWorld(EngineWorld):
             (step.round, phase, place)
             for step in schedule.steps
             if isinstance(step, Propose | Say)
-            for phase in (step.also if isinstance(step, Propose) else [step.phase])
+            for phase in phases_of(step)
             for place in step.places
         }
         self.story = Story(self.ids)
@@ -163,7 +163,7 @@ class ForkWorld(EngineWorld):
                 self.tell(liar.replica, self[place], word)
 
     def fetch(self, replica: Replica, effect: Fetch) -> None:
-        """Let the liar serve its own blocks, whoever is asked."""
+        """Let the liar serve its own blocks, whichever peer the request names."""
         liar = self._liar
         if liar is not None and not self.is_healed and effect.block_hash in liar.built:
             effect = effect._replace(peer=liar.replica.node_id)
