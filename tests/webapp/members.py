@@ -36,10 +36,14 @@ class Network:
         assert "error" not in answer, answer
         return answer["result"]
 
-    def run(self, *arguments):
-        """Run a command with the network's wallet, and return its JSON output."""
+    def attempt(self, *arguments):
+        """Run a command with the network's wallet and `--json`, and return the ended process."""
         command = [sys.executable, "-m", "raclette", *map(str, arguments), "--json"]
-        done = subprocess.run(command, env=os.environ | self.ready["environment"], capture_output=True, text=True)
+        return subprocess.run(command, env=os.environ | self.ready["environment"], capture_output=True, text=True)
+
+    def run(self, *arguments):
+        """Run a command that must succeed, and return its JSON output."""
+        done = self.attempt(*arguments)
         assert done.returncode == 0, done.stdout + done.stderr
         return json.loads(done.stdout)
 
@@ -101,7 +105,12 @@ class Member(Page):
 
     def text(self):
         """Return the visible text of the open sheet, or else of the page, with single spaces."""
-        return " ".join(without_marks(self.ask(_TEXT)).split())
+        try:
+            return " ".join(without_marks(self.ask(_TEXT)).split())
+        except AssertionError as error:
+            if "navigated" not in str(error):
+                raise
+            return ""  # the page is reloading itself
 
     def sees(self, *texts):
         """Wait until all `texts` are visible."""

@@ -7,6 +7,7 @@ import random
 import shutil
 import subprocess
 from decimal import Decimal
+from pathlib import Path
 
 import pytest
 from required_programs import report_missing
@@ -118,14 +119,15 @@ def test_statement_adds_up_and_keeps_text(run, locale, separator):
 
 
 def test_backup_words_of_format_1_open_their_key(run):
-    # The words after the first are the test vector of BIP-39 for 32 bytes of 0x7f.
-    words = ["cheese", *("legal winner thank year wave sausage worth useful " * 3).split()[:-1], "title"]
-    assert run("m => m.wordsOf(m.accountKey(new Uint8Array(32).fill(127)))", ()) == [words]
-    numbered = "\n".join(f"{place}. {word.title()}" for place, word in enumerate(words, 1))
-    wrong = ([" ".join(some)] for some in (["legal", *words[1:]], words[:-1], [*words[:-1], "year"]))
-    secret, *refusals = run("async (m, text) => m.toHex((await m.keyFromWords(text)).secret)", [numbered], *wrong)
-    assert secret == "0x" + "7f" * 32
-    assert all("checksum is wrong" in refusal for refusal in refusals)
+    vectors = json.loads((Path(__file__).parents[1] / "primitives/backup_words.json").read_text())
+    script = """async (m, secret, words) => m.wordsOf(m.accountKey(m.fromHex(secret))).join(" ") === words
+        && m.toHex((await m.otherReading(words.slice(7))).secret) === `0x${secret}` && !await m.otherReading(words)"""
+    assert run(script, *vectors["words"].items()) == [True] * 3
+    expected = {words: f"0x{secret}" for secret, words in vectors["words"].items()}
+    expected |= dict.fromkeys(vectors["spellings"]["texts"], "0x" + vectors["spellings"]["key"])
+    expected |= dict.fromkeys(vectors["refused"])
+    script = "(m, text) => m.keyFromWords(text).then(key => m.toHex(key.secret), () => null)"
+    assert run(script, *([text] for text in expected)) == [*expected.values()]
 
 
 def test_page_and_commands_warn_of_the_same_weights(run):

@@ -554,9 +554,11 @@ def test_backup_words_count_once_entered_and_restore_a_removed_account(payer):
     assert payer.findings() == []
     words = payer.ask("[...document.querySelectorAll('.words li')].map(word => word.textContent).join(' ')")
     payer.use("I have written", "Your 25 words")
-    payer.enter({"Your 25 words": "test " * 11 + "junk"}, "a backup of another account")
+    payer.enter({"Your 25 words": " ".join(words.split()[:9])})
+    payer.use("Check backup", "Word 10 is wrong or missing")
     assert "Back up your account" in payer.ask("document.body.textContent")
-    payer.enter({"Your 25 words": words}, "Your backup works")
+    payer.enter({"Your 25 words": words})
+    payer.use("Check backup", "Your backup works")
     payer.use("Account")
     payer.use("Remove this account", "Only your backup can then open the account, with 25 coins")
     payer.tick("Delete the key")
@@ -565,7 +567,35 @@ def test_backup_words_count_once_entered_and_restore_a_removed_account(payer):
     payer.use("Import an account")
     payer.use("Use a recovery phrase", "Import a phrase")
     passphrases = {"Passphrase": PASSPHRASE, "Passphrase again": PASSPHRASE}
-    payer.enter({"Recovery phrase or private key": words, **passphrases}, "25 coins")
+    payer.enter({"Recovery phrase or private key": words.removeprefix("cheese"), **passphrases}, "25 coins")
+    assert "unused" not in payer.text()
+
+
+def test_words_of_the_command_open_in_the_page_which_guards_them(member, network, tmp_path):
+    network.run("wallet", "new", "paper", "--wallet", tmp_path)
+    exported = network.run("wallet", "export", "paper", "--words", "--yes", "--wallet", tmp_path)
+    (tmp_path / "words.txt").write_text(phrase := exported["words"].removeprefix("cheese"))
+    notes = network.attempt("wallet", "import", "copy", tmp_path / "words.txt", "--wallet", tmp_path / "other").stderr
+    assert f"to import {exported['address']}" in notes
+    assert "is unused" in notes
+
+    member.use("Import an account")
+    member.use("Use a recovery phrase", "Import a phrase")
+    member.enter({"Recovery phrase or private key": phrase, "Passphrase": PASSPHRASE, "Passphrase again": PASSPHRASE})
+    member.use("From this page", "This account is unused", exported["address"][:6])
+    member.use("Back up")
+    member.use("Show backup words", "Enter your passphrase")
+    member.enter({"Passphrase": "a wrong one"}, "Wrong passphrase")
+    member.enter({"Passphrase": PASSPHRASE}, exported["words"])
+    hide = """(seconds => [true, false].forEach(value => {
+        Object.defineProperty(document, "hidden", { value, configurable: true });
+        document.dispatchEvent(new Event("visibilitychange"));
+        if (value) Date.now = (now => () => now() + 1000 * seconds)(Date.now);
+    }))"""
+    member.ask(f"{hide}(200)")
+    assert exported["words"] in member.text()
+    member.ask(f"{hide}(301)")
+    member.sees("Welcome back", "Locked")
 
 
 def test_form_that_was_left_stores_no_account(member):

@@ -10,6 +10,7 @@ from cryptography.exceptions import UnsupportedAlgorithm
 from cryptography.hazmat.primitives.asymmetric.ec import SECP256K1, EllipticCurvePrivateKey
 from cryptography.hazmat.primitives.serialization import load_pem_private_key
 
+from raclette.primitives.backup_words import FORMAT_1, key_of_words
 from raclette.primitives.errors import Misuse
 from raclette.primitives.hashing import keccak256
 from raclette.primitives.keys import CURVE_ORDER, SECRET_BYTES, AccountKey
@@ -58,7 +59,7 @@ _PRESALE_ROUNDS = 2_000
 
 
 def read_key(text: str, passphrase: Callable[[], str]) -> AccountKey:
-    """Read the key of a keystore, presale wallet, PEM file, recovery phrase (first account) or hex string.
+    """Read the key of a keystore, presale wallet, PEM file, recovery phrase (first account), backup words or digits.
 
     `passphrase` is called only if needed. Raises WrongPassphrase or Misuse, which never quote secrets.
     """
@@ -70,6 +71,15 @@ def read_key(text: str, passphrase: Callable[[], str]) -> AccountKey:
     if text.startswith("-----BEGIN"):
         return _from_pem(text, passphrase)
     return _from_text(text)
+
+
+def other_reading(text: str) -> AccountKey | None:
+    """Return the key that a phrase of 24 words means if it is a backup without its first word; else None."""
+    try:
+        phrases = phrases_in(_COMMENT.sub("", same_text(text)))
+    except Misuse:
+        return None
+    return key_of_words([FORMAT_1, *phrases[0].split()]) if phrases else None
 
 
 def _from_text(text: str) -> AccountKey:
@@ -180,7 +190,9 @@ def _from_pem(text: str, passphrase: Callable[[], str]) -> AccountKey:
 
 
 def _from_phrase(phrase: str) -> AccountKey:
-    """Derive the first account of a valid phrase."""
+    """Return the key of backup words, or derive the first account of a valid phrase."""
+    if (key := key_of_words(phrase.split())) is not None:
+        return key
     account = eth_account()
     account.enable_unaudited_hdwallet_features()
     return AccountKey(bytes(account.from_mnemonic(phrase).key))

@@ -1,7 +1,8 @@
 """Extraction of BIP-39 recovery phrases from free-form text: numbered, in columns, labelled or comma-separated.
 
 One word order in 16 passes the checksum and gives another account. Numbers therefore decide the order if present.
-Unnumbered columns are read across and down, and rejected if both readings are valid.
+Unnumbered columns are read across and down, and rejected if both readings are valid. The wallet page's 25 backup words
+are read like a phrase.
 """
 
 import re
@@ -10,6 +11,7 @@ from functools import cache
 from itertools import groupby
 from unicodedata import normalize
 
+from raclette.primitives.backup_words import BACKUP_LENGTH, FORMAT_1, key_of_words
 from raclette.primitives.errors import Misuse
 from raclette.primitives.keystore import eth_account
 
@@ -100,8 +102,8 @@ def _phrase_of(lines: list[str]) -> str:
     words = _words(pieces)
     if len(words) < len(pieces):
         words = _by_number(pieces)
-    if len(words) not in WORD_COUNTS:
-        accepted = ", ".join(map(str, WORD_COUNTS))
+    if len(words) not in WORD_COUNTS and (len(words), words[0]) != (BACKUP_LENGTH, FORMAT_1):
+        accepted = ", ".join(map(str, WORD_COUNTS)) + f', or {BACKUP_LENGTH} backup words that begin with "{FORMAT_1}"'
         raise Misuse(f"not a recovery phrase: it has {len(words)} words; accepted: {accepted}")
     readings = [words] if len(words) < len(pieces) else [words, *_down_columns(lines)]
     valid = {" ".join(reading) for reading in readings if _is_valid(reading)}
@@ -163,6 +165,8 @@ def _is_valid(words: Sequence[str]) -> bool:
     """Return whether the phrase is valid in any language; some words belong to two."""
     from eth_account.hdaccount.mnemonic import Language, Mnemonic
 
+    if len(words) == BACKUP_LENGTH:
+        return key_of_words(words) is not None
     phrase = normalize("NFKD", " ".join(words))
     return any(Mnemonic(Language(name)).is_mnemonic_valid(phrase) for name in _lists())
 

@@ -11,13 +11,15 @@ from raclette.cli.commands import examples
 from raclette.cli.keystores import accounts_of, ask_passphrase, new_passphrase
 from raclette.cli.output import Json, console, errors, one_line_errors, print_json, print_table
 from raclette.cli.shared_options import Folder
+from raclette.primitives.backup_words import FORMAT_1, words_of
 from raclette.primitives.errors import ConfigError, Misuse
-from raclette.primitives.key_import import read_key
-from raclette.primitives.keys import AccountKey, is_like_address
+from raclette.primitives.key_import import other_reading, read_key
+from raclette.primitives.keys import AccountKey, checksum_address, is_like_address
 from raclette.primitives.keystore import WrongPassphrase
 from raclette.primitives.text import TextError
 from raclette.store.text_files import read_text
 from raclette.wallet.folder import KEYSTORE_BYTES_MAX, Account, Wallet, keystores_in, passphrase_from, shown
+from raclette.wallet.rpc_errors import RpcError, Unreachable
 
 Name = Annotated[str, typer.Argument(help="A name for the account: a-z, 0-9 and -.")]
 
@@ -49,12 +51,17 @@ def import_(
         list[Path],
         typer.Argument(
             metavar="FILE",
-            help="A keystore of any wallet, a private key (64 hex digits, or PEM) or a recovery phrase; or a folder of "
-            "keystores. Accounts of several files are called NAME-1, NAME-2 and so on.",
+            help="A keystore of any wallet, a private key (64 hex digits, or PEM), a recovery phrase or the wallet "
+            "page's backup words; or a folder of keystores. Accounts of several files are called NAME-1, NAME-2 and "
+            "so on.",
         ),
     ],
     wallet: Folder = None,
     json: bool = Json,
+    rpc: Annotated[
+        str | None,
+        typer.Option("--rpc", envvar="RACLETTE_RPC", help="Ask this node whether the account was ever used."),
+    ] = None,
 ) -> None:
     """Import an account from a keystore or a private key file."""
     user_wallet = Wallet(wallet)
@@ -73,6 +80,29 @@ def import_(
     keys = [_key_in(file, ask) for file in found]
     passphrase = asked[0] if asked else new_passphrase()
     _tell([user_wallet.keep(one, key, passphrase) for one, key in zip(names, keys, strict=True)], json)
+    if rpc:
+        _report_unused([checksum_address(key.address) for key in keys], rpc)
+
+
+def _note(text: str) -> None:
+    errors.print(f"note: {text}", markup=False, soft_wrap=True)
+
+
+def _report_unused(addresses: list[str], rpc: str) -> None:
+    """Name the accounts without money and transactions. The import stands if the node does not answer."""
+    from raclette.cli.connection import at_node
+    from raclette.wallet.client import RpcClient
+
+    async def report(client: RpcClient) -> None:
+        for address in addresses:
+            found = [await client.call(ask, address, "latest") for ask in ("eth_getBalance", "eth_getTransactionCount")]
+            if found == ["0x0", "0x0"]:
+                _note(f"{address} is unused at {client.url}: it has no money, and has sent nothing")
+
+    try:
+        at_node(rpc, report)
+    except (RpcError, Unreachable) as error:
+        _note(f"it is unknown whether the account was ever used: {error}")
 
 
 def _key_in(file: Path, ask: Callable[[], str]) -> AccountKey:
@@ -82,16 +112,23 @@ def _key_in(file: Path, ask: Callable[[], str]) -> AccountKey:
             "save the key to a file and import that"
         )
     try:
-        return read_key(read_text(file, size_max=KEYSTORE_BYTES_MAX), ask)
+        text = read_text(file, size_max=KEYSTORE_BYTES_MAX)
+        key = read_key(text, ask)
     except TextError as error:
         raise error.within(str(file)) from None
     except WrongPassphrase:
         raise WrongPassphrase(f"wrong passphrase for {file}") from None
     except Misuse as error:
         raise ConfigError(f"{file}: {error}") from None
+    if (other := other_reading(text)) is not None:
+        _note(
+            f"{file}: its 24 words were read as a recovery phrase. If they are from the wallet page, the first word is "
+            f'missing: write "{FORMAT_1}" before them to import {checksum_address(other.address)}'
+        )
+    return key
 
 
-@examples("raclette wallet export alice", "raclette wallet export alice --yes")
+@examples("raclette wallet export alice", "raclette wallet export alice --yes", "raclette wallet export alice --words")
 @one_line_errors
 def export(
     name: Annotated[str, typer.Argument(help="The account's name or address.")],
@@ -100,6 +137,7 @@ def export(
     ] = False,
     wallet: Folder = None,
     json: bool = Json,
+    words: Annotated[bool, typer.Option("--words", help="Show it as 25 backup words, for the wallet page.")] = False,
 ) -> None:
     """Show an account's private key, for MetaMask and other tools. The key gives full control of its funds."""
     user_wallet = Wallet(wallet)
@@ -110,11 +148,12 @@ def export(
         errors.print(f"This key gives access to all current and future funds of {account.name}.", markup=False)
         if not typer.confirm("Show it?", err=True):
             return
-    key = "0x" + user_wallet.unlock(account, passphrase_from(ask_passphrase)).secret.hex()
+    key = user_wallet.unlock(account, passphrase_from(ask_passphrase))
+    text = " ".join(words_of(key)) if words else "0x" + key.secret.hex()
     if json:
-        print_json({**shown(account), "key": key})
+        print_json({**shown(account), "words" if words else "key": text})
     else:
-        console.print(key, soft_wrap=True, markup=False)
+        console.print(text, soft_wrap=True, markup=False)
 
 
 def is_interactive() -> bool:

@@ -37,11 +37,11 @@ export function sheet(title, ...children) {
   return { show, close, dialog };
 }
 
-/** Return a labelled input; `attributes.name` is its key in a form's values. */
+/** Return a labelled input; `attributes.name` is its key in a form's values. With `rows`, it is a text area. */
 export function field(label, attributes, hint) {
   const id = `field-${++lastId}`;
   const usual = { id, autocomplete: "off", autocapitalize: "none", spellcheck: "false", "aria-describedby": hint && `${id}-hint` };
-  return h(".field", h("label", { for: id }, label), h("input", { ...usual, ...attributes }), hint && h("small", { id: `${id}-hint` }, hint));
+  return h(".field", h("label", { for: id }, label), h(attributes.rows ? "textarea" : "input", { ...usual, ...attributes }), hint && h("small", { id: `${id}-hint` }, hint));
 }
 
 /**

@@ -4,7 +4,7 @@ import { download, h } from "../lib/dom.js";
 import { icon } from "../lib/icons.js";
 import { decryptKey, encryptKey, readKeystore } from "../lib/keystore.js";
 import { t } from "../lib/texts.js";
-import { keyFromText, markBackedUp, newPassphrase } from "./accounts.js";
+import { markBackedUp, newPassphrase } from "./accounts.js";
 import { passphraseField, passphraseFields } from "./entrance.js";
 import { session } from "./session.js";
 
@@ -28,7 +28,7 @@ export function openBackup() {
   /** @type {Submit} */
   async function saveFile(values, progress) {
     const keystore =
-      account.keystore ?? (await encryptKey(key, newPassphrase(values), percent(progress, t("Encrypting"))));
+      session.account.keystore ?? (await encryptKey(key, newPassphrase(values), percent(progress, t("Encrypting"))));
     download(`raclette-${session.name ?? key.address.slice(0, 10)}.json`, JSON.stringify(keystore, null, 2));
     askForFile();
   }
@@ -46,14 +46,22 @@ export function openBackup() {
     );
   }
 
+  function unlockWords() {
+    const { keystore } = session.account;
+    if (!keystore) return showWords();
+    /** @type {Submit} */
+    const unlock = async ({ passphrase }, progress) => {
+      await decryptKey(keystore, passphrase, percent(progress, t("Unlocking")));
+      await showWords();
+    };
+    opened.show(t("Enter your passphrase"), form(t("Show backup words"), unlock, passphraseField(true)));
+  }
+
   async function showWords() {
     const words = (await import("./backup-words.js")).wordsOf(key);
     opened.show(
       t("Write down these words"),
-      banner(
-        "warn",
-        t("Anyone who has them can spend your money, without a passphrase. Only this wallet page reads them."),
-      ),
+      banner("warn", t("Anyone who has them can spend your money, without a passphrase. Only Raclette reads them.")),
       h(
         "ol.words",
         { translate: "no" },
@@ -65,21 +73,27 @@ export function openBackup() {
 
   function askForWords() {
     /** @type {Submit} */
-    const check = async ({ words }) => accept(await keyFromText(words));
+    const check = async ({ words }) => {
+      const { keyFromWords, wordsIn, wordsOf } = await import("./backup-words.js");
+      const typed = wordsIn(words);
+      const wrong = wordsOf(key).findIndex((word, place) => word !== typed[place]);
+      if (wrong >= 0) throw new Error(t("Word {number} is wrong or missing.", { number: wrong + 1 }));
+      accept(await keyFromWords(words));
+    };
     const input = field(
       t("Your 25 words"),
-      { name: "words", autofocus: true },
+      { name: "words", rows: 7, autocorrect: "off", autofocus: true },
       t("Enter them from your paper, in order."),
     );
     opened.show(
       t("Check your backup"),
       form(t("Check backup"), check, input),
-      link(t("Show the words again"), showWords),
+      link(t("Show the words again"), unlockWords),
     );
   }
 
   function wordsButton() {
-    const element = form(t("Show backup words"), showWords);
+    const element = form(t("Show backup words"), unlockWords);
     element.querySelector("button").className = "secondary";
     return element;
   }

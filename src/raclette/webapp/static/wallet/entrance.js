@@ -5,9 +5,11 @@ import { h } from "../lib/dom.js";
 import { icon, identicon } from "../lib/icons.js";
 import { decryptKey, readKeystore } from "../lib/keystore.js";
 import { languageSwitch } from "../lib/languages.js";
+import { call } from "../lib/rpc.js";
 import { t } from "../lib/texts.js";
 import { accountKey } from "../lib/transactions.js";
 import { PASSPHRASE_MIN, accounts, choose, chosenAccount, keep, keyFromText, markBackedUp, newPassphrase, protect } from "./accounts.js";
+import { notify } from "./session.js";
 
 const NO_IMPORT = t("Keys cannot be imported here: others in this network can change a page that comes without HTTPS.");
 
@@ -18,6 +20,15 @@ export const passphraseFields = autofocus => [
 ];
 export const passphraseField = autofocus => field(t("Passphrase"), { name: "passphrase", type: "password", autocomplete: "current-password", autofocus });
 const link = (label, onclick) => h("button.link", { type: "button", onclick }, label);
+
+/** Return whether an account has money or has sent a transaction; null if the node does not tell. */
+const isUsed = ({ address }) => Promise.all(["eth_getBalance", "eth_getTransactionCount"].map(method => call(method, address, "latest")))
+  .then(found => found.some(Number), () => null);
+
+async function noteRestore(key) {
+  markBackedUp(key.address);
+  if (await isUsed(key) === false) notify(t("This account is unused on this chain: it has no money, and has sent nothing. If you expected money, check your backup and this page's address."));
+}
 
 /** Show screens in `root` until an account is open, and return {account, key}. `isAdding` skips the stored accounts. */
 export function enter(root, isAdding) {
@@ -57,7 +68,7 @@ export function enter(root, isAdding) {
         form(t("Create account"), isSecureContext ? create : () => add(accountKey())),
         isSecureContext && h("button.secondary", { onclick: restore }, t("Import an account")),
         h("small", t("Had an account here? Accounts are missing after the browser's data is cleared, in a private window, or at another address of this page."), " ",
-          isSecureContext ? t("Import your backup file to get yours back.") : NO_IMPORT),
+          isSecureContext ? t("Import your backup file or words to get yours back.") : NO_IMPORT),
         languageSwitch());
     }
 
@@ -73,8 +84,8 @@ export function enter(root, isAdding) {
       const submit = async ({ file, passphrase }, progress) => {
         const keystore = await readKeystore(file);
         const key = await decryptKey(keystore, passphrase, percent(progress, t("Unlocking")));
-        markBackedUp(key.address);
         add(key, passphrase.trim() && keystore); // an empty passphrase protects nothing
+        noteRestore(key);
       };
       show(t("Import a backup"), form(t("Import"), submit, field(t("Keystore file"), { name: "file", type: "file", autofocus: true }), passphraseField()),
         link(t("Use a recovery phrase, backup words or private key"), recover), link(t("Back"), welcome));
@@ -83,11 +94,22 @@ export function enter(root, isAdding) {
     function recover() {
       const submit = async (values, progress) => {
         const key = await keyFromText(values.secret);
-        markBackedUp(key.address);
-        await addProtected(key, values, progress);
+        const other = await (await import("./backup-words.js")).otherReading(values.secret);
+        const take = async (chosen, say) => {
+          await addProtected(chosen, values, say);
+          noteRestore(chosen);
+        };
+        if (!other) return take(key, progress);
+        newPassphrase(values);
+        const used = await Promise.all([key, other].map(isUsed));
+        if (used.includes(true) && used.includes(false)) return take(used[0] ? key : other, progress);
+        const offer = (chosen, isKnown, label) => h(".card", form(label, (_, say) => take(chosen, say),
+          row({ picture: identicon(chosen.address), title: shortAddress(chosen.address), detail: isKnown === false && t("Unused on this chain") })));
+        show(t("Where are these words from?"), h("p.muted", t("A backup of this page has 25 words. Without the first, they can open two accounts.")),
+          offer(other, used[1], t("From this page")), offer(key, used[0], t("From another wallet")), link(t("Back"), recover));
       };
       show(t("Import a phrase or key"),
-        form(t("Import"), submit, field(t("Recovery phrase or private key"), { name: "secret", autofocus: true }, t("Or the 25 words of your backup.")), passphraseFields()),
+        form(t("Import"), submit, field(t("Recovery phrase or private key"), { name: "secret", rows: 5, autocorrect: "off", autofocus: true }, t("Or the 25 words of your backup.")), passphraseFields()),
         link(t("Back"), restore));
     }
 

@@ -5,6 +5,7 @@ import { fill, h } from "../lib/dom.js";
 import { icon, identicon } from "../lib/icons.js";
 import { t } from "../lib/texts.js";
 import { isExposed, keep, storedAccount } from "./accounts.js";
+import { lockWhenHidden } from "./auto-lock.js";
 import { openBackup } from "./backup.js";
 import { announceMessages, chatView, chatsView, openNewChat, unread } from "./chats.js";
 import { enter } from "./entrance.js";
@@ -91,6 +92,7 @@ for (const type of ["dragover", "dragleave", "drop"]) {
 }
 
 startSession(await enter(root, location.hash === "#/accounts"));
+lockWhenHidden(() => Boolean(session.account.keystore));
 const brand = h(".brand", h("img", { src: "icon.svg", alt: "" }), "Raclette");
 const progress = h("p.muted", { role: "status" });
 root.replaceChildren(h("main.page", h("h1", t("Connecting…")), h(".spinner"), progress));
