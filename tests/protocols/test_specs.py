@@ -23,6 +23,7 @@ PAGES = {
     "belenios": ("SEC", 20),
     "mining": ("MIN", 10),
     "self-checks": ("CHECK", 8),
+    "treasury": ("TRE", 17),
     "repetition": ("REP", 5),
     "forks": ("FORK", 8),
 }
@@ -31,6 +32,7 @@ FOLDERS = {
     "terms": ("protocols/terms", "node/sync", "node/consensus", "cli/nodes/validators", "live"),
     "belenios": ("ledgers/poll", "wallet/secret_elections"),
     "self-checks": ("node/consensus",),
+    "treasury": ("ledgers/community/treasury",),
     "repetition": ("node",),
     "forks": ("node",),
 }

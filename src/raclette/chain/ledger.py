@@ -17,6 +17,7 @@ from raclette.primitives.hashing import ZERO_HASH, keccak256
 
 if TYPE_CHECKING:
     from raclette.chain.address_index import Mention
+    from raclette.primitives.currency import Currency
 
 
 class StateReader(Protocol):
@@ -262,6 +263,8 @@ class OptionalMembers(NamedTuple):
     # Returns the time, in seconds since 1970, from which the ledger needs a block after this state, or None. Nodes
     # compare it with their clocks every `idle_seconds`.
     next_deadline: Callable[[StateReader], int | None] = lambda state: None
+    # The chain's own money, whose supply genesis fixes; None for coins.
+    own_currency: "Currency | None" = None
 
 
 def optional_members(ledger: object) -> OptionalMembers:

@@ -9,6 +9,8 @@ from typing import Any, Literal
 ACCOUNTS, OUTPUTS = "accounts", "outputs"
 PAYMENTS, NAMES, MESSAGES, ELECTIONS = "payments", "names", "messages", "elections"
 ENTRIES, STAMPS, CONTRACTS = "entries", "stamps", "contracts"
+# Also the parameter of a ledger with `optional_treasury`.
+TREASURY = "treasury"
 _OF_MODEL = {
     "accounts": (ACCOUNTS, PAYMENTS, NAMES, MESSAGES),
     "outputs": (OUTPUTS, PAYMENTS, NAMES),
@@ -58,6 +60,8 @@ class Traits:
     optional_contracts: bool = False
     # Further `recommended` parameters for a chain that chooses those contracts.
     recommended_with_contracts: Mapping[str, Any] = field(default_factory=dict)
+    # The parameter `treasury` gives it a currency of its own (`spec/treasury.md`).
+    optional_treasury: bool = False
 
     @property
     def capabilities(self) -> tuple[str, ...]:

@@ -16,6 +16,7 @@ from raclette.ledgers.data.entry import SALT_BYTES, sign_entry
 from raclette.ledgers.permissions import (
     ADMIN,
     CONNECT,
+    ISSUE,
     NAMES,
     ORGANISE,
     PERMISSIONS,
@@ -115,7 +116,7 @@ async def _lines(client: RpcClient, wallet: Wallet, lists: dict[str, Any]) -> li
     lines = []
     for name in NAMES:
         if name not in lists:
-            if name != ORGANISE:  # without it, genesis has fixed the organisers
+            if name not in (ORGANISE, ISSUE):  # without them, genesis has fixed the organisers and the money
                 lines.append(f"{name}: not restricted")
             continue
         count, holders = lists[name]["count"], lists[name]["holders"]

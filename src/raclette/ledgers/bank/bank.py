@@ -48,6 +48,7 @@ class Bank:
     name = "bank"
     has_contracts = False
     has_elections = False
+    has_treasury = False
 
     def __init__(
         self,
@@ -79,7 +80,9 @@ class Bank:
         self.gas_limit = gas_limit
         self._allow_unprotected: bool = parameters.get("allowUnprotected", False)
         self._roll_by_stake: bool = parameters.get("rollByStake", False)
-        self.permission_rules = read_permissions(parameters, contracts=self.has_contracts, elections=self.has_elections)
+        self.permission_rules = read_permissions(
+            parameters, contracts=self.has_contracts, elections=self.has_elections, treasury=self.has_treasury
+        )
 
     def genesis(self, alloc: Mapping[str, Any]) -> dict[bytes, bytes]:
         """Build the state from `alloc`. Empty accounts are omitted (EIP-161), unlike in geth. Raises ConfigError."""

@@ -7,7 +7,8 @@ a tracker, an entry is agreed by consensus and provable. Recording every sender'
 updates per account.
 
 Each account has at most one name, first come first served, which allows squatting where the base fee is zero. Names are
-permanent, since a reassigned name would misdirect payments. State records, beside accounts (20-byte keys):
+permanent, since a reassigned name would misdirect payments; only a treasury's recovery moves one.
+State records, beside accounts (20-byte keys):
 
     0x01 | address (20)          -> RLP [public key, name]
     0x02 | keccak256(name) (32)  -> address

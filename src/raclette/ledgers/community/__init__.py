@@ -10,15 +10,19 @@ from raclette.ledgers.bank.bank import FREE_GAS
 from raclette.ledgers.community.community import ASSUMED, Community
 from raclette.ledgers.community.samples import sample_parameters, sample_transactions
 from raclette.ledgers.community.sender_limit import GAS_PER_DAY, GAS_PER_DAY_DEFAULT
-from raclette.ledgers.traits import CONTRACTS, ELECTIONS, ENTRIES, STAMPS, Traits
+from raclette.ledgers.traits import CONTRACTS, ELECTIONS, ENTRIES, STAMPS, TREASURY, Traits
 
 
 def make_ledger(
     chain_id: int, *, base_fee: int = 0, gas_limit: int = GAS_LIMIT_DEFAULT, parameters: Mapping[str, Any] | None = None
 ) -> Community:
-    """Create the ledger on the host that the parameter `contracts` selects. Raises ConfigError."""
+    """Create the ledger that the parameters `treasury` and `contracts` select. Raises ConfigError."""
     kind = Community
-    if read_flag(parameters or {}, CONTRACTS):
+    if TREASURY in (parameters or {}):
+        from raclette.ledgers.community.treasury.ledger import TreasuryCommunity
+
+        kind = TreasuryCommunity
+    elif read_flag(parameters or {}, CONTRACTS):
         from raclette.ledgers.community.contracts import ContractCommunity
 
         kind = ContractCommunity
@@ -36,6 +40,7 @@ traits = Traits(
     model="accounts",
     also=(ELECTIONS, ENTRIES, STAMPS),
     optional_contracts=True,
+    optional_treasury=True,
     open_registry=True,
     recommended={FREE_GAS: True, GAS_PER_DAY: GAS_PER_DAY_DEFAULT, **poll.traits.recommended},
     recommended_with_contracts={"fork": evm.traits.recommended["fork"]},

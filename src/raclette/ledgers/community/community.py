@@ -4,8 +4,8 @@ The host (`bank`, or `evm` in `contracts`) decodes and executes every transactio
 stake and permissions. Afterwards each part executes the included transactions to its address (`part`). The order
 between host and parts is irrelevant, since neither reads the other's state. A failed action uses its nonce and gas.
 
-`config.ledger` has the parameters of the host and of `poll` side by side, `contracts`, and `gasPerDay`
-(`sender_limit`). Gas is always free.
+`config.ledger` has the parameters of the host and of `poll` side by side, `contracts`, `treasury`, and
+`gasPerDay` (`sender_limit`). Gas is always free.
 """
 
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
@@ -27,7 +27,7 @@ from raclette.ledgers.permissions import ADMIN, PERMISSIONS, is_listed
 from raclette.ledgers.poll import POLL_ADDRESS, Poll
 from raclette.ledgers.poll.config import PARAMETERS as POLL_PARAMETERS
 from raclette.ledgers.poll.organisers import check_one_list, set_first_organisers, update_organisers
-from raclette.ledgers.traits import CONTRACTS
+from raclette.ledgers.traits import CONTRACTS, TREASURY
 from raclette.primitives.errors import ConfigError, InvalidBlock, Misuse, Refused, UnknownQuery
 
 # Values of absent parameters. Chains depend on them, so they do not follow what `poll` recommends.
@@ -53,7 +53,7 @@ class Community(Bank):
         """Give host and parts their parameters. Raises ConfigError, also for a base fee."""
         given = {**ASSUMED, **(parameters or {})}
         of_poll = [name for name in POLL_PARAMETERS if name not in self.host_parameters]
-        check_keys(given, (CONTRACTS, GAS_PER_DAY, *self.host_parameters, *of_poll), "config.ledger")
+        check_keys(given, (CONTRACTS, TREASURY, GAS_PER_DAY, *self.host_parameters, *of_poll), "config.ledger")
         for name in (FREE_GAS, "keepFailed"):
             if given[name] is not True:
                 raise ConfigError(f"config.ledger.{name} is {given[name]!r:.60}; accepted with {self.name}: true")

@@ -1,0 +1,66 @@
+"""What the treasury's actions change in the state."""
+
+from typing import cast
+
+from raclette.chain.ledger import StateWriter
+from raclette.chain.receipt import TRANSFER, Move
+from raclette.ledgers.bank import directory
+from raclette.ledgers.bank.account import decode_account, encode_account
+from raclette.ledgers.community.treasury import records
+from raclette.ledgers.community.treasury.actions import RESERVE, Action
+from raclette.ledgers.community.treasury.rules import is_withdrawable, open_invitation
+from raclette.ledgers.permissions import SEND, set_listed
+
+
+def apply(sender: bytes, action: Action, state: StateWriter, due: int) -> tuple[Move, ...]:
+    """Apply an action that `rules` accepts, and return the money that it moved. A new recovery waits until `due`."""
+    match action:
+        case "issue", int(amount):
+            return _move(RESERVE, sender, amount, state)
+        case "invite", int(amount), int(until), *tickets:
+            for ticket in cast(list[bytes], tickets):
+                if until or is_withdrawable(ticket, state):
+                    state.set(records.TICKET + ticket, records.Invitation(sender, until, amount).encode())
+        case "join", bytes(member):
+            return _join(sender, member, state)
+        case "recover", bytes(old), bytes(new), *not_before:
+            due = max([due, *cast(list[int], not_before)])
+            state.set(records.RECOVERY + old, records.Recovery(sender, new, records.nonce_of(old, state), due).encode())
+            state.set(records.PREDECESSOR + new, old)
+        case ("refuse",):
+            state.set(records.RECOVERY + sender, None)
+        case "cancel", bytes(old):
+            state.set(records.RECOVERY + old, None)
+        case "claim", bytes(old), bytes(public_key):
+            return _claim(old, sender, public_key, state)
+    return ()
+
+
+def _join(ticket: bytes, member: bytes, state: StateWriter) -> tuple[Move, ...]:
+    amount = open_invitation(ticket, state).amount
+    state.set(records.SUCCESSOR + ticket, member)
+    records.add_to_list(member, state)
+    set_listed(SEND, member, True, state)
+    return _move(RESERVE, member, amount, state)
+
+
+def _claim(old: bytes, new: bytes, public_key: bytes, state: StateWriter) -> tuple[Move, ...]:
+    state.set(records.RECOVERY + old, None)
+    state.set(records.SUCCESSOR + old, new)
+    records.replace_on_list(old, new, state)
+    set_listed(SEND, old, False, state)
+    set_listed(SEND, new, True, state)
+    if entry := directory.read_entry(old, state):
+        state.set(directory.record_key(old), None)
+        state.set(directory.record_key(new), directory.encode_entry(entry._replace(public_key=public_key)))
+        state.set(directory.name_key(entry.name), new)
+    return _move(old, new, records.balance_of(old, state), state)
+
+
+def _move(sender: bytes, receiver: bytes, amount: int, state: StateWriter) -> tuple[Move, ...]:
+    if not amount:
+        return ()
+    for account, change in ((sender, -amount), (receiver, amount)):
+        nonce, balance = decode_account(state.get(account))
+        state.set(account, encode_account(nonce, balance + change) if nonce or balance + change else None)
+    return (Move(TRANSFER, sender, receiver, amount),)

@@ -1,0 +1,142 @@
+"""`community` with the parameter `treasury`. The treasury is no `Part`, since parts see no balances."""
+
+from collections.abc import Iterable, Mapping, Sequence
+from typing import Any
+
+from raclette.chain.address_index import MET, Mention
+from raclette.chain.dict_state import DictState
+from raclette.chain.genesis import GAS_LIMIT_DEFAULT, owners_of, quantity
+from raclette.chain.ledger import BlockContext, Execution, StateReader, StateWriter, Transaction
+from raclette.chain.receipt import Receipt
+from raclette.ledgers.accounts import check_keys, read_flag
+from raclette.ledgers.bank.account import encode_account
+from raclette.ledgers.bank.bank import SUPPLY_WEI_MAX
+from raclette.ledgers.community.community import Community
+from raclette.ledgers.community.treasury import effects, queries, records
+from raclette.ledgers.community.treasury.actions import RESERVE, Action, action_of
+from raclette.ledgers.community.treasury.rules import Rules, check_time, grantees_of
+from raclette.ledgers.community.treasury.settings import PATH, read_settings
+from raclette.ledgers.permissions import CONNECT, ISSUE, SEND, Change, change_data
+from raclette.ledgers.traits import CONTRACTS, TREASURY
+from raclette.primitives.errors import ConfigError, Refused
+from raclette.primitives.keys import checksum_address
+from raclette.primitives.rlp import int_to_bytes
+
+
+class TreasuryCommunity(Community):
+    """A community with its own currency. Implements `chain.ledger.Ledger`."""
+
+    has_treasury = True
+    host_queries = (*Community.host_queries, *queries.QUERIES)
+
+    def __init__(
+        self,
+        chain_id: int,
+        *,
+        base_fee: int = 0,
+        gas_limit: int = GAS_LIMIT_DEFAULT,
+        parameters: Mapping[str, Any] | None = None,
+    ) -> None:
+        """Read `treasury`, and give `Community` the other parameters. Raises ConfigError."""
+        others = dict(parameters or {})
+        self.settings = read_settings(others.pop(TREASURY, None))
+        self.own_currency = self.settings.currency
+        if read_flag(others, CONTRACTS):
+            raise ConfigError(f"{PATH} cannot be combined with contracts, which could pay accounts that are no members")
+        super().__init__(chain_id, base_fee=base_fee, gas_limit=gas_limit, parameters=others)
+        if self.permission_rules is None or not {SEND, ISSUE} <= set(self.permission_rules.names):
+            raise ConfigError(f"{PATH} needs the keys admin, send and issue in config.ledger.permissions")
+        self._permissions = self.permission_rules
+        self._rules = Rules(self.settings, self._permissions)
+        self._permissions.check_first = self._rules.check
+
+    def genesis(self, alloc: Mapping[str, Any]) -> dict[bytes, bytes]:
+        """Build the state, with the reserve on no list of members or voters (TRE-2). Raises ConfigError."""
+        texts = dict(zip(owners_of(alloc), alloc, strict=True))
+        reserve = _reserve_in(alloc, texts.pop(RESERVE, None))
+        people = {text: alloc[text] for text in texts.values()}
+        state = DictState(super().genesis(people))
+        state.set(RESERVE, encode_account(0, reserve) if reserve else None)
+        founders = set(texts)
+        for name in self._permissions.names:
+            founders.update(() if name == CONNECT else self._permissions.first_holders(name, people))
+        for account in sorted(founders):
+            if records.is_reserved(account):
+                raise ConfigError(f"{checksum_address(account)} is reserved; remove it from alloc and permissions")
+            records.add_to_list(account, state)
+        for account in (RESERVE, *texts):
+            if (balance := records.balance_of(account, state)) % self.own_currency.step:
+                raise ConfigError(
+                    f"alloc gives {checksum_address(account)} {self.own_currency.show(balance)}; "
+                    f"accepted: at most {self.own_currency.decimals} decimals"
+                )
+        ceiling = self.supply(state.entries.items())
+        if not 0 < ceiling <= SUPPLY_WEI_MAX:
+            raise ConfigError(f"alloc holds {ceiling} wei with the reserve; accepted: 1 to {SUPPLY_WEI_MAX}")
+        state.set(records.CEILING, int_to_bytes(ceiling))
+        return state.entries
+
+    def decode(self, raw: bytes) -> Transaction:
+        """Decode as `Community` does, and check decimals, tip and the form of an action. Raises only Refused."""
+        transaction = super().decode(raw)
+        self._rules.check_form(transaction)
+        return transaction
+
+    def mentions(self, transaction: Transaction, receipt: Receipt) -> Iterable[Mention]:
+        """Also yield the accounts that an action admits or recovers."""
+        yield from super().mentions(transaction, receipt)
+        match action_of(transaction.detail) if receipt.succeeded else None:
+            case "recover", bytes(old), bytes(new), *_:
+                yield from (Mention(MET, old), Mention(MET, new))
+            case "join" | "cancel" | "claim", bytes(account), *_:
+                yield Mention(MET, account)
+
+    def _is_invited(self, transaction: Transaction, state: StateReader) -> bool:
+        """Exempt from `send` the actions whose senders `Rules.check` has already checked."""
+        action = action_of(transaction.detail)
+        return super()._is_invited(transaction, state) if action is None else action[0] in ("join", "refuse", "claim")
+
+    def check_at(self, transaction: Transaction, state: StateReader, timestamp: int) -> None:
+        """Raise Refused for an expired invitation, an early claim, or a sender over its limit that does not refuse."""
+        action = action_of(transaction.detail)
+        if action != ("refuse",):
+            super().check_at(transaction, state, timestamp)
+        if action is not None:
+            check_time(transaction.sender, action, state, timestamp)
+
+    def execute(
+        self, context: BlockContext, transactions: Iterable[Transaction], state: StateWriter, *, strict: bool
+    ) -> Execution:
+        """Execute the block's payments and grants, and then its actions in order (TRE-9)."""
+        result = super().execute(context, transactions, state, strict=strict)
+        for transaction, receipt in zip(result.included, result.receipts, strict=True):
+            if receipt.succeeded and (data := change_data(transaction)) is not None:
+                for account in grantees_of(Change.decode(data)):
+                    records.add_to_list(account, state)
+        for place, transaction in enumerate(result.included):
+            if (action := action_of(transaction.detail)) is not None:
+                receipt = result.receipts[place]
+                result.receipts[place] = self._act(transaction.sender, action, receipt, state, context.timestamp)
+        return result
+
+    def _act(self, sender: bytes, action: Action, receipt: Receipt, state: StateWriter, now: int) -> Receipt:
+        try:
+            self._rules.check_action(sender, action, state)
+            check_time(sender, action, state, now)
+        except Refused:
+            return receipt._replace(succeeded=False)
+        return receipt._replace(moves=effects.apply(sender, action, state, now + (self.settings.recovery_seconds or 0)))
+
+    def query(self, path: str, arguments: Sequence[Any], state: StateReader) -> Any:
+        """Answer a query of the treasury or of `Community`. Raises Misuse."""
+        if path in queries.QUERIES:
+            return queries.answer(self.settings, path, arguments, state)
+        return super().query(path, arguments, state)
+
+
+def _reserve_in(alloc: Mapping[str, Any], text: str | None) -> int:
+    """Return the balance of the entry `text`, which is the reserve's. Raises ConfigError."""
+    if text is None or not isinstance(alloc[text], Mapping):
+        raise ConfigError(f'{PATH} needs the reserve in alloc: "{checksum_address(RESERVE)}": {{"balance": WEI}}')
+    check_keys(alloc[text], ("balance", "comment"), f"alloc.{text}")
+    return quantity(alloc[text].get("balance", 0), f"alloc.{text}.balance", high=SUPPLY_WEI_MAX)

@@ -1,0 +1,135 @@
+"""The treasury's queries. Amounts are decimal texts in wei; none reads more than a page of records."""
+
+from collections.abc import Sequence
+from typing import Any
+
+from raclette.chain.ledger import StateReader
+from raclette.ledgers.accounts import asked_address
+from raclette.ledgers.bank import directory
+from raclette.ledgers.community.treasury import records
+from raclette.ledgers.community.treasury.actions import RESERVE, TICKETS_MAX
+from raclette.ledgers.community.treasury.rules import check_claim, open_invitation, roles_of
+from raclette.ledgers.community.treasury.settings import Settings
+from raclette.ledgers.permissions import ADMIN, SEND, is_listed
+from raclette.primitives.errors import Misuse, Refused
+from raclette.primitives.keys import checksum_address
+
+PAGE = 100
+# Each query with its arguments.
+QUERIES = {
+    "treasury": "no argument",
+    "member": "an address",
+    "members": "the first place, from 0",
+    "invitations": f"1 to {TICKETS_MAX} addresses of tickets",
+}
+_STATUSES = {"invitation-used": "used", "invitation-withdrawn": "withdrawn"}
+
+
+def answer(settings: Settings, path: str, arguments: Sequence[Any], state: StateReader) -> Any:
+    """Answer one of `QUERIES`. Raises Misuse."""
+    match path, *arguments:
+        case ("treasury",):
+            return settings.section() | _totals(state)
+        case "member", account:
+            return _member(asked_address(account), state)
+        case ("members",):
+            return _members(0, state)
+        case "members", int(start) if start >= 0:
+            return _members(start, state)
+        case "invitations", *tickets if 1 <= len(tickets) <= TICKETS_MAX:
+            return [_invitation(asked_address(ticket), state) for ticket in tickets]
+    raise Misuse(f"query {path!r} takes {QUERIES[path]}, not {arguments!r:.60}")
+
+
+def _totals(state: StateReader) -> dict[str, Any]:
+    ceiling, reserve = records.number_at(records.CEILING, state), records.balance_of(RESERVE, state)
+    return {
+        "ceiling": str(ceiling),
+        "reserve": str(reserve),
+        "circulation": str(ceiling - reserve),
+        "members": records.number_at(records.COUNT, state),
+    }
+
+
+def _members(start: int, state: StateReader) -> dict[str, Any]:
+    count = records.number_at(records.COUNT, state)
+    accounts = (records.member_at(place, state) for place in range(start, min(start + PAGE, count)))
+    return {"count": count, "members": [_member(account, state) for account in accounts if account]}
+
+
+def _member(account: bytes, state: StateReader) -> dict[str, Any]:
+    successor, status = state.get(records.SUCCESSOR + account), _status(account, state)
+    return {
+        "address": checksum_address(account),
+        "name": _name(account, state),
+        "status": status,
+        "roles": roles_of(account, state),
+        "balance": str(records.balance_of(account, state)),
+        "successor": successor and checksum_address(successor),
+        "recovery": _recovery_for(account, state) if status == "new" else _open_recovery(account, state),
+    }
+
+
+def _name(account: bytes, state: StateReader) -> str | None:
+    entry = directory.read_entry(account, state)
+    return None if entry is None else entry.name
+
+
+def _status(account: bytes, state: StateReader) -> str:
+    if is_listed(SEND, account, state) or is_listed(ADMIN, account, state):
+        return "member"
+    if records.is_on_list(account, state):
+        return "suspended"
+    if state.get(records.SUCCESSOR + account) is not None:
+        return "retired"
+    return "new" if records.is_new(account, state) else "reserved"
+
+
+def _open_recovery(old: bytes, state: StateReader) -> dict[str, Any] | None:
+    """Describe a recovery that is not void. `obstacle` is the reason code of a due claim's refusal, or None."""
+    recovery, obstacle = records.recovery_of(old, state), None
+    if recovery is None or recovery.nonce != records.nonce_of(old, state):
+        return None
+    try:
+        check_claim(old, recovery.new, state)
+    except Refused as refusal:
+        obstacle = refusal.reason
+    return {
+        "open": True,
+        "old": checksum_address(old),
+        "name": _name(old, state),
+        "new": checksum_address(recovery.new),
+        "proposer": checksum_address(recovery.proposer),
+        "due": recovery.due,
+        "obstacle": obstacle,
+    }
+
+
+def _recovery_for(new: bytes, state: StateReader) -> dict[str, Any] | None:
+    """Describe the last recovery that was proposed for a new key."""
+    old = state.get(records.PREDECESSOR + new)
+    if old is None:
+        return None
+    found = _open_recovery(old, state)
+    if found is not None and found["new"] == checksum_address(new):
+        return found
+    return {"open": False, "old": checksum_address(old), "name": _name(old, state)}
+
+
+def _invitation(ticket: bytes, state: StateReader) -> dict[str, Any] | None:
+    """Describe an invitation. The state has no clock, so an "open" one may have expired."""
+    invitation, member, status = records.invitation_of(ticket, state), state.get(records.SUCCESSOR + ticket), "open"
+    if invitation is None:
+        return None
+    try:
+        open_invitation(ticket, state)
+    except Refused as refusal:
+        status = _STATUSES[refusal.reason]
+    return {
+        "status": status,
+        "inviter": checksum_address(invitation.inviter),
+        "amount": str(invitation.amount),
+        "until": invitation.until,
+        "member": member and checksum_address(member),
+        "name": member and _name(member, state),
+    }

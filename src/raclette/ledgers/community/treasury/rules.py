@@ -1,0 +1,197 @@
+"""The conditions of payments, grants and the treasury's actions. `effects` applies an action that meets them."""
+
+from collections.abc import Sequence
+from typing import cast
+
+from raclette.chain.ledger import StateReader, Transaction
+from raclette.ledgers.community.treasury import records
+from raclette.ledgers.community.treasury.actions import RESERVE, Action, action_of
+from raclette.ledgers.community.treasury.settings import Settings
+from raclette.ledgers.permissions import ADMIN, CONNECT, ISSUE, ORGANISE, SEND, Change, Permissions, is_listed
+from raclette.primitives.errors import DecodeError, Refused
+from raclette.primitives.keys import address_of, checksum_address
+
+ROLES = (ADMIN, ISSUE, ORGANISE)
+_ASK_AGAIN = "ask an administrator for a new one"
+
+
+def roles_of(account: bytes, state: StateReader) -> list[str]:
+    """Return the permissions beyond `send` that the account was granted."""
+    return [role for role in ROLES if is_listed(role, account, state)]
+
+
+class Rules:
+    """The checks of one chain. Each raises Refused, and writes nothing."""
+
+    def __init__(self, settings: Settings, permissions: Permissions) -> None:
+        self._settings = settings
+        self._permissions = permissions
+
+    def check_form(self, transaction: Transaction) -> None:
+        """Check what needs no state (TRE-5, TRE-8)."""
+        detail = transaction.detail
+        if detail.max_priority_fee:
+            raise Refused("no-tips", f"this chain has no fees; the tip is {detail.max_priority_fee} wei, and must be 0")
+        self._check_decimals(detail.value)
+        action = action_of(detail)
+        if action is not None and detail.value:
+            raise Refused("bad-action", f"the action {action[0]} holds money; send it without any")
+        match action:
+            case "issue" | "invite", int(amount), *_:
+                self._check_decimals(amount)
+            case "claim", _, bytes(public_key) if not _is_key_of(transaction.sender, public_key):
+                raise Refused("bad-action", "the claim's public key is not its sender's")
+
+    def _check_decimals(self, amount: int) -> None:
+        currency = self._settings.currency
+        if amount % currency.step:
+            said = f"{currency.show(amount)} has too many decimals; {currency.name} has {currency.decimals}"
+            raise Refused("too-many-decimals", said)
+
+    def check(self, transaction: Transaction, state: StateReader) -> None:
+        """Check a transaction for the block after `state`, at any time (TRE-9)."""
+        sender, detail = transaction.sender, transaction.detail
+        _check_not_retired(sender, state)
+        _check_not_retired(detail.to, state)
+        if (action := action_of(detail)) is not None:
+            self.check_action(sender, action, state)
+        elif (data := self._permissions.data_of(transaction)) is not None:
+            _check_grant(Change.decode(data), state)
+        elif detail.value and detail.to == RESERVE:
+            self._permissions.require(ISSUE, sender, state)  # TRE-7
+        elif detail.value and not self._permissions.allows(SEND, detail.to, state):  # TRE-6
+            standing = "is suspended" if records.is_on_list(detail.to, state) else "is not a member"
+            raise Refused("not-a-member", f"{checksum_address(detail.to)} {standing}; only members can be paid")
+
+    def check_action(self, sender: bytes, action: Action, state: StateReader) -> None:
+        """Check an action's conditions, except those of `check_time`."""
+        if action[0] in ("invite", "recover", "cancel"):
+            self._permissions.require(ADMIN, sender, state)
+        match action:
+            case "issue", int(amount):  # TRE-10
+                self._permissions.require(SEND, sender, state)
+                self._permissions.require(ISSUE, sender, state)
+                self._check_reserve(amount, state)
+            case "invite", int(amount), int(until), *tickets:
+                self._check_invite(amount, until, cast(list[bytes], tickets), state)
+            case "join", bytes(member):  # TRE-13
+                self._check_reserve(open_invitation(sender, state).amount, state)
+                _check_new(member, state)
+            case "recover", bytes(old), bytes(new), *_:
+                self._check_recover(old, new, state)
+            case ("refuse",):  # TRE-15
+                _require_recovery(sender, state)
+            case "cancel", bytes(old):
+                _require_recovery(old, state)
+            case "claim", bytes(old), _:
+                check_claim(old, sender, state)
+
+    def _check_reserve(self, amount: int, state: StateReader) -> None:
+        held, show = records.balance_of(RESERVE, state), self._settings.currency.show
+        if amount > held:
+            raise Refused("reserve-empty", f"this needs {show(amount)}, but the reserve holds only {show(held)}")
+
+    def _check_invite(self, amount: int, until: int, tickets: Sequence[bytes], state: StateReader) -> None:
+        if until:  # TRE-11
+            self._check_reserve(amount * len(tickets), state)
+            for ticket in tickets:
+                _check_new(ticket, state)
+        elif not any(is_withdrawable(ticket, state) for ticket in tickets):  # TRE-12
+            raise Refused("no-invitation", "no invitation is left to withdraw: each is unknown, used or withdrawn")
+
+    def _check_recover(self, old: bytes, new: bytes, state: StateReader) -> None:
+        """Check TRE-14."""
+        if self._settings.recovery_seconds is None:
+            raise Refused("recovery-off", "this community was founded without recovery; only a backup opens an account")
+        _check_not_retired(old, state)
+        if not records.is_on_list(old, state):
+            raise Refused("not-a-member", f"{checksum_address(old)} is not a member, so it has nothing to recover")
+        _check_new(new, state)
+
+
+def check_time(sender: bytes, action: Action, state: StateReader, now: int) -> None:
+    """Raise Refused for an expired invitation (TRE-13) or an early claim (TRE-16)."""
+    match action:
+        case "join", _ if (invitation := records.invitation_of(sender, state)) and 0 < invitation.until <= now:
+            raise Refused(
+                "invitation-expired", f"the invitation expired {now - invitation.until:,} s ago; {_ASK_AGAIN}"
+            )
+        case "claim", bytes(old), _ if (recovery := records.recovery_of(old, state)) and now < recovery.due:
+            raise Refused("too-early", f"the waiting time ends in {recovery.due - now:,} s; claim the account then")
+
+
+def is_withdrawable(ticket: bytes, state: StateReader) -> bool:
+    """Return whether the ticket has an invitation that is neither used nor withdrawn."""
+    invitation = records.invitation_of(ticket, state)
+    return invitation is not None and invitation.until > 0 and state.get(records.SUCCESSOR + ticket) is None
+
+
+def open_invitation(ticket: bytes, state: StateReader) -> records.Invitation:
+    """Return the invitation that a ticket can use until it expires. Raises Refused."""
+    invitation = records.invitation_of(ticket, state)
+    if invitation is None:
+        raise Refused("no-invitation", f"this chain has no such invitation; {_ASK_AGAIN}")
+    _check_not_retired(ticket, state)
+    if not invitation.until:
+        raise Refused("invitation-withdrawn", f"the invitation was withdrawn; {_ASK_AGAIN}")
+    if not is_listed(ADMIN, invitation.inviter, state):
+        raise Refused("invitation-withdrawn", f"the invitation's author is no longer an administrator; {_ASK_AGAIN}")
+    return invitation
+
+
+def check_claim(old: bytes, new: bytes, state: StateReader) -> None:
+    """Raise Refused unless `new` can take over `old` when the waiting time has ended (TRE-16)."""
+    _check_not_retired(old, state)
+    recovery, shown = _require_recovery(old, state), checksum_address(old)
+    if recovery.new != new:
+        raise Refused("no-recovery", f"the recovery of {shown} is for another key, {checksum_address(recovery.new)}")
+    if records.nonce_of(old, state) != recovery.nonce:
+        raise Refused("old-key-in-use", f"the key of {shown} has acted since the proposal, which voids the recovery")
+    if not is_listed(ADMIN, recovery.proposer, state):
+        raise Refused("proposer-revoked", f"the recovery's proposer is no longer an administrator; {_ASK_AGAIN}")
+    _check_new(new, state)
+    if roles := roles_of(old, state):
+        raise Refused("has-a-role", f"{shown} still has a role; an administrator must first revoke {','.join(roles)}")
+
+
+def _require_recovery(old: bytes, state: StateReader) -> records.Recovery:
+    recovery = records.recovery_of(old, state)
+    if recovery is None:
+        raise Refused("no-recovery", f"{checksum_address(old)} has no recovery: none was proposed, or it has ended")
+    return recovery
+
+
+def _check_new(account: bytes, state: StateReader) -> None:
+    if not records.is_new(account, state):
+        raise Refused("not-new", f"{checksum_address(account)} is already in use on this chain; make a new account")
+
+
+def _check_not_retired(account: bytes, state: StateReader) -> None:
+    """Check TRE-17."""
+    successor = state.get(records.SUCCESSOR + account)
+    if successor is None:
+        return
+    if records.invitation_of(account, state) is not None:
+        raise Refused("invitation-used", f"the invitation was already used, for {checksum_address(successor)}")
+    said = f"{checksum_address(account)} is retired: a recovery has moved it to {checksum_address(successor)}"
+    raise Refused("account-moved", said)
+
+
+def _check_grant(change: Change, state: StateReader) -> None:
+    """Check that only listed or new accounts get a permission (TRE-4)."""
+    for account in grantees_of(change):
+        _check_not_retired(account, state)
+        if not records.is_on_list(account, state):
+            _check_new(account, state)
+
+
+def grantees_of(change: Change) -> tuple[bytes, ...]:
+    """Return the accounts that a change gives a permission."""
+    return change.subjects if change.grants and CONNECT not in change.names else ()
+
+
+def _is_key_of(account: bytes, public_key: bytes) -> bool:
+    try:
+        return address_of(public_key) == account
+    except DecodeError:
+        return False
