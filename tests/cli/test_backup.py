@@ -456,7 +456,7 @@ def test_restore_whose_writes_fail_half_way_leaves_nothing(shell: Shell) -> None
 def test_killed_restore_leaves_no_database_and_can_be_repeated(shell: Shell) -> None:
     script = (
         "import os, raclette.cli.nodes.backup as module; from pathlib import Path;"
-        "module.examine = lambda _: os.kill(os.getpid(), 9);"
+        "module.examine = lambda _, plan: os.kill(os.getpid(), 9);"
         "module.restore(Path('chain.backup'), Path('new'), None, False)"
     )
     assert subprocess.run([sys.executable, "-c", script]).returncode == -signal.SIGKILL

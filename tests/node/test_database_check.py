@@ -3,6 +3,7 @@
 import pytest
 from cluster import Cluster
 
+from raclette.chain import history
 from raclette.chain.block import Block
 from raclette.chain.history import history_row
 from raclette.chain.indexing import Index
@@ -62,6 +63,19 @@ def replace(store: MemoryStore, table: Table, key: bytes, value: bytes | None) -
 @pytest.mark.slow
 def test_check_finds_nothing_in_an_intact_database(cluster: Cluster) -> None:
     assert problems(cluster) == []
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("rows", [1, 7])
+def test_check_reads_a_long_history_in_parts(cluster: Cluster, rows: int, monkeypatch: pytest.MonkeyPatch) -> None:
+    store = cluster.stores[0]
+    whole = list(history.changes_by_block(store, 2))
+    monkeypatch.setattr(history, "ROWS_HELD_MAX", rows)
+    assert list(history.changes_by_block(store, 2)) == whole
+    assert problems(cluster) == []
+    _, held = history._highest_changes(store, 2, HISTORY_ALL)
+    assert len(held) == 1 or sum(map(len, held.values())) <= rows
+    assert len(held) < len(whole)
 
 
 # No other table can confirm the content of these: see test_check_finds_records_that_cannot_be_read.

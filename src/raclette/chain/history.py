@@ -11,6 +11,7 @@ must still open it. Those versions read that table by hash only.
 """
 
 from collections.abc import Callable, Iterator
+from heapq import heappop, heappush
 from itertools import islice
 
 from raclette.chain.archive import HISTORY_KEY, Archive, number_key
@@ -31,6 +32,8 @@ BLOCKS_AT_ONCE = 256
 ROWS_SWEPT = 4
 # Minimum of rows scanned, so that pruning finishes on a node that no longer adds rows.
 ROWS_SWEPT_MIN = 1_000
+# Rows that `changes_by_block` holds, at about 250 bytes each.
+ROWS_HELD_MAX = 1_000_000
 
 
 class OldState(StateReader):
@@ -65,14 +68,36 @@ def changed_since(reader: Reader, number: int) -> Changes:
     return {_key_of(row): before or None for row, before in rows if _number_of(row) > number}
 
 
-def changes_by_block(reader: Reader, first: int) -> dict[int, Changes]:
-    """Return the values that each block from `first` on overwrote. Scans the whole history."""
+def changes_by_block(reader: Reader, first: int) -> Iterator[tuple[int, Changes]]:
+    """Yield the number and the overwritten values of each block from `first` on that has any, highest first.
+
+    The rows are ordered by key, so this scans the whole history once for every `ROWS_HELD_MAX` of them.
+    """
+    end = 1 << 8 * NUMBER_BYTES
+    while end > first:
+        end, found = _highest_changes(reader, first, end)
+        for number in sorted(found, reverse=True):
+            yield number, found.pop(number)
+
+
+def _highest_changes(reader: Reader, start: int, end: int) -> tuple[int, dict[int, Changes]]:
+    """Raise `start` until the changes of the blocks from there to below `end` fit in memory. Return it and them."""
     found: dict[int, Changes] = {}
+    numbers: list[int] = []
+    held = 0
     for row, before in reader.scan(Table.UNDO, ROW, _END):
         number = _number_of(row)
-        if number >= first:
-            found.setdefault(number, {})[_key_of(row)] = before or None
-    return found
+        if not start <= number < end:
+            continue
+        if number not in found:
+            heappush(numbers, number)
+        found.setdefault(number, {})[_key_of(row)] = before or None
+        held += 1
+        if held > ROWS_HELD_MAX and len(found) > 1:
+            lowest = heappop(numbers)
+            held -= len(found.pop(lowest))
+            start = lowest + 1
+    return start, found
 
 
 def history_row(key: bytes, number: int) -> bytes:

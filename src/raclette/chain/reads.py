@@ -22,6 +22,7 @@ from raclette.chain.state_versions import Versions
 from raclette.chain.tree import BlockTree, TreeNode
 from raclette.chain.trie.state_trie import StateTrie
 from raclette.chain.verify import verify_chain
+from raclette.chain.verify_blocks import DEFAULT_PLAN, BlockCheck, CheckPlan, Inspect, VerifyRange
 from raclette.primitives.errors import Misuse, Pruned
 from raclette.primitives.hashing import ZERO_HASH, keccak256
 from raclette.primitives.rlp import int_to_bytes
@@ -384,14 +385,21 @@ class ChainReads:
         """Return whether the block is the base or one of its ancestors."""
         return header.number <= self._base.header.number and self.is_canonical(header)
 
-    def verify(self, reward_of: Callable[[Header], Reward] | None = None, *, sides: bool = True) -> Iterator[str]:
+    def verify(
+        self, reward_of: Callable[[Header], Reward] | None = None, *, sides: bool = True, plan: CheckPlan = DEFAULT_PLAN
+    ) -> Iterator[str]:
         """Check the whole database and yield one line per problem, with table and key.
 
         Recomputes the base's trie, compares older states with their roots and re-executes the blocks above the base
         (side branches only if `sides`). `reward_of` returns a block's reward, if the protocol is available.
         """
-        yield from verify_chain(self._archive, self.genesis, self.head, self._base, reward_of, self.retention)
+        yield from verify_chain(self._archive, self.genesis, self.head, self._base, reward_of, self.retention, plan)
+        plan.progress("the latest blocks", 0, None)
         yield from self._versions.verify(lambda header: sides or self.is_canonical(header))
+
+    def range_verifier(self, inspect: Inspect) -> VerifyRange:
+        """Return the function with which `verify` checks a range of blocks."""
+        return BlockCheck(self._archive, self.genesis, self.head, self._base, CheckPlan(inspect)).verify_range
 
 
 def _overlaid(

@@ -2,24 +2,16 @@
 
 from collections.abc import Callable, Iterator, Mapping
 
-from raclette.chain.archive import (
-    BORROWED_KEY,
-    FINALIZED_KEY,
-    FIRST_BLOCK_KEY,
-    HASH_BYTES,
-    Archive,
-    number_key,
-    read_kept,
-)
+from raclette.chain.archive import BORROWED_KEY, FIRST_BLOCK_KEY, HASH_BYTES, Archive, read_kept
 from raclette.chain.base import Base
 from raclette.chain.header import ADDRESS_BYTES, EMPTY_ROOT, Header
 from raclette.chain.history import changes_by_block, history_row
 from raclette.chain.limits import RETENTION, Retention
 from raclette.chain.rewards import Reward
-from raclette.chain.roots import ordered_root
 from raclette.chain.state import Changes
 from raclette.chain.storage_keys import HAS_STORAGE, code_key, is_account, is_code, is_slot, lacks_root, root_in
 from raclette.chain.trie.bulk import nodes_of_state, root_of_nodes
+from raclette.chain.verify_blocks import DEFAULT_PLAN, BlockCheck, CheckPlan, problem
 from raclette.primitives.errors import StoreDamaged
 from raclette.primitives.hashing import keccak256
 from raclette.primitives.rlp import encode_bytes
@@ -28,11 +20,8 @@ from raclette.store.contract import Table
 _NO_CODE = keccak256(b"")
 # The end of the record of an account without code and storage.
 _PLAIN = EMPTY_ROOT + encode_bytes(_NO_CODE)
-
-
-def problem(table: Table, key: bytes, what: str) -> str:
-    """Format a problem as one line with table and key."""
-    return f"table {table.value}, key {key.hex() or 'root'}: {what}"
+# Follows the lowest block of a history.
+_NO_MORE = (-1, Changes())
 
 
 def verify_chain(
@@ -42,109 +31,20 @@ def verify_chain(
     base: Base,
     reward_of: Callable[[Header], Reward] | None = None,
     windows: Retention = RETENTION,
+    plan: CheckPlan = DEFAULT_PLAN,
 ) -> Iterator[str]:
     """Yield the problems of the canonical blocks, the index, the base state and all retained older states."""
-    for key, _ in archive.store.scan(Table.CANONICAL, number_key(head.number + 1)):
-        yield problem(Table.CANONICAL, key, f"above the head, block {head.number}")
     kept, below = read_kept(archive.store), windows.headers_below
     if kept.block > base.number or kept.header > max(0, kept.block - below):
         yield problem(Table.META, FIRST_BLOCK_KEY, f"above the state's block, or without {below} headers below")
-    # The blocks of the head's branch that are whole, and those of which only the header is kept.
-    cursor, transactions, branch, pruned = head, 0, set[bytes](), set[bytes]()
-    while True:
-        if archive.store.get(Table.CANONICAL, number_key(cursor.number)) != cursor.hash:
-            yield problem(Table.CANONICAL, number_key(cursor.number), "not the head's branch")
-        if 0 < cursor.number < kept.block:
-            pruned.add(cursor.hash)
-        else:
-            branch.add(cursor.hash)
-            yield from _verify_block(archive, cursor, base)
-            transactions += _count_transactions(archive, cursor)
-        if cursor.number <= max(genesis.number, kept.header):
-            break
-        try:
-            parent = archive.need_header(cursor.parent_hash)
-        except StoreDamaged as damage:
-            yield damage.what
-            return
-        if parent.number != cursor.number - 1:
-            yield problem(Table.HEADERS, cursor.hash, f"number {cursor.number} on a parent at {parent.number}")
-            return
-        cursor = parent
-    if kept.header:
-        branch.add(genesis.hash)
-        yield from _verify_block(archive, genesis, base)
-        yield from _verify_anchors(archive, genesis, kept.header, pruned)
-    elif cursor.hash != genesis.hash:
-        yield problem(Table.HEADERS, cursor.hash, "the head's branch does not begin with the genesis block")
-    if archive.store.get(Table.META, FINALIZED_KEY) not in branch:
-        yield problem(Table.META, FINALIZED_KEY, "the final block is not on the head's branch")
-    sides = {header.hash for header, _ in archive.tree()}
-    for table, others in ((Table.HEADERS, sides | pruned), (Table.BODIES, sides), (Table.RECEIPTS, sides)):
-        strays = (key for key, _ in archive.store.scan(table) if key not in branch and key not in others)
-        yield from (problem(table, key, "of no block of the head's branch or the tree") for key in strays)
-    yield from _verify_places(archive, transactions, branch)
-    yield from _verify_base(archive, genesis, base, reward_of)
-
-
-def _verify_anchors(archive: Archive, genesis: Header, end: int, found: set[bytes]) -> Iterator[str]:
-    """Check the headers that are kept below number `end`, and add their hashes to `found`."""
-    if archive.store.get(Table.CANONICAL, number_key(0)) != genesis.hash:
-        yield problem(Table.CANONICAL, number_key(0), "not the genesis block")
-    for key, block_hash in archive.store.scan(Table.CANONICAL, number_key(1), number_key(end)):
-        found.add(block_hash)
-        try:
-            if number_key(archive.need_header(block_hash).number) != key:
-                yield problem(Table.CANONICAL, key, "names a header of another number")
-        except StoreDamaged as damage:
-            yield damage.what
-
-
-def _verify_block(archive: Archive, header: Header, base: Base) -> Iterator[str]:
-    try:
-        block = archive.block(header)
-        if ordered_root(block.transactions) != header.transactions_root:
-            yield problem(Table.BODIES, header.hash, "not the body that the header names")
-        for index, raw in enumerate(block.transactions):
-            if archive.place(keccak256(raw)) != (header.hash, index):
-                yield problem(Table.INDEX, keccak256(raw), f"not at {index} of block {header.number}")
-        receipts = archive.receipts(header.hash)
-        if receipts is None:
-            yield problem(Table.RECEIPTS, header.hash, "missing")
-        elif ordered_root([receipt.encode() for receipt in receipts], repeat=True) != header.receipts_root:
-            yield problem(Table.RECEIPTS, header.hash, "not the receipts that the header names")
-        if base.undo_from <= header.number <= base.number:
-            base.need_undo(header)
-    except StoreDamaged as damage:
-        yield damage.what
-
-
-def _count_transactions(archive: Archive, header: Header) -> int:
-    try:
-        return len(archive.block(header).transactions)
-    except StoreDamaged:  # reported already
-        return 0
-
-
-def _verify_places(archive: Archive, count: int, branch: set[bytes]) -> Iterator[str]:
-    """Check that the index has no transactions besides the `count` of the head's `branch`."""
-    places = ((key, value) for key, value in archive.store.scan(Table.INDEX) if len(key) == HASH_BYTES)
-    if sum(1 for _ in places) <= count:
-        return
-    for key, value in archive.store.scan(Table.INDEX):
-        if len(key) != HASH_BYTES:
-            continue
-        try:
-            block = archive.block(archive.need_header(value[:HASH_BYTES]))
-            is_there = keccak256(block.transactions[int.from_bytes(value[HASH_BYTES:])]) == key
-        except (StoreDamaged, IndexError):
-            is_there = False
-        if not is_there or value[:HASH_BYTES] not in branch:
-            yield problem(Table.INDEX, key, "no such transaction")
+    is_linked = yield from BlockCheck(archive, genesis, head, base, plan).verify()
+    if is_linked:
+        plan.progress("the state", 0, None)
+        yield from _verify_base(archive, genesis, base, reward_of, plan)
 
 
 def _verify_base(
-    archive: Archive, genesis: Header, base: Base, reward_of: Callable[[Header], Reward] | None
+    archive: Archive, genesis: Header, base: Base, reward_of: Callable[[Header], Reward] | None, plan: CheckPlan
 ) -> Iterator[str]:
     state = dict(archive.store.scan(Table.STATE))
     if archive.store.get(Table.META, BORROWED_KEY) is not None:
@@ -165,7 +65,7 @@ def _verify_base(
     for path in expected:
         yield problem(Table.TRIE, path, "missing")
     if is_whole:
-        yield from _verify_past(archive, genesis, base, reward_of)
+        yield from _verify_past(archive, genesis, base, reward_of, plan)
 
 
 def verify_beyond_root(state: Mapping[bytes, bytes]) -> Iterator[str]:
@@ -185,18 +85,23 @@ def verify_beyond_root(state: Mapping[bytes, bytes]) -> Iterator[str]:
 
 
 def _verify_past(
-    archive: Archive, genesis: Header, base: Base, reward_of: Callable[[Header], Reward] | None
+    archive: Archive, genesis: Header, base: Base, reward_of: Callable[[Header], Reward] | None, plan: CheckPlan
 ) -> Iterator[str]:
     """Check that undo records and history rows lead to each parent's state; stop at the first mismatch."""
     header, trie, first = base.header, base.trie, base.history.first
-    history = {} if first is None else changes_by_block(archive.store, first)
-    for number in sorted(history):
-        if number > base.number:
-            for key in history[number]:
-                yield problem(Table.UNDO, history_row(key, number), f"behind the last state, of block {base.number}")
-    oldest = base.undo_from if first is None else min(base.undo_from, first)
-    while header.number >= max(oldest, genesis.number + 1):
-        rows = history.pop(header.number, {})
+    history = iter(()) if first is None else changes_by_block(archive.store, first)
+    number, changes = next(history, _NO_MORE)
+    while number > base.number:
+        for key in changes:
+            yield problem(Table.UNDO, history_row(key, number), f"behind the last state, of block {base.number}")
+        number, changes = next(history, _NO_MORE)
+    oldest = max(base.undo_from if first is None else min(base.undo_from, first), genesis.number + 1)
+    while header.number >= oldest:
+        plan.progress("older states", base.number - header.number, base.number + 1 - oldest)
+        rows = Changes()
+        if number == header.number:
+            rows = changes
+            number, changes = next(history, _NO_MORE)
         try:
             if header.number >= base.undo_from:
                 reward, before = base.need_undo(header)

@@ -6,6 +6,7 @@ another node's would be wrong. A restore builds and verifies the database beside
 
 import os
 import shutil
+from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import closing, contextmanager, suppress
 from pathlib import Path
@@ -146,15 +147,16 @@ def _check_free(database: Path) -> None:
         )
 
 
-def load_rows(reader: RowReader, store: RocksStore, progress: Callable[[int], None]) -> None:
-    """Copy a backup's rows into `store`, reporting the bytes read. Raises StoreRefused, OSError."""
-    batch, size = Batch(), 0
+def load_rows(reader: RowReader, store: RocksStore, progress: Callable[[int], None]) -> Counter[Table]:
+    """Copy a backup's rows into `store`, reporting the bytes read, and count them. Raises StoreRefused, OSError."""
+    batch, size, rows = Batch(), 0, Counter[Table]()
     for table, key, value in reader:
         if not belongs(table, key):
             raise StoreRefused(f"forged backup: table {table.value}, key {key[:64].hex()}: no backup has this row")
         # With the genesis file's digest, a node would take its rules from this row instead of the file.
         is_cache = table is Table.META and key == FILE_KEY
         batch.put(table, key, bytes(HASH_BYTES) + value[HASH_BYTES:] if is_cache else value)
+        rows[table] += 1
         size += len(key) + len(value)
         if size >= FRAME_BYTES or len(batch) == _STEP:
             store.write(batch)
@@ -165,6 +167,7 @@ def load_rows(reader: RowReader, store: RocksStore, progress: Callable[[int], No
         batch = Batch()
         batch.delete(Table.META, WEIGHT_KEY)
         store.write(batch)
+    return rows
 
 
 @contextmanager

@@ -4,20 +4,24 @@ The chain cross-checks its records, the engine verifies certificates and its own
 as at startup.
 """
 
-from collections.abc import Iterator
+from collections.abc import Generator, Iterable, Iterator
+from dataclasses import replace
 from hashlib import sha256
 from typing import NamedTuple
 
 from raclette.chain.address_index import mention_finder, row_of
-from raclette.chain.archive import number_key
+from raclette.chain.archive import HEAD_KEY, number_key
 from raclette.chain.block import Block
 from raclette.chain.chain import Chain
 from raclette.chain.genesis import Genesis
+from raclette.chain.header import Header
 from raclette.chain.indexing import Index
-from raclette.chain.verify import problem
+from raclette.chain.receipt import Receipt
+from raclette.chain.verify_blocks import DEFAULT_PLAN, CheckPlan, VerifyRange, problem
 from raclette.engine.contract import Engine, optional_members
 from raclette.node.node import Node, NodeConfig
 from raclette.node.pool.promised_transactions import PromisedTransactions
+from raclette.node.sync_handler import WEIGHT_KEY
 from raclette.primitives.errors import InvalidCertificate, Refused, StoreDamaged
 from raclette.primitives.hashing import HASH_BYTES
 from raclette.primitives.signing import Ed25519Signer, Ed25519Verifier, Verifier
@@ -40,7 +44,17 @@ class _Unwritten:
     """A `Store` that ignores writes, since a starting node may clean up."""
 
     def __init__(self, store: Store) -> None:
-        self.get, self.get_many, self.scan, self.snapshot = store.get, store.get_many, store.scan, store.snapshot
+        self._store = store
+        self.get_many, self.scan, self.snapshot = store.get_many, store.scan, store.snapshot
+
+    def get(self, table: Table, key: bytes) -> bytes | None:
+        """Return the stored value, but 0 as the head's weight.
+
+        Only sync uses the weight. A backup lacks it, and a starting node would read all headers to compute it.
+        """
+        if key == WEIGHT_KEY and table is Table.META:
+            key = HEAD_KEY  # the same row without a weight
+        return self._store.get(table, key)
 
     def write(self, batch: Batch) -> None:
         """Ignore the batch."""
@@ -60,12 +74,14 @@ def open_subject(store: Store, genesis: Genesis, first_block: Block) -> CheckedC
     return CheckedChain(node.chain, store, node.engine)
 
 
-def examine(subject: CheckedChain, verifier: Verifier = _VERIFIER) -> Iterator[str]:
+def examine(
+    subject: CheckedChain, verifier: Verifier = _VERIFIER, plan: CheckPlan = DEFAULT_PLAN
+) -> Generator[str, None, None]:
     """Yield each problem as a line that names table and key. Reads the whole database."""
     chain, store, engine, sides = subject
-    yield from chain.verify(None if engine is None else chain.reward_of, sides=sides)
-    if engine is not None and engine.needs_certificate:
-        yield from _verify_certificates(chain, store, engine, verifier)
+    plan = replace(plan, inspect=_Inspector(subject, verifier).inspect)
+    yield from chain.verify(None if engine is None else chain.reward_of, sides=sides, plan=plan)
+    plan.progress("the node's records", 0, None)
     if isinstance(engine, TermsEngine):
         anchors = {term.base.number for term in engine.terms.all}
         for key, _ in store.scan(Table.CANONICAL, number_key(1), number_key(max(1, chain.kept.header))):
@@ -76,7 +92,6 @@ def examine(subject: CheckedChain, verifier: Verifier = _VERIFIER) -> Iterator[s
             check_archive()
         except StoreDamaged as damage:
             yield damage.what
-    yield from _verify_mentions(chain, store)
     yield from _verify_evidence(store)
     try:
         PromisedTransactions(_Unwritten(store)).recover(0)
@@ -84,43 +99,52 @@ def examine(subject: CheckedChain, verifier: Verifier = _VERIFIER) -> Iterator[s
         yield damage.what
 
 
-def _verify_certificates(chain: Chain, store: Reader, engine: Engine, verifier: Verifier) -> Iterator[str]:
-    """Check that each certificate proves its final block; those of other blocks may be incomplete."""
-    for block_hash, certificate in store.scan(Table.CERTIFICATES):
-        header = chain.header(block_hash)
-        # Earlier releases stored an empty row for a block that lay too deep for a certificate.
-        if header is None or header.number > chain.finalized.number or not certificate:
-            continue
+def range_verifier(subject: CheckedChain) -> VerifyRange:
+    """Return the function with which `examine` checks a range of blocks."""
+    return subject.chain.range_verifier(_Inspector(subject, _VERIFIER).inspect)
+
+
+class _Inspector:
+    """The checks of a block that need the engine or the ledger."""
+
+    def __init__(self, subject: CheckedChain, verifier: Verifier) -> None:
+        chain, store, self._engine, _ = subject
+        self._chain, self._store, self._verifier = chain, store, verifier
+        self._mentions = mention_finder(chain.ledger)
+        self._indexed = Index(chain, chain.ledger, store).reached
+
+    def inspect(self, header: Header, transactions: Iterable[tuple[bytes, Receipt]]) -> Iterator[str]:
+        """Yield the problems of a block's certificate and of its rows in the explorer's index."""
+        engine = self._engine
+        # The certificate of a block that is not final may be incomplete.
+        if engine is not None and engine.needs_certificate and header.number <= self._chain.finalized.number:
+            yield from self._verify_certificate(engine, header)
+        if header.number <= self._indexed:
+            yield from self._verify_mentions(header.number, transactions)
+
+    def _verify_certificate(self, engine: Engine, header: Header) -> Iterator[str]:
+        certificate = self._store.get(Table.CERTIFICATES, header.hash)
+        if not certificate:  # earlier releases stored an empty row for a block that lay too deep for a certificate
+            return
         try:
-            forged = [claim for claim in engine.check_certificate(header, certificate) if not verifier.holds(claim)]
+            claims = engine.check_certificate(header, certificate)
         except InvalidCertificate as error:
-            yield problem(Table.CERTIFICATES, block_hash, f"does not prove block {header.number}: {error}")
-            continue
-        if forged:
+            yield problem(Table.CERTIFICATES, header.hash, f"does not prove block {header.number}: {error}")
+            return
+        if forged := [claim for claim in claims if not self._verifier.holds(claim)]:
             author = forged[0].author.hex()[:16]
-            yield problem(Table.CERTIFICATES, block_hash, f"wrong signature of {author} for block {header.number}")
+            yield problem(Table.CERTIFICATES, header.hash, f"wrong signature of {author} for block {header.number}")
 
-
-def _verify_mentions(chain: Chain, store: Store) -> Iterator[str]:
-    """Check that the explorer's index has every transaction up to its height. Extra rows are harmless."""
-    tell, reached = mention_finder(chain.ledger), Index(chain, chain.ledger, store).reached
-    for number in range(max(chain.genesis.number, chain.first), reached + 1):
-        try:
-            header = chain.canonical(number)
-            block = None if header is None else chain.block(header.hash)
-            receipts = None if header is None else chain.receipts(header.hash)
-        except StoreDamaged:
-            continue  # reported already
-        if block is None or receipts is None:
-            continue
-        for index, (raw, receipt) in enumerate(zip(block.transactions, receipts, strict=False)):
+    def _verify_mentions(self, number: int, transactions: Iterable[tuple[bytes, Receipt]]) -> Iterator[str]:
+        """Check that the explorer's index has every transaction. Extra rows are harmless."""
+        for index, (raw, receipt) in enumerate(transactions):
             try:
-                mentions = tell(chain.ledger.decode(raw), receipt)
+                mentions = self._mentions(self._chain.ledger.decode(raw), receipt)
             except Refused:  # a damaged body, reported already
                 continue
             for mention in mentions:
                 row = row_of(mention, number, index)
-                if store.get(Table.INDEX, row) is None:
+                if self._store.get(Table.INDEX, row) is None:
                     yield problem(Table.INDEX, row, f"missing: transaction {index} of block {number}")
 
 

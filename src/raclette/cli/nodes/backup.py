@@ -2,9 +2,10 @@
 
 from collections.abc import Mapping
 from contextlib import closing
+from functools import partial
 from itertools import product
 from pathlib import Path
-from typing import Annotated, Any
+from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
 
@@ -12,6 +13,7 @@ from raclette.chain.archive import GENESIS_KEY
 from raclette.chain.genesis import Genesis
 from raclette.chain.state import end_of
 from raclette.cli.commands import examples
+from raclette.cli.nodes.check_workers import Jobs, plan_check
 from raclette.cli.nodes.db import (
     Database,
     GenesisFile,
@@ -36,6 +38,9 @@ from raclette.store.contract import Table
 from raclette.store.database import FORMAT_VERSION, open_existing, read_identity
 from raclette.store.rocks import RocksStore
 from raclette.store.row_file import RowReader
+
+if TYPE_CHECKING:
+    from rich.progress import Progress
 
 FORGOTTEN = (
     "A backup has no votes, peers or pending transactions. A validator that has voted with this key has forgotten how, "
@@ -78,6 +83,7 @@ def restore(
     data_dir: Annotated[Path, typer.Argument(help="The node's data_dir. It must have no database; its key stays.")],
     genesis: GenesisFile = None,
     json: bool = Json,
+    jobs: Jobs = None,
 ) -> None:
     """Create a node's database from a backup, and verify it as `raclette db check` does.
 
@@ -92,10 +98,9 @@ def restore(
             )
         with restoring(data_dir, settings_nearby(data_dir / "db").storage.options()) as store:
             bar = progress.add_task("reading bytes", total=file.stat().st_size)
-            load_rows(reader, store, lambda done: progress.update(bar, completed=done))
+            rows = load_rows(reader, store, lambda done: progress.update(bar, completed=done))
             progress.remove_task(bar)
-            progress.add_task("verifying the blocks and their states", total=None)
-            subject = _verified(file, store, genesis)
+            subject = _verified(file, store, genesis, rows, jobs, progress)
             found, resets = _describe(subject), _new_resets(file, subject, data_dir)
     for reset in resets:
         written = write_reset(data_dir, subject.chain.genesis.hash, reset)
@@ -160,11 +165,16 @@ def _genesis_of(file: Path, store: RocksStore, given: Path | None) -> Genesis:
         raise ConfigError(f"{file}: is of a chain with block 0 0x{identity.genesis_hash.hex()}: {why}") from None
 
 
-def _verified(file: Path, store: RocksStore, given: Path | None) -> CheckedChain:
+def _verified(
+    file: Path, store: RocksStore, given: Path | None, rows: Mapping[Table, int], jobs: int | None, progress: "Progress"
+) -> CheckedChain:
     """Check the store against the operator's genesis, up to the first problem. Raises ConfigError, StoreRefused."""
     try:
-        subject = open_checked(store, _genesis_of(file, store, given))
-        problem = next(examine(subject), None)
+        open_chain = partial(open_checked, genesis=_genesis_of(file, store, given))
+        plan = plan_check(store, open_chain, rows, jobs, progress)
+        subject = open_chain(store)
+        with closing(examine(subject, plan=plan)) as problems:
+            problem = next(problems, None)
         if problem is None:
             return subject
     except (ConfigError, StoreRefused):

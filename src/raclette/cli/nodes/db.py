@@ -1,7 +1,9 @@
 """Command group `raclette db`: statistics, verification and indexing of a node's database."""
 
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Generator, Iterator, Sequence
+from contextlib import closing
 from dataclasses import asdict
+from functools import partial
 from pathlib import Path
 from typing import Annotated, Any
 
@@ -14,6 +16,7 @@ from raclette.chain.indexing import Index
 from raclette.chain.trie.bulk import root_of_state
 from raclette.cli.commands import examples
 from raclette.cli.formatting import moment
+from raclette.cli.nodes.check_workers import Jobs, plan_check
 from raclette.cli.nodes.inspection import ask
 from raclette.cli.output import STORE, Json, console, one_line_errors, print_json, print_table
 from raclette.cli.progress_bars import progress_bar
@@ -152,6 +155,7 @@ def check(
         bool, typer.Option("--records-only", help="Only read every record; no genesis file needed.")
     ] = False,
     json: bool = Json,
+    jobs: Jobs = None,
 ) -> None:
     """Read every record, then verify the chain: blocks, indexes, certificates and all queryable states.
 
@@ -167,7 +171,8 @@ def check(
         problems = [table.damage for table in tables if table.damage is not None]
         verified, first = chosen is not None and not problems, 0 if problems else read_kept(store).block
         if chosen is not None and verified:
-            problems += _first(_verify(store, chosen))
+            with closing(_verify(store, chosen, tables, jobs)) as found:
+                problems += _first(found)
     finally:
         store.close()
     if json:
@@ -303,15 +308,15 @@ def _has_no_chain(store: RocksStore) -> bool:
     return store.get(Table.META, GENESIS_KEY) is None and next(iter(store.scan(Table.HEADERS)), None) is None
 
 
-def _verify(store: RocksStore, genesis: Genesis) -> Iterator[str]:
+def _verify(
+    store: RocksStore, genesis: Genesis, tables: list[TableCheck], jobs: int | None
+) -> Generator[str, None, None]:
     """Yield the chain's problems as they are found."""
     with progress_bar() as progress:
-        bar = progress.add_task("opening the chain", total=None)
+        open_chain = partial(open_checked, genesis=genesis)
+        plan = plan_check(store, open_chain, {Table(row.table): row.records for row in tables}, jobs, progress)
         try:
-            subject = open_checked(store, genesis)
-            count = subject.chain.head.number - max(subject.chain.genesis.number, subject.chain.first) + 1
-            progress.update(bar, description=f"verifying {count:,} blocks and their states")
-            yield from examine(subject)
+            yield from examine(open_chain(store), plan=plan)
         except StoreDamaged as damage:
             yield damage.what
 

@@ -1,0 +1,228 @@
+"""Consistency check of the stored blocks, in ranges that separate processes can verify.
+
+A range begins at the canonical row of its highest block and follows the parent hashes down. Each block confirms the
+canonical row of its parent, so a range confirms the beginning of the next. No hashes are collected: the ranges count
+their rows, and a table is searched for stray rows only if it has more.
+"""
+
+from collections import Counter
+from collections.abc import Callable, Generator, Iterable, Iterator, Mapping
+from contextlib import closing
+from dataclasses import dataclass, field
+
+from raclette.chain.archive import FINALIZED_KEY, HASH_BYTES, Archive, damaged, number_key, read_kept
+from raclette.chain.base import Base
+from raclette.chain.header import Header
+from raclette.chain.receipt import Receipt
+from raclette.chain.roots import ordered_root
+from raclette.primitives.errors import StoreDamaged
+from raclette.primitives.hashing import keccak256
+from raclette.store.contract import Table
+
+# About 80 ms of work if the blocks are empty.
+RANGE_BLOCKS = 256
+_TABLES = (Table.HEADERS, Table.BODIES, Table.RECEIPTS)
+
+
+def problem(table: Table, key: bytes, what: str) -> str:
+    """Format a problem as one line with table and key."""
+    return f"table {table.value}, key {key.hex() or 'root'}: {what}"
+
+
+@dataclass
+class RangeReport:
+    """The problems of some blocks, and their rows in each table. `is_linked` is False if their branch breaks off."""
+
+    problems: list[str] = field(default_factory=list)
+    rows: Counter[Table] = field(default_factory=Counter)
+    is_linked: bool = True
+
+
+# Yields further problems of a block, from its header and, if it is canonical and whole, its transactions and receipts.
+Inspect = Callable[[Header, Iterable[tuple[bytes, Receipt]]], Iterable[str]]
+VerifyRange = Callable[[range], RangeReport]
+Reports = Generator[RangeReport, None, None]
+
+
+def split(numbers: range) -> Iterator[range]:
+    """Divide block numbers into ranges of `RANGE_BLOCKS`."""
+    while numbers:
+        yield numbers[:RANGE_BLOCKS]
+        numbers = numbers[RANGE_BLOCKS:]
+
+
+def verify_in_turn(verify: VerifyRange, numbers: range) -> Reports:
+    """Yield the report of each range of `numbers`."""
+    yield from map(verify, split(numbers))
+
+
+@dataclass(frozen=True)
+class CheckPlan:
+    """What a caller adds to a check."""
+
+    inspect: Inspect = lambda header, transactions: ()
+    # Yields the same as `verify_in_turn`, perhaps from other processes.
+    verify_ranges: Callable[[VerifyRange, range], Reports] = verify_in_turn
+    # Receives the name of a stage, its finished blocks and their total; None if that is unknown.
+    progress: Callable[[str, int, int | None], None] = lambda stage, done, total: None
+    # Upper bounds of the tables' numbers of rows. A table without one is counted.
+    rows_max: Mapping[Table, int] = field(default_factory=dict)
+
+
+DEFAULT_PLAN = CheckPlan()
+
+
+class BlockCheck:
+    """The check of headers, bodies, receipts, canonical rows and the index of transactions by hash."""
+
+    def __init__(self, archive: Archive, genesis: Header, head: Header, base: Base, plan: CheckPlan) -> None:
+        self._archive, self._store, self._plan = archive, archive.store, plan
+        self._genesis, self._head, self._base = genesis, head, base
+        self._kept = read_kept(archive.store)
+        self._lowest = min(head.number, max(genesis.number, self._kept.header))
+
+    def verify(self) -> Generator[str, None, bool]:
+        """Yield the problems of all blocks. Return False if the head's branch breaks off, which ends the check."""
+        head, plan, rows = self._head, self._plan, Counter[Table]()
+        for key, _ in self._store.scan(Table.CANONICAL, number_key(head.number + 1)):
+            yield problem(Table.CANONICAL, key, f"above the head, block {head.number}")
+        yield from self._verify_canonical(head.number, head.hash)
+        with closing(plan.verify_ranges(self.verify_range, range(head.number, self._lowest - 1, -1))) as reports:
+            for report in reports:
+                yield from report.problems
+                if not report.is_linked:
+                    return False
+                rows += report.rows
+                plan.progress("blocks", rows[Table.HEADERS], head.number + 1 - self._lowest)
+        plan.progress("the index", 0, None)
+        if self._kept.header:
+            yield from self._verify_block(self._genesis, rows)
+            yield from self._verify_anchors(rows)
+        if not self._is_of_branch(Table.BODIES, self._store.get(Table.META, FINALIZED_KEY) or b""):
+            yield problem(Table.META, FINALIZED_KEY, "the final block is not on the head's branch")
+        yield from self._verify_others(rows)
+        yield from self._verify_places(rows[Table.INDEX])
+        return True
+
+    def verify_range(self, numbers: range) -> RangeReport:
+        """Check the canonical blocks with these descending numbers."""
+        report = RangeReport()
+        try:
+            for header in self._headers(numbers):
+                report.problems += self._verify_block(header, report.rows)
+                if header.number > self._lowest:
+                    report.problems += self._verify_canonical(header.number - 1, header.parent_hash)
+                elif not self._kept.header and header.hash != self._genesis.hash:
+                    what = "the head's branch does not begin with the genesis block"
+                    report.problems.append(problem(Table.HEADERS, header.hash, what))
+        except StoreDamaged as damage:
+            report.problems.append(damage.what)
+            report.is_linked = False
+        return report
+
+    def _headers(self, numbers: range) -> Iterator[Header]:
+        """Yield the header of the first number, then its ancestors. Raises StoreDamaged."""
+        block_hash = self._head.hash
+        if numbers.start != self._head.number:
+            block_hash = self._archive.need_hash(Table.CANONICAL, number_key(numbers.start))
+        for number in numbers:
+            header = self._archive.need_header(block_hash)
+            if header.number != number:
+                raise damaged(Table.HEADERS, block_hash, f"number {number + 1} on a parent at {header.number}")
+            yield header
+            block_hash = header.parent_hash
+
+    def _verify_canonical(self, number: int, block_hash: bytes) -> Iterator[str]:
+        if self._store.get(Table.CANONICAL, number_key(number)) != block_hash:
+            yield problem(Table.CANONICAL, number_key(number), "not the head's branch")
+
+    def _verify_block(self, header: Header, rows: Counter[Table]) -> Iterator[str]:
+        """Check what is kept of a canonical block, and count its readable rows."""
+        archive, base = self._archive, self._base
+        rows[Table.HEADERS] += 1
+        if self._is_pruned(header):
+            yield from self._plan.inspect(header, ())
+            return
+        transactions: tuple[bytes, ...] = ()
+        receipts = None
+        try:
+            transactions = archive.block(header).transactions
+            rows[Table.BODIES] += 1
+            rows[Table.INDEX] += len(transactions)
+            if ordered_root(transactions) != header.transactions_root:
+                yield problem(Table.BODIES, header.hash, "not the body that the header names")
+            for index, raw in enumerate(transactions):
+                if archive.place(keccak256(raw)) != (header.hash, index):
+                    yield problem(Table.INDEX, keccak256(raw), f"not at {index} of block {header.number}")
+            receipts = archive.receipts(header.hash)
+            rows[Table.RECEIPTS] += receipts is not None
+            if receipts is None:
+                yield problem(Table.RECEIPTS, header.hash, "missing")
+            elif ordered_root([receipt.encode() for receipt in receipts], repeat=True) != header.receipts_root:
+                yield problem(Table.RECEIPTS, header.hash, "not the receipts that the header names")
+            if base.undo_from <= header.number <= base.number:
+                base.need_undo(header)
+        except StoreDamaged as damage:
+            yield damage.what
+        yield from self._plan.inspect(header, zip(transactions, receipts or (), strict=False))
+
+    def _verify_anchors(self, rows: Counter[Table]) -> Iterator[str]:
+        """Check and count the single headers that are kept among the pruned ones."""
+        if self._store.get(Table.CANONICAL, number_key(0)) != self._genesis.hash:
+            yield problem(Table.CANONICAL, number_key(0), "not the genesis block")
+        for key, block_hash in self._store.scan(Table.CANONICAL, number_key(1), number_key(self._kept.header)):
+            try:
+                header = self._archive.need_header(block_hash)
+            except StoreDamaged as damage:
+                yield damage.what
+                continue
+            if number_key(header.number) != key:
+                yield problem(Table.CANONICAL, key, "names a header of another number")
+            else:
+                yield from self._verify_block(header, rows)
+
+    def _verify_others(self, rows: Counter[Table]) -> Iterator[str]:
+        """Inspect the side blocks, and check that the tables have only their rows and the branch's `rows`."""
+        tree = {header.hash: header for header, _ in self._archive.tree()}
+        sides = [block_hash for block_hash in tree if not self._is_of_branch(Table.HEADERS, block_hash)]
+        for block_hash in sides:
+            yield from self._plan.inspect(tree[block_hash], ())
+        for table in _TABLES:
+            expected = rows[table] + sum(self._store.get(table, block_hash) is not None for block_hash in sides)
+            stored = self._plan.rows_max.get(table) or sum(1 for _ in self._store.scan(table))
+            if stored == expected:
+                continue
+            for done, (key, _) in enumerate(self._store.scan(table)):
+                self._plan.progress(f"table {table.value}", done, stored)
+                if key not in tree and not self._is_of_branch(table, key):
+                    yield problem(table, key, "of no block of the head's branch or the tree")
+
+    def _verify_places(self, count: int) -> Iterator[str]:
+        """Check that the index has no transactions besides the `count` of the head's branch."""
+        if sum(len(key) == HASH_BYTES for key, _ in self._store.scan(Table.INDEX)) <= count:
+            return
+        for key, value in self._store.scan(Table.INDEX):
+            if len(key) != HASH_BYTES:
+                continue
+            try:
+                block = self._archive.block(self._archive.need_header(value[:HASH_BYTES]))
+                is_there = keccak256(block.transactions[int.from_bytes(value[HASH_BYTES:])]) == key
+            except (StoreDamaged, IndexError):
+                is_there = False
+            if not is_there or not self._is_of_branch(Table.BODIES, value[:HASH_BYTES]):
+                yield problem(Table.INDEX, key, "no such transaction")
+
+    def _is_of_branch(self, table: Table, block_hash: bytes) -> bool:
+        """Return whether the hash is of a canonical block whose row in `table` is kept."""
+        try:
+            header = self._archive.need_header(block_hash)
+        except StoreDamaged:
+            return False
+        return (
+            self._genesis.number <= header.number <= self._head.number
+            and self._store.get(Table.CANONICAL, number_key(header.number)) == block_hash
+            and (table is Table.HEADERS or not self._is_pruned(header))
+        )
+
+    def _is_pruned(self, header: Header) -> bool:
+        return 0 < header.number < self._kept.block

@@ -1,0 +1,131 @@
+"""Worker processes and progress bar of the verification in `raclette db check` and `raclette db restore`.
+
+Each worker opens the database read-only and verifies ranges of blocks. If one dies, fails or finds the database
+changed, the command verifies the remaining ranges itself, so the result never depends on the workers.
+"""
+
+import pickle
+import tempfile
+from collections.abc import Callable, Generator, Mapping
+from contextlib import closing
+from dataclasses import dataclass
+from functools import cached_property, partial
+from hashlib import sha256
+from itertools import islice
+from pathlib import Path
+from typing import TYPE_CHECKING, Annotated
+
+import typer
+
+from raclette.chain.verify_blocks import CheckPlan, RangeReport, Reports, VerifyRange, split, verify_in_turn
+from raclette.cli.output import errors
+from raclette.lab.workers import WorkerDied, Workers
+from raclette.live.process_usage import usable_cores
+from raclette.node.database_check import CheckedChain, range_verifier
+from raclette.primitives.errors import StoreRefused
+from raclette.store.contract import Reader, Table
+from raclette.store.rocks import RocksStore
+from raclette.store.view import View
+
+if TYPE_CHECKING:
+    from rich.progress import Progress
+
+# Starting a worker takes about as long as verifying this many ranges of empty blocks.
+RANGES_PER_WORKER_MIN = 10
+# The file with the pickled `OpenChain`. As an argument, a large genesis would block each start until it is read.
+_OPENER = "open-chain"
+
+Jobs = Annotated[
+    int | None,
+    typer.Option(
+        "--jobs", min=1, help="Processes that verify blocks (default: one for each core, if the chain is long)."
+    ),
+]
+OpenChain = Callable[[RocksStore], CheckedChain]
+
+
+def plan_check(
+    store: RocksStore, open_chain: OpenChain, rows_max: Mapping[Table, int], jobs: int | None, progress: "Progress"
+) -> CheckPlan:
+    """Return a plan that uses `jobs` processes and adds a bar to `progress`. `open_chain` must be picklable."""
+    bar, shown = progress.add_task("opening the chain", total=None), ""
+
+    def show(stage: str, done: int, total: int | None) -> None:
+        nonlocal bar, shown
+        if stage != shown:  # each stage has its own speed
+            progress.remove_task(bar)
+            bar, shown = progress.add_task(f"verifying {stage}", total=total, completed=done), stage
+        progress.update(bar, completed=done)
+
+    return CheckPlan(verify_ranges=partial(_verify_ranges, store, open_chain, jobs), progress=show, rows_max=rows_max)
+
+
+def _verify_ranges(
+    store: RocksStore, open_chain: OpenChain, jobs: int | None, verify: VerifyRange, numbers: range
+) -> Reports:
+    """Yield the report of each range in order, from workers as far as possible."""
+    share = 1 if jobs else RANGES_PER_WORKER_MIN
+    count = len(list(islice(split(numbers), share * (jobs or usable_cores())))) // share
+    if count > 1:
+        try:
+            with closing(_from_workers(store, open_chain, count, numbers)) as reports:
+                for part, report in reports:
+                    yield report
+                    numbers = numbers[len(part) :]
+        except (WorkerDied, StoreRefused, OSError) as error:
+            errors.print(f"continuing in one process: {error}", markup=False, soft_wrap=True)
+    yield from verify_in_turn(verify, numbers)
+
+
+def _from_workers(
+    store: RocksStore, open_chain: OpenChain, count: int, numbers: range
+) -> Generator[tuple[range, RangeReport], None, None]:
+    """Yield each range with its report, in order. Raises WorkerDied, StoreRefused, OSError."""
+    early: dict[range, RangeReport] = {}
+    # Killed workers cannot remove their views, so they create them inside this one.
+    with closing(View(store.path)) as view:
+        (view.folder / _OPENER).write_bytes(pickle.dumps(open_chain))
+        worker = _Worker(store.path, view.folder, _fingerprint(store))
+        # A fork would inherit RocksDB's locks without its threads.
+        with Workers(worker.verify, count, embedded=True) as workers:
+            answers = workers.run(split(numbers))
+            for due in split(numbers):
+                while due not in early:
+                    part, answer = next(answers)
+                    if not isinstance(answer, RangeReport):
+                        raise WorkerDied(f"blocks {part[-1]:,} to {part[0]:,}: {answer}")
+                    early[part] = answer
+                yield due, early.pop(due)
+
+
+def _fingerprint(store: Reader) -> bytes:
+    """Return a digest that changes when a node adds, finalises, indexes or prunes a block."""
+    digest = sha256()
+    for key, value in store.scan(Table.META):
+        digest.update(key + value)
+    return digest.digest()
+
+
+@dataclass
+class _Worker:
+    """The state of a worker process, which keeps the database open until it is killed."""
+
+    database: Path
+    scratch: Path
+    fingerprint: bytes
+
+    def verify(self, numbers: range) -> RangeReport | str:
+        """Return the report of a range, or why there is none."""
+        try:
+            return self._verifier(numbers)
+        except Exception as error:  # if the range is the cause, the command meets the error again
+            return str(error) or type(error).__name__
+
+    @cached_property
+    def _verifier(self) -> VerifyRange:
+        tempfile.tempdir = str(self.scratch)
+        store = RocksStore(self.database, read_only=True)
+        if _fingerprint(store) != self.fingerprint:
+            raise StoreRefused("a running node has changed the database; stop it to use all cores")
+        open_chain: OpenChain = pickle.loads((self.scratch / _OPENER).read_bytes())
+        return range_verifier(open_chain(store))
