@@ -81,7 +81,7 @@ def test_two_members_join_pay_write_vote_and_stamp(tmp_path, nodes, schemes):
         maria.enter({"Amount": "0.25", "Message": MARKUP}, "Your request", "0.25 coins")
         check(maria, "request")
         link = maria.ask("document.querySelector('dialog code').textContent")
-        maria.press("Escape")
+        assert "has paid" not in maria.text()
         jonas.ask(f"location.hash = {json.dumps(link.partition('#')[2])}")
         jonas.use("Preview", "Pay 0,25 coins", "to maria", MARKUP)
         jonas.use("Edit", "Amount")
@@ -90,7 +90,15 @@ def test_two_members_join_pay_write_vote_and_stamp(tmp_path, nodes, schemes):
         jonas.use("1000 coins", "This needs 1000 coins")
         jonas.enter({"Amount": "0,25"}, "to maria")
         jonas.use("Pay 0,25 coins", "Paid")
-        jonas.use("Done")
+        maria.sees("jonas has paid 0.25 coins")
+        check(maria, "paid")
+        for member in (maria, jonas):
+            member.ask(f"location.hash = {json.dumps(link.partition('#')[2])}")
+        maria.sees("This is your own request")
+        jonas.use("Preview", "You have already paid this request")
+        jonas.use("Pay 0,25 coins", "Tick “Pay a second time”")
+        for member in (maria, jonas):
+            member.press("Escape")
         jonas.use("Statement")
         rows = [*csv.DictReader(jonas.downloaded("*.csv").read_text("utf-8-sig").splitlines(), delimiter=";")]
         assert [row["message"] for row in rows] == ["", "For the cheese 🧀", MARKUP]

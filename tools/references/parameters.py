@@ -96,6 +96,7 @@ _LEDGER = {
     "maxDepth": ("not checked", f"Deepest JSON nesting of an entry, at most {DEPTH_MAX}."),
     "stepLimit": (_OFF, "Apply the rule's limit of steps also to the blocks of other nodes."),
     "contracts": (_OFF, "Run contracts. Then `fork`, `forkFields`, `targetGasLimit` and `market` apply as for `evm`."),
+    "treasury": ("none", "The community's [own currency](../../spec/treasury.md), with invitations and recovery."),
     "gasPerDay": (f"`{GAS_PER_DAY_DEFAULT}`", "Gas that each sender but an administrator may use a day; 0: no limit."),
     "fork": (f'`"{ASSUMED_FORK.name.lower()}"`', 'The Ethereum fork whose rules apply, such as `"cancun"`.'),
     "forkFields": (_OFF, "Give headers their fork's fields, such as `withdrawalsRoot`, instead of London's."),

@@ -112,3 +112,9 @@ export function copyable(text, label) {
   const button = h("button.round", { type: "button", "aria-label": label, onclick }, icon("copy"));
   return h(".copyable", shown, button, said);
 }
+
+/** Return a link in one line, to copy, and to share where the device can. */
+export function shareable(url) {
+  const share = () => navigator.share({ url }).catch(() => {}); // it rejects when the user closes the device's sheet
+  return h(".stack.tight.shareable", copyable(url, t("Copy link")), navigator.share && h("button.secondary", { onclick: share }, t("Share link")));
+}

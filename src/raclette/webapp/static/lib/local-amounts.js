@@ -59,11 +59,18 @@ export function readAmounts(text, locale) {
  * Format wei as coins, exactly.
  * @param {bigint} wei
  * @param {string} [locale]
+ * @param {number} [decimals] the fewest that are written
  */
-export function showAmount(wei, locale) {
-  const part = formatAmount(wei).split(".")[1];
+export function showAmount(wei, locale, decimals = 0) {
+  const part = (formatAmount(wei).split(".")[1] ?? "").padEnd(decimals, "0");
   return formatOf(locale).format(wei / COIN) + (part ? decimalMark(locale) + part : "");
 }
+
+/**
+ * Format wei as a price: 2.50 rather than 2.5.
+ * @param {bigint} wei
+ */
+export const showPrice = wei => showAmount(wei, undefined, wei % COIN ? 2 : 0);
 
 /**
  * Format wei as coins, rounded down to four decimals.

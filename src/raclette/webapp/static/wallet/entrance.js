@@ -1,6 +1,6 @@
 // The screens before an account is open: welcome, creation, import and unlocking.
 import { fromHex, shortAddress } from "../lib/bytes.js";
-import { field, form, insecureBanner, percent, row } from "../lib/components.js";
+import { banner, field, form, insecureBanner, percent, row } from "../lib/components.js";
 import { h } from "../lib/dom.js";
 import { icon, identicon } from "../lib/icons.js";
 import { decryptKey, readKeystore } from "../lib/keystore.js";
@@ -64,6 +64,7 @@ export function enter(root, isAdding) {
       }));
       show(t("Your community, in one wallet"),
         h("p.muted", t("Pay by name and send private messages. Your key is made in this browser and stays here.")),
+        location.hash.startsWith("#/pay/") && banner("info", t("This link asks for a payment. You see it as soon as your account is open.")),
         known.length > 0 && h(".card.list", known),
         form(t("Create account"), isSecureContext ? create : () => add(accountKey())),
         isSecureContext && h("button.secondary", { onclick: restore }, t("Import an account")),

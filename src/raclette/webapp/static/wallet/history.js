@@ -9,7 +9,7 @@ import { t } from "../lib/texts.js";
 
 /**
  * @import {Key} from "../lib/outbox.js"
- * @typedef {{hash: string, from: string, to: string | null, nonce: number, input: string}} Signed
+ * @typedef {{hash: string, from: string, to: string | null, nonce: number, input: string, value?: string}} Signed
  * @typedef {Signed & {amount: string, fee: string, time: number, block: number, succeeded: boolean}} Row
  * @typedef {{rows: Row[], anchor: [number, string] | [], first: number}} Fetched Rows up to the anchor are settled.
  */
@@ -52,7 +52,7 @@ export class Item {
    * @param {Key} key
    * @param {number} chainId
    */
-  constructor({ hash, from, to, nonce, input }, key, chainId) {
+  constructor({ hash, from, to, nonce, input, value }, key, chainId) {
     const data = fromHex(input);
     this.hash = hash;
     this.isOwn = from === key.address;
@@ -62,6 +62,9 @@ export class Item {
       this.kind = this.isOwn ? KINDS.get(to) : "enrolment";
       this.peer = null;
       this.detail = to === DIRECTORY ? `@${new TextDecoder().decode(data.slice(33))}` : toHex(data);
+    } else if (from === to && value === "0" && !data.length) {
+      this.kind = "cancellation"; // see `useUpNonce`
+      this.peer = null;
     } else if (isDirect && isSealed(data)) {
       this.kind = "message";
       this.#open = () => openSealed(data, key, { chainId, from, to, nonce: BigInt(nonce) });

@@ -22,6 +22,7 @@ const FIRST_MONEY = 25n * COIN;
 const KINDS = {
   name: ["at", t("Name registered")], vote: ["vote", t("Vote cast")], stamp: ["stamp", t("File stamped")],
   enrolment: ["vote", t("Invited to vote")], entry: ["file", t("Entry recorded")], call: ["code", t("Other transaction")],
+  cancellation: ["close", t("Transaction cancelled")],
 };
 const STATES = { waiting: t("Sending…"), held: t("Not sent"), cancelling: t("Cancelling…"), included: t("Confirming…"), failed: t("Failed") };
 
@@ -48,6 +49,9 @@ export function pager() {
   };
   return { cut: list => list.slice(0, count), end };
 }
+
+/** Fetch what "Receive" needs, since a code needs no connection later. */
+export const loadForOffline = () => navigator.onLine && import("./receive.js").catch(() => null);
 
 const openReceive = () => import("./receive.js").then(module => module.openReceive(), () => notify(NOT_LOADED));
 
@@ -109,9 +113,11 @@ async function askFaucet() {
   }
 }
 
+const directionOf = ({ isOwn, block }) => (!block ? t("Payment") : isOwn ? t("Sent") : t("Received"));
+
 function activityRow(item) {
   const [picture, title] = KINDS[item.kind] ?? [];
-  const direction = item.peer === session.key.address ? t("To yourself") : item.isOwn ? t("Sent") : t("Received");
+  const direction = item.peer === session.key.address ? t("To yourself") : directionOf(item);
   return row({
     key: item.hash,
     onclick: () => openDetails(item),
@@ -124,7 +130,7 @@ function activityRow(item) {
 
 function openDetails({ kind, peer, isOwn, amount, fee, text, time, block, state, hash }) {
   const record = !block && state !== "cancelling" && unsettled(session.key.address).find(one => one.hash === hash);
-  const opened = sheet(KINDS[kind]?.[1] ?? (isOwn ? t("Sent") : t("Received")),
+  const opened = sheet(KINDS[kind]?.[1] ?? directionOf({ isOwn, block }),
     amount !== 0n && h(".stack.tight.centre.large", peer && identicon(peer), h("p.sum", signed(amount, showAmount))),
     facts(peer && [isOwn || kind === "call" ? t("To") : t("From"), peerTitle(peer)], peer && [t("Address"), h("code", peer)], text && [t("Message"), h("p.text", text)],
       [t("Status"), STATES[state] ?? (state === "safe" ? t("Confirmed by later blocks") : t("Final"))], time && [t("Time"), fullTime(time)], block && [t("Block"), block], fee > 0n && [t("Fee"), showAmount(fee)]),

@@ -9,7 +9,7 @@ import { lockWhenHidden } from "./auto-lock.js";
 import { openBackup } from "./backup.js";
 import { announceMessages, chatView, chatsView, openNewChat, unread } from "./chats.js";
 import { enter } from "./entrance.js";
-import { homeView } from "./home.js";
+import { homeView, loadForOffline } from "./home.js";
 import { notaryView, openFiles } from "./notary.js";
 import { openPay } from "./pay.js";
 import { pendingBanners } from "./pending.js";
@@ -53,6 +53,7 @@ function draw() {
   if (!view) return;
   session.account = storedAccount(session.key.address) ?? session.account; // another tab may have changed the passphrase
   view.update();
+  session.followers.forEach(follower => follower());
   const { key: { address }, name } = session;
   fill(profile, h("button.me", { onclick: openProfile, "data-key": "me" }, h("span.unseen", t("Account"), " "), h("b", name ?? shortAddress(address)), identicon(address)));
   fill(tabs, offered().map(({ path, label, picture, count }) =>
@@ -102,3 +103,4 @@ root.replaceChildren(h("main.stack", h("header.spread", title, profile), banners
 session.onChange = draw;
 addEventListener("hashchange", route);
 route();
+setTimeout(loadForOffline, 1000);

@@ -3,11 +3,12 @@ import { shortAddress } from "../lib/bytes.js";
 import { banner, field, form, sheet } from "../lib/components.js";
 import { h } from "../lib/dom.js";
 import { identicon } from "../lib/icons.js";
-import { coins, showAmount } from "../lib/local-amounts.js";
+import { coins, showPrice } from "../lib/local-amounts.js";
 import { seal } from "../lib/memos.js";
 import { dateTime, rich, t } from "../lib/texts.js";
 import { amountField } from "./amount-field.js";
 import { findRecipient, remember } from "./contacts.js";
+import { noteAttempt, paidAt } from "./paid-requests.js";
 import { hasPaid, lookalikeWarning, recipientField } from "./recipients.js";
 import { prepareOwn, review } from "./sending.js";
 import { can, items, labelOf, learnName, refresh, session } from "./session.js";
@@ -25,47 +26,54 @@ export function preparePayment({ address, publicKey }, value, text) {
 }
 
 /** Open the form, filled from a `PaymentRequest` if there is one. */
-export function openPay({ to = "", value: asked, message, problem } = {}) {
+export function openPay(request = { to: "" }) {
+  const { to, value: asked, message, problem } = request;
+  if ([session.key.address.toLowerCase(), session.name].includes(to.toLowerCase())) {
+    return sheet(t("Your request"), banner("info", t("This is your own request. Give its link to the payer.")));
+  }
   const amount = amountField({ value: asked, autofocus: Boolean(to), hint: session.balance !== null && t("You have {amount}", { amount: coins(session.balance) }) });
   const next = async values => {
     const value = amount.read(), text = values.message?.trim() ?? "";
     if (!value && !text) throw new Error(t("Enter an amount above 0."));
-    await reviewPayment(opened, await findRecipient(values.to), value, text, () => opened.show(t("Pay"), entry));
+    await reviewPayment(opened, await findRecipient(values.to), value, text, () => opened.show(t("Pay"), entry), values.to === to ? request : undefined);
   };
   const entry = form(t("Preview"), next, problem && banner("warn", problem), recipientField(to, "amount"), amount.elements,
     can("messages") && field(t("Message"), { name: "message", value: message, placeholder: t("Optional"), autocapitalize: "sentences" }, t("Only you and the recipient can read it.")));
   const opened = sheet(t("Pay"), entry);
 }
 
-export async function reviewPayment(opened, recipient, value, text, back) {
+export async function reviewPayment(opened, recipient, value, text, back, request = { to: "" }) {
   await refresh();
   const record = await preparePayment(recipient, value, text), { address, former } = recipient;
   learnName(recipient);
   const label = labelOf(address), similar = lookalikeWarning(recipient);
-  const isFirst = value > 0n && !hasPaid(address);
+  const isFirst = value > 0n && !hasPaid(address) && address !== session.key.address;
   const first = session.historyProblem || session.history.note
     ? t("This is your first payment to {name}, as far as the history goes. It cannot be taken back.", { name: label })
     : t("This is your first payment to {name}. It cannot be taken back.", { name: label });
   const isRepeat = value > 0n && items().some(item => item.peer === address && item.amount === -value && !(session.chain.time - item.time > REPEAT_S));
+  const paid = await paidAt(request);
   const doubts = [
     former && [t("“{name}” had another address when you last saw it: {former}. This may be a different person.", { name: label, former }), t("I have checked the new address")],
     similar && [similar, t("I have checked the spelling")],
     KEYLESS.test(address) && [t("This address has no owner. Coins that are sent to it are lost."), t("Send them anyway")],
-    isRepeat && [t("You have just paid {name} the same amount.", { name: label }), t("Pay a second time")],
+    paid && [t("You have already paid this request, on {time}.", { time: dateTime(paid) }), t("Pay a second time")],
+    !paid && isRepeat && [t("You have just paid {name} the same amount.", { name: label }), t("Pay a second time")],
   ].filter(Boolean);
   review(opened, record, {
     title: t("Preview"),
     label: value ? t("Pay {amount}", { amount: coins(value) }) : t("Send message"),
-    top: h(".stack.tight.centre.large", identicon(address), value > 0n && h("p.sum", showAmount(value)), h("p", rich("to {name}", { name: h("b", label) }))),
+    top: h(".stack.tight.centre.large", identicon(address), value > 0n && h("p.sum", showPrice(value)), h("p", rich("to {name}", { name: h("b", label) }))),
     details: [[t("Address"), h("code", address)], text && [t("Message"), h("p.text", text)]],
     warnings: [isFirst && banner("info", first),
       doubts.map(([warning, consent], i) => [banner("bad", warning), h("label.choice", h("input", { type: "checkbox", name: i }), consent)])],
     check: values => {
       const open = doubts.find((_, i) => !values[i]);
       if (open) throw new Error(t("Tick “{consent}”, or close this sheet.", { consent: open[1] }));
+      noteAttempt(request, record.hash);
       remember(recipient);
     },
-    done: () => [value ? t("Paid") : t("Sent"), [value > 0n && h("p.sum", showAmount(value)), h("p", rich("to {name}", { name: h("b", label) })),
+    done: () => [value ? t("Paid") : t("Sent"), [value > 0n && h("p.sum", showPrice(value)), h("p", rich("to {name}", { name: h("b", label) })),
       h("small", t("{time} · reference {hash}", { time: dateTime(Date.now() / 1000), hash: shortAddress(record.hash) }))]],
   });
   if (back) opened.dialog.querySelector("form").append(h("button.link", { type: "button", onclick: back }, t("Edit")));

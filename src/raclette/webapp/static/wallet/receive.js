@@ -1,12 +1,48 @@
 // Sheets to be paid: the account's code, and a request for an amount.
-import { copyable, field, form, sheet } from "../lib/components.js";
-import { h } from "../lib/dom.js";
-import { coins } from "../lib/local-amounts.js";
+import { bytesToHex, randomBytes } from "@noble/hashes/utils.js";
+import { banner, copyable, field, form, shareable, sheet } from "../lib/components.js";
+import { fill, h } from "../lib/dom.js";
+import { coins, showPrice } from "../lib/local-amounts.js";
 import { qrCode } from "../lib/qr.js";
 import { t } from "../lib/texts.js";
 import { amountField } from "./amount-field.js";
+import { when } from "./home.js";
 import { requestLink } from "./requests.js";
-import { can, session } from "./session.js";
+import { can, follow, isFaucet, items, labelOf, session } from "./session.js";
+
+/** @param {bigint} wei */
+const price = wei => coins(wei, showPrice(wei));
+
+/**
+ * Return an element that lists the payments that arrive from now on, and points out those below `asked`.
+ * @param {{dialog: HTMLDialogElement}} opened
+ */
+function arrivals(opened, asked = 0n) {
+  const element = h(".stack.tight", { role: "status" });
+  /** @type {Set<string> | undefined} */
+  let earlier;
+
+  /** @param {import("./history.js").Item} item */
+  function entry(item) {
+    const values = { amount: price(item.amount), name: labelOf(item.peer ?? ""), asked: price(asked) };
+    const isShort = item.amount < asked;
+    const text = isShort
+      ? t("{name} has paid only {amount}, not {asked}.", values)
+      : t("{name} has paid {amount}.", values);
+    const kind = item.state === "included" ? "info" : "good";
+    return banner(isShort ? "bad" : kind, [h("b", text), " ", when(item), item.text && [" · ", h("bdi", item.text)]]);
+  }
+
+  follow(opened, () => {
+    const problem = session.outage || session.historyProblem;
+    const incoming = items().filter(({ amount, peer }) => amount > 0n && peer && !isFaucet(peer));
+    if (session.balance !== null && !session.historyProblem) earlier ??= new Set(incoming.map(item => item.hash));
+    const fresh = incoming.filter(item => earlier && !earlier.has(item.hash));
+    const waiting = h("small.centre", t("Payments to you appear here as they arrive."));
+    fill(element, problem && banner("warn", problem), fresh.length ? fresh.map(entry) : waiting);
+  });
+  return element;
+}
 
 export function openReceive() {
   const to = session.key.address;
@@ -16,12 +52,13 @@ export function openReceive() {
   function showRequest({ message = "" }) {
     const value = amount.read();
     if (!value) throw new Error(t("Enter an amount above 0."));
-    const link = requestLink(location.origin, { to, value, message: message.trim() });
+    const reference = bytesToHex(randomBytes(6));
+    const link = requestLink(location.origin, { to, value, message: message.trim(), reference });
     opened.show(
       t("Your request"),
-      h(".stack.centre", qrCode(link, t("QR code of your request")), h("p.sum", coins(value)), h("p.text", message)),
-      copyable(link, t("Copy link")),
-      h("small.centre", t("The payer can change the amount. Check it in your activity.")),
+      arrivals(opened, value),
+      h(".stack.centre", qrCode(link, t("QR code of your request")), h("p.sum", price(value)), h("p.text", message)),
+      shareable(link),
     );
   }
 
@@ -32,8 +69,10 @@ export function openReceive() {
     opened.show(t("Request an amount"), form(t("Create request"), showRequest, amount.elements, message));
   }
 
-  const opened = sheet(
+  const opened = sheet(t("Receive"));
+  opened.show(
     t("Receive"),
+    arrivals(opened),
     h(
       ".stack.centre",
       qrCode(requestLink(location.origin, { to }), t("QR code of a link to pay you")),

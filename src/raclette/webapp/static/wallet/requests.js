@@ -1,25 +1,26 @@
-// Links that ask for a payment: `#/pay/RECIPIENT?amount=2.5&message=TEXT`. They fill the form, and never pay.
+// Links that ask for a payment: `#/pay/RECIPIENT?amount=2.5&message=TEXT&ref=HEX`. They fill the form, and never pay.
 import { formatAmount, parseAmount } from "../lib/amounts.js";
 import { t } from "../lib/texts.js";
 
 // Longer messages make a QR code too fine for a phone's screen.
 export const MESSAGE_BYTES_MAX = 140;
 
-/** @typedef {{to: string, value?: bigint, message?: string, problem?: string}} PaymentRequest */
+/** @typedef {{to: string, value?: bigint, message?: string, reference?: string, problem?: string}} PaymentRequest */
 
 /**
  * Return the link of a request. Throws if its message is too long.
  * @param {string} origin
  * @param {PaymentRequest} request
  */
-export function requestLink(origin, { to, value, message = "" }) {
+export function requestLink(origin, { to, value, message = "", reference }) {
   const size = new TextEncoder().encode(message).length;
   if (size > MESSAGE_BYTES_MAX)
     throw new Error(t("The message has {size} bytes; shorten it to {max}.", { size, max: MESSAGE_BYTES_MAX }));
   const query = new URLSearchParams();
   if (value) query.set("amount", formatAmount(value));
   if (message) query.set("message", message);
-  return `${origin}/#/pay/${to}${value || message ? `?${query}` : ""}`;
+  if (reference) query.set("ref", reference);
+  return `${origin}/#/pay/${to}${String(query) ? `?${query}` : ""}`;
 }
 
 /**
@@ -30,7 +31,7 @@ export function requestLink(origin, { to, value, message = "" }) {
 export function readRequest(text) {
   const [to] = text.split("?");
   const query = new URLSearchParams(text.slice(to.length));
-  const request = { to, message: query.get("message") ?? "" };
+  const request = { to, message: query.get("message") ?? "", reference: query.get("ref") ?? "" };
   if (!query.has("amount")) return request;
   try {
     return { ...request, value: parseAmount(query.getAll("amount").join(",")) };

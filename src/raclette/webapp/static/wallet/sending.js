@@ -30,7 +30,7 @@ export async function prepareOwn(transaction) {
  * `check(values)` may throw to prevent that. `done()` returns the title and the content after success.
  */
 export function review(sheet, record, { title, label, top, details = [], warnings, check, done }) {
-  const fee = BigInt(record.fee), cost = fee + BigInt(record.value);
+  const fee = BigInt(record.fee), cost = fee + BigInt(record.to === record.from ? 0 : record.value);
   const left = cost > 0n && showAmount(session.balance - cost);
   const after = left && [t("Balance after"), fee ? t("at least {amount}", { amount: left }) : left];
   const close = text => h("button.primary", { onclick: sheet.close }, text);

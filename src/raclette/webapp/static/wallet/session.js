@@ -43,6 +43,8 @@ export const session = {
   historyProblem: "",
   notices: /** @type {Set<string>} */ (new Set()),
   onChange: () => {},
+  // Open sheets that redraw with the views.
+  followers: /** @type {Set<() => void>} */ (new Set()),
   // Further work after each change, for views with data of their own.
   pollers: /** @type {(() => Promise<void>)[]} */ ([]),
 };
@@ -96,6 +98,17 @@ export function titleOf(record) {
 export function notify(text) {
   session.notices.add(text);
   session.onChange();
+}
+
+/**
+ * Call `draw` now and after each poll, until the sheet is closed.
+ * @param {{dialog: HTMLDialogElement}} opened
+ * @param {() => void} draw
+ */
+export function follow({ dialog }, draw) {
+  session.followers.add(draw);
+  dialog.addEventListener("close", () => session.followers.delete(draw));
+  draw();
 }
 
 const outcomeKeys = () => storage.keys(`failure/${session.key.address}/`);
