@@ -1,13 +1,12 @@
 """Files of a custom protocol or ledger that a node on another machine needs."""
 
-import shutil
 import sys
 from pathlib import Path
 
 from raclette.ledgers import LEDGERS
 from raclette.protocols import PROTOCOLS
 from raclette.store import extensions
-from raclette.store.files import write_file
+from raclette.store.files import make_folder, write_file
 
 
 def own_code(protocol: str, ledger: str) -> list[Path]:
@@ -31,12 +30,10 @@ def _imported_from(folder: Path) -> list[Path]:
 
 def copy_into(folder: Path, path: Path) -> None:
     """Copy a module or a package, without what Python has compiled."""
-    if path.is_dir():
-        ignored = shutil.ignore_patterns("__pycache__")
-        shutil.copytree(path, folder / path.name, ignore=ignored, copy_function=_copy)
-    else:
-        _copy(path, folder / path.name)
-
-
-def _copy(source: str | Path, target: str | Path) -> None:
-    write_file(Path(target), Path(source).read_bytes())
+    target = folder / path.name
+    if not path.is_dir():
+        write_file(target, path.read_bytes())
+    elif path.name != "__pycache__":
+        make_folder(target, is_private=False)
+        for child in path.iterdir():
+            copy_into(target, child)

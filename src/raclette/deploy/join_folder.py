@@ -221,7 +221,7 @@ def _drafting(place: Path) -> Iterator[Path]:
                 path.rename(place / path.name)
             sync_folder(place)
         else:
-            place.parent.mkdir(parents=True, exist_ok=True)
+            make_folder(place.parent, is_private=False)
             draft.rename(place)
             sync_folder(place.parent)
 

@@ -42,7 +42,7 @@ PAGE_PORT_OFFSET = 100
 @contextmanager
 def claimed(folder: Path) -> Iterator[None]:
     """Lock `folder` against other networks. Raises StoreRefused if one runs there."""
-    folder.mkdir(parents=True, exist_ok=True)
+    make_folder(folder, is_private=False)
     for database in sorted(folder.glob("*/db")):
         if holder := lock_holder(database):
             raise StoreRefused(
