@@ -2,6 +2,7 @@
 
 import socket
 import subprocess
+import sys
 from collections.abc import Callable
 from pathlib import Path
 
@@ -38,3 +39,5 @@ needs_free_bind = _needs("IP_FREEBIND", lambda: _bind("192.0.2.7", is_free=True)
 needs_proc = _needs("/proc", lambda: Path("/proc/self/stat").stat())
 needs_full_device = _needs("/dev/full", lambda: Path("/dev/full").stat())
 needs_gnu_tar = _needs("GNU tar, which machines with systemd have", _keep_old_files)
+# No probe: on a Linux that forbids ptrace these tests fail, since no others notice a missing sync.
+needs_ptrace = pytest.mark.skipif(sys.platform != "linux", reason="this system lacks Linux's ptrace")
