@@ -12,6 +12,7 @@ import pytest
 
 from raclette.chain.transaction import sign_transfer
 from raclette.lab.ethereum.__main__ import main
+from raclette.lab.ethereum.case_files import Task, run
 from raclette.lab.ethereum.reading import logs_hash
 from raclette.lab.ethereum.state import MemoryState
 from raclette.primitives import rlp
@@ -142,6 +143,23 @@ def test_a_failure_comes_with_the_command_that_repeats_it(tmp_path, capsys, case
     output = capsys.readouterr().out
     assert told in output
     assert f"make evm-tests MACHINE=plain FOLDER={path} ONLY=" in output
+
+
+@pytest.mark.parametrize("case", [state_test(hash=text(root_after())), block_test(root_after(bob=2 * 10**9 + 5))])
+@pytest.mark.parametrize(
+    ("function", "faulty", "told"),
+    [
+        ("execution.updated", lambda trie, changes, paths: trie, "a node's trie has the root"),
+        ("base.Base.advance", lambda *arguments: {}, "a node's stored records have the root"),
+        ("trie.table.difference", lambda old, new: [], "a node's stored trie differs"),
+    ],
+)
+def test_case_fails_if_a_node_would_not_write_its_changes(tmp_path, monkeypatch, case, function, faulty, told):
+    path = tmp_path / "cases.json"
+    path.write_text(json.dumps({"transfer": case}))
+    monkeypatch.setattr(f"raclette.chain.{function}", faulty)
+    [(_, wrong)] = run(Task(path, "plain", every=1, only="", seconds=60)).failures
+    assert told in wrong
 
 
 def test_a_file_that_cannot_be_read_has_failed(tmp_path, capsys):

@@ -12,6 +12,7 @@ from typing import Any, NamedTuple
 from raclette.chain.transaction import decode_authored
 from raclette.lab.ethereum.reading import FORKS, Json, blob_base_fee, octets, state_of
 from raclette.lab.ethereum.state import MemoryState
+from raclette.lab.ethereum.stored_state import StoredState
 from raclette.lab.ethereum.verdict import Case, difference, judge_refusal
 from raclette.ledgers.evm.contract import Environment, Machine, Refusal
 from raclette.ledgers.evm.envelope import message_of, types_of
@@ -83,18 +84,22 @@ def _run(test: Json, make: MachineFactory) -> str | None:
         state = parent.state.copy()
         state.block_hash = parent.hashes.__getitem__
         fork = _fork_at(test["network"], head)
-        machine = make(fork, _environment(head, fork, test), state)
+        stored = StoredState(state)
+        machine = make(fork, _environment(head, fork, test), stored.reader)
         refusal, gas_used = _fill(machine, fork, head, transactions)
         wrong = judge_refusal(refusal, expected)
         if wrong is None and refusal is None:
             _finish(machine, fork, head, uncles, withdrawals)
-            state.apply(machine.changes())
+            changes = machine.changes()
+            state.apply(changes)
             points[head.hash] = _Point(state, (*parent.hashes, head.hash))
             if gas_used != head.gas_used:
                 wrong = f"{gas_used} gas used instead of {head.gas_used}"
             elif state.root() != head.state_root:
                 is_last = head.hash == octets(test["lastblockhash"])
                 wrong = f"another state: {difference(state, test.get('postState') if is_last else None)}"
+            else:
+                wrong = stored.write_and_compare(changes, head.state_root)
         if wrong is not None:
             return f"block {index}: {wrong}"
     return None

@@ -9,6 +9,7 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import NamedTuple
 
+from raclette.chain.compiled_functions import enable_compiled_functions
 from raclette.lab.ethereum.block_cases import block_cases
 from raclette.lab.ethereum.guard_pages import fence
 from raclette.lab.ethereum.reading import tests_in
@@ -65,6 +66,8 @@ def run(task: Task) -> Report:
     """Run the cases of one file."""
     if task.fence:
         fence(task.fence)
+    if task.machine == "native":
+        enable_compiled_functions()  # the trie of a node that can compile; the plain run covers the other
     make, began = machine_called(task.machine), time.process_time()
     passed, failures = 0, []
     signal.signal(signal.SIGPROF, _give_up)

@@ -13,8 +13,9 @@ from raclette.lab.ethereum.reading import (
     state_of,
     transaction_of,
 )
+from raclette.lab.ethereum.stored_state import StoredState
 from raclette.lab.ethereum.verdict import Case, difference, judge_refusal
-from raclette.ledgers.evm.contract import Environment, Message, Refusal, Result
+from raclette.ledgers.evm.contract import Changes, Environment, Message, Refusal, Result
 from raclette.ledgers.evm.envelope import message_of, types_of
 from raclette.ledgers.evm.forks import Fork
 from raclette.ledgers.evm.machines import MachineFactory
@@ -32,17 +33,18 @@ def _run(test: Json, fork: str, expected: Json, make: MachineFactory) -> str | N
     state = state_of(test["pre"])
     previous = test["env"].get("previousHash")
     state.block_hash = lambda number: octets(previous) if previous else keccak256(str(number).encode())
-    machine = make(FORKS[fork], _environment(test, fork), state)
+    stored = StoredState(state)
+    machine = make(FORKS[fork], _environment(test, fork), stored.reader)
     result = _transact(test, FORKS[fork], expected["indexes"], machine.transact)
-    if isinstance(result, Result):
-        state.apply(machine.changes())
+    changes = machine.changes() if isinstance(result, Result) else Changes({}, {})
+    state.apply(changes)
     wrong = judge_refusal(None if isinstance(result, Result) else result, expected.get("expectException"))
     if wrong is None and state.root() != octets(expected["hash"]):
         wrong = f"another state: {difference(state, expected.get('state'))}"
     logs = result.logs if isinstance(result, Result) else ()
     if wrong is None and logs_hash(logs) != octets(expected["logs"]):
         wrong = f"other logs: {logs}"
-    return wrong
+    return wrong or stored.write_and_compare(changes, octets(expected["hash"]))
 
 
 def _environment(test: Json, fork: str) -> Environment:
