@@ -22,6 +22,8 @@ _INTEGERS = range(-(2**63), 2**64)
 _SCALAR = re.compile(r"-?(?:0|[1-9]\d*)(?:\.\d+)?|true|false|null")
 # Line ends and marks that a file or an editor adds around a line.
 _ENDS = "\r\n\ufeff"
+_LASTING = re.compile(r"(\d{1,9})\s*(s|sec|seconds?|m|min|minutes?|h|hours?|d|days?)")
+_SECONDS = {"s": 1, "m": 60, "h": 3_600, "d": 86_400}
 
 
 def data_of(text: str) -> Any:
@@ -118,3 +120,9 @@ def read_value(text: str) -> Any:
         return parse_toml(f"x = {text}")["x"]
     except TextError:
         return text.strip()
+
+
+def seconds_in(text: str) -> int | None:
+    """Return the seconds of a time such as "90min" or "7days"; None for any other text."""
+    found = _LASTING.fullmatch(text.strip().lower())
+    return int(found[1]) * _SECONDS[found[2][0]] if found else None

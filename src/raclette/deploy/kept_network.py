@@ -11,14 +11,15 @@ from typing import Any
 from raclette.chain.genesis import Genesis, even_alloc
 from raclette.chain.limits import HISTORY_ALL
 from raclette.chain.presets import SAMPLE_BALANCE
+from raclette.deploy.founding import check_kept
 from raclette.deploy.genesis_defaults import with_common_contracts, with_idle_blocks
 from raclette.deploy.links import LOOPBACK
 from raclette.deploy.local_network import LocalNetwork, LocalNode, NetworkPlan
 from raclette.deploy.moved_ports import MovedPort, port_warnings
 from raclette.deploy.ports import avoid_ports, free_port, hold_port
 from raclette.ledgers.bank.bank import FREE_GAS
-from raclette.ledgers.permissions import ADMIN, ORGANISE, PERMISSIONS
-from raclette.ledgers.traits import CONTRACTS
+from raclette.ledgers.permissions import ADMIN, ISSUE, ORGANISE, PERMISSIONS
+from raclette.ledgers.traits import CONTRACTS, TREASURY
 from raclette.live.addresses import parse_host_port
 from raclette.live.keyfile import load_key
 from raclette.live.process import read_genesis
@@ -79,7 +80,7 @@ def as_kept(plan: NetworkPlan, said: Collection[str]) -> NetworkPlan:
     }
     unsaid: dict[str, Any] = {name: value for name, value in was.items() if name not in said}
     has_faucet = any(not {"name", "code"} & set(entry) for entry in kept.alloc.values())
-    return replace(plan, faucet=FAUCET_COINS if has_faucet else 0, **unsaid)
+    return replace(plan, faucet=FAUCET_COINS if has_faucet and TREASURY not in kept.ledger_parameters else 0, **unsaid)
 
 
 class PersistentNetwork(LocalNetwork):
@@ -242,7 +243,9 @@ def _compare(plan: NetworkPlan, kept: Genesis) -> None:
         raise ConfigError(
             f"{plan.folder} has a network of chain id {kept.chain_id}; repeat or omit it, or name another --folder"
         )
-    restricted, wanted = set(kept.ledger_parameters.get(PERMISSIONS, ())), {ADMIN, *plan.restricted}
+    if plan.founding is not None:
+        check_kept(plan.founding, kept, plan.folder)
+    restricted, wanted = set(kept.ledger_parameters.get(PERMISSIONS, ())) - {ISSUE}, {ADMIN, *plan.restricted}
     if plan.restricted and restricted not in (wanted, wanted | {ORGANISE}):
         raise ConfigError(
             f"{plan.folder} has a network with other permissions, which genesis fixes; omit --permissions, or name "

@@ -8,6 +8,7 @@ from datetime import UTC, datetime
 from itertools import pairwise
 from typing import Any, NamedTuple
 
+from raclette.cli.values import seconds_in
 from raclette.ledgers.poll.limits import NEVER, TIME_MAX
 from raclette.primitives.errors import ConfigError, Refused
 from raclette.wallet.client import RpcClient
@@ -17,8 +18,6 @@ from raclette.wallet.rpc_errors import RpcError
 PACE_SPANS, PACE_BLOCKS = 5, 4
 # A timed phase shorter than this many block intervals gets a warning: one mined block in 150 takes longer.
 INTERVALS_MIN = 5
-_SECONDS = {"s": 1, "m": 60, "h": 3_600, "d": 86_400}
-_LASTING = re.compile(r"(\d{1,9})\s*(|s|sec|seconds?|m|min|minutes?|h|hours?|d|days?)")
 VOTING_CLOSES = "voting closes"
 # Phase: the field with its end, and its description.
 _ENDS = {
@@ -81,11 +80,11 @@ class Schedule(NamedTuple):
 
 def parse_duration(text: str, option: str) -> Duration:
     """Parse "60" (blocks) or a time such as "90min". Raises ConfigError."""
-    found = _LASTING.fullmatch(text.strip().lower())
-    if found is None or (found[2] and not int(found[1])):
+    if seconds := seconds_in(text):
+        return Duration(seconds, True)
+    if not re.fullmatch(r"\d{1,9}", text.strip()):
         raise ConfigError(f"{option} {text!r}: accepted: a number of blocks, or a time such as 90s, 30min, 1h, 2days")
-    number, unit = int(found[1]), found[2]
-    return Duration(number * _SECONDS[unit[0]], True) if unit else Duration(number, False)
+    return Duration(int(text), False)
 
 
 async def schedule_of(client: RpcClient, voting: Duration, revealing: Duration, voters: int) -> Schedule:

@@ -18,6 +18,16 @@ from raclette.cli.commands import examples
 from raclette.cli.keystores import new_passphrase
 from raclette.cli.nodes.alloc import read_alloc
 from raclette.cli.nodes.chain_options import LEDGER, Put, fork_notes, read_settings
+from raclette.cli.nodes.currency_options import (
+    CURRENCY_LEDGER,
+    Ceiling,
+    CommunityName,
+    CurrencyName,
+    Decimals,
+    RecoveryTime,
+    Symbol,
+    read_founding,
+)
 from raclette.cli.nodes.tolerance import described_tolerance, told_tolerance
 from raclette.cli.output import Json, console, errors, one_line_errors, print_json
 from raclette.cli.summaries import tell_summary
@@ -40,6 +50,7 @@ from raclette.deploy.network_folders import (
     start_line,
 )
 from raclette.deploy.public_page import SCRIPT, page_host, write_page
+from raclette.ledgers import DEFAULT_LEDGER
 from raclette.live.addresses import host_and_port
 from raclette.live.open_database import chain_identity, read_genesis
 from raclette.primitives.defaults import DEFAULT_PROTOCOL
@@ -79,8 +90,10 @@ def network(
         str,
         typer.Option(help="Consensus protocol: see `raclette protocols`. The default is recommended for deployment."),
     ] = DEFAULT_PROTOCOL,
-    ledger: Annotated[str, typer.Option(help="Ledger: see `raclette ledger list`.")] = "bank",
-    coins: Annotated[int, typer.Option(min=1, max=10**12, help="Initial supply in coins.")] = 1_000_000,
+    ledger: Annotated[
+        str, typer.Option(help="Ledger: see `raclette ledger list`. --currency extends bank to community.")
+    ] = DEFAULT_LEDGER,
+    coins: Annotated[int, typer.Option(min=1, max=10**12, help="Initial supply in coins.")] = Plan.coins,
     put: Put = None,
     chain_id: Annotated[
         int | None, typer.Option(min=1, max=CHAIN_ID_MAX, help="Chain id (default: one that no other chain has).")
@@ -152,6 +165,12 @@ def network(
             metavar="URL", help="Let the first machine serve the wallet and election pages at this https:// address."
         ),
     ] = None,
+    currency: CurrencyName = None,
+    symbol: Symbol = None,
+    decimals: Decimals = None,
+    ceiling: Ceiling = None,
+    community: CommunityName = None,
+    recovery: RecoveryTime = None,
 ) -> None:
     """Write the genesis file of a new chain, and a folder for each machine that runs it.
 
@@ -166,7 +185,16 @@ def network(
     where = parse_tracker(tracker) if tracker else None
     if alloc_cap and alloc is None:
         raise ConfigError("--alloc-cap has no balances to lower; accepted: with --alloc")
+    founding = read_founding(currency, symbol, decimals, ceiling, community, recovery)
+    if founding is not None and ledger == DEFAULT_LEDGER:
+        ledger = CURRENCY_LEDGER
     chosen = read_settings(put).with_switches(ledger, contracts=contracts, free_gas=free_gas)
+    if founding is not None:
+        founding.check(protocol, ledger)
+        if coins != Plan.coins:
+            raise ConfigError("--coins: a currency begins with all money in its reserve; accepted: --ceiling")
+        coins, permissions = 0, f"{permissions},send"
+        chosen = chosen._replace(protocol=founding.protocol_parameters(chosen.protocol))
     parameters = chosen.protocol | {LEDGER + key: value for key, value in chosen.ledger.items()}
     plan = Plan(
         machines,
@@ -181,6 +209,7 @@ def network(
         {},
         parse_restricted(permissions),
         [address(text, "--admin") for text in admin or ()],
+        founding,
     )
     if alloc is not None:
         plan = replace(plan, alloc=read_alloc(alloc, ledger, alloc_cap and alloc_cap * ETHER, plan.ledger_parameters))
@@ -195,7 +224,7 @@ def network(
     found = create_network(folder, plan, new_passphrase, add_files if compose or page else None)
     projects = [] if not compose else [folder / name for name in found.names] if hosts else [folder]
     cautions = find_protocol(protocol).cautions(found.genesis.protocol_parameters)
-    of_genesis = (*fork_notes(found.genesis), *free_gas_notes(found.genesis))
+    of_genesis = (*fork_notes(found.genesis), *free_gas_notes(found.genesis), *(founding.notes() if founding else ()))
     for note in (*_notes_on(protocol), *cautions, *of_genesis, *beneficiary_notes(plan)):
         errors.print(f"note: {note}", markup=False, soft_wrap=True)
     tolerance = tolerance_of(found.genesis, len(machines)) if machines else None

@@ -1,0 +1,87 @@
+"""The options by which `up` and `new network` found a community with its own currency."""
+
+from typing import Annotated
+
+import typer
+
+from raclette.cli.values import seconds_in
+from raclette.deploy.founding import Founding
+from raclette.ledgers.community.treasury.settings import PATH, RECOVERY_SECONDS, read_settings
+from raclette.primitives.amounts import DECIMALS
+from raclette.primitives.errors import ConfigError
+from raclette.primitives.units import ETHER
+
+# The default of --ledger with --currency.
+CURRENCY_LEDGER = "community"
+_DECIMALS, _CEILING = 2, 1_000_000
+_PANEL = "Own currency"
+
+CurrencyName = Annotated[
+    str | None,
+    typer.Option(
+        metavar="NAME",
+        rich_help_panel=_PANEL,
+        help="Found a community whose treasurers issue this money: see `raclette docs own-currency`.",
+    ),
+]
+Symbol = Annotated[
+    str | None, typer.Option(rich_help_panel=_PANEL, help="Up to 8 characters after each amount (default: the name).")
+]
+Decimals = Annotated[
+    int | None, typer.Option(min=0, max=DECIMALS, rich_help_panel=_PANEL, help=f"Its decimals (default: {_DECIMALS}).")
+]
+Ceiling = Annotated[
+    int | None,
+    typer.Option(min=1, rich_help_panel=_PANEL, help=f"The most that can ever circulate (default: {_CEILING})."),
+]
+CommunityName = Annotated[
+    str | None,
+    typer.Option(metavar="NAME", rich_help_panel=_PANEL, help="The community's name (default: the currency's)."),
+]
+RecoveryTime = Annotated[
+    str | None,
+    typer.Option(
+        metavar="TIME",
+        rich_help_panel=_PANEL,
+        help="Let administrators move a lost account to a new key after this wait; 7days is advised.",
+    ),
+]
+
+
+def read_founding(
+    currency: str | None,
+    symbol: str | None,
+    decimals: int | None,
+    ceiling: int | None,
+    community: str | None,
+    recovery: str | None,
+) -> Founding | None:
+    """Return what the options choose; None without --currency. Raises ConfigError."""
+    if currency is None:
+        others = {
+            "symbol": symbol,
+            "decimals": decimals,
+            "ceiling": ceiling,
+            "community": community,
+            "recovery": recovery,
+        }
+        for name, value in others.items():
+            if value is not None:
+                raise ConfigError(f"--{name} describes a currency; accepted: with --currency NAME")
+        return None
+    section = {
+        "name": (community or currency).strip(),
+        "currency": currency.strip(),
+        "symbol": (symbol or currency).strip(),
+        "decimals": _DECIMALS if decimals is None else decimals,
+    }
+    if recovery is not None:
+        if not (seconds := seconds_in(recovery)):
+            raise ConfigError(f"--recovery {recovery!r}: accepted: a time such as 7days or 36h")
+        section[RECOVERY_SECONDS] = seconds
+    try:
+        return Founding(read_settings(section), (ceiling or _CEILING) * ETHER)
+    except ConfigError as error:
+        key, _, problem = str(error).removeprefix(f"{PATH}.").partition(" ")
+        options = {"name": "community" if community else "currency", RECOVERY_SECONDS: "recovery, in seconds,"}
+        raise ConfigError(f"--{options.get(key, key)} {problem}") from None
