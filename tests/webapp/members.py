@@ -11,6 +11,8 @@ from chromium import INSECURE_HOST, Page
 from page_texts import ALL_TEXTS, pseudo_language_script, untranslated, without_marks
 from waiting import eventually
 
+from raclette.webapp.site import STATIC
+
 _KEY_CODES = {"Tab": 9, "Enter": 13, "Escape": 27, " ": 32, "End": 35, "ArrowUp": 38, "ArrowDown": 40}
 # The visible text of the open sheet, or else of the page.
 _TEXT = "(document.querySelector('dialog[open]') ?? document.body)?.innerText ?? ''"
@@ -192,3 +194,25 @@ class Member(Page):
     def findings(self):
         """Return axe-core's serious findings, script errors, and whether the page or sheet scrolls sideways."""
         return self.violations() + self.errors + ["too wide"] * self.is_too_wide()
+
+
+class Reader(Member):
+    """A browser that prefers one language, and finds texts by their English keys. Each screen must fit."""
+
+    def __init__(self, folder, code, **options):
+        super().__init__(folder, locale="de-DE", **options)
+        self.language = code
+        self.catalogue = json.loads((STATIC / f"texts/{code}.json").read_text("utf-8"))
+        agent = self.ask("navigator.userAgent")
+        self.call("Emulation.setUserAgentOverride", userAgent=agent, acceptLanguage=f"rm-CH,{code}-CH,en")
+
+    def translated(self, key, **values):
+        text = self.catalogue.get(key, key)
+        return " ".join((text.format(**values) if values else text).split())
+
+    def sees(self, *texts):
+        super().sees(*map(self.translated, texts))
+        assert not self.is_too_wide(), texts
+
+    def focus(self, name, **how):
+        super().focus(self.translated(name), **how)

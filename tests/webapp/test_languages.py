@@ -6,7 +6,7 @@ from urllib.parse import parse_qsl, unquote, urlsplit
 
 import pytest
 from electors import Elector, read_table
-from members import network_up
+from members import Reader, network_up
 
 from raclette.cli.elections.secret.secret_input import secret_in
 from raclette.primitives.units import ETHER
@@ -23,26 +23,8 @@ OPENED = "Drafts opened: {count} of {total}."
 LOADED = "performance.getEntries().map(entry => [entry.name, entry.transferSize ?? 0])"
 
 
-class Reader(Elector):
-    """A browser that prefers one language, and finds texts by their English keys. Each screen must fit."""
-
-    def __init__(self, folder, code):
-        super().__init__(folder, locale="de-DE")
-        self.language = code
-        self.catalogue = json.loads((STATIC / f"texts/{code}.json").read_text("utf-8"))
-        agent = self.ask("navigator.userAgent")
-        self.call("Emulation.setUserAgentOverride", userAgent=agent, acceptLanguage=f"rm-CH,{code}-CH,en")
-
-    def translated(self, key, **values):
-        text = self.catalogue.get(key, key)
-        return " ".join((text.format(**values) if values else text).split())
-
-    def sees(self, *texts):
-        super().sees(*map(self.translated, texts))
-        assert not self.is_too_wide(), texts
-
-    def focus(self, name, **how):
-        super().focus(self.translated(name), **how)
+class VotingReader(Reader, Elector):
+    """A reader of the election pages."""
 
     def open_draft(self, name):
         """Use a person's `mailto:` link without starting a mail program, and return its fields."""
@@ -172,7 +154,10 @@ def elect(network, browser):
 
 @pytest.mark.parametrize("code", LANGUAGES)
 def test_a_member_pays_and_votes_in_the_browsers_language_and_switches_to_english(tmp_path, code):
-    with network_up(tmp_path / "network", "--ledger=community", "-n1") as network, Reader(tmp_path, code) as browser:
+    with (
+        network_up(tmp_path / "network", "--ledger=community", "-n1") as network,
+        VotingReader(tmp_path, code) as browser,
+    ):
         pay(network, browser, code)
         elect(network, browser)
         browser.select("select.language", "en")

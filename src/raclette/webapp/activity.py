@@ -6,6 +6,8 @@ from typing import Any
 from raclette.chain.address_index import MET, SENT, Place
 from raclette.chain.header import Header
 from raclette.chain.transaction import EthereumTransaction
+from raclette.ledgers import capabilities_of
+from raclette.ledgers.traits import TREASURY
 from raclette.primitives.errors import Pruned
 from raclette.primitives.keys import checksum_address
 from raclette.primitives.sealed_memos import is_sealed
@@ -18,6 +20,8 @@ from raclette.rpc.table import Context
 PAGE = 100
 # Bytes of a transaction's data that the page reads, unless it is a message: a public key and a name are the most.
 _DATA_BYTES = 65
+# Recoveries of one member through which a name is followed.
+_RECOVERIES_MAX = 8
 _SIGNS = {"in": 1, "out": -1, "self": 0}
 
 
@@ -36,8 +40,25 @@ def ask(context: Context, path: str, *arguments: Any) -> Any:
     return view.ledger.query(path, arguments, state)
 
 
+def has_treasury(context: Context) -> bool:
+    """Return whether the chain has its own currency."""
+    return TREASURY in capabilities_of(context.view.ledger)
+
+
+def _members_name(context: Context, address: bytes) -> str | None:
+    member = ask(context, "member", address)
+    for _ in range(_RECOVERIES_MAX):
+        if member["successor"] is None:
+            break
+        member = ask(context, "member", member["successor"])
+    name: str | None = member["name"]
+    return name
+
+
 def names_of(context: Context, addresses: list[bytes]) -> list[str | None]:
-    """Return the registered name of each account, or null."""
+    """Return the registered name of each account, or null. A retired account has its successor's."""
+    if has_treasury(context):
+        return [_members_name(context, address) for address in addresses]
     return [(ask(context, "account", address) or {}).get("name") for address in addresses]
 
 

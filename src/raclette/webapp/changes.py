@@ -1,6 +1,7 @@
 """A digest of what the wallet page shows of an account, so that an idle page fetches nothing else."""
 
 import asyncio
+import time
 from contextlib import suppress
 from typing import Any
 
@@ -13,7 +14,7 @@ from raclette.rpc.errors import RpcError
 from raclette.rpc.index_queries import find
 from raclette.rpc.render import hex_data
 from raclette.rpc.table import Context
-from raclette.webapp.activity import ask
+from raclette.webapp.activity import ask, has_treasury
 
 _DIGEST_BYTES = 8
 
@@ -66,6 +67,10 @@ class PageChanges:
         ]
         if permissions_of(view.ledger) is not None:
             facts.append(ask(context, PERMISSIONS, hex_data(address)))
+        if has_treasury(context):
+            member = ask(context, "member", address)
+            is_due = (member["recovery"] or {}).get("due", 0) <= time.time()
+            facts += [member, is_due, with_tallies and ask(context, "treasury")]
         with suppress(RpcError):  # without an index, the page has no history
             hit = await anext(find(context, (SENT, MET), address), None)
             facts.append(

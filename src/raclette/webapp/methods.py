@@ -14,7 +14,7 @@ from raclette.rpc.methods.terms import terms
 from raclette.rpc.parameter_types import ADDRESS, BLOCK, BOOLEAN, COUNT, HASH, TEXT, BlockRef, Kind, read_list
 from raclette.rpc.render import hex_data
 from raclette.rpc.table import Context, Finds, MethodTable, Parameter, Reads
-from raclette.webapp.activity import PAGE, activity_of, header_at, names_of
+from raclette.webapp.activity import PAGE, activity_of, ask, has_treasury, header_at, names_of
 from raclette.webapp.changes import PageChanges, is_ready
 from raclette.webapp.election_transactions import election_transactions
 
@@ -68,6 +68,8 @@ def page_methods(genesis_hash: bytes) -> MethodTable:
             "faucet": faucet and faucet["request_max"],
             "faucetAddress": faucet and faucet["address"],
             "restrictsSending": rules is not None and SEND in rules.names,
+            "permissions": list(rules.names if rules else ()),
+            "treasury": ask(context, "treasury") if has_treasury(context) else None,
             "ready": ready,
             "time": int(time.time()),
             "first": view.first,

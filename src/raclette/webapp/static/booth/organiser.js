@@ -3,6 +3,7 @@ import { banner, copyable, empty, field, form, sheet } from "../lib/components.j
 import { download, fill, h } from "../lib/dom.js";
 import { loadLanguage } from "../lib/languages.js";
 import { qrCode } from "../lib/qr.js";
+import { slipOf } from "../lib/slips.js";
 import { query } from "../lib/rpc.js";
 import * as storage from "../lib/storage.js";
 import { t } from "../lib/texts.js";
@@ -241,7 +242,7 @@ export function manage(name, key) {
 
   function slip(voter, printed) {
     const url = linkUrl(base(), name, "vote", validLink(voter, enrolled).secret, pin);
-    return h(".slip", qrCode(url, t("QR code for {name}", { name: nameOf(voter) })), h(".about", h("small.text", status.title), h("b.text", nameOf(voter)),
-      h("small", { lang: printed.code }, printed.t("Scan to vote, until {time}. Keep this slip to yourself.", { time: when(status.closes_at, printed) }))), h("code", url));
+    return slipOf({ url, title: status.title, name: nameOf(voter), lang: printed.code,
+      advice: printed.t("Scan to vote, until {time}. Keep this slip to yourself.", { time: when(status.closes_at, printed) }) });
   }
 }

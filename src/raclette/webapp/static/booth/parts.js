@@ -1,5 +1,5 @@
 // The frame of the election pages, and the components that several of them show.
-import { banner, facts, form } from "../lib/components.js";
+import { banner, facts } from "../lib/components.js";
 import { fill, h } from "../lib/dom.js";
 import { icon } from "../lib/icons.js";
 import { languageSwitch } from "../lib/languages.js";
@@ -83,12 +83,7 @@ export function labelled(label, control, hint) {
   return h(".field", h("label", { for: control.id }, label), control, hint && h("small", { id: `${control.id}-hint` }, hint));
 }
 
-/** Return a `form` whose button is not the main one. */
-export function minorForm(...parts) {
-  const made = form(...parts);
-  made.lastChild.className = "secondary";
-  return made;
-}
+export { minorForm } from "../lib/components.js";
 
 export function ruleOf({ min, max, blank }) {
   if (min === max) return blank ? t("Choose one, or vote blank.|Choose {count}, or vote blank.", { count: max }) : t("Choose one.|Choose {count}.", { count: max });

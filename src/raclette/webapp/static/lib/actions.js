@@ -5,6 +5,7 @@ import { t } from "./texts.js";
 
 export const DIRECTORY = reservedAddress("directory"), POLL = reservedAddress("poll");
 export const NOTARY = reservedAddress("notary"), ENTRIES = reservedAddress("entries");
+export const RESERVE = reservedAddress("reserve"), PERMISSIONS = reservedAddress("permissions");
 export const NAME_RULE = t("A name is 1 to 32 of a-z, 0-9 and -, beginning with a letter or digit.");
 export const isName = text => /^[a-z0-9][a-z0-9-]{0,31}$/.test(text);
 

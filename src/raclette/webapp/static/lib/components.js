@@ -71,6 +71,13 @@ export function form(label, submit, ...children) {
   return h("form.stack", { onsubmit, novalidate: true }, children, problem, button);
 }
 
+/** @type {typeof form} Return a form with a secondary button. */
+export function minorForm(label, submit, ...children) {
+  const element = form(label, submit, children);
+  element.lastChild.className = "secondary";
+  return element;
+}
+
 /** Return a message in a box. `kind` is "info", "good", "warn" or "bad". */
 export const banner = (kind, text, action) =>
   h(`.banner.${kind}`, icon({ info: "info", good: "shield" }[kind] ?? "alert"), h("p", text), action);

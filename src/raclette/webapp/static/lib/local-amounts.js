@@ -7,6 +7,24 @@ const SHORT_STEP = 10n ** 14n;
 // Digits in groups of three, or of two before the last as in India, with one kind of separator.
 const GROUPED = /^[1-9]\d{0,2}([., '])\d{3}(?:\1\d{3})*$|^[1-9]\d?(?:,\d\d)+,\d{3}$/;
 
+/** @type {{symbol: string, decimals: number} | null} The chain's own money; null for coins. */
+export let currency = null;
+
+/** @param {typeof currency | undefined} chosen */
+export function useCurrency(chosen) {
+  currency = chosen ?? null;
+}
+
+/**
+ * Return the amount. Throws if it is finer than the currency.
+ * @param {bigint} wei
+ */
+export function payable(wei) {
+  const count = (formatAmount(wei).split(".")[1] ?? "").length;
+  if (!currency || count <= currency.decimals) return wei;
+  throw new Error(t("An amount has at most {max} decimals; this one has {count}.", { max: currency.decimals, count }));
+}
+
 /** @type {Map<string | undefined, Intl.NumberFormat>} */
 const formats = new Map();
 
@@ -61,7 +79,7 @@ export function readAmounts(text, locale) {
  * @param {string} [locale]
  * @param {number} [decimals] the fewest that are written
  */
-export function showAmount(wei, locale, decimals = 0) {
+export function showAmount(wei, locale, decimals = currency?.decimals ?? 0) {
   const part = (formatAmount(wei).split(".")[1] ?? "").padEnd(decimals, "0");
   return formatOf(locale).format(wei / COIN) + (part ? decimalMark(locale) + part : "");
 }
@@ -70,15 +88,15 @@ export function showAmount(wei, locale, decimals = 0) {
  * Format wei as a price: 2.50 rather than 2.5.
  * @param {bigint} wei
  */
-export const showPrice = wei => showAmount(wei, undefined, wei % COIN ? 2 : 0);
+export const showPrice = wei => showAmount(wei, undefined, currency?.decimals ?? (wei % COIN ? 2 : 0));
 
 /**
- * Format wei as coins, rounded down to four decimals.
+ * Format wei as coins, rounded down to four decimals. A currency keeps all of its own.
  * @param {bigint} wei
  * @param {string} [locale]
  */
 export function shortAmount(wei, locale) {
-  const shown = wei - (wei % SHORT_STEP);
+  const shown = currency ? wei : wei - (wei % SHORT_STEP);
   return wei && !shown ? `<${showAmount(SHORT_STEP, locale)}` : showAmount(shown, locale);
 }
 
@@ -103,4 +121,6 @@ export const pluralCount = wei => Number(formatAmount(wei < 0n ? -wei : wei));
  * @param {string} amount how the number is written
  */
 export const coins = (wei, amount = showAmount(wei)) =>
-  t("{amount} coin|{amount} coins", { amount, count: pluralCount(wei) });
+  currency
+    ? `${amount}\u00a0${currency.symbol}`
+    : t("{amount} coin|{amount} coins", { amount, count: pluralCount(wei) });

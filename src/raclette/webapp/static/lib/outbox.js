@@ -87,9 +87,11 @@ export const unsettled = address => storage.keys(`outbox/${address}/`).map(stora
  * @param {Key} key
  * @param {{chainId: number, nonce: number, to: string, value: bigint, data: Uint8Array<ArrayBuffer>}} fields
  */
-async function sign(key, fields) {
+async function sign(key, fields, isInvited = false) {
   const draft = { from: key.address, to: fields.to, value: quantity(fields.value), input: toHex(fields.data) };
-  const asked = [call("eth_estimateGas", draft), call("eth_gasPrice"), call("eth_maxPriorityFeePerGas")];
+  // A node estimates nothing for a sender without the permission to send.
+  const estimated = isInvited ? { ...draft, from: undefined } : draft;
+  const asked = [call("eth_estimateGas", estimated), call("eth_gasPrice"), call("eth_maxPriorityFeePerGas")];
   const [gas, maxFee, tip] = (await Promise.all(asked)).map(BigInt);
   // biome-ignore lint/complexity/useMathMinMax: Math.min takes no BigInt.
   const signed = signTransaction(key, { ...fields, gas, maxFee, tip: tip < maxFee ? tip : maxFee });
@@ -100,16 +102,16 @@ async function sign(key, fields) {
  * Sign a transaction without sending it, and return a record for `send`. Throws if it cannot be sent now.
  * `data` is bytes, or a function from {chainId, nonce} to bytes.
  * @param {Key} key
- * @param {{to: string, value?: bigint, data?: Uint8Array | Function}} transaction
+ * @param {{to: string, value?: bigint, data?: Uint8Array | Function, isInvited?: boolean}} transaction
  * @returns {Promise<Outgoing>}
  */
-export async function prepare(key, { to, value = 0n, data = new Uint8Array() }) {
+export async function prepare(key, { to, value = 0n, data = new Uint8Array(), isInvited }) {
   const { chainId, genesisHash, finalized, time } = await chainInfo();
   const nonce = await nonceAt(key.address, "latest");
   const next = await nonceAt(key.address, "pending");
   if (next !== nonce || unsettled(key.address).some(record => record.nonce >= nonce)) throw new Error(WAITING);
   const bytes = typeof data === "function" ? data({ chainId, nonce }) : data;
-  const signed = await sign(key, { chainId, nonce, to, value, data: bytes });
+  const signed = await sign(key, { chainId, nonce, to, value, data: bytes }, isInvited);
   return { ...signed, genesisHash, anchor: finalized, consent: consentAt(time) };
 }
 

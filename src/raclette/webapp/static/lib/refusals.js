@@ -2,7 +2,8 @@
 import { ENGLISH, language, t } from "./texts.js";
 
 /** @type {Record<string, string>} */
-const REASONS = {
+export const REASONS = {
+  "account-moved": t("This account has moved to a new key."),
   "already-enrolled": t("This voter is already on the list."),
   "bad-proof": t("A cryptographic proof is invalid."),
   "decryption-begun": t("The trustees have begun to decrypt."),
@@ -21,18 +22,32 @@ const REASONS = {
   "faucet-day-limit": t("The daily limit is reached. Try again tomorrow."),
   "faucet-empty": t("The faucet has too few coins."),
   "fee-below-base": t("The fee has risen. Try again."),
+  "has-a-role": t("An administrator must first revoke the account's roles."),
   "insufficient-funds": t("The balance is too low."),
+  "invitation-expired": t("This invitation has expired. Ask an administrator for a new one."),
+  "invitation-used": t(
+    "This invitation was already used. If that was you, open the wallet in the browser that you used then. Otherwise tell an administrator.",
+  ),
+  "invitation-withdrawn": t("This invitation was withdrawn. Ask an administrator for a new one."),
   "link-removed": t("This link was removed."),
   "link-replaced": t("This link was replaced."),
   "link-used": t("This link is already used."),
+  "no-invitation": t("This chain has no such open invitation."),
   "no-organiser": t("This account is not the organiser, or may not organise elections."),
+  "no-recovery": t("This recovery has ended."),
   "no-trustee": t("This account is no trustee of this election."),
+  "not-a-member": t("This account is not a member, or is suspended."),
   "not-enrolled": t("This account is not on the list of voters."),
   "not-later": t("The new end must be later than the present one."),
+  "not-new": t("This key is already in use. Create a new account."),
   "not-permitted": t("A permission is missing. Ask an administrator of the chain."),
+  "old-key-in-use": t("This recovery has ended."),
   "pool-full": t("The node is overloaded. Try again later."),
+  "proposer-revoked": t("This recovery has ended."),
+  "reserve-empty": t("The reserve holds too little money."),
   "sender-limit": t("This account has reached its daily limit of transactions. Try again later."),
   syncing: t("The node is not up to date. Try again later."),
+  "too-early": t("The waiting time has not ended."),
   "too-few-ballots": t("The election has fewer ballots than its minimum."),
   "too-few-trustees": t("Too few trustees have decrypted."),
   "too-many-ballots": t("This link has reached its limit of ballots."),

@@ -1,5 +1,5 @@
 // Backups as a file or as words. One counts only after the page has read the key back from it.
-import { banner, field, form, percent, sheet, toast } from "../lib/components.js";
+import { banner, field, form, minorForm, percent, sheet, toast } from "../lib/components.js";
 import { download, h } from "../lib/dom.js";
 import { icon } from "../lib/icons.js";
 import { decryptKey, encryptKey, readKeystore } from "../lib/keystore.js";
@@ -92,12 +92,7 @@ export function openBackup() {
     );
   }
 
-  function wordsButton() {
-    const element = form(t("Show backup words"), unlockWords);
-    element.querySelector("button").className = "secondary";
-    return element;
-  }
-
+  const wordsButton = () => minorForm(t("Show backup words"), unlockWords);
   const opened = sheet(
     t("Back up your account"),
     h(
@@ -105,7 +100,11 @@ export function openBackup() {
       h(".badge.large", icon("shield")),
       h(
         "p.muted",
-        t("Your key exists only in this browser. If its data is cleared, your money is lost without a backup."),
+        session.chain?.treasury?.recoverySeconds
+          ? t(
+              "Your key exists only in this browser. Without a backup, a loss costs your messages, and you must wait for an administrator's recovery.",
+            )
+          : t("Your key exists only in this browser. If its data is cleared, your money is lost without a backup."),
         " ",
         account.keystore ? t("The file opens with your passphrase.") : t("Choose a passphrase for the file."),
       ),

@@ -1,11 +1,11 @@
 // The screens before an account is open: welcome, creation, import and unlocking.
 import { fromHex, shortAddress } from "../lib/bytes.js";
-import { banner, field, form, insecureBanner, percent, row } from "../lib/components.js";
-import { h } from "../lib/dom.js";
+import { banner, field, form, insecureBanner, minorForm, percent, row } from "../lib/components.js";
+import { fill, h } from "../lib/dom.js";
 import { icon, identicon } from "../lib/icons.js";
 import { decryptKey, readKeystore } from "../lib/keystore.js";
 import { languageSwitch } from "../lib/languages.js";
-import { call } from "../lib/rpc.js";
+import { chainInfo, query } from "../lib/rpc.js";
 import { t } from "../lib/texts.js";
 import { accountKey } from "../lib/transactions.js";
 import { PASSPHRASE_MIN, accounts, choose, chosenAccount, keep, keyFromText, markBackedUp, newPassphrase, protect } from "./accounts.js";
@@ -21,13 +21,21 @@ export const passphraseFields = autofocus => [
 export const passphraseField = autofocus => field(t("Passphrase"), { name: "passphrase", type: "password", autocomplete: "current-password", autofocus });
 const link = (label, onclick) => h("button.link", { type: "button", onclick }, label);
 
-/** Return whether an account has money or has sent a transaction; null if the node does not tell. */
-const isUsed = ({ address }) => Promise.all(["eth_getBalance", "eth_getTransactionCount"].map(method => call(method, address, "latest")))
-  .then(found => found.some(Number), () => null);
+/** Return whether an account has money, a name or a transaction; null if the node does not tell. */
+const isUsed = ({ address }) => query("account", address).then(({ balance, nonce, name }) => Boolean(balance || nonce || name), () => null);
 
 async function noteRestore(key) {
   markBackedUp(key.address);
   if (await isUsed(key) === false) notify(t("This account is unused on this chain: it has no money, and has sent nothing. If you expected money, check your backup and this page's address."));
+}
+
+/** Return an element that says how to become a member, if the chain has a treasury. */
+function communityAdvice() {
+  const element = h("div");
+  const advise = ({ treasury }) => treasury && fill(element, banner("info", [h("b.text", treasury.name), h("br"), t("To join, open the link of your invitation."), " ",
+    treasury.recoverySeconds && t("If you have lost your phone and have no backup, create an account, and show its code to an administrator.")]));
+  chainInfo().then(advise, () => {}); // the open wallet reports a lost connection
+  return element;
 }
 
 /** Show screens in `root` until an account is open, and return {account, key}. `isAdding` skips the stored accounts. */
@@ -65,6 +73,7 @@ export function enter(root, isAdding) {
       show(t("Your community, in one wallet"),
         h("p.muted", t("Pay by name and send private messages. Your key is made in this browser and stays here.")),
         location.hash.startsWith("#/pay/") && banner("info", t("This link asks for a payment. You see it as soon as your account is open.")),
+        communityAdvice(),
         known.length > 0 && h(".card.list", known),
         form(t("Create account"), isSecureContext ? create : () => add(accountKey())),
         isSecureContext && h("button.secondary", { onclick: restore }, t("Import an account")),
@@ -74,8 +83,7 @@ export function enter(root, isAdding) {
     }
 
     function create() {
-      const skip = form(t("Skip: test money only"), () => add(accountKey()));
-      skip.querySelector("button").className = "secondary";
+      const skip = minorForm(t("Skip: test money only"), () => add(accountKey()));
       show(t("Choose a passphrase"), h("p.muted", t("It encrypts your key in this browser and in your backup.")),
         form(t("Create account"), (values, progress) => addProtected(accountKey(), values, progress), passphraseFields(true)),
         skip, link(t("Back"), welcome));

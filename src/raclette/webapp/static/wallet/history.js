@@ -1,7 +1,8 @@
 // An account's transactions as items for the views. The browser fetches the whole history once, and then its changes.
-import { DIRECTORY, ENTRIES, NOTARY, POLL } from "../lib/actions.js";
+import { DIRECTORY, ENTRIES, NOTARY, PERMISSIONS, POLL, RESERVE } from "../lib/actions.js";
 import { fromHex, toHex } from "../lib/bytes.js";
 import * as cache from "../lib/cache.js";
+import { currency } from "../lib/local-amounts.js";
 import { isSealed, openSealed } from "../lib/memos.js";
 import { depthOf } from "../lib/outbox.js";
 import { call } from "../lib/rpc.js";
@@ -62,6 +63,9 @@ export class Item {
       this.kind = this.isOwn ? KINDS.get(to) : "enrolment";
       this.peer = null;
       this.detail = to === DIRECTORY ? `@${new TextDecoder().decode(data.slice(33))}` : toHex(data);
+    } else if (currency && (to === RESERVE || to === PERMISSIONS)) {
+      this.kind = new TextDecoder().decode(data).split(" ")[0] || "withdrawal";
+      this.peer = null;
     } else if (from === to && value === "0" && !data.length) {
       this.kind = "cancellation"; // see `useUpNonce`
       this.peer = null;

@@ -4,7 +4,7 @@ import { quantity, shortAddress } from "../lib/bytes.js";
 import { banner, copyable, empty, facts, row, sheet, toast } from "../lib/components.js";
 import { download, fill, h } from "../lib/dom.js";
 import { icon, identicon } from "../lib/icons.js";
-import { pluralCount, shortAmount, showAmount } from "../lib/local-amounts.js";
+import { currency, pluralCount, shortAmount, showAmount } from "../lib/local-amounts.js";
 import { unsettled } from "../lib/outbox.js";
 import { call } from "../lib/rpc.js";
 import * as storage from "../lib/storage.js";
@@ -14,15 +14,19 @@ import { openBackup } from "./backup.js";
 import { openPay } from "./pay.js";
 import { cancelButton } from "./pending.js";
 import { badge, openName } from "./profile.js";
+import { openPassphrase } from "./protection.js";
 import { can, hasMoved, isFaucet, items, knownName, labelOf, notify, refresh, session } from "./session.js";
 
 const ROWS_AT_ONCE = 50;
-const NOT_LOADED = t("A part of this page could not be loaded. Check your connection, then reload.");
+export const NOT_LOADED = t("A part of this page could not be loaded. Check your connection, then reload.");
 const FIRST_MONEY = 25n * COIN;
 const KINDS = {
   name: ["at", t("Name registered")], vote: ["vote", t("Vote cast")], stamp: ["stamp", t("File stamped")],
   enrolment: ["vote", t("Invited to vote")], entry: ["file", t("Entry recorded")], call: ["code", t("Other transaction")],
   cancellation: ["close", t("Transaction cancelled")],
+  issue: ["plus", t("Money issued")], withdrawal: ["minus", t("Money withdrawn")], invite: ["qr", t("Invitations changed")], join: ["people", t("Joined the community")],
+  recover: ["shield", t("Recovery proposed")], refuse: ["shield", t("Recovery refused")], cancel: ["shield", t("Recovery cancelled")], claim: ["shield", t("Account recovered")],
+  grant: ["people", t("Permission granted")], revoke: ["people", t("Permission revoked")],
 };
 const STATES = { waiting: t("Sending…"), held: t("Not sent"), cancelling: t("Cancelling…"), included: t("Confirming…"), failed: t("Failed") };
 
@@ -79,15 +83,16 @@ export function homeView() {
   const update = () => {
     const { balance, name, chain, key: { address } } = session, all = items(), isLoaded = balance !== null;
     const shown = isLoaded ? shortAmount(balance) : "…";
-    const unit = t("coin|coins", { count: pluralCount(balance ?? 0n) });
+    const unit = currency?.symbol ?? t("coin|coins", { count: pluralCount(balance ?? 0n) });
     fill(card, h("p", t("Balance")), h(shown.length > 9 ? "p.total.long" : "p.total", h("span", { title: isLoaded && showAmount(balance) }, shown), " ", h("span.unit", unit)),
       h(".spread", h("b", name ? `@${name}` : t("No name yet")), h("code", shortAddress(address))));
     fill(actions, action("up", t("Pay"), () => openPay()), action("qr", t("Receive"), openReceive),
       can("messages") && action("chat", t("Message"), () => (location.hash = "#/chats/new")), action("shield", t("Back up"), openBackup));
     fill(steps, isLoaded && [
       chain.faucet && !hasFirstMoney() && step("down", t("Get your first coins"), t("Free, from the faucet"), askFaucet),
-      can("names") && !name && step("at", t("Choose a name"), t("To be paid and get messages"), openName),
+      can("names") && !name && session.maySend && step("at", t("Choose a name"), t("To be paid and get messages"), openName),
       balance > 0n && !isBackedUp(address) && step("shield", t("Back up your account"), t("Your key is only in this browser"), openBackup),
+      can("treasury") && isSecureContext && !session.account.keystore && step("lock", t("Set a passphrase"), t("Your key is stored unencrypted"), openPassphrase),
     ]);
     const moves = all.filter(item => item.kind !== "message" || item.amount);
     const statement = moves.length > 0 && h("button.link", { onclick: saveStatement, "data-key": "statement" }, t("Statement (CSV)"));

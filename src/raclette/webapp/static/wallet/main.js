@@ -9,7 +9,7 @@ import { lockWhenHidden } from "./auto-lock.js";
 import { openBackup } from "./backup.js";
 import { announceMessages, chatView, chatsView, openNewChat, unread } from "./chats.js";
 import { enter } from "./entrance.js";
-import { homeView, loadForOffline } from "./home.js";
+import { NOT_LOADED, homeView, loadForOffline } from "./home.js";
 import { notaryView, openFiles } from "./notary.js";
 import { openPay } from "./pay.js";
 import { pendingBanners } from "./pending.js";
@@ -18,6 +18,7 @@ import { openPassphrase } from "./protection.js";
 import { readRequest } from "./requests.js";
 import { NOT_PERMITTED } from "./sending.js";
 import { can, dismiss, notices, refresh, session, startSession } from "./session.js";
+import { standingBanners } from "./treasury/standing.js";
 import { openBallots, votesView } from "./votes.js";
 
 const TABS = [
@@ -25,17 +26,31 @@ const TABS = [
   { path: "chats", label: t("Messages"), picture: "chat", view: chatsView, needs: "messages", count: () => unread().length },
   { path: "votes", label: t("Votes"), picture: "vote", view: votesView, needs: "elections", count: openBallots },
   { path: "notary", label: t("Notary"), picture: "stamp", view: notaryView, needs: "stamps" },
+  { path: "treasury", label: t("Treasury"), picture: "people", view: treasuryView, needs: "treasury" },
 ];
+const JOIN = "#/join/";
 const root = document.getElementById("app"), title = h("h1", { tabindex: -1 }), profile = h("div");
 const banners = h(".stack.tight", { role: "status" }), content = h(".content"), tabs = h(".tabs");
 const offered = () => TABS.filter(({ needs }) => !needs || can(needs));
 let view, tab;
 
+/** Return the treasury's tab, whose code is fetched when it is first shown. */
+function treasuryView(account) {
+  const made = { title: t("Treasury"), element: h(".stack"), update: () => {} };
+  const start = ({ startTab }) => {
+    made.update = startTab(made.element, account);
+    draw();
+  };
+  import("./treasury/tab.js").then(start, () => fill(made.element, banner("bad", NOT_LOADED)));
+  return made;
+}
+
 function route() {
+  if (location.hash.startsWith(JOIN)) return; // the page is reloading
   const [path = "", ...rest] = location.hash.slice(2).split("/"), argument = rest.join("/");
   const isChat = path === "chat" && /^0x[0-9a-f]{40}$/i.test(argument);
   tab = offered().find(one => one.path === (isChat ? "chats" : path)) ?? TABS[0];
-  view = isChat && tab.path ? chatView(checksummed(argument)) : tab.view();
+  view = isChat && tab.path ? chatView(checksummed(argument)) : tab.view(argument);
   if (!view.isFull) history.replaceState(null, "", `#/${tab.path}`); // a reload must not open a sheet again
   for (const dialog of document.querySelectorAll("dialog")) dialog.close();
   root.className = view.isFull ? "frame full" : "frame";
@@ -75,7 +90,7 @@ function currentBanners() {
     })),
     isExposed(key.address) && banner("bad", t("This browser also has your key without its passphrase."), button(t("Set a passphrase"), openPassphrase)),
     pendingBanners(),
-    !maySend && banner("warn", NOT_PERMITTED),
+    session.member ? standingBanners(session.member) : !maySend && banner("warn", NOT_PERMITTED),
     notices().map(text => banner("warn", text, button(t("Dismiss"), () => dismiss(text)))),
   ];
 }
@@ -92,6 +107,11 @@ for (const type of ["dragover", "dragleave", "drop"]) {
   });
 }
 
+addEventListener("hashchange", () => location.hash.startsWith(JOIN) && location.reload());
+if (location.hash.startsWith(JOIN)) {
+  await (await import("./treasury/joining.js")).offerToJoin(root, location.hash.slice(JOIN.length));
+  history.replaceState(null, "", "#/");
+}
 startSession(await enter(root, location.hash === "#/accounts"));
 lockWhenHidden(() => Boolean(session.account.keystore));
 const brand = h(".brand", h("img", { src: "icon.svg", alt: "" }), "Raclette");

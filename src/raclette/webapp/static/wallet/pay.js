@@ -5,6 +5,8 @@ import { h } from "../lib/dom.js";
 import { identicon } from "../lib/icons.js";
 import { coins, showPrice } from "../lib/local-amounts.js";
 import { seal } from "../lib/memos.js";
+import { REASONS } from "../lib/refusals.js";
+import { query } from "../lib/rpc.js";
 import { dateTime, rich, t } from "../lib/texts.js";
 import { amountField } from "./amount-field.js";
 import { findRecipient, remember } from "./contacts.js";
@@ -18,8 +20,11 @@ const KEYLESS = /^0x0{20}/;
 // A payment like one of the last ten minutes needs a second confirmation. The node's clock counts: a phone's may be wrong.
 const REPEAT_S = 600;
 
-/** Sign a payment with an optional message. Throws if the recipient cannot get a message. */
-export function preparePayment({ address, publicKey }, value, text) {
+/** Sign a payment with an optional message. Throws if the recipient cannot get either. */
+export async function preparePayment({ address, publicKey }, value, text) {
+  const member = can("treasury") && await query("member", address);
+  if (member?.successor) throw new Error(t("This account has moved to a new key, {address}. Use its name, or ask for a new request.", { address: member.successor }));
+  if (member && value && member.status !== "member") throw new Error(REASONS["not-a-member"]);
   if (text && !publicKey) throw new Error(t("This account has no name yet, so it has published no key and cannot receive messages."));
   const data = text ? envelope => seal(text, { key: session.key, receiverKey: publicKey, ...envelope }) : undefined;
   return prepareOwn({ to: address, value, data });

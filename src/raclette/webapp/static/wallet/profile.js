@@ -16,11 +16,17 @@ import { session } from "./session.js";
 
 export const badge = (name, kind = "") => h(`.badge.${kind}`, icon(name));
 
+/** Return the name that was typed. Throws if it is invalid or taken. */
+export async function freeName(text) {
+  const name = text.trim().replace(/^@/, "").toLowerCase();
+  if (!isName(name)) throw new Error(NAME_RULE);
+  if (await query("whois", name)) throw new Error(t("The name “{name}” is taken.", { name }));
+  return name;
+}
+
 export function openName() {
   const next = async values => {
-    const name = values.name.trim().replace(/^@/, "").toLowerCase();
-    if (!isName(name)) throw new Error(NAME_RULE);
-    if (await query("whois", name)) throw new Error(t("The name “{name}” is taken.", { name }));
+    const name = await freeName(values.name);
     review(opened, await prepareOwn(registration(session.key, name)), {
       title: t("Preview"),
       label: t("Register name"),

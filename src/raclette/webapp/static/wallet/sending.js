@@ -4,7 +4,7 @@ import { isCurrent } from "../lib/consent.js";
 import { h } from "../lib/dom.js";
 import { icon } from "../lib/icons.js";
 import { coins, showAmount } from "../lib/local-amounts.js";
-import { prepare } from "../lib/outbox.js";
+import { discard, prepare, unsettled } from "../lib/outbox.js";
 import { t } from "../lib/texts.js";
 import { cancelButton } from "./pending.js";
 import { report, session, submit } from "./session.js";
@@ -18,7 +18,9 @@ export async function prepareOwn(transaction) {
     if (cost > session.balance) throw new Error(t("This needs {cost}, with any fee, but you have {balance}.", { cost: coins(cost), balance: coins(session.balance) }));
   };
   if (session.balance === null) throw new Error(t("The wallet has not reached the node yet."));
-  if (!session.maySend) throw new Error(NOT_PERMITTED);
+  if (!session.maySend && !transaction.isInvited) throw new Error(NOT_PERMITTED);
+  // Such an account cannot cancel a stored transaction, which must not keep it from refusing a recovery.
+  if (!session.maySend) unsettled(session.key.address).forEach(discard);
   check(transaction.value ?? 0n);
   const record = await prepare(session.key, transaction);
   check(BigInt(record.value) + BigInt(record.fee));
@@ -29,7 +31,7 @@ export async function prepareOwn(transaction) {
  * Show a prepared record in `sheet`, and send it when the user confirms.
  * `check(values)` may throw to prevent that. `done()` returns the title and the content after success.
  */
-export function review(sheet, record, { title, label, top, details = [], warnings, check, done }) {
+export function review(sheet, record, { title, label, top, details = /** @type {any[]} */ ([]), warnings, check, done }) {
   const fee = BigInt(record.fee), cost = fee + BigInt(record.to === record.from ? 0 : record.value);
   const left = cost > 0n && showAmount(session.balance - cost);
   const after = left && [t("Balance after"), fee ? t("at least {amount}", { amount: left }) : left];
@@ -50,7 +52,7 @@ export function review(sheet, record, { title, label, top, details = [], warning
     }
   };
   // The focus stays on the heading, so that a repeated Enter of the previous step does not confirm.
-  const confirmation = form(label, confirm, top, facts(...details, [t("Fee"), feeText(fee)], after), warnings);
+  const confirmation = form(label, confirm, top, facts(...details, !session.chain.treasury && [t("Fee"), feeText(fee)], after), warnings);
   // Nor does the second click of a double click.
   confirmation.addEventListener("click", event => event.detail > 1 && event.preventDefault());
   sheet.show(title, confirmation);

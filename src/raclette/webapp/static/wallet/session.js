@@ -1,8 +1,8 @@
 // The open account's state, which polling keeps current. Views read `session`, and redraw in `onChange`.
-import { isName } from "../lib/actions.js";
+import { isName, PERMISSIONS, RESERVE } from "../lib/actions.js";
 import { shortAddress } from "../lib/bytes.js";
 import { toast } from "../lib/components.js";
-import { showAmount } from "../lib/local-amounts.js";
+import { showAmount, useCurrency } from "../lib/local-amounts.js";
 import { cancellationOf, deliver, settle, unsettled, useUpNonce } from "../lib/outbox.js";
 import { call, chainInfo, NodeError, query, Unreachable } from "../lib/rpc.js";
 import * as storage from "../lib/storage.js";
@@ -38,6 +38,8 @@ export const session = {
   balance: /** @type {bigint | null} */ (null),
   name: /** @type {string | null} */ (null),
   maySend: true,
+  // The account's standing, on a chain with a treasury.
+  member: /** @type {import("./treasury/actions.js").Member | null} */ (null),
   // Why the node does not answer, or the history is not whole; and messages that stay until they are dismissed.
   outage: "",
   historyProblem: "",
@@ -69,6 +71,7 @@ export const hasMoved = address => formerAddress(knownName(address), address) !=
 /** @param {import("./similarity.js").Party} party */
 export const learnName = ({ address, name }) => names.set(address, name);
 export const showsVotes = () => location.hash === "#/votes";
+export const showsTreasury = () => location.hash === "#/treasury";
 
 /** Return the account's items, newest first, beginning with those that the history does not have yet. */
 export function items() {
@@ -87,6 +90,7 @@ export function items() {
  * @param {Outgoing} record
  */
 export function titleOf(record) {
+  if (can("treasury") && [RESERVE, PERMISSIONS].includes(record.to)) return t("Your action in the treasury");
   if (BigInt(record.value))
     return t("Payment of {amount} to {name}", { amount: showAmount(BigInt(record.value)), name: labelOf(record.to) });
   return (
@@ -203,7 +207,7 @@ export function startSession(opened) {
 /** @param {boolean} isForced */
 async function poll(isForced) {
   const { address } = session.key;
-  const digest = await call("page_digest", address, showsVotes());
+  const digest = await call("page_digest", address, showsVotes() || showsTreasury());
   const isOld = Math.abs(Date.now() - last.readAt) > FULL_POLL_MS;
   const hasChanged = isForced || isOld || digest !== last.digest;
   if (hasChanged) followChain(await chainInfo(seen?.finalized));
@@ -239,6 +243,7 @@ function followChain(chain) {
   }
   if (isRestarted || !session.history) session.history = new History(session.key, chain.chainId);
   session.chain = chain;
+  useCurrency(chain.treasury);
   if (!seen || isRestarted || chain.finalized.number > seen.finalized.number) {
     seen = { genesisHash: chain.genesisHash, finalized: chain.finalized };
     storage.trySave("chain", seen);
@@ -247,12 +252,14 @@ function followChain(chain) {
 
 async function readAccount() {
   const { address } = session.key;
-  const [balance, held] = await Promise.all([
+  const [balance, held, member] = await Promise.all([
     call("eth_getBalance", address, "latest"),
     session.chain.restrictsSending ? query("permissions", address) : ["send"],
+    can("treasury") ? query("member", address) : null,
     readHistory(),
   ]);
   session.balance = BigInt(balance);
+  session.member = member;
   session.maySend = held.includes("send") || held.includes("admin");
 }
 

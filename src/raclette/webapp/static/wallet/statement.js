@@ -1,7 +1,7 @@
 // An account's statement as CSV, in the locale's way of writing numbers.
 import { formatAmount } from "../lib/amounts.js";
 import { formatTable } from "../lib/csv.js";
-import { decimalMark } from "../lib/local-amounts.js";
+import { currency, decimalMark } from "../lib/local-amounts.js";
 
 const COLUMNS = [
   "time (UTC)",
@@ -44,5 +44,6 @@ export function statementOf({ items, balance }, nameOf, locale) {
     const about = [kind === "message" && amount ? "payment" : kind, asText(peer && nameOf(peer)), peer, asText(text)];
     rows.push([moment, ...about, number(amount), number(fee), number(running), state, hash]);
   }
-  return formatTable(rows, mark === "," ? ";" : ",");
+  const labelled = rows.map((row, place) => (currency ? [...row, place ? currency.symbol : "currency"] : row));
+  return formatTable(labelled, mark === "," ? ";" : ",");
 }

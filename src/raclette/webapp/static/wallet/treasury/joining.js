@@ -1,0 +1,131 @@
+// The screen of an invitation's link, `#/join/KEY`. Only its button sends anything, since mail scanners open links.
+import { registration } from "../../lib/actions.js";
+import { fromHex } from "../../lib/bytes.js";
+import { banner, field, form, insecureBanner } from "../../lib/components.js";
+import { h } from "../../lib/dom.js";
+import { languageSwitch } from "../../lib/languages.js";
+import { useCurrency } from "../../lib/local-amounts.js";
+import { deliver, discard, prepare, unsettled } from "../../lib/outbox.js";
+import { REASONS } from "../../lib/refusals.js";
+import { chainInfo, query } from "../../lib/rpc.js";
+import * as storage from "../../lib/storage.js";
+import { rich, t } from "../../lib/texts.js";
+import { accountKey } from "../../lib/transactions.js";
+import { accounts, choose, keep, storedAccount } from "../accounts.js";
+import { freeName } from "../profile.js";
+import { notify } from "../session.js";
+import { action } from "./actions.js";
+import { money, terms } from "./parts.js";
+
+/** @import {Key} from "../../lib/outbox.js" */
+/** @import {Invitation} from "./actions.js" */
+
+/** @param {string} text */
+function ticketIn(text) {
+  // A mail program may append the sentence's full stop or bracket.
+  const digits = /^[0-9a-f]{64}(?!\w)/i.exec(text)?.[0];
+  if (!digits) throw new Error(t("This link is incomplete. Copy all of it, or scan the code again."));
+  return accountKey(fromHex(digits));
+}
+
+/**
+ * Return the chain's treasury and the invitation, which is open or was used in this browser. Throws for any other.
+ * @param {Key} ticket
+ */
+async function lookUp(ticket) {
+  const { treasury, time, ready } = await chainInfo();
+  /** @type {Invitation | null} */
+  const invitation = treasury ? (await query("invitations", ticket.address))[0] : null;
+  if (!invitation) throw new Error(REASONS[ready ? "no-invitation" : "syncing"]);
+  if (!storedAccount(invitation.member)) {
+    if (invitation.status !== "open") throw new Error(REASONS[`invitation-${invitation.status}`]);
+    if (time >= invitation.until) throw new Error(REASONS["invitation-expired"]);
+  }
+  return { treasury, invitation };
+}
+
+/**
+ * Return the member's key, stored before the ticket is used. A second attempt gets the first one's key.
+ * @param {Key} ticket
+ */
+function memberKey(ticket) {
+  const slot = `joining/${ticket.address}`;
+  const secret = storedAccount(storage.load(slot))?.secret;
+  const key = accountKey(secret ? fromHex(secret) : undefined);
+  keep(key);
+  storage.trySave(slot, key.address);
+  return key;
+}
+
+/**
+ * Use the ticket, register the name, and choose the account.
+ * @param {Key} ticket
+ * @param {string} typed
+ */
+async function join(ticket, typed) {
+  const { member } = (await lookUp(ticket)).invitation;
+  if (member) {
+    choose(member);
+    return;
+  }
+  const name = await freeName(typed);
+  const key = memberKey(ticket);
+  unsettled(ticket.address).forEach(discard); // the chain lets a ticket join only once
+  const { block } = await deliver(await prepare(ticket, action("join", key.address)));
+  if (!block) throw new Error(t("No connection to the node. Check your network, then try again."));
+  choose(key.address);
+  try {
+    await deliver(await prepare(key, registration(key, name)));
+  } catch {
+    notify(t("You have joined, but the name “{name}” was not registered. Choose a name again.", { name }));
+  }
+}
+
+/**
+ * Show the invitation in `root`, until the visitor has joined or leaves it for the wallet.
+ * @param {HTMLElement} root
+ * @param {string} text what follows `#/join/`
+ * @returns {Promise<void>}
+ */
+export function offerToJoin(root, text) {
+  return new Promise(done => {
+    /** @type {(title: any, ...content: any[]) => void} */
+    function show(title, ...content) {
+      const heading = h("h1", { tabindex: -1 }, title);
+      const brand = h(".brand", h("img", { src: "icon.svg", alt: "" }), "Raclette");
+      const leave = h("button.link", { onclick: () => done() }, t("I already have an account"));
+      root.replaceChildren(
+        h("main.page.stack.entrance", brand, insecureBanner(), heading, content, leave, languageSwitch()),
+      );
+      heading.focus();
+    }
+
+    async function welcome() {
+      const ticket = ticketIn(text);
+      const { treasury, invitation } = await lookUp(ticket);
+      if (invitation.member) {
+        choose(invitation.member);
+        return done();
+      }
+      useCurrency(treasury);
+      /** @type {import("../../lib/components.js").Submit} */
+      const submit = async ({ name }, progress) => {
+        progress(t("Joining…"));
+        done(await join(ticket, name));
+      };
+      const hasOther = accounts().some(account => account.address !== storage.load(`joining/${ticket.address}`));
+      const hint = [t("Letters a-z, digits and hyphens."), " ", t("A name is public, and cannot be changed.")];
+      show(
+        rich("Welcome to {community}", { community: h("bdi", treasury.name) }),
+        invitation.amount !== "0" &&
+          h("p", rich("You start with {amount}.", { amount: h("b", money(invitation.amount)) })),
+        h(".card", terms(treasury)),
+        hasOther && banner("info", t("This browser already has an account. Joining makes another one.")),
+        form(t("Join"), submit, field(t("Name"), { name: "name", placeholder: "maria" }, hint)),
+        h("small", t("Your key stays in this browser. Use your usual one, not a private window.")),
+      );
+    }
+
+    welcome().catch(error => show(t("Invitation"), banner("bad", error.message), form(t("Try again"), welcome)));
+  });
+}
