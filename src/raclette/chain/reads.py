@@ -22,7 +22,7 @@ from raclette.chain.state_versions import Versions
 from raclette.chain.tree import BlockTree, TreeNode
 from raclette.chain.trie.state_trie import StateTrie
 from raclette.chain.verify import verify_chain
-from raclette.chain.verify_blocks import DEFAULT_PLAN, BlockCheck, CheckPlan, Inspect, VerifyRange
+from raclette.chain.verify_blocks import DEFAULT_PLAN, BlockCheck, CheckPlan, VerifyRange
 from raclette.primitives.errors import Misuse, Pruned
 from raclette.primitives.hashing import ZERO_HASH, keccak256
 from raclette.primitives.rlp import int_to_bytes
@@ -397,9 +397,9 @@ class ChainReads:
         plan.progress("the latest blocks", 0, None)
         yield from self._versions.verify(lambda header: sides or self.is_canonical(header))
 
-    def range_verifier(self, inspect: Inspect) -> VerifyRange:
+    def range_verifier(self, plan: CheckPlan) -> VerifyRange:
         """Return the function with which `verify` checks a range of blocks."""
-        return BlockCheck(self._archive, self.genesis, self.head, self._base, CheckPlan(inspect)).verify_range
+        return BlockCheck(self._archive, self.genesis, self.head, self._base, plan).verify_range
 
 
 def _overlaid(

@@ -79,7 +79,7 @@ def examine(
 ) -> Generator[str, None, None]:
     """Yield each problem as a line that names table and key. Reads the whole database."""
     chain, store, engine, sides = subject
-    plan = replace(plan, inspect=_Inspector(subject, verifier).inspect)
+    plan = _Inspector(subject, verifier).added_to(plan)
     yield from chain.verify(None if engine is None else chain.reward_of, sides=sides, plan=plan)
     plan.progress("the node's records", 0, None)
     if isinstance(engine, TermsEngine):
@@ -101,7 +101,7 @@ def examine(
 
 def range_verifier(subject: CheckedChain) -> VerifyRange:
     """Return the function with which `examine` checks a range of blocks."""
-    return subject.chain.range_verifier(_Inspector(subject, _VERIFIER).inspect)
+    return subject.chain.range_verifier(_Inspector(subject, _VERIFIER).added_to(DEFAULT_PLAN))
 
 
 class _Inspector:
@@ -113,30 +113,33 @@ class _Inspector:
         self._mentions = mention_finder(chain.ledger)
         self._indexed = Index(chain, chain.ledger, store).reached
 
-    def inspect(self, header: Header, transactions: Iterable[tuple[bytes, Receipt]]) -> Iterator[str]:
-        """Yield the problems of a block's certificate and of its rows in the explorer's index."""
-        engine = self._engine
-        # The certificate of a block that is not final may be incomplete.
-        if engine is not None and engine.needs_certificate and header.number <= self._chain.finalized.number:
-            yield from self._verify_certificate(engine, header)
-        if header.number <= self._indexed:
-            yield from self._verify_mentions(header.number, transactions)
+    def added_to(self, plan: CheckPlan) -> CheckPlan:
+        """Return the plan with these checks."""
+        return replace(plan, inspect_headers=self._verify_certificates, inspect_body=self._verify_mentions)
 
-    def _verify_certificate(self, engine: Engine, header: Header) -> Iterator[str]:
-        certificate = self._store.get(Table.CERTIFICATES, header.hash)
-        if not certificate:  # earlier releases stored an empty row for a block that lay too deep for a certificate
+    def _verify_certificates(self, headers: list[Header]) -> Iterator[str]:
+        """Check that each certificate proves its final block; those of other blocks may be incomplete."""
+        if self._engine is None or not self._engine.needs_certificate:
             return
-        try:
-            claims = engine.check_certificate(header, certificate)
-        except InvalidCertificate as error:
-            yield problem(Table.CERTIFICATES, header.hash, f"does not prove block {header.number}: {error}")
-            return
-        if forged := [claim for claim in claims if not self._verifier.holds(claim)]:
-            author = forged[0].author.hex()[:16]
-            yield problem(Table.CERTIFICATES, header.hash, f"wrong signature of {author} for block {header.number}")
+        signed = []
+        certificates = self._store.get_many(Table.CERTIFICATES, [header.hash for header in headers])
+        for header, certificate in zip(headers, certificates, strict=True):
+            # Earlier releases stored an empty row for a block that lay too deep for a certificate.
+            if header.number > self._chain.finalized.number or not certificate:
+                continue
+            try:
+                signed.append((header, self._engine.check_certificate(header, certificate)))
+            except InvalidCertificate as error:
+                yield problem(Table.CERTIFICATES, header.hash, f"does not prove block {header.number}: {error}")
+        for header, claims in signed:
+            if forged := [claim for claim in claims if not self._verifier.holds(claim)]:
+                author = forged[0].author.hex()[:16]
+                yield problem(Table.CERTIFICATES, header.hash, f"wrong signature of {author} for block {header.number}")
 
     def _verify_mentions(self, number: int, transactions: Iterable[tuple[bytes, Receipt]]) -> Iterator[str]:
-        """Check that the explorer's index has every transaction. Extra rows are harmless."""
+        """Check that the explorer's index has every transaction up to its height. Extra rows are harmless."""
+        if number > self._indexed:
+            return
         for index, (raw, receipt) in enumerate(transactions):
             try:
                 mentions = self._mentions(self._chain.ledger.decode(raw), receipt)
