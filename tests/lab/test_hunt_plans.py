@@ -1,11 +1,13 @@
 """Tests that each planned schedule exposes the bugs that it was designed for."""
 
+import math
+
 import pytest
 from findings import Finding, catches, drawn, run
 
 from raclette.lab.hunt import Replay
 from raclette.lab.hunt.tactics import tactic_of
-from raclette.protocols.nakamoto.lab.plans import APART, OLD
+from raclette.protocols.nakamoto.lab.plans import APART, OLD, PASTS_S
 
 SHOWN = {"nakamoto": ("R28", "R50", "R51", "N23"), "senate": ("R29",), "ballot": ("N1", "H5"), "hybrid": ("S3b",)}
 
@@ -24,6 +26,12 @@ def test_planned_schedule_keeps_its_parameters() -> None:
     assert {(one.parameters["block_interval_s"], one.parameters["difficulty_rule"]) for one in planned} == {
         (1, "fixed")
     }
+
+
+def test_planned_cut_comes_after_block_64_even_with_bad_luck():
+    """The blocks before a cut are Poisson distributed; a fifth may be lost to forks."""
+    mean = 0.8 * min(OLD, *(before + after for before, _, after in PASTS_S))
+    assert sum(math.exp(-mean) * mean**blocks / math.factorial(blocks) for blocks in range(65)) < 1e-7
 
 
 @pytest.mark.slow

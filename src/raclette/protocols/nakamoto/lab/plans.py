@@ -13,13 +13,14 @@ from raclette.lab.hunt.engines.steps import Crash, Cut, Step, Submit
 from raclette.primitives.randomness import Random
 
 _PLANS_PART, _ECLIPSES_PART = 16, 12
-NODES, DEPTH = 5, 5
-# Blocks until final ones show a usual pace, and blocks of all miners while one is cut off.
-OLD, APART = 90, 50
+NODES = 5
+# Seconds before and during the cut, at one block a second on average. Blocks 1 to 64 become final at any pace
+# (NAK-37), so even an unlucky chain that loses some blocks to forks must be past them before a miner is cut off.
+OLD, APART = 150, 150
 # A sixth of the hash power finalises its own blocks at this depth in about one of 100,000 eclipses.
 MINERS, SAFE_DEPTH = 6, 20
 # Seconds, at one block a second: mining, a pause of all miners, and mining again; then the eclipse.
-PASTS_S, ECLIPSE_S = ((0, 0, 120), (0, 0, 150), (40, 600, 70), (90, 600, 150)), (180, 260)
+PASTS_S, ECLIPSE_S = ((0, 0, OLD), (0, 0, 180), (40, 600, OLD - 40), (90, 600, 150)), (180, 260)
 
 
 def planned(schedule: EngineSchedule, random: Random) -> EngineSchedule:
@@ -31,7 +32,7 @@ def planned(schedule: EngineSchedule, random: Random) -> EngineSchedule:
 
 def _lone_miner(schedule: EngineSchedule) -> EngineSchedule:
     given = {**schedule.parameters, "block_interval_s": 1, "difficulty_rule": "fixed", "fork_choice": "heaviest"}
-    given |= {"finality_depth": DEPTH, "mine_empty": True, "refresh_ms": 1_000, "time_refresh_ms": 5_000}
+    given |= {"finality_depth": SAFE_DEPTH, "mine_empty": True, "refresh_ms": 1_000, "time_refresh_ms": 5_000}
     steps: list[Step] = [Cut(1_000 * OLD, 1_000 * APART, (*[0] * (NODES - 1), 1))]
     steps += [Submit(10_000 * number, number, tuple(range(NODES))) for number in range((OLD + APART) // 10)]
     alone = replace(schedule, nodes=NODES, liars=(), twins=(), observers=0, wire=False)
