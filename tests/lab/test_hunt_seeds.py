@@ -17,11 +17,13 @@ from raclette.lab.hunt.engines.draw import FEATURES, draw_swarm, draw_twins
 from raclette.lab.hunt.engines.phases import draw_phases
 from raclette.lab.hunt.engines.steps import RoundCut
 from raclette.lab.hunt.finding import REPLAY, Replay, read_replay
+from raclette.lab.hunt.ledger_seeds import first_seed_of
 from raclette.lab.hunt.nodes.draw import draw_config, fitting_liars
 from raclette.lab.hunt.operations.draw import draw_operations
 from raclette.lab.hunt.operations.routines import draw_routines
 from raclette.lab.hunt.shares import LEDGER_TURNS, SHARES
 from raclette.lab.hunt.tactics import TURNS
+from raclette.ledgers import BUILT_IN
 from raclette.primitives.units import SECOND
 from raclette.protocols.timeouts import SLOW_MAX
 from raclette.sim.faults import FAULTS
@@ -207,4 +209,20 @@ def test_turns_give_each_tactic_its_share_of_the_work() -> None:
     work = sum(SHARES[name].events for name in TURNS)
     for name, share in SHARES.items():
         assert round(100 * TURNS.count(name) * share.events / work) == share.built_in
-    assert 2 * LEDGER_TURNS.count("ledger") > len(LEDGER_TURNS)
+
+
+@pytest.mark.slow
+def test_hunt_of_a_ledger_has_each_tactic_and_trial_that_an_ordinary_hunt_runs_it_with():
+    def uses(first, count):
+        found = set()
+        for replay in drawn("pbft", range(first, first + count)):
+            schedule = replay.schedule
+            found.add((getattr(getattr(schedule, "config", schedule), "ledger", None), replay.tactic.name))
+            found.update(("any", trial.name) for trial in getattr(schedule, "trials", ()) if trial.name != "election")
+        return found
+
+    ordinary = uses(0, 2 * len(TURNS))
+    assert {("poll", "routines"), ("evm", "one-node"), ("any", "permissions")} <= ordinary
+    for ledger in BUILT_IN:
+        wanted = {use for use in ordinary if use[0] in (ledger, "any")}
+        assert wanted <= uses(first_seed_of(ledger), len(LEDGER_TURNS)), ledger

@@ -23,7 +23,7 @@ class Share(NamedTuple):
 
 # The first seeds run each tactic once, in this order.
 SHARES: Mapping[str, Share] = {
-    "nodes": Share(6_000, built_in=10, custom=12, ledger=20),
+    "nodes": Share(6_000, built_in=10, custom=12, ledger=14),
     "engines": Share(900, built_in=7, custom=10),
     "twins": Share(700, built_in=1, custom=3),
     "phases": Share(900, built_in=4, custom=3),
@@ -32,24 +32,24 @@ SHARES: Mapping[str, Share] = {
     "calm": Share(3_000, built_in=2, custom=3),
     "steady": Share(3_000, built_in=2, custom=2),
     "borders": Share(1_300, built_in=2, custom=1),
-    "undo": Share(1_400, built_in=4, ledger=15),
+    "undo": Share(1_400, built_in=4, ledger=9),
     "gossip": Share(900, built_in=2),
-    "payments": Share(1_000, built_in=6),
-    "ledger": Share(5_500, built_in=12, ledger=60),
+    "payments": Share(1_000, built_in=6, ledger=3),
+    "ledger": Share(5_500, built_in=12, ledger=34),
     "terms": Share(3_200, built_in=8, custom=3),
     "term-rules": Share(4_000, built_in=5),
-    "meetings": Share(6_000, built_in=3),
-    "one-node": Share(4_000, built_in=6),
-    "operations": Share(8_000, built_in=9, custom=2),
-    "routines": Share(2_700, built_in=8),
-    "node-terms": Share(7_000, built_in=1, custom=1),
-    "catching-up": Share(16_000, built_in=2, custom=2, ledger=5),
-    "long-chain": Share(8_000, built_in=1),
+    "meetings": Share(6_000, built_in=3, ledger=1),
+    "one-node": Share(4_000, built_in=6, ledger=15),
+    "operations": Share(8_000, built_in=9, custom=2, ledger=14),
+    "routines": Share(2_700, built_in=8, ledger=4),
+    "node-terms": Share(7_000, built_in=1, custom=1, ledger=1),
+    "catching-up": Share(16_000, built_in=2, custom=2, ledger=4),
+    "long-chain": Share(8_000, built_in=1, ledger=1),
 }
 # Events after which the turns repeat.
 CYCLE_EVENTS = 800_000
 # A run of `ledger` with one ledger instead of all.
-_ONE_LEDGER_EVENTS = 2_000
+_ONE_LEDGER_EVENTS = 3_500
 
 
 def _turns(kind: str) -> tuple[str, ...]:

@@ -23,7 +23,7 @@ from raclette.lab.hunt.forks.schedule import ForkSchedule
 from raclette.lab.hunt.forks.stored import stored_attacks
 from raclette.lab.hunt.gossip.run_schedule import play as play_gossip
 from raclette.lab.hunt.gossip.schedule import GossipSchedule, draw_gossip
-from raclette.lab.hunt.ledger_seeds import ledger_of_seed
+from raclette.lab.hunt.ledger_seeds import SEEDS_PER_LEDGER, ledger_of_seed
 from raclette.lab.hunt.long_chain import LongSchedule, draw_long_chain, has_long_chain, play_long_chain
 from raclette.lab.hunt.nodes.changes import draw_changes
 from raclette.lab.hunt.operations.draw import draw_operations
@@ -41,6 +41,8 @@ from raclette.lab.hunt.term_rules.schedule import RuleSchedule, draw_rules, play
 from raclette.lab.hunt.terms.draw import draw_terms
 from raclette.lab.hunt.terms.run_schedule import play_terms
 from raclette.lab.hunt.terms.schedule import TermSchedule
+from raclette.ledgers import DEFAULT_LEDGER, traits_of
+from raclette.ledgers.traits import ELECTIONS
 from raclette.primitives.errors import ConfigError
 from raclette.primitives.spelling import accepted_are
 from raclette.protocols import PROTOCOLS, find_protocol
@@ -167,9 +169,20 @@ def tactic_of(protocol: str, seed: int, chosen: Sequence[str] = ()) -> Tactic:
         return TACTICS[names[seed % len(names)]]
     if has_forks(protocol) and seed < len(stored_attacks(protocol)):
         return TACTICS["forks"]
-    turns = LEDGER_TURNS if ledger_of_seed(seed) else CUSTOM_TURNS if is_custom else TURNS
+    if ledger := ledger_of_seed(seed):
+        fitting = [name for name in SHARES if TACTICS[name].applies(protocol) and _can_run(name, ledger)]
+        ledger_turns = [name for name in LEDGER_TURNS if name in fitting]
+        return TACTICS[ledger_turns[seed % SEEDS_PER_LEDGER % len(ledger_turns)]]
+    turns = CUSTOM_TURNS if is_custom else TURNS
     tactic = TACTICS[turns[seed % len(turns)]]
     return tactic if tactic.applies(protocol) else TACTICS["engines"]
+
+
+def _can_run(tactic: str, ledger: str) -> bool:
+    """Return whether a tactic with a ledger can use this one. Some are written for the default ledger's payments."""
+    if tactic == "routines" and ELECTIONS in traits_of(ledger).capabilities:
+        return True
+    return ledger == DEFAULT_LEDGER or tactic not in ("payments", "meetings", "long-chain", "routines")
 
 
 def check_tactics(protocol: str, chosen: Sequence[str]) -> None:

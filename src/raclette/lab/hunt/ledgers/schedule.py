@@ -8,7 +8,7 @@ from raclette.lab.hunt import codec
 from raclette.lab.hunt.ledger_seeds import ledger_of_seed
 from raclette.lab.hunt.ledgers.model import FULL, Block, Model, Sent, Setting, address
 from raclette.lab.hunt.ledgers.probes import PROBES, Probe, draw_probes
-from raclette.lab.hunt.ledgers.trials import TRIALS, Trial, draw_election, draw_trials
+from raclette.lab.hunt.ledgers.trials import TRIALS, Trial, draw_trials
 from raclette.lab.hunt.shares import turn_of
 from raclette.lab.hunt.tactic import Schedule, format_pairs, with_one_key_removed, with_one_removed, with_one_replaced
 from raclette.ledgers import BUILT_IN, PerLedger, lab_of, traits_of
@@ -206,7 +206,7 @@ def draw_schedule(protocol: str, seed: int) -> LedgerSchedule:
     turn, random = turn_of("ledger", seed), Random(own, _STREAM_CASES)
     if only := ledger_of_seed(seed):
         ledgers = [only]
-        trials: tuple[Trial, ...] = (draw_election(own),) if ELECTIONS in traits_of(only).capabilities else ()
+        trials = draw_trials(own, has_election=ELECTIONS in traits_of(only).capabilities)
     else:
         # The order is part of a seed's run: alphabetical, with the slow ledgers that run contracts last.
         ledgers = sorted(BUILT_IN, key=lambda name: (traits_of(name).contracts, name))

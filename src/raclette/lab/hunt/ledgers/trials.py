@@ -64,11 +64,13 @@ def _claim(holds: bool, checker: str, detail: str) -> None:
         raise _Broken(checker, detail)
 
 
-def draw_trials(seed: int, turn: int = 0) -> tuple[Trial, ...]:
-    """Draw the trials of a seed, which is the tactic's run number `turn`."""
+def draw_trials(seed: int, turn: int = 0, *, has_election: bool | None = None) -> tuple[Trial, ...]:
+    """Draw the trials of a seed, which is the tactic's run number `turn`. By default that decides on an election."""
     random = Random(seed, _STREAM)
     trials = tuple(Trial(name, random.below(1 << 32), steps) for name, steps in _PLAN)
-    return trials if turn % _ELECTION_ONE_IN else (*trials, draw_election(seed))
+    if has_election is None:
+        has_election = turn % _ELECTION_ONE_IN == 0
+    return (*trials, draw_election(seed)) if has_election else trials
 
 
 def draw_election(seed: int) -> Trial:

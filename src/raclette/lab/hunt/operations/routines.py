@@ -5,11 +5,14 @@ Most matter when a quorum needs every remaining validator, so the runs have few.
 
 from dataclasses import replace
 
+from raclette.lab.hunt.ledger_seeds import ledger_of_seed
 from raclette.lab.hunt.nodes.draw import fitted_to_slots
 from raclette.lab.hunt.nodes.schedule import NodeSchedule
 from raclette.lab.hunt.operations.liveness import bridged
 from raclette.lab.hunt.operations.seats import with_sequence
 from raclette.lab.hunt.shares import turn_of
+from raclette.ledgers import traits_of
+from raclette.ledgers.traits import ELECTIONS
 from raclette.primitives.randomness import Random
 from raclette.primitives.units import HOUR, MICROSECOND, MILLISECOND, MINUTE, SECOND
 from raclette.sim.config import SimConfig, Workload
@@ -39,7 +42,12 @@ def draw_routines(protocol: str, seed: int) -> NodeSchedule:
     config = SimConfig(
         protocol, nodes=nodes, seed=seed, network=network, parameters=parameters, accounts=5, settle=2 * MINUTE
     )
-    config = _ROUTINES[turn_of("routines", seed) % len(_ROUTINES)](config, random)
+    ledger = ledger_of_seed(seed)
+    if ledger and ELECTIONS in traits_of(ledger).capabilities:
+        config = replace(_with_deadline(config, random), ledger=ledger)
+    else:
+        routines = [one for one in _ROUTINES if not (ledger and one is _with_deadline)]
+        config = routines[turn_of("routines", seed) % len(routines)](config, random)
     return NodeSchedule(fitted_to_slots(config))
 
 
