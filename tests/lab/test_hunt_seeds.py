@@ -218,7 +218,8 @@ def test_hunt_of_a_ledger_has_each_tactic_and_trial_that_an_ordinary_hunt_runs_i
         for replay in drawn("pbft", range(first, first + count)):
             schedule = replay.schedule
             found.add((getattr(getattr(schedule, "config", schedule), "ledger", None), replay.tactic.name))
-            found.update(("any", trial.name) for trial in getattr(schedule, "trials", ()) if trial.name != "election")
+            if replay.tactic.name == "ledger":
+                found.update(("any", trial.name) for trial in schedule.trials if trial.name != "election")
         return found
 
     ordinary = uses(0, 2 * len(TURNS))

@@ -21,9 +21,10 @@ from raclette.live.faucet import grants as book
 from raclette.live.faucet.grants import DAY, REMEMBERED, Grant
 from raclette.live.faucet.keys import load_or_create_account_key
 from raclette.primitives.errors import ConfigError, Refused
-from raclette.primitives.keystore import SCRYPT_WORK_FAST, encrypt_key
+from raclette.primitives.keystore import SCRYPT_WORK_FAST
 from raclette.primitives.units import ETHER, MINUTE
 from raclette.store.memory import MemoryStore
+from raclette.wallet.folder import new_keystore
 
 T = TypeVar("T")
 PAYER = sample_key(0)
@@ -294,7 +295,7 @@ def test_keys_are_read_from_private_files_only(tmp_path: Path) -> None:
     keystore, passphrase, junk = (tmp_path / name for name in ("keystore.json", "passphrase", "junk"))
     import json
 
-    keystore.write_text(json.dumps(encrypt_key(PAYER, "fondue", work=SCRYPT_WORK_FAST)))
+    keystore.write_text(json.dumps(new_keystore(PAYER, "fondue", work=SCRYPT_WORK_FAST)))
     passphrase.write_text("fondue\n")
     junk.write_text("no key")
     for path in (keystore, passphrase, junk):
@@ -302,7 +303,7 @@ def test_keys_are_read_from_private_files_only(tmp_path: Path) -> None:
     assert load_account_key(keystore, passphrase).address == PAYER.address
     passphrase.write_bytes(b"\xef\xbb\xbf fondue \r\n")  # Notepad, and a space that slipped in
     assert load_account_key(keystore, passphrase).address == PAYER.address
-    keystore.write_text(json.dumps(encrypt_key(PAYER, " fondue ", work=SCRYPT_WORK_FAST)), encoding="utf-16")
+    keystore.write_text(json.dumps(new_keystore(PAYER, " fondue ", work=SCRYPT_WORK_FAST)), encoding="utf-16")
     assert load_account_key(keystore, passphrase).address == PAYER.address
     with pytest.raises(ConfigError, match="wrong passphrase"):
         load_account_key(keystore, junk)

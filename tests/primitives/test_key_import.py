@@ -20,7 +20,8 @@ from raclette.primitives.errors import Misuse
 from raclette.primitives.hashing import keccak256
 from raclette.primitives.key_import import read_key
 from raclette.primitives.keys import AccountKey
-from raclette.primitives.keystore import SCRYPT_WORK_FAST, WrongPassphrase, encrypt_key
+from raclette.primitives.keystore import SCRYPT_WORK_FAST, WrongPassphrase
+from raclette.wallet.folder import new_keystore
 
 KEY = AccountKey(b"\x2a" * 32)
 DIGITS = KEY.secret.hex()
@@ -45,7 +46,7 @@ OURS = ec.derive_private_key(int(DIGITS, 16), ec.SECP256K1())
 @pytest.mark.parametrize(
     "text",
     [DIGITS, f"0x{DIGITS}\r\n", f" 0X{DIGITS.upper()}\n\n", f'\ufeff"0x{DIGITS}"', f'{{"privateKey": "0x{DIGITS}"}}',
-     json.dumps([encrypt_key(KEY, "fondue", work=SCRYPT_WORK_FAST)]), pem(OURS, NoEncryption()),
+     json.dumps([new_keystore(KEY, "fondue", work=SCRYPT_WORK_FAST)]), pem(OURS, NoEncryption()),
      pem(OURS, BestAvailableEncryption(b"fondue")), f"# of bob\nexport PRIVATE_KEY='0x{DIGITS}'",
      f"Private key: {DIGITS[:32]}\n{DIGITS[32:]}"],
     ids=["digits", "0x", "0X", "quoted", "web3.js", "keystore", "pem", "pem, encrypted", "settings", "folded"],

@@ -18,12 +18,13 @@ from raclette.primitives.errors import Misuse
 from raclette.primitives.hashing import keccak256
 from raclette.primitives.keys import AccountKey
 from raclette.primitives.keystore import SCRYPT_WORK_FAST, WrongPassphrase, decrypt_key, encrypt_key, eth_account
+from raclette.wallet.folder import new_keystore
 
 KEY = AccountKey(b"\x2a" * 32)
 
 
 def fast() -> dict[str, Any]:
-    return encrypt_key(KEY, "correct horse", work=SCRYPT_WORK_FAST)
+    return new_keystore(KEY, "correct horse", work=SCRYPT_WORK_FAST)
 
 
 def sealed(secret: bytes, passphrase: bytes, version: int = 3) -> dict[str, Any]:
@@ -54,7 +55,8 @@ def test_keystore_equals_that_of_eth_account_for_the_same_random_bytes(
     key = AccountKey(bytes(range(32)))
     theirs = Account.encrypt(key.secret, passphrase, kdf="scrypt", iterations=SCRYPT_WORK_FAST)
     monkeypatch.setitem(sys.modules, "eth_account", None)
-    assert encrypt_key(key, passphrase, work=SCRYPT_WORK_FAST) | {"id": theirs["id"]} == theirs
+    drawn = bytes.fromhex(theirs["crypto"]["kdfparams"]["salt"])
+    assert encrypt_key(key, passphrase, salt=drawn, vector=drawn, name=theirs["id"], work=SCRYPT_WORK_FAST) == theirs
 
 
 def test_keystore_draws_salt_vector_and_id_anew() -> None:
@@ -166,7 +168,7 @@ def test_passphrase_matches_across_unicode_forms_and_spaces(kept: str, typed: st
 @pytest.mark.parametrize("work", [0, 1, 3, 100])
 def test_scrypt_work_is_a_power_of_two(work: int) -> None:
     with pytest.raises(Misuse):
-        encrypt_key(KEY, "x", work=work)
+        new_keystore(KEY, "x", work=work)
 
 
 def test_a_wallet_leaves_the_recursion_limit_of_the_process_alone(

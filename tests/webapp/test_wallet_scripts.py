@@ -23,9 +23,10 @@ from raclette.primitives.amounts import format_amount, parse_amount
 from raclette.primitives.errors import ConfigError
 from raclette.primitives.hashing import keccak256
 from raclette.primitives.keys import AccountKey, checksum_address
-from raclette.primitives.keystore import SCRYPT_WORK_FAST, decrypt_key, encrypt_key, eth_account
+from raclette.primitives.keystore import SCRYPT_WORK_FAST, decrypt_key, eth_account
 from raclette.primitives.sealed_memos import seal
 from raclette.primitives.units import ETHER
+from raclette.wallet.folder import new_keystore
 
 pytestmark = [pytest.mark.live, pytest.mark.slow]
 PASSPHRASE = "gruyère à volonté"
@@ -202,7 +203,7 @@ def test_scripts_give_the_bytes_of_python(member):
 
 def test_scripts_read_keystores_and_phrases_of_python(member):
     """The walk has the other direction: Python opens the page's backups."""
-    scrypt = encrypt_key(ALICE, PASSPHRASE, work=SCRYPT_WORK_FAST)
+    scrypt = new_keystore(ALICE, PASSPHRASE, work=SCRYPT_WORK_FAST)
     pbkdf2 = eth_account().encrypt(ALICE.secret, PASSPHRASE, kdf="pbkdf2", iterations=10)
     costly = {**scrypt, "crypto": {**scrypt["crypto"], "kdfparams": {**scrypt["crypto"]["kdfparams"], "n": 2**30}}}
     address, script = checksum_address(ALICE.address), "(m, ...given) => m.{}(...given).then(k => k.address, String)"
@@ -297,7 +298,7 @@ def test_keys_survive_wrong_passphrases_other_accounts_and_cleared_storage(membe
         return member.ask("Object.entries(localStorage).filter(([key]) => key.includes('/account/')).sort()")
 
     file = tmp_path / "bob.json"
-    file.write_text(json.dumps(encrypt_key(BOB, PASSPHRASE, work=SCRYPT_WORK_FAST)))
+    file.write_text(json.dumps(new_keystore(BOB, PASSPHRASE, work=SCRYPT_WORK_FAST)))
     member.use("Create account", "Choose a passphrase")
     member.enter({"Passphrase": "short", "Passphrase again": "short"}, "of at least 10 characters")
     member.enter({"Passphrase": PASSPHRASE, "Passphrase again": "other"}, "differ")
@@ -513,7 +514,7 @@ def test_storage_of_format_1_opens_and_loses_its_plain_key(member, proxy, networ
     raw = sign_transaction(key, chain_id=network.ready["chain_id"], nonce=0, **fields)
     digest, anchor = f"0x{keccak256(raw).hex()}", network.call("eth_getBlockByNumber", "0x0", False)["hash"]
     genesis = member.ask("import('/lib/rpc.js').then(m => m.chainInfo())")["genesisHash"]
-    keystore = encrypt_key(key, PASSPHRASE, work=SCRYPT_WORK_FAST)
+    keystore = new_keystore(key, PASSPHRASE, work=SCRYPT_WORK_FAST)
     record = {"raw": f"0x{raw.hex()}", "hash": digest, "value": str(ETHER), "fee": "1", "from": address, "to": to}
     record |= {"nonce": 0, "input": "0x", "genesisHash": genesis, "anchor": {"number": 0, "hash": anchor}}
     stored = {

@@ -1,8 +1,8 @@
 """Encryption and decryption of Ethereum keystore files.
 
 Source: Web3 Secret Storage Definition, version 3: scrypt or PBKDF2 derives a key from the passphrase, which decrypts
-(AES-128) and authenticates (keccak256) the secret. Version 1, of 2015, differs in cipher mode and key. Writing draws
-the system's randomness, so only hosts may encrypt. Both directions avoid eth-account, which takes most of a second to
+(AES-128) and authenticates (keccak256) the secret. Version 1, of 2015, differs in cipher mode and key. The caller draws
+the randomness (`wallet.folder.new_keystore`). Both directions avoid eth-account, which takes most of a second to
 import.
 """
 
@@ -55,13 +55,15 @@ class _Sealed(NamedTuple):
     derive: Callable[[bytes], bytes]
 
 
-def encrypt_key(key: AccountKey, passphrase: str, *, work: int = SCRYPT_WORK) -> dict[str, Any]:
-    """Return a V3 keystore as JSON data. `work` is scrypt's N, a power of two. Raises Misuse."""
+def encrypt_key(
+    key: AccountKey, passphrase: str, *, salt: bytes, vector: bytes, name: str, work: int
+) -> dict[str, Any]:
+    """Return a V3 keystore as JSON data. Raises Misuse.
+
+    `salt` and `vector` are 16 fresh random bytes each, `name` is a UUID, and `work` is scrypt's N, a power of two.
+    """
     if work < 2 or work & (work - 1):
         raise Misuse(f"scrypt work must be a power of two of at least 2, not {work}")
-    from Crypto.Random import get_random_bytes
-
-    salt, vector, name = (get_random_bytes(16) for _ in range(3))
     derived = Scrypt(salt=salt, length=32, n=work, r=8, p=1).derive(passphrase.encode())
     ciphertext = Cipher(AES(derived[:AES_BYTES]), CTR(vector)).encryptor().update(key.secret)
     crypto = {
@@ -72,13 +74,7 @@ def encrypt_key(key: AccountKey, passphrase: str, *, work: int = SCRYPT_WORK) ->
         "kdfparams": {"dklen": 32, "n": work, "r": 8, "p": 1, "salt": salt.hex()},
         "mac": keccak256(derived[16:32] + ciphertext).hex(),
     }
-    return {"address": checksum_address(key.address)[2:], "crypto": crypto, "id": _uuid(name), "version": 3}
-
-
-def _uuid(drawn: bytes) -> str:
-    """Format 16 random bytes as a UUID of version 4."""
-    digits, variant = drawn.hex(), "89ab"[drawn[8] >> 6]
-    return f"{digits[:8]}-{digits[8:12]}-4{digits[13:16]}-{variant}{digits[17:20]}-{digits[20:]}"
+    return {"address": checksum_address(key.address)[2:], "crypto": crypto, "id": name, "version": 3}
 
 
 def decrypt_key(keystore: Mapping[str, Any], passphrase: str) -> AccountKey:

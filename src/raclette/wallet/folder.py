@@ -5,18 +5,19 @@ import os
 import re
 import secrets
 import sys
+import uuid
 import warnings
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 from getpass import GetPassWarning
 from pathlib import Path
-from typing import NamedTuple
+from typing import Any, NamedTuple
 
 import typer
 
 from raclette.primitives.errors import ConfigError, DecodeError, Misuse
 from raclette.primitives.keys import AccountKey, checksum_address, parse_address
-from raclette.primitives.keystore import SCRYPT_WORK, WrongPassphrase, decrypt_key, encrypt_key
+from raclette.primitives.keystore import AES_BYTES, SCRYPT_WORK, WrongPassphrase, decrypt_key, encrypt_key
 from raclette.primitives.spelling import did_you_mean, name_meant, same_text
 from raclette.primitives.text import TextError, check_typed, parse_json
 from raclette.store.files import create_file, make_folder, write_file
@@ -49,6 +50,12 @@ class Account(NamedTuple):
 def default_folder() -> Path:
     """Return `$RACLETTE_WALLET`, or ~/.raclette/wallet."""
     return parse_path(os.environ.get(FOLDER_VARIABLE) or "~/.raclette/wallet")
+
+
+def new_keystore(key: AccountKey, passphrase: str, *, work: int = SCRYPT_WORK) -> dict[str, Any]:
+    """Encrypt a key with the system's randomness. Raises Misuse unless `work` is a power of two."""
+    salt, vector = secrets.token_bytes(AES_BYTES), secrets.token_bytes(AES_BYTES)
+    return encrypt_key(key, passphrase, salt=salt, vector=vector, name=str(uuid.uuid4()), work=work)
 
 
 class Wallet:
@@ -166,7 +173,7 @@ class Wallet:
     def keep(self, name: str, key: AccountKey, passphrase: str, *, work: int | None = None) -> Account:
         """Encrypt a key and store it durably, owner-only. `work` is scrypt's. Raises as `check_free`, and OSError."""
         path = self.check_free(name)
-        keystore = encrypt_key(key, passphrase, work=work or SCRYPT_WORK)
+        keystore = new_keystore(key, passphrase, work=work or SCRYPT_WORK)
         keystore["x-raclette"] = {"name": name, "publicKey": "0x" + key.public_key.hex()}
         make_folder(self.folder)
         try:
