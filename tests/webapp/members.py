@@ -71,10 +71,10 @@ class Member(Page):
     `sees` has awaited must be translated and fit.
     """
 
-    def __init__(self, folder, scheme="light", locale="en-US", *, pseudo=False):
+    def __init__(self, folder, scheme="light", locale="en-US", *, pseudo=False, flags=""):
         self.pseudo = pseudo
         self.scheme, self.downloads = scheme, folder / "downloads"
-        super().__init__(folder / "profile", width=390, height=800, flags="--kiosk --accept-lang=en-US")
+        super().__init__(folder / "profile", width=390, height=800, flags=f"--kiosk --accept-lang=en-US {flags}")
         self.call("Emulation.setLocaleOverride", locale=locale)
         self.call("Browser.setDownloadBehavior", behavior="allow", downloadPath=str(self.downloads))
 

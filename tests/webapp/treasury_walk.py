@@ -13,7 +13,6 @@ from members import Member, Reader
 
 COMMUNITY, SYMBOL = "Dorfladen <b>&</b> Co", "<T>"
 OPTIONS = ("--currency=Taler", f"--symbol={SYMBOL}", f"--community={COMMUNITY}", "--ceiling=1000", "--recovery=3s")
-PASSPHRASE = "gruyère à volonté"
 
 
 def check(member, screen):
@@ -54,12 +53,11 @@ def statement(member, separator=","):
     return amounts
 
 
-def sign_in(admin, page, words):
+def sign_in(admin, page, keystore, passphrase):
     visit(admin, page, COMMUNITY)
-    admin.use("Import an account")
-    admin.use("Use a recovery phrase", "Import a phrase")
-    secrets = {"Recovery phrase or private key": words, "Passphrase": PASSPHRASE, "Passphrase again": PASSPHRASE}
-    admin.enter(secrets, "Balance")
+    admin.use("Import an account", "Keystore file")
+    admin.choose_file("Keystore file", keystore)
+    admin.enter({"Passphrase": passphrase}, "Balance")
     assert "unused" not in admin.text()
     admin.use("Treasury", "In circulation", COMMUNITY)
 
@@ -143,14 +141,14 @@ def suspend(admin, name):
     confirm(admin, "Suspend")
 
 
-def walk(folder, page, words, **browser):
-    """Use the community, whose only account with money may be the administrator with these backup `words`."""
+def walk(folder, page, keystore, passphrase, **browser):
+    """Use the community, whose only account with money may be the administrator with this keystore."""
     with ExitStack() as stack:
         admin = stack.enter_context(Member(folder / "admin", pseudo=not os.environ.get("SCREENSHOTS"), **browser))
         maria = stack.enter_context(Member(folder / "maria", "dark", **browser))
         jonas = stack.enter_context(Reader(folder / "jonas", "de", **browser))
         phone = stack.enter_context(Member(folder / "phone", **browser))
-        sign_in(admin, page, words)
+        sign_in(admin, page, keystore, passphrase)
         issue(admin)
         first, second, withdrawn = invite(admin)
         visit(phone, withdrawn, "was withdrawn")

@@ -3,6 +3,7 @@
 import re
 from pathlib import Path
 
+from raclette.deploy.backup_service import write_backup_service
 from raclette.deploy.kept_network import PAGE_PORT_OFFSET
 from raclette.deploy.local_network import write_toml
 from raclette.deploy.network_folders import CreatedNetwork, Plan, is_loopback, write_service
@@ -34,9 +35,10 @@ def write_page(found: CreatedNetwork, plan: Plan, host: str, home: Path) -> None
     settings["rpc"] |= {"vhosts": [host], "trusted_proxies": ["127.0.0.1"]}
     write_toml(folder / "node.toml", settings | {"wallet_page": {"listen": [listen]}})
     write_file(folder / "Caddyfile", f"\n{host} {{\n    reverse_proxy {listen}\n}}\n")
-    write_file(folder / SCRIPT, _script(host), 0o600)
-    if is_loopback(machine.host):  # the folder is not copied to another machine
-        write_service(folder, name, machine.program, home.resolve() / name)
+    place = home.resolve() / name if is_loopback(machine.host) else None  # else it is copied to another machine
+    write_service(folder, name, machine.program, place)
+    backups = write_backup_service(folder, machine.program, place) if plan.founding else ""
+    write_file(folder / SCRIPT, _script(host) + backups, 0o600)
 
 
 def _script(host: str) -> str:

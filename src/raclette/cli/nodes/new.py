@@ -73,6 +73,7 @@ CHANGING_MEMBERS = "under {} a quorum of the validators can add and remove other
     "raclette new network cheese --hosts 10.0.0.1,10.0.0.2,10.0.0.3,10.0.0.4 --permissions send,connect",
     "raclette new network cheese --hosts 10.0.0.1,10.0.0.2,10.0.0.3,10.0.0.4 --ledger evm --free-gas",
     "raclette new network cheese --compose",
+    "raclette new network shop --hosts 127.0.0.1 --page https://pay.example.org --currency Taler --recovery 7days",
 )
 @one_line_errors
 def network(
@@ -330,7 +331,8 @@ def _how_to_start(found: CreatedNetwork, plan: Plan) -> str:
     """Return the instructions for starting the network."""
     tracker = ", a folder for the tracker" if plan.tracker else ""
     folders = (", a folder for each machine" if plan.machines else "") + tracker
-    wallet = ", and a wallet with the money" if (found.folder / "wallet").exists() else ""
+    content = "the first account" if plan.founding else "the money"
+    wallet = f", and a wallet with {content}" if (found.folder / "wallet").exists() else ""
     lines = [f"{found.folder} has the chain's genesis{folders}{wallet}."]
     if plan.tracker is not None:
         lines += _how_to_track(found, plan.tracker)
@@ -345,7 +347,8 @@ def _how_to_publish(found: CreatedNetwork, plan: Plan, starting: str) -> str:
     script = Path(found.folder if is_loopback(first.host) else "", found.names[0], SCRIPT)
     lines = [] if is_loopback(first.host) and len(plan.machines) == 1 and not plan.tracker else [starting, ""]
     lines += [f"On {first.host}, this starts the node and adds its pages to Caddy, with sudo:", ""]
-    return "\n".join([*lines, f"  sh {shlex.quote(str(script))}", "", "More: raclette docs secret-elections"])
+    guide = "own-currency" if plan.founding else "secret-elections"
+    return "\n".join([*lines, f"  sh {shlex.quote(str(script))}", "", f"More: raclette docs {guide}"])
 
 
 def _how_to_compose(found: CreatedNetwork, plan: Plan, projects: Sequence[Path]) -> str:

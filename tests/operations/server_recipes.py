@@ -1,0 +1,72 @@
+"""The manual's recipes for a server with pages, run in the current folder with a real node and Caddy on loopback.
+
+`sudo`, `systemctl` and `loginctl` are mocks, and the certificate is the test's own.
+"""
+
+import os
+import re
+import shlex
+import socket
+import sys
+from contextlib import contextmanager
+from pathlib import Path
+
+from chromium import INSECURE_HOST as HOST
+from cli.shell import Shell
+from programs import ROOT, output_of, program, replaced, running
+from waiting import eventually
+
+from raclette.deploy.ports import free_port
+
+
+def typed_in(guide, start):
+    """Return the words of the guide's first command that has `start`, from there on."""
+    line = re.search(rf"^\$ .*?\b({start} .*)", (ROOT / "docs/use" / guide).read_text("utf-8"), re.M)[1]
+    return shlex.split(re.sub(r"\w+\.example\.org", HOST, line), comments=True)
+
+
+def publish(typed, passphrase, *options):
+    """Run the recipe's own commands in the current folder; return the sites of Caddy."""
+    created = Shell(Path.cwd())(*typed("new network"), *options, RACLETTE_PASSPHRASE=passphrase)
+    assert shlex.join(typed("sh")) in created.out, created.err
+    Path("mocks").mkdir()
+    for name, body in (("sudo", '"$@"'), ("systemctl", 'echo "$@"'), ("loginctl", "")):
+        Path("mocks", name).write_text(f"#!/bin/sh\n{body}\n")
+        Path("mocks", name).chmod(0o700)
+    (sites := Path("sites").resolve()).write_text("# other sites\n")
+    environment = os.environ | {"PATH": f"{Path('mocks').resolve()}:{os.environ['PATH']}", "CADDYFILE": str(sites)}
+    for _ in range(2):
+        said = output_of(*typed("sh"), env=environment)
+        assert Path(re.search("enable --now (.*)", said)[1]).is_file()
+        assert "reload caddy" in said
+    return sites.read_text()
+
+
+def listens(port):
+    with socket.socket() as probe:
+        return probe.connect_ex(("127.0.0.1", port)) == 0
+
+
+def on_free_ports():
+    """Move the first node to free ports; return that of its pages, and its settings' file."""
+    page, config = free_port(), next(Path().glob("*/*-1/node.toml"))
+    ports = {":8645": f":{page}", ":8545": f":{free_port()}", ":7045": f":{free_port()}"}
+    config.write_text(replaced(config.read_text(), ports))
+    return page, config
+
+
+@contextmanager
+def served(sites):
+    """Run the node and Caddy on free ports, as systemd would on the usual ones; yield the pages' address."""
+    port, page, config = free_port(), *on_free_ports()
+    request = f"req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN={HOST}"
+    output_of(program("openssl"), *f"{request} -addext subjectAltName=DNS:{HOST} -keyout key -out cert".split())
+    local = replaced(sites, {f"{HOST} {{": f"{HOST}:{port} {{\nbind 127.0.0.1\ntls cert key", ":8645": f":{page}"})
+    Path("Caddyfile").write_text(f"{{\nadmin off\nauto_https off\n}}\n{local}")
+    environment = os.environ | dict.fromkeys(("HOME", "XDG_DATA_HOME", "XDG_CONFIG_HOME"), str(Path.cwd()))
+    with (
+        running(program("caddy"), "run", "--config", "Caddyfile", env=environment),
+        running(sys.executable, "-m", "raclette", "node", "--config", config),
+    ):
+        eventually(lambda: listens(port) and listens(page), "the proxy and the node")
+        yield f"https://{HOST}:{port}"

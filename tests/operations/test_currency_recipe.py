@@ -1,0 +1,118 @@
+"""Tests of the recipes in own-currency.md, and of the options that found a community."""
+
+import configparser
+import json
+import os
+import shlex
+import shutil
+import sys
+import tomllib
+from contextlib import contextmanager
+from functools import partial
+from pathlib import Path
+
+import pytest
+from cli.shell import Shell
+from programs import output_of, program, running
+from server_recipes import listens, on_free_ports, publish, served, typed_in
+from treasury_walk import OPTIONS, walk
+from waiting import eventually
+
+pytestmark = pytest.mark.slow
+PASSPHRASE = "the founder's own"
+NODE = Path("shop/shop-1")
+typed = partial(typed_in, "own-currency.md")
+
+
+@pytest.fixture(autouse=True)
+def _in_own_folder(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+
+
+def back_up():
+    """Run the backup's unit as systemd would, and copy its folder as the recipe does."""
+    unit = configparser.ConfigParser(interpolation=None)
+    unit.read(NODE / "shop-1-backup.service")
+    service, path = unit["Service"], f"{Path(sys.executable).parent}:{os.environ['PATH']}"
+    for key in ("ExecStartPre", "ExecStart"):
+        output_of(*shlex.split(service[key]), cwd=service["WorkingDirectory"], env=os.environ | {"PATH": path})
+    return Path(shutil.copytree(typed("scp")[2].partition(":")[2], "backup", dirs_exist_ok=True)).resolve()
+
+
+@contextmanager
+def node_running():
+    """Yield a function that runs a command as the founder, and returns its JSON."""
+    rpc = tomllib.loads((NODE / "node.toml").read_text())["rpc"]["listen"]
+
+    def run(*words):
+        done = Shell(Path.cwd())(*words, f"--rpc={rpc}", "--wallet=founder", "--json", RACLETTE_PASSPHRASE=PASSPHRASE)
+        assert done.code == 0, done.err
+        return done.json
+
+    with running(sys.executable, "-m", "raclette", "node", "--config", NODE / "node.toml"):
+        eventually(lambda: listens(int(rpc.partition(":")[2])), "the node")
+        yield run
+
+
+@pytest.mark.live
+def test_copy_of_the_backup_replaces_a_lost_server():
+    publish(typed, PASSPHRASE)
+    on_free_ports()
+    shutil.copytree("shop/wallet", "founder")
+    with node_running() as run:
+        run("permissions", "grant", "0x" + "11" * 20, "send")
+        copy = back_up()
+    assert (copy / "owner.json").read_text() == Path("founder/owner.json").read_text()
+    shutil.rmtree("shop")
+    shutil.copytree(copy, NODE)
+    for command in ("db restore", "db sign-again"):
+        output_of(sys.executable, "-m", "raclette", *typed(command), cwd=NODE)
+    with node_running() as run:
+        run("permissions", "grant", "0x" + "22" * 20, "send")
+        assert all(f"0x{digits * 20}" in json.dumps(run("permissions")) for digits in ("11", "22"))
+        assert (back_up() / "chain.backup").read_bytes() != (NODE / "chain.backup").read_bytes()
+
+
+def test_systemd_accepts_the_backups_units():
+    publish(typed, PASSPHRASE)
+    assert "shop-1-backup" not in output_of(program("systemd-analyze"), "verify", *NODE.resolve().glob("*-backup.*"))
+
+
+@pytest.mark.long
+@pytest.mark.live
+@pytest.mark.timeout(900)
+def test_members_join_pay_and_recover_behind_caddy(tmp_path):
+    with served(publish(typed, PASSPHRASE, *OPTIONS)) as page:
+        walk(tmp_path, page, back_up() / "owner.json", PASSPHRASE, flags="--ignore-certificate-errors")
+
+
+@pytest.mark.parametrize(
+    ("options", "message"),
+    [
+        ("--symbol T", "with --currency"),
+        ("--currency Chiemgauer", "--symbol is 'Chiemgauer'; accepted: 1 to 8"),
+        ("--currency T --recovery 7", "such as 7days"),
+        ("--currency T --recovery 400days", "--recovery"),
+        ("--currency T --ledger evm", "has no treasury"),
+        ("--currency T --protocol nakamoto", "a list of validators"),
+        ("--currency T --coins 5", "--ceiling"),
+        ("--currency T --contracts", "contracts"),
+    ],
+)
+def test_new_network_refuses_a_wrong_founding(tmp_path, options, message):
+    done = Shell(tmp_path)("new", "network", "shop", "--hosts=127.0.0.1", *options.split(), RACLETTE_PASSPHRASE="x")
+    assert (done.code, Path("shop").exists()) == (2, False)
+    assert message in done.err
+
+
+def test_founders_are_warned_and_a_node_refuses_block_rewards(tmp_path):
+    shell = Shell(tmp_path)
+    notes = shell(*typed("new network"), RACLETTE_PASSPHRASE=PASSPHRASE).err
+    assert all(text in notes for text in ("are public", "one administrator alone", "within 7 days"))
+    genesis = json.loads((NODE / "genesis.json").read_text())
+    assert genesis["config"]["protocol"]["idle_interval_ms"] == 3_600_000
+    genesis["config"]["protocol"] = "nakamoto"
+    (NODE / "genesis.json").write_text(json.dumps(genesis))
+    on_free_ports()
+    refused = shell("node", "--config", str(NODE / "node.toml"), "--check")
+    assert "accepted with config.ledger.treasury: 0" in refused.out + refused.err
