@@ -28,6 +28,7 @@ from raclette.cli import prompts
 from raclette.store.files import default_cache
 
 DEFAULT_URL = "http://127.0.0.1:8545"
+DEFAULT_PAGE = "http://127.0.0.1:8645"
 # Queries whose result follows an earlier command after a moment. They are repeated until they print what is shown.
 QUERIES = ("raclette status", "raclette balance", "raclette inbox", "raclette chain peers", "raclette chain tx")
 # A prompt, and the answer that the page shows after it. Passphrases are not shown.
@@ -70,13 +71,15 @@ class Reader:
 
     def _filled(self, line: Line) -> str:
         """Return the command with placeholders, variables and the node's URL filled in."""
-        text = re.sub(r"\b(HASH|ADDRESS)\b", lambda found: self._known[found[0]], line.text)
+        text = re.sub(r"\b(HASH|ADDRESS|LINK)\b", lambda found: self._known[found[0]], line.text)
         text = re.sub(r"\$(\w+)", lambda found: self._shell.env.get(found[1]) or found[0], text)
         if "PROCESS" in text:
             (node,) = re.findall(r"node-\d+", line.remark)
             row = rf"(?m)^ *{node} .* (\d+) *$"
             eventually(lambda: re.search(row, self._screen()), f"{node} on the screen")
             text = text.replace("PROCESS", re.findall(row, self._screen())[-1])
+        if DEFAULT_PAGE in text and (page := re.search(r"Wallet page: (\S+)", self._screen())):
+            text = text.replace(DEFAULT_PAGE, page[1])
         assert self._url or DEFAULT_URL not in text, f"{line.place}: the page has started no node"
         return text.replace(DEFAULT_URL, self._url)
 
@@ -87,6 +90,8 @@ class Reader:
         for name, pattern in {"HASH": r"\b0x[0-9a-f]{64}\b", "ADDRESS": r"(?<= at )0x\w{40}\b"}.items():
             if found := re.findall(pattern, done.out):
                 self._known[name] = found[-1]
+        if link := re.search(r"\S+/#/join/\w+", done.out):
+            self._known["LINK"] = link[0]
         # Standard error also has progress and notes, which a page may leave out.
         forms = (done.out, done.out + done.err, done.err + done.out)
         is_exact = not self._url and line.words[0] == "raclette" and line.words[1] not in ("new", "wallet")

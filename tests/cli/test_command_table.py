@@ -14,11 +14,11 @@ from raclette.cli.commands import ENTRIES, OLD, below, find
 RELEASED = json.loads(Path(__file__).with_name("commands_of_release.json").read_text())
 
 
-def test_help_lists_at_most_30_names_and_no_old_spelling(shell: Shell) -> None:
+def test_help_lists_at_most_31_names_and_no_old_spelling(shell: Shell) -> None:
     shown = shell("--help").out
     listed = [line.split()[0] for line in shown.partition("Options:")[0].splitlines() if line.startswith("  ")]
     assert listed == list(below(()))
-    assert len(listed) <= 30
+    assert len(listed) <= 31
     assert not OLD.keys() & ENTRIES.keys()
     assert "Exit codes" in shown
     assert shell("help").out == shown

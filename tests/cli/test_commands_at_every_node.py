@@ -102,6 +102,8 @@ OMITTED = {
     "asks no node": "docs, help, ledger list, wallet import, wallet export, wallet list, wallet use, wallet pin",
     "the fixture makes and starts its nodes as these do": "join, node",
     "reads only the voting record and the current term": "db sign-again",
+    "needs a currency, and reads as `wallet history` does": "treasury",
+    "needs a currency, and reads only the state": ", ".join(one.name for one in commands.below(("treasury",)).values()),
     "has no chain": "node tracker",
     "needs another protocol or ledger, and reads only the state": "chain mine, node enroll, ledger send",
     "needs a deadline to pass, and reads only the state": "election reveal",

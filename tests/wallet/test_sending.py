@@ -115,6 +115,8 @@ def test_every_command_that_signs_is_walked_and_has_id_and_again() -> None:
     signing = {name for name, flags in options.items() if {"--from", "--wallet"} <= flags} - {"get", "inbox"}
     # These move no coins, and read from the chain what is left to do: test_secret_elections.py.
     signing -= {f"election {step}" for step in ("close", "replace", "restart", "remove", "extend", "cancel")}
+    # These need a currency: test_treasury_commands.py repeats them.
+    signing -= {name for name in signing if name.startswith("treasury ")}
     assert signing == set(SIGNING)
     assert [name for name in signing if not {"--id", "--again"} <= options[name]] == []
 

@@ -1,10 +1,11 @@
-"""Prompts of `raclette send` for recipient, amount and message."""
+"""Prompts for secrets and confirmations, and those of `raclette send` for recipient, amount and message."""
 
 import sys
+from contextlib import suppress
 
 import typer
 
-from raclette.cli.output import print_table, readable
+from raclette.cli.output import fail, print_table, readable
 from raclette.primitives.errors import ConfigError
 from raclette.wallet.recipients import Payee
 
@@ -18,6 +19,23 @@ def require_terminal() -> None:
     """Raise ConfigError if standard input is not a terminal."""
     if not is_terminal():
         raise ConfigError("send: recipient and amount are missing; accepted: NAME AMOUNT")
+
+
+def ask(what: str, *, is_hidden: bool = False) -> str:
+    """Prompt on a terminal, or else read a line of standard input. Raises ConfigError at its end."""
+    if is_terminal():
+        return str(typer.prompt(what, hide_input=is_hidden, err=True))
+    if not (line := sys.stdin.readline(4096)):
+        raise ConfigError(f"{what}: missing; accepted: a line on standard input")
+    return line.strip()
+
+
+def confirm(question: str) -> None:
+    """Ask on standard error, and exit unless the answer is yes."""
+    with suppress(typer.Abort):
+        if typer.confirm(question, err=True):
+            return
+    fail("not confirmed, so nothing was changed; --yes confirms without a question")
 
 
 def choose(people: list[Payee]) -> str:
@@ -46,4 +64,4 @@ def ask_message() -> str:
     return str(typer.prompt("Message (Enter: none)", prompt_suffix=": ", default="", show_default=False))
 
 
-__all__ = ["ask_amount", "ask_message", "choose", "is_terminal", "require_terminal"]
+__all__ = ["ask", "ask_amount", "ask_message", "choose", "confirm", "is_terminal", "require_terminal"]

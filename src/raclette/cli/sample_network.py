@@ -65,6 +65,9 @@ def _network_for(command: str, parameters: Mapping[str, Any], rpc: str) -> Runni
         networks = [one for one in networks if parameters["node"] == one.tracker]
     elif rpc:
         networks = [one for one in networks if rpc.rstrip("/") in one.urls]
+    elif command == "treasury join":  # a key for another community must not get the public passphrase
+        page = parameters["link"].partition("/#")[0]
+        networks = [one for one in networks if page in (*one.urls, *(f"http://127.0.0.1:{port}" for port in one.ports))]
     if not networks or has_own_wallet():
         return None
     if len(networks) == 1:
@@ -82,7 +85,7 @@ def _takes_defaults(command: str, parameters: Mapping[str, Any], rpc: str) -> bo
     """Return whether the command needs a node or a wallet that none of its arguments names."""
     if command in _OF_OWN_WALLET or parameters.get("wallet"):
         return False
-    if command in ("wallet new", "join") and os.environ.get(SECRET, PASSPHRASE) != PASSPHRASE:
+    if command in ("wallet new", "join", "treasury join") and os.environ.get(SECRET, PASSPHRASE) != PASSPHRASE:
         return False  # a new key with a passphrase of the user's own is no sample account
     if command.startswith("validators"):  # its subcommands use the node whose key signs
         return command == "validators" and not (rpc or parameters["config"])

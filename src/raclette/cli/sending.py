@@ -135,11 +135,12 @@ def tell(result: dict[str, Any], what: str, json: bool, notes: Iterable[str] = (
     """Print a result, with `notes` unless JSON. Exits with REFUSED if it failed, with WAITS if it is pending."""
     if result.get("succeeded", True):
         for line in () if json else (*_told(result, what), *notes):
-            console.print(line, soft_wrap=True, markup=False)
+            console.print(line, soft_wrap=True, markup=False, emoji=False)
     if json:
         print_json(result)
     if not result.get("succeeded", True):
-        said = f"block {result['block']} contains {result['hash']}, but there it failed: nothing was moved"
+        why = result.get("reason", "nothing was moved")
+        said = f"block {result['block']} contains {result['hash']}, but there it failed: {why}"
         before = ". That was an earlier attempt; once this is reported for a final block, the command sends a new one"
         fail(said + before if "sent_before" in result else said, REFUSED)
     if "waits" in result:

@@ -17,6 +17,7 @@ from raclette.primitives.sealed_memos import open_sealed, seal
 from raclette.primitives.signing import Signer
 from raclette.primitives.spelling import NAME_MAX, as_name, bare, did_you_mean, one_slip_away, same_text
 from raclette.wallet import coins
+from raclette.wallet.chain_facts import status_of
 from raclette.wallet.client import RpcClient, RpcError, Unreachable
 from raclette.wallet.folder import Wallet
 from raclette.wallet.pending_transactions import (
@@ -124,9 +125,14 @@ async def send_next(
         try:
             return await hand_over(client, sign(nonce), nonce, keep)
         except RpcError as error:
-            if not tries_left or not any(words in str(error) for words in _NONCE_USED):
+            if not tries_left or not is_nonce_used(error):
                 raise
     raise AssertionError("unreachable: the last try returns or raises")
+
+
+def is_nonce_used(error: RpcError) -> bool:
+    """Return whether a node has refused a transaction because it already has one with that nonce."""
+    return any(words in str(error) for words in _NONCE_USED)
 
 
 async def ledger_of(client: RpcClient) -> str:
@@ -143,7 +149,7 @@ def capabilities_in(status: Mapping[str, Any]) -> tuple[str, ...]:
 
 async def capabilities_of(client: RpcClient) -> tuple[str, ...]:
     """Return what clients can do on the chain (`ledgers.traits`)."""
-    return capabilities_in(await client.call("raclette_status"))
+    return capabilities_in(await status_of(client))
 
 
 async def require_capability(client: RpcClient, capability: str, what: str) -> tuple[str, ...]:
@@ -160,8 +166,8 @@ async def require_capability(client: RpcClient, capability: str, what: str) -> t
 
 async def capabilities_for(client: RpcClient, verb: str) -> tuple[str, ...]:
     """Return the chain's capabilities. Raises Refused, naming the alternative, if the ledger refuses `verb`."""
-    status = await client.call("raclette_status")
-    if advice := traits_of(str(status["ledger"])).unsupported.get(verb):
+    status = await status_of(client)
+    if "ledger" in status and (advice := traits_of(str(status["ledger"])).unsupported.get(verb)):
         raise Refused("other-ledger", f"the ledger of this chain is {status['ledger']}; {advice}")
     return capabilities_in(status)
 

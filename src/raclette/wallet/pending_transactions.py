@@ -9,6 +9,7 @@ from raclette.ledgers.coins.transaction import Output, decode_spend
 from raclette.primitives.errors import RacletteError, Refused
 from raclette.primitives.hashing import keccak256
 from raclette.primitives.keys import checksum_address
+from raclette.wallet.chain_facts import base_fee_of, status_of
 from raclette.wallet.client import RpcClient
 from raclette.wallet.pruned_nodes import first_block
 from raclette.wallet.rpc_errors import RpcError, Unreachable
@@ -121,16 +122,16 @@ async def _reason(client: RpcClient, transaction_hash: str, raw: bytes = b"") ->
         return None
     if halted := await why_halted(client):
         return halted
-    base_fee = (await client.call("eth_getBlockByNumber", "latest", False)).get("baseFeePerGas")
+    base_fee = await base_fee_of(client)
     offered = found.get("maxFeePerGas") or found["gasPrice"]
-    if base_fee is not None and int(offered, 16) < int(base_fee, 16):
-        return f"its fee is {int(offered, 16)} wei per gas, and blocks take {int(base_fee, 16)} now"
+    if int(offered, 16) < base_fee:
+        return f"its fee is {int(offered, 16)} wei per gas, and blocks take {base_fee} now"
     return None
 
 
 async def why_halted(client: RpcClient) -> str | None:
     """Return the node's explanation of why it sees no new blocks, or None."""
-    conditions = (await client.call("raclette_status")).get("conditions", ())
+    conditions = (await status_of(client)).get("conditions", ())
     return next((str(one["detail"]) for one in conditions if one["name"] in _HALTING), None)
 
 

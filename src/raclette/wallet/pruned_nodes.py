@@ -3,12 +3,13 @@
 from collections.abc import Mapping
 from typing import Any
 
+from raclette.wallet.chain_facts import status_of
 from raclette.wallet.client import RpcClient
 
 
 async def first_block(client: RpcClient) -> int:
     """Return the number from which the node has every block; 0 if it has all."""
-    return first_in(await client.call("raclette_status"))
+    return first_in(await status_of(client))
 
 
 def first_in(status: Mapping[str, Any]) -> int:

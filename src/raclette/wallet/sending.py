@@ -12,6 +12,7 @@ from raclette.ledgers.coins.execution import genesis_hash
 from raclette.ledgers.coins.transaction import decode_spend
 from raclette.primitives.errors import DecodeError, Refused
 from raclette.primitives.keys import checksum_address
+from raclette.wallet.chain_facts import genesis_of, status_of
 from raclette.wallet.client import RpcClient
 from raclette.wallet.pending_transactions import AlreadyPending, Sent
 from raclette.wallet.pruned_nodes import first_block, first_in, unless_pruned
@@ -61,9 +62,9 @@ Outcome: TypeAlias = Callable[[dict[str, Any]], Awaitable[dict[str, Any]]]
 
 async def request_of(client: RpcClient, account: bytes, command: str, contents: Sequence[object]) -> Request:
     """Bind a command's contents to the node's chain."""
-    genesis = (await client.call("eth_getBlockByNumber", "0x0", False))["hash"]
+    genesis = await genesis_of(client)
     chain_id = int(await client.call("eth_chainId"), 16)
-    return Request(f"0x{int(genesis, 16):064x}", chain_id, account, command, tuple(contents))
+    return Request(genesis, chain_id, account, command, tuple(contents))
 
 
 async def send_once(
@@ -190,7 +191,7 @@ def _has_all(status: object) -> bool:
 
 
 async def _final_height(client: RpcClient) -> int:
-    return int((await client.call("raclette_status"))["finalized"]["number"])
+    return int((await status_of(client))["finalized"]["number"])
 
 
 async def _settle(client: RpcClient, record: Record, results: dict[int, dict[str, Any]]) -> None:

@@ -29,6 +29,7 @@ from raclette.cli.elections.secret.secret_input import read_link
 from raclette.cli.elections.secret.voter import vote_secret
 from raclette.cli.elections.voters import Voters, VotersFile, addresses_of, listed_voters
 from raclette.cli.keystores import unlocked
+from raclette.cli.links import page_of
 from raclette.cli.options import given, refuse
 from raclette.cli.options import typed as typed_command
 from raclette.cli.output import Json, console, errors, one_line_errors, print_pairs, print_table
@@ -448,7 +449,7 @@ def open_election(
         asked = (
             terms.read_questions(questions) if questions else [terms.question_of(question, choices, up_to, 1, blank)]
         )
-        closes, address = terms.end_of(lasting, until), terms.page_of(page)
+        closes, address = terms.end_of(lasting, until), page_of(page)
         table = Choices(sheet, header, names, emails, weights, accept_lines, skip_lines)
         organiser.open_secret(
             organiser.Desk(election, links, sender, rpc, wallet, yes),

@@ -43,7 +43,7 @@ Subjects = Annotated[
 Names = Annotated[
     str,
     typer.Argument(
-        metavar="PERMISSIONS", help="admin, send, deploy or organise, with commas between them; or connect."
+        metavar="PERMISSIONS", help="admin, send, deploy, organise or issue, with commas between them; or connect."
     ),
 ]
 
@@ -58,7 +58,7 @@ def permissions(
     wallet: Folder = None,
     json: bool = Json,
 ) -> None:
-    """List who may administer, send, deploy, connect and organise elections, as far as genesis restricts these.
+    """List who may administer, send, deploy, connect, organise elections and issue money, if genesis restricts it.
 
     See `raclette docs permissions`.
     """
@@ -138,7 +138,11 @@ async def _subject(client: RpcClient, wallet: Wallet, who: str, *, is_node: bool
         raise ConfigError(f"{wrong}; `raclette node --id` prints it on the node's machine") from None
 
 
-@examples("raclette permissions grant bob send,deploy", f"raclette permissions grant 0x{'5a' * 32} connect")
+@examples(
+    "raclette permissions grant bob send,deploy",
+    "raclette permissions grant carol issue",
+    f"raclette permissions grant 0x{'5a' * 32} connect",
+)
 @one_line_errors
 def grant(
     who: Subjects,

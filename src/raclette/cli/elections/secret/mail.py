@@ -15,9 +15,9 @@ from raclette.cli.commands import examples
 from raclette.cli.elections.secret.desk import account_of, find_among
 from raclette.cli.elections.secret.pinned import in_session
 from raclette.cli.elections.secret.results import mark_sample, report, warn_if_local
-from raclette.cli.elections.secret.secret_input import ask
 from raclette.cli.output import Json, errors, fail, one_line_errors, readable
 from raclette.cli.progress_bars import progress_bar
+from raclette.cli.prompts import ask
 from raclette.cli.verified import warn
 from raclette.ledgers.poll.secret.records import CEREMONY, VOTING
 from raclette.primitives.errors import ConfigError, Refused

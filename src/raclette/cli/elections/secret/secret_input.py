@@ -1,24 +1,15 @@
 """Input of links and secrets that keeps them out of the process list."""
 
-import sys
 from contextlib import suppress
 from pathlib import Path
 
 import typer
 
-from raclette.cli import prompts
+from raclette.cli.links import node_of
+from raclette.cli.prompts import ask
 from raclette.primitives.errors import ConfigError, Misuse
 from raclette.store.text_files import read_text
 from raclette.wallet.secret_elections.links import TRUSTEE, Link, parse_link, read_secret
-
-
-def ask(what: str, *, is_hidden: bool = False) -> str:
-    """Prompt on a terminal, or else read a line of standard input. Raises ConfigError at its end."""
-    if prompts.is_terminal():
-        return str(typer.prompt(what, hide_input=is_hidden, err=True))
-    if not (line := sys.stdin.readline(4096)):
-        raise ConfigError(f"{what}: missing; accepted: a line on standard input")
-    return line.strip()
 
 
 def read_link(context: typer.Context, text: str, role: str, rpc: str) -> tuple[str, Link]:
@@ -27,8 +18,7 @@ def read_link(context: typer.Context, text: str, role: str, rpc: str) -> tuple[s
     if link.role != role:
         whose, command = ("trustee", "ceremony") if link.role == TRUSTEE else ("voter", "vote")
         raise ConfigError(f"this is a {whose}'s link; use: raclette election {command} LINK")
-    source = context.get_parameter_source("rpc")
-    return node if source is None or source.name == "DEFAULT" else rpc, link
+    return node_of(context, node, rpc), link
 
 
 def secret_in(path: Path, what: str) -> str:

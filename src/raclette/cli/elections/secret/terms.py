@@ -1,6 +1,5 @@
 """The options that describe an election with secret ballots: questions, end, trustees and the address of its pages."""
 
-import re
 import time
 from collections.abc import Sequence
 from datetime import datetime
@@ -12,7 +11,7 @@ import typer
 from raclette.cli.elections.election_deadline import format_time, parse_duration
 from raclette.ledgers.poll.belenios.ballots import Question
 from raclette.primitives.errors import ConfigError
-from raclette.primitives.spelling import bare, same_text
+from raclette.primitives.spelling import same_text
 from raclette.store.text_files import read_toml
 from raclette.wallet.secret_elections.organiser import yes_no_abstain
 
@@ -71,12 +70,3 @@ def end_of(lasting: str, until: str | None) -> int:
     if end <= now:
         raise ConfigError(f"--until {until!r} has passed; accepted: a time after {format_time(now)}")
     return end
-
-
-def page_of(text: str | None) -> str:
-    """Return the address with which links begin. Raises ConfigError."""
-    found = re.fullmatch(r"(https?://[^\s/?#@]+[^\s?#]*?)(?:/elections)?/*", bare(text or ""))
-    if found is None:
-        said = "links need --page" if text is None else f"--page {text!r}"
-        raise ConfigError(f"{said}; accepted: the wallet page's address, such as https://vote.example.org")
-    return found[1]

@@ -7,8 +7,9 @@ from typing import Any
 
 from raclette.cli.elections.secret.pinned import in_session, warn_unless_proven
 from raclette.cli.elections.secret.results import mark_sample, next_step, report
-from raclette.cli.elections.secret.secret_input import ask, secret_in
+from raclette.cli.elections.secret.secret_input import secret_in
 from raclette.cli.output import errors, readable
+from raclette.cli.prompts import ask
 from raclette.ledgers.poll.belenios.ballots import Question
 from raclette.primitives.errors import Refused
 from raclette.primitives.spelling import did_you_mean, same_text

@@ -1,0 +1,1 @@
+"""The commands of `raclette treasury`: a community's own money, invitations and recovery."""

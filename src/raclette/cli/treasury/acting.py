@@ -1,0 +1,55 @@
+"""What the treasury's commands that sign have in common: amounts, the preview, and the reason of a failure."""
+
+from collections.abc import Mapping, Sequence
+from functools import partial
+from typing import Annotated, Any
+
+import typer
+
+from raclette.cli import prompts
+from raclette.cli.sending import Sender
+from raclette.cli.summaries import tell_summary
+from raclette.ledgers.community.treasury.actions import Action
+from raclette.primitives.amounts import parse_amount
+from raclette.primitives.currency import Currency
+from raclette.primitives.errors import ConfigError
+from raclette.primitives.keys import AccountKey
+from raclette.wallet.client import RpcClient
+from raclette.wallet.treasury import submit_action, why_failed
+
+Yes = Annotated[bool, typer.Option("--yes", "-y", help="Do not ask after the preview.")]
+
+
+def amount_of(text: str, currency: Currency) -> int:
+    """Parse an amount, with or without the currency's symbol, into wei. Raises ConfigError."""
+    wei = parse_amount(text.removesuffix(currency.symbol))
+    if wei % currency.step:
+        raise ConfigError(f"{currency.show(wei)} has too many decimals; {currency.name} has {currency.decimals}")
+    return wei
+
+
+def named(member: Mapping[str, Any]) -> str:
+    """Format the name and address in a result of the query `member`."""
+    return f"{member['name']} ({member['address']})" if member["name"] else str(member["address"])
+
+
+def preview(lines: Sequence[str], question: str, *, yes: bool) -> None:
+    """Show what a command will do. Unless `yes`, exit if the user does not agree."""
+    tell_summary(lines)
+    if not yes:
+        prompts.confirm(question)
+
+
+async def explained(client: RpcClient, result: dict[str, Any]) -> dict[str, Any]:
+    """Add `reason` to the outcome of an action that failed in its block."""
+    return result if result.get("succeeded", True) else result | {"reason": await why_failed(client, result["hash"])}
+
+
+def send_actions(sending: Sender, rpc: str, key: AccountKey, *actions: Action, asks: bool = False) -> dict[str, Any]:
+    """Send actions as `Sender.send` does, and explain a failure."""
+
+    async def work(client: RpcClient) -> dict[str, Any]:
+        steps = (partial(submit_action, client, key, action) for action in actions)
+        return await explained(client, await sending.send(client, key, actions, *steps, asks=asks))
+
+    return sending.run(rpc, work)

@@ -1,0 +1,248 @@
+"""Commands `raclette treasury invite`, `treasury invitations` and `treasury uninvite`."""
+
+import re
+import time
+from collections.abc import Sequence
+from typing import Annotated, Any
+
+import typer
+
+from raclette.cli.commands import examples
+from raclette.cli.connection import at_node
+from raclette.cli.formatting import lasting, moment
+from raclette.cli.keystores import acting_account, unlocked
+from raclette.cli.links import page_of
+from raclette.cli.output import Json, console, one_line_errors, print_json
+from raclette.cli.results import file_for
+from raclette.cli.sending import Sender, tell
+from raclette.cli.shared_options import DEFAULT_RPC, Csv, Folder, From, Id, Rpc, Wait
+from raclette.cli.summaries import tell_summary
+from raclette.cli.treasury.acting import Yes, amount_of, explained, preview, send_actions
+from raclette.cli.treasury.listing import print_rows, write_rows
+from raclette.ledgers.community.treasury.actions import TICKETS_MAX, Action
+from raclette.primitives.currency import Currency
+from raclette.primitives.errors import ConfigError, DecodeError, Refused
+from raclette.primitives.keys import AccountKey, checksum_address, is_like_address, parse_address
+from raclette.primitives.spelling import bare, did_you_mean
+from raclette.wallet.client import RpcClient
+from raclette.wallet.folder import Wallet
+from raclette.wallet.invitations import (
+    Ticket,
+    batch_path,
+    create_batch,
+    folder_of,
+    parse_link,
+    read_batch,
+    read_invitations,
+    read_tickets,
+)
+from raclette.wallet.pending_transactions import Sent
+from raclette.wallet.sending import Keeper
+from raclette.wallet.treasury import read_treasury, submit_action
+
+DAYS_MAX = 3_660
+_COLUMNS = ("for", "status", "amount", "until", "member", "ticket", "link")
+
+
+@examples(
+    'raclette treasury invite "Erin Roth" "Finn Aebi" --amount 20 --page https://taler.example.org',
+    "raclette treasury invite 50 --days 3 --page https://taler.example.org --csv links.csv",
+)
+@one_line_errors
+def invite(
+    who: Annotated[list[str], typer.Argument(help="Names for your own list, or the number of invitations.")],
+    amount: Annotated[str, typer.Option(help="Each new member's money from the reserve (default: 0).")] = "0",
+    days: Annotated[int, typer.Option(min=1, max=DAYS_MAX, help="Days until the invitations expire.")] = 14,
+    page: Annotated[str | None, typer.Option(metavar="URL", help="The wallet page's address (required).")] = None,
+    again: Annotated[bool, typer.Option("--again", help="Make new links, even after an equal command.")] = False,
+    csv: Csv = None,
+    sender: From = None,
+    yes: Yes = False,
+    payment_id: Id = None,
+    rpc: Rpc = DEFAULT_RPC,
+    wallet: Folder = None,
+    json: bool = Json,
+) -> None:
+    """Make links that each admit one new member, as an administrator.
+
+    The wallet's folder keeps the links. A repeated command shows the same ones; --again makes others.
+    """
+    sending, user_wallet = Sender("treasury invite", wallet, True, again, payment_id), Wallet(wallet)
+    labels, address, csv = _labels(who), page_of(page), file_for(csv, "--csv")
+    account, treasury = acting_account(user_wallet, sender), at_node(rpc, read_treasury)
+    wei, show = amount_of(amount, treasury.currency), treasury.currency.show
+    folder = at_node(rpc, lambda client: folder_of(client, user_wallet.folder))
+    path = batch_path(folder, (account.address.hex(), labels, wei, days, payment_id), is_new=again)
+
+    async def made(client: RpcClient) -> list[dict[str, Any]]:
+        tickets = read_batch(path) if path.exists() else []
+        return await _described(client, [ticket._replace(page=address) for ticket in tickets], has_links=True)
+
+    async def send(client: RpcClient, key: AccountKey) -> dict[str, Any]:
+        async def submit(keep: Keeper) -> Sent:
+            create_batch(path, labels, address)
+            tickets = [ticket.key.address for ticket in read_batch(path)]
+            return await submit_action(client, key, _action(wei, int(time.time()) + days * 86_400, tickets), keep)
+
+        return await explained(client, await sending.send(client, key, (path.name,), submit))
+
+    result: dict[str, Any] = {"sent_before": True}
+    if found := at_node(rpc, made):
+        second = "--again" if payment_id is None else "another --id"
+        tell_summary([f"These invitations were made before; nothing was sent now. For new ones, use {second}."])
+    else:
+        lines = [
+            f"This makes {_counted(len(labels))} to {treasury.name}, valid for {lasting(days * 86_400)}.",
+            f"Each link admits its first user, with {show(wei)} from the reserve: {show(wei * len(labels))} in all.",
+        ]
+        preview(lines, "Make the links?", yes=yes)
+        key = unlocked(user_wallet, sender)
+        result = sending.run(rpc, lambda client: send(client, key))
+        if not result.get("succeeded"):
+            tell(result, _counted(len(labels)), json, ["The same command shows the links, and makes no others."])
+            return
+        found = at_node(rpc, made)
+    if csv is not None:
+        write_rows(csv, _COLUMNS, [_cells(one, treasury.currency) for one in found], is_secret=True)
+    if json:
+        print_json(result | {"invitations": found})
+    elif csv is None:
+        print_rows(("for", "link"), [(one["for"], one["link"] or one["status"]) for one in found])
+
+
+def _labels(words: Sequence[str]) -> list[str]:
+    """Return a label for each invitation; a count gives empty ones. Raises ConfigError."""
+    labels = [bare(word) for word in words]
+    is_count = len(labels) == 1 and re.fullmatch("[0-9]{1,18}", labels[0])
+    count = int(labels[0]) if is_count else len(labels)
+    if not 1 <= count <= TICKETS_MAX:
+        raise ConfigError(f"{_counted(count)}; accepted: 1 to {TICKETS_MAX} in one command")
+    if is_count:
+        return [""] * count
+    for label in labels:
+        if not any(map(str.isalpha, label)):
+            raise ConfigError(f"{label!r} is no name; accepted: names or one count, and the money after --amount")
+        if labels.count(label) > 1:
+            raise ConfigError(f"{label!r} is given twice; accepted: distinct names, in quotes if they have spaces")
+    return labels
+
+
+def _action(wei: int, until: int, tickets: Sequence[bytes]) -> Action:
+    """Return the action that makes invitations, or withdraws them if `until` is 0."""
+    arguments: tuple[int | bytes, ...] = (wei, until, *tickets)
+    return "invite", *arguments
+
+
+def _counted(count: int) -> str:
+    return f"{count:,} invitation{'s' * (count != 1)}"
+
+
+async def _described(client: RpcClient, tickets: Sequence[Ticket], *, has_links: bool) -> list[dict[str, Any]]:
+    """Describe the tickets that the chain has. Only open ones get their link."""
+    found = await read_invitations(client, [ticket.key.address for ticket in tickets])
+    return [
+        {"for": ticket.label, **one, "link": ticket.link if has_links and one["status"] == "open" else None}
+        for ticket in tickets
+        if (one := found.get(ticket.key.address))
+    ]
+
+
+def _cells(one: dict[str, Any], currency: Currency) -> tuple[object, ...]:
+    terms = (currency.number(int(one["amount"])), moment(one["until"])) if one["until"] else (None, None)
+    return one["for"], one["status"], *terms, one["name"] or one["member"], one["ticket"], one["link"]
+
+
+@examples("raclette treasury invitations", "raclette treasury invitations --links --csv links.csv")
+@one_line_errors
+def invitations(
+    links: Annotated[bool, typer.Option("--links", help="Also show the secret links of open invitations.")] = False,
+    csv: Csv = None,
+    rpc: Rpc = DEFAULT_RPC,
+    wallet: Folder = None,
+    json: bool = Json,
+) -> None:
+    """List the invitations that were made with this wallet: open, used, expired or withdrawn."""
+
+    async def work(client: RpcClient) -> tuple[Currency, list[dict[str, Any]]]:
+        treasury = await read_treasury(client)
+        tickets = read_tickets(await folder_of(client, Wallet(wallet).folder))
+        return treasury.currency, await _described(client, tickets, has_links=links)
+
+    currency, found = at_node(rpc, work)
+    rows = [_cells(one, currency) for one in found]
+    if csv is not None:
+        write_rows(csv, _COLUMNS, rows, is_secret=links)
+    if json:
+        print_json(found)
+    elif not found:
+        console.print("this wallet has no invitations on this chain")
+    elif csv is None:
+        print_rows(_COLUMNS, rows, numbers=("amount",))
+
+
+@examples('raclette treasury uninvite "Finn Aebi"', "raclette treasury uninvite --all")
+@one_line_errors
+def uninvite(
+    who: Annotated[
+        list[str] | None, typer.Argument(help="Names as given to invite, addresses of tickets, or links.")
+    ] = None,
+    everything: Annotated[bool, typer.Option("--all", help="Withdraw all unused invitations of this wallet.")] = False,
+    sender: From = None,
+    yes: Yes = False,
+    wait: Wait = True,
+    rpc: Rpc = DEFAULT_RPC,
+    wallet: Folder = None,
+    json: bool = Json,
+) -> None:
+    """Withdraw unused invitations for ever, as an administrator."""
+    if bool(who) == everything:
+        raise ConfigError("name the invitations to withdraw; accepted: either names, tickets and links, or --all")
+    user_wallet = Wallet(wallet)
+
+    async def work(client: RpcClient) -> dict[bytes, str]:
+        await read_treasury(client)
+        labels = {one.key.address: one.label for one in read_tickets(await folder_of(client, user_wallet.folder))}
+        groups = [_tickets_of(text, labels) for text in who] if who else [list(labels)]
+        return {ticket: labels.get(ticket, "") for group in groups for ticket in await _unused(client, group)}
+
+    chosen = at_node(rpc, work)
+    lines = [f"  {checksum_address(ticket)}  {label}".rstrip() for ticket, label in chosen.items()]
+    preview([f"This withdraws {_counted(len(chosen))} for ever:", *lines], "Withdraw?", yes=yes)
+    tickets = list(chosen)
+    actions = [_action(0, 0, tickets[start : start + TICKETS_MAX]) for start in range(0, len(tickets), TICKETS_MAX)]
+    sending = Sender("treasury uninvite", wallet, wait, False, None)
+    result = send_actions(sending, rpc, unlocked(user_wallet, sender), *actions)
+    if result.get("succeeded"):  # TRE-12: a withdrawal succeeds even if some of its tickets were used meanwhile
+        found = at_node(rpc, lambda client: read_invitations(client, tickets))
+        if used := [_standing(one) for one in found.values() if one["member"]]:
+            raise Refused("invitation-used", f"{'; '.join(used)}; the other invitations are withdrawn")
+    tell(result | {"tickets": list(map(checksum_address, tickets))}, f"withdraw {_counted(len(tickets))}", json)
+
+
+def _tickets_of(text: str, labels: dict[bytes, str]) -> list[bytes]:
+    """Resolve a label, a link or a ticket's address. Raises ConfigError."""
+    if found := [ticket for ticket, label in labels.items() if label and label == bare(text)]:
+        return found
+    if "/" in text:
+        return [parse_link(text).key.address]
+    try:
+        return [parse_address(text)]
+    except DecodeError as error:
+        if is_like_address(text):
+            raise ConfigError(str(error)) from None
+    hint = did_you_mean(text, list(labels.values()))
+    raise ConfigError(f"this wallet has no invitation for {text!r}; {hint}see `raclette treasury invitations`")
+
+
+async def _unused(client: RpcClient, tickets: Sequence[bytes]) -> list[bytes]:
+    """Return the tickets that can be withdrawn, also expired ones and those of a revoked inviter. Raises Refused."""
+    found = await read_invitations(client, tickets)
+    if unused := [ticket for ticket, one in found.items() if one["until"] and not one["member"]]:
+        return unused
+    why = _standing(*found.values()) if len(found) == 1 else "each invitation is unknown, used or withdrawn"
+    raise Refused("no-invitation", f"nothing was withdrawn: {why}")
+
+
+def _standing(invitation: dict[str, Any]) -> str:
+    user = invitation["name"] or invitation["member"]
+    return f"the ticket {invitation['ticket']} is already {invitation['status']}" + (f", by {user}" if user else "")

@@ -1,0 +1,90 @@
+"""Commands `raclette treasury issue` and `treasury withdraw`."""
+
+from typing import Annotated, Any
+
+import typer
+
+from raclette.cli.commands import examples, takes_numbers
+from raclette.cli.connection import at_node
+from raclette.cli.keystores import acting_account, unlocked
+from raclette.cli.output import Json, one_line_errors
+from raclette.cli.sending import Sender, tell
+from raclette.cli.shared_options import DEFAULT_RPC, Again, Folder, From, Id, Rpc, Wait
+from raclette.cli.treasury.acting import Yes, amount_of, preview, send_actions
+from raclette.ledgers.community.treasury.actions import RESERVE
+from raclette.primitives.currency import Currency
+from raclette.primitives.errors import ConfigError
+from raclette.wallet import operations
+from raclette.wallet.client import RpcClient
+from raclette.wallet.folder import Wallet
+from raclette.wallet.pending_transactions import Sent
+from raclette.wallet.sending import Keeper
+from raclette.wallet.treasury import Treasury, read_treasury
+
+Amount = Annotated[str, typer.Argument(help="Amount in the community's currency, such as 2.50.")]
+
+
+@examples("raclette treasury issue 500", "raclette treasury issue 500 --id spring-market --yes")
+@takes_numbers
+@one_line_errors
+def issue(
+    amount: Amount,
+    sender: From = None,
+    yes: Yes = False,
+    wait: Wait = True,
+    again: Again = False,
+    payment_id: Id = None,
+    rpc: Rpc = DEFAULT_RPC,
+    wallet: Folder = None,
+    json: bool = Json,
+) -> None:
+    """Move money from the reserve to your account, which puts it into circulation. Needs the permission issue."""
+    sending = Sender("treasury issue", wallet, wait, again, payment_id)
+    account, treasury = acting_account(Wallet(wallet), sender), at_node(rpc, read_treasury)
+    wei = _above_zero(amount, treasury.currency)
+    shown = treasury.currency.show(wei)
+    preview([_totals(treasury), f"This moves {shown} from the reserve to {account.name}."], "Issue it?", yes=yes)
+    result = send_actions(sending, rpc, unlocked(Wallet(wallet), sender), ("issue", wei), asks=True)
+    tell(result, f"issue {shown}", json)
+
+
+@examples("raclette treasury withdraw 120.50")
+@takes_numbers
+@one_line_errors
+def withdraw(
+    amount: Amount,
+    sender: From = None,
+    yes: Yes = False,
+    wait: Wait = True,
+    again: Again = False,
+    payment_id: Id = None,
+    rpc: Rpc = DEFAULT_RPC,
+    wallet: Folder = None,
+    json: bool = Json,
+) -> None:
+    """Move money from your account to the reserve, which takes it out of circulation. Needs the permission issue."""
+    sending = Sender("treasury withdraw", wallet, wait, again, payment_id)
+    account, treasury = acting_account(Wallet(wallet), sender), at_node(rpc, read_treasury)
+    wei = _above_zero(amount, treasury.currency)
+    shown = treasury.currency.show(wei)
+    preview([_totals(treasury), f"This moves {shown} from {account.name} to the reserve."], "Withdraw it?", yes=yes)
+    key, reserve = unlocked(Wallet(wallet), sender), operations.Recipient(RESERVE, None, "the reserve")
+
+    async def work(client: RpcClient) -> dict[str, Any]:
+        async def pay(keep: Keeper) -> Sent:
+            return await operations.send(client, key, reserve, wei, again=keep.again, keep=keep)
+
+        return await sending.send(client, key, (wei,), pay, asks=True)
+
+    tell(sending.run(rpc, work), f"withdraw {shown}", json)
+
+
+def _above_zero(text: str, currency: Currency) -> int:
+    if not (wei := amount_of(text, currency)):
+        raise ConfigError(f"the amount is 0; accepted: at least {currency.show(currency.step)}")
+    return wei
+
+
+def _totals(treasury: Treasury) -> str:
+    show = treasury.currency.show
+    return f"{treasury.name} has {show(treasury.circulation)} in circulation and {show(treasury.reserve)} in reserve."

@@ -1,0 +1,196 @@
+"""Commands `raclette treasury recover`, `refuse`, `cancel` and `claim`."""
+
+import math
+import time
+from typing import Annotated, Any
+
+import typer
+
+from raclette.cli.commands import examples
+from raclette.cli.connection import at_node
+from raclette.cli.formatting import lasting, moment
+from raclette.cli.keystores import acting_account, unlocked
+from raclette.cli.output import Json, one_line_errors
+from raclette.cli.sending import Sender, tell
+from raclette.cli.shared_options import DEFAULT_RPC, Folder, From, Rpc, Wait
+from raclette.cli.treasury.acting import Yes, explained, named, preview, send_actions
+from raclette.ledgers.community.treasury.actions import Action
+from raclette.primitives.errors import ConfigError, DecodeError, Refused
+from raclette.primitives.keys import checksum_address, is_like_address, parse_address
+from raclette.wallet import operations
+from raclette.wallet.client import RpcClient
+from raclette.wallet.folder import Wallet
+from raclette.wallet.pending_transactions import Sent
+from raclette.wallet.sending import Keeper
+from raclette.wallet.treasury import Treasury, read_member, read_treasury, submit_action
+
+Old = Annotated[str, typer.Argument(help="The account whose key is lost, by name or address.")]
+
+
+@examples("raclette treasury recover bob 0xd8dA6BF26964aF9D7eEd9e03E53415D37aA96045")
+@one_line_errors
+def recover(
+    old: Old,
+    new: Annotated[str, typer.Argument(help="The owner's new, unused account: an address, or a name in the wallet.")],
+    sender: From = None,
+    yes: Yes = False,
+    wait: Wait = True,
+    rpc: Rpc = DEFAULT_RPC,
+    wallet: Folder = None,
+    json: bool = Json,
+) -> None:
+    """Propose to move an account's balance and name to a new key, as an administrator.
+
+    After the community's waiting time, the new key can claim the account, unless the old key has acted.
+    """
+    user_wallet = Wallet(wallet)
+    successor = _address_of(user_wallet, new)
+    treasury, member = _look_up(rpc, user_wallet, old)
+    if (seconds := treasury.recovery_seconds) is None:
+        raise Refused("recovery-off", f"{treasury.name} was founded without recovery; only a backup opens an account")
+    lines = [
+        f"This proposes to move {_holdings(member, treasury)} to the key {checksum_address(successor)}.",
+        f"That key can claim the account after {lasting(seconds)}. Check in person that it is the owner's.",
+        *_cautions(member),
+    ]
+    preview(lines, "Propose it?", yes=yes)
+    key, lost = unlocked(user_wallet, sender), parse_address(member["address"])
+    sending = Sender("treasury recover", wallet, wait, False, None)
+
+    async def work(client: RpcClient) -> dict[str, Any]:
+        async def submit(keep: Keeper) -> Sent:
+            not_before = math.ceil(time.time()) + seconds  # a block with an old time cannot shorten the wait
+            return await submit_action(client, key, ("recover", lost, successor, not_before), keep)
+
+        result = await sending.send(client, key, (lost, successor), submit)
+        if not result.get("succeeded"):
+            return await explained(client, result)
+        recovery = (await read_member(client, lost))["recovery"]
+        if recovery is None or recovery.get("new") != checksum_address(successor):
+            said = f"the recovery was proposed in block {result['block']}, and has ended or was replaced since"
+            raise Refused("no-recovery", f"{said}; see `raclette treasury members {member['address']}`")
+        return result | {"due": recovery["due"]}
+
+    result = sending.run(rpc, work)
+    notes = [f"From {moment(result['due'])}, the new key can run `raclette treasury claim`."] if "due" in result else []
+    tell(result, f"propose the recovery of {named(member)}", json, notes)
+
+
+def _address_of(wallet: Wallet, text: str) -> bytes:
+    """Resolve a new account without the node: it has no name there, and peers choose their own. Raises ConfigError."""
+    if wallet.has(text) or not is_like_address(text):
+        return wallet.find(text).address
+    try:
+        return parse_address(text)
+    except DecodeError as error:
+        raise ConfigError(str(error)) from None
+
+
+def _cautions(member: dict[str, Any]) -> list[str]:
+    lines = []
+    if member["recovery"] and member["recovery"]["open"]:
+        lines.append(f"It replaces the recovery to {member['recovery']['new']}, and restarts the waiting time.")
+    if member["status"] == "suspended":
+        lines.append("The account is suspended; the claim ends the suspension.")
+    if roles := ",".join(member["roles"]):
+        lines.append(f"Before the claim, revoke its roles: raclette permissions revoke {member['address']} {roles}")
+    return lines
+
+
+@examples("raclette treasury refuse", "raclette treasury refuse --from bob")
+@one_line_errors
+def refuse(
+    sender: From = None,
+    wait: Wait = True,
+    rpc: Rpc = DEFAULT_RPC,
+    wallet: Folder = None,
+    json: bool = Json,
+) -> None:
+    """Stop the recovery of your own account. This also works while the account is suspended."""
+    user_wallet = Wallet(wallet)
+    _, member = _look_up(rpc, user_wallet, acting_account(user_wallet, sender).name)
+    _end(Sender("treasury refuse", wallet, wait, False, None), rpc, sender, member, ("refuse",), json)
+
+
+@examples("raclette treasury cancel bob")
+@one_line_errors
+def cancel(
+    old: Old,
+    sender: From = None,
+    wait: Wait = True,
+    rpc: Rpc = DEFAULT_RPC,
+    wallet: Folder = None,
+    json: bool = Json,
+) -> None:
+    """Stop the recovery of any account, as an administrator."""
+    _, member = _look_up(rpc, Wallet(wallet), old)
+    action = ("cancel", parse_address(member["address"]))
+    _end(Sender("treasury cancel", wallet, wait, False, None), rpc, sender, member, action, json)
+
+
+def _end(sending: Sender, rpc: str, sender: str | None, member: dict[str, Any], action: Action, json: bool) -> None:
+    """Send an action that ends the member's open recovery."""
+    recovery, key = _open_recovery(member), unlocked(Wallet(sending.wallet), sender)
+    result = send_actions(sending, rpc, key, action)
+    if result.get("succeeded") and "sent_before" in result:
+        # That attempt was interrupted, and may have ended an earlier recovery. Its record is closed now.
+        _, member = _look_up(rpc, Wallet(sending.wallet), member["address"])
+        if member["recovery"]:
+            result = send_actions(sending, rpc, key, action)
+    tell(result, f"{action[0]} the recovery of {named(member)} to {recovery['new']}", json)
+
+
+@examples("raclette treasury claim", "raclette treasury claim --from bob-new")
+@one_line_errors
+def claim(
+    sender: From = None,
+    yes: Yes = False,
+    wait: Wait = True,
+    rpc: Rpc = DEFAULT_RPC,
+    wallet: Folder = None,
+    json: bool = Json,
+) -> None:
+    """Take over a lost account's balance and name with the new key, after the waiting time."""
+    user_wallet = Wallet(wallet)
+    account = acting_account(user_wallet, sender)
+    _, own = _look_up(rpc, user_wallet, account.name)
+    if own["status"] != "new":
+        raise Refused("not-new", f"{named(own)} is already in use on this chain; name the new key with --from")
+    recovery = _open_recovery(own)
+    if (left := math.ceil(recovery["due"] - time.time())) > 0:
+        raise Refused("too-early", f"the waiting time ends in {lasting(left)}; claim from {moment(recovery['due'])}")
+    treasury, member = _look_up(rpc, user_wallet, recovery["old"])
+    lines = [
+        f"This moves {_holdings(member, treasury)} to your account {account.name}, and retires the old key for ever.",
+        "Earlier messages stay unreadable. Enrolments in elections and stamps stay with the old key.",
+    ]
+    preview(lines, "Claim the account?", yes=yes)
+    key, sending = unlocked(user_wallet, sender), Sender("treasury claim", wallet, wait, False, None)
+    result = send_actions(sending, rpc, key, ("claim", parse_address(recovery["old"]), key.public_key))
+    tell(result, f"claim {named(member)}", json)
+
+
+def _look_up(rpc: str, wallet: Wallet, who: str) -> tuple[Treasury, dict[str, Any]]:
+    """Return the treasury and the query `member` of an account. Raises Refused for a retired one."""
+
+    async def work(client: RpcClient) -> tuple[Treasury, dict[str, Any]]:
+        treasury = await read_treasury(client)
+        member = await read_member(client, (await operations.resolve(client, wallet, who)).address)
+        if member["successor"]:
+            raise Refused("account-moved", f"{member['address']} is retired: it has moved to {member['successor']}")
+        return treasury, member
+
+    return at_node(rpc, work)
+
+
+def _open_recovery(member: dict[str, Any]) -> dict[str, Any]:
+    """Return the recovery from or to an account. Raises Refused."""
+    if not (member["recovery"] and member["recovery"]["open"]):
+        why = "it was refused, cancelled or replaced, or the old key has acted"
+        why = why if member["recovery"] else "none was proposed, or it has ended"
+        raise Refused("no-recovery", f"{named(member)} has no open recovery: {why}")
+    return dict(member["recovery"])
+
+
+def _holdings(member: dict[str, Any], treasury: Treasury) -> str:
+    return f"{named(member)} with {treasury.currency.show(int(member['balance']))}"

@@ -1,0 +1,143 @@
+"""Commands `raclette treasury` and `treasury members`."""
+
+from collections.abc import Sequence
+from typing import Annotated, Any
+
+import typer
+
+from raclette.cli.accounts.history import _entries
+from raclette.cli.commands import examples
+from raclette.cli.connection import at_node
+from raclette.cli.formatting import lasting, moment
+from raclette.cli.output import Json, console, one_line_errors, print_json, print_pairs
+from raclette.cli.shared_options import DEFAULT_RPC, Csv, Folder, Rpc
+from raclette.cli.summaries import tell_summary
+from raclette.cli.treasury.listing import print_rows, write_rows
+from raclette.ledgers.community.treasury.actions import RESERVE
+from raclette.primitives.currency import Currency
+from raclette.wallet import operations
+from raclette.wallet.client import RpcClient
+from raclette.wallet.folder import Wallet
+from raclette.wallet.treasury import Treasury, query_each, read_member, read_members, read_treasury
+
+CHANGES_SHOWN = 20
+# Two columns without signs: in a CSV file, a cell with a sign is marked as text.
+_CHANGES = ("time_utc", "block", "transaction", "kind", "account", "name", "issued", "withdrawn", "circulation")
+_MEMBERS = ("name", "address", "status", "roles", "balance", "note")
+
+
+@examples("raclette treasury", "raclette treasury --csv circulation.csv")
+@one_line_errors
+def overview(csv: Csv = None, rpc: Rpc = DEFAULT_RPC, json: bool = Json) -> None:
+    """Show a community's currency, circulation, reserve and ceiling, and the latest changes of circulation.
+
+    --csv and --json have all changes. See `raclette docs treasury-commands`.
+    """
+
+    async def work(client: RpcClient) -> tuple[Treasury, list[dict[str, Any]], list[str]]:
+        treasury = await read_treasury(client)
+        entries = await _entries(client, RESERVE)
+        changes = changes_in(entries, treasury)
+        wanted = changes if csv or json else changes[-CHANGES_SHOWN:]
+        accounts = await query_each(client, "member", [[change["account"]] for change in wanted])
+        for change, account in zip(wanted, accounts, strict=True):
+            change["name"] = account["name"]
+        return treasury, changes, [entry["note"] for entry in entries if "note" in entry]
+
+    treasury, changes, notes = at_node(rpc, work)
+    tell_summary(notes)
+    if csv is not None:
+        write_rows(csv, _CHANGES, [_change_cells(change, treasury.currency) for change in changes])
+    if json:
+        print_json(treasury.answer | {"block": treasury.block, "changes": changes, "notes": notes})
+        return
+    _print_totals(treasury)
+    if changes and csv is None:
+        _print_changes(changes, treasury.currency)
+
+
+def changes_in(entries: Sequence[dict[str, Any]], treasury: Treasury) -> list[dict[str, Any]]:
+    """Turn the reserve's history, newest first, into the changes of circulation, oldest first."""
+    senders = {entry["transaction"]: entry["from"] for entry in entries if entry["kind"] == "payment"}
+    moves = [entry for entry in entries if int(entry["amount"]) and entry["block"] <= treasury.block]
+    moves.sort(key=lambda entry: (-entry["block"], entry["direction"] == "in"))  # TRE-9: payments precede actions
+    changes, circulation = [], treasury.circulation
+    for entry in moves:
+        if entry["direction"] == "in":
+            kind, account, amount = "withdrawal", entry["from"], -int(entry["amount"])
+        else:
+            account, amount = entry["to"], int(entry["amount"])
+            kind = "issue" if senders.get(entry["transaction"]) == account else "invitation"
+        change = {"kind": kind, "account": account, "amount": str(amount), "circulation": str(circulation)}
+        changes.append({name: entry[name] for name in ("block", "time", "transaction")} | change)
+        circulation -= amount
+    return changes[::-1]
+
+
+def _change_cells(change: dict[str, Any], currency: Currency) -> tuple[object, ...]:
+    amount = int(change["amount"])
+    return (
+        moment(change["time"]).removesuffix(" UTC"),
+        *(change[name] for name in ("block", "transaction", "kind", "account", "name")),
+        *map(currency.number, (max(amount, 0), max(-amount, 0), int(change["circulation"]))),
+    )
+
+
+def _print_totals(treasury: Treasury) -> None:
+    currency, wait = treasury.currency, treasury.recovery_seconds
+    pairs = {
+        "community": treasury.name,
+        "currency": f"{currency.name} ({currency.symbol})",
+        **{name: currency.show(int(treasury.answer[name])) for name in ("circulation", "reserve", "ceiling")},
+        "accounts": f"{treasury.answer['members']:,}",
+        "recovery": "off" if wait is None else f"after {lasting(wait)}",
+    }
+    print_pairs("", pairs)
+
+
+def _print_changes(changes: Sequence[dict[str, Any]], currency: Currency) -> None:
+    rows = []
+    for change in changes[-CHANGES_SHOWN:]:
+        amount, after = int(change["amount"]), currency.number(int(change["circulation"]))
+        signed = ("+" if amount > 0 else "-") + currency.number(abs(amount))
+        rows.append((moment(change["time"]), change["kind"], change["name"] or change["account"], signed, after))
+    console.print()
+    print_rows(("time", "kind", "account", "change", "circulation"), rows, numbers=("change", "circulation"))
+    if len(changes) > CHANGES_SHOWN:
+        console.print(f"the latest {CHANGES_SHOWN} of {len(changes):,} changes; --csv writes all")
+
+
+@examples("raclette treasury members", "raclette treasury members bob", "raclette treasury members --csv members.csv")
+@one_line_errors
+def members(
+    who: Annotated[list[str] | None, typer.Argument(help="Names or addresses (default: all members).")] = None,
+    csv: Csv = None,
+    rpc: Rpc = DEFAULT_RPC,
+    wallet: Folder = None,
+    json: bool = Json,
+) -> None:
+    """List the members and suspended accounts, with roles, balances and open recoveries."""
+
+    async def work(client: RpcClient) -> tuple[Currency, list[dict[str, Any]]]:
+        treasury = await read_treasury(client)
+        if not who:
+            return treasury.currency, await read_members(client, treasury)
+        accounts = [await operations.resolve(client, Wallet(wallet), one) for one in who]
+        return treasury.currency, [await read_member(client, account.address) for account in accounts]
+
+    currency, found = at_node(rpc, work)
+    rows = [_member_cells(member, currency) for member in found]
+    if csv is not None:
+        write_rows(csv, _MEMBERS, rows)
+    if json:
+        print_json(found)
+    elif csv is None:
+        print_rows(_MEMBERS, rows, numbers=("balance",))
+
+
+def _member_cells(member: dict[str, Any], currency: Currency) -> tuple[object, ...]:
+    note = member["successor"] and f"moved to {member['successor']}"
+    if (recovery := member["recovery"]) and recovery["open"]:
+        note = f"recovery to {recovery['new']}, due {moment(recovery['due'])}"
+    balance = currency.number(int(member["balance"]))
+    return member["name"], member["address"], member["status"], ",".join(member["roles"]), balance, note

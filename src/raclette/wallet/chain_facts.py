@@ -1,0 +1,44 @@
+"""What a sender must know of a chain, from a node's RPC or from the port of its wallet page.
+
+A community's members know only the page's address. It serves neither status nor blocks, but `page_chain`.
+"""
+
+from collections.abc import Callable
+from contextlib import suppress
+from typing import Any
+
+from raclette.wallet.client import RpcClient
+from raclette.wallet.rpc_errors import RpcError
+
+
+async def status_of(client: RpcClient) -> dict[str, Any]:
+    """Return `raclette_status`; at a page's port, only its `capabilities`, `finalized` and `first`."""
+    shared = ("capabilities", "finalized", "first")
+    return dict(await _call(client, lambda page: {key: page[key] for key in shared}, "raclette_status"))
+
+
+async def genesis_of(client: RpcClient) -> str:
+    """Return the hash of the genesis block: 0x and 64 hex digits."""
+    block = await _call(client, lambda page: {"hash": page["genesisHash"]}, "eth_getBlockByNumber", "0x0", False)
+    return f"0x{int(block['hash'], 16):064x}"
+
+
+async def height_of(client: RpcClient) -> int:
+    """Return the number of the head; at a page's port, of the last safe block."""
+    return int(await _call(client, lambda page: hex(page["safe"]), "eth_blockNumber"), 16)
+
+
+async def base_fee_of(client: RpcClient) -> int:
+    """Return the head's base fee in wei; 0 if it has none, or at a page's port."""
+    block = await _call(client, lambda page: {}, "eth_getBlockByNumber", "latest", False)
+    return int(block.get("baseFeePerGas") or "0x0", 16)
+
+
+async def _call(client: RpcClient, from_page: Callable[[dict[str, Any]], Any], method: str, *parameters: Any) -> Any:
+    try:
+        return await client.call(method, *parameters)
+    except RpcError as error:
+        if error.is_unknown_method:
+            with suppress(RpcError, KeyError):  # no page, or one of an earlier release
+                return from_page(await client.call("page_chain"))
+        raise

@@ -1,0 +1,106 @@
+"""The client side of `spec/treasury.md`: queries, and the submission of actions."""
+
+from collections.abc import Sequence
+from typing import Any, NamedTuple
+
+from raclette.chain.transaction import sign_transaction
+from raclette.ledgers.community.treasury.actions import RESERVE, Action, encode_action
+from raclette.ledgers.community.treasury.queries import PAGE
+from raclette.ledgers.traits import TREASURY
+from raclette.primitives.currency import Currency
+from raclette.primitives.errors import Refused
+from raclette.primitives.keys import AccountKey, checksum_address
+from raclette.wallet import operations
+from raclette.wallet.chain_facts import height_of
+from raclette.wallet.client import RpcClient
+from raclette.wallet.pending_transactions import Sent, equal_request
+from raclette.wallet.rpc_errors import RpcError, Unreachable
+from raclette.wallet.rpc_retries import REFUSAL, SEND, is_refusal
+from raclette.wallet.sending import Keeper
+
+# Queries in one request. Twenty pages of members are about 300 kB.
+_BATCH = 20
+
+
+class Treasury(NamedTuple):
+    """A community's settings and totals after `block`. Amounts are in wei; `answer` is the query's result."""
+
+    block: int
+    name: str
+    currency: Currency
+    circulation: int
+    reserve: int
+    recovery_seconds: int | None
+    answer: dict[str, Any]
+
+
+async def read_treasury(client: RpcClient) -> Treasury:
+    """Read the treasury at the node's head. Raises Refused on a chain without one."""
+    if TREASURY not in await operations.capabilities_of(client):
+        raise Refused("no-treasury", "this chain was founded without --currency; see `raclette docs treasury-commands`")
+    block = await height_of(client)
+    found = await client.call("raclette_query", "treasury", [], hex(block))
+    return Treasury(
+        block=block,
+        name=found["name"],
+        currency=Currency(found["currency"], found["symbol"], found["decimals"]),
+        circulation=int(found["circulation"]),
+        reserve=int(found["reserve"]),
+        recovery_seconds=found.get("recoverySeconds"),
+        answer=found,
+    )
+
+
+async def query_each(client: RpcClient, query: str, arguments: Sequence[Any], block: str = "latest") -> list[Any]:
+    """Run a query once for each list of arguments. Raises RpcError."""
+    answers = []
+    for start in range(0, len(arguments), _BATCH):
+        calls = [("raclette_query", (query, one, block)) for one in arguments[start : start + _BATCH]]
+        for answer in await client.batch(calls):
+            if isinstance(answer, RpcError):
+                raise answer
+            answers.append(answer)
+    return answers
+
+
+async def read_member(client: RpcClient, account: bytes) -> dict[str, Any]:
+    """Return the result of the query `member`."""
+    return dict(await client.call("raclette_query", "member", [checksum_address(account)]))
+
+
+async def read_members(client: RpcClient, treasury: Treasury) -> list[dict[str, Any]]:
+    """Return all listed accounts at the treasury's block, so that their balances add up to its circulation."""
+    starts = [[start] for start in range(0, treasury.answer["members"], PAGE)]
+    pages = await query_each(client, "members", starts, hex(treasury.block))
+    return [member for page in pages for member in page["members"]]
+
+
+async def submit_action(client: RpcClient, key: AccountKey, action: Action, keep: Keeper) -> Sent:
+    """Sign and submit an action. Raises as `operations.send_next`."""
+    data, chain = encode_action(*action), await operations.chain_id(client)
+    # A node refuses an estimate whose `from` lacks `send`, as tickets, new keys and suspended accounts do.
+    gas = int(await client.call("eth_estimateGas", {"to": checksum_address(RESERVE), "data": "0x" + data.hex()}), 16)
+
+    def sign(nonce: int) -> bytes:
+        return sign_transaction(key, chain_id=chain, nonce=nonce, to=RESERVE, data=data, gas=gas)
+
+    # Only an issue has a second effect if it is repeated.
+    equal = equal_request(RESERVE, 0, data) if action[0] == "issue" and not keep.again else None
+    return await operations.send_next(client, key.address, sign, equal, keep)
+
+
+async def why_failed(client: RpcClient, transaction_hash: str) -> str:
+    """Return why an action failed in its block (TRE-9).
+
+    Receipts have no reason, so the node gets the same bytes again. Their nonce is used, so they can have no effect, and
+    the ledger checks the action's conditions before the nonce.
+    """
+    general = "another transaction of that block has changed its conditions"
+    try:
+        await client.call(SEND, await client.call("eth_getRawTransactionByHash", transaction_hash))
+    except RpcError as error:
+        if error.code == REFUSAL and is_refusal(error) and not operations.is_nonce_used(error):
+            return str(error)
+    except Unreachable:
+        pass
+    return general
