@@ -54,9 +54,9 @@ def choose(people: list[Payee]) -> str:
     return typed
 
 
-def ask_amount() -> str:
-    """Ask for coins."""
-    return str(typer.prompt("Amount (coins)", prompt_suffix=": "))
+def ask_amount(unit: str = "coins") -> str:
+    """Ask for an amount."""
+    return str(typer.prompt(f"Amount ({unit})", prompt_suffix=": "))
 
 
 def ask_message() -> str:

@@ -14,7 +14,6 @@ from raclette.rpc.errors import RpcError
 from raclette.rpc.index_queries import IndexHit, find, first_of, up_to_date
 from raclette.rpc.methods.explorers import CURSOR, PLACE_BEHIND, holders_of, page_of, tokens_of
 from raclette.rpc.parameter_types import Kind
-from raclette.rpc.render import gas_used
 
 # Most token ids shown of one ERC-1155 batch.
 BATCH_MAX = 10
@@ -102,7 +101,7 @@ def read_cursor(reader: Reader, name: str, kind: Kind = CURSOR) -> bytes | None:
 
 async def row_of(reader: Reader, hit: IndexHit) -> TransactionRow:
     """Describe a transaction that the index has found."""
-    outcome = Outcome(hit.receipt.succeeded, gas_used(hit.receipts, hit.place.position))
+    outcome = Outcome.at(hit.receipts, hit.place.position)
     return await make_row(reader, hit.transaction, hit.block.header, outcome)
 
 

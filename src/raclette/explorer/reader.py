@@ -10,25 +10,28 @@ from typing import Any, NamedTuple
 
 from raclette.chain.block import Block
 from raclette.chain.header import ZERO_ADDRESS, Header
-from raclette.chain.ledger import StateReader, Transaction
+from raclette.chain.ledger import StateReader, Transaction, optional_members
+from raclette.chain.receipt import Receipt
 from raclette.chain.transaction import EthereumTransaction
 from raclette.chain.validator_registry import ROLL_ADDRESS
 from raclette.explorer.known_contracts import ArtifactIndex, KnownContract
 from raclette.explorer.protocol_texts import DEV, declared_by
 from raclette.explorer.stopwatch import Stopwatch
 from raclette.explorer.tokens import STANDARD, Token, Tokens
-from raclette.explorer.transaction_summaries import Story, as_attempt, is_move, tell
+from raclette.explorer.transaction_summaries import Story, as_attempt, is_move, tell, tell_treasury
 from raclette.explorer.visitors import Visitors
 from raclette.ledgers import capabilities_of
 from raclette.ledgers.bank.directory import DIRECTORY_ADDRESS
 from raclette.ledgers.community.entries import ENTRIES_ADDRESS
 from raclette.ledgers.community.notary import NOTARY_ADDRESS
+from raclette.ledgers.community.treasury.actions import RESERVE
 from raclette.ledgers.evm.abi import Decoded
 from raclette.ledgers.permissions import PERMISSIONS_ADDRESS
 from raclette.ledgers.poll.actions import POLL_ADDRESS
 from raclette.ledgers.traits import PAYMENTS
 from raclette.node.view import Located
 from raclette.primitives.amounts import UNITS
+from raclette.primitives.currency import Currency
 from raclette.primitives.errors import Misuse, RacletteError
 from raclette.primitives.spelling import parse_hex, same_text
 from raclette.protocols import Declaration
@@ -79,10 +82,17 @@ class Size(NamedTuple):
 
 
 class Outcome(NamedTuple):
-    """A transaction's status and the gas that it used."""
+    """A transaction's status, the gas that it used, and the wei that it `moved` besides its value."""
 
     succeeded: bool
     gas: int
+    moved: int = 0
+
+    @classmethod
+    def at(cls, receipts: Sequence[Receipt], place: int) -> "Outcome":
+        """Return the outcome of the transaction at this place of a block."""
+        receipt = receipts[place]
+        return cls(receipt.succeeded, gas_used(receipts, place), sum(move.value for move in receipt.moves))
 
 
 class Sizes:
@@ -195,7 +205,7 @@ class Reader:
 
         async def find() -> tuple[Outcome, ...]:
             receipts = await self.context.lookup.receipts(self.view, block)
-            return tuple(Outcome(one.succeeded, gas_used(receipts, place)) for place, one in enumerate(receipts))
+            return tuple(Outcome.at(receipts, place) for place in range(len(receipts)))
 
         try:
             return await self.kept.outcomes.recall(block.hash, find)
@@ -237,6 +247,8 @@ class Reader:
 
     def label(self, address: bytes) -> str:
         """Return the name that the operator or the ledger gives an account, or "". Members cannot choose it."""
+        if address == RESERVE and self.currency:
+            return "reserve"
         return self.kept.names.get(address) or _LABELS.get(address) or ""
 
     def name(self, address: bytes) -> str:
@@ -370,14 +382,23 @@ class Reader:
         detail = transaction.detail
         asked = await self.asked(detail) if isinstance(detail, EthereumTransaction) else None
         token = await self.token(detail.to) if asked and is_move(asked) else None
-        story = tell(transaction, asked, token)
+        story = tell_treasury(transaction) if self.is_for_reserve(transaction) else tell(transaction, asked, token)
         return (
             story
             if outcome and outcome.succeeded
             else as_attempt(story, "tried to" if outcome else "submitted a transaction to")
         )
 
+    def is_for_reserve(self, transaction: Transaction) -> bool:
+        """Return whether the transaction is a withdrawal or an action of the chain's treasury."""
+        return self.currency is not None and transaction.detail.to == RESERVE
+
     # The chain
+
+    @cached_property
+    def currency(self) -> Currency | None:
+        """The chain's own money; None for coins."""
+        return optional_members(self.view.ledger).own_currency
 
     @cached_property
     def is_dev(self) -> bool:

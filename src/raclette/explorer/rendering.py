@@ -16,7 +16,7 @@ from raclette.explorer.identicons import identicon
 from raclette.explorer.reader import Reader
 from raclette.ledgers import capabilities_of, traits_of
 from raclette.ledgers.permissions import permissions_of
-from raclette.ledgers.traits import CONTRACTS
+from raclette.ledgers.traits import CONTRACTS, TREASURY
 from raclette.primitives.amounts import DECIMALS
 from raclette.primitives.keys import checksum_address
 from raclette.primitives.spelling import text_in
@@ -53,7 +53,8 @@ def _places(ledger: Ledger) -> tuple[tuple[str, str], ...]:
     contracts = (("/tokens", "Tokens"), ("/contracts", "Contracts")) if CONTRACTS in capabilities_of(ledger) else ()
     chain = (("", "Overview"), ("/blocks", "Blocks"), ("/txs", "Transactions"))
     permissions = (("/permissions", "Permissions"),) if permissions_of(ledger) else ()
-    return *chain, *contracts, *traits.pages, ("/consensus", "Consensus"), ("/network", "Network"), *permissions
+    own = (("/treasury", "Treasury"), *traits.pages) if TREASURY in capabilities_of(ledger) else traits.pages
+    return *chain, *contracts, *own, ("/consensus", "Consensus"), ("/network", "Network"), *permissions
 
 
 class File(NamedTuple):

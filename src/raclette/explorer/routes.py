@@ -22,6 +22,7 @@ from raclette.explorer.pages import (
     search,
     tokens,
     transactions,
+    treasury,
 )
 from raclette.explorer.reader import NotFound, Reader, ReaderCaches
 from raclette.explorer.rendering import FILES, PageContent, Renderer
@@ -53,6 +54,7 @@ _PAGES: dict[tuple[str, int], Maker] = {
     ("entries", 0): entries.show,
     ("network", 0): network.show,
     ("permissions", 0): permissions.show,
+    ("treasury", 0): treasury.show,
     ("search", 0): search.show,
 }
 # First segments of earlier releases, which saved links contain.

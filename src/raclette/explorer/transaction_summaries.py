@@ -14,6 +14,7 @@ from raclette.ledgers.coins.transaction import Spend
 from raclette.ledgers.community.entries import ENTRIES_ADDRESS
 from raclette.ledgers.community.notary import NOTARY_ADDRESS
 from raclette.ledgers.community.part import PartTransaction
+from raclette.ledgers.community.treasury.actions import action_of
 from raclette.ledgers.data.entry import Entry, change_data
 from raclette.ledgers.evm.abi import Decoded
 from raclette.ledgers.evm.addresses import created_address
@@ -32,6 +33,7 @@ _MOVES = (
 )
 # The infinitive of each verb that follows the sender in a summary.
 _INFINITIVES = {
+    "admitted": "admit",
     "allowed": "allow",
     "called": "call",
     "cast": "cast",
@@ -44,11 +46,14 @@ _INFINITIVES = {
     "extended": "extend",
     "granted": "grant",
     "invited": "invite",
+    "issued": "issue",
     "minted": "mint",
     "moved": "move",
     "opened": "open",
     "paid": "pay",
+    "proposed": "propose",
     "published": "publish",
+    "refused": "refuse",
     "registered": "register",
     "removed": "remove",
     "replaced": "replace",
@@ -59,6 +64,7 @@ _INFINITIVES = {
     "stamped": "stamp",
     "took": "take",
     "voted": "vote",
+    "withdrew": "withdraw",
     "wrote": "write",
 }
 # Characters of an entry that a summary shows.
@@ -114,6 +120,30 @@ def tell(transaction: Transaction, asked: Decoded | None = None, token: Token | 
             return AccountRef(entry.author), *told
         case _:
             return AccountRef(transaction.sender), " sent a transaction"
+
+
+def tell_treasury(transaction: Transaction) -> Story:
+    """Summarise a transaction to the reserve of a chain that has one."""
+    sender = AccountRef(transaction.sender)
+    match action_of(transaction.detail):
+        case "issue", int(amount):
+            return sender, " issued ", Coins(amount)
+        case "invite", int(amount), until, *tickets:
+            counted = f"{len(tickets)} invitation{'s' * (len(tickets) != 1)}"
+            if not until:
+                return sender, f" withdrew {counted}"
+            return sender, f" created {counted} with ", Coins(amount), " of starting money"
+        case "join", bytes(member):
+            return sender, " admitted ", AccountRef(member), " by invitation"
+        case "recover", bytes(old), bytes(new), *_:
+            return sender, " proposed the recovery of ", AccountRef(old), " by the key ", AccountRef(new)
+        case ("refuse",):
+            return sender, " refused a recovery"
+        case "cancel", bytes(old):
+            return sender, " cancelled the recovery of ", AccountRef(old)
+        case "claim", bytes(old), _:
+            return sender, " took over ", AccountRef(old)
+    return sender, " withdrew ", Coins(transaction.detail.value), " from circulation"
 
 
 def as_attempt(story: Story, words: str) -> Story:

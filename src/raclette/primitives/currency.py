@@ -2,7 +2,8 @@
 
 from typing import NamedTuple
 
-from raclette.primitives.amounts import DECIMALS, format_amount
+from raclette.primitives.amounts import DECIMALS, format_amount, parse_amount
+from raclette.primitives.errors import ConfigError
 
 
 class Currency(NamedTuple):
@@ -25,3 +26,15 @@ class Currency(NamedTuple):
     def show(self, wei: int) -> str:
         """Format an amount with its symbol: "2.50 TAL"."""
         return f"{self.number(wei)} {self.symbol}"
+
+    def parse(self, text: str) -> int:
+        """Parse an amount, with or without symbol or name, into wei. Raises ConfigError."""
+        wei = parse_amount(text.removesuffix(f" {self.name}").removesuffix(self.symbol))
+        if wei % self.step:
+            raise ConfigError(f"{self.show(wei)} has too many decimals; {self.name} has {self.decimals}")
+        return wei
+
+
+def show_money(wei: int, currency: Currency | None) -> str:
+    """Format an amount in a chain's own currency, or else as a number of coins."""
+    return format_amount(wei) if currency is None else currency.show(wei)

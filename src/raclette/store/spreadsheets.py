@@ -9,6 +9,7 @@ from itertools import chain
 from typing import Any
 
 from raclette.primitives.amounts import format_amount
+from raclette.primitives.currency import Currency
 from raclette.primitives.text import STEERING
 
 # Where a spreadsheet may begin a formula: at the start of a cell, and after a semicolon, which is the separator in many
@@ -71,9 +72,13 @@ def secret_tally_csv(status: Mapping[str, Any]) -> bytes:
     return to_csv([("election", "question", "choice", "votes", *about), *rows])
 
 
-def history_csv(entries: Sequence[Mapping[str, Any]]) -> bytes:
-    """Encode entries of `raclette_history`, which come newest first, oldest first."""
-    return to_csv(chain([HISTORY_COLUMNS], map(tuple, map(_history_cells, reversed(entries)))))
+def history_csv(entries: Sequence[Mapping[str, Any]], currency: Currency | None = None) -> bytes:
+    """Encode entries of `raclette_history`, which come newest first, oldest first. A currency gets a column."""
+    rows = map(tuple, map(_history_cells, reversed(entries)))
+    if currency is None:
+        return to_csv(chain([HISTORY_COLUMNS], rows))
+    titles = ("amount" if title == "coins" else title for title in HISTORY_COLUMNS)
+    return to_csv(chain([(*titles, "currency")], ((*row, currency.symbol) for row in rows)))
 
 
 def _history_cells(entry: Mapping[str, Any]) -> Iterator[object]:

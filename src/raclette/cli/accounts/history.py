@@ -10,12 +10,13 @@ from raclette.cli.formatting import moment
 from raclette.cli.output import Json, console, errors, one_line_errors, print_json, print_table, readable
 from raclette.cli.progress_bars import progress_bar
 from raclette.cli.shared_options import DEFAULT_RPC, Csv, Folder, Rpc
-from raclette.primitives.amounts import format_amount
+from raclette.primitives.currency import Currency, show_money
 from raclette.primitives.errors import RacletteError, Refused
 from raclette.store.files import write_file
 from raclette.store.spreadsheets import history_csv
 from raclette.wallet import operations
 from raclette.wallet.client import RpcClient
+from raclette.wallet.currency import currency_of
 from raclette.wallet.folder import Wallet
 from raclette.wallet.rpc_errors import FalseAnswer
 
@@ -43,7 +44,8 @@ def history(
 
     try:
         entries = at_node(rpc, work, Wallet(wallet).folder)
-        content = history_csv(entries)
+        currency = at_node(rpc, currency_of)
+        content = history_csv(entries, currency)
     except RacletteError:
         raise
     except (ArithmeticError, LookupError, TypeError, ValueError) as error:
@@ -57,7 +59,8 @@ def history(
     elif csv is not None:
         console.print(f"wrote {len(entries):,} rows to {csv}", markup=False, soft_wrap=True)
     else:
-        print_table("", ("block", "time", "kind", "", "account", "amount"), map(_row, reversed(entries)))
+        rows = (_row(entry, currency) for entry in reversed(entries))
+        print_table("", ("block", "time", "kind", "", "account", "amount"), rows)
 
 
 async def _entries(client: RpcClient, address: bytes) -> list[dict[str, Any]]:
@@ -79,8 +82,9 @@ async def _entries(client: RpcClient, address: bytes) -> list[dict[str, Any]]:
             cursor = page["next"]
 
 
-def _row(entry: dict[str, Any]) -> tuple[object, ...]:
-    amount = f"{entry['amount']} of {entry['token']}" if entry["token"] else format_amount(int(entry["amount"]))
+def _row(entry: dict[str, Any], currency: Currency | None) -> tuple[object, ...]:
+    units = int(entry["amount"])
+    amount = f"{units} of {entry['token']}" if entry["token"] else show_money(units, currency)
     kind = f"{entry['kind']} (failed)" if entry["succeeded"] is False else entry["kind"]
     other = entry["to"] if entry["direction"] == "out" else entry["from"]
     return entry["block"], moment(entry["time"]), kind, entry["direction"] or "", other or "", amount

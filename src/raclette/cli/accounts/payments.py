@@ -1,5 +1,6 @@
 """Commands `raclette send`, `inbox`, `balance` and `register`."""
 
+from contextlib import suppress
 from typing import Annotated, Any
 
 import typer
@@ -23,14 +24,17 @@ from raclette.cli.shared_options import DEFAULT_RPC, Again, Fee, Folder, From, I
 from raclette.cli.verified import Fingerprint, Reader, Verify
 from raclette.ledgers.bank.directory import check_name
 from raclette.primitives.amounts import format_amount, parse_amount
+from raclette.primitives.currency import Currency, show_money
 from raclette.primitives.errors import ConfigError, Refused
 from raclette.primitives.keys import checksum_address
 from raclette.primitives.spelling import bare, same_text
 from raclette.wallet import operations, recipients
 from raclette.wallet.client import RpcClient
+from raclette.wallet.currency import currency_of
 from raclette.wallet.folder import Wallet
 from raclette.wallet.pending_transactions import Sent
 from raclette.wallet.pruned_nodes import unless_pruned
+from raclette.wallet.rpc_errors import Unreachable
 from raclette.wallet.sending import Keeper
 
 
@@ -72,22 +76,35 @@ def send(
         prompts.require_terminal()
         acting_account(user_wallet, sender)  # fail on an ambiguous sender before prompting
         name = prompts.choose(at_node(rpc, lambda client: recipients.payable(client, user_wallet)))
-        amount, message = [prompts.ask_amount()], message or prompts.ask_message()
+        own = at_node(rpc, currency_of)
+        amount, message = [prompts.ask_amount(own.symbol if own else "coins")], message or prompts.ask_message()
     elif not amount:
         raise ConfigError(f"send {name}: the amount is missing; accepted: NAME AMOUNT")
-    wei, bid = parse_amount(" ".join(amount)), bidding(fee)
+    wei, bid = _read_amount(" ".join(amount), rpc), bidding(fee)
     key = unlocked(user_wallet, sender)
 
     async def work(client: RpcClient) -> tuple[str, dict[str, Any]]:
         to = await operations.resolve(client, user_wallet, name)
+        what = f"{show_money(wei, await currency_of(client))} to {bare(to.name)}"
 
         async def pay(keep: Keeper) -> Sent:
             return await operations.send(client, key, to, wei, message, await bid(client), again=keep.again, keep=keep)
 
-        return to.name, await sending.send(client, key, (to.address, wei, message), pay, asks=True)
+        return what, await sending.send(client, key, (to.address, wei, message), pay, asks=True)
 
-    recipient, result = sending.run(rpc, work)
-    tell(result, f"{format_amount(wei)} to {bare(recipient)}", json)
+    what, result = sending.run(rpc, work)
+    tell(result, what, json)
+
+
+def _read_amount(text: str, rpc: str) -> int:
+    """Parse an amount; the node is asked only for a unit that may be its currency. Raises ConfigError."""
+    try:
+        return parse_amount(text)
+    except ConfigError:
+        with suppress(Unreachable):
+            if not text[-1:].isdecimal() and (currency := at_node(rpc, currency_of)):
+                return currency.parse(text)
+        raise
 
 
 @examples("raclette register erin --fund 25", "raclette register erin-at-work --from work")
@@ -212,9 +229,10 @@ def inbox(
     elif not found:
         console.print("no messages")
     else:
+        currency = at_node(rpc, currency_of)
         for letter in found:
             sender_name, receiver_name = (names[who] for who in (letter.sender, letter.receiver))
-            line = f"block {letter.block}: {sender_name} to {receiver_name}, {format_amount(letter.value)}"
+            line = f"block {letter.block}: {sender_name} to {receiver_name}, {show_money(letter.value, currency)}"
             console.print(line, style="dim", soft_wrap=True, markup=False)
             console.print("  " + readable(letter.text), soft_wrap=True, markup=False)
 
@@ -236,21 +254,22 @@ def balance(
 
     shown: dict[str, str] = {}
 
-    async def work(client: RpcClient) -> dict[str, int]:
+    async def work(client: RpcClient) -> tuple[dict[str, int], Currency | None]:
         found = {}
         for name in wanted:
             to = await operations.resolve(client, user_wallet, name)
             shown[name] = to.name
             found[name] = int(await client.call("eth_getBalance", "0x" + to.address.hex(), "latest"), 16)
-        return found
+        return found, await currency_of(client) if found and not json else None
 
     reader = Reader(rpc, wallet, verify, fingerprint)
-    found = reader.run(work)
+    found, currency = reader.run(work)
     if json:
         reader.print_json({name: str(wei) for name, wei in found.items()})
     elif found:
-        rows = ((shown[name], format_amount(wei)) for name, wei in found.items())
-        print_table("", ("account", "coins"), rows, numbers=("coins",))
+        rows = ((shown[name], show_money(wei, currency)) for name, wei in found.items())
+        title = "balance" if currency else "coins"
+        print_table("", ("account", title), rows, numbers=(title,))
         reader.print_block()
     else:
         console.print(user_wallet.advice_if_empty, soft_wrap=True, markup=False)

@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
 
+from raclette.chain.ledger import optional_members
 from raclette.chain.transaction import EthereumTransaction
 from raclette.cli.accounts.pins import Resets, read_resets
 from raclette.cli.accounts.transaction import EXAMPLE_HASH, of_outputs, read_hash
@@ -17,8 +18,9 @@ from raclette.cli.output import WAITS, Json, fail, one_line_errors, print_json, 
 from raclette.cli.shared_options import DEFAULT_RPC, Folder, Rpc
 from raclette.cli.verified import Fingerprint, proven_client, warn
 from raclette.ledgers import ledger_of, traits_of
-from raclette.ledgers.traits import OUTPUTS
+from raclette.ledgers.traits import OUTPUTS, TREASURY
 from raclette.primitives.amounts import format_amount
+from raclette.primitives.currency import Currency, show_money
 from raclette.primitives.errors import ConfigError, DecodeError, Refused
 from raclette.primitives.hashing import keccak256
 from raclette.primitives.keys import checksum_address
@@ -78,7 +80,9 @@ def receipt(
     if json:
         print_json(described)
     else:
-        print_pairs("", _for_people(described))
+        has_treasury = TREASURY in proven.rules.ledger_parameters and described["amount"] is not None
+        currency = optional_members(ledger_of(proven.rules)).own_currency if has_treasury else None
+        print_pairs("", _for_people(described, currency))
 
 
 def _described(proven: "ProvenTransaction") -> dict[str, Any]:
@@ -116,7 +120,7 @@ def _contents(proven: "ProvenTransaction") -> dict[str, Any]:
     return found
 
 
-def _for_people(found: dict[str, Any]) -> dict[str, Any]:
+def _for_people(found: dict[str, Any], currency: Currency | None) -> dict[str, Any]:
     data, has_failed = found["data"], found["status"] == "failed"
     shown = {
         "receipt": f"{found['file']} is valid",
@@ -126,7 +130,7 @@ def _for_people(found: dict[str, Any]) -> dict[str, Any]:
         "block": f"{found['block']:,} of {moment(found['timestamp'])}, final",
         "from": found["from"],
         "to": found["to"],
-        "amount": found["amount"] and format_amount(int(found["amount"])) + " (not transferred)" * has_failed,
+        "amount": found["amount"] and show_money(int(found["amount"]), currency) + " (not transferred)" * has_failed,
         "data": f"0x{data[:_DATA_SHOWN].hex()}{'…' * (len(data) > _DATA_SHOWN)}" if isinstance(data, bytes) else None,
         "logs": len(found["logs"]) or None,
     }

@@ -14,12 +14,13 @@ from raclette.cli.output import REFUSED, VERDICT_FAILED, WAITS, Json, fail, one_
 from raclette.cli.shared_options import DEFAULT_RPC, Folder, Rpc
 from raclette.ledgers import BUILT_IN
 from raclette.ledgers.traits import CONTRACTS, OUTPUTS, PAYMENTS
-from raclette.primitives.amounts import format_amount
+from raclette.primitives.currency import Currency, show_money
 from raclette.primitives.errors import ConfigError, DecodeError, Refused
 from raclette.primitives.keys import checksum_address
 from raclette.primitives.spelling import bare
 from raclette.wallet import operations
 from raclette.wallet.client import RpcClient
+from raclette.wallet.currency import currency_of
 from raclette.wallet.folder import Wallet
 from raclette.wallet.operations import capabilities_in
 from raclette.wallet.pruned_nodes import first_in, unless_pruned
@@ -62,7 +63,7 @@ def tx(transaction: Hash, rpc: Rpc = DEFAULT_RPC, wallet: Folder = None, json: b
         pruned = unless_pruned(found.get("first", 0))
         fail(f"unknown transaction {wanted}: it is neither in the node's chain nor in its mempool{pruned}", REFUSED)
     if not json:
-        print_pairs("", _for_people(found, names))
+        print_pairs("", _for_people(found, names, at_node(rpc, currency_of)))
     raise typer.Exit(_EXIT_CODES.get(found["status"], 0))
 
 
@@ -174,12 +175,12 @@ async def _names(client: RpcClient, wallet: Wallet, found: Mapping[str, Any]) ->
     return names
 
 
-def _for_people(found: Mapping[str, Any], names: Mapping[str, str]) -> dict[str, Any]:
+def _for_people(found: Mapping[str, Any], names: Mapping[str, str], currency: Currency | None) -> dict[str, Any]:
     def party(address: str | None) -> str | None:
         return f"{address} ({names[address]})" if address and address in names else address
 
     def coins(wei: str | None) -> str | None:
-        return wei and format_amount(int(wei))
+        return wei and show_money(int(wei), currency)
 
     shown = {
         "hash": found["hash"],

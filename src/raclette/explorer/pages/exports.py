@@ -26,7 +26,7 @@ async def history(reader: Reader, name: str) -> PageContent:
             text = f"This history has more than {ROWS_MAX:,} rows. Run: raclette wallet history {shown} --csv FILE"
             return PageContent("wrong.html", "Too long for a download", {"text": text}, status=422)
         if page["next"] is None:
-            return PageContent("", download=(f"history-{shown}.csv", history_csv(entries)))
+            return PageContent("", download=(f"history-{shown}.csv", history_csv(entries, reader.currency)))
         cursor = bytes.fromhex(page["next"][2:])
 
 

@@ -60,7 +60,7 @@ def status(context: Context) -> dict[str, Any]:
     Its `silent` lists the validators that are known not to sign; `may_be_offline` counts further ones.
     The blocks below `first` are pruned; it is 0 if the node has all.
     `capabilities` lists what the ledger offers: `payments`, `names`, `messages`, `elections`, `entries`, `stamps`,
-    `contracts`, and the format `accounts` (Ethereum's transactions) or `outputs`.
+    `contracts`, `treasury`, and the format `accounts` (Ethereum's transactions) or `outputs`.
     """
     from raclette.node.health.conditions import LEVEL
 

@@ -1,0 +1,14 @@
+"""The page of a community's own money: its circulation, and each change of it."""
+
+from raclette.explorer.history import gather
+from raclette.explorer.reader import NotFound, Reader
+from raclette.explorer.rendering import PageContent
+from raclette.ledgers.community.treasury.actions import RESERVE
+
+
+async def show(reader: Reader) -> PageContent:
+    """Show the totals at the head, and a page of the reserve's transactions."""
+    if reader.currency is None:
+        raise NotFound("This chain has no currency of its own.")
+    history = await gather(reader, RESERVE, is_contract=False)
+    return PageContent("treasury.html", "Treasury", {"treasury": reader.ask("treasury"), "reserve": RESERVE, **history})

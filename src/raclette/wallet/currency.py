@@ -1,0 +1,24 @@
+"""The currency of a node's chain, for commands that show amounts."""
+
+from raclette.ledgers.traits import TREASURY
+from raclette.primitives.currency import Currency
+from raclette.primitives.errors import ConfigError
+from raclette.wallet import operations
+from raclette.wallet.client import RpcClient
+from raclette.wallet.rpc_errors import FalseAnswer, RpcError
+
+
+async def currency_of(client: RpcClient) -> Currency | None:
+    """Return the chain's own money; None for coins, or if the node serves no status. Raises FalseAnswer."""
+    try:
+        if TREASURY not in await operations.capabilities_of(client):
+            return None
+    except RpcError:
+        return None
+    from raclette.ledgers.community.treasury.settings import read_settings
+
+    found = await client.call("raclette_query", TREASURY, [])
+    try:
+        return read_settings({key: found[key] for key in ("name", "currency", "symbol", "decimals")}).currency
+    except (ConfigError, LookupError, TypeError) as error:
+        raise FalseAnswer("the query treasury", f"it is malformed ({type(error).__name__})") from error
