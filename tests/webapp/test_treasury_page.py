@@ -31,7 +31,7 @@ def test_members_join_pay_and_recover(tmp_path):
 
 
 @pytest.mark.timeout(600)
-def test_list_of_10_000_members_is_paged_and_searched(tmp_path):
+def test_page_lists_10_000_members_and_200_invitations(tmp_path):
     options = ("-n1", "--accounts=10000", "--currency=Taler", f"--community={COMMUNITY}")
     with network_up(tmp_path / "network", *options) as network, Member(tmp_path / "admin") as admin:
         sign_in(admin, network.page, *alice_of(network))
@@ -40,6 +40,11 @@ def test_list_of_10_000_members_is_paged_and_searched(tmp_path):
         admin.enter({"Name or address": "sample-9999"}, "Suspend", "100.00 Taler")
         admin.use("Back", "101 to 200 of 10,000")
         assert admin.findings() == []
+        admin.press("Escape")
+        admin.use("Invite members", "Who is invited?")
+        admin.enter({"Who is invited?": "200", "Starting money for each": ""})
+        admin.use("Create 200 invitations")
+        admin.use("Show the invitations", "#200 Valid until", "Withdraw 200 invitations")
 
 
 def test_commands_and_exports_show_the_currency_after_a_restart(tmp_path):

@@ -13,6 +13,7 @@ from hashlib import sha256
 from pathlib import Path
 from typing import Any, NamedTuple
 
+from raclette.ledgers.community.treasury.actions import TICKETS_MAX
 from raclette.primitives.errors import ConfigError, Misuse
 from raclette.primitives.keys import AccountKey, checksum_address
 from raclette.store.files import create_file, make_folder
@@ -21,8 +22,6 @@ from raclette.wallet.client import RpcClient
 from raclette.wallet.treasury import query_each
 
 FORMAT = 1
-# Arguments that every node takes in one `raclette_query`.
-_ARGUMENTS_MAX = 8
 # A mail program may add parameters before the secret, and punctuation around the link.
 _LINK = re.compile(r"\W*(https?://[^\s?#]+?)/?(?:\?[^#]*)?(?:#|%23)/join/([0-9a-fA-F]{64})\W*")
 
@@ -92,7 +91,7 @@ def read_tickets(folder: Path) -> list[Ticket]:
 async def read_invitations(client: RpcClient, tickets: Sequence[bytes]) -> dict[bytes, dict[str, Any]]:
     """Return the invitations that the chain has, by ticket. This machine's clock decides on the status `expired`."""
     texts = [checksum_address(ticket) for ticket in tickets]
-    parts = [texts[start : start + _ARGUMENTS_MAX] for start in range(0, len(texts), _ARGUMENTS_MAX)]
+    parts = [texts[start : start + TICKETS_MAX] for start in range(0, len(texts), TICKETS_MAX)]
     answers = [one for part in await query_each(client, "invitations", parts) for one in part]
     found = {}
     for ticket, text, answer in zip(tickets, texts, answers, strict=True):

@@ -34,8 +34,8 @@ ALLOWED = (
     "raclette_proveTransaction",
     "raclette_query",
 )
-# Needed by commands that take an election's link, and so this port as their node.
-FOR_LINKS = ("eth_chainId",)
+# Needed by commands that take the link of an election or invitation, and so this port as their node.
+FOR_LINKS = ("eth_chainId", "eth_getRawTransactionByHash")
 # Needed by pages of earlier releases that are still open.
 FOR_OLDER_PAGES = ("raclette_history",)
 _PROOF_FIELDS = ("genesis", "genesisHeader", "head", "recentHeader", "recentCertificate")

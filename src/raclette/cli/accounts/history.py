@@ -40,7 +40,7 @@ def history(
     """
 
     async def work(client: RpcClient) -> list[dict[str, Any]]:
-        return await _entries(client, (await operations.resolve(client, Wallet(wallet), name)).address)
+        return await read_entries(client, (await operations.resolve(client, Wallet(wallet), name)).address)
 
     try:
         entries = at_node(rpc, work, Wallet(wallet).folder)
@@ -63,7 +63,7 @@ def history(
         print_table("", ("block", "time", "kind", "", "account", "amount"), rows)
 
 
-async def _entries(client: RpcClient, address: bytes) -> list[dict[str, Any]]:
+async def read_entries(client: RpcClient, address: bytes) -> list[dict[str, Any]]:
     """Fetch all pages, newest entry first."""
     entries: list[dict[str, Any]] = []
     cursor = None

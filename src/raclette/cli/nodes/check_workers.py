@@ -19,7 +19,6 @@ import typer
 
 from raclette.chain.verify_blocks import CheckPlan, RangeReport, Reports, VerifyRange, split, verify_in_turn
 from raclette.cli.output import errors
-from raclette.lab.workers import WorkerDied, Workers
 from raclette.live.process_usage import usable_cores
 from raclette.node.database_check import CheckedChain, range_verifier
 from raclette.primitives.errors import StoreRefused
@@ -67,6 +66,8 @@ def _verify_ranges(
     share = 1 if jobs else RANGES_PER_WORKER_MIN
     count = len(list(islice(split(numbers), share * (jobs or usable_cores())))) // share
     if count > 1:
+        from raclette.lab.workers import WorkerDied
+
         try:
             with closing(_from_workers(store, open_chain, count, numbers)) as reports:
                 for part, report in reports:
@@ -81,6 +82,8 @@ def _from_workers(
     store: RocksStore, open_chain: OpenChain, count: int, numbers: range
 ) -> Generator[tuple[range, RangeReport], None, None]:
     """Yield each range with its report, in order. Raises WorkerDied, StoreRefused, OSError."""
+    from raclette.lab.workers import WorkerDied, Workers
+
     early: dict[range, RangeReport] = {}
     # Killed workers cannot remove their views, so they create them inside this one.
     with closing(View(store.path)) as view:

@@ -18,8 +18,8 @@ from raclette.cli.nodes.db import (
     settings_nearby,
 )
 from raclette.cli.nodes.validators.display import say
-from raclette.cli.nodes.validators.signing import confirm
 from raclette.cli.output import Json, console, errors, one_line_errors, print_json
+from raclette.cli.prompts import confirm
 from raclette.live.database_stamp import is_outdated, lose_record, read_stamp
 from raclette.live.folder_metadata import accept_database, read_past
 from raclette.live.open_database import open_origin

@@ -10,22 +10,11 @@ from raclette.cli import prompts
 from raclette.cli.sending import Sender
 from raclette.cli.summaries import tell_summary
 from raclette.ledgers.community.treasury.actions import Action
-from raclette.primitives.amounts import parse_amount
-from raclette.primitives.currency import Currency
-from raclette.primitives.errors import ConfigError
 from raclette.primitives.keys import AccountKey
 from raclette.wallet.client import RpcClient
 from raclette.wallet.treasury import submit_action, why_failed
 
 Yes = Annotated[bool, typer.Option("--yes", "-y", help="Do not ask after the preview.")]
-
-
-def amount_of(text: str, currency: Currency) -> int:
-    """Parse an amount, with or without the currency's symbol, into wei. Raises ConfigError."""
-    wei = parse_amount(text.removesuffix(currency.symbol))
-    if wei % currency.step:
-        raise ConfigError(f"{currency.show(wei)} has too many decimals; {currency.name} has {currency.decimals}")
-    return wei
 
 
 def named(member: Mapping[str, Any]) -> str:

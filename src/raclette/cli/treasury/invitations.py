@@ -17,7 +17,7 @@ from raclette.cli.results import file_for
 from raclette.cli.sending import Sender, tell
 from raclette.cli.shared_options import DEFAULT_RPC, Csv, Folder, From, Id, Rpc, Wait
 from raclette.cli.summaries import tell_summary
-from raclette.cli.treasury.acting import Yes, amount_of, explained, preview, send_actions
+from raclette.cli.treasury.acting import Yes, explained, preview, send_actions
 from raclette.cli.treasury.listing import print_rows, write_rows
 from raclette.ledgers.community.treasury.actions import TICKETS_MAX, Action
 from raclette.primitives.currency import Currency
@@ -70,7 +70,7 @@ def invite(
     sending, user_wallet = Sender("treasury invite", wallet, True, again, payment_id), Wallet(wallet)
     labels, address, csv = _labels(who), page_of(page), file_for(csv, "--csv")
     account, treasury = acting_account(user_wallet, sender), at_node(rpc, read_treasury)
-    wei, show = amount_of(amount, treasury.currency), treasury.currency.show
+    wei, show = treasury.currency.parse(amount), treasury.currency.show
     folder = at_node(rpc, lambda client: folder_of(client, user_wallet.folder))
     path = batch_path(folder, (account.address.hex(), labels, wei, days, payment_id), is_new=again)
 

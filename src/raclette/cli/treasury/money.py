@@ -10,7 +10,7 @@ from raclette.cli.keystores import acting_account, unlocked
 from raclette.cli.output import Json, one_line_errors
 from raclette.cli.sending import Sender, tell
 from raclette.cli.shared_options import DEFAULT_RPC, Again, Folder, From, Id, Rpc, Wait
-from raclette.cli.treasury.acting import Yes, amount_of, preview, send_actions
+from raclette.cli.treasury.acting import Yes, preview, send_actions
 from raclette.ledgers.community.treasury.actions import RESERVE
 from raclette.primitives.currency import Currency
 from raclette.primitives.errors import ConfigError
@@ -80,7 +80,7 @@ def withdraw(
 
 
 def _above_zero(text: str, currency: Currency) -> int:
-    if not (wei := amount_of(text, currency)):
+    if not (wei := currency.parse(text)):
         raise ConfigError(f"the amount is 0; accepted: at least {currency.show(currency.step)}")
     return wei
 

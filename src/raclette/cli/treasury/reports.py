@@ -5,7 +5,7 @@ from typing import Annotated, Any
 
 import typer
 
-from raclette.cli.accounts.history import _entries
+from raclette.cli.accounts.history import read_entries
 from raclette.cli.commands import examples
 from raclette.cli.connection import at_node
 from raclette.cli.formatting import lasting, moment
@@ -36,7 +36,7 @@ def overview(csv: Csv = None, rpc: Rpc = DEFAULT_RPC, json: bool = Json) -> None
 
     async def work(client: RpcClient) -> tuple[Treasury, list[dict[str, Any]], list[str]]:
         treasury = await read_treasury(client)
-        entries = await _entries(client, RESERVE)
+        entries = await read_entries(client, RESERVE)
         changes = changes_in(entries, treasury)
         wanted = changes if csv or json else changes[-CHANGES_SHOWN:]
         accounts = await query_each(client, "member", [[change["account"]] for change in wanted])

@@ -27,7 +27,8 @@ from raclette.version import software
 
 # Memos in one answer; the caller continues from `nextBlock`.
 MEMOS_MAX = 1_000
-QUERY_ARGUMENTS_MAX = 8
+# The query `invitations` takes a whole batch.
+QUERY_ARGUMENTS_MAX = 200
 # Block rewards summed between two yields: less than a millisecond's work.
 REWARDS_PER_TURN = 2_000
 # A supply sum that took longer than SUPPLY_QUICK_S is reused for SUPPLY_REST times as long.

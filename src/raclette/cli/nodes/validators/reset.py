@@ -4,8 +4,9 @@ from collections.abc import Mapping
 from pathlib import Path
 
 from raclette.cli.nodes.validators.display import INACTIVE, say, set_lines
-from raclette.cli.nodes.validators.signing import confirm, is_inactive_member
+from raclette.cli.nodes.validators.signing import is_inactive_member
 from raclette.cli.output import console, errors, print_json
+from raclette.cli.prompts import confirm
 from raclette.live.config import NodeConfigFile
 from raclette.live.keyfile import load_or_create_key
 from raclette.live.open_database import read_genesis

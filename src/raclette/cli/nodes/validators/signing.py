@@ -6,8 +6,6 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from pathlib import Path
 
-import typer
-
 from raclette.cli.connection import at_node
 from raclette.cli.nodes.validators.changes import Change, is_in_effect
 from raclette.cli.nodes.validators.display import (
@@ -26,6 +24,7 @@ from raclette.cli.nodes.validators.display import (
 )
 from raclette.cli.nodes.validators.renewals import check_renewal
 from raclette.cli.output import errors, fail, print_json
+from raclette.cli.prompts import confirm
 from raclette.live.addresses import host_and_port, parse_host_port
 from raclette.live.config import NodeConfigFile, load_config
 from raclette.live.keyfile import load_key
@@ -74,16 +73,6 @@ def is_inactive_member(settings: NodeConfigFile, *records: TermRecord) -> bool:
         return False
     own = Ed25519Signer(load_key(settings.key_path)).public_key
     return any(own in record.validators for record in records)
-
-
-def confirm(question: str) -> None:
-    """Ask on standard error, and exit unless the answer is yes."""
-    try:
-        is_agreed = typer.confirm(question, err=True)
-    except typer.Abort:
-        is_agreed = False
-    if not is_agreed:
-        fail("not confirmed, so nothing was changed; --yes confirms without a question")
 
 
 @dataclass
