@@ -8,7 +8,8 @@ import pytest
 
 ROOT = Path(__file__).parents[1]
 SOURCE = ROOT / "src/raclette"
-PAGES = sorted({*ROOT.glob("*.md"), *ROOT.glob("spec/*.md"), *ROOT.glob("docs/**/*.md")} - {ROOT / "CHANGELOG.md"})
+CHANGELOG = {ROOT / "CHANGELOG.md", ROOT / "docs/project/older-releases.md"}
+PAGES = sorted({*ROOT.glob("*.md"), *ROOT.glob("spec/*.md"), *ROOT.glob("docs/**/*.md")} - CHANGELOG)
 HISTORY = re.compile(
     r"\b(?:commit|up to|since) `?(?=\d*[a-f])(?=[a-f]*\d)[0-9a-f]{7,12}\b"
     r"|\b(?:earlier|former|previous|old) (?:model|Raclette)\b|\brestores the earlier\b|\bbefore any tuning\b"

@@ -16,7 +16,8 @@ from raclette.version import VERSION, fingerprint, software
 
 ROOT = Path(__file__).parents[1]
 CHAIN = ChainIdentity(1, bytes(32))
-_, *_PARTS = re.split(r"^## (.*)\n", (ROOT / "CHANGELOG.md").read_text("utf-8"), flags=re.MULTILINE)
+_CHANGELOG = "".join((ROOT / name).read_text("utf-8") for name in ("CHANGELOG.md", "docs/project/older-releases.md"))
+_, *_PARTS = re.split(r"^## (.*)\n", _CHANGELOG, flags=re.MULTILINE)
 _SECTIONS = list(zip(_PARTS[::2], _PARTS[1::2], strict=True))
 RELEASES = _SECTIONS[1:] if _SECTIONS[0][0] == "Unreleased" else _SECTIONS
 
@@ -33,9 +34,11 @@ def test_changelog_begins_with_this_version_and_descends():
     assert numbers == sorted(set(numbers), reverse=True)
 
 
-@pytest.mark.parametrize("heading", ["What you gain", "What you must do"])
-def test_changelog_has_gains_and_steps_for_each_release(heading):
-    assert [version for version, text in RELEASES if not re.search(rf"^### {heading}\n\n(?!### )\S", text, re.M)] == []
+def test_changelog_sorts_each_release_under_the_four_headings():
+    for version, text in _SECTIONS:
+        headings = re.findall(r"^### (.*)\n\n(?!#)", text, re.M)
+        assert 0 < len(headings) == text.count("\n### "), version
+        assert headings == [one for one in ("Breaking", "Security", "Added", "Fixed") if one in headings], version
 
 
 def test_changelog_dates_each_release():
