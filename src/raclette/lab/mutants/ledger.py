@@ -8,7 +8,7 @@ from collections.abc import Sequence
 from dataclasses import replace
 from typing import Any
 
-from raclette.chain import compact, execution, state_versions, transaction, verify
+from raclette.chain import compact, execution, state_versions, transaction, verify_blocks
 from raclette.chain.compact import Reassembly
 from raclette.chain.header import EMPTY_ROOT
 from raclette.chain.ledger import Standing, StateReader, Transaction
@@ -144,7 +144,7 @@ MUTANTS: tuple[Mutant, ...] = (
             # Every part of a node that computes a root; otherwise the parts would disagree about honest blocks.
             *(
                 Swap(module, "ordered_root", _tree_of_pairs)
-                for module in (execution, verify, compact, state_versions, transactions)
+                for module in (execution, verify_blocks, compact, state_versions, transactions)
             ),
             Swap(Reassembly, "__init__", _reassembly_of_pairs),
             Swap(Sync, "__init__", _sync_of_pairs),
