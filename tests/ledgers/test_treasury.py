@@ -121,10 +121,8 @@ DEPOSE = change(False, "admin", ADMIN, by=DEPUTY)
         ("not-new", [RECOVER, INVITE, JOIN, CLAIM]),
         ("no-invitation", [INVITE, act(OLD, "join", RIVAL)]),
         ("invitation-used", [INVITE, JOIN, act(TICKET, "join", RIVAL)]),
-        ("invitation-expired", [act(ADMIN, "invite", 0, 10, TICKET), JOIN]),
         ("invitation-withdrawn", [INVITE, JOIN, WITHDRAW, act(SPARE, "join", RIVAL)]),
         ("invitation-withdrawn", [INVITE, DEPOSE, JOIN]),
-        ("too-early", [act(ADMIN, "recover", OLD, NEW, 11), CLAIM]),
         ("old-key-in-use", [RECOVER, pay(OLD, ADMIN), CLAIM]),
         ("no-recovery", [RECOVER, change(False, "send", OLD), act(OLD, "refuse"), CLAIM]),
         ("no-recovery", [RECOVER, act(DEPUTY, "cancel", OLD), CLAIM]),
@@ -141,6 +139,23 @@ def test_treasury_refuses_the_last_order_with_its_reason(reason, orders):
     books = Books()
     results = [books.block(order, now=10 * place)[0] for place, order in enumerate(orders)]
     assert results == [True] * (len(orders) - 1) + [reason]
+
+
+@pytest.mark.parametrize(
+    ("reason", "first", "second", "right_time"),
+    [
+        ("invitation-expired", act(ADMIN, "invite", 0, 10, TICKET), JOIN, 9),
+        ("too-early", act(ADMIN, "recover", OLD, NEW, 11), CLAIM, 11),
+    ],
+)
+def test_untimely_action_is_refused_to_a_client_and_fails_in_a_block(reason, first, second, right_time):
+    books = Books()
+    books.block(first, now=0)
+    (transaction,) = books.sign([second])
+    books.ledger.check_submission(transaction, books.state, right_time)
+    with pytest.raises(Refused) as refused:
+        books.ledger.check_submission(transaction, books.state, 10)
+    assert (refused.value.reason, books.block(second, now=10)) == (reason, [False])
 
 
 def test_circulation_follows_issues_withdrawals_and_joins():
@@ -170,7 +185,7 @@ def test_revocation_defeats_an_issue_in_its_block(order, name):
 def test_claim_has_one_outcome_in_a_race(order, rival, cents):
     books = Books()
     books.block(NAME, RECOVER)
-    assert books.block(CLAIM, now=10) == ["too-early"]
+    assert books.block(CLAIM, now=10) == [False]
     books.block(*[rival, CLAIM][::order], now=11)
     owner = NEW if cents else OLD
     assert books.cents(NEW) == cents

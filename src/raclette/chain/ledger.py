@@ -265,6 +265,9 @@ class OptionalMembers(NamedTuple):
     next_deadline: Callable[[StateReader], int | None] = lambda state: None
     # The chain's own money, whose supply genesis fixes; None for coins.
     own_currency: "Currency | None" = None
+    # Like `check_at`, but only for the node's own clients: at this time, a block would include the transaction as
+    # failed. A deadline belongs here, since engines wait for a block once a transaction is pooled.
+    check_submission: Callable[[Transaction, StateReader, int], None] | None = None
 
 
 def optional_members(ledger: object) -> OptionalMembers:

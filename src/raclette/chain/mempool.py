@@ -106,6 +106,7 @@ class Mempool:
         self._check_after = optional.check_after
         self._counts_up = optional.counts_up
         self._check_at = optional.check_at
+        self._check_submission = optional.check_submission
         self._clock = clock
         self._adaptive = ledger if isinstance(ledger, Adaptive) else None
         # The next block's context and base fee, for an adaptive ledger. Other ledgers enforce their constant fee
@@ -386,6 +387,8 @@ class Mempool:
             return None
         if standing.futile is not None and not relayed:
             raise Refused(*standing.futile)
+        if self._check_submission is not None and self._clock is not None and not relayed:
+            self._check_submission(transaction, state, self._clock())
         displaced: list[Entry] = []
         if transaction.nonce is None:
             replaced = self._check_loose(transaction, fee)

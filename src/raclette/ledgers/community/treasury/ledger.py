@@ -49,6 +49,7 @@ class TreasuryCommunity(Community):
         self._permissions = self.permission_rules
         self._rules = Rules(self.settings, self._permissions)
         self._permissions.check_first = self._rules.check
+        self._permissions.is_own_change = lambda transaction: action_of(transaction.detail) is not None  # TRE-19
 
     def genesis(self, alloc: Mapping[str, Any]) -> dict[bytes, bytes]:
         """Build the state, with the reserve on no list of members or voters (TRE-2). Raises ConfigError."""
@@ -97,11 +98,13 @@ class TreasuryCommunity(Community):
         return super()._is_invited(transaction, state) if action is None else action[0] in ("join", "refuse", "claim")
 
     def check_at(self, transaction: Transaction, state: StateReader, timestamp: int) -> None:
-        """Raise Refused for an expired invitation, an early claim, or a sender over its limit that does not refuse."""
-        action = action_of(transaction.detail)
-        if action != ("refuse",):
+        """Raise Refused for a sender over its limit that does not refuse a recovery (TRE-15)."""
+        if action_of(transaction.detail) != ("refuse",):
             super().check_at(transaction, state, timestamp)
-        if action is not None:
+
+    def check_submission(self, transaction: Transaction, state: StateReader, timestamp: int) -> None:
+        """Raise Refused for an expired invitation or an early claim, which would fail in a block (TRE-18)."""
+        if (action := action_of(transaction.detail)) is not None:
             check_time(transaction.sender, action, state, timestamp)
 
     def execute(
