@@ -6,6 +6,7 @@ ledger exam needs none.
 """
 
 from abc import ABC, abstractmethod
+from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any, NamedTuple
@@ -19,6 +20,7 @@ ACCOUNTS = 5
 # What a block has no room for.
 FULL = "full"
 REFUSED = "refused"
+REWARDS = (0, 0, 1, 2, 10**18, 2**128)
 
 
 @dataclass(frozen=True)
@@ -90,6 +92,8 @@ class Model(ABC):
     refuses = False
     # So many transactions that find no room end a block.
     patience = 1
+    # The fewest and the most blocks of a case.
+    blocks = (2, 4)
     # Class of the orders, for reading them from a file.
     order_type: type[Any]
 
@@ -99,6 +103,8 @@ class Model(ABC):
         self.block = Block(0, 0, bytes(20), 0)
         self.used = 0
         self.supply = 0
+        # Situations that the case has reached, for the coverage of a hunt.
+        self.happened: Counter[str] = Counter()
 
     @classmethod
     def versions(cls) -> list[dict[str, Any]]:
@@ -163,6 +169,10 @@ class Model(ABC):
         self.used += done.gas
         return done
 
+    def settle(self) -> set[int]:
+        """Apply what follows the block's last order; return the places in the block of those that fail only now."""
+        return set()
+
     def finish(self) -> None:
         """End the block and pay its reward."""
         if self.block.reward:
@@ -175,6 +185,12 @@ class Model(ABC):
     @abstractmethod
     def draw_setting(cls, random: Random) -> Setting:
         """Draw a genesis, preferring small and unusual values."""
+
+    def draw_block(self, random: Random) -> Block:
+        """Draw the next block's time, beneficiary and reward."""
+        time = self.block.timestamp + random.choice((0, 1, 12))
+        whose = random.choice((bytes(20), address(0), address(1), b"\x99" * 20))
+        return Block(self.block.number + 1, time, whose, random.choice(REWARDS))
 
     @abstractmethod
     def draw_order(self, random: Random) -> Any:

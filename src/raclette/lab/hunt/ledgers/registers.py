@@ -55,11 +55,12 @@ def is_name(text: bytes) -> bool:
 class Registers:
     """Names and nodes of a chain."""
 
-    def __init__(self, alloc: dict[str, Any]) -> None:
-        """Load the names and nodes of genesis."""
+    def __init__(self, alloc: dict[str, Any], accounts: int = ACCOUNTS) -> None:
+        """Load the names and nodes that genesis gives so many sample accounts."""
+        self._accounts = range(accounts)
         self.names: dict[bytes, str] = {}
         self.nodes: dict[bytes, bytes] = {}
-        for account in range(ACCOUNTS):
+        for account in self._accounts:
             given = alloc.get(text_of(account), {})
             if "name" in given:
                 self.names[address(account)] = given["name"]
@@ -91,7 +92,7 @@ class Registers:
 
     def answers(self) -> Iterator[Answer]:
         """Yield the expected results of directory queries."""
-        for account in range(ACCOUNTS):
+        for account in self._accounts:
             name = self.names.get(address(account))
             key = None if name is None else "0x" + sample_key(account).public_key.hex()
             yield Answer("public_key", (address(account),), key)
@@ -99,7 +100,7 @@ class Registers:
             yield Answer("whois", (name,), self._whois(name))
 
     def _whois(self, name: str) -> dict[str, Any] | None:
-        for account in range(ACCOUNTS):
+        for account in self._accounts:
             if self.names.get(address(account)) == name:
                 key = "0x" + sample_key(account).public_key.hex()
                 return {"address": checksum_address(address(account)), "name": name, "public_key": key}

@@ -9,6 +9,7 @@ from raclette.chain.dict_state import DictState
 from raclette.chain.header import Header
 from raclette.chain.ledger import BlockContext, Execution, Ledger, Transaction
 from raclette.chain.next_block_fees import terms_after
+from raclette.chain.receipt import Receipt
 from raclette.lab.hunt.ledgers.model import FULL, REFUSED, Block, Done, Model, Sent
 from raclette.lab.hunt.ledgers.probes import run_probe
 from raclette.lab.hunt.ledgers.run_pool_schedule import PoolComparison
@@ -81,7 +82,7 @@ class _CaseRunner:
 
     def __init__(self, case: LedgerCase, version: Mapping[str, Any], happened: Counter[str], sink: Sink | None) -> None:
         self._case, self._version, self._happened, self._sink = case, version, happened, sink
-        self._model: Model = MODELS[case.ledger](case.setting)
+        self._model: Model = case.model()
         self._block = Block(0, 0, bytes(20), 0)
         self.digest = b""
 
@@ -120,6 +121,7 @@ class _CaseRunner:
             self._compare(ledger)
             if self._pool is not None:
                 self._pool.follow(header, included, self._state)
+        self._happened.update(self._model.happened)
 
     def _price(self, ledger: Ledger, header: Header) -> None:
         """Compare the next block's terms for several amounts of gas used."""
@@ -253,6 +255,7 @@ class _CaseRunner:
         }
         refused = {id(transaction): reason for transaction, reason in proposed.refused}
         full = gas = 0
+        results: list[tuple[Sent, Done, Receipt]] = []
         for sent, transaction in known:
             taken = self._model.take(sent) if full < self._model.patience else FULL
             full += taken == FULL
@@ -263,15 +266,14 @@ class _CaseRunner:
             self._claim(found == wanted, "ledger-execution", f"{found}{why}, by the rules {wanted}: {sent.order}")
             self._note(found, hash=transaction.hash.hex()[:12], **({"reason": reason} if reason else {}))
             if isinstance(taken, Done) and receipt is not None:
-                gas += taken.gas
-                said = (receipt.succeeded, receipt.cumulative_gas)
-                kind = sent.raw[0] if sent.raw[0] < 0x80 else 0  # EIP-2718
-                self._claim(receipt.type == kind, "ledger-execution", f"a receipt of type {receipt.type}: {sent.order}")
-                self._claim(
-                    said == (taken.succeeded, gas),
-                    "ledger-execution",
-                    f"success and gas {said}, by the rules {(taken.succeeded, gas)}: {sent.order}",
-                )
+                results.append((sent, taken, receipt))
+        failed = self._model.settle()
+        for place, (sent, done, receipt) in enumerate(results):
+            gas += done.gas
+            said, due = (receipt.succeeded, receipt.cumulative_gas), (done.succeeded and place not in failed, gas)
+            kind = sent.raw[0] if sent.raw[0] < 0x80 else 0  # EIP-2718
+            self._claim(receipt.type == kind, "ledger-execution", f"a receipt of type {receipt.type}: {sent.order}")
+            self._claim(said == due, "ledger-execution", f"success and gas {said}, by the rules {due}: {sent.order}")
         self._claim(proposed.gas_used == gas, "ledger-execution", f"{proposed.gas_used} gas, by the rules {gas}")
 
     def _ask_oddly(self, ledger: Ledger) -> None:

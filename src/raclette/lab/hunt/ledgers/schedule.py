@@ -6,7 +6,7 @@ from typing import Any, Self
 
 from raclette.lab.hunt import codec
 from raclette.lab.hunt.ledger_seeds import ledger_of_seed
-from raclette.lab.hunt.ledgers.model import FULL, Block, Model, Sent, Setting, address
+from raclette.lab.hunt.ledgers.model import FULL, Block, Model, Sent, Setting
 from raclette.lab.hunt.ledgers.probes import PROBES, Probe, draw_probes
 from raclette.lab.hunt.ledgers.trials import TRIALS, Trial, draw_trials
 from raclette.lab.hunt.shares import turn_of
@@ -20,13 +20,16 @@ from raclette.primitives.spelling import accepted_are
 
 MODELS: Mapping[str, type[Model]] = PerLedger(lambda name: lab_of(name, "model").MODEL)
 _STREAM, _STREAM_PROBE, _STREAM_CASES = 113, 134, 136
-BLOCKS_MAX = 4
 ORDERS_MAX = 9
-REWARDS = (0, 0, 1, 2, 10**18, 2**128)
 # Orders drawn for a block that is full already.
 _TOO_LATE = 2
 # Cases of each ledger in one run.
 _CASES = 2
+
+
+def variant_models(ledger: str) -> Mapping[str, type[Model]]:
+    """Return a ledger's further models by the parameter that selects each: `MODELS` of its `lab.variants`."""
+    return getattr(lab_of(ledger, "variants"), "MODELS", {})
 
 
 @dataclass(frozen=True)
@@ -51,6 +54,11 @@ class LedgerCase:
     setting: Setting = field(default_factory=Setting)
     pages: tuple[BlockSpec, ...] = ()
 
+    def model(self) -> Model:
+        """Create the model of the rules that genesis selects."""
+        chosen = (kind for name, kind in variant_models(self.ledger).items() if name in self.setting.parameters)
+        return next(chosen, MODELS[self.ledger])(self.setting)
+
     def with_orders(self, kept: Sequence[Any]) -> "LedgerCase":
         """Return a copy with only these (block index, order) pairs."""
         pages = (
@@ -72,7 +80,9 @@ class LedgerCase:
                 yield replace(self, pages=pages)
         settings = [replace(setting, pool={})] if setting.pool else []
         settings += [replace(setting, alloc=rest) for rest in with_one_key_removed(setting.alloc)]
-        settings += [replace(setting, parameters=rest) for rest in with_one_key_removed(setting.parameters)]
+        selecting = variant_models(self.ledger).keys() & setting.parameters.keys()
+        fewer = with_one_key_removed(setting.parameters)
+        settings += [replace(setting, parameters=rest) for rest in fewer if selecting <= rest.keys()]
         yield from (replace(self, setting=simple) for simple in (*settings, *_with_a_default(setting)))
         yield from (replace(self, pages=pages) for pages in with_one_replaced(self.pages, _simpler_blocks))
 
@@ -113,20 +123,20 @@ def _with_a_default(held: Any) -> Iterator[Any]:
             yield replace(held, **{one.name: one.default})
 
 
-def draw_case(ledger: str, seed: int) -> LedgerCase:
+def draw_case(ledger: str, seed: int, variant: str = "") -> LedgerCase:
     """Draw a case, running the model so that each order suits the state that it meets."""
     streams = sorted(MODELS, key=lambda name: (not traits_of(name).hunt_weight, name))
     random = Random(seed, _STREAM + streams.index(ledger))
-    setting = MODELS[ledger].draw_setting(random)
-    model = MODELS[ledger](setting)
+    kind = variant_models(ledger)[variant] if variant else MODELS[ledger]
+    setting = kind.draw_setting(random)
+    model = kind(setting)
     pages: list[BlockSpec] = []
-    time = 0
-    for number in range(1, random.between(2, BLOCKS_MAX) + 1 if not model.refuses else 1):
-        time += random.choice((0, 1, 12))
-        whose = random.choice((bytes(20), address(0), address(1), b"\x99" * 20))
-        page = BlockSpec(time, whose.hex(), random.choice(REWARDS))
-        model.begin(page.block(number))
-        pages.append(replace(page, orders=tuple(_draw_orders(model, random))))
+    for _ in range(0 if model.refuses else random.between(*model.blocks)):
+        block = model.draw_block(random)
+        model.begin(block)
+        orders = tuple(_draw_orders(model, random))
+        pages.append(BlockSpec(block.timestamp, block.beneficiary.hex(), block.reward, orders))
+        model.settle()
         model.finish()
     return LedgerCase(ledger, setting, tuple(pages))
 
@@ -212,4 +222,5 @@ def draw_schedule(protocol: str, seed: int) -> LedgerSchedule:
         ledgers = sorted(BUILT_IN, key=lambda name: (traits_of(name).contracts, name))
         trials = draw_trials(own, turn)
     cases = tuple(draw_case(name, random.below(1 << 32)) for name in ledgers for _ in range(_CASES))
+    cases += tuple(draw_case(name, random.below(1 << 32), one) for name in ledgers for one in variant_models(name))
     return LedgerSchedule(protocol, seed, cases, draw_probes(Random(own, _STREAM_PROBE), turn), trials)

@@ -46,18 +46,19 @@ class Accounts(Model):
     """Base of the models with Ethereum accounts."""
 
     order_type = Order
+    accounts = ACCOUNTS
 
     def __init__(self, setting: Setting) -> None:
         super().__init__(setting)
         self.nonces: dict[bytes, int] = {}
         self.balances: dict[bytes, int] = {}
-        for account in range(ACCOUNTS):
+        for account in range(self.accounts):
             given = setting.alloc.get(text_of(account), {})
             self.nonces[address(account)] = int(given.get("nonce", 0))
             self.balances[address(account)] = number_of(given.get("balance", 0))
         self.supply = sum(self.balances.values())
         self.refuses = self.supply > SUPPLY_MAX
-        self.registers = Registers(dict(setting.alloc))
+        self.registers = Registers(dict(setting.alloc), self.accounts)
         self.sent: list[Order] = []
 
     def pay(self, account: bytes, amount: int) -> None:

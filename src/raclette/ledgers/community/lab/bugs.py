@@ -1,18 +1,23 @@
-"""Planted bugs of `community`: in the separation of its parts, the notary and the limit per sender."""
+"""Planted bugs of `community`: in the separation of its parts, the notary, the limit per sender and the treasury."""
 
 from dataclasses import replace
 
 from raclette.chain.ledger import BlockContext, Execution, StateReader, StateWriter, Transaction
+from raclette.chain.receipt import Move
 from raclette.lab.mutants.contract import ON_ANY_CHAIN, Mutant
-from raclette.lab.mutants.planting import RULES, Swap, mutant
+from raclette.lab.mutants.planting import RULES, Swap, do_nothing, mutant
 from raclette.ledgers.community import notary
 from raclette.ledgers.community.community import Community
 from raclette.ledgers.community.part import Part, PartTransaction
 from raclette.ledgers.community.sender_limit import SenderLimit
+from raclette.ledgers.community.treasury import effects, ledger, records, rules
+from raclette.ledgers.community.treasury.actions import Action
 
 _SOURCE = "ours: several ledgers on one chain"
 _execute = Part.execute
 _charge = SenderLimit.charge
+_join = effects._join
+_recovery_of = records.recovery_of
 
 
 def _execute_if_addressed(
@@ -27,6 +32,21 @@ def _never_repeated(self: notary.Notary, transaction: Transaction, state: StateR
 
 def _charge_first_only(self: SenderLimit, block: Execution, state: StateWriter, timestamp: int) -> None:
     _charge(self, Execution(block.included[:1], block.receipts[:1]), state, timestamp)
+
+
+def _join_keeps_ticket(ticket: bytes, member: bytes, state: StateWriter) -> tuple[Move, ...]:
+    moves = _join(ticket, member, state)
+    state.set(records.SUCCESSOR + ticket, None)
+    return moves
+
+
+def _never_void(old: bytes, state: StateReader) -> records.Recovery | None:
+    recovery = _recovery_of(old, state)
+    return recovery and recovery._replace(nonce=records.nonce_of(old, state))
+
+
+def _due_early(sender: bytes, action: Action, state: StateReader, now: int) -> None:
+    rules.check_time(sender, action, state, now + (action[0] == "claim"))
 
 
 def _bug(id: str, title: str, swap: Swap) -> Mutant:
@@ -46,4 +66,8 @@ MUTANTS: tuple[Mutant, ...] = (
         "only the first transaction of a block counts towards its sender's limit",
         Swap(SenderLimit, "charge", _charge_first_only),
     ),
+    _bug("M4", "an invitation can be used again", Swap(effects, "_join", _join_keeps_ticket)),
+    _bug("M5", "a transaction of the old key does not void its recovery", Swap(records, "recovery_of", _never_void)),
+    _bug("M6", "an account can be claimed a second early", Swap(ledger, "check_time", _due_early)),
+    _bug("M7", "a ticket or a retired account can get a permission", Swap(rules, "_check_grant", do_nothing)),
 )

@@ -1,4 +1,4 @@
-"""Ledger instances, without and with contracts, and sample transactions for `raclette exam community`."""
+"""Ledger instances, also with contracts or a treasury, and sample transactions for `raclette exam community`."""
 
 from functools import partial
 
@@ -8,9 +8,10 @@ from raclette.exams.ledgers import ALICE, BOB, CAROL, CHAIN, CONTEXT, GARBAGE, E
 from raclette.ledgers.bank import sign_registration
 from raclette.ledgers.community import make_ledger
 from raclette.ledgers.community.entries import sign_entry
+from raclette.ledgers.community.lab import treasury_exam
 from raclette.ledgers.community.notary import NOTARY_ADDRESS, sign_stamp
 from raclette.ledgers.poll import Election, Open, Vote, sign_action
-from raclette.ledgers.traits import CONTRACTS
+from raclette.ledgers.traits import CONTRACTS, TREASURY
 
 _FILE = b"\xf1" * 32
 
@@ -37,4 +38,7 @@ def _samples() -> LedgerSamples:
 
 
 EXAM = Exam(lambda: make_ledger(CHAIN), _samples())
-VARIANTS = (({CONTRACTS: True}, Exam(lambda: make_ledger(CHAIN, parameters={CONTRACTS: True}), EXAM.samples)),)
+VARIANTS = (
+    ({CONTRACTS: True}, Exam(lambda: make_ledger(CHAIN, parameters={CONTRACTS: True}), EXAM.samples)),
+    ({TREASURY: True}, treasury_exam.EXAM),
+)

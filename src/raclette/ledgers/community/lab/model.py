@@ -91,8 +91,12 @@ class CommunityModel(BankModel):
         super().begin(block)
         self.poll.begin(block)
 
+    def is_limited(self, order: Order) -> bool:
+        """Return whether the limit per sender applies to the order."""
+        return checksum_address(order.sender) not in self.administrators
+
     def take(self, sent: Sent) -> Done | str:
-        is_limited = self.gas_per_day and checksum_address(sent.order.sender) not in self.administrators
+        is_limited = self.gas_per_day and self.is_limited(sent.order)
         if is_limited and self.buckets.get(sent.order.sender, 0) >= self.gas_per_day:
             return REFUSED
         return super().take(sent)

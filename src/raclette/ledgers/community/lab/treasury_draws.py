@@ -1,0 +1,246 @@
+"""Random cases for the treasury's model: actions that suit the state, their rivals, and boundary values."""
+
+from collections.abc import Callable, Iterable
+from dataclasses import replace
+from typing import Any
+
+from raclette.chain.presets import sample_key
+from raclette.lab.hunt.ledgers.envelope import Order
+from raclette.lab.hunt.ledgers.model import Block, Setting, address, near, some, text_of
+from raclette.lab.hunt.ledgers.registers import DIRECTORY, NAMES
+from raclette.ledgers.bank.lab.model import TRANSFER, gas_of_bytes, to_the_border
+from raclette.ledgers.community.lab.model import FILES, GAS_STAMP, NOTARY
+from raclette.ledgers.community.lab.treasury_model import PERMISSIONS, RESERVE, ROLES, WAIT_MAX_S, TreasuryRules
+from raclette.primitives.keys import checksum_address
+from raclette.primitives.randomness import Random
+
+_MISSPELLINGS: tuple[Callable[[bytes], bytes], ...] = (
+    lambda line: line + b" ",
+    lambda line: line + b"\n",
+    lambda line: line + b" 1",
+    lambda line: line[:-1],
+    lambda line: line[:-9] + line[-9:].upper(),
+    lambda line: line.replace(b" ", b"  ", 1),
+    lambda line: line.replace(b" ", b" 0", 1),
+    lambda line: line.replace(b" ", b" -", 1),
+    lambda line: line.replace(b"1", "\u0661".encode(), 1),
+    lambda line: b"",
+)
+
+
+class TreasuryModel(TreasuryRules):
+    """Reference model of `community` with a treasury."""
+
+    blocks = (8, 14)
+
+    def __init__(self, setting: Setting) -> None:
+        super().__init__(setting)
+        self._planned: list[Order] = []
+
+    @classmethod
+    def draw_setting(cls, random: Random) -> Setting:
+        """Draw a community with two administrators, a treasurer and a small reserve; rarely an invalid one."""
+        decimals = random.choice((0, 2, 2, 17, 18))
+        unit = 10 ** (18 - decimals)
+        labels = {"name": "Town", "currency": "Taler", "symbol": "T", "decimals": decimals}
+        if random.chance(9, 10):
+            labels["recoverySeconds"] = random.choice((1, 2, 12, WAIT_MAX_S))
+        alloc: dict[str, Any] = {text_of(place): {"balance": unit * near(random, 1, 50)} for place in range(1, 5)}
+        for place in (3, 4):
+            alloc[text_of(place)] |= {"name": NAMES[place - 1], "publicKey": "0x" + sample_key(place).public_key.hex()}
+        alloc[checksum_address(RESERVE)] = {"balance": unit * random.choice((0, 7, 100, 100, 10**30))}
+        senders = random.choice(("alloc", [text_of(2), text_of(3), text_of(5)]))
+        roles = {"admin": [text_of(0), text_of(1)], "send": senders, "issue": [text_of(2)]}
+        if random.chance(1, 2):
+            roles["organise"] = some(random, [text_of(3)])
+        odd: tuple[tuple[dict[str, Any], str, Any], ...] = (
+            (labels, "name", "é" * near(random, 1, 64)),
+            (labels, "currency", "é" * near(random, 1, 32)),
+            (labels, "symbol", "é" * near(random, 1, 8)),
+            (labels, "decimals", 19),
+            (labels, "recoverySeconds", random.choice((0, WAIT_MAX_S + 1))),
+            (alloc, text_of(1), {"balance": unit + 1}),
+            (alloc, checksum_address(NOTARY), {"balance": unit}),
+            (roles, "issue", [checksum_address(RESERVE)]),
+        )
+        if random.chance(1, 8):
+            section, key, value = random.choice(odd)
+            section[key] = value
+        limit = {"gasPerDay": near(random, TRANSFER, 2 * TRANSFER)} if random.chance(1, 3) else {}
+        return Setting(parameters={"treasury": labels, "permissions": roles, **limit}, alloc=alloc)
+
+    def draw_block(self, random: Random) -> Block:
+        """Draw a block without reward, often at or beside the next time at which a rule changes."""
+        block, now = super().draw_block(random), self.block.timestamp
+        times = [one.due for one in self.recoveries.values()] + [one.until for one in self.invitations.values()]
+        ahead = [time for time in times if now < time <= now + WAIT_MAX_S]
+        time = near(random, min(ahead)) if ahead and random.chance(2, 3) else now + random.below(2)
+        return block._replace(timestamp=time, reward=0)
+
+    def draw_order(self, random: Random) -> Order:
+        if not self._planned:
+            self._planned = _Planner(self, random).plan()
+        order = self._planned.pop()
+        if order.to == RESERVE.hex() and random.chance(1, 20):
+            order = replace(order, data=random.choice(_MISSPELLINGS)(order.payload).hex())
+        order = replace(order, nonce=self.nonces[order.sender], gas=gas_of_bytes(order) + GAS_STAMP)
+        if random.chance(1, 40):
+            return replace(order, cap=1, tip=random.below(2))
+        return to_the_border(random, order, self) if random.chance(1, 30) else order
+
+
+class _Planner:
+    """Source of orders without nonce and gas. Each scene returns an order, then those that could defeat it."""
+
+    def __init__(self, model: TreasuryRules, random: Random) -> None:
+        self._model, self._random = model, random
+        self._keys = [address(place) for place in range(model.accounts)]
+
+    def plan(self) -> list[Order]:
+        """Draw the order of a scene, a rival of it, or both in either order."""
+        scenes = [self._payment, self._issue, self._permission, self._invitation, self._recovery, self._recovery]
+        scenes += [self._join] * (5 if self._usable_tickets() else 1)
+        scenes += [self._claim] * 3 + [self._refusal] if self._model.recoveries else [self._claim]
+        if self._random.chance(1, 8) and self._due_accounts():  # rivals alone would end nearly every recovery
+            return self._claim()[:1]
+        order, *rivals = self._random.choice(scenes)()
+        rival = self._random.choice(rivals)
+        return self._random.choice(([order], [order], [rival], [order, rival], [rival, order]))
+
+    def _payment(self) -> list[Order]:
+        payer, payee = self._one(self._model.listed), self._one([*self._model.listed, *self._model.successors])
+        name = self._public_key(payer) + self._random.choice(NAMES).encode()
+        return [
+            self._pay(payer, payee),
+            self._order(payer, DIRECTORY, name),
+            self._order(payer, self._one(self._model.successors)),
+            self._pay(payer, RESERVE),
+            self._order(payer, NOTARY, FILES[0]),
+            self._change("revoke", "send", payee),
+        ]
+
+    def _issue(self) -> list[Order]:
+        treasurer = self._holder("issue")
+        return [
+            self._act(treasurer, "issue", self._amount(RESERVE)),
+            self._empty_reserve(),
+            self._pay(treasurer, RESERVE),
+            self._pay(self._one(self._model.listed), RESERVE),
+            self._change("revoke", self._random.choice(("issue", "send")), treasurer),
+        ]
+
+    def _permission(self) -> list[Order]:
+        roles = self._random.choice((*ROLES, "admin", "send", "send,issue"))
+        grant = self._change(
+            "grant", roles, *(self._one(self._model.listed) for _ in range(self._random.between(1, 2)))
+        )
+        return [grant, self._change("revoke", "admin", grant.sender), self._change("grant", "send", self._new())]
+
+    def _invitation(self) -> list[Order]:
+        random, admin = self._random, self._holder("admin")
+        tickets = [self._new() for _ in range(random.choice((1, 1, 2)))]
+        if random.chance(1, 20):
+            tickets += [random.bytes(20) for _ in range(near(random, 200) - len(tickets))]
+        invite = self._act(admin, "invite", self._amount(RESERVE, len(tickets)), self._time(), *tickets)
+        return [invite, self._empty_reserve(), *self._spoilers(admin, tickets[0])]
+
+    def _join(self) -> list[Order]:
+        model = self._model
+        ticket, new = self._one(self._usable_tickets() or model.invitations), self._new()
+        inviter = model.invitations[ticket].inviter if ticket in model.invitations else ticket
+        return [
+            self._act(ticket, "join", new),
+            self._act(ticket, "join", self._new()),
+            self._act(self._holder("admin"), "invite", 0, 0, ticket, self._one(model.invitations)),
+            self._change("grant", "send", ticket),
+            self._empty_reserve(),
+            *self._spoilers(inviter, new),
+        ]
+
+    def _recovery(self) -> list[Order]:
+        model, admin, new = self._model, self._holder("admin"), self._new()
+        old = self._one(account for account in model.listed if not model.has("issue", account))
+        recover = self._act(admin, "recover", old, new, *([self._time()] if self._random.chance(1, 3) else []))
+        return [recover, self._pay(old, admin), self._random.choice(self._spoilers(admin, new))]
+
+    def _claim(self) -> list[Order]:
+        old, admin = self._one(self._due_accounts() or self._model.recoveries), self._holder("admin")
+        recovery = self._model.recoveries.get(old)
+        proposer, new = (recovery.proposer, self._one([recovery.new])) if recovery else (admin, self._one([]))
+        return [
+            self._act(new, "claim", old, self._public_key(self._one([new]))),
+            self._pay(old, admin),
+            self._pay(admin, old),
+            self._act(old, "refuse"),
+            self._act(admin, "cancel", old),
+            self._act(admin, "recover", old, self._random.choice((new, self._new()))),
+            self._change("grant", self._random.choice(ROLES), old),
+            self._change("revoke", "send", old),
+            *self._spoilers(proposer, new),
+        ]
+
+    def _refusal(self) -> list[Order]:
+        old = self._one(self._model.recoveries)
+        cancel = self._act(self._holder("admin"), "cancel", old)
+        return [self._act(old, "refuse"), cancel, self._change("revoke", "send", old)]
+
+    def _usable_tickets(self) -> list[bytes]:
+        """Return the open tickets that expire now or later."""
+        model = self._model
+        return [
+            key for key in filter(model.is_open, self._keys) if model.invitations[key].until >= model.block.timestamp
+        ]
+
+    def _due_accounts(self) -> list[bytes]:
+        """Return the accounts whose recovery is due and not void."""
+        model, now = self._model, self._model.block.timestamp
+        return [old for old, one in model.recoveries.items() if one.due <= now and one.nonce == model.nonces[old]]
+
+    def _spoilers(self, admin: bytes, new: bytes) -> list[Order]:
+        """Return orders after which `admin` no longer administers, or `new` is no longer new."""
+        as_ticket = self._act(self._holder("admin"), "invite", 0, self._time(), new)
+        as_member = self._change("grant", "send", new)
+        return [self._change("revoke", "admin", admin), self._random.choice((as_ticket, as_member))]
+
+    def _empty_reserve(self) -> Order:
+        return self._act(self._holder("admin"), "issue", self._model.balances[RESERVE])
+
+    def _one(self, suitable: Iterable[bytes]) -> bytes:
+        """Draw an account with a key, mostly a suitable one."""
+        found = sorted(set(suitable) & set(self._keys))
+        return self._random.choice(found if found and self._random.chance(11, 12) else self._keys)
+
+    def _holder(self, role: str) -> bytes:
+        return self._one(self._model.holders[role])
+
+    def _new(self) -> bytes:
+        if self._random.chance(1, 20):
+            return self._random.choice((RESERVE, bytes(9) + b"\xff" * 11, bytes(8) + b"\x01" * 12))
+        return self._one(key for key in self._keys if self._model.status(key) == "new")
+
+    def _public_key(self, account: bytes) -> bytes:
+        return sample_key(self._keys.index(account)).public_key
+
+    def _amount(self, source: bytes, shares: int = 1) -> int:
+        unit = self._model.unit
+        if self._random.chance(1, 20):
+            return self._random.choice((unit + 1, unit // 10, 10**58 - unit, 10**58))
+        return unit * near(self._random, 1, 2, self._model.balances[source] // unit // shares)
+
+    def _time(self) -> int:
+        now = self._model.block.timestamp
+        return near(self._random, now + 1, now + 3, now + 12, now + (self._model.wait or 0), 10**11 - 1)
+
+    def _order(self, sender: bytes, to: bytes, data: bytes = b"", value: int = 0) -> Order:
+        return Order(self._keys.index(sender), to=to.hex(), data=data.hex(), value=value)
+
+    def _pay(self, sender: bytes, to: bytes) -> Order:
+        return self._order(sender, to, value=self._amount(sender))
+
+    def _act(self, sender: bytes, *words: str | int | bytes, to: bytes = RESERVE) -> Order:
+        line = " ".join("0x" + word.hex() if isinstance(word, bytes) else str(word) for word in words)
+        return self._order(sender, to, line.encode())
+
+    def _change(self, verb: str, roles: str, *subjects: bytes) -> Order:
+        others = self._model.holders["admin"].difference(subjects) or self._model.holders["admin"]
+        return self._act(self._one(others), verb, roles, *subjects, to=PERMISSIONS)

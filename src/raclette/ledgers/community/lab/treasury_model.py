@@ -1,0 +1,345 @@
+"""Independent reference model of `community` with a treasury. Source: spec/treasury.md.
+
+Each rule is a table of conditions with names. Elections are left to `model`.
+"""
+
+import re
+from collections.abc import Iterator, Mapping
+from typing import Any, NamedTuple
+
+from raclette.chain.presets import sample_key
+from raclette.lab.hunt.ledgers.envelope import Order
+from raclette.lab.hunt.ledgers.model import REFUSED, Answer, Done, Reading, Sent, Setting, Standing, address
+from raclette.ledgers.bank.lab.model import number_of
+from raclette.ledgers.community.lab.model import CommunityModel
+from raclette.primitives.keys import checksum_address
+
+RESERVE, PERMISSIONS = bytes(13) + b"reserve", bytes(9) + b"permissions"
+ROLES = ("admin", "issue", "organise")
+WAIT_MAX_S = 366 * 86_400
+_AMOUNT, _TIME, _ADDRESS = "(0|[1-9][0-9]{0,57})", "(0|[1-9][0-9]{0,10})", "0x[0-9a-f]{40}"
+_ACTIONS = (
+    f"issue (?!0){_AMOUNT}",
+    f"invite {_AMOUNT} {_TIME}( {_ADDRESS}){{1,200}}",
+    f"join {_ADDRESS}",
+    f"recover {_ADDRESS} {_ADDRESS}( {_TIME})?",
+    "refuse",
+    f"cancel {_ADDRESS}",
+    f"claim {_ADDRESS} 0x[0-9a-f]{{66}}",
+)
+_CHANGE = f"(grant|revoke) [a-z,]+( {_ADDRESS}){{1,200}}"
+_PREFIX = b"\xc0" + b"treasury".ljust(32, b"\x00")
+
+
+class Invitation(NamedTuple):
+    """The record of a ticket; `until` is 0 once it is withdrawn."""
+
+    inviter: bytes
+    until: int
+    amount: int
+
+
+class Recovery(NamedTuple):
+    """The record of an account that is being recovered."""
+
+    proposer: bytes
+    new: bytes
+    nonce: int
+    due: int
+
+
+def _words(order: Order) -> list[Any]:
+    """Return the verb and the arguments of a well-formed order; a verb stands for any that is no line of text."""
+    to = bytes.fromhex(order.to)
+    if to == PERMISSIONS or (to == RESERVE and order.payload):
+        words = order.payload.decode().split(" ")
+        return [
+            bytes.fromhex(word[2:]) if word[:2] == "0x" else int(word) if word.isdigit() else word for word in words
+        ]
+    return ["other" if not order.value else "withdraw" if to == RESERVE else "pay"]
+
+
+def _first_unmet(conditions: Mapping[str, object]) -> str | None:
+    return next((name for name, is_met in conditions.items() if not is_met), None)
+
+
+def _minimal(number: int) -> bytes:
+    return number.to_bytes((number.bit_length() + 7) // 8)
+
+
+def _text(account: bytes | None) -> str | None:
+    return None if account is None else checksum_address(account)
+
+
+class TreasuryRules(CommunityModel):
+    """The rules and queries. `happened` counts each verb as `done`, `refused` or `failed`, with the unmet condition."""
+
+    accounts = 14
+
+    def __init__(self, setting: Setting) -> None:
+        super().__init__(setting)
+        self.labels = setting.parameters["treasury"]
+        self.unit: int = 10 ** max(0, 18 - self.labels["decimals"])
+        self.wait: int | None = self.labels.get("recoverySeconds")
+        alloc = {bytes.fromhex(text[2:]): number_of(entry.get("balance", 0)) for text, entry in setting.alloc.items()}
+        self.balances |= alloc
+        self.supply = sum(alloc.values())
+        founders = alloc.keys() - {RESERVE}
+        self.holders = {
+            role: set(founders) if given == "alloc" else {bytes.fromhex(text[2:]) for text in given}
+            for role, given in setting.parameters.get("permissions", {}).items()
+        }
+        self.listed = sorted(founders.union(*self.holders.values()))
+        self.invitations: dict[bytes, Invitation] = {}
+        self.recoveries: dict[bytes, Recovery] = {}
+        self.successors: dict[bytes, bytes] = {}
+        self.named_by: dict[bytes, bytes] = {}
+        self.included: list[Order] = []
+        # The parent's state differs from the current one only in these, until `settle`.
+        self.parent = dict(self.nonces), self.balances.get(RESERVE, 0)
+        self.refuses |= not (
+            RESERVE in alloc
+            and self.supply > 0
+            and {"admin", "send", "issue"} <= self.holders.keys()
+            and 0 <= self.labels["decimals"] <= 18
+            and (self.wait is None or 1 <= self.wait <= WAIT_MAX_S)
+            and all(0 < len(self.labels[key]) <= most for key, most in (("name", 64), ("currency", 32), ("symbol", 8)))
+            and not any(wei % self.unit for wei in alloc.values())
+            and not any(account.startswith(bytes(9)) for account in self.listed)
+        )
+
+    # Accounts (TRE-3, TRE-4)
+
+    def has(self, role: str, account: bytes) -> bool:
+        """Return whether the account holds the role, or administers."""
+        return account in self.holders[role] | self.holders["admin"]
+
+    def status(self, account: bytes) -> str:
+        """Return `member`, `suspended`, `retired`, `reserved` or `new`."""
+        if account in self.successors:
+            return "retired"
+        if account in self.listed:
+            return "member" if self.has("send", account) else "suspended"
+        return "reserved" if account.startswith(bytes(9)) or account in self.invitations else "new"
+
+    def is_open(self, ticket: bytes) -> bool:
+        """Return whether the address is a ticket that is neither used nor withdrawn."""
+        return ticket in self.invitations and self.invitations[ticket].until > 0 and ticket not in self.successors
+
+    def _roles(self, account: bytes) -> list[str]:
+        return [role for role in ROLES if account in self.holders.get(role, ())]
+
+    # Conditions
+
+    def read(self, order: Order, raw: bytes) -> Reading | None:
+        reading = super().read(order, raw)
+        if reading is None or order.bid or order.value % self.unit:
+            return None
+        if order.to != RESERVE.hex() or not order.payload:
+            return reading
+        if order.value or not any(re.fullmatch(form.encode(), order.payload) for form in _ACTIONS):
+            return None
+        match _words(order):
+            case ["issue" | "invite", amount, *_] if amount % self.unit:
+                return None
+            case ["claim", _, key] if key != sample_key(order.signer).public_key:
+                return None
+        return reading
+
+    def _obstacle(self, order: Order, time: int | None, nonces: Mapping[bytes, int], reserve: int) -> str | None:
+        """Return the first condition that the order does not meet. Without a `time`, any time is right."""
+        who, to = order.sender, bytes.fromhex(order.to)
+        if to == PERMISSIONS and (order.value or not re.fullmatch(_CHANGE.encode(), order.payload)):
+            return "form"
+        needs: dict[str, object] = {"sender-active": who not in self.successors, "active": to not in self.successors}
+        admin, member = {"admin": self.has("admin", who)}, {"member": self.has("send", who)}
+        match _words(order):
+            case ["pay" | "other"]:
+                needs |= member | {"to-member": not order.value or self.has("send", to)}
+            case ["withdraw"]:
+                needs |= member | {"treasurer": self.has("issue", who)}
+            case ["issue", amount]:
+                needs |= member | {"treasurer": self.has("issue", who), "covered": amount <= reserve}
+            case ["grant", roles, *subjects]:
+                needs |= admin | {"restricted": set(roles.split(",")) <= self.holders.keys()}
+                needs["listed-or-new"] = all(one in self.listed or self.status(one) == "new" for one in subjects)
+            case ["revoke", roles, *subjects]:
+                needs |= admin | {"restricted": set(roles.split(",")) <= self.holders.keys()}
+                needs["other-admin"] = "admin" not in roles or who not in subjects
+            case ["invite", _, 0, *tickets]:
+                needs |= admin | {"open": any(map(self.is_open, tickets))}
+            case ["invite", amount, _, *tickets]:
+                needs |= admin | {"new": all(self.status(ticket) == "new" for ticket in tickets)}
+                needs["covered"] = amount * len(tickets) <= reserve
+            case ["join", new] if self.is_open(who):
+                inviter, until, amount = self.invitations[who]
+                needs |= {"in-time": time is None or time < until, "inviter": self.has("admin", inviter)}
+                needs |= {"new": self.status(new) == "new", "covered": amount <= reserve}
+            case ["recover", old, new, *_]:
+                needs |= admin | {"chosen": self.wait, "listed": old in self.listed, "new": self.status(new) == "new"}
+            case ["refuse"]:
+                needs["record"] = who in self.recoveries
+            case ["cancel", old]:
+                needs |= admin | {"record": old in self.recoveries}
+            case ["claim", old, _] if old in self.recoveries and self.recoveries[old].new == who:
+                recovery = self.recoveries[old]
+                needs |= {"unused": nonces.get(old, 0) == recovery.nonce, "due": time is None or time >= recovery.due}
+                needs |= self._claim_needs(old)
+            case _:
+                needs["record"] = False
+        return _first_unmet(needs)
+
+    def _claim_needs(self, old: bytes) -> dict[str, bool]:
+        """Return the conditions of an open recovery's claim, under the reason codes that the query shows."""
+        recovery = self.recoveries[old]
+        return {
+            "proposer-revoked": self.has("admin", recovery.proposer),
+            "not-new": self.status(recovery.new) == "new",
+            "has-a-role": not self._roles(old),
+        }
+
+    def admit(self, sent: Sent) -> Standing | None:
+        return None if self._obstacle(sent.order, None, *self.parent) else super().admit(sent)
+
+    # Blocks (TRE-9)
+
+    def is_limited(self, order: Order) -> bool:
+        return not self.has("admin", order.sender) and _words(order) != ["refuse"]
+
+    def take(self, sent: Sent) -> Done | str:
+        if unmet := self._obstacle(sent.order, None, *self.parent):
+            self._count(sent.order, f"refused:{unmet}")
+            return REFUSED
+        done = super().take(sent)
+        if isinstance(done, Done):
+            self.included.append(sent.order)
+        return done
+
+    def _count(self, order: Order, result: str) -> None:
+        self.happened[f"treasury:{_words(order)[0]}:{result}"] += 1
+
+    def settle(self) -> set[int]:
+        failed = set()
+        for place, order in sorted(enumerate(self.included), key=lambda pair: pair[1].to != PERMISSIONS.hex()):
+            unmet = None
+            if order.to == PERMISSIONS.hex():
+                unmet = None if self.has("admin", order.sender) else "admin"
+            elif order.to == RESERVE.hex() and order.payload:
+                unmet = self._obstacle(order, self.block.timestamp, self.nonces, self.balances[RESERVE])
+            self._count(order, f"failed:{unmet}" if unmet else "done")
+            if unmet:
+                failed.add(place)
+            else:
+                self._apply(order)
+        self.included, self.parent = [], (dict(self.nonces), self.balances[RESERVE])
+        return failed
+
+    def _apply(self, order: Order) -> None:
+        who = order.sender
+        match _words(order):
+            case ["grant", roles, *subjects]:
+                for role in roles.split(","):
+                    self.holders[role].update(subjects)
+                self.listed = list(dict.fromkeys((*self.listed, *subjects)))
+            case ["revoke", roles, *subjects]:
+                for role in roles.split(","):
+                    self.holders[role].difference_update(subjects)
+            case ["issue", amount]:
+                self._move(RESERVE, who, amount)
+            case ["invite", amount, until, *tickets]:
+                changed = [ticket for ticket in tickets if until or self.is_open(ticket)]
+                self.invitations |= dict.fromkeys(changed, Invitation(who, until, amount))
+            case ["join", new]:
+                self._move(RESERVE, new, self.invitations[who].amount)
+                self.listed.append(new)
+                self._retire(who, new)
+            case ["recover", old, new, *not_before]:
+                due = max([self.block.timestamp + (self.wait or 0), *not_before])
+                self.recoveries[old] = Recovery(who, new, self.next_nonce(old), due)
+                self.named_by[new] = old
+            case ["refuse"]:
+                del self.recoveries[who]
+            case ["cancel", old]:
+                del self.recoveries[old]
+            case ["claim", old, _]:
+                del self.recoveries[old]
+                self._move(old, who, self.balances.get(old, 0))
+                self.listed[self.listed.index(old)] = who
+                if old in self.registers.names:
+                    self.registers.names[who] = self.registers.names.pop(old)
+                self._retire(old, who)
+
+    def _move(self, source: bytes, target: bytes, amount: int) -> None:
+        self.pay(source, -amount)
+        self.pay(target, amount)
+
+    def _retire(self, old: bytes, new: bytes) -> None:
+        self.successors[old] = new
+        self.holders["send"] = self.holders["send"] - {old} | {new}
+
+    # Queries and state
+
+    def answers(self) -> Iterator[Answer]:
+        yield from super().answers()
+        reserve, count = self.balances[RESERVE], len(self.listed)
+        money = {"ceiling": str(self.supply), "reserve": str(reserve), "circulation": str(self.supply - reserve)}
+        yield Answer("treasury", (), {**self.labels, **money, "members": count})
+        known = [RESERVE, *map(address, range(self.accounts))]
+        for account in known:
+            yield Answer("member", (_text(account),), self._member(account))
+        for start in (0, count - 1, count):
+            members = list(map(self._member, self.listed[start : start + 100]))
+            yield Answer("members", (start,), {"count": count, "members": members})
+        yield Answer("invitations", tuple(map(_text, known)), list(map(self._invitation, known)))
+
+    def _member(self, account: bytes) -> dict[str, Any]:
+        return {
+            "address": _text(account),
+            "name": self.registers.names.get(account),
+            "status": self.status(account),
+            "roles": self._roles(account),
+            "balance": str(self.balances.get(account, 0)),
+            "successor": _text(self.successors.get(account)),
+            "recovery": self._recovery(account),
+        }
+
+    def _recovery(self, account: bytes) -> dict[str, Any] | None:
+        old = self.named_by.get(account, account) if self.status(account) == "new" else account
+        shown = {"open": False, "old": _text(old), "name": self.registers.names.get(old)}
+        recovery = self.recoveries.get(old)
+        if recovery is None or recovery.nonce != self.next_nonce(old) or account not in (old, recovery.new):
+            return None if account == old else shown
+        parties = {"new": _text(recovery.new), "proposer": _text(recovery.proposer)}
+        return {**shown, **parties, "open": True, "due": recovery.due, "obstacle": _first_unmet(self._claim_needs(old))}
+
+    def _invitation(self, ticket: bytes) -> dict[str, Any] | None:
+        if ticket not in self.invitations:
+            return None
+        (inviter, until, amount), member = self.invitations[ticket], self.successors.get(ticket)
+        return {
+            "status": "used" if member else "open" if until and self.has("admin", inviter) else "withdrawn",
+            "inviter": _text(inviter),
+            "amount": str(amount),
+            "until": until,
+            "member": _text(member),
+            "name": member and self.registers.names.get(member),
+        }
+
+    def records(self) -> Mapping[bytes, bytes | None]:
+        kinds: tuple[dict[bytes, bytes], ...] = (
+            {key: one.inviter + one.until.to_bytes(8) + _minimal(one.amount) for key, one in self.invitations.items()},
+            {
+                old: one.proposer + one.new + one.nonce.to_bytes(8) + _minimal(one.due)
+                for old, one in self.recoveries.items()
+            },
+            self.successors,
+            self.named_by,
+            {account: place.to_bytes(8) for place, account in enumerate(self.listed)},
+            {place.to_bytes(8): account for place, account in enumerate(self.listed)},
+            {b"": _minimal(len(self.listed))},
+            {b"": _minimal(self.supply)},
+        )
+        found = dict(super().records())
+        for kind, entries in enumerate(kinds):
+            found |= {_PREFIX + bytes([kind]) + key: entries.get(key) or None for key in (*self.nonces, *entries)}
+        return found
