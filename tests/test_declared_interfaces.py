@@ -147,7 +147,8 @@ def test_ledger_members_are_looked_up_in_the_contract_only() -> None:
 def test_optional_ledger_members_are_declared_and_documented() -> None:
     grouped = {name for group in LEDGER_GROUPS for name in vars(group) if not name.startswith("_")}
     assert grouped < set(OptionalMembers._fields)
-    table = (ROOT / "docs/extend/write-a-ledger.md").read_text().partition("| optional member |")[2].split("\n\n")[0]
+    page = (ROOT / "docs/reference/ledger-interface.md").read_text()
+    table = page.partition("| optional member |")[2].split("\n\n")[0]
     listed = [name for row in table.splitlines()[2:] for name in re.findall(r"`(\w+)", row.split("|")[1])]
     assert listed == list(OptionalMembers._fields)
 

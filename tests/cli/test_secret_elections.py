@@ -308,7 +308,8 @@ def test_manual_runs_an_election_on_a_real_node(
 ) -> None:
     monkeypatch.chdir(tmp_path)
     page, raclette = pages.ROOT / "docs/use/secret-elections.md", (sys.executable, "-m", "raclette")
-    Path("members.csv").write_text(pages.BLOCK.findall(page.read_text("utf-8"))[1], "utf-8")
+    (members,) = (block for block in pages.BLOCK.findall(page.read_text("utf-8")) if block.startswith("name,email"))
+    Path("members.csv").write_text(members, "utf-8")
     with ExitStack() as stack:
 
         def start(*words: str, **options: Any) -> subprocess.Popen[str]:

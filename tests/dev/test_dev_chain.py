@@ -42,7 +42,8 @@ def test_the_accounts_are_those_that_every_tool_knows(world):
 
 
 def test_dev_page_names_only_existing_methods(world):
-    page = (Path(__file__).parents[2] / "docs" / "contracts" / "development-chain.md").read_text("utf-8")
+    docs = Path(__file__).parents[2] / "docs"
+    page = "".join((docs / name).read_text("utf-8") for name in ("contracts/development-chain.md", "reference/evm.md"))
     named = set(re.findall(r"`((?:evm|anvil|hardhat)_\w+)`", page))
     assert len(named) > 20
     assert not named - methods_of(world.backend).methods.keys()

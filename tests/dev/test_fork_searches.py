@@ -23,7 +23,7 @@ TOKEN_CODE = f"0x60015f5273{HOLDER[2:]}5f7f{TRANSFER}60205fa360205ff3"
 HEAD = 6
 ALL = {"fromBlock": "0x0"}
 METHODS = methods_of(DevBackend(DevChain(make_genesis(Plan())))).methods
-MANUAL = Path(__file__).parents[2] / "docs" / "contracts" / "development-chain.md"
+MANUAL = Path(__file__).parents[2] / "docs" / "reference" / "evm.md"
 pytestmark = pytest.mark.slow
 
 

@@ -19,8 +19,9 @@ overridden by an environment variable, `RACLETTE_<SECTION>__<KEY>`, for example
 An empty or blank value means none for a key that may have none: a name, a list, an optional address or file. For
 other keys, such as `data_dir`, it is refused; omit the key to get its default.
 
-An empty or blank variable, as `${ALLOW}` gives when nothing sets `ALLOW`, never replaces a value of the file: it is
-refused with the names of both. A variable with the value `[]` clears a list; to clear another key, edit the file.
+An empty or blank variable is an error if the file gives that key a value; the message names variable and key. So an
+unset `${ALLOW}` cannot turn off a restriction. A variable with the value `[]` clears a list; to clear another key,
+edit the file.
 """
 
 _NODE_EXAMPLE = """[node]

@@ -9,7 +9,7 @@ Files: `weights` (voters and their weights), `rules` (candidate validity), `mini
 candidates), `vote_store`, `election` (vote counting), `certificate`, `tree` (fork choice by accumulated weight),
 `evidence` (double votes), `messages`, `codec`, `records` (persistent state), `engine` (the state machine).
 
-Deviations from the first design: the claimed time has milliseconds and counts only as far as the receiver's clock
+Deviations from the original design: the claimed time has milliseconds and counts only as far as the receiver's clock
 confirms it; with a quorum of one half or more, the elected candidate itself needs more than the quorum of the weight,
 because no rule about turnout alone makes certificates unique; and a split vote is then repeated in rounds, each opened
 by a proof.

@@ -1,7 +1,7 @@
 """Voter register of the ballot protocol: the nodes that vote on a block's children, and their weights.
 
 Voting version 2 weighs by stake. Version 1 weighs in bands, so that any stake weighs at most 14.8 times the least. The
-bands follow one, two and more standard deviations (68.2, 27.2, 4.6 percent), as in the first design.
+bands follow one, two and more standard deviations (68.2, 27.2, 4.6 percent), as in the original design.
 """
 
 from collections.abc import Iterable, Mapping

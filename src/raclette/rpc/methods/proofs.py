@@ -1,4 +1,4 @@
-"""RPC methods whose answers a client verifies from the hash of block 0. `raclette docs verify` has the formats."""
+"""RPC methods whose answers a client verifies from the hash of block 0. `raclette docs proofs` has the formats."""
 
 import asyncio
 from collections.abc import Mapping

@@ -1,4 +1,4 @@
-"""Reference model of permissions, from docs/operate/permissions.md. It shares no code with `ledgers.permissions`."""
+"""Reference model of permissions, from docs/reference/permission-rules.md; independent of `ledgers.permissions`."""
 
 import re
 from collections.abc import Iterable

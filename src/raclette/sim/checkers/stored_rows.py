@@ -1,4 +1,4 @@
-"""Comparison of a node's database and answers with what the rules of pruning keep (docs/operate/storage.md)."""
+"""Comparison of a node's database and answers with what pruning keeps (docs/reference/database.md)."""
 
 from collections.abc import Callable, Collection, Iterator, Mapping
 from contextlib import suppress

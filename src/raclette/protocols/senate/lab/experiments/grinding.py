@@ -5,7 +5,7 @@ The attacker splits its stake over several names, tries `tries` versions of each
 - *abstain*: it picks its name with the best seed, or stays silent (spec/senate.md, "Remaining influence on the seed");
 - *lead*: it also skips rounds while it owns the leading seats, then proposes the block with the best seed;
 - *block hash*: the seed is the last block's hash (mutant S3);
-- *parent ticket*: tickets come from the parent's hash, as in the lottery's first design.
+- *parent ticket*: tickets come from the parent's hash, as in the lottery's original design.
 The random functions are ideal; all else is the protocol's code.
 """
 
@@ -23,7 +23,7 @@ from raclette.protocols.senate.lottery import Ticket, make_ticket
 from raclette.protocols.senate.seats import Senate
 from raclette.protocols.senate.statements import Statements
 
-DESIGN = Paper("Leader selection in proof of stake (the first design)", "seed and lottery")
+DESIGN = Paper("Leader selection in proof of stake (design D)", "seed and lottery")
 HASHED = Paper("TrueChain, election seeded by block hashes", "mutant S3 of the catalogue")
 HONEST_NAMES = 12
 # Total stake, divisible by every number of names up to 12.

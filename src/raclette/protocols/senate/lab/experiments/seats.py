@@ -16,7 +16,7 @@ from raclette.protocols.senate.lottery import make_ticket
 from raclette.protocols.senate.seats import Senate
 from raclette.protocols.senate.statements import Statements
 
-DESIGN = Paper("Leader selection in proof of stake (the first design)", "seats and lottery in proportion to stake")
+DESIGN = Paper("Leader selection in proof of stake (design D)", "seats and lottery in proportion to stake")
 CHI_SQUARE = Paper("Pearson 1900; quantile by Wilson and Hilferty 1931", "PNAS 17")
 # Standard normal point of which a thousandth lies beyond.
 _Z_THOUSANDTH = 3.0902
