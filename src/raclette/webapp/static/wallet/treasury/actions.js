@@ -1,4 +1,4 @@
-// The transactions of `spec/treasury.md`, and the answers of its queries.
+// The transactions of `raclette docs treasury`, and the answers of its queries.
 import { PERMISSIONS, RESERVE } from "../../lib/actions.js";
 import { utf8 } from "../../lib/bytes.js";
 
