@@ -181,8 +181,8 @@ class _Planner:
 
     def _refusal(self) -> list[Order]:
         old = self._one(self._model.recoveries)
-        cancel = self._act(self._holder("admin"), "cancel", old)
-        return [self._act(old, "refuse"), cancel, self._change("revoke", "send", old)]
+        cancels = [self._act(self._holder(role), "cancel", old) for role in ("admin", "send")]
+        return [self._act(old, "refuse"), *cancels, self._change("revoke", "send", old)]
 
     def _usable_tickets(self) -> list[bytes]:
         """Return the open tickets that expire now or later."""

@@ -72,7 +72,7 @@ def _text(account: bytes | None) -> str | None:
 
 
 class TreasuryRules(CommunityModel):
-    """The rules and queries. `happened` counts each verb as `done`, `refused` or `failed`, with the unmet condition."""
+    """The rules and queries. `happened` counts each verb as `done`, `refused` or `failed`."""
 
     accounts = 14
 
@@ -207,8 +207,8 @@ class TreasuryRules(CommunityModel):
         return not self.has("admin", order.sender) and _words(order) != ["refuse"]
 
     def take(self, sent: Sent) -> Done | str:
-        if unmet := self._obstacle(sent.order, None, *self.parent):
-            self._count(sent.order, f"refused:{unmet}")
+        if self._obstacle(sent.order, None, *self.parent):
+            self._count(sent.order, "refused")
             return REFUSED
         done = super().take(sent)
         if isinstance(done, Done):
@@ -226,7 +226,7 @@ class TreasuryRules(CommunityModel):
                 unmet = None if self.has("admin", order.sender) else "admin"
             elif order.to == RESERVE.hex() and order.payload:
                 unmet = self._obstacle(order, self.block.timestamp, self.nonces, self.balances[RESERVE])
-            self._count(order, f"failed:{unmet}" if unmet else "done")
+            self._count(order, "failed" if unmet else "done")
             if unmet:
                 failed.add(place)
             else:
