@@ -1,11 +1,14 @@
 """Tests of the pages' catalogues of texts. The walks in Chromium find untranslated texts and overflow."""
 
+import ast
 import json
+import posixpath
 import re
 
 import pytest
 from page_texts import CALL, STRING, english, scripts, untranslated
 
+from raclette.webapp.catalogues import page_catalogues
 from raclette.webapp.site import STATIC
 
 # These write files that programs read, or know the words of several languages.
@@ -40,3 +43,15 @@ def test_each_sentence_of_a_script_is_a_literal_key():
 
 def test_a_scripts_text_outside_the_brackets_is_found():
     assert untranslated("⟦Pay ⟦2 coins⟧⟧\nIn favour\nJonas Keller") == ["In favour"]
+
+
+@pytest.mark.parametrize("page", ["wallet", "booth"])
+def test_a_pages_catalogue_has_the_texts_of_every_script_that_it_imports(page):
+    reached = [name for name in scripts() if name.startswith(page)]
+    for name in reached:
+        paths = re.findall(r'"(\.\.?/[^"]*\.js)"', scripts()[name])
+        imported = {posixpath.normpath(f"{name}/../{path}") for path in paths}
+        reached += imported & scripts().keys() - set(reached)
+    keys = {ast.literal_eval(key) for name in reached for key in re.findall(f"{CALL}({STRING})", scripts()[name])}
+    files = {name: (STATIC / name).read_bytes() for name in (*scripts(), "texts/de.json")}
+    assert keys <= json.loads(page_catalogues(files)[f"texts/{page}/de.json"]).keys() < english().keys()

@@ -138,6 +138,7 @@ def balance(network, address):
 
 
 def test_scripts_give_the_bytes_of_python(member):
+    run(member, "m => m.loadCipher()")
     keys = [ALICE, AccountKey((1).to_bytes(32))]
     texts = ["", "x", "Grüezi 🧀\n<b>", "ä" * 2048]
     shapes = [(nonce, 0, 1, 0) for nonce in range(40)] + [
@@ -645,6 +646,8 @@ def test_page_is_light_and_names_a_missing_script(network, tmp_path):
         member.open(network.page)
         member.use("Create account")
         member.use("Skip", "No activity yet")
+        has_qr = "performance.getEntries().some(entry => entry.name.includes('/qr-'))"
+        eventually(lambda: member.ask(has_qr), "what Receive needs without a connection")
         assert 100_000 < member.ask(loaded) < 300_000
         member.open("about:blank")
         member.call("Network.enable")

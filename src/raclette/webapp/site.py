@@ -16,6 +16,7 @@ from pathlib import Path
 
 from raclette.primitives.hashing import sha256
 from raclette.rpc.http.site import HTML, Page, PageRequest
+from raclette.webapp.catalogues import page_catalogues
 
 STATIC = Path(__file__).parent / "static"
 # Folder in `static/vendor` by the name of its npm package.
@@ -68,6 +69,7 @@ class StaticSite:
         files = sorted(file for file in STATIC.rglob("*") if file.is_file())
         self._files = {file.relative_to(STATIC).as_posix(): file.read_bytes() for file in files}
         self._digest = sha256(b"".join(self._files.values()))[:6].hex()
+        self._files |= page_catalogues(self._files)
         languages = " ".join(file.stem for file in files if file.match("texts/*.json"))
         for name, body in self._files.items():
             if name.endswith(".html"):

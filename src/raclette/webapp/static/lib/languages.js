@@ -6,13 +6,14 @@ import { ENGLISH, Language, language, setLanguage, t } from "./texts.js";
 export const LANGUAGES = [ENGLISH, ...(document.documentElement.dataset.languages?.match(/\S+/g) ?? [])];
 
 /**
- * Fetch a language's catalogue. Throws without a connection.
+ * Fetch this page's part of a language's catalogue. Throws without a connection.
  * @param {string} code
  */
 export async function loadLanguage(code) {
   if (code === language.code) return language;
   if (code === ENGLISH) return new Language(code, {});
-  const response = await fetch(new URL(`../texts/${code}.json`, import.meta.url));
+  const { page } = document.documentElement.dataset;
+  const response = await fetch(new URL(`../texts/${page}/${code}.json`, import.meta.url));
   return new Language(code, await response.json());
 }
 

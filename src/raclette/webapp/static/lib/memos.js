@@ -1,5 +1,4 @@
 // Encrypted messages, with the bytes of `primitives/sealed_memos.py`, which describes the format.
-import { chacha20poly1305 } from "@noble/ciphers/chacha.js";
 import { secp256k1 } from "@noble/curves/secp256k1.js";
 import { hmac } from "@noble/hashes/hmac.js";
 import { sha256 } from "@noble/hashes/sha2.js";
@@ -8,6 +7,19 @@ import { t } from "./texts.js";
 
 export const TEXT_BYTES_MAX = 4096;
 const PREFIX = utf8("memo\x01"), POINT_END = 38, BOX_END = 70, OVERHEAD = 86;
+
+let chacha20poly1305;
+
+export const hasCipher = () => Boolean(chacha20poly1305);
+
+/** Fetch the cipher that `seal` and `openSealed` need: a tenth of the page, which a first visit can do without. Throws if that fails. */
+export async function loadCipher() {
+  try {
+    ({ chacha20poly1305 } = await import("@noble/ciphers/chacha.js"));
+  } catch {
+    throw new Error(t("A part of this page could not be loaded. Check your connection, then reload."));
+  }
+}
 
 const derive = (secret, purpose, ...parts) => hmac(sha256, secret, concat(utf8(`raclette memo ${purpose}`), ...parts));
 const shared = (secret, point) => sha256(secp256k1.getSharedSecret(secret, point, true));

@@ -3,7 +3,7 @@ import { DIRECTORY, ENTRIES, NOTARY, PERMISSIONS, POLL, RESERVE } from "../lib/a
 import { fromHex, toHex } from "../lib/bytes.js";
 import * as cache from "../lib/cache.js";
 import { currency } from "../lib/local-amounts.js";
-import { isSealed, openSealed } from "../lib/memos.js";
+import { hasCipher, isSealed, openSealed } from "../lib/memos.js";
 import { depthOf } from "../lib/outbox.js";
 import { call } from "../lib/rpc.js";
 import { t } from "../lib/texts.js";
@@ -80,7 +80,7 @@ export class Item {
 
   /** The message. It is decrypted when it is first shown, which takes milliseconds. */
   get text() {
-    if (this.#text === undefined) this.#text = this.#open?.();
+    if (this.#text === undefined && hasCipher()) this.#text = this.#open?.();
     return this.#text === null ? t("This message cannot be decrypted.") : this.#text;
   }
 

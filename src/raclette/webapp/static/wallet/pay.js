@@ -4,7 +4,7 @@ import { banner, field, form, sheet } from "../lib/components.js";
 import { h } from "../lib/dom.js";
 import { identicon } from "../lib/icons.js";
 import { coins, showPrice } from "../lib/local-amounts.js";
-import { seal } from "../lib/memos.js";
+import { loadCipher, seal } from "../lib/memos.js";
 import { REASONS } from "../lib/refusals.js";
 import { query } from "../lib/rpc.js";
 import { dateTime, rich, t } from "../lib/texts.js";
@@ -26,6 +26,7 @@ export async function preparePayment({ address, publicKey }, value, text) {
   if (member?.successor) throw new Error(t("This account has moved to a new key, {address}. Use its name, or ask for a new request.", { address: member.successor }));
   if (member && value && member.status !== "member") throw new Error(REASONS["not-a-member"]);
   if (text && !publicKey) throw new Error(t("This account has no name yet, so it has published no key and cannot receive messages."));
+  if (text) await loadCipher();
   const data = text ? envelope => seal(text, { key: session.key, receiverKey: publicKey, ...envelope }) : undefined;
   return prepareOwn({ to: address, value, data });
 }

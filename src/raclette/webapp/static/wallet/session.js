@@ -3,6 +3,7 @@ import { isName, PERMISSIONS, RESERVE } from "../lib/actions.js";
 import { shortAddress } from "../lib/bytes.js";
 import { toast } from "../lib/components.js";
 import { showAmount, useCurrency } from "../lib/local-amounts.js";
+import { loadCipher } from "../lib/memos.js";
 import { cancellationOf, deliver, settle, unsettled, useUpNonce } from "../lib/outbox.js";
 import { call, chainInfo, NodeError, query, Unreachable } from "../lib/rpc.js";
 import * as storage from "../lib/storage.js";
@@ -217,6 +218,7 @@ async function poll(isForced) {
   if (!hasChanged) return;
   await readAccount();
   await readNames(isOld);
+  if (session.name || items().some(item => item.kind === "message")) await loadCipher();
   for (const poller of session.pollers) await poller();
   last = { digest, readAt: isOld ? Date.now() : last.readAt };
 }
