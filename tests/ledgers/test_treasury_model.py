@@ -20,6 +20,11 @@ def test_exam_draws_each_action_as_done_refused_and_failed_in_its_block():
     assert seen >= {(verb, "failed") for verb in LINES}
 
 
+@pytest.mark.long
+def test_treasury_agrees_with_its_model_in_further_cases():
+    assert [seed for seed in range(CASES, 1_000) if run_case(seed).breaches] == []
+
+
 def test_hunt_draws_a_treasury_after_the_other_cases():
     *others, last = ("treasury" in case.setting.parameters for case in draw_schedule("pbft", 7).stories)
     assert (any(others), last) == (False, True)

@@ -49,8 +49,10 @@ class Recovery(NamedTuple):
 
 
 def _words(order: Order) -> list[Any]:
-    """Return the verb and the arguments of a well-formed order; a verb stands for any that is no line of text."""
+    """Return the verb and the arguments of a decodable order; a verb stands for any that is no line of text."""
     to = bytes.fromhex(order.to)
+    if to == PERMISSIONS and (order.value or not re.fullmatch(_CHANGE.encode(), order.payload)):
+        return ["malformed-change"]
     if to == PERMISSIONS or (to == RESERVE and order.payload):
         words = order.payload.decode().split(" ")
         return [
@@ -149,8 +151,6 @@ class TreasuryRules(CommunityModel):
     def _obstacle(self, order: Order, time: int | None, nonces: Mapping[bytes, int], reserve: int) -> str | None:
         """Return the first condition that the order does not meet. Without a `time`, any time is right."""
         who, to = order.sender, bytes.fromhex(order.to)
-        if to == PERMISSIONS and (order.value or not re.fullmatch(_CHANGE.encode(), order.payload)):
-            return "form"
         needs: dict[str, object] = {"sender-active": who not in self.successors, "active": to not in self.successors}
         admin, member = {"admin": self.has("admin", who)}, {"member": self.has("send", who)}
         match _words(order):
@@ -185,7 +185,7 @@ class TreasuryRules(CommunityModel):
                 recovery = self.recoveries[old]
                 needs |= {"unused": nonces.get(old, 0) == recovery.nonce, "due": time is None or time >= recovery.due}
                 needs |= self._claim_needs(old)
-            case _:
+            case _:  # a malformed change, or a join or claim without its record
                 needs["record"] = False
         return _first_unmet(needs)
 
