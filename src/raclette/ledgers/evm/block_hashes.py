@@ -6,12 +6,13 @@ From Prague on, every block calls it with its parent's hash. On a chain without 
 from collections.abc import Mapping
 from typing import Any
 
-from raclette.chain.ledger import StateReader
+from raclette.chain.ledger import BlockContext, StateReader, StateWriter
 from raclette.chain.storage_keys import slot_key
 from raclette.ledgers.bank.account import encode_integer
+from raclette.ledgers.evm.contract import EMPTY_CODE_HASH
 from raclette.ledgers.evm.fork_schedule import timetable_of
 from raclette.ledgers.evm.forks import ASSUMED_FORK, Fork
-from raclette.ledgers.evm.records import read_account
+from raclette.ledgers.evm.records import encode_account, read_account
 from raclette.primitives.hashing import keccak256
 from raclette.primitives.keys import parse_address
 
@@ -49,3 +50,17 @@ def has_standard_history(state: StateReader) -> bool:
 def history_entry(number: int, block_hash: bytes) -> tuple[bytes, bytes]:
     """Return the state key and value with which the standard contract records a block."""
     return slot_key(HISTORY_ADDRESS, number % HISTORY_BLOCKS), encode_integer(int.from_bytes(block_hash))
+
+
+def record_parent(context: BlockContext, state: StateWriter) -> bool:
+    """Write what a block's system call would. Return False, without a write, if only an interpreter can tell."""
+    account = read_account(state, HISTORY_ADDRESS)
+    if account.code_hash == EMPTY_CODE_HASH:
+        return True
+    if account.code_hash != _CODE_HASH or context.number == 0 or not any(context.parent_hash):
+        return False
+    key, value = history_entry(context.number - 1, context.parent_hash)
+    if state.get(key) != value:
+        state.set(key, value)
+        state.set(HISTORY_ADDRESS, encode_account(account, has_storage=True))
+    return True

@@ -27,6 +27,7 @@ from raclette.ledgers.bank.registry import Registry
 from raclette.ledgers.evm import market
 from raclette.ledgers.evm.addresses import created_address, delegate_of
 from raclette.ledgers.evm.admission import explain, flaw, floor_gas, intrinsic_gas
+from raclette.ledgers.evm.block_hashes import record_parent
 from raclette.ledgers.evm.contract import (
     EMPTY_CODE_HASH,
     AccountRecord,
@@ -263,6 +264,8 @@ class Evm(SimulatedCalls, Bank):
         self, context: BlockContext, transactions: Iterable[Transaction], state: StateWriter, *, strict: bool
     ) -> Execution:
         """Execute in order and pay the reward. With `strict`, raise InvalidBlock before anything is written."""
+        if transactions == [] and self._execute_idle(context, state):
+            return Execution()
         fork, machine = self.open_block(context, state)
         types, registry = types_of(fork), Registry(state, self.chain_id, self.stakes_before(state))
         result = Execution()
@@ -293,6 +296,13 @@ class Evm(SimulatedCalls, Bank):
         if burnt:
             state.set(BURNT_KEY, int_to_bytes(burnt + int.from_bytes(state.get(BURNT_KEY) or b"")))
         return result
+
+    def _execute_idle(self, context: BlockContext, state: StateWriter) -> bool:
+        """Execute a block without transactions if it needs no interpreter; return False if it does."""
+        fork = self.fork_of(context, state)
+        if context.reward or fork > self._begun(state):
+            return False
+        return fork < Fork.PRAGUE or record_parent(context, state)
 
     def machine(self, context: BlockContext, state: StateReader) -> Machine:
         """Create the interpreter for this block and state."""
