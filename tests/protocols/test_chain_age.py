@@ -33,6 +33,7 @@ LIMITS = (
     "protocols.hybrid.snail_chain.RECENT_BLOCKS",
     "protocols.nakamoto.rules.CHECKED_MAX",
     "protocols.pbft.codec.ALIKE_MAX",
+    "protocols.pbft.codec.AWAITED_VOTES_MAX",
 )
 SMALL = 8
 PARAMETERS: dict[str, dict[str, Any]] = {

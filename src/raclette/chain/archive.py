@@ -110,10 +110,14 @@ class Archive:
                 if self.store.get(Table.META, BORROWED_KEY) != header.hash:
                     raise damaged(Table.HEADERS, block_hash, f"the header there hashes to {header.hash.hex()}")
                 header = header.known_as(block_hash)
-            self._headers[block_hash] = header
-            if len(self._headers) > HEADERS_CACHED_MAX:
-                self._headers.popitem(last=False)
+            self.cache_header(header)
         return header
+
+    def cache_header(self, header: Header) -> None:
+        """Keep a stored header decoded, in place of the least recently used one."""
+        self._headers[header.hash] = header
+        if len(self._headers) > HEADERS_CACHED_MAX:
+            self._headers.popitem(last=False)
 
     def encoded_body(self, block_hash: bytes) -> bytes | None:
         """Return the RLP of a stored body, or None."""

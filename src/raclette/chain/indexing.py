@@ -7,7 +7,7 @@ from collections.abc import Callable, Iterator
 from itertools import islice
 
 from raclette.chain.address_index import MARK, NUMBER_BYTES, mention_finder, row_of
-from raclette.chain.header import Header
+from raclette.chain.header import EMPTY_ROOT, Header
 from raclette.chain.ledger import Ledger, Transaction
 from raclette.chain.reads import ChainReads
 from raclette.chain.receipt import Receipt
@@ -84,6 +84,9 @@ class Index:
         if self._header is not None and chain.is_canonical(self._header) and not chain.is_pruned(self._header.number):
             return self._header
         header = chain.canonical(self.reached + 1)
+        if header is not None and header.transactions_root == EMPTY_ROOT:
+            self._header, self._left = header, iter(())
+            return header
         block = None if header is None else chain.block(header.hash)
         receipts = None if header is None else chain.receipts(header.hash)
         if block is None or receipts is None:

@@ -107,6 +107,23 @@ def test_a_certificate_below_the_quorum_or_with_a_stranger_is_refused() -> None:
         CODEC.decode_finality(header, CODEC.encode_finality(Statement(0, 1, header.hash), strangers, ()))
 
 
+def test_codec_keeps_a_decoded_certificate_only_for_its_block_and_until_the_import(monkeypatch) -> None:
+    monkeypatch.setattr("raclette.protocols.pbft.codec.AWAITED_VOTES_MAX", 3 * COMMITTEE.quorum)
+    codec, votes = Codec(COMMITTEE, 1), tuple((number, bytes(64)) for number in range(COMMITTEE.quorum))
+    header, rival = (Header(parent_hash=bytes(32), number=1, timestamp=time) for time in (0, 1))
+    first, second = (codec.encode_finality(Statement(view, 1, header.hash), votes, ()) for view in (0, 1))
+    assert codec.finality_claims(header, first) is not codec.finality_claims(header, first)
+    codec.take_finality(header, first)
+    claims = codec.finality_claims(header, first)
+    assert codec.finality_claims(header, second) != claims != codec.finality_claims(rival, first)
+    assert codec.finality_claims(header, first) is claims is codec.take_finality(header, first).claims
+    assert codec.finality_claims(header, first) is not claims
+    assert codec.finality_claims(rival, second) is not codec.finality_claims(rival, second), "it has overflowed"
+    codec.take_finality(header, first)
+    codec.finality_claims(Header.decode(header.encoded), first)
+    assert codec.take_finality(header, first).top is header
+
+
 def test_a_certificate_by_way_of_descendants_must_be_a_chain() -> None:
     votes = tuple((number, bytes(64)) for number in range(COMMITTEE.quorum))
     header = Header(parent_hash=bytes(32), number=1, timestamp=0)

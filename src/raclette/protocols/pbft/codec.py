@@ -53,6 +53,8 @@ CERTIFICATE_BASE_BYTES = STATEMENT_BYTES_MAX + 29
 SIGNATURE_PREFIX = encode_length(SIGNATURE_BYTES, 0x80)
 # Size of the cache of decoded votes: enough for the blocks in flight.
 ALIKE_MAX = 256
+# Signatures in the decoded certificates that await their import: with four validators, those of sync's whole queue.
+AWAITED_VOTES_MAX = 16_384
 
 PRE_PREPARE, PREPARE, COMMIT, CHECKPOINT, VIEW_CHANGE, NEW_VIEW, COMMITTED, STATUS = range(1, 9)
 
@@ -96,6 +98,9 @@ class Codec(Immutable):
         self.window = window
         # Common prefix -> (phase, statement, digest), so that equal votes of other replicas need no parsing.
         self._alike: dict[bytes, tuple[type[Vote], Statement, bytes]] = {}
+        # (Block hash, certificate) -> proof, since gate, sync and import each need it. An import starts the cache and
+        # an overflow ends it, so a codec that imports nothing keeps nothing.
+        self._awaited: dict[tuple[bytes, bytes], FinalityProof] | None = None
         self._senders = {int_to_bytes(number) or b"\x80": number for number in range(min(committee.size, 128))}
         certificate = committee.size * (SIGNATURE_BYTES + 1) + CERTIFICATE_BASE_BYTES
         view_change = 2 * certificate + VOTE_BYTES_MAX
@@ -201,7 +206,22 @@ class Codec(Immutable):
 
     def finality_claims(self, header: Header, certificate: bytes) -> tuple[Claim, ...]:
         """Return the signatures to verify for `header` to be final. Raises InvalidCertificate."""
-        return self.decode_finality(header, certificate).claims
+        awaited, key = self._awaited, (header.hash, certificate)
+        if awaited is not None and (proof := awaited.get(key)) is not None:
+            return proof.claims
+        proof = self.decode_finality(header, certificate)
+        if awaited is not None and not proof.descendants:
+            awaited[key] = proof
+            if len(awaited) * self.committee.quorum > AWAITED_VOTES_MAX:
+                self._awaited = None
+        return proof.claims
+
+    def take_finality(self, header: Header, certificate: bytes) -> FinalityProof:
+        """Return `decode_finality` for a block's import, and drop it from the cache. Raises InvalidCertificate."""
+        awaited = self._awaited = self._awaited or {}
+        proof = awaited.pop((header.hash, certificate), None)
+        # The engine compares `top` by identity, and another message may have brought an equal header.
+        return proof if proof is not None and proof.top is header else self.decode_finality(header, certificate)
 
     def decode_finality(self, header: Header, certificate: bytes) -> FinalityProof:
         """Decode a commit certificate for `header`. Raises InvalidCertificate."""

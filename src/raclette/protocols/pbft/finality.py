@@ -60,7 +60,7 @@ class Finality:
         """Process a block from sync: a certified one, or an ancestor of a requested one."""
         core = self.core
         # PBFT-47
-        if not import_synced(core, block, certificate, core.codec.decode_finality, self.finalize, core.window):
+        if not import_synced(core, block, certificate, core.codec.take_finality, self.finalize, core.window):
             return
         if self.missing is not None and core.chain.header(self.missing.block_hash) is not None:
             commits, self.missing = self.missing, None
