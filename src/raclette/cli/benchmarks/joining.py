@@ -1,13 +1,15 @@
-"""Command `raclette lab bench join`: sizes of a long chain, and the times to join it and to start again."""
+"""Command `raclette lab bench join`: sizes of long chains, and the times to join, start, check and restore."""
 
 import asyncio
 import json as json_module
 import os
 import resource
+import shutil
 import subprocess
 import sys
 import time
-from contextlib import closing
+from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager, closing
 from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import TYPE_CHECKING, Annotated, Any
@@ -26,6 +28,11 @@ if TYPE_CHECKING:
 JOIN_CPU_S_TARGET, START_S_TARGET = 60, 2
 # Starts after the first, which may compile machine code.
 STARTS = 3
+# The old chain: its accounts, and its blocks for each transfer.
+OLD_ACCOUNTS, OLD_BLOCKS_PER_TRANSFER = 100, 100
+YEAR_MS = 365 * 86_400_000
+# Seconds between two looks at a fetching node, and without a new block until the benchmark fails.
+LOOK_S, STALL_S = 0.2, 120
 _NAMES = {
     "database_mb": "database with all blocks (MB)",
     "joined_database_mb": "database after the join (MB)",
@@ -36,6 +43,15 @@ _NAMES = {
     "start_s": "later start (s)",
     "start_cpu_s": "later start, processor time (s)",
     "start_s_target": "later start, at most (s)",
+    "old_blocks": "old chain, blocks",
+    "old_database_mb": "old chain, database (MB)",
+    "old_fetch_s": "old chain, fetch (s)",
+    "old_check_s": "old chain, db check (s)",
+    "old_restore_s": "old chain, db restore (s)",
+    "year_database_gb": "extrapolated to a year, database (GB)",
+    "year_fetch_min": "extrapolated to a year, fetch (min)",
+    "year_check_min": "extrapolated to a year, db check (min)",
+    "year_restore_min": "extrapolated to a year, db restore (min)",
 }
 
 
@@ -45,23 +61,31 @@ def join(
     blocks: Annotated[int, typer.Option(min=2049, help="Blocks of the chain, each with one transfer.")] = 20_000,
     accounts: Annotated[int, typer.Option(min=1, help="Accounts, all funded by genesis.")] = 100_000,
     folder: Annotated[
-        Path | None, typer.Option(help="Keep the chain here; a later run extends it (default: a temporary folder).")
+        Path | None, typer.Option(help="Keep the chains here; a later run extends them (default: a temporary folder).")
     ] = None,
     json: bool = Json,
+    old_blocks: Annotated[int, typer.Option(min=0, help="Blocks of the old chain; 0 omits it.")] = 20_000,
 ) -> None:
     """Build a PBFT chain with real certificates, serve it from a node, and measure `raclette join` and later starts.
 
     A start lasts until the node answers by RPC; the figure is the shortest of three.
+    The old chain is that of a new evm network, with a transfer in every hundredth block. A node fetches all of it, and
+    its database is checked and restored. The figures for a year also multiply fixed costs, which weigh less with more
+    --old-blocks.
     """
     with TemporaryDirectory(prefix="raclette-join-") as temporary:
         scratch = Path(temporary)
         kept = (folder or scratch).resolve() / f"chain-of-{accounts}-accounts"
         _build(kept, blocks, accounts)
         result = {"blocks": blocks, "accounts": accounts} | asyncio.run(_measure(kept, scratch, blocks))
-    show(result, json, "joining by snapshot", _NAMES)
+        if old_blocks:
+            old = kept.with_name("old-chain")
+            _build(old, old_blocks, OLD_ACCOUNTS, "evm", OLD_BLOCKS_PER_TRANSFER)
+            result |= _measure_old(old, scratch, old_blocks)
+    show(result, json, "joining", _NAMES)
 
 
-def _build(folder: Path, blocks: int, accounts: int) -> None:
+def _build(folder: Path, blocks: int, accounts: int, ledger: str = "bank", every: int = 1) -> None:
     from raclette.chain.compiled_functions import enable_compiled_functions
     from raclette.cli.benchmarks.signed_chain import SignedChain, write_genesis
     from raclette.primitives.gc_tuning import collect_seldom
@@ -70,10 +94,11 @@ def _build(folder: Path, blocks: int, accounts: int) -> None:
     collect_seldom()
     folder.mkdir(parents=True, exist_ok=True)
     if not (folder / "genesis.json").exists():
-        write_genesis(folder / "genesis.json", accounts)
-    with closing(SignedChain(folder / "genesis.json", folder / "data", accounts)) as built, progress_bar() as progress:
+        write_genesis(folder / "genesis.json", accounts, ledger)
+    built = SignedChain(folder / "genesis.json", folder / "data", accounts, every)
+    with closing(built), progress_bar() as progress:
         if built.chain.head.number > blocks:
-            raise ConfigError(f"--blocks {blocks}: {folder} has {built.chain.head.number} already; name another folder")
+            raise ConfigError(f"{folder} has {built.chain.head.number} blocks, more than {blocks}; name another folder")
         bar = progress.add_task("building blocks", total=blocks)
         while (done := built.chain.head.number) < blocks:
             progress.update(bar, completed=done)
@@ -88,15 +113,11 @@ async def _measure(kept: Path, scratch: Path, blocks: int) -> dict[str, Any]:
     served = {"genesis": str(kept / "genesis.json"), "data_dir": str(kept / "data"), "active": False, "index": False}
     written, _, _ = _run(scratch, "db", "snapshot", str(kept / "data"), str(file))
     whole = _megabytes(kept / "data" / "db")
-    server = await _started(scratch / "server", {"node": served}, port)
-    try:
+    async with _running(scratch / "server", {"node": served}, port):
         said, seconds, cpu = _run(scratch, "join", f"127.0.0.1:{port}", "--folder", str(joined), "--from-snapshot")
         if said["sync"]["block"] != blocks:
             raise ProcessFailed(f"join took no snapshot of block {blocks}: {said['sync']}")
         size, starts = _megabytes(joined / "data" / "db"), [await _start_times(joined) for _ in range(1 + STARTS)][1:]
-    finally:
-        await server.client.close()
-        await server.stop()
     return {
         "database_mb": whole,
         "joined_database_mb": size,
@@ -108,6 +129,47 @@ async def _measure(kept: Path, scratch: Path, blocks: int) -> dict[str, Any]:
         "start_cpu_s": min((cpu for _, cpu in starts if cpu is not None), default=None),
         "start_s_target": START_S_TARGET,
     }
+
+
+def _measure_old(kept: Path, scratch: Path, blocks: int) -> dict[str, Any]:
+    from raclette.deploy.genesis_defaults import IDLE_INTERVAL_MS
+
+    shutil.copy(kept / "genesis.json", scratch)  # the commands look for it beside the data folder
+    fetched, backup = scratch / "fetched", str(scratch / "backup")
+    seconds = {"fetch": asyncio.run(_fetch(kept, fetched, blocks))}
+    _, seconds["check"], _ = _run(scratch, "db", "check", str(fetched))
+    _run(scratch, "db", "backup", str(fetched), backup)
+    _, seconds["restore"], _ = _run(scratch, "db", "restore", backup, str(scratch / "restored"))
+    size, years = _megabytes(fetched / "db"), blocks * IDLE_INTERVAL_MS / YEAR_MS
+    return {
+        "old_blocks": blocks,
+        "old_database_mb": size,
+        **{f"old_{work}_s": taken for work, taken in seconds.items()},
+        "year_database_gb": size / 1000 / years,
+        **{f"year_{work}_min": taken / 60 / years for work, taken in seconds.items()},
+    }
+
+
+async def _fetch(kept: Path, folder: Path, blocks: int) -> float:
+    """Return the seconds from the start of a new node in `folder` until it has all blocks."""
+    from raclette.deploy.local_network import ProcessFailed
+    from raclette.deploy.ports import free_port
+
+    port, common = free_port(), {"genesis": str(kept / "genesis.json"), "active": False}
+    served = common | {"data_dir": str(kept / "data"), "index": False}
+    async with _running(folder.with_name("old-server"), {"node": served}, port) as server:
+        node_id = (await server.client.call("raclette_status"))["nodeId"]
+        sections = {"node": common | {"data_dir": str(folder)}, "network": {"peers": [f"{node_id}@127.0.0.1:{port}"]}}
+        async with _running(folder, sections) as node:
+            began = moved = time.perf_counter()
+            reached = 0
+            while (height := int(await node.client.call("eth_blockNumber"), 16)) < blocks:
+                if height > reached:
+                    reached, moved = height, time.perf_counter()
+                elif time.perf_counter() - moved > STALL_S:
+                    raise ProcessFailed(f"the new node has stayed at block {height} of {blocks} for {STALL_S} s")
+                await asyncio.sleep(LOOK_S)
+            return time.perf_counter() - began
 
 
 def _run(scratch: Path, *arguments: str) -> tuple[Any, float, float]:
@@ -124,8 +186,9 @@ def _run(scratch: Path, *arguments: str) -> tuple[Any, float, float]:
     return json_module.loads(ended.stdout), seconds, after.ru_utime + after.ru_stime - before.ru_utime - before.ru_stime
 
 
-async def _started(folder: Path, sections: dict[str, Any], port: int = 0) -> "LocalNode":
-    """Start a node with these settings, on free ports."""
+@asynccontextmanager
+async def _running(folder: Path, sections: dict[str, Any], port: int = 0) -> AsyncIterator["LocalNode"]:
+    """Run a node with these settings, on free ports."""
     from raclette.deploy.local_network import LocalNode, write_toml
 
     folder.mkdir(exist_ok=True)
@@ -135,11 +198,10 @@ async def _started(folder: Path, sections: dict[str, Any], port: int = 0) -> "Lo
     write_toml(folder / "node.toml", sections | {"network": network, "rpc": {"listen": f"127.0.0.1:{node.rpc_port}"}})
     try:
         await node.start()
-    except BaseException:
+        yield node
+    finally:
         await node.client.close()
         await node.stop()
-        raise
-    return node
 
 
 async def _start_times(folder: Path) -> tuple[float, float | None]:
@@ -147,11 +209,8 @@ async def _start_times(folder: Path) -> tuple[float, float | None]:
     from raclette.store.text_files import read_toml
 
     began = time.perf_counter()
-    node = await _started(folder, read_toml(folder / "node.toml"))
-    times = time.perf_counter() - began, node.cpu_seconds()
-    await node.client.close()
-    await node.stop()
-    return times
+    async with _running(folder, read_toml(folder / "node.toml")) as node:
+        return time.perf_counter() - began, node.cpu_seconds()
 
 
 def _megabytes(folder: Path) -> float:

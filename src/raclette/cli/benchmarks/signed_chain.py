@@ -8,8 +8,9 @@ from raclette.chain.genesis import Genesis
 from raclette.chain.header import ZERO_NONCE, Header
 from raclette.chain.presets import SAMPLE_BALANCE, sample_key
 from raclette.chain.transaction import sign_transaction
+from raclette.deploy.genesis_defaults import with_common_contracts
 from raclette.engine.contract import Draft
-from raclette.ledgers import ledger_of
+from raclette.ledgers import ledger_of, traits_of
 from raclette.live.open_database import open_origin
 from raclette.primitives.hashing import ZERO_HASH, sha256
 from raclette.primitives.signing import Ed25519Signer
@@ -29,11 +30,14 @@ def account(number: int) -> bytes:
     return sha256(b"raclette benchmark account %d" % number)[:20] if number else sample_key(0).address
 
 
-def write_genesis(file: Path, accounts: int) -> None:
-    """Write a genesis file with four validators and this many funded accounts."""
+def write_genesis(file: Path, accounts: int, ledger: str = "bank") -> None:
+    """Write a genesis file with four validators, this many funded accounts, and the contracts of a new network."""
     alloc = {f"0x{account(number).hex()}": {"balance": str(SAMPLE_BALANCE + number)} for number in range(accounts)}
     parameters = {"validators": [f"0x{node_id.hex()}" for node_id in _SIGNERS]}
-    write_file(file, json.dumps(Genesis("pbft", "bank", protocol_parameters=parameters, alloc=alloc).to_json()))
+    traits = traits_of(ledger)
+    rules = dict(traits.recommended) if traits.contracts else {}
+    genesis = Genesis("pbft", ledger, protocol_parameters=parameters, ledger_parameters=rules, alloc=alloc)
+    write_file(file, json.dumps(with_common_contracts(genesis).to_json()))
 
 
 def certify(term: Term, header: Header) -> bytes:
@@ -45,9 +49,10 @@ def certify(term: Term, header: Header) -> bytes:
 
 
 class SignedChain:
-    """The chain of a `write_genesis` file in `data_dir`, in which each block has one transfer. Close it."""
+    """The chain of a `write_genesis` file in `data_dir`, with one transfer in `every` blocks. Close it."""
 
-    def __init__(self, genesis: Path, data_dir: Path, accounts: int) -> None:
+    def __init__(self, genesis: Path, data_dir: Path, accounts: int, every: int = 1) -> None:
+        self._every = every
         origin = open_origin(genesis, data_dir, with_chain=True)
         rules, first, self.store, self._accounts = origin.genesis, origin.first_block(), origin.store, accounts
         callbacks = ChainCallbacks(no_reward)
@@ -57,14 +62,19 @@ class SignedChain:
     def adopt(self, mix_hash: bytes = ZERO_HASH, nonce: bytes = ZERO_NONCE) -> Header:
         """Add a block without making it final."""
         chain, number = self.chain, self.chain.head.number
-        receiver = account(number % self._accounts)
-        raw = sign_transaction(sample_key(0), chain_id=chain.chain_id, nonce=number, to=receiver, value=1, gas=21_000)
+        paid = () if number % self._every else (self._transfer(number // self._every),)
         proposer = self.terms.current.record.validators[0]
-        draft = Draft(number + 1, extra_data=proposer, mix_hash=mix_hash, nonce=nonce, transactions=(raw,))
+        draft = Draft(number + 1, extra_data=proposer, mix_hash=mix_hash, nonce=nonce, transactions=paid)
         block = chain.build(chain.head, draft)
         chain.check(block)
         chain.adopt(block.hash)
         return block.header
+
+    def _transfer(self, nonce: int) -> bytes:
+        chain, to = self.chain, account(nonce % self._accounts)
+        return sign_transaction(
+            sample_key(0), chain_id=chain.chain_id, nonce=nonce, to=to, value=1, gas=21_000, max_fee=chain.head.base_fee
+        )
 
     def extend(self, count: int) -> None:
         """Add this many final blocks."""
