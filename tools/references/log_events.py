@@ -58,7 +58,8 @@ _MEANINGS = {
     "link-down": "A link to a peer ended.",
     "link-refused": "A connection did not become a link.",
     "link-up": "A link to a peer was established; `dialled` if this side opened it.",
-    "new-head": "The chain has a new head. `removed` counts the blocks that a reorganisation dropped.",
+    "new-head": "The chain has a new head. `removed` counts the blocks that a reorganisation dropped. "
+    "While many certified blocks await their import, only every thousandth is logged.",
     "no-compiled-code": "The node runs without machine code: slower, with equal results.",
     "node-failed": "The node stops because of `error`.",
     "node-ready": "The node has started and listens for peers.",
@@ -70,6 +71,7 @@ _MEANINGS = {
     "python-warning": "A Python warning, in a JSON log.",
     "rules-unknown": "The node has stopped before `term`, whose rules or parameters it does not know.",
     "self-check-not-recorded": "The `file` that keeps the node stopped after a failed self-check could not be written.",
+    "signature-process-failed": "The child process of a long sync failed. The node verifies certificates itself.",
     "slow-loop": "The event loop ran `lag_ms` milliseconds late: the machine is overloaded or was suspended.",
     "snapshot-failed": "A joining peer asked for a snapshot, and the node could not write one.",
     "seat-replaced": "A term has given this node's seat to another database. The node stops signing, and disconnects.",

@@ -2,7 +2,8 @@
 
 Order is kept per peer and lane only, so votes do not wait behind the same peer's transactions; a peer that misuses
 lanes delays only itself. Light frames of an idle lane are opened at once; heavy ones go to threads in batches, by lane
-priority (`host.TURNS`) and peers in turn. A peer with a full backlog is not read from until that has shrunk.
+priority (`host.TURNS`) and peers in turn. A peer with a full backlog is not read from until that has shrunk. Without
+threads, a lane waits while `signature_process` verifies the certificates of a long run of headers.
 
 The CPU time of frames, less their worth, is charged to the sender's network (`peer_budget`). Frames of a network over
 its budget wait in the background: one at a time, networks in turn.
@@ -21,9 +22,10 @@ from typing import Protocol, TypeAlias
 
 from raclette.live.logs import Logger
 from raclette.live.peer_budget import BudgetLimits, PeerBudget
+from raclette.live.signature_process import SignatureProcess
 from raclette.live.slow_checks import SlowChecks
 from raclette.live.transport.contract import Transport
-from raclette.node.host import TURNS, Gate, Lane, Parcel, SplitsFrames
+from raclette.node.host import TURNS, DeferringVerifier, Gate, Lane, Parcel, SplitsFrames
 from raclette.primitives.errors import PeerFault
 from raclette.primitives.signing import Verifier
 from raclette.primitives.units import KIBIBYTE, MEBIBYTE
@@ -52,7 +54,7 @@ Opened: TypeAlias = Parcel | PeerFault
 
 @dataclass(slots=True, eq=False)
 class _Backlog:
-    """One peer's queued frames by lane. `busy` lanes have a job in a thread."""
+    """One peer's queued frames by lane. `busy` lanes have a job in a thread or in the signature process."""
 
     peer: bytes
     network: str
@@ -92,10 +94,12 @@ class FrameScheduler:
         threads: int,
         limits: BudgetLimits | None = None,
         slow: SlowChecks | None = None,
+        signatures: SignatureProcess | None = None,
     ) -> None:
         """Use so many worker `threads`; with 0 the loop opens one heavy frame per turn."""
         self._gate = gate
         self._slow = slow
+        self._signatures = signatures
         self._cut = gate.cut if isinstance(gate, SplitsFrames) else None
         self._verifier = verifier
         self._transport = transport
@@ -181,7 +185,7 @@ class FrameScheduler:
         return frozenset(peer for peer, backlog in self._backlogs.items() if backlog.count)
 
     def close(self) -> None:
-        """Discard all frames and stop the threads."""
+        """Discard all frames and stop the threads and the signature process."""
         self._held = True
         if self._background_timer is not None:
             self._background_timer.cancel()
@@ -189,6 +193,8 @@ class FrameScheduler:
             self.forget(peer)
         if self._executor is not None:
             self._executor.shutdown(wait=False, cancel_futures=True)
+        if self._signatures is not None:
+            self._signatures.close()
 
     def _dispatch(self) -> None:
         if self._executor is None:
@@ -246,25 +252,52 @@ class FrameScheduler:
         """Open one heavy frame on the loop, then yield."""
         self._turn_scheduled = False
         job = self._next_job(1) if not self._held else None
-        if job is not None:
-            backlog, lane, frames = job
-            self.gate_seconds(self._do(backlog, lane, frames))
-            self._settle(backlog, lane, len(frames))
+        if job is None:
+            return
+        backlog, lane, (frame,) = job
+        process = self._signatures if self._signatures is not None and self._signatures.is_free else None
+        deferring, started = DeferringVerifier(self._verifier), time.thread_time()
+        opened = self._open(backlog.peer, frame, deferring if process else None)
+        seconds = time.thread_time() - started
+        if process and deferring.deferred and isinstance(opened, Parcel):
+            backlog.busy[lane] = True
+            task = process.verify(deferring.deferred)
+            task.add_done_callback(partial(self._on_verified, backlog, lane, opened, seconds))
+            self._dispatch()
+        else:
+            self._finish(backlog, lane, [opened], seconds)
+
+    def _on_verified(
+        self, backlog: _Backlog, lane: int, parcel: Parcel, seconds: float, done: "asyncio.Task[tuple[bool, float]]"
+    ) -> None:
+        backlog.busy[lane] = False
+        if done.cancelled():
+            return
+        holds, more = done.result()
+        if backlog.gone:  # disconnecting spares the peer neither the charge nor the penalty
+            if backlog.network:
+                self._budget.charge(backlog.network, seconds + more)
+            if not holds:
+                self._accuse(backlog.peer, "bad-signature")
+        else:
+            self._finish(backlog, lane, [parcel if holds else PeerFault("bad-signature")], seconds + more)
 
     def _on_opened(self, backlog: _Backlog, lane: int, done: "asyncio.Future[tuple[list[Opened], float]]") -> None:
         self._running -= 1
         backlog.busy[lane] = False
         if not done.cancelled():
-            opened, seconds = done.result()
-            self.gate_seconds(seconds)
-            self._check_slowly(backlog, lane, opened, seconds)
-            self._settle(backlog, lane, len(opened))
+            self._finish(backlog, lane, *done.result())
 
-    def _do(self, backlog: _Backlog, lane: int, frames: list[bytes]) -> float:
-        """Open frames and deliver them, on the loop. Return the seconds that opening took."""
+    def _finish(self, backlog: _Backlog, lane: int, opened: list[Opened], seconds: float) -> None:
+        """Deliver the results of a job that took `seconds`, and schedule the next."""
+        self.gate_seconds(seconds)
+        self._check_slowly(backlog, lane, opened, seconds)
+        self._settle(backlog, lane, len(opened))
+
+    def _do(self, backlog: _Backlog, lane: int, frames: list[bytes]) -> None:
+        """Open frames and deliver them, on the loop."""
         opened, seconds = self._open_all(backlog.peer, frames)
         self._check_slowly(backlog, lane, opened, seconds)
-        return seconds
 
     def _check_slowly(self, backlog: _Backlog, lane: int, opened: list[Opened], seconds: float) -> None:
         """Deliver opened frames, after the slow checks of their transactions; the lane waits meanwhile."""
@@ -321,10 +354,10 @@ class FrameScheduler:
         opened = [self._open(peer, frame) for frame in frames]
         return opened, time.thread_time() - started
 
-    def _open(self, peer: bytes, frame: bytes) -> Opened:
+    def _open(self, peer: bytes, frame: bytes, verifier: Verifier | None = None) -> Opened:
         try:
             reason = self._peers.refuses(peer, frame)
-            return PeerFault(reason) if reason else self._gate.open(frame, self._verifier)
+            return PeerFault(reason) if reason else self._gate.open(frame, verifier or self._verifier)
         except PeerFault as fault:
             return fault
         except Exception as error:  # the gate is pure: a bug in a decoder harms nothing but this frame

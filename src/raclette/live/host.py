@@ -38,9 +38,11 @@ from raclette.live.outdated_peers import OutdatedPeers
 from raclette.live.peer_budget import BudgetLimits
 from raclette.live.sealing import Sealer, SearcherFactory
 from raclette.live.self_check_file import record_failure
+from raclette.live.signature_process import SignatureProcess
 from raclette.live.slow_checks import SlowChecks
 from raclette.live.submissions import Submissions
 from raclette.live.transport.contract import LocatesPeers, PeerHello, Role, Service, Transport
+from raclette.node.gate import NodeGate
 from raclette.node.host import (
     Accepted,
     AcceptsBatches,
@@ -88,6 +90,8 @@ USEFUL_MAX = 4_096
 # How often the loop's lag is measured, and the lag that is worth a line in the log.
 LAG_INTERVAL_SECONDS = 0.25
 LAG_SECONDS_NOTABLE = 0.5
+# A node that is far behind logs one head in so many: a line for each takes a quarter as much disk as empty blocks.
+FETCHED_HEADS_PER_LINE = 1_000
 # How long a stopping host waits for effects that are still behind a sync.
 DRAIN_SECONDS_MAX = 10.0
 
@@ -97,7 +101,8 @@ class HostSettings:
     """Settings of a host. `data_dir` is watched for disk space; `peer_budget` limits non-validators' CPU time.
 
     `gate_threads` verify signatures off the loop, which helps only with idle cores: four nodes on two cores showed no
-    gain beyond noise. With 0, a body of 1,000 unknown transactions blocks the loop for about 70 ms.
+    gain beyond noise. With 0, a body of 1,000 unknown transactions blocks the loop for about 70 ms, and
+    `signature_process` lets a child process verify the Ed25519 certificates of a long sync.
     """
 
     name: str = ""
@@ -105,6 +110,7 @@ class HostSettings:
     data_dir: Path | None = None
     peer_budget: BudgetLimits = field(default_factory=BudgetLimits)
     shared_genesis: Path | None = None
+    signature_process: bool = False
 
 
 class TrackerHandler(Protocol):
@@ -168,6 +174,10 @@ async def stop_and_flush(host: "LiveHost", chain: Chain) -> None:
     await host.stop()
     if host.failure is None:
         chain.flush()
+
+
+def _warn_of_signature_process(error: str) -> None:
+    _log.warning("signature-process-failed", error=error)
 
 
 class LiveHost:
@@ -240,6 +250,7 @@ class LiveHost:
             threads=self.settings.gate_threads,
             limits=self.settings.peer_budget,
             slow=self._slow,
+            signatures=SignatureProcess(_warn_of_signature_process) if self.settings.signature_process else None,
         )
         self._submissions = Submissions(
             decode,
@@ -627,8 +638,11 @@ class LiveHost:
 
     def _new_head(self, effect: NewHead) -> None:
         self.notices.publish(effect)
-        if effect.added:
-            head = effect.added[-1]
+        if not effect.added:
+            return
+        head, gate = effect.added[-1], self.node.gate
+        is_far_behind = isinstance(gate, NodeGate) and gate.ceiling is not None
+        if effect.removed or not is_far_behind or head.number % FETCHED_HEADS_PER_LINE == 0:
             _log.info("new-head", number=head.number, hash=head.hash.hex()[:16], removed=len(effect.removed))
 
     def _accepted(self, effect: Accepted) -> None:

@@ -30,6 +30,7 @@ from raclette.live.keyfile import load_or_create_key
 from raclette.live.logs import Logger
 from raclette.live.metrics import MetricsServer, make_registry
 from raclette.live.open_database import chain_identity, load_genesis, open_origin, read_genesis
+from raclette.live.process_usage import usable_cores
 from raclette.live.resets import follow_resets
 from raclette.live.sealing import SearcherFactory
 from raclette.live.self_check_file import refuse_if_failed
@@ -234,7 +235,12 @@ async def prepare_process(
         shared = config.node.genesis if config.network.share_genesis else None
         watched = config.node.data_dir if disk.is_written else None
         settings = HostSettings(
-            config.node.name, config.node.gate_threads, watched, config.limits.peer_budget(), shared
+            config.node.name,
+            config.node.gate_threads,
+            watched,
+            config.limits.peer_budget(),
+            shared,
+            signature_process=usable_cores() > 1,
         )
         host = LiveHost(
             node,

@@ -49,6 +49,21 @@ class Parcel(NamedTuple):
     size: int
 
 
+class DeferringVerifier:
+    """A verifier for one frame, to which a gate may leave the certificates of a long run of headers.
+
+    The host must verify all `deferred` claims before it delivers the parcel.
+    """
+
+    def __init__(self, verifier: Verifier) -> None:
+        self._verifier = verifier
+        self.deferred: list[Claim] = []
+
+    def holds(self, claim: Claim) -> bool:
+        """Verify a claim at once."""
+        return self._verifier.holds(claim)
+
+
 class Gate(Protocol):
     """Decoder and verifier of untrusted frames. Pure and thread-safe; keeps only a bounded cache."""
 
