@@ -95,7 +95,7 @@ async def why_failed(client: RpcClient, transaction_hash: str) -> str:
     Receipts have no reason, so the node gets the same bytes again. Their nonce is used, so they can have no effect, and
     the ledger checks the action's conditions before the nonce.
     """
-    general = "another transaction of that block has changed its conditions"
+    general = "another transaction of that block has changed its conditions, or it came too early or too late"
     try:
         await client.call(SEND, await client.call("eth_getRawTransactionByHash", transaction_hash))
     except RpcError as error:

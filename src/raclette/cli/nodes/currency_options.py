@@ -59,15 +59,15 @@ def read_founding(
     """Return what the options choose; None without --currency. Raises ConfigError."""
     if currency is None:
         others = {
-            "symbol": symbol,
-            "decimals": decimals,
-            "ceiling": ceiling,
-            "community": community,
-            "recovery": recovery,
+            "--symbol": symbol,
+            "--decimals": decimals,
+            "--ceiling": ceiling,
+            "--community": community,
+            "--recovery": recovery,
         }
         for name, value in others.items():
             if value is not None:
-                raise ConfigError(f"--{name} describes a currency; accepted: with --currency NAME")
+                raise ConfigError(f"{name} describes a currency; accepted: with --currency NAME")
         return None
     section = {
         "name": (community or currency).strip(),

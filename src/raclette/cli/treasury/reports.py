@@ -86,7 +86,7 @@ def _change_cells(change: dict[str, Any], currency: Currency) -> tuple[object, .
 def _print_totals(treasury: Treasury) -> None:
     currency, wait = treasury.currency, treasury.recovery_seconds
     pairs = {
-        "community": treasury.name,
+        "name": treasury.name,
         "currency": f"{currency.name} ({currency.symbol})",
         **{name: currency.show(int(treasury.answer[name])) for name in ("circulation", "reserve", "ceiling")},
         "accounts": f"{treasury.answer['members']:,}",
