@@ -116,7 +116,7 @@ def test_manual_renews_only_the_measured_parts(tmp_path: Path) -> None:
         renew(tmp_path, tmp_path / name)
     page = (tmp_path / PAGE).read_text()
     assert "| `nakamoto` | certificate | 7 s |" in page
-    assert "| full | a | b |\n\n- First.\n\nMeasured with" in page
+    assert "| full | a | b |\n\n- First.\n\nSimulated with" in page
     assert "| chosen |" not in page
     assert (tmp_path / "docs/img/choice.svg").read_text() == "chosen"
     before, after = (set((root / OVERVIEW).read_text().splitlines()) for root in (ROOT, tmp_path))

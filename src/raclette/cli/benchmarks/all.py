@@ -54,7 +54,7 @@ ROWS = {
         "simulator: all-to-all votes of 100 validators", "lab bench votes", "messages_per_s", "/s", 2e6, "ratio"
     ),
     "sim": Row(
-        "simulator: 10,000 nodes, 100 blocks",
+        "simulator: 10,000 engines without ledgers, 100 blocks",
         f"{AGAIN}lab bench sim --nodes 10000 --blocks 100",
         "cpu_s",
         "s",
@@ -62,7 +62,9 @@ ROWS = {
         "ratio",
         at_most=True,
     ),
-    "million": Row("simulator: memory of 1,000,000 nodes", MILLION, "rss_mb", "MiB", 4096, "ratio", at_most=True),
+    "million": Row(
+        "simulator: memory of 1,000,000 modelled nodes", MILLION, "rss_mb", "MiB", 4096, "ratio", at_most=True
+    ),
     "trie": Row("state trie updates", "lab bench trie", "updates_per_s", "/s", 1e5, "times_py_trie"),
     "mine": Row("mining: double hashes on one core", "lab bench mine", "hashes_per_s", "/s", 25e6, "ratio"),
     "version": Row("printing the version", "--version", CPU_S, "s", 0.3, at_most=True),
@@ -186,7 +188,8 @@ def shown(row: dict[str, Any]) -> tuple[str, ...]:
         return row["work"], "-", "-", "no", row["error"]
     figure, goal = (f"{value:,.0f}" if value >= 100 else f"{value:.3g}" for value in (row["figure"], row["goal"]))
     bound = f"{'at most ' if row['at_most'] else ''}{goal} {row['unit']}".rstrip()
-    ratio = f"{row['ratio']:.3g} times as fast as {row['reference']}" if "ratio" in row else ""
+    is_timed = row["unit"] != "MiB"  # the ratio compares times
+    ratio = f"{row['ratio']:.3g} times as fast as {row['reference']}" if is_timed and "ratio" in row else ""
     if "committed_per_s" in row:
         ratio = f"{row['committed_per_s']:,.0f} transfers/s"
     return row["work"], f"{figure} {row['unit']}".rstrip(), bound, "yes" if row["reached"] else "no", ratio

@@ -34,8 +34,9 @@ from raclette.sim.models import Lan
 # Size of a gossiped transaction; blocks carry its short id.
 ITEM_BYTES = 250
 BLOCK_ITEMS = GAS_LIMIT_DEFAULT // GAS_PER_TRANSACTION
-# Transactions per second that one core validates and executes: 100 us each, by `raclette lab bench live`.
-PROCESSOR = 10_000
+# An assumption: the transactions per second that one core validates and executes. It is a round number near what
+# `raclette lab bench live` finds on a server.
+PROCESSOR = 5_000
 # Batches in which the load arrives.
 PORTIONS = 24
 # Blocks, loads and interval for finality by depth. At the limit itself its queue has no steady state.

@@ -149,7 +149,7 @@ def _grid(axes: _Axes) -> Iterator[str]:
         yield _text(axes.x(10**power), bottom + 16, text, "soft middle")
     core = axes.x(PROCESSOR)
     yield f'<path class="core" d="M{core:.1f} {axes.top:.1f}V{bottom}"/>'
-    yield _text(core - 4, bottom - 5, "a core's limit", "soft end")
+    yield _text(core - 4, bottom - 5, "one core, assumed", "soft end")
     yield _text((_LEFT + end) / 2, bottom + 32, "transactions a second", "soft middle")
 
 

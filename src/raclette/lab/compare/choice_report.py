@@ -90,7 +90,7 @@ def _processor(curves: Sequence[Curve], places: Sequence[Place]) -> str:
     below = f"; {listed(weak)} {'stays' if len(weak) == 1 else 'stay'} below that in every network" if weak else ""
     best, times = _most_often(curves, places, PROCESSOR)
     then = f" At that load, {_lowest(best, times, len(places))}." if best and len(places) > 1 else ""
-    return f"One core limits every protocol to about {_about(PROCESSOR)} transactions/s{below}.{then}"
+    return f"Assumed, not simulated: one core executes {_about(PROCESSOR)} transactions/s{below}.{then}"
 
 
 def _most_often(curves: Sequence[Curve], places: Sequence[Place], rate: float) -> tuple[list[str], int]:
@@ -189,7 +189,7 @@ def write_page(
         document.text(
             "The protocols' engines order transactions over modelled links, with their defaults and without a "
             "ledger. Each transaction has 250 bytes and travels ahead of the block that names it. CPU time is not "
-            "modelled: the line in the figure is what one core executes. A block without a certificate counts as "
+            "modelled: the figure's line is an assumed rate of one core. A block without a certificate counts as "
             "final at the default depth. Latency is the mean from submission to finality, without the first "
             "quarter of a run; runs are extended while it grows. Brackets and error bars are 95 % confidence intervals "
             "from batches of one run."

@@ -30,7 +30,7 @@ _HEAD = (
 
 
 def _measured() -> str:
-    return f"Measured with Raclette {VERSION}."
+    return f"Simulated with Raclette {VERSION}."
 
 
 def replace_block(page: str, name: str, text: str) -> str:
