@@ -14,7 +14,7 @@ from raclette.protocols import PROTOCOLS
 
 PINNED = tomllib.loads(Path(__file__).with_name("genesis_defaults.toml").read_text())
 # Restrictions that no value can turn off: only their absence does.
-WITHOUT_DEFAULT = {"permissions", "organisers", "rule", "maxDepth"}
+WITHOUT_DEFAULT = {"permissions", "organisers", "rule", "maxDepth", "treasury"}
 with_contracts = pytest.mark.parametrize(("name", "chosen"), [("evm", {}), ("community", {"contracts": True})])
 
 

@@ -23,6 +23,7 @@ _OUTPUTS = {
     "cli/laboratory/playback.py",
     "cli/laboratory/scenarios.py",
     "cli/laboratory/sim.py",
+    "cli/nodes/check_workers.py",
     "cli/testbed/remote.py",
     "store/view.py",
 }
