@@ -1,7 +1,9 @@
 """Tests of the child process that verifies fetched certificates: alone, in the scheduler, and under real nodes."""
 
 import asyncio
+import math
 import re
+import struct
 import sys
 from contextlib import closing
 from types import SimpleNamespace
@@ -40,6 +42,17 @@ BLOCKS, FORGED = 1_600, 1_200
 def children(pid=None):
     found = (child.as_dict(["pid", "cmdline"]) for child in psutil.Process(pid).children())
     return [psutil.Process(one["pid"]) for one in found if signature_process.__name__ in (one["cmdline"] or ())]
+
+
+def verify_once(claims):
+    """Return the verdict of a new process, and its failures."""
+    failures = []
+
+    async def run():
+        with closing(SignatureProcess(failures.append)) as process:
+            return (await process.verify(claims))[0], failures
+
+    return asyncio.run(run())
 
 
 def forge(certificate):
@@ -94,6 +107,38 @@ def test_node_verifies_the_claims_if_the_child_fails(monkeypatch, tmp_path, fail
             assert (len(failures), process.is_free, children()) == (1, False, [])
 
     asyncio.run(run())
+
+
+@pytest.mark.parametrize(
+    "answer",
+    [
+        b"Hello, world",
+        struct.pack(">Id", 3, 0),
+        *(struct.pack(">Id", 2, seconds) for seconds in (math.nan, math.inf, -1)),
+        struct.pack(">Id", 2, 0) * 2,
+    ],
+)
+def test_impossible_answer_is_a_failure_of_the_child(monkeypatch, tmp_path, answer):
+    (tmp_path / "answer").write_bytes(answer)
+    (program := tmp_path / "python").write_text("#!/bin/sh\ncat answer >&0\nexec cat\n")
+    program.chmod(0o700)
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.setattr(sys, "executable", str(program))
+    holds, failures = verify_once([TRUE, FALSE])
+    assert not holds
+    assert [failure.partition(":")[0] for failure in failures] == ["impossible answer"]
+
+
+def test_child_runs_no_startup_file_that_the_node_did_not(monkeypatch, tmp_path):
+    (tmp_path / "sitecustomize.py").write_text("import os; os._exit(1)")
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.syspath_prepend(tmp_path)  # as `python -m raclette` does
+    assert verify_once([TRUE]) == (True, [])
+
+
+def test_child_starts_although_the_search_path_has_a_path_object(monkeypatch, tmp_path):
+    monkeypatch.setattr(sys, "path", [*sys.path, tmp_path])  # a user's ledger may add one; imports ignore it
+    assert verify_once([TRUE]) == (True, [])
 
 
 def test_scheduler_delivers_only_verified_headers_in_order_and_the_gate_replays(tmp_path):
