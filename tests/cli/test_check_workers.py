@@ -230,3 +230,24 @@ def test_ctrl_c_leaves_no_worker_file_or_traceback(words: tuple[str, ...], tmp_p
     assert (process.returncode, said.strip()) == (130, "interrupted")
     assert not any(map(psutil.pid_exists, workers))
     assert [*scratch.iterdir(), *Path("new").glob("*")] == []
+
+
+@pytest.mark.parametrize("words", [CHECK, RESTORE])
+def test_workers_import_nothing_from_the_current_folder(
+    shell: Shell, words: tuple[str, ...], own_ranges: list[range], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.delenv("PYTHONSAFEPATH", raising=False)
+    Path("multiprocessing.py").write_text("open('imported', 'w').close()")
+    assert shell(*words, "--jobs", "2").code == 0
+    assert (Path("imported").exists(), own_ranges) == (False, [])
+    assert "PYTHONSAFEPATH" not in os.environ
+
+
+def test_python_that_ignores_the_environment_starts_no_workers_beside_modules() -> None:
+    Path("multiprocessing.py").write_text("open('imported', 'w').close()")
+    folders = list(filter(os.path.isabs, sys.path))
+    program = f"import runpy, sys; sys.path[:] = {folders}; runpy.run_module('raclette', run_name='__main__')"
+    command = [sys.executable, "-E", "-c", program, *CHECK, "--jobs", "2"]
+    done = subprocess.run(command, capture_output=True, text=True, timeout=PATIENCE_S, check=True)
+    assert "the current folder has the Python module 'multiprocessing'" in done.stderr
+    assert not Path("imported").exists()
