@@ -27,7 +27,7 @@ def _due_from_all(self: Sync, peer: bytes, wanted: Wanted) -> bool:
 
 
 def _bug(id: str, protocol: str, rule: str, title: str, *swaps: Swap) -> Mutant:
-    invariants = ("sync-requests", "sync-back-off", "sync-state", *PROGRESS)
+    invariants = ("sync-requests", "sync-answers", "sync-back-off", "sync-state", "catching-up", *PROGRESS)
     source = f"raclette docs {'terms' if rule.startswith('TERM') else 'repetition'}, {rule}"
     return mutant(id, protocol, title, source=source, invariants=invariants, swaps=swaps)
 

@@ -124,7 +124,7 @@ MUTANTS: tuple[Mutant, ...] = (
         "ballot",
         "the quorum check uses >= instead of >",
         source="catalogue P4: >= two thirds instead of >",
-        invariants=_CAUGHT,
+        invariants=("rules", *_CAUGHT),
         swaps=(Swap(Fraction, "is_exceeded", _at_least),),
     ),
     mutant(
