@@ -110,7 +110,7 @@ def find(file: Path, mode: str, check: Check, candidates: Iterable["Replay"]) ->
             return find(file, "replay", check, ())
         found = search(check, candidates)
         file.parent.mkdir(parents=True, exist_ok=True)
-        file.write_text(json.dumps(found.to_json()) + "\n")
+        file.write_text(found.to_text())
     try:
         check(replay := load(file))
     except unusable as error:

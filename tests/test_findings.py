@@ -34,6 +34,7 @@ def test_unusable_finding_names_the_command_that_renews_it(name: str, folder: Pa
         find(folder / name, "replay", multiple_of_seven, candidates())
     renewed = find(folder / name, "renew", multiple_of_seven, candidates())
     assert renewed == find(folder / name, "replay", multiple_of_seven, ()) == next(candidates([7]))
+    assert '\n "tactic": "gossip",\n' in (folder / name).read_text()
 
 
 def test_only_a_search_ignores_a_current_finding_and_it_stores_nothing(folder: Path) -> None:

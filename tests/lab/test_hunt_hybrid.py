@@ -3,7 +3,7 @@
 from unittest.mock import patch
 
 import pytest
-from findings import Finding, catches, drawn, run
+from findings import Finding, drawn, run
 
 from raclette.lab.hunt import Replay
 from raclette.lab.hunt.engines.draw import draw_swarm
@@ -22,8 +22,6 @@ from raclette.sim.harness.adapter import find_adapter
 from raclette.sim.harness.world import EngineWorld
 
 SEEDS = range(1, 40, 10)
-# Mutants that show within a few seeds of engines.
-QUICK = ("S1", "P1", "N10b", "R45")
 # Mutants that need a planned schedule; without the mutant, that schedule must be clean and within the claim.
 PLANNED = ("R23", "R24", "R25", "R27", "S3")
 
@@ -78,12 +76,6 @@ def test_some_schedules_archive_snail_blocks_early_and_are_clean(finding: Findin
 def test_a_schedule_is_read_again_as_it_was_written() -> None:
     schedule = TACTICS["engines"].draw("hybrid", 3)
     assert TACTICS["engines"].read("hybrid", schedule.to_json(), "schedule") == schedule
-
-
-@pytest.mark.slow
-@pytest.mark.parametrize("id", QUICK)
-def test_the_hunt_catches_the_mutant(id: str, finding: Finding) -> None:
-    finding(catches(id), drawn("hybrid"))
 
 
 @pytest.mark.slow

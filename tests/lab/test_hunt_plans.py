@@ -3,19 +3,11 @@
 import math
 
 import pytest
-from findings import Finding, catches, drawn, run
+from findings import Finding, drawn, run
 
 from raclette.lab.hunt import Replay
 from raclette.lab.hunt.tactics import tactic_of
 from raclette.protocols.nakamoto.lab.plans import APART, OLD, PASTS_S
-
-SHOWN = {"nakamoto": ("R28", "R50", "R51", "N23"), "senate": ("R29",), "ballot": ("N1", "H5"), "hybrid": ("S3b",)}
-
-
-@pytest.mark.slow
-@pytest.mark.parametrize(("protocol", "mutant"), [(protocol, id) for protocol in SHOWN for id in SHOWN[protocol]])
-def test_hunt_catches_the_planted_bug(protocol: str, mutant: str, finding: Finding) -> None:
-    finding(catches(mutant), drawn(protocol))
 
 
 def test_planned_schedule_keeps_its_parameters() -> None:

@@ -60,7 +60,7 @@ def renew() -> None:
     found, wanted = {}, set(marks_in_source())
     for name, replay in candidates():
         if reached := wanted & passed_by(replay):
-            (FOLDER / name).write_text(json.dumps(replay.to_json()) + "\n")
+            (FOLDER / name).write_text(replay.to_text())
             found |= dict.fromkeys(reached, name)
             wanted -= reached
         if not wanted:

@@ -17,6 +17,9 @@ invariant sees them.
 the number of seeds that this took. `--page FILE` also writes the list as Markdown. Most bugs need seconds and a few
 need minutes. All together take over an hour on two cores, so name a protocol, or a bug with `--only ID`.
 
+Each bug also has a [stored replay](../project/testing.md#planted-bugs), which fails with the bug and passes without it.
+The checks of every release run them all.
+
 ## Planted
 
 A bug that was published for another protocol is planted as its counterpart here; see each protocol's `lab/bugs`.

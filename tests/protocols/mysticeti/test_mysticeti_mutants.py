@@ -1,20 +1,14 @@
-"""Tests that the hunt finds Mysticeti's planted bugs, with schedules that the correct engine passes."""
+"""Tests that the hunt finds a bug in Mysticeti's graph, with a schedule that the correct engine passes."""
 
 from typing import Any
 from unittest.mock import patch
 
 import pytest
-from findings import Finding, catches, caught_by, drawn
+from findings import Finding, caught_by, drawn
 
 from raclette.lab.hunt import Replay
 from raclette.protocols.mysticeti.graph import Graph
 from raclette.protocols.mysticeti.messages import Ref
-
-
-@pytest.mark.slow
-@pytest.mark.parametrize("mutant", ["G1", "G2", "G3", "G4", "G5", "G6", "G8"])
-def test_the_hunt_catches_the_mutant(mutant: str, finding: Finding) -> None:
-    finding(catches(mutant), drawn("mysticeti"))
 
 
 @pytest.mark.slow

@@ -48,6 +48,10 @@ class Replay:
             out["without"] = list(self.without)
         return out | {"checkers": list(self.checkers), "schedule": self.schedule.to_json()}
 
+    def to_text(self) -> str:
+        """Return the text of the replay file: indented JSON."""
+        return _readable(self.to_json()) + "\n"
+
 
 def read_replay(path: Path, protocol: str) -> Replay:
     """Read a replay file of this protocol. Raises ConfigError for any other file."""
@@ -92,7 +96,7 @@ def keep_finding(
     if replay.without:
         heading = [*heading, f"invariants left out: {', '.join(replay.without)}"]
     folder.mkdir(parents=True, exist_ok=True)
-    (folder / REPLAY).write_text(_readable(replay.to_json()) + "\n", encoding="utf-8")
+    (folder / REPLAY).write_text(replay.to_text(), encoding="utf-8")
     (folder / TRANSCRIPT).write_text(transcript(replay.schedule, outcome, entries, heading), encoding="utf-8")
     picture = diagram(replay.schedule, outcome, entries)
     if picture:
