@@ -18,6 +18,7 @@ from raclette.chain.presets import sample_key
 from raclette.chain.transaction import sign_transaction
 from raclette.cli import sample_network
 from raclette.cli.output import REFUSED, USAGE, WAITS
+from raclette.ledgers.community.treasury import queries
 from raclette.ledgers.community.treasury.actions import RESERVE, encode_action
 from raclette.primitives.errors import Refused
 from raclette.primitives.keys import checksum_address
@@ -138,6 +139,25 @@ def test_bad_input_is_refused_with_its_reason_and_sends_nothing(town):
         error = town.run(line, code).err
         assert (said in error, "a" * 63 in error) == (True, False), error
     assert (town.ask()["block"], town.ask("invitations")) == (0, [])
+
+
+@pytest.mark.parametrize("lie", [{"address": ALICE}, {"symbol": "000 T"}, {"decimals": "two"}])
+def test_false_answer_is_named_and_nothing_is_signed(town, shell, monkeypatch, lie):
+    answer, head = queries.answer, town.backend.head
+    monkeypatch.setattr(queries, "answer", lambda *asked: answer(*asked) | lie)
+    assert "is false" in shell("treasury", "recover", BOB, SPARE, "-y").err
+    assert town.backend.head == head
+
+
+def test_send_reads_a_symbol_that_ends_with_a_digit(shell, people):
+    with founded(shell, section=SECTION | {"symbol": "CO2"}):
+        assert "2.50 CO2 to bob" in shell("send", "bob", "2.5", "CO2").out
+
+
+def test_link_that_seems_expired_names_the_clock(town):
+    link, _ = town.links()
+    with patch("raclette.wallet.invitations.time", SimpleNamespace(time=lambda: time.time() + 15 * 86_400)):
+        assert "by this machine's clock" in town.run(f"join {link} erin -y", REFUSED).err
 
 
 def test_chain_without_a_currency_is_named(shell, node):

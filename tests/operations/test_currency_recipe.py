@@ -18,6 +18,8 @@ from server_recipes import listens, on_free_ports, publish, served, typed_in
 from treasury_walk import OPTIONS, walk
 from waiting import eventually
 
+from raclette.ledgers.community.treasury.actions import RESERVE
+
 pytestmark = pytest.mark.slow
 PASSPHRASE = "the founder's own"
 NODE = Path("shop/shop-1")
@@ -97,9 +99,12 @@ def test_members_join_pay_and_recover_behind_caddy(tmp_path):
         ("--currency T --protocol nakamoto", "a list of validators"),
         ("--currency T --coins 5", "--ceiling"),
         ("--currency T --contracts", "contracts"),
+        ("--currency T --alloc old.json", "--currency with --alloc"),
+        (f"--currency T --alloc old.json --admin 0x{'22' * 20}", "`raclette db alloc` without this entry"),
     ],
 )
 def test_new_network_refuses_a_wrong_founding(tmp_path, options, message):
+    Path("old.json").write_text(json.dumps({f"0x{RESERVE.hex()}": {"balance": "100"}}))
     done = Shell(tmp_path)("new", "network", "shop", "--hosts=127.0.0.1", *options.split(), RACLETTE_PASSPHRASE="x")
     assert (done.code, Path("shop").exists()) == (2, False)
     assert message in done.err

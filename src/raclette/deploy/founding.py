@@ -62,7 +62,10 @@ def with_treasury(genesis: Genesis, founding: Founding | None) -> Genesis:
     if founding is None:
         return genesis
     if RESERVE in owners_of(genesis.alloc):
-        raise ConfigError(f"the first accounts include the reserve, {checksum_address(RESERVE)}; remove it there")
+        raise ConfigError(
+            f"the first accounts include the reserve, {checksum_address(RESERVE)}; accepted: the output of "
+            "`raclette db alloc` without this entry. Each of its accounts becomes a member, also a suspended one"
+        )
     plain, show = ledger_of(genesis), founding.settings.currency.show
     given = plain.supply(plain.genesis(genesis.alloc).items())
     if given > founding.ceiling:

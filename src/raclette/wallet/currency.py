@@ -1,5 +1,7 @@
 """The currency of a node's chain, for commands that show amounts."""
 
+from typing import Any
+
 from raclette.ledgers.traits import TREASURY
 from raclette.primitives.currency import Currency
 from raclette.primitives.errors import ConfigError
@@ -15,9 +17,13 @@ async def currency_of(client: RpcClient) -> Currency | None:
             return None
     except RpcError:
         return None
+    return currency_in(await client.call("raclette_query", TREASURY, []))
+
+
+def currency_in(found: Any) -> Currency:
+    """Return the currency in a result of the query `treasury`. Raises FalseAnswer."""
     from raclette.ledgers.community.treasury.settings import read_settings
 
-    found = await client.call("raclette_query", TREASURY, [])
     try:
         return read_settings({key: found[key] for key in ("name", "currency", "symbol", "decimals")}).currency
     except (ConfigError, LookupError, TypeError) as error:

@@ -13,8 +13,9 @@ from raclette.primitives.keys import AccountKey, checksum_address
 from raclette.wallet import operations
 from raclette.wallet.chain_facts import height_of
 from raclette.wallet.client import RpcClient
+from raclette.wallet.currency import currency_in
 from raclette.wallet.pending_transactions import Sent, equal_request
-from raclette.wallet.rpc_errors import RpcError, Unreachable
+from raclette.wallet.rpc_errors import FalseAnswer, RpcError, Unreachable
 from raclette.wallet.rpc_retries import REFUSAL, SEND, is_refusal
 from raclette.wallet.sending import Keeper
 
@@ -42,8 +43,8 @@ async def read_treasury(client: RpcClient) -> Treasury:
     found = await client.call("raclette_query", "treasury", [], hex(block))
     return Treasury(
         block=block,
+        currency=currency_in(found),
         name=found["name"],
-        currency=Currency(found["currency"], found["symbol"], found["decimals"]),
         circulation=int(found["circulation"]),
         reserve=int(found["reserve"]),
         recovery_seconds=found.get("recoverySeconds"),
@@ -64,8 +65,12 @@ async def query_each(client: RpcClient, query: str, arguments: Sequence[Any], bl
 
 
 async def read_member(client: RpcClient, account: bytes) -> dict[str, Any]:
-    """Return the result of the query `member`."""
-    return dict(await client.call("raclette_query", "member", [checksum_address(account)]))
+    """Return the result of the query `member`, whose address commands sign. Raises FalseAnswer."""
+    asked = checksum_address(account)
+    found = await client.call("raclette_query", "member", [asked])
+    if not isinstance(found, dict) or found.get("address") != asked:
+        raise FalseAnswer("the query member", f"it does not describe {asked}")
+    return found
 
 
 async def read_members(client: RpcClient, treasury: Treasury) -> list[dict[str, Any]]:

@@ -102,7 +102,7 @@ def _read_amount(text: str, rpc: str) -> int:
         return parse_amount(text)
     except ConfigError:
         with suppress(Unreachable):
-            if not text[-1:].isdecimal() and (currency := at_node(rpc, currency_of)):
+            if text.strip("+-.,0123456789 ") and (currency := at_node(rpc, currency_of)):
                 return currency.parse(text)
         raise
 

@@ -26,7 +26,7 @@ from raclette.wallet.invitations import Ticket, parse_link, read_invitations
 from raclette.wallet.sending import Keeper
 from raclette.wallet.treasury import Treasury, read_member, read_treasury
 
-_CLOSED = {"used": "was already used", "expired": "has expired", "withdrawn": "was withdrawn"}
+_CLOSED = {"used": "was already used", "expired": "has expired by this machine's clock", "withdrawn": "was withdrawn"}
 
 
 @examples("raclette treasury join - erin", "raclette treasury join - erin --from savings --yes")
