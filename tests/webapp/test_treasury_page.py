@@ -6,7 +6,8 @@ import re
 import pytest
 from cli.shell import Shell
 from members import Member, network_up
-from treasury_walk import COMMUNITY, OPTIONS, check, sign_in, visit, walk
+from treasury_walk import COMMUNITY, OPTIONS, check, confirm, follow, join, sign_in, visit, walk
+from waiting import eventually
 
 pytestmark = [pytest.mark.live, pytest.mark.slow]
 
@@ -45,6 +46,70 @@ def test_page_lists_10_000_members_and_200_invitations(tmp_path):
         admin.enter({"Who is invited?": "200", "Starting money for each": ""})
         admin.use("Create 200 invitations")
         admin.use("Show the invitations", "#200 Valid until", "Withdraw 200 invitations")
+
+
+def test_administrator_is_warned_of_repeats_and_side_effects(tmp_path):
+    options = ("-n1", *OPTIONS, "--decimals=18")
+    with network_up(tmp_path / "network", *options) as network, Member(tmp_path / "admin") as admin:
+        sign_in(admin, network.page, *alice_of(network))
+        for verb in ("Issue", "Withdraw"):
+            network.run("treasury", verb.lower(), "80", "--yes")
+            admin.use(f"{verb} money", "Amount")
+            admin.enter({"Amount": "80"}, "You have just done this")
+            admin.use(f"{verb} 80.00 <T>", "Tick")
+            check(admin, "repeat")
+            admin.tick("Do it a second time")
+            confirm(admin, f"{verb} 80.00 <T>")
+
+        network.run("permissions", "revoke", "bob", "send")
+        (bob,) = network.run("treasury", "members", "bob")
+        follow(admin, f"#/treasury/{bob['address']}")
+        admin.use("Grant the role: Administrator", "also ends the account's suspension")
+        follow(admin, f"#/treasury/0x{'11' * 20}")
+        admin.use("Recover an account", "Lost account")
+        admin.enter({"Lost account": bob["name"]}, "also ends the account's suspension")
+
+
+def test_member_keeps_account_and_contacts_through_a_failed_join_and_a_recovery(tmp_path):
+    options = ("-n1", *OPTIONS, "--decimals=0", "--recovery=1s")
+    with network_up(tmp_path / "network", *options) as network, Member(tmp_path / "maria") as maria:
+        made = network.run("treasury", "invite", "2", "--amount=300", f"--page={network.page}", "--yes")
+        first, second = (one["link"] for one in made["invitations"])
+        join(maria, first, "maria")
+        network.run("treasury", "issue", "1", "--yes")
+        visit(maria, second, "Joining makes another one")
+        maria.enter({"Name": "child"}, "holds only")
+        maria.use("I already have an account", "@maria", "300 <T>")
+
+        (bob,) = network.run("treasury", "members", "bob")
+        request = f"#/pay/{bob['address']}?amount=7&ref=0a1b"
+        tabs = (maria.tab, maria.new_tab())
+        for tab in tabs:
+            maria.tab = tab
+            visit(maria, f"{network.page}/{request}", "Amount")
+            maria.enter({"To": bob["name"], "Amount": "2"}, "Pay 2 <T>")
+        for tab in tabs:
+            maria.tab = tab
+            maria.use("Pay 2 <T>", "Paid")
+        follow(maria, f"{request}).")
+        maria.sees("Amount")
+        maria.enter({"Amount": "5"}, "already paid 2 <T> of this request")
+        maria.tick("Pay a second time")
+        maria.use("Pay 5 <T>", "Paid")
+        follow(maria, request)
+        maria.use("Preview", "already paid this request")
+        maria.press("Escape")
+
+        network.run("wallet", "new", "spare")
+        network.run("permissions", "revoke", "bob", "organise")
+        network.run("treasury", "recover", "bob", "spare", "--yes")
+        eventually(lambda: not network.attempt("treasury", "claim", "--from=spare", "--yes").returncode, "the claim")
+        maria.preview(bob["name"], "1")
+        maria.sees("had another address")
+        maria.tick("I have checked the new address")
+        maria.use("Pay 1 <T>", "Paid")
+        maria.use("Done", "292 <T>")
+        assert "new address" not in maria.text()
 
 
 def test_commands_and_exports_show_the_currency_after_a_restart(tmp_path):

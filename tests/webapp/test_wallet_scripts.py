@@ -596,6 +596,9 @@ def test_words_of_the_command_open_in_the_page_which_guards_them(member, network
     }))"""
     member.ask(f"{hide}(200)")
     assert exported["words"] in member.text()
+    member.press("Escape")
+    member.ask(f"localStorage.clear(); {hide}(301)")
+    member.use("Keep it", "Save backup file")
     member.ask(f"{hide}(301)")
     member.sees("Welcome back", "Locked")
 

@@ -4,6 +4,8 @@ import { t } from "./texts.js";
 
 const TEXT_MAX = 120;
 const SHORT_STEP = 10n ** 14n;
+// Zeros fill no more places: "1.000" reads as a thousand, and 18 do not fit a phone.
+const PRICE_DECIMALS = 2;
 // Digits in groups of three, or of two before the last as in India, with one kind of separator.
 const GROUPED = /^[1-9]\d{0,2}([., '])\d{3}(?:\1\d{3})*$|^[1-9]\d?(?:,\d\d)+,\d{3}$/;
 
@@ -79,7 +81,7 @@ export function readAmounts(text, locale) {
  * @param {string} [locale]
  * @param {number} [decimals] the fewest that are written
  */
-export function showAmount(wei, locale, decimals = currency?.decimals ?? 0) {
+export function showAmount(wei, locale, decimals = Math.min(currency?.decimals ?? 0, PRICE_DECIMALS)) {
   const part = (formatAmount(wei).split(".")[1] ?? "").padEnd(decimals, "0");
   return formatOf(locale).format(wei / COIN) + (part ? decimalMark(locale) + part : "");
 }
@@ -88,7 +90,8 @@ export function showAmount(wei, locale, decimals = currency?.decimals ?? 0) {
  * Format wei as a price: 2.50 rather than 2.5.
  * @param {bigint} wei
  */
-export const showPrice = wei => showAmount(wei, undefined, currency?.decimals ?? (wei % COIN ? 2 : 0));
+export const showPrice = wei =>
+  !currency && wei % COIN ? showAmount(wei, undefined, PRICE_DECIMALS) : showAmount(wei);
 
 /**
  * Format wei as coins, rounded down to four decimals. A currency keeps all of its own.

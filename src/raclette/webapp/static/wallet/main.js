@@ -113,7 +113,8 @@ if (location.hash.startsWith(JOIN)) {
   history.replaceState(null, "", "#/");
 }
 startSession(await enter(root, location.hash === "#/accounts"));
-lockWhenHidden(() => Boolean(session.account.keystore));
+// After the storage was cleared, locking would destroy the only copy of the key.
+lockWhenHidden(() => Boolean(storedAccount(session.key.address)?.keystore));
 const brand = h(".brand", h("img", { src: "icon.svg", alt: "" }), "Raclette");
 const progress = h("p.muted", { role: "status" });
 root.replaceChildren(h("main.page", h("h1", t("Connecting…")), h(".spinner"), progress));

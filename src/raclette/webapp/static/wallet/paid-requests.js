@@ -1,8 +1,10 @@
 // The requests that the open account has paid in this browser.
 import { sha256 } from "@noble/hashes/sha2.js";
 import { toHex, utf8 } from "../lib/bytes.js";
+import { coins, showPrice } from "../lib/local-amounts.js";
 import { call } from "../lib/rpc.js";
 import * as storage from "../lib/storage.js";
+import { dateTime, t } from "../lib/texts.js";
 import { items, session } from "./session.js";
 
 /** @import {PaymentRequest} from "./requests.js" */
@@ -19,28 +21,35 @@ function keyOf({ to, value, message, reference }) {
   return `request/${session.key.address}/${toHex(sha256(utf8(identity)))}`;
 }
 
-/** @type {(request: PaymentRequest) => {hash: string, time: number}[]} */
+/** @type {(request: PaymentRequest) => {hash: string, time: number, value?: string}[]} */
 const attemptsAt = request => storage.load(keyOf(request)) ?? [];
 
 /**
  * Note a payment before it is sent. An account's code, which has no amount, is no request.
  * @param {PaymentRequest} request
- * @param {string} hash
+ * @param {import("../lib/outbox.js").Outgoing} record
  */
-export function noteAttempt(request, hash) {
-  const attempts = [{ hash, time: session.chain.time }, ...attemptsAt(request)];
+export function noteAttempt(request, { hash, value }) {
+  const others = attemptsAt(request).filter(one => one.hash !== hash); // two tabs sign the same bytes
+  const attempts = [{ hash, value, time: session.chain.time }, ...others];
   if (request.value) storage.save(keyOf(request), attempts.slice(0, ATTEMPTS_KEPT));
 }
 
 /**
- * Return the time of the request's last payment that the chain has executed, or null.
+ * Return a warning if the chain has executed a payment for the request; else "".
  * @param {PaymentRequest} request
  */
-export async function paidAt(request) {
-  for (const { hash, time } of attemptsAt(request)) {
-    const item = items().find(one => one.hash === hash && one.block);
-    const isPaid = item ? item.amount < 0n : Number((await call("eth_getTransactionReceipt", hash))?.status);
-    if (isPaid) return item?.time ?? time;
+export async function paidWarning(request) {
+  const asked = request.value ?? 0n;
+  let sum = 0n;
+  let time = "";
+  for (const attempt of attemptsAt(request)) {
+    const item = items().find(one => one.hash === attempt.hash && one.block);
+    const isPaid = item ? item.amount < 0n : Number((await call("eth_getTransactionReceipt", attempt.hash))?.status);
+    if (!isPaid) continue;
+    sum += BigInt(attempt.value ?? asked);
+    time ||= dateTime(item?.time ?? attempt.time);
+    if (sum >= asked) return t("You have already paid this request, on {time}.", { time });
   }
-  return null;
+  return sum ? t("You have already paid {amount} of this request.", { amount: coins(sum, showPrice(sum)) }) : "";
 }

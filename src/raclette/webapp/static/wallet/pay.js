@@ -10,15 +10,13 @@ import { query } from "../lib/rpc.js";
 import { dateTime, rich, t } from "../lib/texts.js";
 import { amountField } from "./amount-field.js";
 import { findRecipient, remember } from "./contacts.js";
-import { noteAttempt, paidAt } from "./paid-requests.js";
+import { noteAttempt, paidWarning } from "./paid-requests.js";
 import { hasPaid, lookalikeWarning, recipientField } from "./recipients.js";
-import { prepareOwn, review } from "./sending.js";
-import { can, items, labelOf, learnName, refresh, session } from "./session.js";
+import { prepareOwn, recentItems, review } from "./sending.js";
+import { can, labelOf, learnName, refresh, session } from "./session.js";
 
 // No key has an address with so many zeros: it is the zero address, or one that a ledger reserves.
 const KEYLESS = /^0x0{20}/;
-// A payment like one of the last ten minutes needs a second confirmation. The node's clock counts: a phone's may be wrong.
-const REPEAT_S = 600;
 
 /** Sign a payment with an optional message. Throws if the recipient cannot get either. */
 export async function preparePayment({ address, publicKey }, value, text) {
@@ -41,7 +39,9 @@ export function openPay(request = { to: "" }) {
   const next = async values => {
     const value = amount.read(), text = values.message?.trim() ?? "";
     if (!value && !text) throw new Error(t("Enter an amount above 0."));
-    await reviewPayment(opened, await findRecipient(values.to), value, text, () => opened.show(t("Pay"), entry), values.to === to ? request : undefined);
+    const recipient = await findRecipient(values.to);
+    const isAsked = values.to === to || [recipient.address.toLowerCase(), recipient.name].includes(to.toLowerCase());
+    await reviewPayment(opened, recipient, value, text, () => opened.show(t("Pay"), entry), isAsked ? request : undefined);
   };
   const entry = form(t("Preview"), next, problem && banner("warn", problem), recipientField(to, "amount"), amount.elements,
     can("messages") && field(t("Message"), { name: "message", value: message, placeholder: t("Optional"), autocapitalize: "sentences" }, t("Only you and the recipient can read it.")));
@@ -57,13 +57,13 @@ export async function reviewPayment(opened, recipient, value, text, back, reques
   const first = session.historyProblem || session.history.note
     ? t("This is your first payment to {name}, as far as the history goes. It cannot be taken back.", { name: label })
     : t("This is your first payment to {name}. It cannot be taken back.", { name: label });
-  const isRepeat = value > 0n && items().some(item => item.peer === address && item.amount === -value && !(session.chain.time - item.time > REPEAT_S));
-  const paid = await paidAt(request);
+  const isRepeat = value > 0n && recentItems().some(item => item.peer === address && item.amount === -value);
+  const paid = await paidWarning(request);
   const doubts = [
     former && [t("“{name}” had another address when you last saw it: {former}. This may be a different person.", { name: label, former }), t("I have checked the new address")],
     similar && [similar, t("I have checked the spelling")],
     KEYLESS.test(address) && [t("This address has no owner. Coins that are sent to it are lost."), t("Send them anyway")],
-    paid && [t("You have already paid this request, on {time}.", { time: dateTime(paid) }), t("Pay a second time")],
+    paid && [paid, t("Pay a second time")],
     !paid && isRepeat && [t("You have just paid {name} the same amount.", { name: label }), t("Pay a second time")],
   ].filter(Boolean);
   review(opened, record, {
@@ -71,12 +71,10 @@ export async function reviewPayment(opened, recipient, value, text, back, reques
     label: value ? t("Pay {amount}", { amount: coins(value) }) : t("Send message"),
     top: h(".stack.tight.centre.large", identicon(address), value > 0n && h("p.sum", showPrice(value)), h("p", rich("to {name}", { name: h("b", label) }))),
     details: [[t("Address"), h("code", address)], text && [t("Message"), h("p.text", text)]],
-    warnings: [isFirst && banner("info", first),
-      doubts.map(([warning, consent], i) => [banner("bad", warning), h("label.choice", h("input", { type: "checkbox", name: i }), consent)])],
-    check: values => {
-      const open = doubts.find((_, i) => !values[i]);
-      if (open) throw new Error(t("Tick “{consent}”, or close this sheet.", { consent: open[1] }));
-      noteAttempt(request, record.hash);
+    warnings: isFirst && banner("info", first),
+    doubts,
+    check: () => {
+      noteAttempt(request, record);
       remember(recipient);
     },
     done: () => [value ? t("Paid") : t("Sent"), [value > 0n && h("p.sum", showPrice(value)), h("p", rich("to {name}", { name: h("b", label) })),

@@ -31,7 +31,9 @@ export function requestLink(origin, { to, value, message = "", reference }) {
 export function readRequest(text) {
   const [to] = text.split("?");
   const query = new URLSearchParams(text.slice(to.length));
-  const request = { to, message: query.get("message") ?? "", reference: query.get("ref") ?? "" };
+  // A mail program may append the sentence's full stop or bracket.
+  const reference = (query.get("ref") ?? "").replace(/\W+$/, "");
+  const request = { to, message: query.get("message") ?? "", reference };
   if (!query.has("amount")) return request;
   try {
     return { ...request, value: parseAmount(query.getAll("amount").join(",")) };

@@ -1,5 +1,5 @@
 // The last step of every sheet that sends a transaction: preview, confirmation, progress and outcome.
-import { facts, form } from "../lib/components.js";
+import { banner, facts, form } from "../lib/components.js";
 import { isCurrent } from "../lib/consent.js";
 import { h } from "../lib/dom.js";
 import { icon } from "../lib/icons.js";
@@ -7,9 +7,12 @@ import { coins, showAmount } from "../lib/local-amounts.js";
 import { discard, prepare, unsettled } from "../lib/outbox.js";
 import { t } from "../lib/texts.js";
 import { cancelButton } from "./pending.js";
-import { report, session, submit } from "./session.js";
+import { items, report, session, submit } from "./session.js";
 
 export const NOT_PERMITTED = t("This account lacks the permission to send. Give your address to an administrator of the chain.");
+// A transaction like one of the last ten minutes needs a second confirmation. The node's clock counts: a phone's may be wrong.
+const REPEAT_S = 600;
+export const recentItems = () => items().filter(item => !(session.chain.time - item.time > REPEAT_S));
 const feeText = wei => (wei ? t("at most {amount}", { amount: showAmount(wei) }) : t("None"));
 
 /** Sign a transaction of the open account, as `prepare` does. Throws if the account may not send or afford it. */
@@ -29,15 +32,18 @@ export async function prepareOwn(transaction) {
 
 /**
  * Show a prepared record in `sheet`, and send it when the user confirms.
- * `check(values)` may throw to prevent that. `done()` returns the title and the content after success.
+ * Each of `doubts`, [warning, consent], needs a tick.
+ * `check(values)` may throw to prevent the sending. `done()` returns the title and the content after success.
  */
-export function review(sheet, record, { title, label, top, details = /** @type {any[]} */ ([]), warnings, check, done }) {
+export function review(sheet, record, { title, label, top, details = /** @type {any[]} */ ([]), warnings, doubts = /** @type {string[][]} */ ([]), check, done }) {
   const fee = BigInt(record.fee), cost = fee + BigInt(record.to === record.from ? 0 : record.value);
   const left = cost > 0n && showAmount(session.balance - cost);
   const after = left && [t("Balance after"), fee ? t("at least {amount}", { amount: left }) : left];
   const close = text => h("button.primary", { onclick: sheet.close }, text);
   const confirm = async values => {
     if (!isCurrent(record.consent, record.consent.node)) throw new Error(t("This preview is more than five minutes old. Close it, and start again."));
+    const open = doubts.find((_, i) => !values[i]);
+    if (open) throw new Error(t("Tick “{consent}”, or close this sheet.", { consent: open[1] }));
     check?.(values);
     sheet.show(t("Sending"), h(".stack.centre.outcome", h(".spinner"),
       h("p.muted", t("Waiting for the chain. If the connection is lost or the page reloads, the wallet continues for five minutes, and then asks you. It never sends twice."))),
@@ -51,8 +57,9 @@ export function review(sheet, record, { title, label, top, details = /** @type {
       sheet.show(t("Not completed"), h(".stack.centre.outcome", h(".badge.large.bad", icon("alert")), h("p", { role: "alert" }, error.message)), close(t("Close")));
     }
   };
+  const ticks = doubts.map(([warning, consent], i) => [warning && banner("bad", warning), h("label.choice", h("input", { type: "checkbox", name: i }), consent)]);
   // The focus stays on the heading, so that a repeated Enter of the previous step does not confirm.
-  const confirmation = form(label, confirm, top, facts(...details, !session.chain.treasury && [t("Fee"), feeText(fee)], after), warnings);
+  const confirmation = form(label, confirm, top, facts(...details, !session.chain.treasury && [t("Fee"), feeText(fee)], after), warnings, ticks);
   // Nor does the second click of a double click.
   confirmation.addEventListener("click", event => event.detail > 1 && event.preventDefault());
   sheet.show(title, confirmation);

@@ -53,6 +53,8 @@ export const session = {
 };
 /** @type {Map<string, string | null>} */
 const names = new Map();
+// Peers whose name has gone to a contact's new key by a recovery.
+const retired = new Set();
 // Hashes of the records that `submit` waits for.
 const watched = new Set();
 let seen = storage.load("chain");
@@ -68,7 +70,7 @@ export const knownName = address => names.get(address) ?? null;
 /** @type {(address: string) => string} */
 export const labelOf = address => (isFaucet(address) ? FAUCET : (knownName(address) ?? shortAddress(address)));
 /** @param {string} address */
-export const hasMoved = address => formerAddress(knownName(address), address) !== null;
+export const hasMoved = address => !retired.has(address) && formerAddress(knownName(address), address) !== null;
 /** @param {import("./similarity.js").Party} party */
 export const learnName = ({ address, name }) => names.set(address, name);
 export const showsVotes = () => location.hash === "#/votes";
@@ -242,6 +244,7 @@ function followChain(chain) {
     session.notices.add(RESTARTED);
     [...storage.keys("read/"), ...storage.keys("faucet/")].forEach(storage.remove);
     names.clear();
+    retired.clear();
   }
   if (isRestarted || !session.history) session.history = new History(session.key, chain.chainId);
   session.chain = chain;
@@ -294,4 +297,8 @@ async function readNames(isThorough) {
     }
   }
   session.name = knownName(session.key.address);
+  for (const peer of can("treasury") ? peers.filter(hasMoved) : []) {
+    const contact = formerAddress(knownName(peer), peer);
+    if ((await query("member", peer)).successor === contact) retired.add(peer);
+  }
 }

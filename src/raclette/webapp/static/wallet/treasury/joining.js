@@ -11,7 +11,7 @@ import { chainInfo, query } from "../../lib/rpc.js";
 import * as storage from "../../lib/storage.js";
 import { rich, t } from "../../lib/texts.js";
 import { accountKey } from "../../lib/transactions.js";
-import { accounts, choose, keep, storedAccount } from "../accounts.js";
+import { accounts, choose, chosenAccount, keep, storedAccount } from "../accounts.js";
 import { freeName } from "../profile.js";
 import { notify } from "../session.js";
 import { action } from "./actions.js";
@@ -52,7 +52,9 @@ function memberKey(ticket) {
   const slot = `joining/${ticket.address}`;
   const secret = storedAccount(storage.load(slot))?.secret;
   const key = accountKey(secret ? fromHex(secret) : undefined);
+  const before = chosenAccount();
   keep(key);
+  if (before) choose(before.address); // if the join fails, the wallet must not open an empty account
   storage.trySave(slot, key.address);
   return key;
 }

@@ -14,6 +14,7 @@ import { hasRole, money, nameOf, portrait, preview } from "./parts.js";
 
 // As `PAGE` in the ledger's `queries.py`.
 const PAGE = 100;
+const REINSTATES = t("This also ends the account's suspension.");
 /** @type {Record<string, string>} */
 const STATUSES = { member: t("Member"), suspended: t("Suspended"), retired: t("Replaced by a new key") };
 /** @type {Record<string, {title: string, power: string}>} */
@@ -116,9 +117,9 @@ function showMember(opened, member, back) {
  */
 function choicesFor(opened, member) {
   const { address, status, roles, recovery } = member;
-  /** @type {(label: string, transaction: {to: string}, effect: string) => HTMLElement} */
-  const offer = (label, transaction, effect) =>
-    minorForm(label, () => preview(opened, transaction, { label, effect, top: portrait(member) }));
+  /** @type {(label: string, transaction: {to: string}, effect: string, warnings?: any) => HTMLElement} */
+  const offer = (label, transaction, effect, warnings) =>
+    minorForm(label, () => preview(opened, transaction, { label, effect, warnings, top: portrait(member) }));
   const admission = permissionChange(true, "send", address);
   const admitted = t("The account can then pay and be paid.");
   const cancellation =
@@ -143,7 +144,8 @@ function choicesFor(opened, member) {
     offered.map(([name, { title: role, power }]) => {
       const isHeld = roles.includes(name);
       const label = isHeld ? t("Revoke the role: {role}", { role }) : t("Grant the role: {role}", { role });
-      return offer(label, permissionChange(!isHeld, name, address), power);
+      const warning = name === "admin" && status === "suspended" && banner("warn", REINSTATES);
+      return offer(label, permissionChange(!isHeld, name, address), power, warning);
     }),
   ];
 }
@@ -167,7 +169,6 @@ function askForOld(opened, successor) {
 async function previewRecovery(opened, old, successor) {
   await refresh();
   const due = session.chain.time + session.chain.treasury.recoverySeconds;
-  const consent = t("I have met this member, and this is their new phone");
   const roles = listOf(old.roles.map(role => ROLES[role].title));
   await preview(opened, action("recover", old.address, successor, due), {
     label: t("Propose the recovery"),
@@ -181,10 +182,8 @@ async function previewRecovery(opened, old, successor) {
     warnings: [
       old.recovery && banner("info", t("This replaces an earlier proposal, and the waiting time begins again.")),
       roles && banner("warn", t("Roles do not move, and block the recovery. Revoke them: {roles}.", { roles })),
-      h("label.choice", h("input", { type: "checkbox", name: "hasMet" }), consent),
+      old.status === "suspended" && banner("warn", REINSTATES),
     ],
-    check: ({ hasMet }) => {
-      if (!hasMet) throw new Error(t("Tick “{consent}”, or close this sheet.", { consent }));
-    },
+    doubts: [["", t("I have met this member, and this is their new phone")]],
   });
 }

@@ -4,6 +4,7 @@ import { form, sheet } from "../../lib/components.js";
 import { h } from "../../lib/dom.js";
 import { t } from "../../lib/texts.js";
 import { amountField } from "../amount-field.js";
+import { recentItems } from "../sending.js";
 import { refresh, session } from "../session.js";
 import { action } from "./actions.js";
 import { money, preview } from "./parts.js";
@@ -12,6 +13,16 @@ import { money, preview } from "./parts.js";
 
 /** @param {bigint} change */
 const circulationAfter = change => [t("Circulation after"), money(BigInt(session.chain.treasury.circulation) + change)];
+
+/**
+ * Return the doubts of a preview. After a reload, a treasurer may not know that the first attempt went through.
+ * @param {string} kind
+ * @param {bigint} change of the treasurer's balance
+ */
+function doubtsAbout(kind, change) {
+  const isRepeat = recentItems().some(item => item.kind === kind && item.amount === change);
+  return isRepeat ? [[t("You have just done this with the same amount."), t("Do it a second time")]] : [];
+}
 
 /**
  * Throw unless the reserve holds the amount.
@@ -50,6 +61,7 @@ export function openIssue() {
       top: h("p.sum.centre", money(value)),
       effect: t("This moves money from the reserve to your account. Every member can see it."),
       details: [circulationAfter(value), [t("Balance after"), money((session.balance ?? 0n) + value)]],
+      doubts: doubtsAbout("issue", value),
     });
   });
 }
@@ -63,6 +75,7 @@ export function openWithdrawal() {
       top: h("p.sum.centre", money(value)),
       effect: t("This moves money from your account back to the reserve. Every member can see it."),
       details: [circulationAfter(-value)],
+      doubts: doubtsAbout("withdrawal", -value),
     });
   });
 }

@@ -55,15 +55,20 @@ export function terms({ recoverySeconds, ceiling }) {
  * Sign a transaction, and show it with `effect` as the sentence on what it does. Throws if it cannot be sent.
  * @param {Sheet} opened
  * @param {{to: string, value?: bigint, data?: Uint8Array}} transaction
- * @param {{label: string, effect: string, top?: Node, details?: any[], warnings?: any, check?: (values: any) => void, next?: Node}} parts
+ * @param {{label: string, effect: string, top?: Node, details?: any[], warnings?: any, doubts?: string[][], check?: () => void, next?: Node}} parts
  */
-export async function preview(opened, transaction, { label, effect, top, details = [], warnings, check, next }) {
+export async function preview(
+  opened,
+  transaction,
+  { label, effect, top, details = [], warnings, doubts, check, next },
+) {
   review(opened, await prepareOwn(transaction), {
     title: t("Preview"),
     label,
     top: [top, h("p", effect)],
     details,
     warnings,
+    doubts,
     check,
     done: () => [t("Recorded on the chain"), h("p", label), next],
   });
