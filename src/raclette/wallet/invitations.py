@@ -19,6 +19,7 @@ from raclette.primitives.keys import AccountKey, checksum_address
 from raclette.store.files import create_file, make_folder
 from raclette.wallet.chain_facts import genesis_of
 from raclette.wallet.client import RpcClient
+from raclette.wallet.rpc_errors import FalseAnswer
 from raclette.wallet.treasury import query_each
 
 FORMAT = 1
@@ -96,6 +97,8 @@ async def read_invitations(client: RpcClient, tickets: Sequence[bytes]) -> dict[
     found = {}
     for ticket, text, answer in zip(tickets, texts, answers, strict=True):
         if answer is not None:
+            if answer["status"] not in ("open", "used", "withdrawn"):
+                raise FalseAnswer("the query invitations", f"it has the unknown status {answer['status']!r:.40}")
             has_expired = answer["status"] == "open" and answer["until"] <= time.time()
             found[ticket] = {"ticket": text, **answer} | ({"status": "expired"} if has_expired else {})
     return found

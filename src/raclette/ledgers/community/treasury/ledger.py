@@ -65,7 +65,7 @@ class TreasuryCommunity(Community):
             if records.is_reserved(account):
                 raise ConfigError(f"{checksum_address(account)} is reserved; remove it from alloc and permissions")
             records.add_to_list(account, state)
-        for account in (RESERVE, *texts):
+        for account in (*texts, RESERVE):
             if (balance := records.balance_of(account, state)) % self.own_currency.step:
                 raise ConfigError(
                     f"alloc gives {checksum_address(account)} {self.own_currency.show(balance)}; "

@@ -32,7 +32,7 @@ export async function preparePayment({ address, publicKey }, value, text) {
 /** Open the form, filled from a `PaymentRequest` if there is one. */
 export function openPay(request = { to: "" }) {
   const { to, value: asked, message, problem } = request;
-  if ([session.key.address.toLowerCase(), session.name].includes(to.toLowerCase())) {
+  if ([session.key.address.toLowerCase(), session.name].includes(to.toLowerCase().replace(/^@/, ""))) {
     return sheet(t("Your request"), banner("info", t("This is your own request. Give its link to the payer.")));
   }
   const amount = amountField({ value: asked, autofocus: Boolean(to), hint: session.balance !== null && t("You have {amount}", { amount: coins(session.balance) }) });
