@@ -90,10 +90,10 @@ def test_readme_is_short_and_has_its_first_command_on_the_first_screen() -> None
 def test_readme_has_the_figures_of_the_performance_page() -> None:
     page = (ROOT / "docs/reference/performance.md").read_text()
     patterns = [
-        (r"4 live validators.*\(([\d,]+) transfers", r"requests in flight \|.*\| ([\d.]+) \|"),
-        (r"\| `raclette.testing` \| ([\d.]+)", r"\| Anvil .*\| ([\d.]+) \| [\d.]+ \|"),
-        (r"10,000 nodes, 100 blocks \| ([\d.]+)", r"10,000 nodes, 100 blocks .*\(([\d.]+) times"),
+        (r"\| `raclette.testing` \| ([\d.]+)", r"\| eth-tester with py-evm \| ([\d.]+)"),
+        (r"\| `raclette dev`, .*\| ([\d.]+) \| [\d.]+ \|", r"\| Anvil .*\| ([\d.]+) \| [\d.]+ \|"),
+        (r"in flight \| ([\d,]+)", r"in flight \| [\d,]+ \| ([\d,]+)"),
     ]
     rows = rows_of(README, "[measured](docs/reference/performance.md) on two cores")
-    shown = [[cell.split()[0] for cell in row[1:]] for row in rows]
+    shown = [[cell.split()[0] for cell in row[1:3]] for row in rows]
     assert shown == [[re.findall(pattern, page)[0] for pattern in row] for row in patterns]
