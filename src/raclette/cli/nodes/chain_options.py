@@ -7,6 +7,7 @@ import typer
 
 from raclette.chain.genesis import Genesis
 from raclette.cli.values import read_parameters
+from raclette.deploy.founding import Founding
 from raclette.deploy.genesis_defaults import with_contracts, with_free_gas
 from raclette.ledgers import traits_of
 
@@ -27,10 +28,14 @@ class Settings(NamedTuple):
     protocol: dict[str, Any]
     ledger: dict[str, Any]
 
-    def with_switches(self, ledger: str, *, contracts: bool, free_gas: bool) -> "Settings":
-        """Add what --contracts and --free-gas stand for with this ledger. Raises ConfigError."""
+    def with_switches(
+        self, ledger: str, *, contracts: bool, free_gas: bool, founding: Founding | None = None
+    ) -> "Settings":
+        """Add what --contracts, --free-gas and --recovery stand for with this ledger. Raises ConfigError."""
         of_contracts = with_contracts(ledger) if contracts else {}
         protocol, of_free_gas = with_free_gas(ledger, self.protocol) if free_gas else (self.protocol, {})
+        if founding is not None:
+            protocol = founding.protocol_parameters(protocol)
         return Settings(protocol, self.ledger | of_contracts | of_free_gas)
 
 

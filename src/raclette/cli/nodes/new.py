@@ -189,13 +189,12 @@ def network(
     founding = read_founding(currency, symbol, decimals, ceiling, community, recovery)
     if founding is not None and ledger == DEFAULT_LEDGER:
         ledger = CURRENCY_LEDGER
-    chosen = read_settings(put).with_switches(ledger, contracts=contracts, free_gas=free_gas)
+    chosen = read_settings(put).with_switches(ledger, contracts=contracts, free_gas=free_gas, founding=founding)
     if founding is not None:
         founding.check(protocol, ledger)
         if coins != Plan.coins:
             raise ConfigError("--coins: a currency begins with all money in its reserve; accepted: --ceiling")
         coins, permissions = 0, f"{permissions},send"
-        chosen = chosen._replace(protocol=founding.protocol_parameters(chosen.protocol))
     parameters = chosen.protocol | {LEDGER + key: value for key, value in chosen.ledger.items()}
     plan = Plan(
         machines,
