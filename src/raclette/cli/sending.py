@@ -135,7 +135,7 @@ def tell(result: dict[str, Any], what: str, json: bool, notes: Iterable[str] = (
     """Print a result, with `notes` unless JSON. Exits with REFUSED if it failed, with WAITS if it is pending."""
     if result.get("succeeded", True):
         for line in () if json else (*_told(result, what), *notes):
-            console.print(line, soft_wrap=True, markup=False, emoji=False)
+            console.print(line, soft_wrap=True, markup=False)
     if json:
         print_json(result)
     if not result.get("succeeded", True):

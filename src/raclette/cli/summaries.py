@@ -8,4 +8,4 @@ from raclette.cli.output import errors, readable
 def tell_summary(lines: Iterable[str]) -> None:
     """Print a table's summary on standard error, so that the command's result stays alone on standard output."""
     for line in lines:
-        errors.print(readable(line), markup=False, emoji=False, soft_wrap=True)
+        errors.print(readable(line), markup=False, soft_wrap=True)

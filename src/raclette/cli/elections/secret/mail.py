@@ -105,7 +105,7 @@ def _named(
 
 
 def _tell(text: str) -> None:
-    errors.print("\n".join(map(readable, text.split("\n"))), markup=False, emoji=False, soft_wrap=True)
+    errors.print("\n".join(map(readable, text.split("\n"))), markup=False, soft_wrap=True)
 
 
 def _send(mailing: Mailing, server: Server, pause: int, *, test: bool, yes: bool) -> None:
