@@ -155,5 +155,6 @@ class _Worker:
         store = RocksStore(self.database, read_only=True)
         if _fingerprint(store) != self.fingerprint:
             raise StoreRefused("a running node has changed the database; stop it to use all cores")
+        # The command that started this worker has written the file, into its own temporary folder.
         open_chain: OpenChain = pickle.loads((self.scratch / _OPENER).read_bytes())
         return range_verifier(open_chain(store))
