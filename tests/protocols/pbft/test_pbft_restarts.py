@@ -4,6 +4,7 @@ delivered by hand, signed by replicas that could have sent them."""
 from copy import deepcopy
 from typing import Any
 
+import pytest
 from pbft_world import World
 
 from raclette.chain.block import Block
@@ -153,3 +154,17 @@ def test_pbft_replica_with_copied_database_sends_its_own_view_change() -> None:
     world.submit(b"pay bob")
     assert world.run_until(lambda: world.included_everywhere([b"pay bob"]), 200)
     assert not world.accusations
+
+
+@pytest.mark.parametrize("shown", [None, "ancestor", "abandoned"])
+def test_view_continues_from_the_final_block_if_its_view_changes_show_only_lower_ones(shown: str | None) -> None:
+    """PBFT-77: the others have lost their records, and the liar shows an old certificate or none."""
+    script = Script()
+    old = {name: script.block(script.core.final, 0, name.encode()) for name in ("ancestor", "abandoned")}
+    final = script.block(old["ancestor"].header, 0, b"final")
+    script.tell(script.committed(0, old["ancestor"]), script.committed(0, final))
+    script.new_view(2, None, shown and script.certificate("prepare", 0, old[shown]), None)
+    script.restart()
+    following = script.block(final.header, 2, b"following")
+    script.propose(2, following)
+    assert script.core.voted == {2: final.hash, 3: following.hash}

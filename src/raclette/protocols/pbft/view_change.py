@@ -72,7 +72,7 @@ class ViewChanging:
         senders = [sender for sender, change in core.view_changes.items() if change.view == core.view]
         while core.committee.weigh(senders) >= core.committee.quorum:
             view_changes = tuple(core.view_changes[sender] for sender in core.committee.fewest(senders))
-            base = choose_base(view_changes, core.chain.genesis)
+            base = choose_base(view_changes, core.final)
             if base.holder is None or core.chain.header(base.block_hash) is not None:
                 # PBFT-31: the primary of the new view shows why it exists.
                 message = core.own_new_view(core.view, view_changes)
@@ -107,7 +107,7 @@ class ViewChanging:
 
     def choose(self, message: NewView) -> Base:
         """Compute the base from the VIEW-CHANGEs; the primary cannot choose it."""
-        return choose_base(message.view_changes, self.core.chain.genesis)
+        return choose_base(message.view_changes, self.core.final)
 
     def _enter(self, message: NewView) -> None:
         core = self.core

@@ -14,7 +14,7 @@ from raclette.protocols.pbft.messages import NewView, ViewChange
 
 
 class Base(NamedTuple):
-    """The block a view starts from, and a replica that says it holds it (None for the first block of all)."""
+    """The block a view starts from, and a replica that says it holds it (None for its own final block)."""
 
     height: int
     block_hash: bytes
@@ -22,7 +22,7 @@ class Base(NamedTuple):
 
 
 def choose_base(view_changes: Iterable[ViewChange], first: Header) -> Base:
-    """Return the prepared block of highest (view, height) (PBFT-32), or else the starting block (PBFT-74).
+    """Return the prepared block of highest (view, height) (PBFT-32), but none below `first` (PBFT-77).
 
     Castro & Liskov 1999, 4.4: "the one with the highest view number". Within a view, the higher block covers the lower.
     """
@@ -31,7 +31,7 @@ def choose_base(view_changes: Iterable[ViewChange], first: Header) -> Base:
     for change in view_changes:
         if change.prepared is not None and (best is None or change.prepared.rank > best.rank):
             best, holder = change.prepared, change.sender
-    if best is None:
+    if best is None or best.height < first.number:
         return Base(first.number, first.hash, None)
     return Base(best.height, best.block_hash, holder)
 

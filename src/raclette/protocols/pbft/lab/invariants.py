@@ -124,7 +124,7 @@ class NewViews(Checker):
     """Invariant: a view is entered by a quorum's VIEW-CHANGEs, or by a commit certificate.
 
     It continues on the block that those VIEW-CHANGEs show as prepared in the highest view; in one view the higher block
-    contains the lower.
+    contains the lower. Only a higher final block may take its place (PBFT-77).
     """
 
     def __init__(self) -> None:
@@ -145,7 +145,8 @@ class NewViews(Checker):
         shown = [change.prepared for change in proof.view_changes if change.prepared is not None]
         best, first = max(shown, key=lambda one: (one.view, one.height), default=None), core.chain.genesis
         right = (best.height, best.block_hash) if best is not None else (first.number, first.hash)
-        if (core.base_height, core.base_hash) != right:
+        is_final = core.base_height <= core.final.number
+        if (core.base_height, core.base_hash) != right and not (is_final and core.base_height > right[0]):
             detail = f"starts view {proof.view} from height {core.base_height}, prepared is height {right[0]}"
             raise Violation("view-base", f"{replica.name} {detail}", replica.number)
 
