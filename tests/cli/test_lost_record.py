@@ -3,6 +3,7 @@
 import json
 import re
 import shutil
+from contextlib import closing
 from unittest.mock import patch
 
 import pytest
@@ -12,7 +13,9 @@ from cli.consortium import Consortium, founded
 from raclette.live.database_stamp import read_stamp
 from raclette.live.folder_metadata import read_past
 from raclette.live.transport import tls_transport
+from raclette.node.consensus.lost_record import SHOWN_KEY
 from raclette.protocols.terms.renewals import Code
+from raclette.store.contract import Batch, Table
 from raclette.store.rocks import RocksStore
 
 pytestmark = pytest.mark.slow
@@ -270,6 +273,53 @@ def test_validator_does_not_sign_with_a_copy_of_a_peers_database(tmp_path, shell
         if not has_metadata:
             (data_of(net, 0) / "past.json").unlink()
         assert not signs_after_start(net, 0)
+
+
+def salt_after_start(net, index):
+    net.start(index)
+    salt = net.running[index].node.record.salt
+    net.stop(index)
+    return salt
+
+
+def test_machines_from_one_image_draw_two_codes_and_keep_them(tmp_path, shell):
+    with founded(tmp_path, shell, 1) as net:
+        data = data_of(net, 0)
+
+        def check_copies(name):
+            image, salts = shutil.copytree(data, tmp_path / name), set()
+            for _ in range(2):
+                shutil.rmtree(data)
+                shutil.copytree(image, data)
+                salts.add(salt_after_start(net, 0))
+            assert len(salts - {""}) == 2, name
+            assert salt_after_start(net, 0) in salts, name
+
+        lose(net, 0, "restore")
+        check_copies("restored")
+        assert shell("db", "mark-lost", str(data), "--yes").code == 0
+        check_copies("marked after a trial")
+        shutil.rmtree(data / "db")
+        assert shell("db", "restore", str(net.folder / "chain.backup"), str(data)).code == 0
+        check_copies("refreshed")
+
+
+@pytest.mark.parametrize("is_upgrade", [False, True])
+def test_renewal_survives_restarts_while_it_is_open_and_afterwards(tmp_path, shell, is_upgrade):
+    with founded(tmp_path, shell, 3) as net:
+        lose(net, 2, "restore")
+        code = Code.of(salt_after_start(net, 2), net.signer(2).public_key).text
+        if is_upgrade:
+            with closing(RocksStore(data_of(net, 2) / "db")) as store:
+                store.write(Batch((Table.META, SHOWN_KEY, None)))
+        (data_of(net, 2) / "past.json").write_text("")
+        net.start(2)
+        net.agree([0, 1], "renew", code)
+        net.await_term(1)
+        net.stop(2)
+        assert signs_after_start(net, 2)
+        assert shell("db", "mark-lost", str(data_of(net, 2)), "--yes").code == 0
+        assert not signs_after_start(net, 2)
 
 
 def test_standby_takes_the_seat_and_the_replaced_machine_becomes_the_next_standby(tmp_path, shell):

@@ -9,7 +9,7 @@ from pathlib import Path
 from struct import Struct
 
 from raclette.live.folder_metadata import FolderMetadata, Stamp, read_past, write_past
-from raclette.node.consensus.lost_record import RANDOM_BYTES, mark_lost
+from raclette.node.consensus.lost_record import RANDOM_BYTES, draw_code, mark_lost
 from raclette.primitives.signing import NODE_ID_BYTES
 from raclette.store.contract import Batch, Reader, Store, Table
 
@@ -35,8 +35,14 @@ def is_outdated(store: Reader, past: FolderMetadata | None) -> bool:
 
 
 def lose_record(store: Store) -> None:
-    """Mark the voting record as lost, durably and with a new salt."""
+    """Mark a stopped node's voting record as lost, durably. Its next start draws the code."""
     mark_lost(store, os.urandom(RANDOM_BYTES))
+    store.sync()
+
+
+def await_renewal(store: Store, earlier: str = "") -> None:
+    """Mark a starting node's voting record as lost, durably and with a new code. An `earlier` salt stays valid."""
+    draw_code(store, os.urandom(RANDOM_BYTES), earlier)
     store.sync()
 
 

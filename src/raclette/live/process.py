@@ -20,10 +20,10 @@ from raclette.live.addresses import parse_host_port, parse_peer
 from raclette.live.compaction import Compaction
 from raclette.live.config import NodeConfigFile, TrackerConfigFile
 from raclette.live.connect_permission import node_admission, tracker_admission
-from raclette.live.database_stamp import Stamper, is_outdated, lose_record, read_stamp
+from raclette.live.database_stamp import Stamper, await_renewal, is_outdated, read_stamp
 from raclette.live.disk import DISK, Disk
 from raclette.live.faucet import Faucet, GrantBook, load_account_key
-from raclette.live.folder_metadata import read_past
+from raclette.live.folder_metadata import has_run, read_past
 from raclette.live.host import HostSettings, LiveHost, stop_and_flush
 from raclette.live.indexing import Indexing
 from raclette.live.keyfile import load_or_create_key
@@ -48,6 +48,7 @@ from raclette.live.transport.limits import GENESIS_PEERS_MAX
 from raclette.live.transport.tls_transport import TlsTransport
 from raclette.live.validator_addresses import ValidatorAddresses
 from raclette.node.config import NodeConfig, node_config
+from raclette.node.consensus.lost_record import is_drawn_by_node
 from raclette.node.node import Node, open_node
 from raclette.node.trusted_block import TrustedBlock
 from raclette.primitives.errors import ConfigError
@@ -159,16 +160,24 @@ async def open_process(config: NodeConfigFile) -> AsyncIterator[NodeProcess]:
 
 
 def _open_in_folder(config: NodeConfig, store: Store, data_dir: Path, genesis_hash: bytes) -> Node:
-    """Open the node. Mark its voting record as lost if the database is outdated, or another node's (TERM-50)."""
+    """Open the node. Mark its voting record as lost if the database is outdated, or another node's (TERM-50).
+
+    The first start after a loss draws the code, so that two machines from one image have two codes.
+    """
     past, (last_user, _) = read_past(data_dir, genesis_hash), read_stamp(store)
     if is_outdated(store, past):
         _log.warning("database-exchanged")
-        lose_record(store)
+        await_renewal(store)
     node = open_node(config, store)
     owners = (last_user or node.node_id,) if past is None else (past.node_id, past.former_id)
-    if node.node_id in owners or node.node_id not in node.engine.validators():
+    if node.node_id not in owners and node.node_id in node.engine.validators():
+        await_renewal(store)
+    elif node.record.salt and not is_drawn_by_node(store):
+        # An earlier release may have shown the stored salt here, and its renewal may be under way.
+        may_be_shown = bool(last_user) or has_run(data_dir, genesis_hash)
+        await_renewal(store, node.record.salt if may_be_shown else "")
+    else:
         return node
-    lose_record(store)
     return open_node(config, store)
 
 

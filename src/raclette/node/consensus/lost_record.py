@@ -23,6 +23,8 @@ from raclette.store.contract import Batch, Reader, Store, Table
 
 # The salt that a term must have before the node signs in it.
 LOST_KEY = b"node/record-lost"
+# Once a node's own process has drawn that salt: all salts that this database may have shown, separated by spaces.
+SHOWN_KEY = b"node/record-shown"
 # Of a new database: random bytes, then the start of each digest that it has signed.
 NEW_KEY = b"node/record-new"
 # After `db sign-again`: the salts whose codes do not replace this database, separated by spaces.
@@ -65,9 +67,27 @@ def salt_of(random: bytes) -> str:
 
 
 def mark_lost(store: Store, random: bytes) -> None:
-    """Mark the record as lost, with bytes that were drawn after the loss. The caller syncs."""
+    """Mark the record as lost, with bytes that were drawn after the loss. The caller syncs.
+
+    The node's next start draws another salt, since a stopped database may be copied. A node calls `draw_code`.
+    """
     salt = salt_of(random).encode()
     store.write(Batch((Table.META, LOST_KEY, salt), (Table.META, NEW_KEY, None), (Table.META, WAIVED_KEY, None)))
+
+
+def draw_code(store: Store, random: bytes, earlier: str = "") -> None:
+    """Mark the record as lost, with a salt that this process shows and restarts keep. The caller syncs.
+
+    The code of an `earlier` salt stays valid.
+    """
+    salt = salt_of(random)
+    rows = {LOST_KEY: salt.encode(), SHOWN_KEY: f"{salt} {earlier}".encode(), NEW_KEY: None, WAIVED_KEY: None}
+    store.write(Batch(*((Table.META, key, value) for key, value in rows.items())))
+
+
+def is_drawn_by_node(store: Reader) -> bool:
+    """Return whether the database's salt is from `draw_code`, and not from a command or a release before 0.18."""
+    return bool(_salts(store, LOST_KEY) & _salts(store, SHOWN_KEY))
 
 
 def waive(store: Store, terms: Terms | None = None) -> None:
@@ -76,7 +96,7 @@ def waive(store: Store, terms: Terms | None = None) -> None:
     The codes in `terms` then do not replace the database. Nor does its own, whose renewal may be under way.
     """
     known = {code.salt for term in terms.all for code in term.record.codes} if terms else set()
-    salts = " ".join(sorted(known | _salts(store, LOST_KEY))).encode()
+    salts = " ".join(sorted(known | _own_salts(store))).encode()
     store.write(Batch((Table.META, LOST_KEY, None), (Table.META, NEW_KEY, None), (Table.META, WAIVED_KEY, salts)))
     store.sync()
 
@@ -85,17 +105,22 @@ def _salts(store: Reader, key: bytes) -> set[str]:
     return set((store.get(Table.META, key) or b"").decode().split())
 
 
+def _own_salts(store: Reader) -> set[str]:
+    return _salts(store, SHOWN_KEY if is_drawn_by_node(store) else LOST_KEY)
+
+
 def silence_of(store: Reader, node_id: bytes, terms: Terms | None = None) -> Silence:
     """Return why the database must not sign in the last of `terms` (TERM-51, TERM-55); nothing if it may."""
     salt = (store.get(Table.META, LOST_KEY) or b"").decode()
-    held = {salt, *_salts(store, WAIVED_KEY)}
+    own = _own_salts(store)
+    held = own | _salts(store, WAIVED_KEY)
     is_awaited, is_replaced = bool(salt), False
     for term in terms.all if terms else ():
         codes = term.record.codes
         if any(replaces(code, node_id, held) for code in codes):
             is_replaced = True
         # A code without a seat silences no successor, so it must not revive a replaced database.
-        elif Code.of(salt, node_id) in codes or (is_awaited and Code(salt) in codes):
+        elif any(Code.of(one, node_id) in codes or (is_awaited and Code(one) in codes) for one in own):
             is_awaited = is_replaced = False
     return Silence(salt) if is_awaited else Silence(is_replaced=is_replaced)
 
@@ -166,7 +191,7 @@ class VotingRecord:
         if not self.is_new or self.silence.is_replaced or all(one.digest[:PREFIX_BYTES] in self._signed for one in own):
             return False
         # The time tells apart two copies of one unstarted database.
-        mark_lost(self._store, digest_of("raclette/record/salt", self._random, self._out.now))
+        draw_code(self._store, digest_of("raclette/record/salt", self._random, self._out.now))
         self._out.barrier()
         self.is_new, self.silence = False, silence_of(self._store, self.public_key)
         return True
