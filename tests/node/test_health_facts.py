@@ -18,6 +18,10 @@ from raclette.primitives.hashing import sha256
 from raclette.primitives.signing import Ed25519Signer
 from raclette.primitives.units import SECOND
 from raclette.protocols import PROTOCOLS, find_protocol
+from raclette.sim.config import SimConfig, Workload
+from raclette.sim.faults import Crash
+from raclette.sim.simulate import Simulation
+from raclette.sim.wrapped_engine import bare_engine
 from raclette.store.memory import MemoryStore
 
 
@@ -130,3 +134,19 @@ def test_single_node_is_healthy_with_every_protocol(protocol: str) -> None:
     for second in range(60):
         conditions.look(replace(node.view.facts(), now=START + second * SECOND))
     assert [condition.name for condition in conditions.standing] == []
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("protocol", ["pbft", "simplex", "hotstuff", "mysticeti", "senate", "hybrid"])
+def test_health_report_and_status_keys_each_give_the_same_facts(protocol: str, monkeypatch: pytest.MonkeyPatch) -> None:
+    load = Workload(count=8, interval=SECOND, start=SECOND)
+    simulation = Simulation(SimConfig(protocol, nodes=5, observers=1, workload=load, faults=(Crash(SECOND, 0),)))
+    simulation.run()
+    for host in simulation.world.hosts[1:]:
+        engine = type(bare_engine(host.node).engine)
+        with monkeypatch.context() as patch:
+            patch.setattr(engine, "status", None)
+            reported = host.node.view.facts()
+        with monkeypatch.context() as patch:
+            patch.setattr(engine, "health_report", None)
+            assert host.node.view.facts() == reported

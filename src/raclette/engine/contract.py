@@ -165,7 +165,25 @@ class Engine(Protocol):
         """Return the node ids that may vote now; empty if the protocol is permissionless."""
 
     def status(self) -> dict[str, Any]:
-        """Return view, leader, votes, timers and so on as JSON data, for display only."""
+        """Return view, leader, votes, timers and so on as JSON data for display; see also `health_report`."""
+
+
+class HealthReport(NamedTuple):
+    """An engine's inputs to the node's health checks. No consensus rule depends on them."""
+
+    # The seats that a block needs, and the seats by node id (None: one for each validator).
+    quorum: int = 0
+    seats: Mapping[bytes, int] | None = None
+    # Whether seats are drawn, so that a working validator may cast no vote for many blocks.
+    draws: bool = False
+    # Leaders abandoned for lack of progress, and the height at which that count began (None: with the term).
+    leaders_given_up: int = 0
+    counted_from: int | None = None
+    # Whether it has abandoned a leader, and does not vote until the others do so too.
+    stands_aside: bool = False
+    # Where mining elects the committee: whether too few blocks are mined, and whether they contradict a final block.
+    mines_slowly: bool = False
+    is_forked: bool = False
 
 
 class OptionalMembers(NamedTuple):
@@ -203,6 +221,8 @@ class OptionalMembers(NamedTuple):
     voting_power: Callable[[], Mapping[bytes, int]] | None = None
     # Whether the engine needs peers' equally heavy branches, to end a tie on an idle chain.
     breaks_ties: bool = False
+    # Called about once a second; changes nothing. None: the health checks read the usual keys of `status`.
+    health_report: Callable[[], HealthReport] | None = None
 
 
 def optional_members(engine: Engine) -> OptionalMembers:

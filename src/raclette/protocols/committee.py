@@ -17,6 +17,7 @@ from typing import Annotated, Any, TypeAlias
 
 from pydantic import AfterValidator, BeforeValidator, Field, ValidationInfo, field_validator
 
+from raclette.engine.contract import HealthReport
 from raclette.primitives.errors import ConfigError, DecodeError, Misuse
 from raclette.primitives.immutable import Immutable
 from raclette.primitives.rlp import (
@@ -116,6 +117,11 @@ class Committee(Immutable):
             "faults": self.faults,
             "quorum": self.quorum,
         }
+
+    def health_report(self, leaders_given_up: int) -> HealthReport:
+        """Return the health report of an engine with this committee."""
+        seats = None if self.equal else dict(zip(self.ids, self.weights, strict=True))
+        return HealthReport(self.quorum, seats, leaders_given_up=leaders_given_up)
 
     def weigh(self, numbers: Collection[int]) -> int:
         """Return the total seats of these distinct replicas."""

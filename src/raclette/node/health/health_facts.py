@@ -3,6 +3,7 @@
 from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any
 
+from raclette.engine.contract import Engine, HealthReport, optional_members
 from raclette.node.health.conditions import Facts, LeaderChanges
 from raclette.node.health.fork_facts import fork_of
 from raclette.protocols import find_protocol
@@ -19,14 +20,13 @@ LIARS_PART = 3
 def facts_of(node: "Node") -> Facts:
     """Collect the node's facts. The host adds time, disk, failed connections and names."""
     engine, links, me = node.engine, node.links, node.node_id
-    words = engine.status() if engine.needs_certificate else {}
-    mines_slowly, is_forked = words.get("current") is False, words.get("forked") is True
-    words = words.get("inner") or words  # of an engine inside another, the inner one votes
     voters = engine.validators() if engine.needs_certificate else ()
     has_vote = me in voters and node.config.active and not any(node.record.silence)
-    weights, alone = _weights(words)
     handler = node.terms
     term = None if handler is None else handler.engine.terms.current
+    base = 0 if term is None else term.base.number
+    report = _report_of(engine, base)
+    weights, alone = ({}, 1) if report.seats is None else (report.seats, 0)
     seats = {voter: weights.get(voter, alone) for voter in voters} if term is None else term.record.seats
     role = "" if handler is None else _role(handler.engine, me, node.out.now)
     is_excused = role in ("newcomer", "removed") or (role == "follower" and node.config.joined)
@@ -48,19 +48,19 @@ def facts_of(node: "Node") -> Facts:
         waits=engine.needs_certificate and len(node.mempool) > 0 and node.chain.has_executable(),
         is_block_due=node.chain.due == node.chain.head.hash,
         voters=voters,
-        draws="replica" not in words,
+        draws=report.draws,
         has_vote=has_vote,
         # With drawn committees, having no seat at present is no problem.
         wants_vote=node.config.active and may_vote and not seals,
         votes_cast=node.votes_cast,
-        stands_aside=words.get("active") is False,
-        mines_slowly=mines_slowly,
-        is_forked=is_forked,
+        stands_aside=report.stands_aside,
+        mines_slowly=report.mines_slowly,
+        is_forked=report.is_forked,
         fork=fork_of(node.sync.forks.findings, engine, me),
         unlinked=node.vote_relay.missing() if has_vote else (),
         reach=sum(weights.get(voter, alone) for voter in reached),
-        quorum=words.get("quorum", 0) if has_vote else 0,
-        turn=_turn(words, 0 if term is None else term.base.number),
+        quorum=report.quorum if has_vote else 0,
+        turn=LeaderChanges(base if report.counted_from is None else report.counted_from, report.leaders_given_up),
         has_seat=me in voters,
         seats=seats,
         linked=frozenset(links.among(voters)),
@@ -105,12 +105,30 @@ def highest_told(node: "Node") -> int:
     return max([node.chain.head.number, node.sync.highest(), trusted, *heights[liars : liars + 1]])
 
 
-def _weights(words: Mapping[str, Any]) -> tuple[dict[bytes, int], int]:
-    """Return the seats by node id where they are unequal, and the seats of an unlisted node."""
-    seats = words.get("weights") or words.get("seats")
-    if not isinstance(seats, dict):
-        return {}, 1
-    return {bytes.fromhex(node_id[2:]): count for node_id, count in seats.items()}, 0
+def _report_of(engine: Engine, base: int) -> HealthReport:
+    """Return the engine's report for the term above block `base`."""
+    declared = optional_members(engine).health_report
+    if declared is not None:
+        return declared()
+    return _report_from_status(engine.status() if engine.needs_certificate else {}, base)
+
+
+def _report_from_status(status: Mapping[str, Any], base: int) -> HealthReport:
+    """Derive the report of a custom engine without `health_report` from the keys of its status."""
+    words = status.get("inner") or status  # of an engine inside another, the inner one votes
+    listed = words.get("weights") or words.get("seats")
+    seats = {bytes.fromhex(key[2:]): count for key, count in listed.items()} if isinstance(listed, dict) else None
+    turn = _turn(words, base)
+    return HealthReport(
+        quorum=words.get("quorum", 0),
+        seats=seats,
+        draws="replica" not in words,
+        leaders_given_up=turn.given_up,
+        counted_from=turn.term,
+        stands_aside=words.get("active") is False,
+        mines_slowly=status.get("current") is False,
+        is_forked=status.get("forked") is True,
+    )
 
 
 def _turn(words: Mapping[str, Any], base: int) -> LeaderChanges:

@@ -11,7 +11,7 @@ spec/hotstuff.md numbers the rules that the code cites and justifies the deviati
 from typing import Any
 
 from raclette.chain.header import Header
-from raclette.engine.contract import EngineSetup
+from raclette.engine.contract import EngineSetup, HealthReport
 from raclette.engine.promises import PromiseReader
 from raclette.primitives.errors import InvalidCertificate
 from raclette.protocols.hotstuff.messages import Again, Decision, Proposal, Standpoint, Timeout, Vote
@@ -264,6 +264,10 @@ class HotStuffEngine(Replica):
         if linked != (first.block_hash, second.block_hash) or not second.round - 1 == first.round == second.below:
             raise InvalidCertificate("certificate-views", "not two views in a row for one block")
         return first.block_hash
+
+    def health_report(self) -> HealthReport:
+        """Return the inputs to the health checks."""
+        return self.committee.health_report(self.turns_lost)
 
 
 def rank(quorum: Quorum[Vote] | None) -> int:

@@ -16,7 +16,7 @@ from typing import Any
 
 from raclette.chain.header import Header
 from raclette.chain.reads import ChainReads
-from raclette.engine.contract import EngineSetup, Lookup, SealCheck, VerifiesEvidence
+from raclette.engine.contract import EngineSetup, HealthReport, Lookup, SealCheck, VerifiesEvidence, optional_members
 from raclette.engine.effects import ARCHIVE, Effect, Persist, SetTimer
 from raclette.engine.events import BlockReceived, Event, Pending, Received, Sealed, Started, TimerFired
 from raclette.engine.message import Message
@@ -360,6 +360,12 @@ class HybridEngine(DecidingEngine):
     def validators(self) -> tuple[bytes, ...]:
         """Return the members of the day in charge, as far as this node knows."""
         return self.day.members
+
+    def health_report(self) -> HealthReport:
+        """Return the inner engine's inputs to the health checks, with the state of the snail chain."""
+        inner = None if self.run is None else optional_members(self.run.engine).health_report
+        report = HealthReport(seats=self.day.weights, draws=True) if inner is None else inner()
+        return report._replace(mines_slowly=not self.log.is_current, is_forked=self.log.is_forked)
 
     def status(self) -> dict[str, Any]:
         """Return day, committee, snail chain, log and inner engine for status output."""

@@ -13,7 +13,7 @@ from typing import Any
 from raclette.chain.block import Block
 from raclette.chain.header import ZERO_NONCE, Header
 from raclette.chain.roots import ordered_root
-from raclette.engine.contract import EngineSetup, Lookup
+from raclette.engine.contract import EngineSetup, HealthReport, Lookup
 from raclette.engine.effects import Certify, Publish
 from raclette.engine.promises import PromiseReader
 from raclette.primitives import rlp
@@ -482,6 +482,10 @@ class MysticetiEngine(Replica):
         if not isinstance(vertex, Vertex):
             raise DecodeError("record-vertex", "another message")
         return vertex.with_block(Block.decode(body))
+
+    def health_report(self) -> HealthReport:
+        """Return the inputs to the health checks."""
+        return self.committee.health_report(self.turns_lost)
 
     def status(self) -> dict[str, Any]:
         """Return the state for status output, without a leader, since all replicas propose."""

@@ -12,7 +12,7 @@ from collections.abc import Iterable
 from typing import Any
 
 from raclette.chain.header import Header
-from raclette.engine.contract import EngineSetup, Lookup
+from raclette.engine.contract import EngineSetup, HealthReport, Lookup
 from raclette.engine.effects import Effect
 from raclette.engine.events import BlockReceived, Event, Gathered, Pending, Received, Sealed, Started, TimerFired
 from raclette.engine.message import Message
@@ -288,6 +288,11 @@ class PbftEngine(DecidingEngine):
         useless_from = height if isinstance(message, Commit) else height + core.window
         author, alone = committee.ids[message.sender], isinstance(message, PrePrepare)
         return VoteInfo(place, choice, author, (committee.quorum,), useless_from, height, alone)
+
+    def health_report(self) -> HealthReport:
+        """Return the inputs to the health checks; each view has abandoned one leader."""
+        core = self.core
+        return core.committee.health_report(core.view)._replace(stands_aside=not core.active)
 
     def status(self) -> dict[str, Any]:
         """Return view, leader, log and timers for status output."""

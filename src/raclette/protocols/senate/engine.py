@@ -12,7 +12,7 @@ from collections.abc import Mapping
 from typing import Any
 
 from raclette.chain.header import ZERO_NONCE, Header
-from raclette.engine.contract import EngineSetup, Lookup
+from raclette.engine.contract import EngineSetup, HealthReport, Lookup
 from raclette.engine.effects import Effect, Fetch, Send
 from raclette.engine.events import BlockReceived, Event, Gathered, Pending, Received, Started, TimerFired
 from raclette.engine.message import Message
@@ -328,6 +328,17 @@ class SenateEngine(DecidingEngine):
     def validators(self) -> tuple[bytes, ...]:
         """Return all holders, since each may get a seat or enter the lottery (SENATE-9)."""
         return tuple(sorted(self.core.work.senate.stakes))
+
+    def health_report(self) -> HealthReport:
+        """Return the inputs to the health checks at the current height."""
+        work = self.core.work
+        return HealthReport(
+            work.senate.quorum,
+            dict(work.senate.owners),
+            draws=True,
+            leaders_given_up=work.round,
+            counted_from=work.height,
+        )
 
     def status(self) -> dict[str, Any]:
         """Return senate, round and lottery for status output."""

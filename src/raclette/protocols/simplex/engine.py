@@ -13,7 +13,7 @@ Each event is handled in three steps: record the input, take all steps that the 
 from typing import Any
 
 from raclette.chain.header import Header
-from raclette.engine.contract import EngineSetup, Lookup
+from raclette.engine.contract import EngineSetup, HealthReport, Lookup
 from raclette.engine.effects import Effect
 from raclette.engine.events import BlockReceived, Event, Gathered, Pending, Received, Sealed, Started, TimerFired
 from raclette.engine.message import Message
@@ -200,6 +200,12 @@ class SimplexEngine(DecidingEngine):
         author = committee.ids[vote.sender]
         useless_from = self.core.start + vote.iteration
         return VoteInfo(place, vote.block_hash, author, acts_at, useless_from, 0, alone=isinstance(message, Proposal))
+
+    def health_report(self) -> HealthReport:
+        """Return the inputs to the health checks; each iteration without a block has abandoned one leader."""
+        core = self.core
+        blocks = core.final.number - core.chain.genesis.number
+        return core.committee.health_report(core.final_iteration - blocks + len(core.dummies))
 
     def status(self) -> dict[str, Any]:
         """Return iteration, leader, notarizations and timers for status output."""

@@ -10,7 +10,15 @@ from typing import Any
 
 from raclette.chain.block import Block
 from raclette.chain.header import Header
-from raclette.engine.contract import Engine, EngineSetup, Lookup, VerifiesEvidence, optional_members, time_of_day
+from raclette.engine.contract import (
+    Engine,
+    EngineSetup,
+    HealthReport,
+    Lookup,
+    VerifiesEvidence,
+    optional_members,
+    time_of_day,
+)
 from raclette.engine.effects import TERMS, Adopt, Broadcast, Effect, Fetch, Finalize, Persist, Send, SetTimer
 from raclette.engine.events import AncestorReceived, BlockReceived, Event, Pending, Received, Started, TimerFired
 from raclette.engine.message import Message, carries_block
@@ -576,6 +584,11 @@ class TermsEngine:
         """The protocol's reader of promises, applied to each term."""
         inner = optional_members(self.inner).promise_reader
         return None if inner is None else term_reader(inner)
+
+    @property
+    def health_report(self) -> Callable[[], HealthReport] | None:
+        """The instance's `health_report`; None if it has none, or if the node has stopped."""
+        return None if self.instance is None else optional_members(self.inner).health_report
 
     def weight(self, header: Header) -> int:
         """Return the block's weight in fork choice."""
