@@ -103,7 +103,7 @@ groups:
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.instance }} reports that no block can become final"
+          summary: "{{ $labels.instance }} reports a stalled chain: a quorum is missing, or a due block does not come"
           description: "See `raclette docs troubleshooting#health-states`."
       - alert: RacletteDiskLow
         expr: raclette_condition{name="disk-low"} == 1

@@ -334,3 +334,14 @@ def test_follower_without_a_validator_is_isolated_while_a_block_is_overdue(due: 
 @pytest.mark.parametrize("contact", [{"linked": frozenset(IDS[:1])}, {"has_seat": True}, {"voters": ()}])
 def test_overdue_block_isolates_only_a_follower_without_a_validator(contact: dict) -> None:
     assert Life(FOLLOWER).wait(60, is_block_due=True, **contact).conditions.is_ready
+
+
+def test_overdue_empty_block_is_no_quorum_with_all_links_up() -> None:
+    (condition,) = Life(VOTER).wait(40, is_block_due=True).conditions.standing
+    assert condition.detail == "an empty block is due, and no block has become final for 40 s"
+    assert condition.helps.startswith("All validators are linked")
+
+
+def test_replaced_node_reports_no_stall_and_advises_for_a_missing_successor() -> None:
+    (condition,) = Life().wait(60, is_replaced=True, is_block_due=True, peers=0).conditions.standing
+    assert "`raclette db mark-lost data`" in condition.helps

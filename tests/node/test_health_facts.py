@@ -149,4 +149,12 @@ def test_health_report_and_status_keys_each_give_the_same_facts(protocol: str, m
             reported = host.node.view.facts()
         with monkeypatch.context() as patch:
             patch.setattr(engine, "health_report", None)
-            assert host.node.view.facts() == reported
+            assert host.node.view.facts() == replace(reported, patience=0)
+
+
+@pytest.mark.parametrize(("active", "patience"), [(True, None), (False, 150 * SECOND)])
+def test_node_that_mines_on_request_expects_no_block(active: bool, patience: int | None) -> None:
+    genesis, signer = Genesis(protocol="nakamoto", ledger="bank"), Ed25519Signer(sha256(b"alone"))
+    node = Node(NodeConfig(genesis, signer, bytes(20), active=active, mines_on_request=True), MemoryStore())
+    node.handle(NodeStarted(START))
+    assert node.view.facts().patience == patience

@@ -184,6 +184,11 @@ class HealthReport(NamedTuple):
     # Where mining elects the committee: whether too few blocks are mined, and whether they contradict a final block.
     mines_slowly: bool = False
     is_forked: bool = False
+    # If the engine needs a block that the node has not asked for: the wall-clock time (ns) that made it due, or 0 if
+    # it is due whatever the clock says.
+    due_since: int | None = None
+    # Nanoseconds that a due block may take on a working chain, beyond the node's own allowance. None: any time.
+    patience: int | None = 0
 
 
 class OptionalMembers(NamedTuple):

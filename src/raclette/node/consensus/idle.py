@@ -111,23 +111,44 @@ class IdleHandler:
         self._has_grace = not declaration_of(protocol).all_propose
         # Requests for a block on this head, and the time of the first.
         self._calls = self._since = 0
+        # Whether the interval is over on this head, and its end on the wall clock if that has shortened it, else 0.
+        self._is_interval_over = False
+        self._interval_end = 0
 
     def started(self) -> None:
         """Start the timers, allowing for the head's age and a moment for links to come up."""
         self.head_moved()
         age = time_of_day(self._chain, self._out.now) - self._chain.head.timestamp * SECOND
         self._wait(INTERVAL, max(min(self._interval, SECOND), self._interval - max(0, age)))
+        if age > 0:
+            # Where all propose, the head can have the time of a round before the previous pause (MYS-33).
+            intervals = 1 if self._has_grace else 2
+            self._interval_end = self._chain.head.timestamp * SECOND + intervals * self._interval
+
+    def due_since(self) -> int | None:
+        """Return the wall-clock time (ns) that made an empty block due; 0 if no clock did, None if none is due."""
+        chain = self._chain
+        if chain.due != chain.head.hash:
+            return None
+        if is_awaited(chain, chain.ledger, chain.head):
+            return 0
+        times = [self._interval_end] if self._is_interval_over else []
+        if (deadline := deadline_after(chain, chain.ledger, chain.head)) is not None:
+            times.append((deadline + CLOCK_GRACE_S) * SECOND)
+        return min(times, default=None)
 
     def set_interval(self, interval: int) -> None:
         """Use the interval of a new term."""
         if self._interval and not interval:
             self._out.cancel_timer(OWNER, INTERVAL)
         self._interval = interval
+        self._is_interval_over, self._interval_end = False, 0
         self._wait(INTERVAL, interval)
 
     def head_moved(self) -> None:
         """Restart the timers for a new head."""
         self._calls = 0
+        self._is_interval_over, self._interval_end = False, 0
         self._wait(AWAITED, self._seconds * SECOND)
         self._wait(INTERVAL, self._interval)
 
@@ -138,6 +159,7 @@ class IdleHandler:
     def fired(self, name: str) -> None:
         """Report a due block to the engine and restart the timer."""
         if name == INTERVAL:
+            self._is_interval_over = True
             self._call(1)
             self._wait(INTERVAL, min(self._interval, SECOND))
         elif is_awaited(self._chain, self._chain.ledger, self._chain.head):

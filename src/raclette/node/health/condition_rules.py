@@ -22,6 +22,8 @@ CLOCK_OFF = 5 * SECOND
 NEW_KEY_SHOWN = 10 * MINUTE
 # A peer that restarts is back before this.
 RESTART = 10 * SECOND
+# Time that any due block may take: enough to replace several leaders. Slow protocols add `Facts.patience`.
+STALL = 30 * SECOND
 # Most nodes listed in one line, and the digits of an id shown in place of a name.
 NAMED_MAX = 5
 ID_DIGITS = 16
@@ -152,11 +154,22 @@ def _no_quorum(facts: Facts, past: FactHistory) -> str | None:
     if facts.reach < facts.quorum and (past.stands or not _is_alone(facts)):
         missing = _named(facts, facts.silent + facts.unlinked)
         return f"{facts.reach} of {facts.quorum} votes needed are within reach; missing: {missing}"
-    stuck = past.is_long and facts.waits and past.then.waits and facts.final == past.then.final
-    if not stuck or _is_alone(facts) or _lacks(facts) >= BEHIND_BLOCKS:
+    return _stalled(facts, past)
+
+
+def _stalled(facts: Facts, past: FactHistory) -> str | None:
+    """Report a due block that does not come, unless this node would not see it."""
+    if facts.patience is None or past.overdue < STALL + facts.patience:
         return None
+    if facts.stopped or facts.is_replaced or _is_alone(facts) or _lacks(facts) >= BEHIND_BLOCKS:
+        return None
+    seconds = past.overdue // SECOND
+    if facts.is_mined:
+        return f"block {facts.height + 1:,} is due, and the miners have added none for {seconds:,} s"
     why = ": too few blocks are mined to elect the next committee" if facts.mines_slowly else ""
-    return f"transactions wait, and no block has become final for {MEMORY // SECOND} s{why}"
+    if facts.waits:
+        return f"transactions wait, and no block has become final for {seconds:,} s{why}"
+    return f"an empty block is due, and no block has become final for {seconds:,} s{why}"
 
 
 def _disk_low(facts: Facts, past: FactHistory) -> str | None:
@@ -182,9 +195,13 @@ def _lost_blocks(facts: Facts, past: FactHistory) -> str | None:
 
 
 def _help_quorum(facts: Facts) -> str | None:
-    """Return the advice where starting validators does not help: some do not sign, or mining is slow."""
+    """Return the advice where starting validators does not help: some do not sign, all run, or mining is slow."""
+    if facts.is_mined:
+        return "Start the miners (and voters, where these elect) that are down, or give them more processor time."
     if facts.silent:
         return "Run `raclette status` at the validators that do not sign, and start those that are down."
+    if facts.has_vote and facts.reach >= facts.quorum and not (facts.unlinked or facts.mines_slowly):
+        return "All validators are linked: compare their `raclette status`, their clocks and their logs."
     if not facts.mines_slowly or facts.reach < facts.quorum:
         return None
     return (
@@ -338,8 +355,9 @@ RULES = (
     Rule(
         "replaced",
         _replaced,
-        "Stop this node and disable its service: its successor runs the seat. To use this machine again, see "
-        "`raclette docs backup-and-upgrade#keep-a-standby-machine`.",
+        "Stop this node and disable its service: its successor runs the seat. If no other machine has its key, "
+        "stop it, run `raclette db mark-lost data`, and start it: its status then says how to get the vote back. "
+        "To make it a standby, see `raclette docs backup-and-upgrade#keep-a-standby-machine`.",
         is_ready=False,
     ),
     Rule(

@@ -81,10 +81,15 @@ class Facts:
     cloned: frozenset[bytes] = frozenset()
     # Why the tracker is unreachable (empty if unknown); None if it is reachable or there is none.
     tracker: str | None = None
-    # Does a transaction wait that the next block could contain? Only where blocks are voted on.
+    # Does a transaction wait that the next block could contain?
     waits: bool = False
-    # Whether an empty block is due on the head: the chain has an idle interval, or its ledger awaits a block.
+    # Whether an empty block is due on the head: by the idle interval, for the ledger, or because miners never pause.
     is_block_due: bool = False
+    # If only this machine's clock makes it due: how far that is past the block's time.
+    late_by_clock: int | None = None
+    # How much longer than usual a due block may take (None: any time), and whether it counts before it is final.
+    patience: int | None = 0
+    is_mined: bool = False
     # Node ids of the validators (with `draws`, a committee is drawn for each block); whether this node is one, and
     # should be; votes it has sent.
     voters: tuple[bytes, ...] = ()
@@ -143,7 +148,7 @@ class FactHistory(NamedTuple):
 
     `then`: facts of MEMORY ago, or the oldest (`is_long` is then false). `was_level`: the node was in sync once.
     `voted`: facts at its last vote; `unvoted`: evaluations since that saw new final blocks. `stands`: the rule is
-    active. `overdue`: for how long a block has been due, or a transaction has waited, on the same head.
+    active. `overdue`: for how long a block has been due, or a transaction has waited, without progress.
     """
 
     then: Facts
@@ -274,14 +279,20 @@ class Conditions:
             self._voted, self._unvoted = facts, 0
         elif facts.final > before.final:
             self._unvoted += 1
-        is_overdue = (facts.is_block_due or facts.waits) and facts.height == before.height
-        self._overdue = self._overdue + passed if is_overdue else 0
+        has_advanced = facts.height != before.height if facts.is_mined else facts.final != before.final
+        self._overdue = self._overdue + passed if _needs_block(facts) and not has_advanced else 0
         self._time += passed
         self._first = self._first or facts
         self._facts.append((self._time, facts))
         while len(self._facts) > 1 and self._facts[1][0] <= self._time - MEMORY:
             self._facts.popleft()
         return passed
+
+
+def _needs_block(facts: Facts) -> bool:
+    """Return whether a block is due for any reason; by the peers' clocks, where they are known."""
+    is_early = facts.late_by_clock is not None and facts.late_by_clock < (facts.clock_offset or 0)
+    return facts.waits or (facts.is_block_due and not is_early)
 
 
 def _judge(rule: Rule, watched: _Watched, facts: Facts, passed: int, told: str | None, patience: int) -> Change | None:

@@ -3,7 +3,7 @@
 from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any
 
-from raclette.engine.contract import Engine, HealthReport, optional_members
+from raclette.engine.contract import Engine, HealthReport, optional_members, time_of_day
 from raclette.node.health.conditions import Facts, LeaderChanges
 from raclette.node.health.fork_facts import fork_of
 from raclette.protocols import find_protocol
@@ -37,6 +37,9 @@ def facts_of(node: "Node") -> Facts:
     silent = tuple(filter(links.is_silent, voters))
     signing_peers = sum(weight for voter, weight in seats.items() if voter != me and voter not in silent)
     reached = {me, *node.vote_relay.reach()}.difference(silent) if has_vote else ()
+    due_since = min((since for since in (node.idle.due_since(), report.due_since) if since is not None), default=None)
+    # Such a node may be on a chain where users mine each block by a command.
+    awaits_request = node.config.active and node.config.mines_on_request and optional_members(engine).mines_on_request
     return Facts(
         height=node.chain.head.number,
         final=node.chain.finalized.number,
@@ -45,8 +48,11 @@ def facts_of(node: "Node") -> Facts:
         offered=min((said.first for said in links.told() if said.height > node.chain.head.number), default=0),
         heard=bool(links.told()),
         peers=len(links),
-        waits=engine.needs_certificate and len(node.mempool) > 0 and node.chain.has_executable(),
-        is_block_due=node.chain.due == node.chain.head.hash,
+        waits=len(node.mempool) > 0 and node.chain.has_executable(),
+        is_block_due=due_since is not None,
+        late_by_clock=time_of_day(node.chain, node.out.now) - due_since if due_since else None,
+        patience=None if awaits_request else report.patience,
+        is_mined=not engine.needs_certificate,
         voters=voters,
         draws=report.draws,
         has_vote=has_vote,
@@ -110,7 +116,7 @@ def _report_of(engine: Engine, base: int) -> HealthReport:
     declared = optional_members(engine).health_report
     if declared is not None:
         return declared()
-    return _report_from_status(engine.status() if engine.needs_certificate else {}, base)
+    return _report_from_status(engine.status(), base) if engine.needs_certificate else HealthReport(patience=None)
 
 
 def _report_from_status(status: Mapping[str, Any], base: int) -> HealthReport:

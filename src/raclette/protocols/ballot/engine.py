@@ -10,13 +10,13 @@ from typing import Any
 
 from raclette.chain.block import Block
 from raclette.chain.header import Header
-from raclette.engine.contract import EngineSetup, Lookup, SealCheck
+from raclette.engine.contract import EngineSetup, HealthReport, Lookup, SealCheck
 from raclette.engine.effects import Adopt, Broadcast, Certify, Effect, Fetch, Finalize, Publish, Send
 from raclette.engine.events import BlockReceived, Event, Gathered, Pending, Received, Sealed, Started, TimerFired
 from raclette.engine.message import Message
 from raclette.primitives.errors import InvalidCertificate
 from raclette.primitives.signing import Claim
-from raclette.primitives.units import MILLISECOND
+from raclette.primitives.units import MILLISECOND, SECOND
 from raclette.protocols.ballot import records
 from raclette.protocols.ballot.certificate import (
     Certificate,
@@ -35,6 +35,7 @@ from raclette.protocols.ballot.promise_reader import READER
 from raclette.protocols.ballot.rules import TAG_BYTES, CandidateRules, HashSeal
 from raclette.protocols.ballot.tree import BallotTree
 from raclette.protocols.ballot.voter import ROUND, WINDOW, Voter
+from raclette.protocols.mining_patience import mining_report
 from raclette.protocols.parameters import parse_parameters
 
 # Answers for each peer in one period: as many blocks as honest branches are apart after a short division.
@@ -353,6 +354,16 @@ class Ballot:
         """Return the registered voters, sorted by node id."""
         register = self.core.register(self._head())
         return tuple(sorted(register.weights)) if register is not None else ()
+
+    def health_report(self) -> HealthReport:
+        """Return whether a block is always due, and how long it may take. Once a candidate exists, votes are due."""
+        chain, parameters = self.core.chain, self.core.parameters
+        return mining_report(
+            chain,
+            max(parameters.block_interval_s * SECOND, parameters.window_ms * MILLISECOND),
+            mines_empty=parameters.mine_empty,
+            is_searching=self._mining is not None and not self.polls.candidates(chain.head.hash),
+        )
 
     def status(self) -> dict[str, Any]:
         """Return head, round, votes and refusals for status output."""

@@ -365,7 +365,9 @@ class HybridEngine(DecidingEngine):
         """Return the inner engine's inputs to the health checks, with the state of the snail chain."""
         inner = None if self.run is None else optional_members(self.run.engine).health_report
         report = HealthReport(seats=self.day.weights, draws=True) if inner is None else inner()
-        return report._replace(mines_slowly=not self.log.is_current, is_forked=self.log.is_forked)
+        # An ordered block is the head already, but its signatures are still due.
+        due_since = 0 if self.log.tip.number > self.log.final.number else None
+        return report._replace(mines_slowly=not self.log.is_current, is_forked=self.log.is_forked, due_since=due_since)
 
     def status(self) -> dict[str, Any]:
         """Return day, committee, snail chain, log and inner engine for status output."""

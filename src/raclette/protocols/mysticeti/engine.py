@@ -484,8 +484,9 @@ class MysticetiEngine(Replica):
         return vertex.with_block(Block.decode(body))
 
     def health_report(self) -> HealthReport:
-        """Return the inputs to the health checks."""
-        return self.committee.health_report(self.turns_lost)
+        """Return the inputs to the health checks. A block takes up to eight paced rounds."""
+        patience = 2 * self.parameters.pace_ms * MILLISECOND
+        return self.committee.health_report(self.turns_lost)._replace(patience=patience)
 
     def status(self) -> dict[str, Any]:
         """Return the state for status output, without a leader, since all replicas propose."""

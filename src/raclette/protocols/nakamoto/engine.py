@@ -11,7 +11,7 @@ from typing import Any
 
 from raclette.chain.block import Block
 from raclette.chain.header import Header
-from raclette.engine.contract import ChainView, EngineSetup, Lookup, SealCheck, judged_at, time_of_day
+from raclette.engine.contract import ChainView, EngineSetup, HealthReport, Lookup, SealCheck, judged_at, time_of_day
 from raclette.engine.effects import Accuse, Adopt, Effect, Fetch, Finalize, Publish, SetTimer
 from raclette.engine.events import BlockReceived, Event, Received, Sealed, Started, TimerFired
 from raclette.engine.message import Message
@@ -25,6 +25,7 @@ from raclette.primitives.errors import (
 )
 from raclette.primitives.signing import Claim
 from raclette.primitives.units import MILLISECOND, SECOND
+from raclette.protocols.mining_patience import mining_report
 from raclette.protocols.nakamoto import message as messages
 from raclette.protocols.nakamoto.difficulty import make_rule
 from raclette.protocols.nakamoto.finality import Pace, Settling
@@ -347,6 +348,16 @@ class Nakamoto:
 
     def validators(self) -> tuple[bytes, ...]:
         return ()
+
+    def health_report(self) -> HealthReport:
+        """Return whether a block is always due, and how long it may take."""
+        return mining_report(
+            self._chain,
+            self._parameters.block_interval_s * SECOND,
+            mines_empty=self._parameters.mine_empty,
+            is_searching=self._mining is not None and self._mining.active,
+            difficulty=self._rule.after(self._chain.head, self._chain.header),
+        )
 
     def status(self) -> dict[str, Any]:
         head = self._chain.header(self._tree.head) or self._chain.head

@@ -252,7 +252,7 @@ class SenateEngine(DecidingEngine):
         for block in self._restored.blocks:
             if block.number == work.height:
                 import_block(core.chain, block)
-        self.timers.begin_height()
+        self.timers.begin_height(is_restart=True)
         word = work.word
         if word.round or word.is_over or word.prepared or word.proposed or word.wrote or word.lock is not None:
             self._open()
@@ -338,6 +338,8 @@ class SenateEngine(DecidingEngine):
             draws=True,
             leaders_given_up=work.round,
             counted_from=work.height,
+            due_since=self.timers.idle_due_since,
+            patience=self.timers.entrance,
         )
 
     def status(self) -> dict[str, Any]:

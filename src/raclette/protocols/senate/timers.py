@@ -6,8 +6,9 @@ retransmission ("repeat"), empty blocks ("idle") and the inquiry after a stall (
 
 from collections import deque
 
+from raclette.engine.contract import time_of_day
 from raclette.engine.effects import CancelTimer, SetTimer
-from raclette.primitives.units import MILLISECOND
+from raclette.primitives.units import MILLISECOND, SECOND
 from raclette.protocols.senate.core import Core
 from raclette.protocols.timeouts import LONGEST_MS
 
@@ -32,6 +33,8 @@ class Timers:
         self._running: dict[str, None] = {}
         # Nanoseconds from our PREPARE to the decision, at the last heights that we helped to decide.
         self._votes: deque[int] = deque(maxlen=VOTES_REMEMBERED)
+        # When the idle interval ends, if the wall clock has shortened it, else 0; None without an interval.
+        self._idle_end: int | None = None
 
     def learn(self) -> None:
         """Measure the voting latency of the finalised height (SENATE-37).
@@ -73,12 +76,21 @@ class Timers:
         self.set(ROUND, self.patience)
         self.set(REPEAT, self.repeat)
 
-    def begin_height(self) -> None:
+    def begin_height(self, *, is_restart: bool = False) -> None:
         """Start the timers that run at every height, whether or not a block is needed."""
         parameters = self.core.parameters
         self.set(DOUBT, parameters.round_timeout_ms * MILLISECOND)
-        if parameters.idle_interval_ms:
-            self.set(IDLE, parameters.idle_interval_ms * MILLISECOND)
+        if interval := parameters.idle_interval_ms * MILLISECOND:
+            # SENATE-36: otherwise each restart of the holders would postpone the block. Links get a second to come up.
+            end = self.core.final.timestamp * SECOND + interval
+            left = max(SECOND, end - time_of_day(self.core.chain, self.core.now)) if is_restart else interval
+            self._idle_end = end if left < interval else 0
+            self.set(IDLE, min(left, interval))
+
+    @property
+    def idle_due_since(self) -> int | None:
+        """`HealthReport.due_since` of the idle block."""
+        return None if IDLE in self._running else self._idle_end
 
     @property
     def patience(self) -> int:
