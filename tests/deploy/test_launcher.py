@@ -70,6 +70,19 @@ def has_ended(process: psutil.Process) -> bool:
     return True
 
 
+def test_launcher_imports_requested_modules_for_all_later_forks(launcher, tmp_path):
+    async def run():
+        loaded = "'colorsys' in sys.modules"
+        assert not await value(tmp_path / "before", loaded)
+        process = LocalProcess("first", tmp_path, ["pass"])
+        process.modules = ["colorsys"]
+        await process.spawn()
+        await until(lambda: not process.running, "the exit")
+        assert await value(tmp_path / "after", loaded)
+
+    asyncio.run(run())
+
+
 def test_forks_have_their_own_logs_and_exit_codes(launcher, tmp_path):
     async def run():
         code = "print({0}); print({0}, file=sys.stderr); sys.exit({0})"

@@ -18,7 +18,10 @@ import sys
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from functools import cache
+from importlib import import_module
 from pathlib import Path
+
+from raclette.primitives.gc_tuning import importing
 
 # Exit code of a process that outlived the launcher; asyncio reports the same for a lost exit code.
 UNKNOWN_EXIT = 255
@@ -94,13 +97,18 @@ class Launcher:
                 start_new_session=True,
             )
 
-    async def fork(self, name: str, arguments: Sequence[str], log: int) -> ForkedProcess | None:
-        """Start a process that writes to the descriptor `log`. Return None if it needs an interpreter of its own."""
+    async def fork(
+        self, name: str, arguments: Sequence[str], log: int, modules: Sequence[str] = ()
+    ) -> ForkedProcess | None:
+        """Start a process that writes to the descriptor `log`. Return None if it needs an interpreter of its own.
+
+        The launcher first imports `modules`, so that all later forks share them.
+        """
         if _start_variables() != self._started_with:
             return None
         ours, theirs = socket.socketpair(type=socket.SOCK_SEQPACKET)
         with theirs, suppress(OSError):  # without a request the channel just closes, as after a refusal
-            request = json.dumps([name, arguments, child_environment(), str(Path.cwd())]).encode()
+            request = json.dumps([modules, name, arguments, child_environment(), str(Path.cwd())]).encode()
             if len(request) <= _MESSAGE_BYTES_MAX:
                 socket.send_fds(self._requests, [request], [theirs.fileno(), log])
         process = ForkedProcess(ours)
@@ -149,6 +157,10 @@ def serve() -> None:
             if not request:
                 sys.exit()
             channel, log = socket.socket(fileno=descriptors[0]), descriptors[1]
+            modules, *child = json.loads(request)
+            with importing():
+                for module in modules:
+                    import_module(module)
             if (pid := _fork_if_safe()) == 0:
                 break
             os.close(log)
@@ -158,7 +170,7 @@ def serve() -> None:
                 channels[pid] = channel
         signal.signal(signal.SIGCHLD, signal.SIG_DFL)
         signal.set_wakeup_fd(-1)
-    _set_up_child(*json.loads(request))
+    _set_up_child(*child)
     _report(channel, pid=os.getpid())
     for standard, descriptor in enumerate((channel.fileno(), log, log)):
         os.dup2(descriptor, standard)
