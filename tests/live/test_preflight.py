@@ -18,12 +18,13 @@ from system_features import needs_free_bind
 from raclette.chain.genesis import Genesis
 from raclette.chain.presets import even_alloc
 from raclette.cli.output import STORE, TRY_LATER, USAGE
+from raclette.ledgers.evm.ledger import best_machine
 from raclette.live.config import NodeConfigFile, load_config
 from raclette.live.database_swap import COMPLETE, STAGING
 from raclette.live.faucet.keys import load_or_create_account_key
 from raclette.live.keyfile import create_key
 from raclette.live.preflight import check_settings
-from raclette.live.process import open_process
+from raclette.live.process import open_process, prepare_process
 from raclette.primitives.signing import Ed25519Signer
 from raclette.store.batched_store import UnsavedStore
 from raclette.store.contract import FORMAT_KEY, Batch, Table
@@ -99,6 +100,43 @@ def test_check_changes_no_database_and_no_cache(home: Home, protocol: str, tmp_p
         )
     assert (done.returncode, done.stderr) == (0, "")
     assert home.node_id in done.stdout
+
+
+def test_check_warns_of_a_database_that_would_cost_the_vote(home: Home, tmp_path: Path) -> None:
+    def warnings() -> str:
+        command = [sys.executable, "-m", "raclette", "node", "--config", str(home.config), "--check"]
+        environment = os.environ | {"RACLETTE_LOG__LEVEL": "info"}
+        with unchanged(home.folder):
+            return subprocess.run(command, env=environment, capture_output=True, text=True, check=True).stderr
+
+    def put_back(copy: Path) -> None:
+        shutil.rmtree(home.database)
+        shutil.copytree(copy, home.database)
+
+    assert "database-" not in warnings()
+    home.run_once()
+    old = shutil.copytree(home.database, tmp_path / "old")
+    home.run_once()
+    assert "database-" not in warnings()
+    intact = home.database.rename(tmp_path / "volume")
+    assert "database-missing" in warnings()
+    home.database.mkdir()
+    assert "database-missing" in warnings()
+    put_back(old)
+    assert "an old copy" in warnings()
+    shutil.rmtree(home.database)
+    home.run_once()
+    put_back(intact)
+    assert "last ran on another database" in warnings()
+
+
+def test_node_has_its_interpreter_before_it_listens(home: Home) -> None:
+    async def is_quick() -> bool:
+        async with prepare_process(home.settings) as prepared:
+            return prepared.process.node.ledger.is_quick
+
+    home.found(ledger="evm")
+    assert uvloop.run(is_quick()) == best_machine().is_quick
 
 
 @needs_free_bind

@@ -40,6 +40,7 @@ _MEANINGS = {
     "condition-ended": "The health state `name` ended after `after_s` seconds.",
     "database-end-dropped": "The database's unsynced last writes were dropped, as after a power cut.",
     "database-exchanged": "The database is an old copy, or not the one that last ran here. Its voting record is lost.",
+    "database-missing": "A node has run here, but `path` has no database. A start without it loses the voting record.",
     "drain-timeout": "At shutdown, `waiting` effects still waited for the disk when the time ran out.",
     "engine-restarted": "The engine raised an exception and restarted from its records. Report it as a bug.",
     "evidence": "The node stored proof that `accused` broke the protocol.",

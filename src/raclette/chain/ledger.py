@@ -268,6 +268,8 @@ class OptionalMembers(NamedTuple):
     # Like `check_at`, but only for the node's own clients: at this time, a block would include the transaction as
     # failed. A deadline belongs here, since engines wait for a block once a transaction is pooled.
     check_submission: Callable[[Transaction, StateReader, int], None] | None = None
+    # Called by a live node before it votes or listens, to load what would delay a block. It must change no result.
+    on_node_start: Callable[[], None] = lambda: None
 
 
 def optional_members(ledger: object) -> OptionalMembers:

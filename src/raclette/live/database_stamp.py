@@ -28,10 +28,21 @@ def read_stamp(store: Reader) -> tuple[bytes, Stamp]:
 
 def is_outdated(store: Reader, past: FolderMetadata | None) -> bool:
     """Return whether the folder's node has run on another database, or on a later state of this one."""
+    return bool(why_outdated(store, past))
+
+
+def why_outdated(store: Reader, past: FolderMetadata | None) -> str:
+    """Return how the database differs from the one that last ran in the folder; empty if it does not."""
     if past is None or not past.stamp.name:
-        return False
+        return ""
     _, stamp = read_stamp(store)
-    return stamp.name != past.stamp.name or stamp.syncs < past.stamp.syncs
+    if not stamp.name:
+        return "the database is empty, restored or of an earlier release, and this folder's node has run on another"
+    if stamp.name != past.stamp.name:
+        return "this folder's node last ran on another database, such as an empty one while this one was not mounted"
+    if stamp.syncs < past.stamp.syncs:
+        return f"the database is an old copy: it ends at sync {stamp.syncs}, and the node reached {past.stamp.syncs}"
+    return ""
 
 
 def lose_record(store: Store) -> None:

@@ -27,7 +27,7 @@ from raclette.live.disk import DISK, Disk
 from raclette.live.folder_metadata import has_run
 from raclette.live.logs import Logger
 from raclette.live.transport.contract import ChainIdentity
-from raclette.node.consensus.lost_record import RANDOM_BYTES, is_marked, mark_lost, mark_new
+from raclette.node.consensus.lost_record import RANDOM_BYTES, is_marked, keeps_votes, mark_lost, mark_new
 from raclette.primitives.error_collector import ErrorCollector
 from raclette.primitives.errors import ConfigError
 from raclette.primitives.hashing import HASH_BYTES, sha256
@@ -122,7 +122,7 @@ def _work_out(
     try:
         block = _claim(store, database, rules, block)
         if with_chain:
-            _mark_if_empty(store, database.parent, block.hash)
+            _mark_if_empty(store, database, block.hash, genesis.protocol)
             begin(Archive(store), block, state, genesis.chain_id, nodes)
         batch = Batch()
         batch.put(Table.META, FILE_KEY, digest + json.dumps(rules.to_json()).encode())
@@ -134,10 +134,17 @@ def _work_out(
     return OpenDatabase(store, rules, ChainIdentity(genesis.chain_id, block.hash))
 
 
-def _mark_if_empty(store: Store, data_dir: Path, genesis_hash: bytes) -> None:
+def _mark_if_empty(store: Store, database: Path, genesis_hash: bytes, protocol: str) -> None:
     """Before block 0 is stored, mark the database as new, or its voting record as lost if a node has run here."""
     if store.get(Table.META, GENESIS_KEY) is None and not is_marked(store):
-        mark = mark_lost if has_run(data_dir, genesis_hash) else mark_new
+        is_lost = has_run(database.parent, genesis_hash)
+        if is_lost and keeps_votes(find_protocol(protocol)):
+            why = (
+                "a node has run in this folder; after one start without its database, a validator does not sign, "
+                "even with the database back. If it is on a volume, mount that before the start"
+            )
+            _log.warning("database-missing", path=str(database), why=why)
+        mark = mark_lost if is_lost else mark_new
         mark(store, os.urandom(RANDOM_BYTES))
         store.sync()
 

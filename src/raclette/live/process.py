@@ -15,15 +15,16 @@ from cryptography.hazmat.primitives.asymmetric.ec import ECDSA
 from cryptography.hazmat.primitives.hashes import SHA256
 
 from raclette.chain.indexing import Index
+from raclette.chain.ledger import optional_members
 from raclette.compiler.machine_code import disable_compiled_code, why_unavailable
 from raclette.live.addresses import parse_host_port, parse_peer
 from raclette.live.compaction import Compaction
 from raclette.live.config import NodeConfigFile, TrackerConfigFile
 from raclette.live.connect_permission import node_admission, tracker_admission
-from raclette.live.database_stamp import Stamper, await_renewal, is_outdated, read_stamp
+from raclette.live.database_stamp import Stamper, await_renewal, read_stamp, why_outdated
 from raclette.live.disk import DISK, Disk
 from raclette.live.faucet import Faucet, GrantBook, load_account_key
-from raclette.live.folder_metadata import has_run, read_past
+from raclette.live.folder_metadata import FolderMetadata, has_run, read_past
 from raclette.live.host import HostSettings, LiveHost, stop_and_flush
 from raclette.live.indexing import Indexing
 from raclette.live.keyfile import load_or_create_key
@@ -159,14 +160,20 @@ async def open_process(config: NodeConfigFile) -> AsyncIterator[NodeProcess]:
         yield prepared.process
 
 
+def _warn_if_outdated(store: Store, past: FolderMetadata | None) -> bool:
+    """Return whether the database is outdated (TERM-56), and log the reason."""
+    if reason := why_outdated(store, past):
+        _log.warning("database-exchanged", why=f"{reason}; a validator that starts on it does not sign")
+    return bool(reason)
+
+
 def _open_in_folder(config: NodeConfig, store: Store, data_dir: Path, genesis_hash: bytes) -> Node:
     """Open the node. Mark its voting record as lost if the database is outdated, or another node's (TERM-50).
 
     The first start after a loss draws the code, so that two machines from one image have two codes.
     """
     past, (last_user, _) = read_past(data_dir, genesis_hash), read_stamp(store)
-    if is_outdated(store, past):
-        _log.warning("database-exchanged")
+    if _warn_if_outdated(store, past):
         await_renewal(store)
     node = open_node(config, store)
     owners = (last_user or node.node_id,) if past is None else (past.node_id, past.former_id)
@@ -222,7 +229,10 @@ async def prepare_process(
         )
         if disk.is_written:
             node = _open_in_folder(chosen, store, config.node.data_dir, chain.genesis_hash)
+            optional_members(node.ledger).on_node_start()
         else:
+            if disk.holder is None:  # a running node's `past.json` overtakes this view of its database
+                _warn_if_outdated(store, read_past(config.node.data_dir, chain.genesis_hash))
             node = open_node(chosen, store)
         resets = follow_resets(node, config.node.data_dir)
         transport = TlsTransport(

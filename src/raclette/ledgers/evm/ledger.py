@@ -309,9 +309,14 @@ class Evm(SimulatedCalls, Bank):
         machine = self._machine(self.fork_of(context, state), context, state)
         return restrict_creations(machine, self.permission_rules, state)
 
+    def on_node_start(self) -> None:
+        """Load the interpreter now: compiling it takes seconds, in which a running node would not vote."""
+        if self._make is None:
+            self._make = best_machine()
+
     @property
     def is_quick(self) -> bool:
-        """Whether the interpreter is compiled; false before the first execution."""
+        """Whether the interpreter is compiled; false until it is loaded."""
         return self._make is not None and self._make.is_quick
 
     def fork_of(self, context: BlockContext, state: StateReader) -> Fork:
