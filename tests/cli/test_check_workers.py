@@ -23,6 +23,7 @@ from raclette.chain.archive import Archive, Kept, number_key
 from raclette.chain.pruning import prune_step
 from raclette.chain.verify_blocks import RANGE_BLOCKS, BlockCheck, CheckPlan, RangeReport
 from raclette.cli.benchmarks.signed_chain import VALIDATORS, SignedChain, certify, write_genesis
+from raclette.cli.nodes import check_workers
 from raclette.cli.nodes.check_workers import plan_check
 from raclette.cli.nodes.db import open_checked
 from raclette.lab.workers import Workers
@@ -104,6 +105,19 @@ def problems(shell: Shell, jobs: int = 1) -> list[str]:
 
 def opener() -> Callable:
     return partial(open_checked, genesis=read_genesis(Path("genesis.json")))
+
+
+@pytest.mark.parametrize(("cores", "jobs", "expected"), [(2, None, 2), (64, None, 4), (64, 16, 16)])
+def test_only_the_default_number_of_workers_is_capped(
+    store: RocksStore, monkeypatch: pytest.MonkeyPatch, cores: int, jobs: int | None, expected: int
+) -> None:
+    def report_count(store: RocksStore, open_chain: Callable, count: int, numbers: range) -> Iterator[tuple]:
+        yield numbers, count
+
+    monkeypatch.setattr(check_workers, "usable_cores", lambda: cores)
+    monkeypatch.setattr(check_workers, "_from_workers", report_count)
+    plan = plan_check(store, opener(), {}, jobs, Progress())
+    assert list(plan.verify_ranges(None, range(1_000_000, 0, -1))) == [expected]
 
 
 def test_workers_verify_all_blocks_across_a_change_of_validators(shell: Shell, own_ranges: list[range]) -> None:

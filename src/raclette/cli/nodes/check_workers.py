@@ -34,13 +34,17 @@ if TYPE_CHECKING:
 
 # Starting a worker takes about as long as verifying this many ranges of empty blocks.
 RANGES_PER_WORKER_MIN = 10
+# Each worker has its own interpreter and database cache, and a machine with many cores may grant little memory.
+DEFAULT_WORKERS_MAX = 4
 # The file with the pickled `OpenChain`. As an argument, a large genesis would block each start until it is read.
 _OPENER = "open-chain"
 
 Jobs = Annotated[
     int | None,
     typer.Option(
-        "--jobs", min=1, help="Processes that verify blocks (default: one for each core, if the chain is long)."
+        "--jobs",
+        min=1,
+        help=f"Processes that verify blocks (default: one per core, up to {DEFAULT_WORKERS_MAX}, on a long chain).",
     ),
 ]
 OpenChain = Callable[[RocksStore], CheckedChain]
@@ -67,7 +71,8 @@ def _verify_ranges(
 ) -> Reports:
     """Yield the report of each range in order, from workers as far as possible."""
     share = 1 if jobs else RANGES_PER_WORKER_MIN
-    count = len(list(islice(split(numbers), share * (jobs or usable_cores())))) // share
+    most = jobs or min(usable_cores(), DEFAULT_WORKERS_MAX)
+    count = len(list(islice(split(numbers), share * most))) // share
     if count > 1:
         from raclette.lab.workers import WorkerDied
 
