@@ -353,7 +353,8 @@ def test_standby_takes_the_seat_and_the_replaced_machine_becomes_the_next_standb
             net.pay()
             net.start(1)
             net.stop(2)
-        assert shell("db", "sign-again", str(data_of(net, 2)), "--yes").code == 3
+        refused = shell("db", "sign-again", str(data_of(net, 2)), "--yes")
+        assert (refused.code, "`raclette db mark-lost`" in refused.err) == (3, True)
         assert shell("db", "mark-lost", str(data_of(net, 2)), typed="n\n").code == 1
         assert shell("db", "mark-lost", str(data_of(net, 2)), "--yes").code == 0
         net.stop(standby)

@@ -41,7 +41,8 @@ RENEWAL = "If the other validators are a quorum, `raclette validators renew` avo
 QUESTION = "Are you sure that no node has a later block, and that no other machine runs this key?"
 REPLACED = (
     "a renewal has given this node's seat to another database, so this one must not sign; to use this machine "
-    "again, see `raclette docs backup-and-upgrade#keep-a-standby-machine`"
+    "again, or if that database no longer exists, run `raclette db mark-lost` on this one first: see "
+    "`raclette docs backup-and-upgrade#keep-a-standby-machine`"
 )
 SILENCE = (
     "The node will follow the chain, but not sign until the other validators renew its seat. Where they cannot, only "
