@@ -58,7 +58,8 @@ class ChainLimits:
     # Of those, how many are rebuilt from undo records, at about 0.25 ms a full block; where blocks become final, no
     # older records are kept. Only if there are more does the base keep a history by key.
     undo_depth: int = HISTORY_DEFAULT
-    # Rows of the history that may be read to prove something of an older state: some 0.2 s.
+    # Rows of the history that may be read to prove something of an older state: some 0.2 s. A proof reads all rows,
+    # and EIP-2935 adds two with every block.
     proof_rows_max: int = 100_000
     # Blocks beside the head's branch, at about 2 KiB each in memory.
     side_blocks_max: int = 2048

@@ -14,7 +14,7 @@ from typing import Annotated, Any, Literal, TypeVar, get_args, get_origin
 from pydantic import AfterValidator, BaseModel, ConfigDict, Field, ValidationError, model_validator
 from pydantic_core import ErrorDetails
 
-from raclette.chain.limits import HISTORY_ALL, HISTORY_DEFAULT, RETENTION
+from raclette.chain.limits import HISTORY_ALL, HISTORY_DEFAULT, RETENTION, ChainLimits
 from raclette.live.addresses import parse_host_port, parse_peer, parse_proxy, without_scheme
 from raclette.live.config_coercion import Section
 from raclette.live.config_environment import read_variable, variables_for
@@ -190,7 +190,9 @@ class NodeSection(Section):
     history: History = Field(
         default=str(HISTORY_DEFAULT),
         description=f"Past states kept for calls, balances, traces and proofs: a number of blocks "
-        f'below the newest, or `"{ALL}"`. Can be changed at any time; deleted states are not restored.',
+        f'below the newest, or `"{ALL}"`. Can be changed at any time; deleted states are not restored. '
+        f"Proofs older than {HISTORY_DEFAULT} blocks end once the history has {ChainLimits().proof_rows_max:,} "
+        "changed values: on an idle `evm` network, after about three days.",
     )
     keep_blocks: int = Field(
         default=0,

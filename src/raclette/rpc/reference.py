@@ -126,7 +126,9 @@ A node keeps all blocks, transactions and receipts. Balances, calls, traces and 
 kept for the newest {HISTORY_DEFAULT} blocks or as `history` in [node.toml](../reference/settings.md#node) says \
 (`"all"`: every state
 from then on). The error for an older state names the oldest one. Proofs older than {HISTORY_DEFAULT} blocks are
-available while at most {ChainLimits().proof_rows_max} values have changed since the history began.
+available while at most {ChainLimits().proof_rows_max} values have changed since the history began. With the
+[history of block hashes](../contracts/contracts-on-a-network.md#history-of-block-hashes), even an empty block changes
+two, so an idle `evm` network with `"all"` reaches that limit in about three days. Balances, calls and traces go on.
 """
 
 
