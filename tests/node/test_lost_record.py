@@ -1,4 +1,4 @@
-"""Tests of whole nodes that have lost their voting record (spec/terms.md, TERM-50 to TERM-55)."""
+"""Tests of whole nodes that have lost their voting record (spec/terms.md, TERM-50 to TERM-58)."""
 
 import pytest
 from term_cluster import TermCluster
@@ -8,6 +8,7 @@ from raclette.node.consensus.lost_record import is_marked, mark_lost, mark_new, 
 from raclette.primitives.hashing import sha256
 from raclette.protocols.terms import Border
 from raclette.protocols.terms.renewals import Code
+from raclette.sim.checkers.stored_rows import copy_of
 from raclette.store.memory import MemoryStore
 
 pytestmark = [pytest.mark.slow, pytest.mark.parametrize("protocol", ["pbft", "simplex", "hotstuff", "mysticeti"])]
@@ -187,7 +188,7 @@ def test_code_without_a_seat_renews_and_shuts_out_no_database(protocol):
     former = renew(cluster, 3, digits=33)
     assert votes(cluster, 3)
     switch_to(cluster, 3, former)
-    assert cluster.node(3).signs
+    assert cluster.node(3).signs == (not cluster.notes("own-signature-found"))
 
 
 def test_replaced_database_is_not_revived_by_its_code_without_the_seat(protocol):
@@ -246,3 +247,51 @@ def test_health_counts_silent_seats_as_absent(protocol):
     assert not cluster.run(100).node(3).view.facts().can_renew
     facts = cluster.node(0).view.facts()
     assert (facts.reach, facts.silent) == (2, tuple(cluster.ids[2:]))
+
+
+def left_behind(cluster):
+    """Move node 3, let each certificate of two blocks need its key, and return the database that it has left."""
+    cluster.run(2_000).crash(3, keep=10**9)
+    left = copy_of(cluster.stores[3])
+    cluster.start(3).crash(0)
+    cluster.settle()
+    cluster.settle()
+    cluster.start(0).run_until(cluster.is_settled)
+    return left
+
+
+@pytest.mark.parametrize("is_busy", [False, True])
+@pytest.mark.parametrize("past", ["founded", "changed", "renewed", "waived"])
+def test_folder_left_behind_stops_signing_at_its_unknown_vote(protocol, past, is_busy):
+    cluster = TermCluster(protocol, 4, 4).start().run(100)
+    cluster.settle()
+    if past == "changed":
+        cluster.change(range(4), parameters={"renewal": "none"})
+    elif past == "renewed":
+        renew(cluster, 3)
+    elif past == "waived":
+        waive(cluster.stores[3])
+        switch_to(cluster, 3, copy_of(cluster.stores[3]))
+    left = left_behind(cluster)
+    assert cluster.notes("own-signature-found") == []
+    cluster.crash(3)
+    cluster.stores[3] = left
+    if is_busy:
+        cluster.pay()
+    cluster.start(3).run_until(cluster.is_settled)
+    assert not votes(cluster, 3)
+    cluster.crash(3)
+    assert code_at(cluster.start(3), 3)
+    # With a waiting payment it may have signed before the proof arrived, for which its peers ban it.
+    if not is_busy:
+        cluster.change(range(4), parameters={"renewal": code_at(cluster, 3)})
+        assert votes(cluster, 3)
+
+
+def test_waiver_covers_the_unknown_votes_that_the_node_fetches_later(protocol):
+    cluster = TermCluster(protocol, 4, 4).start().run(100)
+    cluster.settle()
+    left = left_behind(cluster)
+    waive(left)
+    switch_to(cluster, 3, left)
+    assert votes(cluster, 3)

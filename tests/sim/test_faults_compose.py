@@ -21,10 +21,12 @@ from raclette.sim.faults import (
     Impair,
     Join,
     LoseFrames,
+    Move,
     OldMachine,
     Partition,
     Pause,
     Restore,
+    SignAgain,
     SkewClock,
     SkipTime,
     SlowDisk,
@@ -62,6 +64,8 @@ EVERY: list[Fault] = [
     SkipTime(1, 3, by_ns=9, nodes=(2,)),
     Restore(1, 2, 3, source=1, wipe=True),
     OldMachine(1, 2, 3, machine=1),
+    SignAgain(1, 2, 3),
+    Move(1, 2, 3),
 ]
 
 

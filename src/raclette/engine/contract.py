@@ -228,12 +228,21 @@ class OptionalMembers(NamedTuple):
     breaks_ties: bool = False
     # Called about once a second; changes nothing. None: the health checks read the usual keys of `status`.
     health_report: Callable[[], HealthReport] | None = None
+    # Given a verified message with a block, before the engine handles it, and this node's id: whether it has a vote of
+    # that key which the records cannot have cast (TERM-58). A synced block comes as `protocols.certified.Synced`.
+    shows_unknown_vote: Callable[[Message, bytes], bool] | None = None
 
 
 def optional_members(engine: Engine) -> OptionalMembers:
     """Return the engine's optional members as they are now: a restart or a wrapper may replace them."""
     defaults = OptionalMembers._field_defaults
     return OptionalMembers._make(map(getattr, repeat(engine), defaults, defaults.values()))
+
+
+def shows_unknown_vote(engine: Engine, message: Message, node_id: bytes) -> bool:
+    """Call the optional member of this name without looking up the others: each block needs it."""
+    shows = getattr(engine, "shows_unknown_vote", None)
+    return shows is not None and bool(shows(message, node_id))
 
 
 def payments_of(engine: Engine) -> Callable[[Header], Reward] | None:

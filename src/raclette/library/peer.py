@@ -112,6 +112,8 @@ class Peer:
             has_peers=False,
             active=active,
             ledger=self._ledger,
+            # A peer may keep its key without a database, and has no command that would give it its vote back.
+            seeks_unknown_votes=False,
         )
         store: Store = (
             MemoryStore()

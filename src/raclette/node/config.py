@@ -42,6 +42,7 @@ class NodeConfig:
     - `lean_gossip` has no effect: all nodes omit gossip that blocks have made useless.
     - `joined`: the node was not made as a validator, so it is healthy without a vote until the validators add it.
     - `byzantine`: the simulator makes this node lie, so it runs without `self_checks`.
+    - `seeks_unknown_votes`: stop signing at a vote of this key that the database has not cast (TERM-58).
     """
 
     genesis: Genesis
@@ -68,6 +69,7 @@ class NodeConfig:
     byzantine: bool = False
     batching: BatchingLimits = field(default_factory=BatchingLimits)
     sync: SyncLimits = field(default_factory=SyncLimits)
+    seeks_unknown_votes: bool = True
 
 
 def node_config(

@@ -34,6 +34,12 @@ class Decided:
         return replace(self, block=block)
 
 
+class Synced(Decided):
+    """A header from sync and its verified certificate, for `shows_unknown_vote`. It is never sent."""
+
+    kind: ClassVar[str] = "synced"
+
+
 # Cached: a header arrives with the proposal and again with the decision.
 read_header = lru_cache(maxsize=64)(Header.decode)
 

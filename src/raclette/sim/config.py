@@ -24,7 +24,7 @@ from raclette.protocols.terms import Terms, has_terms
 from raclette.protocols.terms.renewals import Code
 from raclette.sim import fixed_point
 from raclette.sim.bad_clients import accounts_of, prepare
-from raclette.sim.faults import Fault, Join, OldMachine, Restore
+from raclette.sim.faults import Crash, Fault, Join, Move, OldMachine, Restore
 from raclette.sim.hash_rates import Rate, split_power
 from raclette.sim.liars import LiarSpec, find_liar, front_run
 from raclette.sim.liars.private_chain import purses
@@ -167,18 +167,24 @@ class SimConfig:
         return [fault for fault in self.faults if isinstance(fault, Join)]
 
     @property
+    def wiped(self) -> frozenset[int]:
+        """The nodes that restart on an empty disk after a crash, and never learn that they have lost their votes."""
+        return frozenset(fault.node for fault in self.faults if isinstance(fault, Crash) and fault.wipe)
+
+    @property
     def restores(self) -> list[Restore]:
         """The faults in which a node loses its database and knows it, in the order of time."""
         return sorted((fault for fault in self.faults if isinstance(fault, Restore)), key=lambda fault: fault.at)
 
     @property
     def returns_without_loss(self) -> list[OldMachine]:
-        """The faults that bring back a machine which no earlier restore has taken; they are invalid."""
+        """The faults that bring back a machine which no earlier restore or move has left; they are invalid."""
+        losses = [fault for fault in self.faults if isinstance(fault, Restore | Move)]
         return [
             fault
             for fault in self.faults
             if isinstance(fault, OldMachine)
-            and not 0 <= fault.machine < sum(loss.node == fault.node and loss.at < fault.at for loss in self.restores)
+            and not 0 <= fault.machine < sum(loss.node == fault.node and loss.at < fault.at for loss in losses)
         ]
 
     def validate(self) -> None:
@@ -227,7 +233,7 @@ class SimConfig:
             if not 0 <= restore.source < self.nodes:
                 raise ConfigError(f"faults: a restore has source {restore.source}; accepted are 0 to {self.nodes - 1}")
         for fault in self.returns_without_loss:
-            accepted = "machine 0 after its first `restore`, 1 after its second, and so on"
+            accepted = "machine 0 after its first `restore` or `move`, 1 after its second, and so on"
             raise ConfigError(f"faults: node {fault.node} has no old machine {fault.machine}; accepted are {accepted}")
         check_settings(self.settings, self.nodes)
         planned_terms(self)

@@ -66,7 +66,7 @@ class Host:
     `disk_full` those that fill its disk; `failed` says that a full disk stopped it. `slow_disks` are imposed fsync
     times. `processor` is None if work takes no time. The process is stopped until `still_until`.
 
-    `machines` has the node's first store and one for each restore; `store` supersedes the entry of the one that runs.
+    `machines` has the node's first store and one for each restore or move; `store` supersedes the running one.
     That is the last, unless old ones have `returned`, each as (time, place in `machines`).
     """
 

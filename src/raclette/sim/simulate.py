@@ -391,6 +391,7 @@ class Simulation:
             first_state=self._first[1],
             decode=self.decode,
             byzantine=index in self.config.liars,
+            seeks_unknown_votes=index not in self.config.wiped,
             trusted=self.upkeep.trusted.get(index),
         )
         node = Node(with_settings(config, self.config.settings, index), store)

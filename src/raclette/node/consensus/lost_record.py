@@ -9,12 +9,15 @@ from collections.abc import Iterable, Iterator
 from contextlib import suppress
 from typing import NamedTuple
 
-from raclette.engine.contract import Engine
+from raclette.engine.contract import Engine, shows_unknown_vote
+from raclette.engine.events import BlockReceived, Event, Received
+from raclette.engine.message import CarriesBlock, carries_block
 from raclette.node import wire
 from raclette.node.outbound import Outbound
 from raclette.primitives.errors import PeerFault
 from raclette.primitives.signing import SIGNATURE_BYTES, Claim, Signer, digest_of
 from raclette.protocols import Protocol
+from raclette.protocols.certified import Synced
 from raclette.protocols.terms import Approvals, Terms
 from raclette.protocols.terms.messages import Handover
 from raclette.protocols.terms.record import BORDER
@@ -29,6 +32,8 @@ SHOWN_KEY = b"node/record-shown"
 NEW_KEY = b"node/record-new"
 # After `db sign-again`: the salts whose codes do not replace this database, separated by spaces.
 WAIVED_KEY = b"node/record-waived"
+# The time of the first start after `db sign-again`, in seconds. The waiver covers the votes for blocks until then.
+WAIVED_AT_KEY = b"node/record-waived-at"
 RANDOM_BYTES, PREFIX_BYTES = SALT_BYTES, 8
 # TERM-53: a database stops being new after so many signatures.
 NEW_SIGNATURES_MAX = 256
@@ -97,7 +102,8 @@ def waive(store: Store, terms: Terms | None = None) -> None:
     """
     known = {code.salt for term in terms.all for code in term.record.codes} if terms else set()
     salts = " ".join(sorted(known | _own_salts(store))).encode()
-    store.write(Batch((Table.META, LOST_KEY, None), (Table.META, NEW_KEY, None), (Table.META, WAIVED_KEY, salts)))
+    rows = {LOST_KEY: None, NEW_KEY: None, WAIVED_KEY: salts, WAIVED_AT_KEY: None}
+    store.write(Batch(*((Table.META, key, value) for key, value in rows.items())))
     store.sync()
 
 
@@ -139,6 +145,15 @@ def claims_in(content: object, engine: Engine) -> Iterator[Claim]:
             if certificate and header.nonce != BORDER:
                 with suppress(PeerFault):  # a term may have ended since the gate read the frame
                     yield from engine.check_certificate(header, certificate)
+
+
+def _block_in(event: Event) -> CarriesBlock | None:
+    """Return the event's message if it has a block, or its certified block as a message."""
+    if type(event) is Received:
+        return event.message if carries_block(event.message) else None
+    if type(event) is BlockReceived and event.certificate:
+        return Synced(event.block.header, event.certificate, ())
+    return None
 
 
 class VotingRecord:
@@ -190,8 +205,28 @@ class VotingRecord:
         # A replaced database sees its successor's signatures.
         if not self.is_new or self.silence.is_replaced or all(one.digest[:PREFIX_BYTES] in self._signed for one in own):
             return False
-        # The time tells apart two copies of one unstarted database.
-        draw_code(self._store, digest_of("raclette/record/salt", self._random, self._out.now))
+        self._lose()
+        return True
+
+    def start(self, seconds: int) -> None:
+        """Note the time of day if this is the first start after a waiver."""
+        waived, at = self._store.get_many(Table.META, [WAIVED_KEY, WAIVED_AT_KEY])
+        if waived is not None and at is None:
+            self._store.write(Batch((Table.META, WAIVED_AT_KEY, b"%d" % seconds)))
+
+    def notice_unknown_vote(self, event: Event, engine: Engine) -> bool:
+        """Mark the record as lost and return True if the event has a vote of this key that it lacks (TERM-58)."""
+        message = _block_in(event)
+        if message is None or any(self.silence) or not shows_unknown_vote(engine, message, self.public_key):
+            return False
+        waived, at = self._store.get_many(Table.META, [WAIVED_KEY, WAIVED_AT_KEY])
+        if waived is not None and (at is None or message.header.timestamp <= int(at)):
+            return False
+        self._lose()
+        return True
+
+    def _lose(self) -> None:
+        # The time tells apart two copies of one database.
+        draw_code(self._store, digest_of("raclette/record/salt", self.public_key, self._random, self._out.now))
         self._out.barrier()
         self.is_new, self.silence = False, silence_of(self._store, self.public_key)
-        return True

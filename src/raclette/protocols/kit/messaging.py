@@ -12,6 +12,7 @@ from raclette.engine.effects import Send
 from raclette.engine.message import Message
 from raclette.primitives.errors import ConfigError, DecodeError, Misuse
 from raclette.primitives.signing import Claim
+from raclette.protocols.certified import Decided
 from raclette.protocols.committee import CommitteeParameters
 from raclette.protocols.core import CommitteeCore
 from raclette.protocols.kit.codec import Codec
@@ -193,6 +194,20 @@ class Speaker(CommitteeCore):
     def check_evidence(self, evidence: bytes) -> tuple[Claim, ...]:
         """Return the two signatures that prove an equivocation if they verify. Raises DecodeError."""
         return check_evidence(self, evidence)
+
+    def shows_unknown_vote(self, message: Message, node_id: bytes) -> bool:
+        """Return whether a word, or a certificate, has the key's signature for a round after its record (TERM-58)."""
+        if isinstance(message, Word):
+            return message.sender == node_id and self._is_unsaid(message)
+        if not isinstance(message, Decided) or message.header.number <= self.final.number:
+            return False
+        proof = self.codec.finality.decode(message.header, message.certificate).proof
+        unsaid = (quorum for quorum in quorums_in(proof) if self._is_unsaid(quorum.word))
+        return any(vote.author == node_id for quorum in unsaid for vote in quorum.votes)
+
+    def _is_unsaid(self, word: Word) -> bool:
+        last = self._last.get(word.kind)
+        return word.once and (last is None or last.round < word.round)
 
     def _judge(self, number: int, word: Word) -> None:
         """Check a word against its author's words of the same round and its latest of the same kind."""

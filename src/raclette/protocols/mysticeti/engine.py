@@ -15,13 +15,14 @@ from raclette.chain.header import ZERO_NONCE, Header
 from raclette.chain.roots import ordered_root
 from raclette.engine.contract import EngineSetup, HealthReport, Lookup
 from raclette.engine.effects import Certify, Publish
+from raclette.engine.message import Message
 from raclette.engine.promises import PromiseReader
 from raclette.primitives import rlp
 from raclette.primitives.errors import DecodeError, InvalidHeader
 from raclette.primitives.hashing import ZERO_HASH
 from raclette.primitives.rlp import as_bytes
 from raclette.primitives.units import MILLISECOND, SECOND
-from raclette.protocols.certified import check_follows
+from raclette.protocols.certified import Decided, check_follows
 from raclette.protocols.kit import Quorum, Replica, Word, parse_parameters
 from raclette.protocols.kit.finalisation import Settled, extra_data
 from raclette.protocols.kit.finality import DecodedCertificate
@@ -384,6 +385,13 @@ class MysticetiEngine(Replica):
         if self.announces(path[0], quorum):
             certificate = self.codec.finality.encode(DecodedCertificate(quorum, ()))
             self.emit(Publish(Settled(path[0], certificate, quorum.votes, self.chain.block(path[0].hash))))
+
+    def shows_unknown_vote(self, message: Message, node_id: bytes) -> bool:
+        """Extend the kit's check to SEALs: a block is final on disk before its SEAL leaves (TERM-58)."""
+        if isinstance(message, Decided) and message.header.number > self.final.number:
+            seals = self.check_certificate(message.header, message.certificate)
+            return any(seal.author == node_id for seal in seals)
+        return super().shows_unknown_vote(message, node_id)
 
     def _last_certified(self) -> Header:
         """Return the last certified block. A crash may have come between a block and its certificate."""

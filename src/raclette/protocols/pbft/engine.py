@@ -20,7 +20,7 @@ from raclette.engine.nesting import UNMARKED
 from raclette.engine.vote_counting import VoteInfo
 from raclette.primitives.errors import InvalidHeader
 from raclette.primitives.signing import Claim
-from raclette.protocols.certified import DecidingEngine, check_clock, check_follows
+from raclette.protocols.certified import Decided, DecidingEngine, check_clock, check_follows
 from raclette.protocols.handlers import Handler, IgnorePeer
 from raclette.protocols.parameters import parse_parameters
 from raclette.protocols.pbft import records, timers
@@ -259,6 +259,15 @@ class PbftEngine(DecidingEngine):
             raise InvalidHeader("header-proposer", "extra data is not the node id of a validator")
         self.core.frame.check(header, parent, now)
         check_clock(header, parent, now, self.core.parameters.clock_drift_s)
+
+    def shows_unknown_vote(self, message: Message, node_id: bytes) -> bool:
+        """Return whether a certificate has the key's COMMIT above the prepared certificate (PBFT-21, TERM-58)."""
+        core = self.core
+        if not isinstance(message, Decided) or message.header.number <= core.final.number:
+            return False
+        proof = core.codec.decode_finality(message.header, message.certificate)
+        is_above = core.prepared is None or (proof.view, proof.top.number) > core.prepared.rank
+        return is_above and any(claim.author == node_id for claim in proof.claims)
 
     def check_evidence(self, evidence: bytes) -> tuple[Claim, ...]:
         """Return the two signatures that prove an equivocation if they verify. Raises DecodeError."""

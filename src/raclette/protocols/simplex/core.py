@@ -42,6 +42,8 @@ class Core(CommitteeCore):
 
         # The current iteration and our votes in it.
         self.promises = Promises()
+        # The iterations between our last FINALIZE before the start and the first one since, which needs no block.
+        self.missed: range | None = None
         self.final_iteration = self.iteration_of(self.final)
         # Finalization of `final` itself, if known; a proposal on top of it carries this.
         self.final_proof: Certificate | None = None

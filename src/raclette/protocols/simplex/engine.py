@@ -20,7 +20,7 @@ from raclette.engine.message import Message
 from raclette.engine.vote_counting import VoteInfo
 from raclette.primitives.errors import InvalidHeader
 from raclette.primitives.signing import Claim
-from raclette.protocols.certified import DecidingEngine, check_clock, check_follows
+from raclette.protocols.certified import Decided, DecidingEngine, check_clock, check_follows
 from raclette.protocols.handlers import Handler, IgnorePeer
 from raclette.protocols.parameters import parse_parameters
 from raclette.protocols.simplex import records, timers
@@ -174,6 +174,16 @@ class SimplexEngine(DecidingEngine):
             raise InvalidHeader("header-proposer", "extra data does not name the leader of its iteration")
         self.core.frame.check(header, parent, now)
         check_clock(header, parent, now, self.core.parameters.clock_drift_s)
+
+    def shows_unknown_vote(self, message: Message, node_id: bytes) -> bool:
+        """Return whether a certificate has the key's FINALIZE of an iteration that this replica missed (TERM-58)."""
+        core = self.core
+        if not isinstance(message, Decided) or message.header.number <= core.final.number:
+            return False
+        proof = core.codec.decode_finality(message.header, message.certificate)
+        iteration = core.iteration_of(proof.top)
+        is_missed = iteration > core.promises.finalized_iteration or iteration in (core.missed or ())
+        return is_missed and any(claim.author == node_id for claim in proof.claims)
 
     def check_evidence(self, evidence: bytes) -> tuple[Claim, ...]:
         """Return the two signatures that prove an equivocation if they verify. Raises DecodeError."""

@@ -121,6 +121,8 @@ class Voting:
         core = self.core
         said = core.promises
         finalizes = self.may_finalize(certificate)
+        if finalizes and core.missed is None:
+            core.missed = range(said.finalized_iteration + 1, certificate.iteration)
         finalized = (certificate.iteration, certificate.block_hash) if finalizes else ()
         core.promises = Promises(
             certificate.iteration + 1, b"", False, *(finalized or (said.finalized_iteration, said.finalized_hash))

@@ -17,6 +17,7 @@ from raclette.engine.contract import (
     Lookup,
     VerifiesEvidence,
     optional_members,
+    shows_unknown_vote,
     time_of_day,
 )
 from raclette.engine.effects import TERMS, Adopt, Broadcast, Effect, Fetch, Finalize, Persist, Send, SetTimer
@@ -31,6 +32,7 @@ from raclette.primitives.signing import Claim
 from raclette.primitives.units import SECOND
 from raclette.protocols import Protocol
 from raclette.protocols.blocks import import_block
+from raclette.protocols.certified import Synced
 from raclette.protocols.records import read_records
 from raclette.protocols.terms.approvals import ApprovalBook, Proposal
 from raclette.protocols.terms.frame import ENDED, BorderAttempts, Unapproved
@@ -339,10 +341,7 @@ class TermsEngine:
     def _on_block(self, event: BlockReceived) -> None:
         """Pass a block to the instance, unless its certificate is of another term than its height now is (TERM-32)."""
         block, certificate = event.block, event.certificate
-        try:
-            if certificate and self.terms.term_of(block.header, certificate) is not self.terms.current:
-                return
-        except (InvalidCertificate, NotYet):
+        if certificate and not self._is_of_current_term(block.header, certificate):
             return
         if certificate and block.header.nonce == BORDER:
             self._on_border(event.peer, block, certificate)
@@ -350,6 +349,12 @@ class TermsEngine:
             self._feed(event._replace(certificate=unlabelled(certificate)))
         else:
             self._on_ancestor(block)
+
+    def _is_of_current_term(self, header: Header, certificate: bytes) -> bool:
+        try:
+            return self.terms.term_of(header, certificate) is self.terms.current
+        except (InvalidCertificate, NotYet):
+            return False
 
     def _on_ancestor(self, block: Block) -> None:
         """Import a decided block that has no certificate. The next certified one makes it final (TERM-36)."""
@@ -560,6 +565,20 @@ class TermsEngine:
         self.heard_term = max(self.heard_term, label_of(certificate)[0])
         term = self.terms.term_of(header, certificate)
         return term.claims(header, certificate, self._checker(term))
+
+    def shows_unknown_vote(self, message: Message, node_id: bytes) -> bool:
+        """Ask the current term's instance about a message or certificate of that term, except its end (TERM-58)."""
+        term = self.terms.current
+        if term.problem or node_id not in term.committee.numbers or announces_end(message):
+            return False
+        if isinstance(message, Synced):
+            is_current = self._is_of_current_term(message.header, message.certificate)
+            message = Synced(message.header, unlabelled(message.certificate), ())
+        elif isinstance(message, Enveloped):
+            is_current, message = message.term.label == term.label, message.inner
+        else:
+            is_current = not term.number
+        return is_current and shows_unknown_vote(self._checker(term), message, node_id)
 
     def check_evidence(self, evidence: bytes) -> tuple[Claim, ...]:
         """Return the signatures that convict a validator of the evidence's term (TERM-6). Raises DecodeError."""

@@ -61,7 +61,7 @@ def make_checkers(subject: Subject) -> list[RunChecker]:
         ExactlyOnce(audit),
         Supply(audit),
         OneVerdict(view_of),
-        *([OneMachine(view_of)] if subject.config.restores else []),
+        *([OneMachine(view_of, subject.config.faults)] if subject.config.restores else []),
         *_of_storage(subject),
         *([TermsKept(subject)] if subject.config.changes else []),
         *([OneVote(subject)] if ELECTIONS in traits_of(subject.config.ledger).capabilities else []),

@@ -14,7 +14,7 @@ from raclette.node.view import NodeView
 from raclette.protocols import find_protocol
 from raclette.sim.block_archive import BlockArchive
 from raclette.sim.config import SimConfig
-from raclette.sim.faults import Crash
+from raclette.sim.faults import SignAgain
 from raclette.sim.harness.invariants import OnNodes
 from raclette.sim.host import Host
 from raclette.sim.replay import Replayer
@@ -55,8 +55,8 @@ class Subject:
 
     @property
     def forgetful(self) -> frozenset[int]:
-        """The nodes that restart with an empty disk and so lose their voting record."""
-        return frozenset(fault.node for fault in self.config.faults if isinstance(fault, Crash) and fault.wipe)
+        """The nodes that restart with an empty disk or a waiver, and so sign without their voting record."""
+        return self.config.wiped | {fault.node for fault in self.config.faults if isinstance(fault, SignAgain)}
 
 
 class RunChecker(Protocol):

@@ -3,8 +3,11 @@
 Two that vote can fork the chain, but do so only if the other validators miss the right messages.
 """
 
+from collections.abc import Iterable
+
 from raclette.node.node import Node
 from raclette.sim.checkers.contract import Base, ViewOf
+from raclette.sim.faults import Fault, Move, SignAgain
 from raclette.sim.validator_changes import terms_at
 from raclette.sim.world import World
 
@@ -14,8 +17,10 @@ class OneMachine(Base):
 
     name = "one-machine"
 
-    def __init__(self, view_of: ViewOf) -> None:
+    def __init__(self, view_of: ViewOf, faults: Iterable[Fault] = ()) -> None:
         super().__init__(view_of)
+        # The operators of these nodes let another machine continue within a term.
+        self._exempt = {fault.node for fault in faults if isinstance(fault, Move | SignAgain)}
         # By node, its crashes and its term: the votes of that process at the first look.
         self._votes: dict[tuple[int, int, int], int] = {}
         # By node and term.
@@ -29,5 +34,5 @@ class OneMachine(Base):
             voters = self._voters.setdefault((host.index, term), set())
             if votes > self._votes.setdefault((host.index, host.crashes, term), votes) and host.machine not in voters:
                 voters.add(host.machine)
-                if len(voters) > 1:
+                if len(voters) > 1 and host.index not in self._exempt:
                     self.report(world, host.index, f"its machines {sorted(voters)} have voted in term {term}")

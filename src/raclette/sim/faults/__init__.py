@@ -7,7 +7,18 @@ from raclette.sim.faults.contract import Fault
 from raclette.sim.faults.disk import FullDisk, SlowDisk
 from raclette.sim.faults.json_format import FAULTS, fault_from_json, fault_to_json
 from raclette.sim.faults.network import CutLink, Impair, LoseFrames, Partition, SlowLink
-from raclette.sim.faults.processes import Churn, Crash, Join, OldMachine, Pause, Restore, SlowProcessor, Standstill
+from raclette.sim.faults.processes import (
+    Churn,
+    Crash,
+    Join,
+    Move,
+    OldMachine,
+    Pause,
+    Restore,
+    SignAgain,
+    SlowProcessor,
+    Standstill,
+)
 from raclette.sim.kernel import Kind
 from raclette.sim.world import World
 
@@ -36,10 +47,12 @@ __all__ = [
     "Impair",
     "Join",
     "LoseFrames",
+    "Move",
     "OldMachine",
     "Partition",
     "Pause",
     "Restore",
+    "SignAgain",
     "SkewClock",
     "SkipTime",
     "SlowDisk",

@@ -15,7 +15,18 @@ from raclette.sim.faults.clock import DriftClock, SkewClock, SkipTime
 from raclette.sim.faults.contract import Fault
 from raclette.sim.faults.disk import FullDisk, SlowDisk
 from raclette.sim.faults.network import CutLink, Impair, LoseFrames, Partition, SlowLink
-from raclette.sim.faults.processes import Churn, Crash, Join, OldMachine, Pause, Restore, SlowProcessor, Standstill
+from raclette.sim.faults.processes import (
+    Churn,
+    Crash,
+    Join,
+    Move,
+    OldMachine,
+    Pause,
+    Restore,
+    SignAgain,
+    SlowProcessor,
+    Standstill,
+)
 
 _CLASSES: tuple[Any, ...] = (
     Crash,
@@ -36,6 +47,8 @@ _CLASSES: tuple[Any, ...] = (
     SkipTime,
     Restore,
     OldMachine,
+    SignAgain,
+    Move,
 )
 FAULTS: Mapping[str, type[Fault]] = {cls.kind: cls for cls in _CLASSES}
 # Fields that may be below zero.

@@ -1,11 +1,12 @@
-"""Process faults: crashes, joins, restores, old machines, pauses, slow processors and churn."""
+"""Process faults: crashes, joins, restores, moves, old machines, pauses, slow processors and churn."""
 
 from collections.abc import Callable
 from dataclasses import dataclass
 from typing import ClassVar, Literal
 
 from raclette.node.backup_rows import belongs
-from raclette.node.consensus.lost_record import mark_lost
+from raclette.node.consensus.lost_record import mark_lost, waive
+from raclette.node.node import Node
 from raclette.primitives.signing import digest_of
 from raclette.sim.kernel import Kind
 from raclette.sim.world import World
@@ -113,8 +114,65 @@ class Restore:
 
 
 @dataclass(frozen=True, slots=True)
+class SignAgain:
+    """Stop of `node` for `lasting`, at whose end its operator runs `raclette db sign-again`.
+
+    As the command does, it changes only a database that has lost its voting record, and none on a full disk.
+    """
+
+    kind: ClassVar[str] = "sign-again"
+    on_processes: ClassVar[bool] = False
+    at: int
+    node: int
+    lasting: int
+
+    @property
+    def involved(self) -> tuple[int, ...]:
+        return (self.node,)
+
+    def begin(self, world: World) -> None:
+        world.crash(self.node, "clean")
+
+    def end(self, world: World) -> None:
+        host = world.hosts[self.node]
+        if isinstance(host.node, Node) and not host.store.full:
+            stopped = Node(host.node.config, host.store)
+            if stopped.record.salt:
+                waive(host.store, stopped.view.terms())
+                world.note(self.node, "sign-again", {})
+        world.restart(self.node)
+
+
+@dataclass(frozen=True, slots=True)
+class Move:
+    """Move of the whole folder of `node` to another machine, which starts after `lasting`. The old one keeps a copy."""
+
+    kind: ClassVar[str] = "move"
+    on_processes: ClassVar[bool] = False
+    at: int
+    node: int
+    lasting: int
+
+    @property
+    def involved(self) -> tuple[int, ...]:
+        return (self.node,)
+
+    def begin(self, world: World) -> None:
+        world.crash(self.node, "clean")
+        host, store = world.hosts[self.node], MemoryStore(crash_model=True)
+        store.write(Batch(*((table, *row) for table in Table for row in host.store.scan(table))))
+        store.sync()
+        with host.changing_machine():
+            host.machines.append(store)
+        world.note(self.node, "move", {})
+
+    def end(self, world: World) -> None:
+        world.restart(self.node)
+
+
+@dataclass(frozen=True, slots=True)
 class OldMachine:
-    """Return of a machine that `node` has lost in a fault `restore`. It runs instead of its successor for `lasting`.
+    """Return of a machine that `node` has left in a `restore` or `move`. It replaces its successor for `lasting`.
 
     `machine` counts the node's databases from 0, the one that it began with.
     """
