@@ -27,7 +27,6 @@ from raclette.cli.nodes import up
 from raclette.cli.output import REFUSED, USAGE, VERDICT_FAILED
 from raclette.deploy.kept_network import has_secret_election
 from raclette.explorer import Explorer
-from raclette.explorer.transaction_summaries import _SECRET_VERBS, as_attempt
 from raclette.ledgers.poll.belenios.ballots import Question
 from raclette.primitives.errors import ConfigError, Refused
 from raclette.wallet.client import RpcClient
@@ -357,8 +356,3 @@ def test_benchmark_counts_each_ballot_once_off_the_loop(shell: Shell) -> None:
 def test_secret_is_found_among_other_lines(tmp_path: Path) -> None:
     (tmp_path / "file").write_text("Keep this secret and guard it\n\nabcde-fghijk-mnopq-rstuvw\n")
     assert secret_in(tmp_path / "file", "credential") == "abcdefghijkmnopqrstuvw"
-
-
-def test_explorer_can_word_every_secret_action_as_an_attempt() -> None:
-    for verb in (*_SECRET_VERBS.values(), " invited 2 voters to "):
-        assert str(as_attempt(("sender", verb), "tried to")[1]).startswith(" tried to ")

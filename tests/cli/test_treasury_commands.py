@@ -187,6 +187,13 @@ def test_command_that_is_repeated_on_a_halted_chain_sends_once(town, line, monke
     assert len(town.backend.pool) == 0
 
 
+def test_issue_is_recorded_with_the_contents_that_earlier_releases_stored(town):
+    with patch("raclette.cli.sending.Record", wraps=Record) as record:
+        town.run("issue 1 --id may -y")
+    _, request, *_ = record.call_args.args
+    assert repr(request.contents) == "(('issue', 1000000000000000000),)"
+
+
 def test_tickets_are_stored_before_sending_and_made_once(town, people):
     with patch.object(operations, "hand_over", side_effect=KeyboardInterrupt):
         town.run(INVITE, 130)

@@ -6,14 +6,11 @@ from importlib import import_module
 from pathlib import Path
 from typing import get_args
 
-import pytest
-
-from raclette.chain.presets import sample_key
-from raclette.chain.transaction import BLOB, ORDINARY, EthereumTransaction, sign_transaction
+from raclette.chain.transaction import BLOB, ORDINARY, EthereumTransaction
 from raclette.ledgers import capabilities_of, module_of
 from raclette.ledgers.coins import script
 from raclette.ledgers.coins.transaction import Request, Spend
-from raclette.ledgers.community.treasury.actions import RESERVE
+from raclette.ledgers.community.treasury import actions as treasury
 from raclette.ledgers.evm.envelope import types_of
 from raclette.ledgers.evm.forks import NEWEST
 from raclette.ledgers.permissions import Change, permissions_of
@@ -43,14 +40,6 @@ def _to(address):
     return "to " + address.lstrip(b"\0").decode()
 
 
-def _treasury_verbs(ledger):
-    """Return the verbs that the treasury lists when it refuses an unknown one."""
-    with pytest.raises(Refused) as refused:
-        ledger.decode(sign_transaction(sample_key(0), chain_id=ledger.chain_id, nonce=0, to=RESERVE, data=b"?"))
-    _, forms = refused.value.detail.split("accepted: ")
-    return [form.split()[0] for form in forms.split(", ")]
-
-
 def kinds_of_ledger(ledger):
     capabilities = capabilities_of(ledger)
     yield "any transaction"
@@ -66,7 +55,7 @@ def kinds_of_ledger(ledger):
         yield from (kind.__name__ for kind in get_args(Request))
         yield from script.NAMES.values()
     if TREASURY in capabilities:
-        yield from (f"treasury {verb}" for verb in _treasury_verbs(ledger))
+        yield from (f"treasury {kind.__name__}" for kind in get_args(treasury.Action))
     if rules := permissions_of(ledger):
         yield from (f"{verb} {name}" for verb in ("grant", "revoke") for name in rules.names)
 
@@ -96,5 +85,5 @@ def _kinds_of(ledger, transaction):
             yield "creation"
         elif detail.to == POLL_ADDRESS:
             yield type(decode_action(detail.data, transaction.sender)).__name__
-        elif detail.to == RESERVE:
-            yield "treasury " + detail.data.decode().partition(" ")[0]
+        elif TREASURY in capabilities_of(ledger) and (action := treasury.action_of(detail)) is not None:
+            yield f"treasury {type(action).__name__}"

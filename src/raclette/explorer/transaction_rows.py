@@ -16,7 +16,7 @@ from raclette.ledgers.coins.transaction import Spend
 from raclette.ledgers.community.entries import ENTRIES_ADDRESS
 from raclette.ledgers.community.notary import NOTARY_ADDRESS
 from raclette.ledgers.community.part import PartTransaction
-from raclette.ledgers.community.treasury.actions import RESERVE, action_of
+from raclette.ledgers.community.treasury.actions import RESERVE, action_of, verb_of
 from raclette.ledgers.evm.addresses import created_address
 from raclette.ledgers.permissions import PERMISSIONS_ADDRESS
 from raclette.ledgers.poll.actions import POLL_ADDRESS
@@ -65,7 +65,8 @@ async def make_row(
     fee = outcome.gas * detail.price(header.base_fee) if header and outcome else detail.gas * detail.max_fee
     row = row._replace(method=await _method(reader, transaction), fee=fee if reader.has_payments else None)
     if reader.is_for_reserve(transaction):
-        verb, *_ = action_of(detail) or ("withdrawal",)
+        action = action_of(detail)
+        verb = "withdrawal" if action is None else verb_of(action)
         moved = Coins(detail.value + (outcome.moved if outcome else 0))
         return row._replace(method=verb.capitalize(), to=named[:1] or [RESERVE], value=moved)
     tokens = next((part for part in story if isinstance(part, Tokens)), None)

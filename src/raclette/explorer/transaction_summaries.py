@@ -1,7 +1,7 @@
 """One-sentence summaries of transactions, made of parts that pages can link."""
 
 from contextlib import suppress
-from typing import NamedTuple, TypeAlias
+from typing import NamedTuple, TypeAlias, assert_never
 
 from raclette.chain.ledger import Transaction
 from raclette.chain.transaction import EthereumTransaction
@@ -14,7 +14,7 @@ from raclette.ledgers.coins.transaction import Spend
 from raclette.ledgers.community.entries import ENTRIES_ADDRESS
 from raclette.ledgers.community.notary import NOTARY_ADDRESS
 from raclette.ledgers.community.part import PartTransaction
-from raclette.ledgers.community.treasury.actions import action_of
+from raclette.ledgers.community.treasury import actions as treasury
 from raclette.ledgers.data.entry import Entry, change_data
 from raclette.ledgers.evm.abi import Decoded
 from raclette.ledgers.evm.addresses import created_address
@@ -125,25 +125,29 @@ def tell(transaction: Transaction, asked: Decoded | None = None, token: Token | 
 def tell_treasury(transaction: Transaction) -> Story:
     """Summarise a transaction to the reserve of a chain that has one."""
     sender = AccountRef(transaction.sender)
-    match action_of(transaction.detail):
-        case "issue", int(amount):
+    action = treasury.action_of(transaction.detail)
+    match action:
+        case treasury.Issue(amount):
             return sender, " issued ", Coins(amount)
-        case "invite", int(amount), until, *tickets:
+        case treasury.Invite(amount, until, tickets):
             counted = f"{len(tickets)} invitation{'s' * (len(tickets) != 1)}"
             if not until:
                 return sender, f" withdrew {counted}"
             return sender, f" created {counted} with ", Coins(amount), " of starting money"
-        case "join", bytes(member):
+        case treasury.Join(member):
             return sender, " admitted ", AccountRef(member), " by invitation"
-        case "recover", bytes(old), bytes(new), *_:
+        case treasury.Recover(old, new):
             return sender, " proposed the recovery of ", AccountRef(old), " by the key ", AccountRef(new)
-        case ("refuse",):
+        case treasury.Refuse():
             return sender, " refused a recovery"
-        case "cancel", bytes(old):
+        case treasury.Cancel(old):
             return sender, " cancelled the recovery of ", AccountRef(old)
-        case "claim", bytes(old), _:
+        case treasury.Claim(old):
             return sender, " took over ", AccountRef(old)
-    return sender, " withdrew ", Coins(transaction.detail.value), " from circulation"
+        case None:
+            return sender, " withdrew ", Coins(transaction.detail.value), " from circulation"
+        case _:
+            assert_never(action)
 
 
 def as_attempt(story: Story, words: str) -> Story:
@@ -242,23 +246,30 @@ def _tell_action(data: bytes, sender: bytes) -> Story:
             return " revealed a vote for ", Choice(_text(name), choice), " in ", Quoted(_text(name))
         case secret.Invite(name, voters):
             return f" invited {len(voters)} voter{'s' * (len(voters) != 1)} to ", Quoted(_text(name))
+        case secret.Announce(name):
+            return " opened the secret election ", Quoted(_text(name))
+        case secret.Replace(name):
+            return " replaced unused links of ", Quoted(_text(name))
+        case secret.Restart(name):
+            return " restarted the key ceremony of ", Quoted(_text(name))
+        case secret.Close(name):
+            return " ended the voting in ", Quoted(_text(name))
+        case secret.Remove(name):
+            return " removed unused links of ", Quoted(_text(name))
+        case secret.Extend(name):
+            return " extended the voting in ", Quoted(_text(name))
+        case secret.Cancel(name):
+            return " cancelled the election ", Quoted(_text(name))
+        case secret.Contribute(name):
+            return " took part in the key ceremony of ", Quoted(_text(name))
+        case secret.Cast(name):
+            return " cast an encrypted ballot in ", Quoted(_text(name))
+        case secret.Decrypt(name):
+            return " decrypted a share of the total of ", Quoted(_text(name))
+        case secret.Publish(name):
+            return " published the result of ", Quoted(_text(name))
         case _:
-            return _SECRET_VERBS[type(action)], Quoted(_text(action.name))
-
-
-_SECRET_VERBS = {
-    secret.Announce: " opened the secret election ",
-    secret.Replace: " replaced unused links of ",
-    secret.Restart: " restarted the key ceremony of ",
-    secret.Close: " ended the voting in ",
-    secret.Remove: " removed unused links of ",
-    secret.Extend: " extended the voting in ",
-    secret.Cancel: " cancelled the election ",
-    secret.Contribute: " took part in the key ceremony of ",
-    secret.Cast: " cast an encrypted ballot in ",
-    secret.Decrypt: " decrypted a share of the total of ",
-    secret.Publish: " published the result of ",
-}
+            assert_never(action)
 
 
 def _tell_spend(spend: Spend) -> Story:

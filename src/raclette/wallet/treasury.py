@@ -4,7 +4,7 @@ from collections.abc import Sequence
 from typing import Any, NamedTuple
 
 from raclette.chain.transaction import sign_transaction
-from raclette.ledgers.community.treasury.actions import RESERVE, Action, encode_action
+from raclette.ledgers.community.treasury.actions import RESERVE, Action, Issue, encode_action, words_of
 from raclette.ledgers.community.treasury.queries import PAGE
 from raclette.ledgers.traits import TREASURY
 from raclette.primitives.currency import Currency
@@ -82,7 +82,7 @@ async def read_members(client: RpcClient, treasury: Treasury) -> list[dict[str, 
 
 async def submit_action(client: RpcClient, key: AccountKey, action: Action, keep: Keeper) -> Sent:
     """Sign and submit an action. Raises as `operations.send_next`."""
-    data, chain = encode_action(*action), await operations.chain_id(client)
+    data, chain = encode_action(*words_of(action)), await operations.chain_id(client)
     # A node refuses an estimate whose `from` lacks `send`, as tickets, new keys and suspended accounts do.
     gas = int(await client.call("eth_estimateGas", {"to": checksum_address(RESERVE), "data": "0x" + data.hex()}), 16)
 
@@ -90,7 +90,7 @@ async def submit_action(client: RpcClient, key: AccountKey, action: Action, keep
         return sign_transaction(key, chain_id=chain, nonce=nonce, to=RESERVE, data=data, gas=gas)
 
     # Only an issue has a second effect if it is repeated.
-    equal = equal_request(RESERVE, 0, data) if action[0] == "issue" and not keep.again else None
+    equal = equal_request(RESERVE, 0, data) if isinstance(action, Issue) and not keep.again else None
     return await operations.send_next(client, key.address, sign, equal, keep)
 
 

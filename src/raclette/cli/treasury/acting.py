@@ -9,7 +9,7 @@ import typer
 from raclette.cli import prompts
 from raclette.cli.sending import Sender
 from raclette.cli.summaries import tell_summary
-from raclette.ledgers.community.treasury.actions import Action
+from raclette.ledgers.community.treasury.actions import Action, words_of
 from raclette.primitives.keys import AccountKey
 from raclette.wallet.client import RpcClient
 from raclette.wallet.treasury import submit_action, why_failed
@@ -36,9 +36,11 @@ async def explained(client: RpcClient, result: dict[str, Any]) -> dict[str, Any]
 
 def send_actions(sending: Sender, rpc: str, key: AccountKey, *actions: Action, asks: bool = False) -> dict[str, Any]:
     """Send actions as `Sender.send` does, and explain a failure."""
+    # Wallets store a digest of these to recognise a repeated command, so their form must not change.
+    contents = [words_of(action) for action in actions]
 
     async def work(client: RpcClient) -> dict[str, Any]:
         steps = (partial(submit_action, client, key, action) for action in actions)
-        return await explained(client, await sending.send(client, key, actions, *steps, asks=asks))
+        return await explained(client, await sending.send(client, key, contents, *steps, asks=asks))
 
     return sending.run(rpc, work)

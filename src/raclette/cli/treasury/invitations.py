@@ -19,7 +19,7 @@ from raclette.cli.shared_options import DEFAULT_RPC, Csv, Folder, From, Id, Rpc,
 from raclette.cli.summaries import tell_summary
 from raclette.cli.treasury.acting import Yes, explained, preview, send_actions
 from raclette.cli.treasury.listing import print_rows, write_rows
-from raclette.ledgers.community.treasury.actions import TICKETS_MAX, Action
+from raclette.ledgers.community.treasury.actions import TICKETS_MAX, Invite
 from raclette.primitives.currency import Currency
 from raclette.primitives.errors import ConfigError, DecodeError, Refused
 from raclette.primitives.keys import AccountKey, checksum_address, is_like_address, parse_address
@@ -81,8 +81,8 @@ def invite(
     async def send(client: RpcClient, key: AccountKey) -> dict[str, Any]:
         async def submit(keep: Keeper) -> Sent:
             create_batch(path, labels, address)
-            tickets = [ticket.key.address for ticket in read_batch(path)]
-            return await submit_action(client, key, _action(wei, int(time.time()) + days * 86_400, tickets), keep)
+            tickets = tuple(ticket.key.address for ticket in read_batch(path))
+            return await submit_action(client, key, Invite(wei, int(time.time()) + days * 86_400, tickets), keep)
 
         return await explained(client, await sending.send(client, key, (path.name,), submit))
 
@@ -125,12 +125,6 @@ def _labels(words: Sequence[str]) -> list[str]:
         if labels.count(label) > 1:
             raise ConfigError(f"{label!r} is given twice; accepted: distinct names, in quotes if they have spaces")
     return labels
-
-
-def _action(wei: int, until: int, tickets: Sequence[bytes]) -> Action:
-    """Return the action that makes invitations, or withdraws them if `until` is 0."""
-    arguments: tuple[int | bytes, ...] = (wei, until, *tickets)
-    return "invite", *arguments
 
 
 def _counted(count: int) -> str:
@@ -208,8 +202,8 @@ def uninvite(
     chosen = at_node(rpc, work)
     lines = [f"  {checksum_address(ticket)}  {label}".rstrip() for ticket, label in chosen.items()]
     preview([f"This withdraws {_counted(len(chosen))} for ever:", *lines], "Withdraw?", yes=yes)
-    tickets = list(chosen)
-    actions = [_action(0, 0, tickets[start : start + TICKETS_MAX]) for start in range(0, len(tickets), TICKETS_MAX)]
+    tickets = tuple(chosen)
+    actions = [Invite(0, 0, tickets[start : start + TICKETS_MAX]) for start in range(0, len(tickets), TICKETS_MAX)]
     sending = Sender("treasury uninvite", wallet, wait, False, None)
     result = send_actions(sending, rpc, unlocked(user_wallet, sender), *actions)
     if result.get("succeeded"):  # TRE-12: a withdrawal succeeds even if some of its tickets were used meanwhile

@@ -16,6 +16,7 @@ from raclette.cli.shared_options import DEFAULT_RPC, Folder, Rpc
 from raclette.cli.summaries import tell_summary
 from raclette.cli.treasury.acting import Yes, named, preview, send_actions
 from raclette.ledgers.bank.directory import check_name
+from raclette.ledgers.community.treasury.actions import Join
 from raclette.primitives.errors import Refused
 from raclette.primitives.keys import AccountKey, checksum_address
 from raclette.primitives.spelling import same_text
@@ -61,7 +62,7 @@ def join(
     sending, address = Sender("treasury join", wallet, True, False, None), checksum_address(key.address)
     about = {"name": name, "address": address, "amount": invitation["amount"]}
     if invitation["status"] == "open":
-        result = send_actions(sending, rpc, ticket.key, ("join", key.address))
+        result = send_actions(sending, rpc, ticket.key, Join(key.address))
         if not result.get("succeeded"):
             tell(result, f"join {treasury.name}", json, ["Then repeat this command: it registers your name."])
             return

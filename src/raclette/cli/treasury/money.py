@@ -11,7 +11,7 @@ from raclette.cli.output import Json, one_line_errors
 from raclette.cli.sending import Sender, tell
 from raclette.cli.shared_options import DEFAULT_RPC, Again, Folder, From, Id, Rpc, Wait
 from raclette.cli.treasury.acting import Yes, preview, send_actions
-from raclette.ledgers.community.treasury.actions import RESERVE
+from raclette.ledgers.community.treasury.actions import RESERVE, Issue
 from raclette.primitives.currency import Currency
 from raclette.primitives.errors import ConfigError
 from raclette.wallet import operations
@@ -44,7 +44,7 @@ def issue(
     wei = _above_zero(amount, treasury.currency)
     shown = treasury.currency.show(wei)
     preview([_totals(treasury), f"This moves {shown} from the reserve to {account.name}."], "Issue it?", yes=yes)
-    result = send_actions(sending, rpc, unlocked(Wallet(wallet), sender), ("issue", wei), asks=True)
+    result = send_actions(sending, rpc, unlocked(Wallet(wallet), sender), Issue(wei), asks=True)
     tell(result, f"issue {shown}", json)
 
 

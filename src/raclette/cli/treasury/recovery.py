@@ -14,7 +14,7 @@ from raclette.cli.output import Json, one_line_errors
 from raclette.cli.sending import Sender, tell
 from raclette.cli.shared_options import DEFAULT_RPC, Folder, From, Rpc, Wait
 from raclette.cli.treasury.acting import Yes, explained, named, preview, send_actions
-from raclette.ledgers.community.treasury.actions import Action
+from raclette.ledgers.community.treasury.actions import Action, Cancel, Claim, Recover, Refuse, verb_of
 from raclette.primitives.errors import ConfigError, DecodeError, Refused
 from raclette.primitives.keys import checksum_address, is_like_address, parse_address
 from raclette.wallet import operations
@@ -60,7 +60,7 @@ def recover(
     async def work(client: RpcClient) -> dict[str, Any]:
         async def submit(keep: Keeper) -> Sent:
             not_before = math.ceil(time.time()) + seconds  # a block with an old time cannot shorten the wait
-            return await submit_action(client, key, ("recover", lost, successor, not_before), keep)
+            return await submit_action(client, key, Recover(lost, successor, not_before), keep)
 
         result = await sending.send(client, key, (lost, successor), submit)
         if not result.get("succeeded"):
@@ -109,7 +109,7 @@ def refuse(
     """Stop the recovery of your own account. This also works while the account is suspended."""
     user_wallet = Wallet(wallet)
     _, member = _look_up(rpc, user_wallet, acting_account(user_wallet, sender).name)
-    _end(Sender("treasury refuse", wallet, wait, False, None), rpc, sender, member, ("refuse",), json)
+    _end(Sender("treasury refuse", wallet, wait, False, None), rpc, sender, member, Refuse(), json)
 
 
 @examples("raclette treasury cancel bob")
@@ -124,7 +124,7 @@ def cancel(
 ) -> None:
     """Stop the recovery of any account, as an administrator."""
     _, member = _look_up(rpc, Wallet(wallet), old)
-    action = ("cancel", parse_address(member["address"]))
+    action = Cancel(parse_address(member["address"]))
     _end(Sender("treasury cancel", wallet, wait, False, None), rpc, sender, member, action, json)
 
 
@@ -137,7 +137,7 @@ def _end(sending: Sender, rpc: str, sender: str | None, member: dict[str, Any], 
         _, member = _look_up(rpc, Wallet(sending.wallet), member["address"])
         if member["recovery"]:
             result = send_actions(sending, rpc, key, action)
-    tell(result, f"{action[0]} the recovery of {named(member)} to {recovery['new']}", json)
+    tell(result, f"{verb_of(action)} the recovery of {named(member)} to {recovery['new']}", json)
 
 
 @examples("raclette treasury claim", "raclette treasury claim --from bob-new")
@@ -166,7 +166,7 @@ def claim(
     ]
     preview(lines, "Claim the account?", yes=yes)
     key, sending = unlocked(user_wallet, sender), Sender("treasury claim", wallet, wait, False, None)
-    result = send_actions(sending, rpc, key, ("claim", parse_address(recovery["old"]), key.public_key))
+    result = send_actions(sending, rpc, key, Claim(parse_address(recovery["old"]), key.public_key))
     tell(result, f"claim {named(member)}", json)
 
 

@@ -11,7 +11,7 @@ from raclette.ledgers.community.community import Community
 from raclette.ledgers.community.part import Part, PartTransaction
 from raclette.ledgers.community.sender_limit import SenderLimit
 from raclette.ledgers.community.treasury import effects, ledger, records, rules
-from raclette.ledgers.community.treasury.actions import Action
+from raclette.ledgers.community.treasury.actions import Action, Claim
 
 _SOURCE = "ours: several ledgers on one chain"
 _execute = Part.execute
@@ -46,7 +46,7 @@ def _never_void(old: bytes, state: StateReader) -> records.Recovery | None:
 
 
 def _due_early(sender: bytes, action: Action, state: StateReader, now: int) -> None:
-    rules.check_time(sender, action, state, now + (action[0] == "claim"))
+    rules.check_time(sender, action, state, now + isinstance(action, Claim))
 
 
 def _bug(id: str, title: str, swap: Swap) -> Mutant:

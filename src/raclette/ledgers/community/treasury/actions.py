@@ -1,6 +1,8 @@
 """The treasury's actions: lines of text in the data of a transaction to the reserve (TRE-8)."""
 
 import re
+from dataclasses import dataclass
+from typing import TypeAlias, assert_never, cast
 
 from raclette.chain.transaction import EthereumTransaction
 from raclette.primitives.errors import Refused
@@ -10,8 +12,61 @@ from raclette.primitives.spelling import quoted
 RESERVE = bytes(13) + b"reserve"
 TICKETS_MAX = 200
 
-# A verb and its arguments: amounts in wei, times in seconds since 1970, addresses and public keys.
-Action = tuple[str, *tuple[int | bytes, ...]]
+
+# These are no named tuples, with which `Refuse()` would be false, and a `Join` could equal a `Cancel`.
+@dataclass(frozen=True)
+class Issue:
+    """A move of `amount` wei from the reserve to the sender."""
+
+    amount: int
+
+
+@dataclass(frozen=True)
+class Invite:
+    """Invitations with `amount` wei each. They expire at `until`, in seconds since 1970; 0 withdraws them."""
+
+    amount: int
+    until: int
+    tickets: tuple[bytes, ...]
+
+
+@dataclass(frozen=True)
+class Join:
+    """The admission of a member, sent by an invitation's ticket."""
+
+    member: bytes
+
+
+@dataclass(frozen=True)
+class Recover:
+    """A proposal to move the account `old` to `new`. `not_before` is in seconds since 1970."""
+
+    old: bytes
+    new: bytes
+    not_before: int | None = None
+
+
+@dataclass(frozen=True)
+class Refuse:
+    """The end of a recovery, sent by the account's own key."""
+
+
+@dataclass(frozen=True)
+class Cancel:
+    """The end of a recovery, sent by an administrator."""
+
+    old: bytes
+
+
+@dataclass(frozen=True)
+class Claim:
+    """The completion of a recovery, sent by the new key."""
+
+    old: bytes
+    public_key: bytes
+
+
+Action: TypeAlias = Issue | Invite | Join | Recover | Refuse | Cancel | Claim
 
 _ADDRESS, _KEY = " 0x[0-9a-f]{40}", " 0x[0-9a-f]{66}"
 _AMOUNT, _TIME = " (0|[1-9][0-9]{0,57})", " (0|[1-9][0-9]{0,10})"
@@ -27,6 +82,33 @@ _FORMS = {
 _LINE = re.compile("|".join(_FORMS.values()).encode())
 
 
+def words_of(action: Action) -> tuple[str, *tuple[int | bytes, ...]]:
+    """Return the verb and the arguments of an action's line, for `encode_action`."""
+    match action:
+        case Issue(amount):
+            return "issue", amount
+        case Invite(amount, until, tickets):
+            arguments: tuple[int | bytes, ...] = (amount, until, *tickets)
+            return "invite", *arguments
+        case Join(member):
+            return "join", member
+        case Recover(old, new, not_before):
+            return ("recover", old, new) if not_before is None else ("recover", old, new, not_before)
+        case Refuse():
+            return ("refuse",)
+        case Cancel(old):
+            return "cancel", old
+        case Claim(old, public_key):
+            return "claim", old, public_key
+        case _:
+            assert_never(action)
+
+
+def verb_of(action: Action) -> str:
+    """Return the first word of an action's line."""
+    return words_of(action)[0]
+
+
 def encode_action(verb: str, *arguments: int | bytes) -> bytes:
     """Return the data of an action's transaction."""
     words = ("0x" + one.hex() if isinstance(one, bytes) else str(one) for one in arguments)
@@ -36,9 +118,32 @@ def encode_action(verb: str, *arguments: int | bytes) -> bytes:
 def parse_action(data: bytes) -> Action:
     """Parse the output of `encode_action`. Raises Refused."""
     if not _LINE.fullmatch(data):
-        raise Refused("bad-action", f"the reserve cannot read {quoted(data)}; accepted: {', '.join(_FORMS)}")
+        raise _unreadable(data)
     verb, *words = data.decode().split(" ")
-    return verb, *(bytes.fromhex(word[2:]) if word.startswith("0x") else int(word) for word in words)
+    arguments = [bytes.fromhex(word[2:]) if word.startswith("0x") else int(word) for word in words]
+    match verb, *arguments:
+        case "issue", int(amount):
+            return Issue(amount)
+        case "invite", int(amount), int(until), *tickets:
+            return Invite(amount, until, tuple(cast(list[bytes], tickets)))
+        case "join", bytes(member):
+            return Join(member)
+        case "recover", bytes(old), bytes(new):
+            return Recover(old, new)
+        case "recover", bytes(old), bytes(new), int(not_before):
+            return Recover(old, new, not_before)
+        case ("refuse",):
+            return Refuse()
+        case "cancel", bytes(old):
+            return Cancel(old)
+        case "claim", bytes(old), bytes(public_key):
+            return Claim(old, public_key)
+        case _:
+            raise _unreadable(data)
+
+
+def _unreadable(data: bytes) -> Refused:
+    return Refused("bad-action", f"the reserve cannot read {quoted(data)}; accepted: {', '.join(_FORMS)}")
 
 
 def action_of(detail: EthereumTransaction) -> Action | None:

@@ -1,13 +1,23 @@
 """What the treasury's actions change in the state."""
 
-from typing import cast
+from typing import assert_never
 
 from raclette.chain.ledger import StateWriter
 from raclette.chain.receipt import TRANSFER, Move
 from raclette.ledgers.bank import directory
 from raclette.ledgers.bank.account import decode_account, encode_account
 from raclette.ledgers.community.treasury import records
-from raclette.ledgers.community.treasury.actions import RESERVE, Action
+from raclette.ledgers.community.treasury.actions import (
+    RESERVE,
+    Action,
+    Cancel,
+    Claim,
+    Invite,
+    Issue,
+    Join,
+    Recover,
+    Refuse,
+)
 from raclette.ledgers.community.treasury.rules import is_withdrawable, open_invitation
 from raclette.ledgers.permissions import SEND, set_listed
 
@@ -15,24 +25,26 @@ from raclette.ledgers.permissions import SEND, set_listed
 def apply(sender: bytes, action: Action, state: StateWriter, due: int) -> tuple[Move, ...]:
     """Apply an action that `rules` accepts, and return the money that it moved. A new recovery waits until `due`."""
     match action:
-        case "issue", int(amount):
+        case Issue(amount):
             return _move(RESERVE, sender, amount, state)
-        case "invite", int(amount), int(until), *tickets:
-            for ticket in cast(list[bytes], tickets):
+        case Invite(amount, until, tickets):
+            for ticket in tickets:
                 if until or is_withdrawable(ticket, state):
                     state.set(records.TICKET + ticket, records.Invitation(sender, until, amount).encode())
-        case "join", bytes(member):
+        case Join(member):
             return _join(sender, member, state)
-        case "recover", bytes(old), bytes(new), *not_before:
-            due = max([due, *cast(list[int], not_before)])
+        case Recover(old, new, not_before):
+            due = max(due, not_before or 0)
             state.set(records.RECOVERY + old, records.Recovery(sender, new, records.nonce_of(old, state), due).encode())
             state.set(records.PREDECESSOR + new, old)
-        case ("refuse",):
+        case Refuse():
             state.set(records.RECOVERY + sender, None)
-        case "cancel", bytes(old):
+        case Cancel(old):
             state.set(records.RECOVERY + old, None)
-        case "claim", bytes(old), bytes(public_key):
+        case Claim(old, public_key):
             return _claim(old, sender, public_key, state)
+        case _:
+            assert_never(action)
     return ()
 
 

@@ -1,7 +1,7 @@
 """`community` with the parameter `treasury`. The treasury is no `Part`, since parts see no balances."""
 
 from collections.abc import Iterable, Mapping, Sequence
-from typing import Any
+from typing import Any, assert_never
 
 from raclette.chain.address_index import MET, Mention
 from raclette.chain.dict_state import DictState
@@ -13,7 +13,18 @@ from raclette.ledgers.bank.account import encode_account
 from raclette.ledgers.bank.bank import SUPPLY_WEI_MAX
 from raclette.ledgers.community.community import Community
 from raclette.ledgers.community.treasury import effects, queries, records
-from raclette.ledgers.community.treasury.actions import RESERVE, Action, action_of
+from raclette.ledgers.community.treasury.actions import (
+    RESERVE,
+    Action,
+    Cancel,
+    Claim,
+    Invite,
+    Issue,
+    Join,
+    Recover,
+    Refuse,
+    action_of,
+)
 from raclette.ledgers.community.treasury.rules import Rules, check_time, grantees_of
 from raclette.ledgers.community.treasury.settings import PATH, read_settings
 from raclette.ledgers.permissions import CONNECT, ISSUE, SEND, Change, change_data
@@ -86,20 +97,25 @@ class TreasuryCommunity(Community):
     def mentions(self, transaction: Transaction, receipt: Receipt) -> Iterable[Mention]:
         """Also yield the accounts that an action admits or recovers."""
         yield from super().mentions(transaction, receipt)
-        match action_of(transaction.detail) if receipt.succeeded else None:
-            case "recover", bytes(old), bytes(new), *_:
+        action = action_of(transaction.detail) if receipt.succeeded else None
+        match action:
+            case Recover(old, new):
                 yield from (Mention(MET, old), Mention(MET, new))
-            case "join" | "cancel" | "claim", bytes(account), *_:
+            case Join(account) | Cancel(account) | Claim(account):
                 yield Mention(MET, account)
+            case Issue() | Invite() | Refuse() | None:
+                pass
+            case _:
+                assert_never(action)
 
     def _is_invited(self, transaction: Transaction, state: StateReader) -> bool:
         """Exempt from `send` the actions whose senders `Rules.check` has already checked."""
         action = action_of(transaction.detail)
-        return super()._is_invited(transaction, state) if action is None else action[0] in ("join", "refuse", "claim")
+        return super()._is_invited(transaction, state) if action is None else isinstance(action, Join | Refuse | Claim)
 
     def check_at(self, transaction: Transaction, state: StateReader, timestamp: int) -> None:
         """Raise Refused for a sender over its limit that does not refuse a recovery (TRE-15)."""
-        if action_of(transaction.detail) != ("refuse",):
+        if not isinstance(action_of(transaction.detail), Refuse):
             super().check_at(transaction, state, timestamp)
 
     def check_submission(self, transaction: Transaction, state: StateReader, timestamp: int) -> None:

@@ -1,11 +1,23 @@
 """The conditions of payments, grants and the treasury's actions. `effects` applies an action that meets them."""
 
 from collections.abc import Sequence
-from typing import cast
+from typing import assert_never
 
 from raclette.chain.ledger import StateReader, Transaction
 from raclette.ledgers.community.treasury import records
-from raclette.ledgers.community.treasury.actions import RESERVE, Action, action_of
+from raclette.ledgers.community.treasury.actions import (
+    RESERVE,
+    Action,
+    Cancel,
+    Claim,
+    Invite,
+    Issue,
+    Join,
+    Recover,
+    Refuse,
+    action_of,
+    verb_of,
+)
 from raclette.ledgers.community.treasury.settings import Settings
 from raclette.ledgers.permissions import ADMIN, CONNECT, ISSUE, ORGANISE, SEND, Change, Permissions, is_listed
 from raclette.primitives.errors import DecodeError, Refused
@@ -35,12 +47,17 @@ class Rules:
         self._check_decimals(detail.value)
         action = action_of(detail)
         if action is not None and detail.value:
-            raise Refused("bad-action", f"the action {action[0]} holds money; send it without any")
+            raise Refused("bad-action", f"the action {verb_of(action)} holds money; send it without any")
         match action:
-            case "issue" | "invite", int(amount), *_:
+            case Issue(amount) | Invite(amount):
                 self._check_decimals(amount)
-            case "claim", _, bytes(public_key) if not _is_key_of(transaction.sender, public_key):
-                raise Refused("bad-action", "the claim's public key is not its sender's")
+            case Claim(_, public_key):
+                if not _is_key_of(transaction.sender, public_key):
+                    raise Refused("bad-action", "the claim's public key is not its sender's")
+            case Join() | Recover() | Refuse() | Cancel() | None:
+                pass
+            case _:
+                assert_never(action)
 
     def _check_decimals(self, amount: int) -> None:
         currency = self._settings.currency
@@ -65,26 +82,29 @@ class Rules:
 
     def check_action(self, sender: bytes, action: Action, state: StateReader) -> None:
         """Check an action's conditions, except those of `check_time`."""
-        if action[0] in ("invite", "recover", "cancel"):
-            self._permissions.require(ADMIN, sender, state)
         match action:
-            case "issue", int(amount):  # TRE-10
+            case Issue(amount):  # TRE-10
                 self._permissions.require(SEND, sender, state)
                 self._permissions.require(ISSUE, sender, state)
                 self._check_reserve(amount, state)
-            case "invite", int(amount), int(until), *tickets:
-                self._check_invite(amount, until, cast(list[bytes], tickets), state)
-            case "join", bytes(member):  # TRE-13
+            case Invite(amount, until, tickets):
+                self._permissions.require(ADMIN, sender, state)
+                self._check_invite(amount, until, tickets, state)
+            case Join(member):  # TRE-13
                 self._check_reserve(open_invitation(sender, state).amount, state)
                 _check_new(member, state)
-            case "recover", bytes(old), bytes(new), *_:
+            case Recover(old, new):
+                self._permissions.require(ADMIN, sender, state)
                 self._check_recover(old, new, state)
-            case ("refuse",):  # TRE-15
+            case Refuse():  # TRE-15
                 _require_recovery(sender, state)
-            case "cancel", bytes(old):
+            case Cancel(old):
+                self._permissions.require(ADMIN, sender, state)
                 _require_recovery(old, state)
-            case "claim", bytes(old), _:
+            case Claim(old):
                 check_claim(old, sender, state)
+            case _:
+                assert_never(action)
 
     def _check_reserve(self, amount: int, state: StateReader) -> None:
         held, show = records.balance_of(RESERVE, state), self._settings.currency.show
@@ -112,12 +132,17 @@ class Rules:
 def check_time(sender: bytes, action: Action, state: StateReader, now: int) -> None:
     """Raise Refused for an expired invitation (TRE-13) or an early claim (TRE-16)."""
     match action:
-        case "join", _ if (invitation := records.invitation_of(sender, state)) and 0 < invitation.until <= now:
-            raise Refused(
-                "invitation-expired", f"the invitation expired {now - invitation.until:,} s ago; {_ASK_AGAIN}"
-            )
-        case "claim", bytes(old), _ if (recovery := records.recovery_of(old, state)) and now < recovery.due:
-            raise Refused("too-early", f"the waiting time ends in {recovery.due - now:,} s; claim the account then")
+        case Join():
+            if (invitation := records.invitation_of(sender, state)) and 0 < invitation.until <= now:
+                said = f"the invitation expired {now - invitation.until:,} s ago; {_ASK_AGAIN}"
+                raise Refused("invitation-expired", said)
+        case Claim(old):
+            if (recovery := records.recovery_of(old, state)) and now < recovery.due:
+                raise Refused("too-early", f"the waiting time ends in {recovery.due - now:,} s; claim the account then")
+        case Issue() | Invite() | Recover() | Refuse() | Cancel():
+            pass
+        case _:
+            assert_never(action)
 
 
 def is_withdrawable(ticket: bytes, state: StateReader) -> bool:
