@@ -7,7 +7,7 @@ checks once.
 
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from types import MappingProxyType
-from typing import Any
+from typing import Any, assert_never
 
 from raclette.chain.address_index import MET, Mention
 from raclette.chain.dict_state import DictState
@@ -28,7 +28,15 @@ from raclette.ledgers.coins.limits import (
 )
 from raclette.ledgers.coins.records import Unspent, amount_of, read_coins, read_largest, read_output, read_total
 from raclette.ledgers.coins.script import lock_to, owner_of
-from raclette.ledgers.coins.transaction import INDEX_BYTES, OUTPOINT_BYTES, Coin, Output, Spend, decode_spend
+from raclette.ledgers.coins.transaction import (
+    INDEX_BYTES,
+    OUTPOINT_BYTES,
+    Coin,
+    Output,
+    RollChange,
+    Spend,
+    decode_spend,
+)
 from raclette.ledgers.permissions import PERMISSIONS
 from raclette.primitives.errors import ConfigError, DecodeError, Misuse, Refused, UnknownQuery
 from raclette.primitives.hashing import keccak256
@@ -185,9 +193,15 @@ def cautions(parameters: Mapping[str, Any]) -> Iterator[str]:
 def gas_of(size: int, spend: Spend) -> int:
     """Return the gas of a transaction of `size` bytes; it does not depend on the state."""
     gas = GAS_PER_BYTE * size + GAS_PER_SIGNATURE * spend.signatures + GAS_PER_OUTPUT * len(spend.outputs)
-    if isinstance(spend.asks, directory.Entry):
-        return gas + directory.GAS_PER_REGISTRATION
-    return gas if spend.asks is None else gas + GAS_PER_ENTRY
+    match spend.asks:
+        case None:
+            return gas
+        case RollChange():
+            return gas + GAS_PER_ENTRY
+        case directory.Entry():
+            return gas + directory.GAS_PER_REGISTRATION
+        case _:
+            assert_never(spend.asks)
 
 
 def _parse_balance(entry: Any, path: str) -> int:

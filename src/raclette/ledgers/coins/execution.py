@@ -5,6 +5,8 @@ it is unique within a branch. Unlike in Bitcoin it can be spent in the next bloc
 payments made from it, so recipients should wait for finality, as for any payment.
 """
 
+from typing import assert_never
+
 from raclette.chain.ledger import BlockContext, StateReader, StateWriter, Transaction
 from raclette.chain.validator_registry import ValidatorRegistry, read_roll
 from raclette.ledgers.bank import directory
@@ -73,7 +75,10 @@ class Execute:
                 return self._enroll(spend.owner, change)
             case directory.Entry() as entry:
                 return self._publish(spend.owner, entry)
-        return True
+            case None:
+                return True
+            case _:
+                assert_never(spend.asks)
 
     def _publish(self, owner: bytes, entry: directory.Entry) -> bool:
         """Register a name as `bank` does: one per owner, first come first served."""

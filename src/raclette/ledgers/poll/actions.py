@@ -11,7 +11,7 @@ The numbers from 16 on are the actions of secret ballots (`secret.actions`).
 """
 
 from collections.abc import Sequence
-from typing import NamedTuple, TypeAlias
+from typing import NamedTuple, TypeAlias, assert_never
 
 from raclette.chain.transaction import AccessList, intrinsic_gas, sign_transaction
 from raclette.chain.validator_registry import GAS_PER_ENTRY, ROLL_ADDRESS
@@ -102,6 +102,8 @@ def encode_action(action: Action | SecretAction) -> bytes:
             return rlp.encode([kind, name, hidden])
         case Reveal(name, choice, salt):
             return rlp.encode([kind, name, int_to_bytes(choice), salt])
+        case _:
+            assert_never(action)
 
 
 def decode_action(data: bytes, sender: bytes) -> Action | SecretAction:
@@ -129,8 +131,11 @@ def _read(number: int, fields: list[Item], sender: bytes) -> Action:
         return Enrol(name, _voters(fields[1]))
     if kind is Commit:
         return Commit(name, as_bytes(fields[1], 32))
-    choice = bytes_to_int(fields[1], size_max=4)
-    return Vote(name, choice) if kind is Vote else Reveal(name, choice, as_bytes(fields[2], SALT_BYTES))
+    if kind is Vote:
+        return Vote(name, bytes_to_int(fields[1], size_max=4))
+    if kind is Reveal:
+        return Reveal(name, bytes_to_int(fields[1], size_max=4), as_bytes(fields[2], SALT_BYTES))
+    raise Refused("bad-action", f"poll: no action {number}")
 
 
 def _voters(item: Item) -> tuple[bytes, ...]:
@@ -154,11 +159,15 @@ def gas_for(to: bytes | None, data: bytes, access_list: AccessList = ()) -> int:
     action = decode_action(data, bytes(ADDRESS_BYTES))
     if isinstance(action, SecretAction):
         return gas + secret_gas(action)
-    if isinstance(action, Open):
-        gas += GAS_PER_ELECTION
-    if isinstance(action, (Open, Enrol)):
-        return gas + GAS_PER_VOTER * len(action.voters)
-    return gas + GAS_PER_BALLOT
+    match action:
+        case Open(_, voters):
+            return gas + GAS_PER_ELECTION + GAS_PER_VOTER * len(voters)
+        case Enrol(_, voters):
+            return gas + GAS_PER_VOTER * len(voters)
+        case Vote() | Commit() | Reveal():
+            return gas + GAS_PER_BALLOT
+        case _:
+            assert_never(action)
 
 
 def sign_action(key: AccountKey, *, chain_id: int, nonce: int, action: Action | SecretAction) -> bytes:

@@ -3,6 +3,8 @@
 An impossible action costs nothing. The parameter `keepFailed` decides whether a block includes it as failed.
 """
 
+from typing import assert_never
+
 from raclette.chain.ledger import StateReader, StateWriter
 from raclette.ledgers.poll.actions import Action, Commit, Enrol, Open, Reveal, Vote
 from raclette.ledgers.poll.deadlines import change_deadlines
@@ -56,8 +58,18 @@ def find_obstacle(
     ballot = read_ballot(election.name, sender, state)
     if ballot is None:
         return "not-enrolled", f"{checksum_address(sender)} is no voter of {election.name.decode()}"
-    if isinstance(action, Reveal):
-        return _cannot_reveal(action, election, ballot, sender, position, chain_id)
+    match action:
+        case Vote() | Commit():
+            return _cannot_vote(action, election, ballot, sender, position)
+        case Reveal():
+            return _cannot_reveal(action, election, ballot, sender, position, chain_id)
+        case _:
+            assert_never(action)
+
+
+def _cannot_vote(
+    action: Vote | Commit, election: Election, ballot: Ballot, sender: bytes, position: int
+) -> tuple[str, str] | None:
     if ballot.standing != ENROLLED:
         return "duplicate-vote", f"{DUPLICATE}: {checksum_address(sender)} has voted in {election.name.decode()}"
     if election.is_sealed != isinstance(action, Commit):
@@ -151,6 +163,8 @@ def perform(action: Action, sender: bytes, state: StateWriter, height: int) -> N
         case Reveal(name, choice, _):
             write_ballot(name, sender, Ballot(REVEALED, int_to_bytes(choice)), state)
             _count(name, state, choice=choice)
+        case _:
+            assert_never(action)
 
 
 def begin(election: Election, voters: tuple[bytes, ...], state: StateWriter, height: int = 0) -> None:

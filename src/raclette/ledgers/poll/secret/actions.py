@@ -1,7 +1,7 @@
 """Actions of secret elections, their encoding, and the checks that need no state. `spec/belenios.md` lists them."""
 
 from collections.abc import Callable, Sequence
-from typing import Any, NamedTuple, TypeAlias, get_args
+from typing import Any, NamedTuple, TypeAlias, assert_never, get_args
 
 from raclette.chain.state_records import decodes_record
 from raclette.ledgers.poll.belenios.ballots import CIPHERTEXT_BYTES, VERSION, Answer, Ballot, Question
@@ -257,6 +257,10 @@ def check_secret(action: SecretAction) -> SecretAction:
             _check_range("the end of voting", closes, 1, TIME_MAX)
         case Contribute():
             _check_range("the size of a trustee's message", len(action.message), 1, CONTRIBUTION_BYTES_MAX)
+        case Close() | Cast() | Decrypt() | Publish() | Cancel():
+            pass
+        case _:
+            assert_never(action)
     return action
 
 
@@ -316,3 +320,5 @@ def secret_gas(action: SecretAction) -> int:
             return GAS_PER_CIPHERTEXT * len(action.counts)
         case Close() | Extend() | Cancel():
             return GAS_PER_BALLOT
+        case _:
+            assert_never(action)

@@ -4,10 +4,25 @@ The state counts the links of each action, but only the transactions have their 
 """
 
 from collections.abc import Iterable, Mapping, Sequence
-from typing import Any
+from typing import Any, assert_never
 
 from raclette.chain.transaction import decode_authored
-from raclette.ledgers.poll.secret.actions import Invite, Remove, Replace, decode_stored
+from raclette.ledgers.poll.secret.actions import (
+    Announce,
+    Cancel,
+    Cast,
+    Close,
+    Contribute,
+    Decrypt,
+    Extend,
+    Invite,
+    Publish,
+    Remove,
+    Replace,
+    Restart,
+    SecretAction,
+    decode_stored,
+)
 
 Events = Sequence[dict[str, Any]]
 _LABELS = {"opening": "at the opening", "added": "added since", "removed": "removed since"}
@@ -33,7 +48,8 @@ def weigh(events: Events, transactions: Iterable[bytes], chain_id: int) -> dict[
     weights = {}
     for event, raw in zip(events, transactions, strict=True):
         _, _, detail = decode_authored(raw, chain_id)
-        match decode_stored(detail.data):
+        action: SecretAction = decode_stored(detail.data)
+        match action:
             case Invite(_, voters):
                 links.update(voters)
                 weights[event["place"]] = sum(weight for _, weight in voters)
@@ -42,6 +58,10 @@ def weigh(events: Events, transactions: Iterable[bytes], chain_id: int) -> dict[
                     links[new] = links.pop(old)
             case Remove(_, accounts):
                 weights[event["place"]] = sum(links.pop(account) for account in accounts)
+            case Announce() | Restart() | Close() | Extend() | Cancel() | Contribute() | Cast() | Decrypt() | Publish():
+                pass
+            case _:
+                assert_never(action)
     return weights
 
 

@@ -1,5 +1,7 @@
 """State changes of the actions of secret elections."""
 
+from typing import assert_never
+
 from raclette.chain.ledger import StateWriter
 from raclette.ledgers.poll.belenios.ballots import election_text, parameters_of
 from raclette.ledgers.poll.belenios.group import base58, subtract
@@ -96,6 +98,8 @@ def perform_secret(action: SecretAction, sender: bytes, state: StateWriter, heig
             write(state, name, ("decryption", trustee), decryption)
         case Publish(_, counts):
             write(state, name, ("result",), counts)
+        case _:
+            assert_never(action)
     log, kind = CASTS if isinstance(action, Cast) else TRACE, FIRST_KIND + KINDS.index(type(action))
     event = Event(progress.casts + progress.trace, height, read_time(state), sender, keccak256(data), kind, size)
     write(state, name, (log, getattr(progress, log)), event)

@@ -2,6 +2,7 @@
 
 from collections.abc import Callable
 from functools import partial
+from typing import assert_never
 
 from raclette.chain.ledger import StateReader
 from raclette.ledgers.poll.belenios.ballots import CIPHERTEXT_BYTES, check_shape, parameters_of
@@ -98,13 +99,20 @@ def examine(action: SecretAction, sender: bytes, state: StateReader) -> ProofChe
             return _examine_decryption(action, sender, records)
         case Publish():
             return _examine_result(action, sender, records)
-    if sender != records.terms().organiser:
-        raise Refused("no-organiser", f"{checksum_address(sender)} is not the organiser of {action.name.decode()}")
-    if isinstance(action, Cancel):
-        _examine_cancellation(records)
-    else:
-        _examine_change(action, records)
+        case Cancel():
+            _require_organiser(sender, records)
+            _examine_cancellation(records)
+        case Invite() | Replace() | Restart() | Close() | Remove() | Extend():
+            _require_organiser(sender, records)
+            _examine_change(action, records)
+        case _:
+            assert_never(action)
     return None
+
+
+def _require_organiser(sender: bytes, records: Records) -> None:
+    if sender != records.terms().organiser:
+        raise Refused("no-organiser", f"{checksum_address(sender)} is not the organiser of {records.name.decode()}")
 
 
 def _require_phase(records: Records, *wanted: str) -> None:
@@ -152,12 +160,18 @@ def _examine_change(action: Invite | Replace | Restart | Close | Remove | Extend
         case Remove(_, accounts):  # SEC-27
             for account in accounts:
                 _require_unused(account, records)
-        case Extend(_, closes) if closes <= progress.closes:  # SEC-28
-            raise Refused("not-later", f"{name} would end at time {closes}; accepted: a time after {progress.closes}")
-        case Restart() if records.get("election"):  # SEC-9
-            raise Refused("election-open", f"{name} has its key, which cannot change; open another election")
-        case Close() if progress.voted < (minimum := records.terms().announced.minimum):  # SEC-17
-            raise Refused("too-few-ballots", f"{name} has {progress.voted} ballots; it can close from {minimum}")
+        case Extend(_, closes):  # SEC-28
+            if closes <= progress.closes:
+                said = f"{name} would end at time {closes}; accepted: a time after {progress.closes}"
+                raise Refused("not-later", said)
+        case Restart():  # SEC-9
+            if records.get("election"):
+                raise Refused("election-open", f"{name} has its key, which cannot change; open another election")
+        case Close():  # SEC-17
+            if progress.voted < (minimum := records.terms().announced.minimum):
+                raise Refused("too-few-ballots", f"{name} has {progress.voted} ballots; it can close from {minimum}")
+        case _:
+            assert_never(action)
     for account in new:
         if records.voter(account) is not None:
             raise Refused("already-enrolled", f"{checksum_address(account)} is a link of {name} already")
