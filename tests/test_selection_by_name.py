@@ -17,6 +17,7 @@ NAMES = {*PROTOCOLS, *BUILT_IN}
 COMMON_WORDS = {"ballot", "bank", "coins", "data"}
 EXCEPTIONS = {
     "chain/foreign_genesis.py": "reads geth's forks for `evm`, in a layer below the ledgers and their traits",
+    "lab/hunt/operations/emergencies.py": "plays the manual's recipe, in which only `mysticeti` needs a reset",
     "lab/scenario/engine.py": "its miners (`sim.miners`) are engines of `nakamoto`",
     "lab/scenario/instant.py": "its races (`sim.attacks.instant`) are between engines of `nakamoto`",
     "lab/sweep/plan.py": "records whose defaults have changed, for the names of stored sweeps",

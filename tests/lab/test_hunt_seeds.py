@@ -140,8 +140,8 @@ def test_replay_file_of_every_tactic_is_read_back(protocol: str, tmp_path: Path)
 def test_every_kind_of_fault_and_of_liar_that_there_is_gets_drawn() -> None:
     of_operations = {"join", "lose-frames", "skip-time"}
     assert of_operations <= {fault.kind for seed in range(40) for fault in draw_operations("pbft", seed).config.faults}
-    of_routines = {"restore", "old-machine"}
-    assert of_routines <= {fault.kind for seed in range(40) for fault in draw_routines("pbft", seed).config.faults}
+    of_routines = {"restore", "old-machine", "sign-again", "move"}
+    assert of_routines <= {fault.kind for seed in range(400) for fault in draw_routines("pbft", seed).config.faults}
     for protocol in PROTOCOLS:
         drawn = [draw_config(protocol, seed).config for seed in range(800)]
         assert {fault.kind for config in drawn for fault in config.faults} == set(FAULTS) - of_operations - of_routines

@@ -4,6 +4,8 @@ from raclette.lab.mutants.contract import Mutant
 from raclette.lab.mutants.planting import Swap, mutant
 from raclette.node.consensus import lost_record
 from raclette.node.peers.links import Links
+from raclette.protocols.pbft.view_change import ViewChanging
+from raclette.protocols.pbft.views import choose_base
 from raclette.protocols.terms.approvals import ApprovalBook
 from raclette.protocols.terms.frame import BorderAttempts
 
@@ -43,5 +45,21 @@ MUTANTS: tuple[Mutant, ...] = (
         source="raclette docs terms, TERM-57",
         invariants=("liveness",),
         swaps=(Swap(Links, "is_silent", lambda links, peer: False),),
+    ),
+    mutant(
+        "V74",
+        "pbft",
+        "a view without a prepared certificate begins below the final block",
+        source="raclette docs pbft, PBFT-77",
+        invariants=("liveness",),
+        swaps=(Swap(ViewChanging, "choose", lambda self, new: choose_base(new.view_changes, self.core.chain.genesis)),),
+    ),
+    mutant(
+        "V75",
+        "pbft",
+        "a folder that a move left behind verifies its key's unknown vote, and signs on",
+        source="raclette docs terms, TERM-58",
+        invariants=("agreement", "accountability", "no-honest-ban", "no-false-accusation"),
+        swaps=(Swap(lost_record.VotingRecord, "notice_unknown_vote", lambda record, event, engine: False),),
     ),
 )

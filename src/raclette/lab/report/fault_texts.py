@@ -24,6 +24,8 @@ _BEFALLS = {
     "crash": "lost power",
     "join": "stayed away",
     "restore": "lost its database",
+    "sign-again": "was stopped to sign again",
+    "move": "moved to another machine",
     "old-machine": "ran on its old machine",
     "pause": "paused",
     "standstill": "paused",

@@ -13,7 +13,7 @@ from raclette.ledgers.samples import ONE_OUTPUT
 from raclette.primitives.errors import ConfigError
 from raclette.primitives.units import MILLISECOND, SECOND
 from raclette.sim.config import SimConfig, cautions
-from raclette.sim.faults import fault_from_json, fault_to_json
+from raclette.sim.faults import Move, SignAgain, fault_from_json, fault_to_json
 from raclette.sim.liars import LiarSpec
 from raclette.sim.usage.plan import NO_USAGE
 
@@ -45,11 +45,18 @@ class NodeSchedule(Schedule):
         return {node: spec.name for node, spec in self.config.liars.items()}
 
     @property
+    def _is_recipe(self) -> bool:
+        """Whether the run has a waiver or a move. It is not shrunk: a part of it may fail even without a bug."""
+        return any(isinstance(fault, SignAgain | Move) for fault in self.config.faults)
+
+    @property
     def parts(self) -> Sequence[Any]:
         """Faults, engine errors, then liars (as their numbers)."""
-        return (*self.config.faults, *self.errors, *sorted(self.config.liars))
+        return () if self._is_recipe else (*self.config.faults, *self.errors, *sorted(self.config.liars))
 
     def with_parts(self, kept: Sequence[Any]) -> "NodeSchedule":
+        if self._is_recipe:
+            return self
         faults = tuple(part for part in kept if not isinstance(part, int | EngineError))
         liars = {part: self.config.liars[part] for part in kept if isinstance(part, int)}
         errors = (part for part in kept if isinstance(part, EngineError))
@@ -63,6 +70,8 @@ class NodeSchedule(Schedule):
         return NodeSchedule(config, kept_errors)
 
     def simpler(self) -> Iterator["NodeSchedule"]:
+        if self._is_recipe:
+            return iter(())
         valid = (schedule for schedule in self._with_less() if is_valid(schedule.config))
         # Without a renewal, a later loss may halt the chain for another reason than the finding's.
         if self.config.restores and self.config.changes and survives_losses(self.config):

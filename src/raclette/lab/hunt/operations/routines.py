@@ -8,6 +8,7 @@ from dataclasses import replace
 from raclette.lab.hunt.ledger_seeds import ledger_of_seed
 from raclette.lab.hunt.nodes.draw import fitted_to_slots
 from raclette.lab.hunt.nodes.schedule import NodeSchedule
+from raclette.lab.hunt.operations.emergencies import with_emergency
 from raclette.lab.hunt.operations.liveness import bridged
 from raclette.lab.hunt.operations.seats import with_sequence
 from raclette.lab.hunt.shares import turn_of
@@ -151,4 +152,5 @@ _ROUTINES = (
     _with_missing_transactions,
     _with_censor,
     _with_relief,
+    with_emergency,
 )

@@ -1,0 +1,68 @@
+"""Emergencies of the tactic `routines`: `db sign-again` after a restore, and a folder that a move has left behind.
+
+A waiver or a second machine may fork any chain, so these runs keep to the cases that the manual calls safe.
+"""
+
+from dataclasses import replace
+
+from raclette.primitives.randomness import Random
+from raclette.primitives.units import SECOND
+from raclette.sim.config import SimConfig, Workload
+from raclette.sim.faults import Crash, Fault, Move, OldMachine, Restore, SignAgain, quiet_from
+from raclette.sim.usage.plan import Payment, Usage
+from raclette.sim.validator_changes import ValidatorChange
+
+# Time in which a payment becomes final at all running nodes, even after a change of leader.
+_PHASE = 15 * SECOND
+
+
+def with_emergency(config: SimConfig, random: Random) -> SimConfig:
+    """Draw one of the emergencies, on a chain that rests between its payments."""
+    config = replace(config, workload=Workload(count=0), parameters={**config.parameters, "idle_interval_ms": 0})
+    return random.choice((_all_restored, _one_waived, _folder_left_behind))(config, random)
+
+
+def _with(config: SimConfig, faults: list[Fault], *payments: tuple[int, int]) -> SimConfig:
+    """Return the run with these faults, and with payments as (time, node)."""
+    usage = Usage(payments=tuple(Payment(at, node, 0, nonce) for nonce, (at, node) in enumerate(payments)))
+    return replace(config, faults=tuple(faults), usage=usage, duration=quiet_from(faults))
+
+
+def _all_restored(config: SimConfig, random: Random) -> SimConfig:
+    """Restore all validators from one backup, and start them one by one while a payment waits."""
+    order, down = random.sample(range(config.nodes), config.nodes), SECOND
+    faults: list[Fault] = []
+    for node in order:
+        faults += Restore(_PHASE, node, SECOND // 2, source=order[0]), SignAgain(_PHASE, node, down)
+        down += random.below(_PHASE)
+    if config.protocol == "mysticeti":
+        config = replace(config, changes=(ValidatorChange(_PHASE + SECOND, reset=True),))
+    return _with(config, faults, (SECOND, 0), (_PHASE + 2 * SECOND, order[0]))
+
+
+def _one_waived(config: SimConfig, random: Random) -> SimConfig:
+    """Let a restored validator sign again once it has a newer block; the quorum then needs it."""
+    node, other, dead, _ = order = random.sample(range(4), 4)
+    faults: list[Fault] = [
+        Restore(SECOND + random.below(SECOND), node, SECOND, source=other, wipe=random.chance(1, 2)),
+        SignAgain(2 * _PHASE, node, random.between(SECOND // 10, _PHASE // 2)),
+        Crash(2 * _PHASE + random.below(_PHASE), dead),
+    ]
+    config = replace(config, nodes=4, core=tuple(sorted(set(order) - {dead})))
+    return _with(config, faults, (SECOND, other), (_PHASE, other), (3 * _PHASE, other))
+
+
+def _folder_left_behind(config: SimConfig, random: Random) -> SimConfig:
+    """Boot the old folder beside a validator that has the first of its successor's two blocks, but not the second."""
+    moved, lagging, witness = random.sample(range(3), 3)
+    faults: list[Fault] = [
+        Move(_PHASE, moved, random.between(SECOND // 10, SECOND)),
+        Crash(_PHASE, witness, "clean", _PHASE),
+        Crash(2 * _PHASE, lagging, "clean", _PHASE + SECOND),
+        Crash(3 * _PHASE, witness, "clean", 2 * _PHASE),
+        OldMachine(3 * _PHASE, moved, 2 * _PHASE),
+    ]
+    payments = (SECOND, witness), (_PHASE + SECOND, lagging), (2 * _PHASE + SECOND, witness)
+    config = _with(replace(config, nodes=3), faults, *payments)
+    rival = Payment(4 * _PHASE, lagging, 1, 0)
+    return replace(config, usage=Usage(payments=(*config.usage.payments, rival)))
