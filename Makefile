@@ -24,9 +24,9 @@ SEEDS ?= 1000
 PROTOCOL ?= pbft
 # The oldest commit whose nodes and data folders the current code is compatible with.
 FROM ?= 9d743fe
-# The newest commit that raised the version and whose code differs from the present one. A shallow clone's first commit only seems to.
-PREVIOUS_RELEASE = $(shell for commit in $$(git log --min-parents=1 --format=%h -G'^VERSION = ' -- src/raclette/version.py); do \
-	git diff --quiet $$commit -- src || { echo $$commit; break; }; done)
+# The changelog's newest commit whose code differs from the present one; empty if this clone lacks it.
+PREVIOUS_RELEASE = $(shell for commit in $$(grep '^Released on' CHANGELOG.md | grep -oE '[0-9a-f]{40}'); do \
+	git cat-file -e $$commit 2> /dev/null || break; git diff --quiet $$commit -- src || { echo $$commit; break; }; done)
 # The commit that `make speed` compares with: FROM, but not its default.
 COMPARED = $(if $(filter file,$(origin FROM)),,$(FROM))
 # Tests, demo and testbed start hundreds of processes: without bytecode files each would recompile its imports.
@@ -49,7 +49,7 @@ endef
 .PHONY: help setup demo test test-slow test-all long check lint types imports pages ci format hunt mutants experiments matrix kill soak upgrade
 .PHONY: evm-tests rpc-tests evm-fuzz web3-tests contracts clients browser operations belenios newest speed bench nightly protobuf docs site pictures score comparison
 .PHONY: requirements clean nightly-clients nightly-evm nightly-hunts nightly-soak nightly-speed lowest unusable-venv setup-javascript nodejs
-.PHONY: findings nightly-findings hunt-coverage gate test-gate test-area
+.PHONY: findings nightly-findings hunt-coverage gate test-gate test-area release
 
 # A stamp exists only while its step is complete.
 $(VENV)/run.stamp: $(shell .ci/venv check $(VENV) $(PYTHON) 2> /dev/null || echo unusable-venv)
@@ -115,7 +115,11 @@ test-gate: $(VENV)/dev.stamp
 test-area: $(VENV)/dev.stamp ## Run the slow tests of one AREA: consensus, lab, cli, node or rest
 	$(RUN_SLOW_TESTS) $(or $(TESTS_$(AREA)),$(error unknown AREA '$(AREA)': set it to one of $(AREAS)))
 
-check: lint types imports test-all ## Check a release: lint, types, import rules, the quick tests and all areas
+check: lint types imports test-all ## Run lint, types, import rules, the quick tests and all areas
+
+release: $(VENV)/dev.stamp ## Check a release: `make check`, then `make upgrade` from the release before
+	$(MAKE) check
+	$(MAKE) upgrade FROM=$(or $(PREVIOUS_RELEASE),$(error this clone has no earlier release: fetch its history))
 
 ci: check ## Run the checks that .ci/run makes of a release
 
@@ -294,6 +298,7 @@ contracts: ## Recompile the bundled contracts (needs Node.js)
 
 requirements: ## Regenerate the lock files from requirements/*.in and package.json (needs uv and npm)
 	$(COMPILE) requirements/run.in -o requirements/run.txt
+	sed -n '/^[a-z]/s/ \\$$//p' requirements/run.txt > requirements/locked.txt
 	$(COMPILE) -c requirements/run.txt requirements/lab.in -o requirements/lab.txt
 	for name in dev protobuf pip site; do $(COMPILE) requirements/$$name.in -o requirements/$$name.txt || exit 1; done
 	cd requirements && npm install --package-lock-only --omit-lockfile-registry-resolved --no-audit --no-fund

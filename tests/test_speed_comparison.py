@@ -144,7 +144,10 @@ def test_make_compares_only_with_a_named_commit_or_a_release(tmp_path: Path) -> 
         run("full", "git", "add", "src")
         run("full", "git", "-c", "user.name=a", "-c", "user.email=a@example.org", "commit", "-m", str(number))
     run("", "git", "clone", "--depth", "2", (tmp_path / "full").as_uri(), "shallow")
-    release = run("full", "git", "rev-parse", "--short", "HEAD~2").strip()
+    release = run("full", "git", "rev-parse", "HEAD~2").strip()
+    newest = run("full", "git", "rev-parse", "HEAD").strip()
+    for folder in ("full", "shallow"):
+        (tmp_path / folder / "CHANGELOG.md").write_text(f"Released on {newest}\nReleased on {release}\n")
     assert f"speed FROM={release}\n" in make("full", "nightly-speed")
     assert "this clone has no earlier release" in make("shallow", "nightly-speed")
     assert "FROM is empty" in make("full", "speed", "FROM=")

@@ -1,6 +1,7 @@
 """Tests that the version, the changelog and the code's fingerprint identify a release."""
 
 import re
+import shutil
 import subprocess
 import sys
 import tomllib
@@ -94,3 +95,33 @@ def test_transport_tells_peers_its_software():
 def test_hello_bounds_a_peers_software(sent, kept):
     hello = PeerHello(bytes(32), "", 0, "", Role.NODE, bytes(8), sent)
     assert decode_control(encode_hello(hello, CHAIN)).hello.software == kept
+
+
+def commit_of(text):
+    found = re.match(r"\nReleased on \S+ Commit `([0-9a-f]{40})`\.", text)
+    return found and found[1]
+
+
+def test_changelog_names_the_commit_of_each_release_but_one_that_is_being_made():
+    assert [version for version, text in _SECTIONS[1:] if not commit_of(text)] == []
+
+
+@pytest.mark.parametrize(("version", "commit"), [(name, commit_of(text)) for name, text in RELEASES if commit_of(text)])
+def test_commit_of_a_release_has_its_version(version, commit):
+    if not (ROOT / ".git").exists() or not shutil.which("git"):
+        pytest.skip("needs a clone")
+    shown = subprocess.run(["git", "show", f"{commit}:pyproject.toml"], cwd=ROOT, capture_output=True, check=False)
+    if shown.returncode:
+        pytest.skip("this clone lacks the commit")
+    assert tomllib.loads(shown.stdout.decode())["project"]["version"] == version
+
+
+def test_extra_locked_has_the_versions_of_the_lock_file():
+    locked = re.findall(r"^(\w.*) \\$", (ROOT / "requirements/run.txt").read_text(), re.M)
+    assert (ROOT / "requirements/locked.txt").read_text().splitlines() == locked, "run `make requirements`"
+
+
+def test_guides_for_servers_pin_the_release_and_its_libraries():
+    guides = [*ROOT.glob("docs/use/*.md"), *ROOT.glob("docs/operate/*.md")]
+    sources = {one for guide in guides for one in re.findall(r"'[^'\n]*git\+.*|git\+.*", guide.read_text("utf-8"))}
+    assert sources == {"'raclette[locked] @ git+ADDRESS@RELEASE'"}

@@ -466,7 +466,8 @@ def test_killed_restore_leaves_no_database_and_can_be_repeated(shell: Shell) -> 
 
 
 def test_commands_of_the_page_work(shell: Shell) -> None:
-    lines = [line for line in typed(ROOT / "docs/operate/backup-and-upgrade.md") if line.words[0] != "ssh"]
+    page = ROOT / "docs/operate/backup-and-upgrade.md"
+    lines = [line for line in typed(page) if line.words[0] not in ("ssh", "pipx")]
     assert len(lines) >= 5
     for line in lines:
         if line.words[0] == "raclette":
