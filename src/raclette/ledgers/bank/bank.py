@@ -25,7 +25,13 @@ from raclette.chain.validator_registry import GAS_PER_ENTRY, ROLL_ADDRESS, genes
 from raclette.ledgers.bank import directory
 from raclette.ledgers.bank.account import decode_account, encode_account
 from raclette.ledgers.bank.execution import Execute
-from raclette.ledgers.permissions import PERMISSIONS, enforces_permissions, first_permissions, read_permissions
+from raclette.ledgers.permissions import (
+    PERMISSIONS,
+    Permissions,
+    enforces_permissions,
+    first_permissions,
+    read_permissions,
+)
 from raclette.primitives.errors import ConfigError, DecodeError, InvalidBlock, Misuse, Refused, UnknownQuery
 from raclette.primitives.keys import ADDRESS_BYTES, checksum_address, parse_address
 from raclette.primitives.spelling import did_you_mean, quoted
@@ -47,8 +53,6 @@ class Bank:
 
     name = "bank"
     has_contracts = False
-    has_elections = False
-    has_treasury = False
 
     def __init__(
         self,
@@ -80,9 +84,11 @@ class Bank:
         self.gas_limit = gas_limit
         self._allow_unprotected: bool = parameters.get("allowUnprotected", False)
         self._roll_by_stake: bool = parameters.get("rollByStake", False)
-        self.permission_rules = read_permissions(
-            parameters, contracts=self.has_contracts, elections=self.has_elections, treasury=self.has_treasury
-        )
+        self.permission_rules = self._read_permissions(parameters)
+
+    def _read_permissions(self, parameters: Mapping[str, Any]) -> Permissions | None:
+        """Create the permission rules; a subclass passes its own checks. Raises ConfigError."""
+        return read_permissions(parameters, contracts=self.has_contracts)
 
     def genesis(self, alloc: Mapping[str, Any]) -> dict[bytes, bytes]:
         """Build the state from `alloc`. Empty accounts are omitted (EIP-161), unlike in geth. Raises ConfigError."""

@@ -23,7 +23,7 @@ from raclette.ledgers.community.entries import ENTRIES_ADDRESS, Entries
 from raclette.ledgers.community.notary import NOTARY_ADDRESS, Notary
 from raclette.ledgers.community.part import Part, PartTransaction
 from raclette.ledgers.community.sender_limit import GAS_PER_DAY, SenderLimit
-from raclette.ledgers.permissions import ADMIN, PERMISSIONS, is_listed
+from raclette.ledgers.permissions import ADMIN, PERMISSIONS, Permissions, is_listed, read_permissions
 from raclette.ledgers.poll import POLL_ADDRESS, Poll
 from raclette.ledgers.poll.config import PARAMETERS as POLL_PARAMETERS
 from raclette.ledgers.poll.organisers import check_one_list, set_first_organisers, update_organisers
@@ -38,7 +38,6 @@ class Community(Bank):
     """`bank` with parts and a limit per sender. Implements `chain.ledger.Ledger`."""
 
     name = "community"
-    has_elections = True
     host_parameters: tuple[str, ...] = (FREE_GAS, "rollByStake", PERMISSIONS)
     host_queries: tuple[str, ...] = (*QUERIES, PERMISSIONS)
 
@@ -71,8 +70,9 @@ class Community(Bank):
         self._queries = dict.fromkeys(Entries.queries, entries) | dict.fromkeys(Notary.queries, notary)
         if clashes := self._queries.keys() & {*poll.queries, *self.host_queries}:
             raise Misuse(f"two parts of {self.name} have the query {min(clashes)!r}")
-        if self.permission_rules is not None:
-            self.permission_rules.is_invited = self._is_invited
+
+    def _read_permissions(self, parameters: Mapping[str, Any]) -> Permissions | None:
+        return read_permissions(parameters, contracts=self.has_contracts, elections=True, is_invited=self._is_invited)
 
     def genesis(self, alloc: Mapping[str, Any]) -> dict[bytes, bytes]:
         """Build the host's state and the parts', whose members are the accounts without code. Raises ConfigError."""

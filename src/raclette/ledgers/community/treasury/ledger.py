@@ -27,7 +27,7 @@ from raclette.ledgers.community.treasury.actions import (
 )
 from raclette.ledgers.community.treasury.rules import Rules, check_time, grantees_of
 from raclette.ledgers.community.treasury.settings import PATH, read_settings
-from raclette.ledgers.permissions import CONNECT, ISSUE, SEND, Change, change_data
+from raclette.ledgers.permissions import CONNECT, ISSUE, SEND, Change, Permissions, change_data, read_permissions
 from raclette.ledgers.traits import CONTRACTS, TREASURY
 from raclette.primitives.errors import ConfigError, Refused
 from raclette.primitives.keys import checksum_address
@@ -37,7 +37,6 @@ from raclette.primitives.rlp import int_to_bytes
 class TreasuryCommunity(Community):
     """A community with its own currency. Implements `chain.ledger.Ledger`."""
 
-    has_treasury = True
     host_queries = (*Community.host_queries, *queries.QUERIES)
 
     def __init__(
@@ -59,8 +58,20 @@ class TreasuryCommunity(Community):
             raise ConfigError(f"{PATH} needs the keys admin, send and issue in config.ledger.permissions")
         self._permissions = self.permission_rules
         self._rules = Rules(self.settings, self._permissions)
-        self._permissions.check_first = self._rules.check
-        self._permissions.is_own_change = lambda transaction: action_of(transaction.detail) is not None  # TRE-19
+
+    def _read_permissions(self, parameters: Mapping[str, Any]) -> Permissions | None:
+        return read_permissions(
+            parameters,
+            elections=True,
+            treasury=True,
+            is_invited=self._is_invited,
+            check_first=self._check_rules,
+            is_own_change=lambda transaction: action_of(transaction.detail) is not None,  # TRE-19
+        )
+
+    def _check_rules(self, transaction: Transaction, state: StateReader) -> None:
+        """Forward to the rules, which need the permissions and are therefore created after them."""
+        self._rules.check(transaction, state)
 
     def genesis(self, alloc: Mapping[str, Any]) -> dict[bytes, bytes]:
         """Build the state, with the reserve on no list of members or voters (TRE-2). Raises ConfigError."""
