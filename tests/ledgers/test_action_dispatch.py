@@ -25,24 +25,33 @@ def refuses(statement):
 
 
 def open_matches(source):
-    """Yield each `match` that neither refuses in `case _` nor, without that case, in the next statement."""
+    """Yield each `match` that tests an action's field in a pattern, or refuses neither in nor instead of `case _`."""
     for parent in ast.walk(ast.parse(source)):
         for statement, following in pairwise([*ast.iter_child_nodes(parent), None]):
             if not isinstance(statement, ast.Match):
                 continue
             last = statement.cases[-1]
-            if isinstance(last.pattern, ast.MatchAs) and last.pattern.pattern is None and last.guard is None:
+            if matches_anything(last.pattern) and last.guard is None:
                 is_closed = refuses(last.body[0])
             else:
                 body = getattr(parent, "body", ())
                 is_closed = following in body and refuses(following)
-            if not is_closed:
+            if not is_closed or not all(map(only_binds_fields, action_patterns(statement))):
                 yield statement
 
 
-def names_action(statement):
-    classes = (ast.unparse(node.cls) for node in ast.walk(statement) if isinstance(node, ast.MatchClass))
-    return any(name.rpartition(".")[2] in ACTIONS for name in classes)
+def action_patterns(statement):
+    patterns = (node for node in ast.walk(statement) if isinstance(node, ast.MatchClass))
+    return [pattern for pattern in patterns if ast.unparse(pattern.cls).rpartition(".")[2] in ACTIONS]
+
+
+def matches_anything(pattern):
+    return isinstance(pattern, ast.MatchAs) and pattern.pattern is None
+
+
+def only_binds_fields(pattern):
+    """Return False for `Issue(bytes())`, which never matches, although mypy takes it to cover `Issue`."""
+    return all(map(matches_anything, (*pattern.patterns, *pattern.kwd_patterns)))
 
 
 def is_ledger_code(path):
@@ -56,9 +65,9 @@ def test_every_match_in_a_ledger_or_on_its_actions_is_exhaustive_or_refuses():
         path, source = file.relative_to(ROOT), file.read_text()
         if MATCH.search(source) and (is_ledger_code(path) or IMPORTS_ACTIONS.search(source)):
             found += [
-                f"{path}:{one.lineno}" for one in open_matches(source) if is_ledger_code(path) or names_action(one)
+                f"{path}:{one.lineno}" for one in open_matches(source) if is_ledger_code(path) or action_patterns(one)
             ]
-    assert not found, "end each with `case _: assert_never(…)`, or raise"
+    assert not found, "end each with `case _: assert_never(…)` or raise, and test an action's fields with `if`"
 
 
 @pytest.mark.parametrize(
@@ -69,6 +78,7 @@ def test_every_match_in_a_ledger_or_on_its_actions_is_exhaustive_or_refuses():
         (" case _: pass", True),
         (" case _ if strict: raise Refused", True),
         (" case other: return\nraise Refused", True),
+        (" case Join(int(member)): return\n case _: assert_never(action)", True),
         (" case _: assert_never(action)", False),
         (" case _: raise Refused", False),
         ("raise Refused", False),
@@ -76,4 +86,4 @@ def test_every_match_in_a_ledger_or_on_its_actions_is_exhaustive_or_refuses():
 )
 def test_search_finds_match_that_lets_an_action_pass(ending, is_open):
     found = open_matches(f"match action:\n case treasury.Issue(): return\n{ending}")
-    assert any(map(names_action, found)) == is_open
+    assert any(map(action_patterns, found)) == is_open
