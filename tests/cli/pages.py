@@ -35,6 +35,7 @@ NOT_RUN = {
     r"development-chain: (read -rs|raclette dev --fork)": "needs a node of a public chain; tests/dev forks a local one",
     r"secret-elections: ": "needs several people at once; a long test of test_secret_elections.py runs the page",
     r"own-currency: ": "needs a server; test_currency_recipe.py runs its recipes on loopback",
+    r"server-backups: ": "needs a server; test_server_backups.py runs its recipes on loopback",
     r"invitations-by-mail: ": "needs a mail server; test_election_mail.py runs the command with its own",
     r"five-designs: ": "starts the network for a table; test_five_designs.py runs both",
     r"explorer: docker ": "needs Docker",

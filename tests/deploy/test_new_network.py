@@ -163,7 +163,7 @@ def test_new_network_gives_a_second_chain_other_ports(tmp_path: Path, shell: She
 @pytest.mark.parametrize("fails", [False, True])
 def test_start_reports_a_node_that_does_not_start(tmp_path: Path, shell: Shell, fails: bool) -> None:
     assert shell("new", "network", str(tmp_path / "cheese"), "--hosts", "10.0.0.1").code == 0
-    tools = {"systemctl": f"exit {int(fails)}", "journalctl": "echo cannot listen", "loginctl": "exit 1"}
+    tools = {"systemctl": f"exit {int(fails)}", "journalctl": "echo cannot listen", "loginctl": "exit 0"}
     for name, text in tools.items():
         (tmp_path / name).write_text(f"#!/bin/sh\n{text}\n")
         (tmp_path / name).chmod(0o755)
@@ -221,6 +221,8 @@ class Follower:
         if line.startswith("export "):
             name, _, value = line.removeprefix("export ").partition("=")
             self.shell.env[name] = value
+            return ""
+        if line.startswith("pipx "):  # it would change the installation under test
             return ""
         if not line.startswith("raclette "):
             line = line.replace("8545:127.0.0.1:8545", f"{self.tunnel}:127.0.0.1:{self.clients[0]}")

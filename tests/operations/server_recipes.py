@@ -1,6 +1,6 @@
 """The manual's recipes for a server with pages, run in the current folder with a real node and Caddy on loopback.
 
-`sudo`, `systemctl` and `loginctl` are mocks, and the certificate is the test's own.
+`sudo`, `systemctl`, `journalctl` and `loginctl` are mocks, and the certificate is the test's own.
 """
 
 import os
@@ -25,18 +25,27 @@ def typed_in(guide, start):
     return shlex.split(re.sub(r"\w+\.example\.org", HOST, line), comments=True)
 
 
+def mock(**bodies):
+    for name, body in bodies.items():
+        Path("mocks", name).write_text(f"#!/bin/sh\n{body}\n")
+        Path("mocks", name).chmod(0o700)
+
+
+def mocked():
+    """Return the environment of the server's user."""
+    path = f"{Path('mocks').resolve()}:{Path(sys.executable).parent}:{os.environ['PATH']}"
+    return os.environ | {"PATH": path, "CADDYFILE": str(Path("sites").resolve())}
+
+
 def publish(typed, passphrase, *options):
     """Run the recipe's own commands in the current folder; return the sites of Caddy."""
     created = Shell(Path.cwd())(*typed("new network"), *options, RACLETTE_PASSPHRASE=passphrase)
     assert shlex.join(typed("sh")) in created.out, created.err
     Path("mocks").mkdir()
-    for name, body in (("sudo", '"$@"'), ("systemctl", 'echo "$@"'), ("loginctl", "")):
-        Path("mocks", name).write_text(f"#!/bin/sh\n{body}\n")
-        Path("mocks", name).chmod(0o700)
+    mock(sudo='"$@"', systemctl='echo "$@"', loginctl="", journalctl="echo the journal")
     (sites := Path("sites").resolve()).write_text("# other sites\n")
-    environment = os.environ | {"PATH": f"{Path('mocks').resolve()}:{os.environ['PATH']}", "CADDYFILE": str(sites)}
     for _ in range(2):
-        said = output_of(*typed("sh"), env=environment)
+        said = output_of(*typed("sh"), env=mocked())
         assert Path(re.search("enable --now (.*)", said)[1]).is_file()
         assert "reload caddy" in said
     return sites.read_text()

@@ -1,22 +1,14 @@
 """Tests of the recipes in own-currency.md, and of the options that found a community."""
 
-import configparser
 import json
-import os
-import shlex
-import shutil
-import sys
-import tomllib
-from contextlib import contextmanager
 from functools import partial
 from pathlib import Path
 
 import pytest
 from cli.shell import Shell
-from programs import output_of, program, running
-from server_recipes import listens, on_free_ports, publish, served, typed_in
+from programs import output_of, program
+from server_recipes import on_free_ports, publish, served, typed_in
 from treasury_walk import OPTIONS, walk
-from waiting import eventually
 
 from raclette.ledgers.community.treasury.actions import RESERVE
 
@@ -31,50 +23,6 @@ def _in_own_folder(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
 
 
-def back_up():
-    """Run the backup's unit as systemd would, and copy its folder as the recipe does."""
-    unit = configparser.ConfigParser(interpolation=None)
-    unit.read(NODE / "shop-1-backup.service")
-    service, path = unit["Service"], f"{Path(sys.executable).parent}:{os.environ['PATH']}"
-    for key in ("ExecStartPre", "ExecStart"):
-        output_of(*shlex.split(service[key]), cwd=service["WorkingDirectory"], env=os.environ | {"PATH": path})
-    return Path(shutil.copytree(typed("scp")[2].partition(":")[2], "backup", dirs_exist_ok=True)).resolve()
-
-
-@contextmanager
-def node_running():
-    """Yield a function that runs a command as the founder, and returns its JSON."""
-    rpc = tomllib.loads((NODE / "node.toml").read_text())["rpc"]["listen"]
-
-    def run(*words):
-        done = Shell(Path.cwd())(*words, f"--rpc={rpc}", "--wallet=founder", "--json", RACLETTE_PASSPHRASE=PASSPHRASE)
-        assert done.code == 0, done.err
-        return done.json
-
-    with running(sys.executable, "-m", "raclette", "node", "--config", NODE / "node.toml"):
-        eventually(lambda: listens(int(rpc.partition(":")[2])), "the node")
-        yield run
-
-
-@pytest.mark.live
-def test_copy_of_the_backup_replaces_a_lost_server():
-    publish(typed, PASSPHRASE)
-    on_free_ports()
-    shutil.copytree("shop/wallet", "founder")
-    with node_running() as run:
-        run("permissions", "grant", "0x" + "11" * 20, "send")
-        copy = back_up()
-    assert (copy / "owner.json").read_text() == Path("founder/owner.json").read_text()
-    shutil.rmtree("shop")
-    shutil.copytree(copy, NODE)
-    for command in ("db restore", "db sign-again"):
-        output_of(sys.executable, "-m", "raclette", *typed(command), cwd=NODE)
-    with node_running() as run:
-        run("permissions", "grant", "0x" + "22" * 20, "send")
-        assert all(f"0x{digits * 20}" in json.dumps(run("permissions")) for digits in ("11", "22"))
-        assert (back_up() / "chain.backup").read_bytes() != (NODE / "chain.backup").read_bytes()
-
-
 def test_systemd_accepts_the_backups_units():
     publish(typed, PASSPHRASE)
     assert "shop-1-backup" not in output_of(program("systemd-analyze"), "verify", *NODE.resolve().glob("*-backup.*"))
@@ -85,7 +33,13 @@ def test_systemd_accepts_the_backups_units():
 @pytest.mark.timeout(900)
 def test_members_join_pay_and_recover_behind_caddy(tmp_path):
     with served(publish(typed, PASSPHRASE, *OPTIONS)) as page:
-        walk(tmp_path, page, back_up() / "owner.json", PASSPHRASE, flags="--ignore-certificate-errors")
+        walk(
+            tmp_path,
+            page,
+            Path(typed("scp")[1].partition(":")[2]).resolve(),
+            PASSPHRASE,
+            flags="--ignore-certificate-errors",
+        )
 
 
 @pytest.mark.parametrize(

@@ -1,39 +1,27 @@
-"""A systemd timer that keeps, in one folder, all that a node needs on another machine."""
+"""The systemd timer that runs `raclette node backup` on a server."""
 
+import re
 from pathlib import Path
 
-from raclette.deploy.network_folders import unit_command
+from raclette.primitives.errors import ConfigError
 from raclette.store.files import write_file
+from raclette.store.text_files import read_text
 
-FOLDER = "backup"
-
-
-def write_backup_service(folder: Path, program: str, place: Path | None) -> str:
-    """Write the units into a node's folder, whose final path is `place` or ~/NAME. Raises ConfigError.
-
-    Return the shell lines that, in this folder, start the timer and make the first backup.
-    """
-    name = f"{folder.name}-backup"
-    running = unit_command(program, place or folder.name, f"db backup data {FOLDER}/chain.backup")
-    write_file(folder / "copy-settings", _COPY_SETTINGS, 0o600)
-    write_file(folder / f"{name}.service", _SERVICE.format(node=folder.name, running=running), 0o600)
-    write_file(folder / f"{name}.timer", _TIMER.format(node=folder.name), 0o600)
-    return _INSTALL.format(name=name, folder=FOLDER)
+INTERVAL_MINUTES = 10
 
 
-_COPY_SETTINGS = f"""\
-# Copies this node's files, its key and the founder's encrypted keystore beside the backup of its chain.
-set -e
-umask 077
-mkdir -p {FOLDER}/data
-for path in * ../wallet/owner.json; do
-    case $path in
-        data | {FOLDER} | chain.backup*) ;;
-        *) test ! -e "$path" || cp -Rpu "$path" {FOLDER} ;;
-    esac
-done
-cp -pu data/node.key {FOLDER}/data
-"""
+def write_backup_service(folder: Path, name: str) -> None:
+    """Write the units beside the unit of the node `name`, with its folder and program. Raises ConfigError."""
+    unit = folder / f"{name}.service"
+    text = read_text(unit)
+    program = re.search(r"^(ExecStart=.*) node --config ", text, re.MULTILINE)
+    if program is None:
+        raise ConfigError(f"{unit}: expected: a line ExecStart that runs `raclette node --config`")
+    place = "\n".join(re.findall(r"^(?:WorkingDirectory|Environment)=.*", text, re.MULTILINE))
+    write_file(folder / f"{name}-backup.service", _SERVICE.format(node=name, place=place, program=program[1]), 0o600)
+    write_file(folder / f"{name}-backup.timer", _TIMER.format(node=name, minutes=INTERVAL_MINUTES), 0o600)
+
+
 _SERVICE = """\
 [Unit]
 Description=Backup of the Raclette node {node}
@@ -41,22 +29,23 @@ Description=Backup of the Raclette node {node}
 [Service]
 Type=oneshot
 UMask=0077
-ExecStartPre=/bin/sh copy-settings
-{running}
+Nice=10
+SyslogIdentifier=raclette
+# An upload that hangs would prevent all later backups.
+TimeoutStartSec=2h
+{place}
+{program} node backup .
 """
 _TIMER = """\
 [Unit]
-Description=Hourly backup of the Raclette node {node}
+Description=Regular backup of the Raclette node {node}
 
 [Timer]
-OnCalendar=hourly
+# Neither interval depends on the time of day. A backup that takes longer delays the next.
+OnActiveSec=2min
+OnUnitActiveSec={minutes}min
+AccuracySec=1s
 
 [Install]
 WantedBy=timers.target
-"""
-_INSTALL = """\
-systemctl --user link "$PWD/{name}.service"
-systemctl --user enable --now "$PWD/{name}.timer"
-systemctl --user start {name}.service
-echo "$PWD/{folder} is renewed every hour. It has the node's key: copy it to a private place on another machine."
 """

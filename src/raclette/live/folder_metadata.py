@@ -14,6 +14,8 @@ from raclette.store.files import write_file
 FILE = "past.json"
 # An empty file in the database's folder, so that a new database has no backup yet.
 BACKUP_FILE = "raclette-backed-up"
+# The chain and the founder's keystore in a server's copy, beside its data folder.
+CHAIN_FILE, OWNER_FILE = "chain.backup", "owner.json"
 
 
 class Stamp(NamedTuple):
@@ -57,6 +59,12 @@ def has_run(folder: Path, genesis_hash: bytes) -> bool:
     """Return whether a node of this chain may have run in the folder. A power cut can leave the file unreadable."""
     past = _read(folder)
     return (folder / FILE).exists() if past is None else past.genesis_hash == genesis_hash
+
+
+def is_in_copy(folder: Path) -> bool:
+    """Return whether a data folder came in a server's copy. Those of release 0.17 have no `past.json`."""
+    beside = folder.absolute().parent
+    return (beside / "publish").exists() and any((beside / name).exists() for name in (CHAIN_FILE, OWNER_FILE))
 
 
 def write_past(folder: Path, past: FolderMetadata, *, is_durable: bool = False) -> None:

@@ -2,6 +2,7 @@
 
 from typing import TYPE_CHECKING, Any
 
+from raclette.live.server_copies import describe_backup
 from raclette.live.transport.contract import LinkStatus
 from raclette.primitives.units import SECOND
 from raclette.version import UNIDENTIFIED
@@ -27,6 +28,7 @@ def describe(host: "LiveHost") -> dict[str, Any]:
         "faucet": host.faucet.info() if host.faucet is not None else None,
         "tracker": host.tracker_handler.info() if host.tracker_handler is not None else None,
         "indexed_to": host.index.reached if host.index is not None else None,
+        "backup": describe_backup(host.settings.data_dir) if host.settings.data_dir is not None else None,
     }
 
 

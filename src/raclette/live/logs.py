@@ -24,6 +24,7 @@ from raclette.primitives.errors import ConfigError, InvariantBroken, RacletteErr
 from raclette.store.slow_work_notice import disable_notice
 
 LEVELS = ("debug", "info", "warning", "error", "critical")
+_PRIORITIES = dict(zip(LEVELS, (7, 6, 4, 3, 2), strict=True))
 FORMATS = ("console", "json")
 # Keys that JSON lines also have under their former name, for existing queries.
 _FORMER_KEYS = {"component": "room", "advice": "helps"}
@@ -62,6 +63,22 @@ class PlainText:
             is_plain = isinstance(value, str) and self._QUOTED.isdisjoint(value)
             line += f" {key}={value if is_plain else repr(value)}"
         return line.rstrip(" ")
+
+
+def _is_journal(stream: TextIO) -> bool:
+    """Return whether systemd has connected the stream to its journal (systemd.exec, JOURNAL_STREAM)."""
+    try:
+        found = os.fstat(stream.fileno())
+    except (OSError, ValueError, AttributeError):
+        return False
+    return os.environ.get("JOURNAL_STREAM") == f"{found.st_dev}:{found.st_ino}"
+
+
+def _for_journal(logger: Any, method: str, text: Any) -> str:
+    """Begin each line with the priority that `journalctl -p` selects, and leave the time of plain lines to it."""
+    prefix = f"<{_PRIORITIES.get(method, _PRIORITIES['error'])}>"
+    body = text if text.startswith("{") else text.partition(" ")[2]
+    return prefix + str(body).replace("\n", "\n" + prefix)
 
 
 class SteadyStream:
@@ -156,6 +173,8 @@ def set_up_logs(level: str = "info", style: str = "console", stream: TextIO | No
         ]
     else:
         processors.append(structlog.dev.ConsoleRenderer() if stream.isatty() else PlainText())
+    if _is_journal(stream):
+        processors.append(_for_journal)
     atexit.unregister(_let_go)
     atexit.register(_let_go)
     structlog.configure(

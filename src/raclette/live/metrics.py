@@ -17,8 +17,8 @@ from prometheus_client.metrics_core import Metric
 from prometheus_client.registry import Collector
 
 from raclette.live.addresses import network_of
-from raclette.live.folder_metadata import last_backup
 from raclette.live.host import LiveHost
+from raclette.live.server_copies import last_copy
 from raclette.live.sockets import bind
 from raclette.live.tracker.service import TrackerHost
 from raclette.live.transport.tls_transport import TlsTransport
@@ -115,8 +115,8 @@ class HostCollector(Collector):
         if (folder := self._host.settings.data_dir) is not None:
             yield GaugeMetricFamily(
                 "raclette_backup_timestamp_seconds",
-                "When `raclette db backup` last copied this database; 0 if never",
-                last_backup(folder / "db"),
+                "When this database was last backed up, and uploaded if it has a repository; 0 if never",
+                last_copy(folder),
             )
         if facts.clock_offset is not None:
             offset = facts.clock_offset / SECOND

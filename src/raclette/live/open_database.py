@@ -24,7 +24,7 @@ from raclette.chain.trie.bulk import nodes_of_state, root_of_nodes, root_of_stat
 from raclette.ledgers import ledger_of
 from raclette.live.database_swap import remove_leftovers
 from raclette.live.disk import DISK, Disk
-from raclette.live.folder_metadata import has_run
+from raclette.live.folder_metadata import has_run, is_in_copy
 from raclette.live.logs import Logger
 from raclette.live.transport.contract import ChainIdentity
 from raclette.node.consensus.lost_record import RANDOM_BYTES, is_marked, keeps_votes, mark_lost, mark_new
@@ -137,7 +137,7 @@ def _work_out(
 def _mark_if_empty(store: Store, database: Path, genesis_hash: bytes, protocol: str) -> None:
     """Before block 0 is stored, mark the database as new, or its voting record as lost if a node has run here."""
     if store.get(Table.META, GENESIS_KEY) is None and not is_marked(store):
-        is_lost = has_run(database.parent, genesis_hash)
+        is_lost = has_run(database.parent, genesis_hash) or is_in_copy(database.parent)
         if is_lost and keeps_votes(find_protocol(protocol)):
             why = (
                 "a node has run in this folder; after one start without its database, a validator does not sign, "

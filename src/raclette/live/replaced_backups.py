@@ -1,9 +1,10 @@
-"""The comparison of a new backup or snapshot with the file that it would replace, by their manifests."""
+"""Checks that neither a new backup or snapshot, nor an empty database, displaces blocks that a node had."""
 
 from collections.abc import Callable, Mapping
 from pathlib import Path
 from typing import Any, NamedTuple, Self
 
+from raclette.live.folder_metadata import CHAIN_FILE, has_run, is_in_copy, read_past
 from raclette.node import snapshot
 from raclette.primitives.errors import StoreRefused
 from raclette.store.database import FORMAT_VERSION
@@ -11,6 +12,10 @@ from raclette.store.row_file import manifest_of
 
 # The keys of a manifest that name a format, each with the latest that this version knows.
 _FORMATS = {"database_format": FORMAT_VERSION, "snapshot_format": snapshot.FORMAT}
+
+
+class NotContinued(StoreRefused):
+    """The refusal to replace a file whose chain the database does not continue."""
 
 
 class Extent(NamedTuple):
@@ -66,6 +71,21 @@ def check_replaced(
     return kept
 
 
+def refuse_empty_chain(data_dir: Path, genesis_hash: bytes) -> None:
+    """Raise StoreRefused, for a database without blocks, if the folder's node may have had some."""
+    past = read_past(data_dir, genesis_hash)
+    had_blocks = past.final > 0 if past else has_run(data_dir, genesis_hash)
+    if not had_blocks and is_in_copy(data_dir):
+        copied = _extent_of(data_dir.absolute().parent / CHAIN_FILE, "backup")
+        had_blocks = copied is None or copied.head > 0
+    if had_blocks:
+        raise StoreRefused(
+            f"{data_dir}: the database has no blocks, although this node has run before, so it would begin a second, "
+            "empty chain. Restore a complete backup, or let the node catch up with its peers: "
+            "see `raclette docs backup-and-upgrade`"
+        )
+
+
 def _extent_of(file: Path, kind: str) -> Extent | None:
     """Return what the file has; None if it is absent or empty, or its manifest is damaged."""
     if not file.exists() or not file.stat().st_size:
@@ -93,7 +113,7 @@ def _check_continues(file: Path, old: Extent, new: Extent, hash_at: Callable[[in
 
 
 def _refusal(file: Path, problem: str) -> StoreRefused:
-    return StoreRefused(f"{file}: {problem}, so it is not replaced; name another file, or move this one away")
+    return NotContinued(f"{file}: {problem}, so it is not replaced; name another file, or move this one away")
 
 
 def loses_history(old: Extent, new: Extent) -> bool:

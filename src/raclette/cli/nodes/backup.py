@@ -23,6 +23,7 @@ from raclette.cli.nodes.db import (
     open_checked,
     settings_nearby,
 )
+from raclette.cli.nodes.restored_state import restored_lines, restored_state
 from raclette.cli.output import Json, console, errors, one_line_errors, print_json
 from raclette.cli.progress_bars import progress_bar
 from raclette.ledgers import capabilities_of
@@ -89,6 +90,17 @@ def restore(
 
     Exit code 3 if the file is damaged or forged, or the folder has a database; 2 if the genesis is another chain's.
     """
+    found = restore_database(file, data_dir, genesis, jobs)
+    if json:
+        print_json(found)
+        return
+    console.print(f"restored {data_dir}: {_summary(found)}", markup=False, soft_wrap=True)
+    for line in (*restored_lines(found), *found["warnings"]):
+        errors.print(line, markup=False, soft_wrap=True)
+
+
+def restore_database(file: Path, data_dir: Path, genesis: Path | None, jobs: int | None = None) -> dict[str, Any]:
+    """Do the work of `raclette db restore`, and return its JSON. Raises ConfigError, StoreRefused."""
     with file.open("rb") as source, progress_bar() as progress:
         reader = RowReader(source, str(file), KIND)
         if (needed := reader.manifest.get("database_format")) not in range(1, FORMAT_VERSION + 1):
@@ -105,12 +117,7 @@ def restore(
     for reset in resets:
         written = write_reset(data_dir, subject.chain.genesis.hash, reset)
         found["warnings"].append(f"No certificate proves the validators' reset {written}: compare it with a peer's.")
-    if json:
-        print_json(found)
-        return
-    console.print(f"restored {data_dir}: {_summary(found)}", markup=False, soft_wrap=True)
-    for warning in found["warnings"]:
-        errors.print(warning, markup=False, soft_wrap=True)
+    return found
 
 
 @examples("raclette db snapshot ~/.raclette/alice chain.snapshot", "raclette db snapshot data chain.snapshot --json")
@@ -223,4 +230,5 @@ def _describe(subject: CheckedChain) -> dict[str, Any]:
         "final_hash": f"0x{final.hash.hex()}",
         "proven": proven.number,
         "warnings": warnings,
+        **restored_state(chain),
     }

@@ -73,6 +73,8 @@ def status(
         print_json(found)
         return
     _print_condition(found, found.pop("condition", None), found.pop("conditions", []))
+    if warning := backup_warning(found["host"].get("backup")):
+        console.print(Text("backup", style="bold red"), Text(warning), sep="  ")
     for caution in at_node(rpc, _cautions):
         console.print(Text("note", style="bold yellow"), Text(readable(caution)), sep="  ")
     if everything:
@@ -101,6 +103,7 @@ def _at_a_glance(found: dict[str, Any], rate: float) -> dict[str, Any]:
         "role": ROLES.get(found["term"]["role"], "") if found.get("term") else "",
         "peers": f"{found['peers']:,}",
         "mempool": f"{pool['pending'] + pool['queued']:,} pending",
+        "backup": _backup_age(host["backup"]) if host.get("backup") else "",
         "rate": f"{rate:,.1f} transactions a second",
     }
     turn = whose_turn(found["consensus"], names)
@@ -109,6 +112,22 @@ def _at_a_glance(found: dict[str, Any], rate: float) -> dict[str, Any]:
     if found["syncing"]:
         shown["syncing"] = ", ".join(f"{name} {value}" for name, value in found["syncing"].items())
     return {name: value for name, value in shown.items() if value}
+
+
+def _backup_age(backup: dict[str, Any]) -> str:
+    place = {True: ", in the repository", False: ", only on this server", None: ""}[backup["repository"]]
+    if backup["age_s"] is None:
+        return "none is complete"
+    return ("dated in the future" if backup["age_s"] < 0 else f"{lasting(backup['age_s'])} old") + place
+
+
+def backup_warning(backup: dict[str, Any] | None) -> str:
+    """Return what is wrong with a node's backups, and the remedy; empty if nothing is, or it makes none."""
+    if not backup or not (backup["failed"] or backup["overdue"]):
+        return ""
+    problem = "the last attempt has failed" if backup["failed"] else "none was completed within a day"
+    command = "db backup data FILE" if backup["repository"] is None else "node backup ."
+    return f"{problem}. Run `raclette {command}` in the node's folder; it names the cause if it fails."
 
 
 async def _cautions(client: RpcClient) -> list[str]:

@@ -22,7 +22,8 @@ from raclette.cli.output import Json, console, errors, one_line_errors, print_js
 from raclette.cli.prompts import confirm
 from raclette.live.database_stamp import is_outdated, lose_record, read_stamp
 from raclette.live.folder_metadata import accept_database, read_past
-from raclette.live.open_database import open_origin
+from raclette.live.open_database import chain_identity, open_origin, read_genesis
+from raclette.live.replaced_backups import refuse_empty_chain
 from raclette.node.consensus.lost_record import keeps_votes, silence_of, waive
 from raclette.primitives.errors import StoreRefused
 from raclette.protocols import find_protocol
@@ -62,9 +63,10 @@ def sign_again(
     """Let a stopped node vote although it has lost its voting record, as after a restore of all nodes.
 
     This can fork the chain, so the command shows the node's last final block and asks first: see
-    `raclette docs backup-and-upgrade`. Exit code 1 if you decline, 3 if the node runs or is `replaced`.
+    `raclette docs backup-and-upgrade`. Exit code 1 if you decline, 3 if the node runs, is `replaced`, or has lost all
+    its blocks.
     """
-    with _stopped_database(path) as (folder, store, identity):
+    with _stopped_database(path, needs_blocks=True) as (folder, store, identity):
         chosen = matching_genesis(folder, genesis, store, identity)
         chain, _, engine, _ = open_checked(store, chosen)
         terms, final = engine.terms if isinstance(engine, TermsEngine) else None, chain.finalized
@@ -73,6 +75,8 @@ def sign_again(
         if silence.is_replaced:
             raise StoreRefused(REPLACED)
         is_lost = keeps_votes(find_protocol(chosen.protocol)) and (bool(silence.salt) or is_outdated(store, past))
+        if not chain.head.number:
+            refuse_empty_chain(folder.parent, identity.genesis_hash)
         if is_lost:
             lines = RISK if terms is None else (*RISK, RENEWAL)
             block = f"{final.number}:0x{final.hash.hex()}"
@@ -110,9 +114,9 @@ def mark_lost(path: Database, yes: Yes = False, json: bool = Json) -> None:
 
 
 @contextmanager
-def _stopped_database(path: Path) -> Iterator[tuple[Path, RocksStore, Identity]]:
+def _stopped_database(path: Path, *, needs_blocks: bool = False) -> Iterator[tuple[Path, RocksStore, Identity]]:
     """Open a stopped node's database for writing, and yield it with its folder. Raises StoreRefused."""
-    _create_if_deleted(path)
+    _create_if_deleted(path, needs_blocks=needs_blocks)
     folder = database_folder(path)
     if holder := lock_holder(folder):
         raise StoreRefused(f"the node runs, as process {holder}; stop it first: this command changes its database")
@@ -123,9 +127,11 @@ def _stopped_database(path: Path) -> Iterator[tuple[Path, RocksStore, Identity]]
         yield folder, store, identity
 
 
-def _create_if_deleted(path: Path) -> None:
+def _create_if_deleted(path: Path, *, needs_blocks: bool) -> None:
     """Give a configured node's folder the empty database that its next start would make."""
     settings = settings_nearby(path / "db")
     node = settings.node
     if node.data_dir.resolve() == path.resolve() and settings.key_path.exists() and not (path / "db").exists():
+        if needs_blocks:  # an empty database would be in the way of the restore
+            refuse_empty_chain(path, chain_identity(read_genesis(node.genesis)).genesis_hash)
         open_origin(node.genesis, path, with_chain=True, options=settings.storage.options()).store.close()

@@ -1,0 +1,112 @@
+"""Command `raclette node backup`, and the options that name a repository."""
+
+import os
+import secrets
+import shlex
+from pathlib import Path
+from typing import Annotated
+
+import typer
+
+from raclette.cli import prompts
+from raclette.cli.commands import examples
+from raclette.cli.nodes.validators.display import say
+from raclette.cli.output import Json, console, errors, one_line_errors, print_json
+from raclette.cli.progress_bars import progress_bar
+from raclette.deploy import restic
+from raclette.deploy.public_page import node_name, publish, renew_scripts
+from raclette.deploy.restic import Repository, full_address
+from raclette.deploy.server_backup import FOLDER, back_up, server_settings
+from raclette.primitives.errors import ConfigError
+
+PASSWORD = "RESTIC_PASSWORD"
+# Without the letters and digits that look alike on paper. Six groups of four have 117 bits.
+_LETTERS, _GROUPS, _GROUP = "abcdefghjkmnpqrstuvwxy23456789", 6, 4
+
+NodeFolder = Annotated[Path, typer.Argument(help="The node's folder, which has node.toml.")]
+Address = Annotated[
+    str | None,
+    typer.Option(
+        "--repository",
+        help="A repository of restic, such as sftp:USER@HOST:FOLDER. With `-` the command asks for the address.",
+    ),
+]
+Variables = Annotated[
+    list[str] | None,
+    typer.Option("--env", help="The name of an environment variable that the repository needs; its value is stored."),
+]
+
+
+def address_of(text: str) -> str:
+    """Return the value of --repository, which may have to be asked for. Raises ConfigError."""
+    return full_address(prompts.ask("Repository", is_hidden=True) if text == "-" else text)
+
+
+def variables_of(names: list[str] | None) -> dict[str, str]:
+    """Return the values for --env. Raises ConfigError."""
+    for name in names or ():
+        if not (name.isidentifier() and os.environ.get(name)):
+            raise ConfigError(f"--env {name.partition('=')[0]}: accepted: the name of a variable that you exported")
+    return {name: os.environ[name] for name in names or ()}
+
+
+@examples(
+    "raclette node backup shop/shop-1 --repository sftp:alice@storage.example.org:shop",
+    "raclette node backup shop/shop-1 --json",
+)
+@one_line_errors
+def backup(folder: NodeFolder, repository: Address = None, env: Variables = None, json: bool = Json) -> None:
+    """Copy a server's chain, key and settings into its folder `backup`, and from there to its repository.
+
+    The timer that `publish` installs runs this every ten minutes. Name the repository once: the command creates it,
+    and prints its new password, unless RESTIC_PASSWORD has one. See `raclette docs server-backups`.
+    Exit code 3 if the copy or its upload fails.
+    """
+    server_settings(folder)
+    if env and repository is None:
+        raise ConfigError("--env has nothing to apply to; accepted: with --repository")
+    new = None if repository is None else _created(folder, address_of(repository), variables_of(env), json=json)
+    with progress_bar(elapsed=True) as progress:
+        progress.add_task("backing up", total=None)
+        copies = back_up(folder, new)
+    if new is not None:
+        # The timer may be missing, or be an earlier release's, which uploads nothing.
+        renew_scripts(folder, folder)
+        publish(folder)
+    used = Repository.of(folder)
+    if json:
+        print_json({"folder": str(folder / FOLDER), "time": copies.local, "repository": used and used.name})
+    elif used is None:
+        say(f"Renewed {folder / FOLDER}. No copy has left this server: name a repository with --repository.")
+    else:
+        say(f"Renewed {folder / FOLDER}, and copied it to {used.name}.")
+
+
+def _created(folder: Path, address: str, variables: dict[str, str], *, json: bool) -> Repository:
+    """Create or open a repository, and say what its owner must keep. A second one has the first's password."""
+    node_name(folder)
+    former = Repository.of(folder)
+    if Path(address).is_relative_to(folder.resolve()):
+        raise ConfigError(f"repository {address}: lies in the folder that it would back up; name another machine's")
+    if former is not None and former.address == address:
+        variables = {**former.variables, **variables}
+    password = os.environ.get(PASSWORD) or (former.password if former else _new_password())
+    repository = Repository(address, password, variables)
+    repository.open_or_create()
+    # Output that is no terminal may be a log.
+    shown = password if console.is_terminal and not json else f"see {shlex.quote(str(folder / restic.FILE))}"
+    lines = [
+        "Keep this on paper, away from the server. No backup opens without it:",
+        f"  repository  {repository.name}",
+        f"  password    {shown}",
+        f"  and how to log in to that storage{''.join(f', {name}' for name in variables)}",
+        "  and the passphrase of owner.json",
+    ]
+    if Path(address).is_absolute():
+        lines.append("The repository is a folder of this server. Unless that is on another machine, both can be lost.")
+    say(*lines, to=errors if json else console)
+    return repository
+
+
+def _new_password() -> str:
+    return "-".join("".join(secrets.choice(_LETTERS) for _ in range(_GROUP)) for _ in range(_GROUPS))

@@ -1,0 +1,186 @@
+"""Command `raclette node restore`, which replaces a lost server."""
+
+import asyncio
+import os
+import shutil
+from collections.abc import Mapping
+from contextlib import closing
+from pathlib import Path
+from typing import Annotated, Any
+
+import typer
+
+from raclette.cli import prompts
+from raclette.cli.commands import examples
+from raclette.cli.formatting import moment
+from raclette.cli.keystores import unlocked
+from raclette.cli.nodes.backup import restore_database
+from raclette.cli.nodes.db import open_checked
+from raclette.cli.nodes.restored_state import restored_lines
+from raclette.cli.nodes.server_backup import PASSWORD, Address, Variables, address_of, variables_of
+from raclette.cli.nodes.validators.display import say
+from raclette.cli.nodes.voting_record import Yes
+from raclette.cli.output import Json, errors, one_line_errors, print_json
+from raclette.cli.progress_bars import progress_bar
+from raclette.deploy.network_folders import OWNER
+from raclette.deploy.public_page import publish, renew_scripts
+from raclette.deploy.restic import Repository
+from raclette.deploy.server_backup import DATA, KEY, server_settings
+from raclette.deploy.server_restore import cancel_recoveries, check_complete, choose_snapshot, listed, staged
+from raclette.live.folder_metadata import CHAIN_FILE, OWNER_FILE, accept_database
+from raclette.live.keyfile import load_or_create_key
+from raclette.live.open_database import read_genesis
+from raclette.live.replaced_backups import refuse_empty_chain
+from raclette.node.consensus.lost_record import waive
+from raclette.primitives.errors import ConfigError, StoreRefused
+from raclette.primitives.keys import checksum_address, parse_address
+from raclette.primitives.signing import Ed25519Signer
+from raclette.protocols.terms import TermsEngine
+from raclette.store.database import open_existing
+from raclette.store.files import write_file
+from raclette.wallet.folder import Wallet
+
+# In the data folder: the options of the restore that has made it.
+SOURCE_FILE = "restored-from"
+QUESTION = "Everything after this backup is lost, and the old server must never run again. Continue?"
+NOT_ALONE = (
+    "The chain has other validators, from which the node fetches the later blocks. It does not sign yet: "
+    "`raclette status` names the command that gives it its vote back."
+)
+
+
+@examples(
+    "raclette node restore shop/shop-1 --repository sftp:alice@storage.example.org:shop",
+    "raclette node restore shop/shop-1 --copy backup-2027-01-31 --cancel-recoveries --yes",
+)
+@one_line_errors
+def restore(
+    folder: Annotated[Path, typer.Argument(help="The node's folder, which the command creates.")],
+    repository: Address = None,
+    env: Variables = None,
+    snapshot: Annotated[str | None, typer.Option(help="The id of a backup, instead of the newest.")] = None,
+    only_list: Annotated[bool, typer.Option("--list", help="Only list the repository's backups.")] = False,
+    copy: Annotated[Path | None, typer.Option(help="A copy of the folder `backup`, instead of a repository.")] = None,
+    cancel: Annotated[
+        bool | None,
+        typer.Option("--cancel-recoveries/--keep-recoveries", help="What to do with open recoveries (default: ask)."),
+    ] = None,
+    administrator: Annotated[
+        str | None, typer.Option("--from", help="The account in your wallet that cancels, instead of the founder's.")
+    ] = None,
+    yes: Yes = False,
+    json: bool = Json,
+) -> None:
+    """Replace a lost server: fetch and verify its backup, show what that brings back, and publish the pages.
+
+    Nothing is public before you agree, and the command can be repeated after any failure. It asks for the repository's
+    password, unless RESTIC_PASSWORD has it. See `raclette docs server-backups`.
+    Exit code 1 if you decline, 3 if the backup cannot be fetched or is damaged, or if the folder is in use.
+    """
+    if (repository is None) == (copy is None) or (copy and (snapshot or only_list or env)):
+        raise ConfigError("accepted: either --copy, or --repository with its options --snapshot, --list and --env")
+    folder = folder.resolve()
+    source = copy.resolve() if copy else _repository(repository or "", env)
+    if only_list and isinstance(source, Repository):
+        _print_list(source, json=json)
+        return
+    origin = str(source) if isinstance(source, Path) else f"{source.name} {snapshot or 'newest'}"
+    if _is_restored(folder, origin):
+        found: dict[str, Any] = {"status": "already"}
+        say(f"{folder} is restored already, and keeps its chain. To restore again, move it away.", to=errors)
+    else:
+        with staged(folder) as staging:
+            found = _fetch_and_verify(source, snapshot, staging)
+            renew_scripts(staging, folder)
+            found["signs"] = _sign_again_if_alone(staging, yes=yes)
+            found["cancelled"] = found["signs"] and _decide_recoveries(staging, found, cancel, administrator, yes=yes)
+            write_file(staging / DATA / SOURCE_FILE, origin)
+    publish(folder)
+    if json:
+        print_json({"status": "restored", "folder": str(folder)} | found)
+
+
+def _repository(address: str, names: list[str] | None) -> Repository:
+    address, variables = address_of(address), variables_of(names)
+    password = os.environ.get(PASSWORD) or prompts.ask("Password of the repository", is_hidden=True)
+    return Repository(address, password, variables)
+
+
+def _print_list(repository: Repository, *, json: bool) -> None:
+    snapshots = repository.snapshots()
+    if json:
+        print_json([one._asdict() for one in snapshots])
+    else:
+        say(*listed(snapshots) or ["The repository has no backup."])
+
+
+def _is_restored(folder: Path, origin: str) -> bool:
+    """Return whether the same command has made the folder. Raises StoreRefused if it has other files."""
+    if not folder.exists() or not any(folder.iterdir()):
+        return False
+    note = folder / DATA / SOURCE_FILE
+    if note.is_file() and note.read_text("utf-8") == origin:
+        return True
+    raise StoreRefused(f"{folder}: exists, and a restore replaces nothing; stop its node and move it away first")
+
+
+def _fetch_and_verify(source: Repository | Path, wanted: str | None, staging: Path) -> dict[str, Any]:
+    """Restore the copy in `staging`, say what it brings back, and return that."""
+    if isinstance(source, Path):
+        check_complete(source)
+        shutil.copytree(source, staging, dirs_exist_ok=True)
+    else:
+        with progress_bar(elapsed=True) as progress:
+            progress.add_task("fetching the backup", total=None)
+            chosen = choose_snapshot(source.snapshots(), wanted)
+            source.download(chosen, staging)
+        check_complete(staging)
+        source.save(staging)
+        say(f"Backup {chosen.id} was made on {moment(chosen.time)}.", to=errors)
+    (staging / DATA / KEY).chmod(0o600)  # a copy may have passed a file system without modes
+    found = restore_database(staging / CHAIN_FILE, staging / DATA, server_settings(staging).node.genesis)
+    del found["warnings"]  # they concern the files of other operators
+    if not found["head"]:
+        refuse_empty_chain(staging / DATA, bytes.fromhex(found["genesis"].removeprefix("0x")))
+    say(f"Verified {found['head']:,} blocks of chain {found['chain_id']}.", *restored_lines(found), to=errors)
+    return found
+
+
+def _sign_again_if_alone(folder: Path, *, yes: bool) -> bool:
+    """Ask, and let the node sign if it is the only validator; return whether it is."""
+    node_id = Ed25519Signer(load_or_create_key(folder / DATA / KEY)).public_key
+    store, identity = open_existing(folder / DATA / "db", read_only=False)
+    with closing(store):
+        chain, _, engine, _ = open_checked(store, read_genesis(folder / "genesis.json"))
+        is_alone = engine is not None and tuple(engine.validators()) == (node_id,)
+        if not is_alone:
+            say(NOT_ALONE, to=errors)
+        if not yes:
+            prompts.confirm(QUESTION if is_alone else "Continue?")
+        if is_alone:
+            waive(store, engine.terms if isinstance(engine, TermsEngine) else None)
+            accept_database(folder / DATA, identity.genesis_hash, chain.finalized.number)
+    return is_alone
+
+
+def _decide_recoveries(
+    folder: Path, found: Mapping[str, Any], cancel: bool | None, administrator: str | None, *, yes: bool
+) -> bool:
+    """Cancel the open recoveries if the operator wants that; return whether any was cancelled."""
+    if not (accounts := [parse_address(one["old"]) for one in found.get("recoveries", ())]):
+        return False
+    if cancel is None and yes:
+        raise ConfigError("the backup has open recoveries; add --cancel-recoveries or --keep-recoveries")
+    if cancel is None:
+        cancel = typer.confirm("Cancel these recoveries? They can be proposed again.", default=True, err=True)
+    if not cancel:
+        return False
+    advice = "import an administrator's key with `raclette wallet import`, and name it with --from"
+    if administrator is None and not (folder / OWNER_FILE).exists():
+        raise ConfigError(f"the backup has no {OWNER_FILE}; {advice}")
+    key = unlocked(Wallet(None if administrator else folder), administrator or OWNER)
+    if checksum_address(key.address) not in (one["address"] for one in found["administrators"]):
+        raise ConfigError(f"{administrator or OWNER} is no administrator in this backup; {advice}")
+    asyncio.run(cancel_recoveries(folder, key, accounts))
+    say(f"Cancelled recoveries: {len(accounts)}.", to=errors)
+    return True

@@ -1,0 +1,133 @@
+"""A repository of the program restic, which transfers, encrypts and thins out a server's backups.
+
+Address and password reach restic by its environment, so they are in no command line.
+"""
+
+import json
+import os
+import re
+import shutil
+import subprocess
+from collections.abc import Mapping
+from dataclasses import dataclass, field
+from datetime import datetime
+from pathlib import Path
+from typing import NamedTuple, Self
+
+from raclette.deploy.local_network import write_toml
+from raclette.primitives.errors import ConfigError, StoreRefused
+from raclette.store.text_files import read_toml
+
+FILE, FORMAT = "repository.toml", 1
+# Counts, not ages: one run with a wrong clock then forgets no more than any other.
+KEPT = ("--keep-last=12", "--keep-hourly=48", "--keep-daily=60", "--keep-monthly=36")
+_TAG = "raclette-"
+# All that a service's restic inherits. A login's other variables, such as its SSH agent, would hide a failure.
+_INHERITED = ("PATH", "HOME", "TMPDIR")
+_URL_PASSWORD = re.compile(r"(://[^/:@\s]*:)[^/\s]*@")
+_REASON_LINES = 4
+
+
+class Snapshot(NamedTuple):
+    """A complete copy in a repository: its `time` in seconds since 1970, its short id, and its chain's fingerprint."""
+
+    time: int
+    id: str
+    chain: str
+
+
+def full_address(text: str) -> str:
+    """Return a repository's address, with a local folder as an absolute path. Raises ConfigError."""
+    if re.match(r"\w+:", text := text.strip()):
+        return text
+    if not text or ":" in text.partition("/")[0]:
+        raise ConfigError(f"repository {text!r}: accepted: an address of restic, such as sftp:USER@HOST:FOLDER")
+    return os.path.abspath(os.path.expanduser(text))
+
+
+@dataclass(frozen=True)
+class Repository:
+    """A repository, with the `variables` that its storage needs. Methods that run restic raise StoreRefused."""
+
+    address: str = field(repr=False)
+    password: str = field(repr=False)
+    variables: Mapping[str, str] = field(default_factory=dict, repr=False)
+
+    @classmethod
+    def of(cls, folder: Path) -> Self | None:
+        """Read the repository of a node's folder; None if it has none. Raises ConfigError."""
+        if not (folder / FILE).exists():
+            return None
+        match {"variables": {}} | read_toml(folder / FILE):
+            case {
+                "repository": {"format": int(number), "address": str(address), "password": str(password)},
+                "variables": dict(variables),
+            } if number == FORMAT:
+                return cls(address, password, {name: str(value) for name, value in variables.items()})
+        raise ConfigError(f"{folder / FILE}: expected: [repository] with format = {FORMAT}, address and password")
+
+    def save(self, folder: Path) -> None:
+        """Make this the repository of a node's folder. Only the user can read the file."""
+        own = {"format": FORMAT, "address": self.address, "password": self.password}
+        write_toml(folder / FILE, {"repository": own, "variables": self.variables})
+
+    @property
+    def name(self) -> str:
+        """The address without a password in it."""
+        return _URL_PASSWORD.sub(r"\1***@", self.address)
+
+    def open_or_create(self) -> None:
+        """Create the repository, unless it exists and has this password."""
+        try:
+            self._run("cat", "config", "--no-lock")
+        except StoreRefused as unopened:
+            if "wrong password" in str(unopened):
+                raise StoreRefused(f"{unopened}; it exists, so set RESTIC_PASSWORD or name a new one") from None
+            self._run("init")
+
+    def upload(self, folder: Path, chain: str) -> None:
+        """Store the files of `folder` as a snapshot of this chain."""
+        self._run("unlock")  # only stale locks
+        self._run("backup", f"--tag={_TAG}{chain}", ".", cwd=folder)
+
+    def thin_out(self, chain: str) -> None:
+        """Forget this chain's snapshots beyond `KEPT`, and free their space. Other snapshots stay."""
+        self._run("forget", f"--tag={_TAG}{chain}", "--group-by=tags", *KEPT, "--prune")
+
+    def snapshots(self) -> list[Snapshot]:
+        """Return the snapshots of all chains, oldest first. Reading takes no lock, which a lost server may hold."""
+        listed = json.loads(self._run("snapshots", "--json", "--no-lock")) or []
+        dated = sorted(((datetime.fromisoformat(one["time"]), one) for one in listed), key=lambda pair: pair[0])
+        return [
+            Snapshot(int(time.timestamp()), one["short_id"], tag.removeprefix(_TAG))
+            for time, one in dated
+            for tag in one.get("tags") or ()
+            if tag.startswith(_TAG)
+        ]
+
+    def download(self, snapshot: Snapshot, folder: Path) -> None:
+        """Write a snapshot's files into `folder`, and verify them."""
+        self._run("restore", snapshot.id, "--no-lock", "--verify", f"--target={folder.resolve()}")
+
+    def _run(self, *arguments: str, cwd: Path | None = None) -> str:
+        if (program := shutil.which("restic")) is None:
+            raise ConfigError("the program restic is missing; install it: sudo apt install restic")
+        inherited = {name: os.environ[name] for name in _INHERITED if name in os.environ}
+        done = subprocess.run(
+            [program, "--quiet", *arguments],
+            cwd=cwd,
+            env={**inherited, **self.variables, "RESTIC_REPOSITORY": self.address, "RESTIC_PASSWORD": self.password},
+            stdin=subprocess.DEVNULL,
+            capture_output=True,
+            text=True,
+            errors="replace",
+            check=False,
+            # Without a terminal, as in the service, SSH fails instead of asking for a password.
+            start_new_session=True,
+        )
+        if done.returncode:
+            # Go's stack traces follow some errors: their lines have no space, or begin with a tab.
+            lines = dict.fromkeys(line for line in done.stderr.splitlines() if " " in line and line[0] != "\t")
+            reason = _URL_PASSWORD.sub(r"\1***@", "; ".join([*lines][-_REASON_LINES:]))
+            raise StoreRefused(f"repository {self.name}: restic {arguments[0]} failed: {reason or done.returncode}")
+        return done.stdout

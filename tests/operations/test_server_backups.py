@@ -1,0 +1,189 @@
+"""Tests of server-backups.md with a real node and restic, and of the failures of `start` and `publish`."""
+
+import json
+import re
+import shlex
+import shutil
+import subprocess
+import sys
+import time
+import tomllib
+from contextlib import contextmanager
+from functools import partial
+from pathlib import Path
+
+import pytest
+from cli.shell import Shell
+from programs import running
+from required_programs import report_missing
+from server_recipes import listens, mock, mocked, on_free_ports, publish, typed_in
+from waiting import eventually
+
+from raclette.cli.nodes.inspection import backup_warning
+from raclette.deploy.restic import Repository, Snapshot
+from raclette.deploy.server_restore import choose_snapshot
+from raclette.live.server_copies import OVERDUE_SECONDS, Copies, describe_backup, write_copies
+from raclette.primitives.errors import ConfigError
+
+PASSPHRASE, NODE = "the founder's own", Path("shop/shop-1")
+VERA, FINN, THIEF = ("0x" + digits * 20 for digits in ("11", "22", "33"))
+
+
+@pytest.fixture
+def server(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    publish(partial(typed_in, "own-currency.md"), PASSPHRASE)
+    on_free_ports()
+    shutil.copytree("shop/wallet", "founder")
+
+
+def run(line, code=0, typed="", cwd=None, **variables):
+    """Run a command as the server's user; return its output and errors."""
+    environment = mocked() | {"RACLETTE_PASSPHRASE": PASSPHRASE} | variables
+    done = subprocess.run(shlex.split(line), input=typed, cwd=cwd, env=environment, capture_output=True, text=True)
+    assert done.returncode == code, done.stdout + done.stderr
+    return done.stdout + done.stderr
+
+
+def fire_timer(code=0):
+    unit = dict(re.findall(r"^(\w+)=(.*)", (NODE / "shop-1-backup.service").read_text(), re.M))
+    return run(unit["ExecStart"], code, cwd=unit["WorkingDirectory"])
+
+
+@contextmanager
+def node_running():
+    """Yield a function that runs a command as the founder, and returns its output."""
+    rpc = tomllib.loads((NODE / "node.toml").read_text())["rpc"]["listen"]
+
+    def founder(line, code=0):
+        done = Shell(Path("founder").resolve())(*line.split(), f"--rpc={rpc}", RACLETTE_PASSPHRASE=PASSPHRASE)
+        assert done.code == code, done.err
+        return done.out + done.err
+
+    with running(sys.executable, "-m", "raclette", "node", "--config", NODE / "node.toml"):
+        eventually(lambda: listens(int(rpc.partition(":")[2])), "the node")
+        yield founder
+
+
+@pytest.mark.slow
+@pytest.mark.live
+@pytest.mark.timeout(600)
+def test_repository_and_password_replace_a_lost_server(server):
+    shutil.which("restic") or report_missing("restic")
+    with node_running() as founder:
+        said = run("raclette node backup shop/shop-1 --repository storage")
+        password = Repository.of(NODE).password
+        assert ("on paper" in said, password in said) == (True, False)
+        founder(f"permissions grant {VERA} send")
+        founder(f"treasury recover {VERA} {THIEF} --yes")
+        fire_timer()
+        founder(f"permissions grant {FINN} send")
+        Path("storage").rename("unreachable")
+        assert "no such file" in fire_timer(3)
+        assert "the last attempt has failed" in founder("status")
+        Path("unreachable").rename("storage")
+    shutil.rmtree("shop")
+    Path("sites").write_text("")
+
+    restore = "raclette node restore shop/shop-1 --repository storage"
+    assert "wrong password" in run(restore, 3, "another\n")
+    assert f"Open recovery of {VERA}" in run(restore, 1, f"{password}\nno\n")
+    assert (list(Path("shop").iterdir()), Path("sites").read_text()) == ([], "")
+    assert "Cancelled recoveries: 1" in run(restore, 0, f"{password}\nyes\nyes\n")
+    assert "reverse_proxy" in Path("sites").read_text()
+    with node_running() as founder:
+        assert "no open recovery" in founder(f"treasury cancel {VERA}", 5)
+        founder(f"permissions grant {THIEF} send")
+        assert "restored already" in run(restore, RESTIC_PASSWORD=password)
+        assert [member in founder("permissions --json") for member in (VERA, FINN, THIEF)] == [True, False, True]
+        fire_timer()
+        assert "old, in the repository" in founder("status")
+
+
+@pytest.mark.slow
+@pytest.mark.live
+@pytest.mark.timeout(600)
+@pytest.mark.parametrize("is_of_0_17", [False, True])
+def test_copy_never_begins_an_empty_chain(server, is_of_0_17):
+    with node_running() as founder:
+        founder(f"permissions grant {VERA} send")
+    fire_timer()
+    copy = Path(shutil.copytree(NODE / "backup", "copy"))
+    if is_of_0_17:
+        (copy / "data/past.json").unlink()
+    whole = (copy / "chain.backup").read_bytes()
+    (copy / "chain.backup").write_bytes(whole[: len(whole) // 2])
+    shutil.rmtree("shop")
+    restore = "raclette node restore shop/shop-1 --copy copy --yes --json"
+    assert "truncated" in run(restore, 3)
+
+    shutil.copytree(copy, NODE)
+    assert "Restore it first" in run("sh shop/shop-1/publish", 1)
+    assert "empty chain" in run("raclette db sign-again data --yes", 3, cwd=NODE)
+    with node_running() as founder:
+        eventually(lambda: "lost-record" in founder("status"), "the lost record")
+    assert "empty chain" in run("raclette db sign-again data --yes", 3, cwd=NODE)
+    assert "empty chain" in fire_timer(3)
+
+    (copy / "chain.backup").write_bytes(whole)
+    assert "move it away" in run(restore, 3)
+    shutil.rmtree("shop")
+    assert json.loads(run(restore).splitlines()[0])["signs"]
+    with node_running() as founder:
+        founder(f"permissions grant {FINN} send")
+        assert VERA in founder("permissions --json")
+
+
+@pytest.mark.slow
+@pytest.mark.live
+def test_backups_resume_after_an_earlier_one_is_restored_and_keep_the_abandoned_blocks(server):
+    with node_running() as founder:
+        founder(f"permissions grant {VERA} send")
+        run("raclette db backup data ../early", cwd=NODE)
+        founder(f"permissions grant {FINN} send")
+        fire_timer()
+    later = (NODE / "backup/chain.backup").read_bytes()
+    shutil.rmtree(NODE / "data/db")
+    run("raclette db restore ../early data", cwd=NODE)
+    assert "is not replaced" in fire_timer(3)
+    run("raclette db sign-again data --yes", cwd=NODE)
+    fire_timer()
+    assert [file.read_bytes() for file in NODE.glob("backup/*abandoned*")] == [later]
+
+
+@pytest.mark.slow
+def test_publish_fails_without_lingering_or_a_backup_and_puts_back_caddys_file(server):
+    Path("sites").write_text("www.example.org\nfile_server")
+    mock(id="echo no-such-user", loginctl="exit 1")
+    assert "would end when no-such-user logs out" in run("sh shop/shop-1/publish", 1)
+    mock(loginctl='test -n "$2"')  # only by sudo
+    for failing in ("--user start shop-1-backup.service", "reload caddy"):
+        mock(systemctl=f'test "$*" != "{failing}"')
+        said = run("sh shop/shop-1/publish", 1)
+        assert ("the journal" in said, "The pages are at" in said) == (True, False)
+        assert Path("sites").read_text() == "www.example.org\nfile_server"
+    mock(systemctl="")
+    assert "No backup leaves this server" in run("sh shop/shop-1/publish")
+
+
+@pytest.mark.parametrize(("uploaded_ago", "warns"), [(None, True), (60, False), (OVERDUE_SECONDS + 60, True)])
+def test_only_an_uploaded_copy_counts_where_there_is_a_repository(tmp_path, uploaded_ago, warns):
+    assert describe_backup(tmp_path) is None
+    now = int(time.time())
+    write_copies(tmp_path, Copies(now, True, now - uploaded_ago if uploaded_ago else 0))
+    assert bool(backup_warning(describe_backup(tmp_path))) == warns
+
+
+@pytest.mark.parametrize(
+    ("last", "doubt"), [(Snapshot(2, "b", "02"), "several"), (Snapshot(2**33, "b", "01"), "future")]
+)
+def test_restore_does_not_guess_a_snapshot(last, doubt):
+    first = Snapshot(1, "a", "01")
+    with pytest.raises(ConfigError, match=doubt):
+        choose_snapshot([first, last], None)
+    assert choose_snapshot([first, last], "a") == first
+
+
+def test_repository_shows_no_password():
+    repository = Repository("rest:https://alice:se@cret@storage.example.org/shop", "secret", {"KEY": "secret"})
+    assert "cret" not in repository.name + repr(repository)
