@@ -13,10 +13,12 @@ from waiting import eventually
 
 from cli.meeting import START_S
 from cli.shell import up_here
+from raclette.cli import sample_network
 from raclette.deploy.moved_ports import MovedPort, port_warnings
 from raclette.deploy.ports import free_port
 from raclette.deploy.running_networks import RunningNetwork, announced, running_networks
 from raclette.store.files import default_cache
+from raclette.wallet.pins import Pins
 
 pytestmark = pytest.mark.slow
 VARIABLES = ("RACLETTE_RPC", "RACLETTE_WALLET", "RACLETTE_PASSPHRASE")
@@ -27,6 +29,7 @@ OTHER = RunningNetwork("/other network", ["http://127.0.0.1:9"], "127.0.0.1:9", 
 def home(tmp_path, monkeypatch, shell):
     monkeypatch.setenv("XDG_CACHE_HOME", str((default_cache() or tmp_path / "cache").parent))
     monkeypatch.setenv("HOME", str(tmp_path))
+    monkeypatch.setattr(sample_network, "DEFAULT_RPC", OTHER.urls[0])
     for name in VARIABLES:
         monkeypatch.delenv(name, raising=False)
     shell.env |= dict.fromkeys(VARIABLES)
@@ -87,6 +90,32 @@ def test_two_networks_are_named_and_one_must_be_chosen(url, shell):
         assert shell("send", "bob", "1", "--rpc", url).code == 0
         assert shell("file", "unshare", "--list").code == 0
     assert shell("send", "bob", "2").code == 0
+
+
+def test_other_network_at_the_default_address_is_a_second_candidate(node, url, shell, home, monkeypatch):
+    monkeypatch.setattr(sample_network, "DEFAULT_RPC", node.url)
+    refusal = shell.refusal(2, "send", "bob", "1")
+    assert (f"--rpc {url} " in refusal, f"--rpc {node.url} " in refusal) == (True, True)
+    assert shell("send", "bob", "1", "--rpc", url.replace("http://127.0.0.1", "localhost")).code == 0
+    assert "101" in shell("balance", "bob", "--wallet", str(home / "net" / "wallet")).out
+
+
+def test_commands_pass_over_nodes_that_are_down_or_on_another_chain(node, home, shell):
+    with up_here("bank", home / "net", shell):
+        urls, pins = [OTHER.urls[0], node.url, shell.env["RACLETTE_RPC"]], Pins(home / "net" / "wallet")
+        assert shell("send", "bob", "1").code == 0
+        pins.add(pins.chain_at(urls[2]), urls=urls)
+        shell.env |= dict.fromkeys(VARIABLES)
+        with announced(RunningNetwork(str(home / "net"), urls, "", [])):
+            paid, chosen = shell("send", "bob", "2"), shell("status", "--rpc", urls[0])
+    assert (paid.code, urls[2] in paid.err) == (0, True)
+    assert (chosen.code, f"add --rpc {urls[2]}" in chosen.err) == (4, True)
+
+
+def test_error_of_an_own_wallet_names_that_of_the_samples(url, shell, home):
+    shell.env["RACLETTE_PASSPHRASE"] = "private"
+    shell("wallet", "new", "mine")
+    assert f"add --wallet {home / 'net' / 'wallet'}" in shell("send", "bob", "1", "--rpc", url).err
 
 
 def test_file_of_a_killed_network_does_not_count(home):

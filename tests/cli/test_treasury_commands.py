@@ -250,12 +250,12 @@ def test_member_needs_only_the_port_of_the_wallet_page(shell, people, monkeypatc
 
 
 def test_only_a_link_of_the_sample_network_gets_its_wallet(monkeypatch):
-    network = SimpleNamespace(urls=["http://127.0.0.1:8545"], ports=[8645])
+    network = sample_network.RunningNetwork("", ["http://127.0.0.1:8545"], "", [8645])
     monkeypatch.delenv(sample_network.SECRET, raising=False)
     monkeypatch.setattr(sample_network, "running_networks", lambda: [network])
     monkeypatch.setattr(sample_network, "has_own_wallet", lambda: False)
     links = ("http://127.0.0.1:8645/#/join/5a", "https://example.org/#/join/5a", "-")
-    found = [sample_network._network_for("treasury join", {"link": link, "wallet": None}, "") for link in links]
+    found = [sample_network._network_for("treasury join", {"link": link, "wallet": None}, "", "") for link in links]
     assert found == [network, None, None]
 
 

@@ -6,6 +6,7 @@ from collections.abc import Awaitable, Callable
 from pathlib import Path
 from typing import TypeVar
 
+from raclette.cli.destination import warn_of_other_chain
 from raclette.cli.output import errors
 from raclette.primitives.amounts import format_amount
 from raclette.wallet.client import RpcClient
@@ -21,11 +22,13 @@ _TOO_LITTLE = re.compile(r"insufficient funds.*?(?:balance|have) (\d+),? (?:tx c
 def at_node(rpc: str, work: Callable[[RpcClient], Awaitable[R]], wallet: Path | None = None) -> R:
     """Do `work` with a client of the node at `rpc`. Raises Unreachable, RpcError, and what `work` raises.
 
-    `wallet` is the folder of the wallet that the command uses; without a pin, it pins the node's chain.
+    `wallet` is the folder of the wallet that a reading command uses. It warns if it knows another chain at this
+    address; without a pin, it pins the node's chain.
     """
 
     async def work_and_pin(client: RpcClient) -> R:
         if wallet is not None:
+            await warn_of_other_chain(client, wallet)
             await pin_first_use(client, wallet)
         return await work(client)
 

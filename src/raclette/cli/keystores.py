@@ -2,9 +2,14 @@
 
 import typer
 
+from raclette.cli.connection import at_node
+from raclette.cli.destination import accept_chain, check_chain, short_chain
 from raclette.cli.output import errors, readable
+from raclette.cli.shared_options import DEFAULT_RPC
+from raclette.deploy.running_networks import running_networks
 from raclette.primitives.keys import AccountKey
 from raclette.wallet.folder import Account, Wallet, passphrase_from
+from raclette.wallet.pins import node_of
 
 
 def ask_new_passphrase() -> str:
@@ -20,9 +25,9 @@ def new_passphrase() -> str:
     return passphrase
 
 
-def ask_passphrase() -> str:
+def ask_passphrase(prompt: str = "Passphrase") -> str:
     """Prompt once for a passphrase, without echo. It may be empty."""
-    return str(typer.prompt("Passphrase", "", hide_input=True, show_default=False))
+    return str(typer.prompt(prompt, "", hide_input=True, show_default=False))
 
 
 def accounts_of(user_wallet: Wallet) -> list[Account]:
@@ -43,5 +48,27 @@ def acting_account(user_wallet: Wallet, name: str | None) -> Account:
 
 
 def unlocked(user_wallet: Wallet, name: str | None) -> AccountKey:
-    """Return the key of the sending account. Raises as `Wallet.opened`."""
-    return user_wallet.opened(acting_account(user_wallet, name), ask_passphrase)
+    """Return an account's key for a use that sends nothing to a node. Raises as `Wallet.opened`."""
+    account = acting_account(user_wallet, name)
+    return user_wallet.opened(account, lambda: ask_passphrase(f"Passphrase of {readable(account.name)}"))
+
+
+def signing_key(user_wallet: Wallet, name: str | None, rpc: str, fingerprint: bytes | None = None) -> AccountKey:
+    """Return the key that signs for the node at `rpc`. Raises as `Wallet.opened`, `at_node` and `check_chain`.
+
+    The chain is checked before a prompt, which names it, and again afterwards, since a prompt may wait for long.
+    """
+    account, folder = acting_account(user_wallet, name), user_wallet.folder
+
+    def described(chain: bytes) -> str:
+        return f"{readable(account.name)} on chain {short_chain(chain)} at {node_of(rpc)}"
+
+    def ask() -> str:
+        chain = at_node(rpc, lambda client: check_chain(client, folder, fingerprint))
+        return ask_passphrase(f"Passphrase of {described(chain)}")
+
+    key = user_wallet.opened(account, ask)
+    chain = at_node(rpc, lambda client: accept_chain(client, folder, fingerprint))
+    if rpc == DEFAULT_RPC and (networks := running_networks()) and not any(one.has(rpc) for one in networks):
+        errors.print(f"note: signing as {described(chain)}, not on `raclette up`", markup=False, soft_wrap=True)
+    return key

@@ -1,21 +1,28 @@
-"""The default node and wallet of a user who has chosen neither: those of the running `raclette up`."""
+"""The choice of a command's node and wallet while `raclette up` runs. A default needs a single candidate."""
 
 import os
 import re
 import shlex
 from collections.abc import Iterator, Mapping
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from contextvars import ContextVar
 from typing import Any
 
+import typer
+
+from raclette.cli.output import errors
+from raclette.cli.shared_options import DEFAULT_RPC
 from raclette.deploy.running_networks import PASSPHRASE, RunningNetwork, running_networks
-from raclette.primitives.errors import Misuse
+from raclette.primitives.errors import ConfigError, Misuse
+from raclette.store.paths import parse_path
 
 RPC, WALLET, SECRET = "RACLETTE_RPC", "RACLETTE_WALLET", "RACLETTE_PASSPHRASE"
 # What these store must outlast a temporary network, and must not get its public passphrase.
 _OF_OWN_WALLET = ("wallet import", "wallet pin")
 # The network of the open console. Only those of its lines that take defaults get the sample wallet and passphrase.
 _of_console: ContextVar[RunningNetwork | None] = ContextVar("network of the console", default=None)
+# The node that the console got by default, and passes to its lines.
+_node_of_console: ContextVar[str] = ContextVar("node of the console", default="")
 
 
 def has_own_wallet() -> bool:
@@ -37,53 +44,121 @@ def sample_defaults(command: str, context: Any) -> Iterator[None]:
     """Give the command the node and wallet of the running network, if it should have them. Raises Misuse."""
     parameters = context.params
     is_chosen = "rpc" in parameters and context.get_parameter_source("rpc").name != "DEFAULT"
-    rpc = parameters["rpc"] if is_chosen else os.environ.get(RPC, "")
-    network = _network_for(command, parameters, rpc)
+    rpc = (parameters["rpc"] if is_chosen else os.environ.get(RPC)) or ""
+    if rpc == _node_of_console.get():
+        rpc = ""
+    wallet = str(parameters.get("wallet") or os.environ.get(WALLET, ""))
+    network = _network_for(command, parameters, rpc, wallet)
     if network is None:
-        yield
+        with _explained(parameters.get("rpc") or rpc, wallet):
+            yield
         return
-    from raclette.cli.output import errors
-
-    url = rpc or network.urls[0]
+    url = rpc or _node_for(command, parameters, network, is_named=bool(wallet or _of_console.get()))
     if "rpc" in parameters:
         parameters["rpc"] = url
-    if _of_console.get() is None or command == "wallet new":
+    if not wallet and (_of_console.get() is None or command == "wallet new"):
         errors.print(f"note: {_note(command, parameters, url)}", markup=False, soft_wrap=True, style="dim")
-    variables = {WALLET: str(network.wallet), SECRET: PASSPHRASE}
-    with _console_on(network) if command == "console" else _variables(variables):
+    variables = {} if wallet else {WALLET: str(network.wallet), SECRET: PASSPHRASE}
+    defaults = _console_on(network, "" if rpc else url) if command == "console" else _variables(variables)
+    with defaults, _explained(rpc, str(network.wallet)):
         yield
 
 
-def _network_for(command: str, parameters: Mapping[str, Any], rpc: str) -> RunningNetwork | None:
-    """Return the network whose defaults apply; `rpc` is the node that the user has chosen, if any."""
+def _network_for(command: str, parameters: Mapping[str, Any], rpc: str, wallet: str) -> RunningNetwork | None:
+    """Return the network whose defaults apply; `rpc` and `wallet` are what the user has chosen, if anything."""
     if not _takes_defaults(command, parameters, rpc):
         return None
-    if (kept := _of_console.get()) is not None:
-        return kept if "rpc" not in parameters or rpc.rstrip("/") in kept.urls else None
-    networks = running_networks()
+    kept = _of_console.get()
+    networks = running_networks() if kept is None else [kept]
     if command == "join":
         networks = [one for one in networks if parameters["node"] == one.tracker]
-    elif rpc:
-        networks = [one for one in networks if rpc.rstrip("/") in one.urls]
-    elif command == "treasury join":  # a key for another community must not get the public passphrase
-        page = parameters["link"].partition("/#")[0]
-        networks = [one for one in networks if page in (*one.urls, *(f"http://127.0.0.1:{port}" for port in one.ports))]
-    if not networks or has_own_wallet():
+    elif rpc and (kept is None or "rpc" in parameters):
+        networks = [one for one in networks if one.has(rpc)]
+    elif command == "treasury join" and kept is None:  # a key for another community must not get the public passphrase
+        networks = [one for one in networks if one.has(parameters["link"].partition("/#")[0])]
+    if wallet:
+        return next((one for one in networks if _is_wallet_of(one, wallet)), None)
+    if not networks or (kept is None and has_own_wallet()):
         return None
     if len(networks) == 1:
         return networks[0]
     if _works_offline(command, parameters):
         return None
     if "rpc" in parameters:
-        choices = (f"--rpc {one.urls[0]} (in {one.folder})" for one in networks)
+        choices = (f"--rpc {_answering_node(one) or one.urls[0]} (in {one.folder})" for one in networks)
     else:
-        choices = (f"--wallet {shlex.quote(str(one.wallet))}" for one in networks)
+        choices = (_wallet_option(one) for one in networks)
     raise Misuse(f"{len(networks)} networks of `raclette up` are running; choose one with {' or '.join(choices)}")
 
 
+def _node_for(command: str, parameters: Mapping[str, Any], network: RunningNetwork, *, is_named: bool) -> str:
+    """Return a node that answers. Unless the network `is_named`, raise Misuse if another has the default address."""
+    if "rpc" not in parameters or command == "treasury join" or _works_offline(command, parameters):
+        return network.urls[0]
+    import asyncio
+
+    from raclette.cli.node_probes import has_other_network
+
+    url = _answering_node(network) or network.urls[0]
+    if not is_named and url != DEFAULT_RPC and asyncio.run(has_other_network(DEFAULT_RPC, network)):
+        own = " --wallet FOLDER" if "wallet" in parameters else ""
+        raise Misuse(
+            f"2 networks are running; choose one with --rpc {DEFAULT_RPC}{own} (the node at the default address) "
+            f"or --rpc {url} (`raclette up` in {network.folder})"
+        )
+    return url
+
+
+def _answering_node(network: RunningNetwork) -> str | None:
+    import asyncio
+
+    from raclette.cli.node_probes import answering_node
+
+    return asyncio.run(answering_node(network))
+
+
+def _is_wallet_of(network: RunningNetwork, wallet: str) -> bool:
+    with suppress(OSError, ConfigError):
+        return bool(wallet) and parse_path(wallet).samefile(network.wallet)
+    return False
+
+
+def _wallet_option(network: RunningNetwork) -> str:
+    return f"--wallet {shlex.quote(str(network.wallet))}"
+
+
+@contextmanager
+def _explained(rpc: str, wallet: str) -> Iterator[None]:
+    """After an error that the node or wallet of a running network would have avoided, print their options."""
+    try:
+        yield
+    except typer.Exit as ended:
+        # `one_line_errors` exits while it handles the command's error.
+        for network in running_networks() if ended.__context__ else ():
+            if advice := _advice(ended.__context__, network, rpc, wallet):
+                errors.print(f"note: {advice}", markup=False, soft_wrap=True)
+        raise
+
+
+def _advice(error: BaseException | None, network: RunningNetwork, rpc: str, wallet: str) -> str:
+    from raclette.wallet.folder import UnknownAccount
+    from raclette.wallet.pins import OtherChain
+    from raclette.wallet.rpc_errors import Unreachable
+
+    if rpc not in ("", DEFAULT_RPC) and not network.has(rpc):
+        return ""
+    is_of_account = isinstance(error, (UnknownAccount, OtherChain)) or "insufficient funds" in str(error)
+    is_of_node = bool(rpc) and isinstance(error, Unreachable) and not error.may_have_arrived
+    if is_of_account and not _is_wallet_of(network, wallet):
+        return f"your wallet takes precedence; for the sample accounts of `raclette up`, add {_wallet_option(network)}"
+    if is_of_node and (url := _answering_node(network)):
+        return f"`raclette up` is running; for a node of it that answers, add --rpc {url}"
+    return ""
+
+
 def _takes_defaults(command: str, parameters: Mapping[str, Any], rpc: str) -> bool:
-    """Return whether the command needs a node or a wallet that none of its arguments names."""
-    if command in _OF_OWN_WALLET or parameters.get("wallet"):
+    """Return whether the command needs a node or a wallet that a running network may provide."""
+    if command in _OF_OWN_WALLET:
         return False
     if command in ("wallet new", "join", "treasury join") and os.environ.get(SECRET, PASSPHRASE) != PASSPHRASE:
         return False  # a new key with a passphrase of the user's own is no sample account
@@ -116,13 +191,14 @@ def _note(command: str, parameters: Mapping[str, Any], url: str) -> str:
 
 
 @contextmanager
-def _console_on(network: RunningNetwork) -> Iterator[None]:
+def _console_on(network: RunningNetwork, node: str) -> Iterator[None]:
     """Keep the network for the commands within the block, even if another starts or the user gets a wallet."""
-    token = _of_console.set(network)
+    token, node_token = _of_console.set(network), _node_of_console.set(node)
     try:
         yield
     finally:
         _of_console.reset(token)
+        _node_of_console.reset(node_token)
 
 
 @contextmanager

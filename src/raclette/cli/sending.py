@@ -50,7 +50,7 @@ class Sender:
     def run(self, rpc: str, work: Callable[[RpcClient], Awaitable[R]]) -> R:
         """Do `work` as `at_node` does. If an equal transaction is pending, ask; without a terminal raise Refused."""
         try:
-            return at_node(rpc, work, Wallet(self.wallet).folder)
+            return at_node(rpc, work)
         except AlreadyPending as earlier:
             if not prompts.is_terminal():
                 raise Refused("waits-already", f"{earlier}; accepted: --again, which sends a second one") from None

@@ -34,6 +34,12 @@ class RunningNetwork(NamedTuple):
         """The folder of its sample accounts."""
         return Path(self.folder, "wallet")
 
+    def has(self, url: str) -> bool:
+        """Return whether an address, in any spelling, is that of one of its nodes or pages."""
+        from raclette.wallet.pins import node_of
+
+        return node_of(url) in (*self.urls, *(f"http://127.0.0.1:{port}" for port in self.ports))
+
 
 @contextmanager
 def announced(network: RunningNetwork) -> Iterator[None]:

@@ -10,6 +10,11 @@ from typing import Any
 from raclette.wallet.client import RpcClient
 from raclette.wallet.rpc_errors import RpcError
 
+# `extraData` of block 0 in the networks of `raclette up`; as long as the default, since protocols parse this field.
+SAMPLE_MARK = b"Test net"
+# How `web3_clientVersion` begins on development chains; `raclette dev` has the first.
+_DEVELOPMENT = ("anvil", "hardhat", "ganache")
+
 
 async def status_of(client: RpcClient) -> dict[str, Any]:
     """Return `raclette_status`; at a page's port, only its `capabilities`, `finalized` and `first`."""
@@ -21,6 +26,22 @@ async def genesis_of(client: RpcClient) -> str:
     """Return the hash of the genesis block: 0x and 64 hex digits."""
     block = await _call(client, lambda page: {"hash": page["genesisHash"]}, "eth_getBlockByNumber", "0x0", False)
     return f"0x{int(block['hash'], 16):064x}"
+
+
+async def fingerprint_of(client: RpcClient) -> bytes:
+    """Return the hash of the genesis block, as the node states it."""
+    return bytes.fromhex((await genesis_of(client))[2:])
+
+
+async def is_sample_chain(client: RpcClient) -> bool:
+    """Return whether the node says that it is of `raclette up` or a development chain, which a restart replaces."""
+    calls = [("web3_clientVersion", ()), ("eth_getBlockByNumber", ("0x0", False))]
+    with suppress(RpcError, LookupError, TypeError):
+        version, block = await client.batch(calls)
+        if isinstance(block, RpcError):  # a page's port
+            return SAMPLE_MARK.hex() in (await client.call("raclette_terms"))["proof"]["genesisHeader"]
+        return str(version).lower().startswith(_DEVELOPMENT) or block["extraData"] == f"0x{SAMPLE_MARK.hex()}"
+    return False
 
 
 async def height_of(client: RpcClient) -> int:

@@ -38,6 +38,10 @@ KEYSTORE_BYTES_MAX = 64 * 1024
 _remembered: dict[Path, AccountKey] | None = None
 
 
+class UnknownAccount(ConfigError):
+    """A name that no account has, or a wallet without accounts."""
+
+
 class Account(NamedTuple):
     """One keystore file. The public key is kept in clear beside the secret, so that memos can be sealed to us."""
 
@@ -88,7 +92,7 @@ class Wallet:
         if found is None:
             names = [account.name for account in self.accounts()]
             known = f"there are: {', '.join(names)}" if names else "there is none: `raclette wallet new NAME` makes one"
-            raise ConfigError(f"no account {name!r} in {self.folder}; {did_you_mean(name, names)}{known}")
+            raise UnknownAccount(f"no account {name!r} in {self.folder}; {did_you_mean(name, names)}{known}")
         return found
 
     def has(self, name: str) -> bool:
@@ -117,8 +121,8 @@ class Wallet:
     def advice_if_empty(self) -> str:
         """The message for a wallet without accounts, with both remedies."""
         return (
-            f"no account in {self.folder}: `raclette wallet new NAME` makes one, and `raclette up` starts a "
-            "network with sample accounts"
+            f"no account in {self.folder}: `raclette up` starts a network with sample accounts, and needs nothing "
+            "else. Only for another network, make an account with `raclette wallet new NAME`"
         )
 
     def default(self) -> Account:
@@ -128,7 +132,7 @@ class Wallet:
         accounts = self.accounts()
         if len(accounts) != 1:
             if not accounts:
-                raise ConfigError(self.advice_if_empty)
+                raise UnknownAccount(self.advice_if_empty)
             names = ", ".join(account.name for account in accounts)
             raise ConfigError(
                 f"name the account with --from, or choose one with `raclette wallet use`; there are: {names}"

@@ -19,7 +19,7 @@ from raclette.primitives.spelling import NAME_MAX, as_name, bare, did_you_mean, 
 from raclette.wallet import coins
 from raclette.wallet.chain_facts import status_of
 from raclette.wallet.client import RpcClient, RpcError, Unreachable
-from raclette.wallet.folder import Wallet
+from raclette.wallet.folder import UnknownAccount, Wallet
 from raclette.wallet.pending_transactions import (
     INCLUSION_TIMEOUT_S,
     LOOK_FIRST,
@@ -198,7 +198,7 @@ async def _by_name(client: RpcClient, wallet: Wallet, who: str, mistyped: Decode
         raise ConfigError(str(mistyped))
     if found is None:
         hint = await _near(client, wallet, name)
-        raise ConfigError(
+        raise UnknownAccount(
             f"unknown recipient {who!r} (searched {wallet.folder}, the chain's directory and the peers){hint}"
         )
     address = parse_address(found["address"])

@@ -1,7 +1,9 @@
 """The chains that a wallet has pinned: one file for each, named by its fingerprint, the hash of block 0.
 
 A pin is not keyed by anything that a node says. A wallet trusts only its pinned chains, and expects each node address
-to stay with one of them. Only a wallet without pins takes a chain on first use.
+to stay with one of them. Only a wallet without pins takes a chain on first use, and never a sample chain.
+
+The wallet also remembers the addresses of other chains for which it has signed; that does not make them trusted.
 """
 
 import asyncio
@@ -18,6 +20,7 @@ from raclette.chain.genesis import Genesis
 from raclette.primitives.errors import ConfigError, RacletteError
 from raclette.store.files import make_folder, write_file
 from raclette.store.text_files import read_json
+from raclette.wallet.chain_facts import SAMPLE_MARK, is_sample_chain
 from raclette.wallet.client import RpcClient, as_url
 
 FOLDER, FORMAT = "chains", 1
@@ -61,6 +64,7 @@ class Pins:
 
     def __init__(self, wallet: Path) -> None:
         self.folder = wallet / FOLDER
+        self._addresses_file = self.folder / "addresses"
 
     @property
     def is_empty(self) -> bool:
@@ -79,6 +83,35 @@ class Pins:
         """Return a chain's pin, if it has one."""
         return self._read(file) if (file := self.file(fingerprint)).exists() else None
 
+    def chain_at(self, url: str) -> bytes | None:
+        """Return the fingerprint of the chain that the wallet knows at this address, pinned or not."""
+        node = node_of(url)
+        return next((pin.fingerprint for pin in self.all() if node in pin.nodes), None) or self._addresses().get(node)
+
+    def remember_address(self, url: str, fingerprint: bytes) -> None:
+        """Expect this chain at an address that has none yet."""
+        with self._locked():
+            if self.chain_at(url) is not None:
+                return
+            if (pin := self.find(fingerprint)) is not None:
+                self.save(replace(pin, nodes=(*pin.nodes, node_of(url))))
+            else:
+                self._save_addresses(self._addresses() | {node_of(url): fingerprint})
+
+    def forget_address(self, url: str) -> None:
+        """Expect no particular chain at this address. All pins stay."""
+        with self._locked():
+            self._release(node_of(url))
+
+    def remember_sample(self, fingerprint: bytes) -> None:
+        """Accept the receipts of a sample chain for as long as the wallet has no pin."""
+        make_folder(self.folder)
+        self._sample_file(fingerprint).touch(0o600)
+
+    def trusts(self, fingerprint: bytes) -> bool:
+        """Return whether the wallet accepts the receipts of this chain."""
+        return self._sample_file(fingerprint).exists() if self.is_empty else self.find(fingerprint) is not None
+
     def expect(self, shown: bytes, given: bytes | None, url: str = "") -> Pin:
         """Return what is known of the chain `shown` by a node at `url`, or by a receipt. Raises OtherChain.
 
@@ -90,7 +123,7 @@ class Pins:
                 raise OtherChain(f"{said}, not that of --fingerprint, 0x{given.hex()}")
             return self.find(shown) or Pin(shown)
         pins = self.all()
-        if url and not pins:
+        if not pins and (url or self.trusts(shown)):
             return Pin(shown)
         expected = [pin for pin in pins if url and node_of(url) in pin.nodes] or pins
         for pin in expected:
@@ -109,9 +142,9 @@ class Pins:
         """Pin a chain, or add to its pin. The caller has checked `rules`. Other chains lose these `urls`."""
         nodes = tuple(map(node_of, urls))
         with self._locked():
-            for other in self.all() if nodes else ():
-                if other.fingerprint != fingerprint and not set(nodes).isdisjoint(other.nodes):
-                    self.save(replace(other, nodes=tuple(node for node in other.nodes if node not in nodes)))
+            for node in nodes:
+                if self.chain_at(node) != fingerprint:
+                    self._release(node)
             pin = self.find(fingerprint) or Pin(fingerprint)
             self.save(Pin(fingerprint, rules or pin.rules, (*pin.nodes, *nodes), pin.borders, (*pin.resets, *resets)))
 
@@ -119,13 +152,18 @@ class Pins:
         """Store what a command has verified at `url` since it read `before`, and keep what others stored meanwhile.
 
         Only a wallet without pins gets a new one. Otherwise, a chain that `is_given` does not get the address.
+        A sample chain gets neither.
         """
         with self._locked():
             stored, is_first, node = self.find(after.fingerprint), self.is_empty, node_of(url)
             if stored is None and not is_first:
                 return
+            is_sample = after.rules is not None and after.rules.extra_data == SAMPLE_MARK
+            if stored is None and is_sample:
+                self.remember_sample(after.fingerprint)
+                return
             now = stored or Pin(after.fingerprint)
-            takes_node = is_first or not (is_given or any(node in pin.nodes for pin in self.all()))
+            takes_node = (is_first or not is_given) and not is_sample and self.chain_at(node) is None
             is_overtaken = now.borders != before.borders and len(now.borders) >= len(after.borders)
             merged = Pin(
                 now.fingerprint,
@@ -147,6 +185,30 @@ class Pins:
             "resets": [reset.hex() for reset in dict.fromkeys(pin.resets)],
         }
         write_file(self.file(pin.fingerprint), json.dumps(content, indent=1) + "\n", 0o600)
+
+    def _sample_file(self, fingerprint: bytes) -> Path:
+        return self.file(fingerprint).with_suffix(".sample")
+
+    def _release(self, node: str) -> None:
+        for pin in self.all():
+            if node in pin.nodes:
+                self.save(replace(pin, nodes=tuple(one for one in pin.nodes if one != node)))
+        addresses = self._addresses()
+        if addresses.pop(node, None):
+            self._save_addresses(addresses)
+
+    def _addresses(self) -> dict[str, bytes]:
+        """Read the fingerprints of chains without a pin, by address."""
+        if not self._addresses_file.exists():
+            return {}
+        try:
+            return {node: parse_fingerprint(text) for node, text in read_json(self._addresses_file).items()}
+        except (RacletteError, AttributeError):
+            raise ConfigError(f"{self._addresses_file} is damaged: delete it") from None
+
+    def _save_addresses(self, addresses: dict[str, bytes]) -> None:
+        content = {node: fingerprint.hex() for node, fingerprint in addresses.items()}
+        write_file(self._addresses_file, json.dumps(content, indent=1) + "\n", 0o600)
 
     @contextmanager
     def _locked(self) -> Iterator[None]:
@@ -186,5 +248,9 @@ async def pin_first_use(client: RpcClient, wallet: Path) -> None:
         if wallet.is_dir() and pins.is_empty:
             async with asyncio.timeout(FIRST_USE_S):
                 said = await client.call("raclette_terms")
+                is_sample = await is_sample_chain(client)
             pin = Pin(parse_fingerprint(said["proof"]["genesis"]))
-            pins.remember(pin, pin, client.url)
+            if is_sample:
+                pins.remember_sample(pin.fingerprint)
+            elif pins.chain_at(client.url) in (None, pin.fingerprint):
+                pins.remember(pin, pin, client.url)

@@ -100,7 +100,7 @@ class ProvenClient(RpcClient):
         said = await self._terms(CATCH_UP_S if is_recent else 0)
         with _reading("raclette_terms"):
             first = Header.decode(read_hex(said["proof"]["genesisHeader"]))
-        is_first_use = self._fingerprint is None and self._pins.is_empty
+        is_first_use = self._fingerprint is None and self._pins.is_empty and not self._pins.trusts(first.hash)
         pin = self._pins.expect(first.hash, self._fingerprint, self.url)
         with _reading("raclette_genesis"):
             rules = pin.rules or verified_rules(first, await self.genesis_file())

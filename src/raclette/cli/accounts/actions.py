@@ -6,7 +6,7 @@ from typing import Annotated, Any
 import typer
 
 from raclette.cli.commands import examples
-from raclette.cli.keystores import unlocked
+from raclette.cli.keystores import signing_key
 from raclette.cli.output import Json, console, one_line_errors, readable
 from raclette.cli.sending import Sender, tell
 from raclette.cli.shared_options import DEFAULT_RPC, Again, Folder, From, Id, Rpc, Wait
@@ -46,7 +46,7 @@ def do_action(
 ) -> None:
     """Sign an action of a custom ledger (`raclette new ledger NAME`) and submit it."""
     sending = Sender("do", wallet, wait, again, payment_id)
-    key = unlocked(Wallet(wallet), sender)
+    key = signing_key(Wallet(wallet), sender, rpc)
     said = [action, *map(argument_of, arguments or ())]
 
     async def work(client: RpcClient) -> dict[str, Any]:

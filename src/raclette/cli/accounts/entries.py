@@ -6,7 +6,7 @@ import orjson
 import typer
 
 from raclette.cli.commands import examples
-from raclette.cli.keystores import unlocked
+from raclette.cli.keystores import signing_key
 from raclette.cli.output import Json, console, one_line_errors, print_table, readable, short
 from raclette.cli.sending import Sender, tell
 from raclette.cli.shared_options import DEFAULT_RPC, Again, Folder, From, Id, Rpc, Wait
@@ -43,7 +43,7 @@ def add(
     It is public and permanent.
     """
     sending = Sender("add", wallet, wait, again, payment_id)
-    key = unlocked(Wallet(wallet), sender)
+    key = signing_key(Wallet(wallet), sender, rpc)
 
     async def work(client: RpcClient) -> dict[str, Any]:
         await _require_data(client)

@@ -8,7 +8,7 @@ import typer
 from raclette.cli import prompts
 from raclette.cli.commands import examples, takes_numbers
 from raclette.cli.connection import at_node
-from raclette.cli.keystores import accounts_of, acting_account, unlocked
+from raclette.cli.keystores import accounts_of, acting_account, signing_key, unlocked
 from raclette.cli.output import (
     Json,
     console,
@@ -81,7 +81,7 @@ def send(
     elif not amount:
         raise ConfigError(f"send {name}: the amount is missing; accepted: NAME AMOUNT")
     wei, bid = _read_amount(" ".join(amount), rpc), bidding(fee)
-    key = unlocked(user_wallet, sender)
+    key = signing_key(user_wallet, sender, rpc)
 
     async def work(client: RpcClient) -> tuple[str, dict[str, Any]]:
         to = await operations.resolve(client, user_wallet, name)
@@ -138,7 +138,7 @@ def register(
     if sender is None and user_wallet.has(name):
         _refuse_two_candidates(user_wallet, name, rpc)
         sender = name
-    key = unlocked(user_wallet, sender)
+    key = signing_key(user_wallet, sender, rpc)
 
     async def work(client: RpcClient) -> dict[str, Any]:
         if wei is None:

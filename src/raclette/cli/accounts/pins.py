@@ -8,9 +8,10 @@ import typer
 from raclette.cli.commands import examples
 from raclette.cli.output import Json, console, one_line_errors, print_json, print_pairs
 from raclette.cli.shared_options import Folder
+from raclette.cli.verified import warn
 from raclette.primitives.errors import ConfigError
 from raclette.wallet.folder import Wallet
-from raclette.wallet.pins import Pins, parse_fingerprint
+from raclette.wallet.pins import Pins, node_of, parse_fingerprint
 
 Resets = Annotated[
     list[Path] | None,
@@ -38,6 +39,9 @@ def pin(
     node: Annotated[
         str | None, typer.Option("--node", metavar="URL", help="A node's RPC, which must be on this chain from now on.")
     ] = None,
+    forget: Annotated[
+        str | None, typer.Option(metavar="URL", help="A node's RPC at which the wallet no longer expects its chain.")
+    ] = None,
     wallet: Folder = None,
     json: bool = Json,
 ) -> None:
@@ -58,6 +62,11 @@ def pin(
         pins.add(given, rules, [node] if node else [], read_resets(reset, given))
     elif reset or node:
         raise ConfigError("--reset and --node need their chain; accepted: with HASH or --genesis")
+    if forget:
+        if pins.chain_at(forget) is None:
+            warn(f"{pins.folder.parent} knows no chain at {node_of(forget)}")
+        else:
+            pins.forget_address(forget)
     found = [
         {
             "fingerprint": f"0x{one.fingerprint.hex()}",

@@ -8,7 +8,7 @@ import typer
 
 from raclette.cli.commands import examples
 from raclette.cli.connection import at_node
-from raclette.cli.keystores import unlocked
+from raclette.cli.keystores import signing_key, unlocked
 from raclette.cli.output import Json, console, one_line_errors, print_json, readable
 from raclette.cli.sending import Sender, bidding, tell
 from raclette.cli.shared_options import DEFAULT_RPC, Again, Fee, Folder, From, Id, Rpc, Wait
@@ -81,7 +81,7 @@ def share(
             "--link names a file, and links are public even with --for; accepted: an address that ends with /, "
             "to which the encrypted file's hash is appended"
         )
-    key = unlocked(user_wallet, sender)
+    key = signing_key(user_wallet, sender, rpc)
 
     async def work(client: RpcClient) -> dict[str, Any]:
         await sharing.require_ledger(client)
@@ -108,7 +108,7 @@ def share(
         addresses = {name: checksum_address(address_of(one)) for name, one in zip(names, public_keys, strict=True)}
         return sent | more | {"readers": addresses}
 
-    result = at_node(rpc, work, user_wallet.folder)
+    result = at_node(rpc, work)
     hint = "" if link else "; readers on other machines need a link (--link)"
     notes = [f"stored in {readable(result['stored'])}{hint}"] if result["stored"] else []
     notes += [f"{readable(name)} is {address}" for name, address in result["readers"].items() if name != address]

@@ -3,6 +3,7 @@
 import glob
 import os
 from collections.abc import Callable, Sequence
+from contextlib import suppress
 from dataclasses import replace
 from functools import partial
 from hashlib import sha256
@@ -16,7 +17,7 @@ from raclette.cli.accounts.pins import Resets, read_resets
 from raclette.cli.commands import examples
 from raclette.cli.connection import with_client
 from raclette.cli.formatting import moment
-from raclette.cli.keystores import unlocked
+from raclette.cli.keystores import signing_key
 from raclette.cli.output import (
     USAGE,
     WAITS,
@@ -37,6 +38,7 @@ from raclette.ledgers.traits import NAMES
 from raclette.primitives.errors import ConfigError, RacletteError, Refused
 from raclette.primitives.keys import checksum_address
 from raclette.wallet import operations, sharing
+from raclette.wallet.chain_facts import fingerprint_of
 from raclette.wallet.client import RpcClient, RpcError, Unreachable
 from raclette.wallet.folder import Wallet
 from raclette.wallet.pins import OtherChain, Pin, Pins, parse_fingerprint
@@ -78,9 +80,12 @@ def stamp(
     digest, folder = _hash_of(file), (out or file).parent
     if wait and not (folder.is_dir() and os.access(folder, os.W_OK)):
         raise ConfigError(f"the receipt cannot be written to {folder}; accepted: --out FILE in a writable folder")
-    key = unlocked(Wallet(wallet), sender)
+    given = None if fingerprint is None else parse_fingerprint(fingerprint)
+    key = signing_key(Wallet(wallet), sender, rpc, given)
 
     async def work(client: RpcClient) -> dict[str, Any]:
+        if wait:
+            await _check_receipt_chain(client, Pins(Wallet(wallet).folder), given)
         earlier = await stamps.own_stamp(client, key, digest)
         if out is not None and not _is_free(out, earlier["hash"] if earlier else None):
             raise ConfigError(f"{out} exists and is not this stamp's receipt; accepted: another --out")
@@ -112,6 +117,13 @@ def stamp(
     lines = [f"{readable(file.name)}: stamped{' before,' * ('sent_before' in result)} in block {result['block']}{when}"]
     lines += [result["hash"], *([f"receipt: {readable(result['receipt'])}"] if result["receipt"] else [])]
     console.print("\n".join(lines), markup=False, soft_wrap=True)
+
+
+async def _check_receipt_chain(client: RpcClient, pins: Pins, given: bytes | None) -> None:
+    """Raise OtherChain if the chain has receipts, and the wallet would refuse them."""
+    with suppress(RpcError):
+        await client.call("raclette_terms")
+        pins.expect(await fingerprint_of(client), given, client.url)
 
 
 def _report_missing_receipt(error: RacletteError | OSError, result: dict[str, Any]) -> None:

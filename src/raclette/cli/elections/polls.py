@@ -28,7 +28,7 @@ from raclette.cli.elections.secret.desk import earlier_election
 from raclette.cli.elections.secret.secret_input import read_link
 from raclette.cli.elections.secret.voter import vote_secret
 from raclette.cli.elections.voters import Voters, VotersFile, addresses_of, listed_voters
-from raclette.cli.keystores import unlocked
+from raclette.cli.keystores import signing_key
 from raclette.cli.links import page_of
 from raclette.cli.options import given, refuse
 from raclette.cli.options import typed as typed_command
@@ -139,7 +139,7 @@ def _act(
 ) -> dict[str, Any]:
     """Unlock the key and do `work` with it. The node's errors use the account's name."""
     user_wallet = Wallet(sending.wallet)
-    key = unlocked(user_wallet, account)
+    key = signing_key(user_wallet, account, rpc)
     try:
         return sending.run(rpc, lambda client: work(client, key))
     except RpcError as error:

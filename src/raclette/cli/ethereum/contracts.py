@@ -7,7 +7,7 @@ import typer
 
 from raclette.chain.transaction import sign_transaction
 from raclette.cli.commands import examples, takes_numbers
-from raclette.cli.keystores import unlocked
+from raclette.cli.keystores import signing_key
 from raclette.cli.output import Json, console, errors, one_line_errors, readable
 from raclette.cli.sending import Sender, bidding, tell
 from raclette.cli.shared_options import DEFAULT_RPC, Again, Fee, Folder, From, Id, Rpc, Wait
@@ -102,7 +102,7 @@ def deploy(
     """Deploy a compiled contract. The arguments are those of its constructor."""
     contract, wei, bid = compiled_in(file), parse_amount(value), bidding(fee)
     user_wallet, sending = Wallet(wallet), Sender("deploy", wallet, wait, again, payment_id)
-    key = unlocked(user_wallet, sender)
+    key = signing_key(user_wallet, sender, rpc)
     constructor = contract.interface.constructor
 
     async def work(client: RpcClient) -> dict[str, Any]:
@@ -158,7 +158,7 @@ def call(
         raise ConfigError("--id names a transaction; accepted: with --send")
     if send and (verify or fingerprint):
         raise ConfigError("--verify and --fingerprint check a read-only call; for --send: `raclette chain receipt`")
-    key = unlocked(user_wallet, sender) if send else None
+    key = signing_key(user_wallet, sender, rpc) if send else None
     # Only an ABI tells whether a function changes state.
     if not send and not json and interface is not None and entry.mutability not in ("view", "pure"):
         caller = "" if sender else ", from the zero address"

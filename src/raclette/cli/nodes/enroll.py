@@ -8,7 +8,7 @@ import typer
 
 from raclette.cli.commands import examples
 from raclette.cli.connection import at_node
-from raclette.cli.keystores import unlocked
+from raclette.cli.keystores import signing_key
 from raclette.cli.output import Json, one_line_errors
 from raclette.cli.sending import Sender, bidding, tell
 from raclette.cli.shared_options import DEFAULT_RPC, Again, Fee, Folder, From, Id, Rpc, Wait
@@ -55,7 +55,7 @@ def enroll(
         raise ConfigError("--drain waits for a block: accepted without --no-wait")
     node = None if key_file is None else Ed25519Signer(load_key(key_file))
     sending = Sender("enroll", wallet, wait, again, payment_id)
-    key, bid = unlocked(Wallet(wallet), sender), bidding(fee)
+    key, bid = signing_key(Wallet(wallet), sender, rpc), bidding(fee)
 
     async def work(client: RpcClient) -> dict[str, Any]:
         state = await client.call("raclette_consensusState")
@@ -75,7 +75,7 @@ def enroll(
         return found | {"needed_until": needed_until}
 
     what = "no node votes for it" if node is None else f"node {node.public_key.hex()} votes for it"
-    found = at_node(rpc, work, Wallet(wallet).folder)
+    found = at_node(rpc, work)
     tell(found, what, json, [_advice(found["needed_until"], leave, drain)] if "needed_until" in found else [])
 
 

@@ -8,7 +8,7 @@ import typer
 from raclette.chain.transaction import intrinsic_gas, sign_transaction
 from raclette.cli.commands import examples
 from raclette.cli.connection import at_node
-from raclette.cli.keystores import unlocked
+from raclette.cli.keystores import signing_key
 from raclette.cli.output import Json, console, one_line_errors, print_json, readable
 from raclette.cli.sending import Sender, bidding, tell
 from raclette.cli.shared_options import DEFAULT_RPC, Again, Fee, Folder, From, Id, Rpc, Wait
@@ -192,7 +192,7 @@ def _change(
     if len(whom) > SUBJECTS_MAX:
         raise ConfigError(f"{len(whom)} accounts or nodes; accepted: at most {SUBJECTS_MAX} in one command")
     wallet, bid, grants = Wallet(sending.wallet), bidding(fee), sending.command == "grant"
-    key = unlocked(wallet, sender)
+    key = signing_key(wallet, sender, rpc)
 
     async def work(client: RpcClient) -> tuple[dict[str, Any], list[str]]:
         if not await _lists(client):
@@ -222,7 +222,7 @@ def _change(
             ]
         return result | {"permissions": held}, notes
 
-    result, notes = at_node(rpc, work, wallet.folder)
+    result, notes = at_node(rpc, work)
     tell(
         result,
         readable(f"{sending.command} {','.join(names)} {'to' if grants else 'from'} {', '.join(whom)}"),

@@ -10,7 +10,7 @@ import typer
 from raclette.cli.commands import examples
 from raclette.cli.connection import at_node
 from raclette.cli.formatting import lasting, moment
-from raclette.cli.keystores import acting_account, unlocked
+from raclette.cli.keystores import acting_account, signing_key
 from raclette.cli.links import page_of
 from raclette.cli.output import Json, console, one_line_errors, print_json
 from raclette.cli.results import file_for
@@ -96,7 +96,7 @@ def invite(
             f"Each link admits its first user, with {show(wei)} from the reserve: {show(wei * len(labels))} in all.",
         ]
         preview(lines, "Make the links?", yes=yes)
-        key = unlocked(user_wallet, sender)
+        key = signing_key(user_wallet, sender, rpc)
         result = sending.run(rpc, lambda client: send(client, key))
         if not result.get("succeeded"):
             tell(result, _counted(len(labels)), json, ["The same command shows the links, and makes no others."])
@@ -205,7 +205,7 @@ def uninvite(
     tickets = tuple(chosen)
     actions = [Invite(0, 0, tickets[start : start + TICKETS_MAX]) for start in range(0, len(tickets), TICKETS_MAX)]
     sending = Sender("treasury uninvite", wallet, wait, False, None)
-    result = send_actions(sending, rpc, unlocked(user_wallet, sender), *actions)
+    result = send_actions(sending, rpc, signing_key(user_wallet, sender, rpc), *actions)
     if result.get("succeeded"):  # TRE-12: a withdrawal succeeds even if some of its tickets were used meanwhile
         found = at_node(rpc, lambda client: read_invitations(client, tickets))
         if used := [_standing(one) for one in found.values() if one["member"]]:

@@ -7,8 +7,9 @@ import typer
 from raclette.cli import prompts
 from raclette.cli.commands import examples
 from raclette.cli.connection import at_node
+from raclette.cli.destination import accept_chain, check_chain
 from raclette.cli.formatting import lasting
-from raclette.cli.keystores import new_passphrase, unlocked
+from raclette.cli.keystores import new_passphrase, signing_key
 from raclette.cli.links import node_of
 from raclette.cli.output import Json, console, one_line_errors, print_json
 from raclette.cli.sending import Sender, tell
@@ -55,10 +56,11 @@ def join(
     account = user_wallet.find(sender or name) if sender or user_wallet.has(name) else None
     if account is None:
         user_wallet.check_free(name)
+    at_node(rpc, lambda client: check_chain(client, user_wallet.folder))
     treasury = at_node(rpc, read_treasury)
     invitation = at_node(rpc, lambda client: _usable_invitation(client, ticket, account, name))
     preview(_terms(treasury, invitation, name), "Join?", yes=yes)
-    key = _new_key(user_wallet, name) if account is None else unlocked(user_wallet, account.name)
+    key = _new_key(user_wallet, name, rpc) if account is None else signing_key(user_wallet, account.name, rpc)
     sending, address = Sender("treasury join", wallet, True, False, None), checksum_address(key.address)
     about = {"name": name, "address": address, "amount": invitation["amount"]}
     if invitation["status"] == "open":
@@ -120,9 +122,10 @@ def _terms(treasury: Treasury, invitation: dict[str, Any], name: str) -> list[st
     ]
 
 
-def _new_key(wallet: Wallet, name: str) -> AccountKey:
+def _new_key(wallet: Wallet, name: str, rpc: str) -> AccountKey:
     """Create an account. Its keystore is durable, and known to open, before the invitation is spent."""
     passphrase = new_passphrase()
     account = wallet.create(name, passphrase)
     tell_summary([f"Your key is in {account.path}; keep a copy."])
+    at_node(rpc, lambda client: accept_chain(client, wallet.folder))
     return wallet.unlock(account, passphrase)

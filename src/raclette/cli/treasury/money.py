@@ -6,7 +6,7 @@ import typer
 
 from raclette.cli.commands import examples, takes_numbers
 from raclette.cli.connection import at_node
-from raclette.cli.keystores import acting_account, unlocked
+from raclette.cli.keystores import acting_account, signing_key
 from raclette.cli.output import Json, one_line_errors
 from raclette.cli.sending import Sender, tell
 from raclette.cli.shared_options import DEFAULT_RPC, Again, Folder, From, Id, Rpc, Wait
@@ -44,7 +44,7 @@ def issue(
     wei = _above_zero(amount, treasury.currency)
     shown = treasury.currency.show(wei)
     preview([_totals(treasury), f"This moves {shown} from the reserve to {account.name}."], "Issue it?", yes=yes)
-    result = send_actions(sending, rpc, unlocked(Wallet(wallet), sender), Issue(wei), asks=True)
+    result = send_actions(sending, rpc, signing_key(Wallet(wallet), sender, rpc), Issue(wei), asks=True)
     tell(result, f"issue {shown}", json)
 
 
@@ -68,7 +68,7 @@ def withdraw(
     wei = _above_zero(amount, treasury.currency)
     shown = treasury.currency.show(wei)
     preview([_totals(treasury), f"This moves {shown} from {account.name} to the reserve."], "Withdraw it?", yes=yes)
-    key, reserve = unlocked(Wallet(wallet), sender), operations.Recipient(RESERVE, None, "the reserve")
+    key, reserve = signing_key(Wallet(wallet), sender, rpc), operations.Recipient(RESERVE, None, "the reserve")
 
     async def work(client: RpcClient) -> dict[str, Any]:
         async def pay(keep: Keeper) -> Sent:

@@ -9,7 +9,7 @@ import typer
 from raclette.cli.commands import examples
 from raclette.cli.connection import at_node
 from raclette.cli.formatting import lasting, moment
-from raclette.cli.keystores import acting_account, unlocked
+from raclette.cli.keystores import acting_account, signing_key
 from raclette.cli.output import Json, one_line_errors
 from raclette.cli.sending import Sender, tell
 from raclette.cli.shared_options import DEFAULT_RPC, Folder, From, Rpc, Wait
@@ -54,7 +54,7 @@ def recover(
         *_cautions(member),
     ]
     preview(lines, "Propose it?", yes=yes)
-    key, lost = unlocked(user_wallet, sender), parse_address(member["address"])
+    key, lost = signing_key(user_wallet, sender, rpc), parse_address(member["address"])
     sending = Sender("treasury recover", wallet, wait, False, None)
 
     async def work(client: RpcClient) -> dict[str, Any]:
@@ -130,7 +130,7 @@ def cancel(
 
 def _end(sending: Sender, rpc: str, sender: str | None, member: dict[str, Any], action: Action, json: bool) -> None:
     """Send an action that ends the member's open recovery."""
-    recovery, key = _open_recovery(member), unlocked(Wallet(sending.wallet), sender)
+    recovery, key = _open_recovery(member), signing_key(Wallet(sending.wallet), sender, rpc)
     result = send_actions(sending, rpc, key, action)
     if result.get("succeeded") and "sent_before" in result:
         # That attempt was interrupted, and may have ended an earlier recovery. Its record is closed now.
@@ -165,7 +165,7 @@ def claim(
         "Earlier messages stay unreadable. Enrolments in elections and stamps stay with the old key.",
     ]
     preview(lines, "Claim the account?", yes=yes)
-    key, sending = unlocked(user_wallet, sender), Sender("treasury claim", wallet, wait, False, None)
+    key, sending = signing_key(user_wallet, sender, rpc), Sender("treasury claim", wallet, wait, False, None)
     result = send_actions(sending, rpc, key, Claim(parse_address(recovery["old"]), key.public_key))
     tell(result, f"claim {named(member)}", json)
 

@@ -114,7 +114,7 @@ def check_record(
 def _untrusted_modules(proof: dict[str, Any], pins: Pins, given: bytes | None) -> list[str]:
     """Return the custom modules that an unknown chain names; a file of that name may have come with the record."""
     first = Header.decode(read_hex(proof["genesisHeader"]))
-    if first.hash == given or pins.find(first.hash):
+    if first.hash == given or pins.trusts(first.hash):
         return []
     rules = verified_rules(first, proof["genesis"].encode())
     return [name for name, built_in in ((rules.protocol, PROTOCOLS), (rules.ledger, LEDGERS)) if name not in built_in]

@@ -8,7 +8,7 @@ from pathlib import Path
 from typing import Any, NamedTuple, TypeVar
 
 from raclette.cli.connection import at_node
-from raclette.cli.keystores import unlocked
+from raclette.cli.keystores import signing_key
 from raclette.primitives.errors import ConfigError, Refused
 from raclette.primitives.keys import AccountKey, checksum_address
 from raclette.primitives.spelling import did_you_mean
@@ -47,7 +47,7 @@ class Desk:
     def run(self, work: Callable[[Session, AccountKey], Awaitable[R]]) -> R:
         """Do `work` with the organiser's key, once the transactions of an interrupted run are in blocks."""
         wallet = Wallet(self.wallet)
-        key = unlocked(wallet, self.sender)
+        key = signing_key(wallet, self.sender, self.rpc)
         account = checksum_address(key.address)
 
         async def settled(client: RpcClient) -> R:
@@ -58,7 +58,7 @@ class Desk:
                 await asyncio.sleep(session.interval)
             raise Refused("waits-already", f"earlier transactions of {account} are pending: see `raclette status`")
 
-        return at_node(self.rpc, settled, wallet.folder)
+        return at_node(self.rpc, settled)
 
 
 def account_of(invitation: Invitation) -> str:

@@ -94,7 +94,7 @@ def _verify_file(path: Path, reader: Reader, json: bool) -> None:
         audit, chain = _check_file(path, pins, given)
     origin = f"the validators of chain 0x{chain.hex()} confirm it" if chain else _UNPROVEN
     if given or reader.verify:
-        if chain not in ([given] if given else [pin.fingerprint for pin in pins.all()]):
+        if chain is None or not (chain == given if given else pins.trusts(chain)):
             fail(f"{path} is not proven for the {'chain of --fingerprint' if given else 'pinned chains'}: {origin}")
     elif chain:
         origin += "; compare the election's fingerprint with the one that the trustees announced"

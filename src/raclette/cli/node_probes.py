@@ -1,0 +1,38 @@
+"""Short requests that find which addresses answer for a network of `raclette up`, and which for another."""
+
+import asyncio
+from contextlib import suppress
+
+from raclette.deploy.running_networks import RunningNetwork
+from raclette.primitives.errors import RacletteError
+from raclette.wallet.chain_facts import fingerprint_of
+from raclette.wallet.client import RpcClient
+from raclette.wallet.pins import Pins
+
+# Seconds after which an address counts as silent.
+PROBE_S = 2.0
+# Any program may listen at a port, and answer anything.
+_NO_NODE = (RacletteError, OSError, LookupError, TypeError, ValueError)
+
+
+async def answering_node(network: RunningNetwork) -> str | None:
+    """Return the first of the network's addresses that answers with its chain."""
+    for url in network.urls:
+        with suppress(*_NO_NODE):
+            async with RpcClient(url) as client, asyncio.timeout(PROBE_S):
+                if _chain_of(network) in (None, await fingerprint_of(client)):
+                    return url
+    return None
+
+
+async def has_other_network(url: str, network: RunningNetwork) -> bool:
+    """Return whether a Raclette node of another chain answers at an address."""
+    with suppress(*_NO_NODE):
+        async with RpcClient(url) as client, asyncio.timeout(PROBE_S):
+            is_raclette = "Raclette/" in await client.call("web3_clientVersion")
+            return is_raclette and await fingerprint_of(client) != _chain_of(network)
+    return False
+
+
+def _chain_of(network: RunningNetwork) -> bytes | None:
+    return Pins(network.wallet).chain_at(network.urls[0])
