@@ -1,6 +1,5 @@
 """Tests of `raclette db check` and `raclette db restore` on a chain of several ranges, alone and with workers."""
 
-import multiprocessing
 import os
 import shutil
 import signal
@@ -145,9 +144,9 @@ def test_restore_refuses_intact_ranges_that_do_not_join(shell: Shell, store: Roc
     twin = replace(real, timestamp=real.timestamp + 1)
     store.write(Batch((Table.HEADERS, twin.hash, twin.encoded), (Table.CANONICAL, number_key(EDGE), twin.hash)))
     assert shell("db", "backup", "data", "chain.backup").code == 0
-    before = set(multiprocessing.active_children())
+    before = set(psutil.Process().children())
     assert shell.refusal(3, *RESTORE, "--jobs", "2").endswith(f"{number_key(EDGE).hex()}: not the head's branch")
-    assert set(multiprocessing.active_children()) <= before
+    assert set(psutil.Process().children()) <= before
     assert list(Path("new").iterdir()) == []
 
 
@@ -185,21 +184,21 @@ def test_check_finds_all_damage_after_its_workers_are_killed(
 ) -> None:
     monkeypatch.setattr(verify_blocks, "RANGE_BLOCKS", 16)
     expected = [flip(store, Table.RECEIPTS, number) for number in range(HEAD, 0, -1)]
-    others, run = set(multiprocessing.active_children()), Workers.run
+    others, run = set(psutil.Process().children()), Workers.run
 
     def run_and_kill(workers: Workers, ranges: Iterator[range]) -> Iterator:
         for count, answer in enumerate(run(workers, ranges)):
             if count == 10:
-                for process in set(multiprocessing.active_children()) - others:
+                for process in set(psutil.Process().children()) - others:
                     process.kill()
-                    process.join()
+                    process.wait()
             yield answer
 
     monkeypatch.setattr(Workers, "run", run_and_kill)
     found = examine(opener()(store), plan=plan_check(store, opener(), {}, 2, Progress()))
     assert [line.partition(":")[0] for line in found] == expected
     assert "ended with code -9" in capsys.readouterr().err
-    assert set(multiprocessing.active_children()) <= others
+    assert set(psutil.Process().children()) <= others
 
 
 def test_check_keeps_its_moment_while_a_node_prunes(store: RocksStore, capsys: pytest.CaptureFixture[str]) -> None:
@@ -217,7 +216,7 @@ def held_workers(words: tuple[str, ...], scratch: Path) -> Iterator[tuple[subpro
     Path("held").mkdir()
     Path("sitecustomize.py").write_text(
         "import os, sys, time\n"
-        "if '--multiprocessing-fork' in sys.orig_argv:\n"
+        "if 'raclette.lab.worker_main' in sys.orig_argv:\n"
         "    os.mkdir(f'held/{os.getpid()}')\n"
         f"    time.sleep({3 * PATIENCE_S})\n"
     )
@@ -257,11 +256,11 @@ def test_workers_import_nothing_from_the_current_folder(
     assert "PYTHONSAFEPATH" not in os.environ
 
 
-def test_python_that_ignores_the_environment_starts_no_workers_beside_modules() -> None:
+def test_workers_import_nothing_from_the_current_folder_if_python_ignores_the_environment() -> None:
     Path("multiprocessing.py").write_text("open('imported', 'w').close()")
     folders = list(filter(os.path.isabs, sys.path))
     program = f"import runpy, sys; sys.path[:] = {folders}; runpy.run_module('raclette', run_name='__main__')"
     command = [sys.executable, "-E", "-c", program, *CHECK, "--jobs", "2"]
     done = subprocess.run(command, capture_output=True, text=True, timeout=PATIENCE_S, check=True)
-    assert "the current folder has the Python module 'multiprocessing'" in done.stderr
+    assert done.stderr == ""
     assert not Path("imported").exists()

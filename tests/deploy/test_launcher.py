@@ -100,9 +100,8 @@ def test_fork_gets_the_present_environment_and_folder(launcher, tmp_path, monkey
     monkeypatch.setenv("ADDED", "gruy\udce8re")
     monkeypatch.delenv("PATH")
     monkeypatch.chdir(tmp_path)
-    (tmp_path / "sibling.py").write_text("NUMBER = 7")
-    found = asyncio.run(value(tmp_path, "[dict(os.environ), os.getcwd(), __import__('sibling').NUMBER]"))
-    assert found == [os.environ | {"PYTHONUNBUFFERED": "1"}, str(tmp_path), 7]
+    found = asyncio.run(value(tmp_path, "[dict(os.environ), os.getcwd(), os.getcwd() in sys.path]"))
+    assert found == [os.environ | {"PYTHONUNBUFFERED": "1"}, str(tmp_path), False]
 
 
 def test_fork_inherits_no_descriptor_handler_or_session(launcher, tmp_path):

@@ -8,7 +8,6 @@ import os
 import re
 import secrets
 import socket
-import sys
 import tempfile
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager, suppress
@@ -41,6 +40,7 @@ from raclette.protocols.terms import Border, has_terms
 from raclette.rpc.methods.terms import reset_id
 from raclette.store.database import open_existing
 from raclette.store.files import create_file, make_folder, sync_file, sync_folder
+from raclette.store.interpreters import python_program
 from raclette.store.text_files import read_toml
 from raclette.wallet.folder import Account, Wallet
 from raclette.wallet.pins import Pins
@@ -403,7 +403,7 @@ def _write(
 
 def _write_service(draft: Path, place: Path) -> None:
     """Write the service; `place` is the folder's final path. Raises ConfigError if a unit cannot hold it."""
-    program = Path(sys.executable).with_name("raclette")
+    program = Path(python_program()).with_name("raclette")
     service = re.sub(r"[^A-Za-z0-9-]", "-", place.name).lstrip("-") or "raclette"
     write_service(draft, service, str(program) if program.exists() else "raclette", place)
 

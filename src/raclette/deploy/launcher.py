@@ -22,6 +22,7 @@ from importlib import import_module
 from pathlib import Path
 
 from raclette.primitives.gc_tuning import importing
+from raclette.store.interpreters import python_command
 
 # Exit code of a process that outlived the launcher; asyncio reports the same for a lost exit code.
 UNKNOWN_EXIT = 255
@@ -88,7 +89,7 @@ class Launcher:
         self._requests, theirs = socket.socketpair(type=socket.SOCK_SEQPACKET)
         with theirs:
             self._process = subprocess.Popen(
-                [sys.executable, *program],
+                python_command(*program),
                 stdin=theirs.fileno(),
                 # After a failed import, nodes start as new interpreters, and report it in their logs.
                 stdout=subprocess.DEVNULL,
@@ -200,13 +201,11 @@ def _report_exits(channels: dict[int, socket.socket]) -> None:
 
 
 def _set_up_child(name: str, arguments: Sequence[str], environment: Mapping[str, str], folder: str) -> None:
-    """Give this process what `python -m` would have, and a name for `ps`. Python and OpenSSL reseed by themselves."""
+    """Give this process the state of a new one, and a name for `ps`. Python and OpenSSL reseed by themselves."""
     os.setsid()
     os.chdir(folder)
     os.environ.clear()
     os.environ.update(environment)
     sys.argv[1:] = arguments
-    if not sys.flags.safe_path:
-        sys.path[0] = folder
     with suppress(OSError):
         Path("/proc/self/comm").write_bytes(os.fsencode(name))

@@ -2,7 +2,8 @@
 
 import asyncio
 import subprocess
-import sys
+
+from raclette.store.interpreters import python_command
 
 _LOOK_INTERVAL_S = 0.2
 
@@ -10,7 +11,7 @@ _LOOK_INTERVAL_S = 0.2
 async def run_in_subprocess(code: str) -> None:
     """Run a line of Python in a low-priority subprocess. Cancellation kills it."""
     lowly = f"import os; os.nice(10); {code}"
-    with subprocess.Popen([sys.executable, "-c", lowly], stderr=subprocess.DEVNULL) as process:
+    with subprocess.Popen(python_command("-c", lowly), stderr=subprocess.DEVNULL) as process:
         try:
             while process.poll() is None:
                 await asyncio.sleep(_LOOK_INTERVAL_S)

@@ -5,6 +5,8 @@ import shlex
 import sys
 from pathlib import Path
 
+from raclette.store.interpreters import python_program
+
 # For each extra, a package that only it brings.
 _EXTRAS = {"lab": "distributed", "testing": "eth_tester"}
 # The file by which a tool marks its environments, and its command that installs again.
@@ -19,7 +21,7 @@ def install_command(extra: str) -> str:
             # These tools rebuild the environment, and would drop an extra that is not named.
             extras = ",".join(name for name, package in _EXTRAS.items() if name == extra or _origins(package))
             return f"{command} " + shlex.quote(f"raclette[{extras}] @ {source or 'SOURCE'}")
-    python = shlex.quote(sys.executable)
+    python = shlex.quote(python_program())
     command = f"{python} -m pip install" if _origins("pip") else f"uv pip install --python {python}"
     # Both satisfy the bare name with the installed package. Without one they would ask an index, which has no Raclette.
     return f"{command} 'raclette[{extra}]{' @ SOURCE' if source is None else ''}'"

@@ -18,6 +18,7 @@ import typer
 from raclette.cli.commands import examples
 from raclette.cli.output import VERDICT_FAILED, Json, errors, one_line_errors, print_json, print_table
 from raclette.primitives.errors import ConfigError
+from raclette.store.interpreters import python_command
 
 
 class Row(NamedTuple):
@@ -178,7 +179,7 @@ def _cpu_seconds(words: str) -> float:
 
 
 def _call(words: str, place: dict[str, str]) -> subprocess.CompletedProcess[str]:
-    command = [sys.executable, "-m", "raclette", *words.split()]
+    command = python_command("-m", "raclette", *words.split())
     return subprocess.run(command, env=os.environ | place, capture_output=True, text=True, check=False)
 
 

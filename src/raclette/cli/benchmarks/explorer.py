@@ -1,7 +1,6 @@
 """Command `raclette lab bench explorer`: the node's CPU cost of serving the explorer."""
 
 import asyncio
-import sys
 import time
 from typing import TYPE_CHECKING, Annotated, Any
 
@@ -10,6 +9,7 @@ import typer
 from raclette.cli.benchmarks.commands import show
 from raclette.cli.commands import examples
 from raclette.cli.output import Json, console, one_line_errors
+from raclette.store.interpreters import python_command
 
 if TYPE_CHECKING:
     from raclette.dev.backend import DevBackend
@@ -130,7 +130,7 @@ async def _live(backend: "DevBackend", viewers: int) -> float:
     server = RpcServer(backend, RpcConfig(port=0), site=Explorer())
     host, port = await server.start()
     watching = await asyncio.create_subprocess_exec(
-        sys.executable, "-c", _VIEWERS, host, str(port), str(viewers), stdout=asyncio.subprocess.PIPE
+        *python_command("-c", _VIEWERS, host, str(port), str(viewers)), stdout=asyncio.subprocess.PIPE
     )
     try:
         if watching.stdout is not None:

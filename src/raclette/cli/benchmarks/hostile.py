@@ -1,12 +1,13 @@
 """`raclette lab bench hostile`: latency of payments beside hostile peers and RPC clients at their limits."""
 
 import asyncio
-import multiprocessing
+import pickle
+import sys
 import tempfile
 from collections.abc import AsyncIterator, Sequence
-from contextlib import asynccontextmanager
-from multiprocessing.synchronize import Event
+from contextlib import asynccontextmanager, suppress
 from pathlib import Path
+from subprocess import PIPE
 from typing import Annotated, Any
 
 import typer
@@ -15,6 +16,7 @@ from raclette.cli.commands import examples
 from raclette.cli.output import VERDICT_FAILED, Json, one_line_errors, print_json, print_table
 from raclette.live.process_usage import used_per
 from raclette.primitives.errors import ConfigError
+from raclette.store.interpreters import python_command
 
 # Allowed payment latency: this multiple of the idle latency plus this many milliseconds.
 TIMES, MORE_MS = 5, 20
@@ -121,21 +123,27 @@ async def _under(name: str, target: Any) -> AsyncIterator[None]:
     """Run this load in a process while the context lasts. Raises ProcessFailed."""
     from raclette.deploy.local_network import START_TIMEOUT_S, ProcessFailed
 
-    context = multiprocessing.get_context("spawn")
-    has_begun = context.Event()
-    process = context.Process(target=bear, args=(name, target, has_begun), daemon=True)
-    process.start()
+    command = python_command("-c", f"from {__name__} import bear; bear()")
+    process = await asyncio.create_subprocess_exec(*command, stdin=PIPE, stdout=PIPE)
+    assert process.stdin is not None
+    assert process.stdout is not None
     try:
-        if not await asyncio.to_thread(has_begun.wait, START_TIMEOUT_S):
+        process.stdin.write(pickle.dumps((name, target)))
+        has_begun = b""
+        with suppress(TimeoutError):
+            has_begun = await asyncio.wait_for(process.stdout.readline(), START_TIMEOUT_S)
+        if not has_begun:
             raise ProcessFailed(f"the load {name} did not start within {START_TIMEOUT_S:.0f} s")
         await asyncio.sleep(SETTLE_S)
         yield
     finally:
-        process.terminate()
-        process.join()
+        with suppress(ProcessLookupError):
+            process.terminate()
+        await process.wait()
 
 
-def bear(name: str, target: Any, has_begun: Event) -> None:
-    """Put a load on the target until the process is ended."""
-    has_begun.set()
+def bear() -> None:
+    """Put the load that standard input names on its target, until the process is ended."""
+    name, target = pickle.load(sys.stdin.buffer)
+    print(name, flush=True)
     asyncio.run(_loads()[name](target))

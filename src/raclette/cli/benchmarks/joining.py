@@ -6,7 +6,6 @@ import os
 import resource
 import shutil
 import subprocess
-import sys
 import time
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager, closing
@@ -21,6 +20,7 @@ from raclette.cli.commands import examples
 from raclette.cli.output import Json, one_line_errors
 from raclette.cli.progress_bars import progress_bar
 from raclette.primitives.errors import ConfigError
+from raclette.store.interpreters import python_command
 
 if TYPE_CHECKING:
     from raclette.deploy.local_network import LocalNode
@@ -178,7 +178,7 @@ def _run(scratch: Path, *arguments: str) -> tuple[Any, float, float]:
 
     own = {"RACLETTE_WALLET": str(scratch / "wallet"), "RACLETTE_PASSPHRASE": "only for this benchmark"}
     before, began = resource.getrusage(resource.RUSAGE_CHILDREN), time.perf_counter()
-    command = [sys.executable, "-m", "raclette", *arguments, "--json"]
+    command = python_command("-m", "raclette", *arguments, "--json")
     ended = subprocess.run(command, env=os.environ | own, capture_output=True, encoding="utf-8", check=False)
     after, seconds = resource.getrusage(resource.RUSAGE_CHILDREN), time.perf_counter() - began
     if ended.returncode:

@@ -8,7 +8,6 @@ ethers.
 import json
 import socket
 import subprocess
-import sys
 import time
 from collections.abc import Sequence
 from contextlib import ExitStack, suppress
@@ -27,6 +26,7 @@ from raclette.ledgers.evm.contracts import contract_called
 from raclette.ledgers.evm.ledger import best_machine
 from raclette.primitives.errors import RacletteError
 from raclette.primitives.units import ETHER
+from raclette.store.interpreters import python_command
 
 ACCOUNTS, BATCH = 10, 100
 # Request kinds and their count multipliers: reads are so fast that more are needed to measure them.
@@ -51,7 +51,7 @@ def measure(count: int, anvil: str | None) -> dict[str, dict[str, float]]:
     best_machine()  # compiled once for this computer; then a server has it in milliseconds
     works = {}
     with ExitStack() as stack:
-        servers = [stack.enter_context(Server("raclette", [sys.executable, "-m", "raclette", "dev"]))]
+        servers = [stack.enter_context(Server("raclette", python_command("-m", "raclette", "dev")))]
         if anvil is not None:
             servers.append(stack.enter_context(Server("anvil", [anvil])))
         for kind, times in KINDS.items():

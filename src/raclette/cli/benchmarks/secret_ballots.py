@@ -3,14 +3,13 @@
 import asyncio
 import io
 import json
-import multiprocessing
 import os
 import statistics
 import tempfile
 import threading
 import time
 from collections import Counter
-from concurrent.futures import ProcessPoolExecutor
+from functools import partial
 from pathlib import Path
 from typing import Any
 from unittest.mock import patch
@@ -20,6 +19,7 @@ import uvloop
 from raclette.chain.genesis import Genesis
 from raclette.chain.presets import sample_key
 from raclette.cli.progress_bars import progress_bar
+from raclette.lab.workers import Died, WorkerDied, Workers
 from raclette.ledgers import written_out
 from raclette.ledgers.poll.actions import sign_action
 from raclette.ledgers.poll.belenios import ballots
@@ -100,10 +100,12 @@ async def _node(folder: Path, voters: int) -> dict[str, Any]:
         try:
             with (
                 patch.object(claims, "check_ballot", counted),
-                ProcessPoolExecutor(1, multiprocessing.get_context("spawn")) as pool,
+                Workers(partial(hold_election, f"http://{host}:{port}"), 1, embedded=True) as client,
             ):
                 began, loop_began = time.process_time(), time.thread_time()
-                found = await asyncio.wrap_future(pool.submit(hold_election, f"http://{host}:{port}", voters))
+                ((_, found),) = await asyncio.to_thread(lambda: list(client.run(iter([voters]))))
+                if isinstance(found, Died):
+                    raise WorkerDied(f"the election's client: {found}")
                 cpu, loop_cpu = time.process_time() - began, time.thread_time() - loop_began
         finally:
             await server.stop()

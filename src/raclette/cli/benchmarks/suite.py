@@ -5,7 +5,6 @@ import os
 import shutil
 import statistics
 import subprocess
-import sys
 from collections.abc import Mapping, Sequence
 from importlib.util import find_spec
 from pathlib import Path
@@ -18,6 +17,7 @@ from raclette.cli.extras import need
 from raclette.cli.output import Json, errors, one_line_errors, print_json, print_table
 from raclette.primitives.errors import ConfigError, RacletteError
 from raclette.store.installation import install_command
+from raclette.store.interpreters import python_command
 
 # Chains in the tests' own process, and what each needs beside web3.py.
 INSIDE = {"raclette.testing": ("raclette", ""), "RacletteBackend": ("raclette-tester", "eth_tester")}
@@ -80,7 +80,7 @@ def _lacks_bytecode() -> bool:
 
 def _nodes(anvil: Path | None, hardhat: Path | None) -> dict[str, list[str]]:
     """Return the command of each chain that is a server."""
-    nodes = {"raclette dev": [sys.executable, "-m", "raclette", "dev", "--quiet"]}
+    nodes = {"raclette dev": python_command("-m", "raclette", "dev", "--quiet")}
     if (program := shutil.which(anvil or "anvil")) is not None:
         nodes["anvil"] = [program, "--silent"]
     elif anvil is not None:
@@ -108,7 +108,7 @@ def _measure(name: str, nodes: Mapping[str, Sequence[str]]) -> dict[str, Any]:
 
 def _run(chain: str) -> dict[str, Any]:
     """Run the tests in a process of their own. Raises RacletteError."""
-    words = [sys.executable, "-m", "raclette.testing.suite_work", chain]
+    words = python_command("-m", "raclette.testing.suite_work", chain)
     try:
         done = subprocess.run(words, capture_output=True, text=True, timeout=SUITE_S, check=False)
     except subprocess.TimeoutExpired:

@@ -18,6 +18,7 @@ from raclette.primitives.errors import InvariantBroken
 from raclette.primitives.hashing import keccak256
 from raclette.primitives.question import Question
 from raclette.primitives.units import SECOND
+from raclette.store.interpreters import python_command
 
 # Each costs half a second. A set of two has the same order in every other one, but samples make many sets.
 PLACES = 2
@@ -42,7 +43,7 @@ def questions(kind: str, name: str) -> Iterator[Question]:
 
 def _told(kind: str, name: str) -> list[list[tuple[str, str]]]:
     """Return the steps that each process reports."""
-    command = [sys.executable, "-P", "-m", __name__, kind, name]
+    command = python_command("-m", __name__, kind, name, may_use_folder=False)
     started = [
         subprocess.Popen(
             [*command, str(place)],

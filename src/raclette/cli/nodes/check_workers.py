@@ -4,13 +4,10 @@ Each worker opens the database read-only and verifies ranges of blocks. If one d
 changed, the command verifies the remaining ranges itself, so the result never depends on the workers.
 """
 
-import os
 import pickle
-import pkgutil
-import sys
 import tempfile
-from collections.abc import Callable, Generator, Iterator, Mapping
-from contextlib import closing, contextmanager
+from collections.abc import Callable, Generator, Mapping
+from contextlib import closing
 from dataclasses import dataclass
 from functools import cached_property, partial
 from hashlib import sha256
@@ -98,7 +95,7 @@ def _from_workers(
         (view.folder / _OPENER).write_bytes(pickle.dumps(open_chain))
         worker = _Worker(store.path, view.folder, _fingerprint(store))
         # A fork would inherit RocksDB's locks without its threads.
-        with _safe_path(), Workers(worker.verify, count, embedded=True) as workers:
+        with Workers(worker.verify, count, embedded=True) as workers:
             answers = workers.run(split(numbers))
             for due in split(numbers):
                 while due not in early:
@@ -107,28 +104,6 @@ def _from_workers(
                         raise WorkerDied(f"blocks {part[-1]:,} to {part[0]:,}: {answer}")
                     early[part] = answer
                 yield due, early.pop(due)
-
-
-@contextmanager
-def _safe_path() -> Iterator[None]:
-    """Keep starting interpreters from importing files of the current folder, which may have come with a backup.
-
-    Raises StoreRefused if there are some and Python runs with -E, as pipx starts it: workers then ignore the variable.
-    """
-    if sys.flags.ignore_environment and not sys.flags.safe_path:
-        # Python 3.11's `pickle` imports `org`, which needs no `__init__.py`.
-        module = next(pkgutil.iter_modules([".", "org", "org/python"]), None)
-        if module is not None:
-            raise StoreRefused(
-                f"the current folder has the Python module {module.name!r}; run elsewhere to use all cores"
-            )
-    before = os.environ.get("PYTHONSAFEPATH")
-    os.environ["PYTHONSAFEPATH"] = before or "1"
-    try:
-        yield
-    finally:
-        if not before:
-            del os.environ["PYTHONSAFEPATH"]
 
 
 def _fingerprint(store: Reader) -> bytes:

@@ -19,6 +19,7 @@ from typing import TYPE_CHECKING, Any
 from raclette.cli.testbed.emulator import CONTROL, MTU_BYTES
 from raclette.primitives.errors import ConfigError, RacletteError
 from raclette.sim.models import NetworkSpec, RegionTable
+from raclette.store.interpreters import python_command
 
 if TYPE_CHECKING:
     from raclette.deploy.local_network import LocalNode
@@ -110,9 +111,7 @@ class Namespaces:
 
     async def _start_emulator(self, setup: Mapping[str, Any]) -> None:
         self._emulator = await asyncio.create_subprocess_exec(
-            sys.executable,
-            "-m",
-            "raclette.cli.testbed.emulator",
+            *python_command("-m", "raclette.cli.testbed.emulator"),
             stdin=asyncio.subprocess.PIPE,
             stdout=asyncio.subprocess.PIPE,
             stderr=asyncio.subprocess.PIPE,
