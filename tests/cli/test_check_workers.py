@@ -191,7 +191,7 @@ def test_check_finds_all_damage_after_its_workers_are_killed(
             if count == 10:
                 for process in set(psutil.Process().children()) - others:
                     process.kill()
-                    process.wait()
+                    eventually(lambda killed=process: killed.status() == psutil.STATUS_ZOMBIE, "its end")
             yield answer
 
     monkeypatch.setattr(Workers, "run", run_and_kill)
