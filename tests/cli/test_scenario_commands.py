@@ -156,3 +156,12 @@ def test_sim_suggests_the_missing_suffix_and_needs_no_table(shell: Shell, tmp_pa
     for key in ("view_timeout_ms", "protocol.view_timeout_ms"):
         assert "view_timeout_ms" in shell.refusal(2, "sim", "crash.toml", "--set", f"{key}=-1")
     assert shell("sim", "crash.toml", "--set", "view_timeout_ms=500").code == 0
+
+
+@pytest.mark.slow
+def test_run_with_a_double_spend_ends_with_the_attacks_result(shell: Shell) -> None:
+    outcome = shell("sim", "nakamoto-private-double-spend")
+    assert outcome.code == 0, outcome.err
+    assert "the attacker reverted" in " ".join(outcome.out.splitlines()[-2:])
+    assert "everything held" not in outcome.out
+    assert "All checks passed" not in outcome.out

@@ -289,6 +289,7 @@ def tell(cautions: Sequence[str]) -> None:
 def show_verdict(found: Mapping[str, Any], scenario: "Scenario", out: Path | None) -> None:
     """Print the verdict as text, conclusion first."""
     from raclette.lab.report.names import counted
+    from raclette.lab.report.run_summary import attack_result
 
     tell(found["cautions"])
     _show_results(found)
@@ -305,7 +306,10 @@ def show_verdict(found: Mapping[str, Any], scenario: "Scenario", out: Path | Non
         expected = f"but {expected}"
     if found["as_expected"] and not found["agreed"]:
         expected += f": the file expects {scenario.expect!r}. Every violation gives exit code 1"
-    remark(f"{word},", expected, "green" if found["agreed"] else "red")
+    if found["agreed"] and found["as_expected"] and (achieved := attack_result(found["runs"])):
+        remark("result:", achieved, "yellow")
+    else:
+        remark(f"{word},", expected, "green" if found["agreed"] else "red")
     if out is not None:
         console.print(f"report: {out / 'report.html'}", markup=False, soft_wrap=True)
 

@@ -409,7 +409,7 @@ def _single(
 
 def _show(result: dict[str, Any]) -> None:
     from raclette.lab.report.names import named
-    from raclette.lab.report.run_summary import answer
+    from raclette.lab.report.run_summary import answer, attack_result
 
     for sentence in answer([result]):
         console.print(sentence, markup=False)
@@ -427,4 +427,6 @@ def _show(result: dict[str, Any]) -> None:
     show_violations(result["violations"])
     show_blame(result["verdict"])
     word, colour = ("everything held", "green") if result["agreed"] else ("a property was broken", "red")
-    console.print(word, style=colour)
+    if result["agreed"] and (achieved := attack_result([result])):
+        word, colour = achieved, "yellow"
+    console.print(word, style=colour, markup=False)

@@ -84,6 +84,16 @@ def answer(
     return [*sentences, *(_broken(reports, several=several) or _held(ended, watched, several=several))]
 
 
+def attack_result(reports: Sequence[Report]) -> str:
+    """State what an attack within the protocol's rules has achieved, which no checker reports; empty without one."""
+    ended = [report for report in reports if "height" in report]
+    if ended and ended[0].get("fidelity") == "instant":
+        return next(_race(ended))
+    if any(lie.split()[0] == "front-run" for report in ended for lie in report["liars"].values()):
+        return " ".join(_deeds(ended))
+    return next(_lies(ended, (), None), "")
+
+
 def _borders(courses: Sequence[RunAnalysis]) -> Iterator[str]:
     """Describe the validator changes that every run completed."""
     if borders := min((course.borders for course in courses), default=0):
@@ -289,6 +299,8 @@ def _held(reports: Sequence[Report], watched: Sequence[str], *, several: bool) -
     runs = f" in {counted(len(reports), 'run')}" if several else ""
     mined = reports[0].get("fidelity") == "instant" or declaration_of(reports[0]["protocol"]).final_by_work
     kept = "All selected checks passed" if watched else "All checks passed"
+    if mined and attack_result(reports):
+        return [f"The honest nodes broke no {'selected ' if watched else ''}rule of the protocol{runs}."]
     if mined and reports[0]["liars"]:
         return [f"{kept}{runs}."]
     executed = "the only transaction was" if sent == 1 else f"all {sent:,} {_many(reports[0])} were"
