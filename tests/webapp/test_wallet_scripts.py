@@ -5,11 +5,11 @@ import os
 import re
 import threading
 from contextlib import suppress
-from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 
 import httpx
 import pytest
 from members import Member, network_up
+from page_proxy import proxy_to
 from waiting import eventually
 
 from raclette.chain.presets import sample_key
@@ -34,51 +34,6 @@ MODULES = ("actions", "amounts", "bytes", "keystore", "memos", "outbox", "transa
 ALICE, BOB = sample_key(0), sample_key(1)
 
 
-class Proxy(ThreadingHTTPServer):
-    """A new origin for the page at `target`. `changes[method](result)` replaces a result; `lost` methods get no answer.
-
-    `blocked` methods do not reach the node either. `sent` lists the transactions that the page has submitted,
-    and `asked` all methods.
-    """
-
-    def __init__(self, target):
-        super().__init__(("127.0.0.1", 0), _Forward)
-        self.url, self.client = f"http://127.0.0.1:{self.server_port}", httpx.Client(trust_env=False, timeout=60)
-        self.reset(target)
-
-    def reset(self, target):
-        self.target, self.changes, self.lost, self.blocked, self.sent = target, {}, set(), set(), []
-        self.asked = []
-
-    def handle_error(self, *_):
-        """Ignore a browser that has left, and a node that has stopped."""
-
-
-class _Forward(BaseHTTPRequestHandler):
-    def do_GET(self):
-        answer = self.server.client.get(self.server.target + self.path, headers={"accept-encoding": "identity"})
-        self.reply(answer.content, answer.headers)
-
-    def do_POST(self):
-        proxy, asked = self.server, json.loads(self.rfile.read(int(self.headers["content-length"])))
-        if (method := asked["method"]) == "eth_sendRawTransaction":
-            proxy.sent.append(asked["params"][0])
-        proxy.asked.append(method)
-        if method not in proxy.blocked:
-            answer = proxy.client.post(proxy.target, json=asked).json()
-            if method in proxy.changes and "result" in answer:
-                answer["result"] = proxy.changes[method](answer["result"])
-            if method not in proxy.lost:
-                self.reply(json.dumps(answer).encode(), {})
-
-    def reply(self, body, headers):
-        self.send_response_only(200)
-        for header in headers.items():
-            self.send_header(*header)
-        self.end_headers()
-        self.wfile.write(body)
-
-
 @pytest.fixture(scope="module")
 def network(tmp_path_factory):
     with network_up(tmp_path_factory.mktemp("evm") / "network", "--ledger=evm", "-n1") as network:
@@ -93,10 +48,8 @@ def browser(tmp_path_factory):
 
 @pytest.fixture(scope="module")
 def proxy(network):
-    with Proxy(network.page) as proxy, proxy.client:
-        threading.Thread(target=proxy.serve_forever, args=(0.05,), daemon=True).start()
+    with proxy_to(network.page) as proxy:
         yield proxy
-        proxy.shutdown()
 
 
 @pytest.fixture

@@ -25,6 +25,11 @@ _RECOVERIES_MAX = 8
 _SIGNS = {"in": 1, "out": -1, "self": 0}
 
 
+def is_ready(context: Context) -> bool:
+    """Return whether the node has caught up with its chain."""
+    return bool(context.backend.host_info().get("ready", True)) and context.view.syncing() is None
+
+
 def header_at(context: Context, number: int) -> Header | None:
     """Return the chain's header at a height; None if it is pruned or beyond the head."""
     with suppress(Pruned):
@@ -75,6 +80,7 @@ async def activity_of(
     rows: list[dict[str, Any]] = []
     page = {
         "rows": rows,
+        "ready": is_ready(context),
         "balance": str(ask(context, "balance", address)),
         "first": max(view.first, view.genesis.number),
         "finalized": {"number": view.finalized.number},

@@ -14,14 +14,9 @@ from raclette.rpc.errors import RpcError
 from raclette.rpc.index_queries import find
 from raclette.rpc.render import hex_data
 from raclette.rpc.table import Context
-from raclette.webapp.activity import ask, has_treasury
+from raclette.webapp.activity import ask, has_treasury, is_ready
 
 _DIGEST_BYTES = 8
-
-
-def is_ready(context: Context) -> bool:
-    """Return whether the node has caught up with its chain."""
-    return bool(context.backend.host_info().get("ready", True)) and context.view.syncing() is None
 
 
 class PageChanges:

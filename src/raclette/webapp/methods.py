@@ -14,8 +14,8 @@ from raclette.rpc.methods.terms import terms
 from raclette.rpc.parameter_types import ADDRESS, BLOCK, BOOLEAN, COUNT, HASH, TEXT, BlockRef, Kind, read_list
 from raclette.rpc.render import hex_data
 from raclette.rpc.table import Context, Finds, MethodTable, Parameter, Reads
-from raclette.webapp.activity import PAGE, activity_of, ask, has_treasury, header_at, names_of
-from raclette.webapp.changes import PageChanges, is_ready
+from raclette.webapp.activity import PAGE, activity_of, ask, has_treasury, header_at, is_ready, names_of
+from raclette.webapp.changes import PageChanges
 from raclette.webapp.election_transactions import election_transactions
 
 ALLOWED = (

@@ -1,14 +1,16 @@
 // Entry point of the election pages: the choice of a page by the URL's path. `webapp/site.py` has the routes.
+import { banner } from "../lib/components.js";
 import { NodeError } from "../lib/rpc.js";
 import { t } from "../lib/texts.js";
 import { FINAL, LATEST, ask, pause } from "./chain.js";
+import { lossOfLink } from "./lost-ballot.js";
 import { markSample, outcome, show, title } from "./parts.js";
 import { fitsLink } from "./pins.js";
 
 if (!location.hash) history.replaceState(null, "", location.href.replace("%23", "#")); // as some mail programs write it
 const PAGES = { vote: "./voter.js", trustee: "./trustee.js", organiser: "./organiser.js", "": "./public.js" };
 const [, name, role = ""] = location.pathname.split("/").filter(Boolean);
-const stop = (headline, text) => show(headline, () => [title(t("Elections")), outcome("alert.bad", headline, text)]);
+const stop = (headline, text, loss = "") => show(headline + loss, () => [title(t("Elections")), loss && banner("bad", loss), outcome("alert.bad", headline, text)]);
 
 /** Return whether the page can start, and else say why not. */
 async function isReady() {
@@ -16,12 +18,12 @@ async function isReady() {
     const found = await (name ? ask(FINAL, "election", name) : ask(LATEST, "elections", 0));
     if (found?.organiser) await markSample(found.organiser);
     if (found && !(await fitsLink(found))) {
-      stop(t("This link is for another election"), t("This server has an election of that name, but not the one that your link names. Check that the link is complete, and tell the trustees."));
+      stop(t("This link is for another election"), t("This server has an election of that name, but not the one that your link names. Check that the link is complete, and tell the trustees."), await lossOfLink(name));
       return false;
     }
     if (found) return true;
     if (await ask(LATEST, "election", name)) show("new", () => [title(t("Elections")), outcome(null, t("This election is not final yet"), t("The page continues when it is in a final block."))]);
-    else stop(t("Unknown election"), t("This chain has no secret election \"{name}\". Check that the address is complete.", { name }));
+    else stop(t("Unknown election"), t("This chain has no secret election \"{name}\". Check that the address is complete.", { name }), await lossOfLink(name));
   } catch (error) {
     const isLacking = error instanceof NodeError && error.reason === "unknown-query";
     stop(isLacking ? t("No secret elections") : t("The node does not answer"), isLacking ? t("They need a chain of poll or community whose genesis has secretBallots.") : error.message);

@@ -12,6 +12,7 @@ import { textOf, times } from "./belenios/group.js";
 import { LATEST, ask, askAt, pause, resume, submit, weightedVoters } from "./chain.js";
 import { VOTERS_READ_MAX, exposureOf } from "./exposure.js";
 import { grouped, isSecret, linkKey, newSecret, readSecret } from "./links.js";
+import { forgetBallot, lossOf, noteBallot, statusOrReload } from "./lost-ballot.js";
 import { button, card, frame, heading, isUncounted, isWeighted, number, outcome, pathOf, poll, publicLink, readers, ruleOf, show, textButton, tick, title, voidNotice, when } from "./parts.js";
 import { linkedSecret } from "./pins.js";
 
@@ -25,21 +26,27 @@ export function start(name) {
   }
   const key = linkKey(secret);
   // `changing` is the receipt that the voter wants to replace.
-  let status, voter, changing, isSending = false, problem, exposure;
+  let status, voter, changing, isSending = false, problem, exposure, loss = "";
   const slot = () => `election/${status.uuid}/credential/${key.address}`;
   const fits = credential => textOf(times(credentialSecret(status.uuid, credential))) === voter.credential;
-  const screen = (id, build) => show(`${id} ${status.phase} ${voter?.receipt}`, () => [heading(status), build()]);
+  const screen = (id, build) => show(`${id} ${status.phase} ${voter?.receipt} ${loss}`, () => [heading(status), loss && banner("bad", h("b", loss)), build()]);
 
   const refresh = poll(async () => {
     if (isSending) return;
-    ({ status } = await checkedStatus(name));
+    ({ status } = await statusOrReload(name));
     if (unsettled(key.address).length) {
       screen("resume", () => outcome(null, t("Your ballot is on its way"), t("It is not recorded yet. Keep this page open.")));
-      await resume(key.address).catch(error => { problem = error.message; });
+      try {
+        await resume(key.address);
+        forgetBallot(name, key.address);
+      } catch (error) {
+        problem = error.message;
+      }
       ({ status } = await checkedStatus(name));
     }
     const found = await askAt(status, "voter", key.address), isComing = !found && await ask(LATEST, "voter", name, key.address);
     if (found && status.phase === "voting") exposure = exposureOf(await weightedVoters(status, VOTERS_READ_MAX), found.weight);
+    loss = await lossOf(name, key.address, found);
     if (isSending) return;
     voter = found;
     if (isComing) screen("coming", () => outcome(null, t("Your invitation is being recorded"), t("This page continues by itself.")));
@@ -55,6 +62,7 @@ export function start(name) {
     if (isUncounted(status)) return screen("void", () => [voidNotice(status), publicLink(status)]);
     const credential = storage.load(slot());
     if (voter.ballots && !(credential && fits(credential))) return screen("used", () => [lost, used()]);
+    if (voter.ballots) noteBallot(name, key.address, voter);
     if (voter.ballots && (changing !== voter.receipt || status.phase !== "voting")) return screen("counted", () => [lost, counted(credential)]);
     if (status.phase === "ceremony") return notice("lock", t("Voting has not begun"), t("Your link is valid. The trustees are still making the election's key; the ballot appears here when they have finished."));
     if (status.phase !== "voting") return notice("lock", t("Voting has ended"), t("It ended on {time}. No ballot of this link was recorded.", { time: when(status.closes_at) }));
@@ -80,9 +88,10 @@ export function start(name) {
       t("Voting code (SECRET):"), credential, t("With this code and your link, you can vote again until the end."), ""].join("\r\n"), "text/plain");
     const forget = () => {
       storage.remove(slot());
+      forgetBallot(name, key.address);
       location.replace(page);
     };
-    const [isCounted, isRecorded] = problem ? [t("Your earlier vote is counted"), t("Your earlier vote is recorded")] : [t("Your vote is counted"), t("Your vote is recorded")];
+    const [isCounted, isRecorded] = problem || loss ? [t("Your earlier vote is counted"), t("Your earlier vote is recorded")] : [t("Your vote is counted"), t("Your vote is recorded")];
     return [
       outcome("check.good", status.result ? isCounted : isRecorded, t("Your encrypted ballot is in a final block. Its receipt does not show your choice."),
         copyable(voter.receipt, t("Copy the receipt")), h("button.primary", { onclick: save }, icon("save"), t("Save receipt")),
@@ -112,6 +121,7 @@ export function start(name) {
           return actions.cast(name, nonce, made);
         });
         problem = null;
+        forgetBallot(name, key.address);
       } catch (error) {
         problem = error.message;
         throw new Error(t("Your ballot was not recorded. {problem}", { problem }));

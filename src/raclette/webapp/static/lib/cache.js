@@ -1,9 +1,9 @@
-// Copies of public data in IndexedDB, whose loss costs only traffic. They must not fill the storage that has the keys.
+// Copies of the chain's data in IndexedDB. They must not fill the storage that has the keys.
 const STORE = "cache";
 
 /**
  * Run one request, and return its result; undefined if the browser refuses.
- * @param {(store: IDBObjectStore) => IDBRequest} request
+ * @param {(store: IDBObjectStore) => {result: unknown}} request
  */
 function run(request) {
   return new Promise((done, fail) => {
@@ -30,3 +30,20 @@ export const load = key => run(store => store.get(key));
 export const save = (key, value) => run(store => store.put(value, key));
 /** @param {string} key */
 export const remove = key => run(store => store.delete(key));
+
+/**
+ * Change a value in one transaction, so that no other tab comes in between. Return it; undefined if the browser refuses.
+ * @param {string} key
+ * @param {(stored: any) => unknown} change
+ */
+export function update(key, change) {
+  return run(store => {
+    const changed = { result: /** @type {unknown} */ (undefined) };
+    const reading = store.get(key);
+    reading.onsuccess = () => {
+      changed.result = change(reading.result);
+      store.put(changed.result, key);
+    };
+    return changed;
+  });
+}

@@ -139,6 +139,12 @@ export async function sendAgain(record) {
 }
 
 /**
+ * Store a record without its consent: if the node lacks it, it is held until its sender decides.
+ * @param {Outgoing} record
+ */
+export const keepWithoutConsent = record => storage.trySave(keyOf(record), { ...record, consent: undefined });
+
+/**
  * Stop sending a record, also without a connection. Return "cancelled" if it never left the browser.
  * Otherwise return "cancelling": it can be executed until `useUpNonce` has succeeded, and `settle` tells the outcome.
  * @param {Outgoing} record

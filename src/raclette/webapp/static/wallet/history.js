@@ -7,6 +7,7 @@ import { hasCipher, isSealed, openSealed } from "../lib/memos.js";
 import { depthOf } from "../lib/outbox.js";
 import { call } from "../lib/rpc.js";
 import { t } from "../lib/texts.js";
+import { idOf, Losses } from "./losses.js";
 
 /**
  * @import {Key} from "../lib/outbox.js"
@@ -32,7 +33,9 @@ const NOTHING = { rows: [], anchor: [], first: 0 };
 /** @param {string} address */
 const cacheKey = address => `history/1/${address}`;
 /** @param {string} address */
-export const forgetHistory = address => cache.remove(cacheKey(address));
+export const forgetHistory = address => Promise.all([cache.remove(cacheKey(address)), new Losses(address).forget()]);
+/** @param {Fetched} fetched */
+const settledRows = ({ rows, anchor: [settled = 0] }) => rows.filter(row => row.block <= settled);
 
 /** What a transaction means to the owner of a key. */
 export class Item {
@@ -43,6 +46,8 @@ export class Item {
   time;
   /** @type {number | undefined} */
   block;
+  /** @type {number | undefined} For a lost transaction, the time at which the chain has executed the same bytes again. */
+  repeatedAt;
   /** @type {(() => string | null) | undefined} */
   #open;
   /** @type {string | null | undefined} */
@@ -96,16 +101,29 @@ export class History {
   // The balance after the newest item, and why older items may be missing.
   balance = 0n;
   note = "";
+  /** @type {Losses} */
+  losses;
   /** @type {Fetched | undefined} */
   #fetched;
+  /** @type {Item[]} */
+  #lost = [];
 
   /**
    * @param {Key} key
    * @param {number} chainId
+   * @param {History | null} earlier The account's history before the chain was restarted.
    */
-  constructor(key, chainId) {
+  constructor(key, chainId, earlier = null) {
     this.key = key;
     this.chainId = chainId;
+    this.losses = earlier?.losses ?? new Losses(key.address);
+    if (earlier) this.#fetched = earlier.#fetched;
+  }
+
+  /** The items that the chain has lost, until they are dismissed. */
+  get lost() {
+    const dismissed = this.losses.dismissed();
+    return this.#lost.filter(item => !dismissed.has(idOf(item)));
   }
 
   /**
@@ -114,8 +132,11 @@ export class History {
    */
   async refresh(onProgress) {
     const { address } = this.key;
+    // Read each time, since another tab may have seen rows that this one has not.
     /** @type {Fetched} */
-    let known = this.#fetched ?? (await cache.load(cacheKey(address))) ?? NOTHING;
+    const stored = (await cache.load(cacheKey(address))) ?? NOTHING;
+    let known = this.#fetched ?? stored;
+    const seen = [known, stored].flatMap(settledRows);
     /** @param {string | null} cursor */
     const fetchPage = cursor => call("page_activity", address, cursor, ...known.anchor);
     let newest = await fetchPage(null);
@@ -126,31 +147,48 @@ export class History {
     }
     /** @type {Row[]} */
     const fresh = [...newest.rows];
-    for (let page = newest; page.next && fresh.length < ROWS_MAX; fresh.push(...page.rows)) {
+    let page = newest;
+    while (page.next && fresh.length < ROWS_MAX) {
       onProgress(fresh.length);
       page = await fetchPage(page.next);
       if (!page) throw new Error(t("the chain has changed while the history was read"));
+      fresh.push(...page.rows);
     }
-    const [settled = 0] = known.anchor;
-    const rows = [...fresh, ...known.rows.filter(row => row.block <= settled)].slice(0, ROWS_MAX);
-    this.#fetched = {
-      rows,
-      anchor: [newest.safe, newest.safeHash],
-      first: known === NOTHING ? newest.first : known.first,
-    };
-    if (fresh.length) cache.save(cacheKey(address), this.#fetched);
+    const rows = [...fresh, ...settledRows(known)].slice(0, ROWS_MAX);
+
+    // Up to this block, a row may be absent because the node has pruned it or the list is cut.
+    const incomplete = Math.max(page.first, rows[ROWS_MAX - 1]?.block ?? 0);
+    const present = new Set(rows.map(idOf));
+    const missing = seen.filter(row => row.succeeded && row.block > incomplete && !present.has(idOf(row)));
+    // A node that is catching up may still get those blocks. Until then, the earlier copies stay.
+    const isBehind = !newest.ready && missing.some(row => row.block > newest.safe);
+    const areLossesStored = await this.losses.update(isBehind ? [] : missing, present);
+    if (!isBehind) {
+      const first = known === NOTHING ? newest.first : known.first;
+      this.#fetched = { rows, anchor: [newest.safe, newest.safeHash], first };
+      if (areLossesStored && (fresh.length || missing.length)) await cache.save(cacheKey(address), this.#fetched);
+    }
 
     const before = new Map(this.items.map(item => [item.hash, item]));
     this.items = rows.map(row =>
-      Object.assign(before.get(row.hash) ?? new Item(row, this.key, this.chainId), {
-        amount: BigInt(row.amount),
-        fee: BigInt(row.fee),
-        time: row.time,
-        block: row.block,
-        state: row.succeeded ? depthOf(row.block, newest) : "failed",
-      }),
+      this.#itemOf(row, row.succeeded ? depthOf(row.block, newest) : "failed", before.get(row.hash)),
     );
+    const times = new Map(rows.filter(row => row.succeeded).map(row => [row.hash, row.time]));
+    this.#lost = this.losses.rows.map(row => {
+      const repeatedAt = times.get(row.hash);
+      return Object.assign(this.#itemOf(row, repeatedAt ? "repeated" : "lost"), { repeatedAt });
+    });
     this.balance = BigInt(newest.balance);
     this.note = rows.length === ROWS_MAX ? CUT : newest.note;
+  }
+
+  /**
+   * @param {Row} row
+   * @param {string} state
+   * @param {Item} item An earlier one keeps its decrypted message.
+   */
+  #itemOf(row, state, item = new Item(row, this.key, this.chainId)) {
+    const { time, block } = row;
+    return Object.assign(item, { amount: BigInt(row.amount), fee: BigInt(row.fee), time, block, state });
   }
 }

@@ -20,7 +20,7 @@ import { can, hasMoved, isFaucet, items, knownName, labelOf, notify, refresh, se
 const ROWS_AT_ONCE = 50;
 export const NOT_LOADED = t("A part of this page could not be loaded. Check your connection, then reload.");
 const FIRST_MONEY = 25n * COIN;
-const KINDS = {
+export const KINDS = {
   name: ["at", t("Name registered")], vote: ["vote", t("Vote cast")], stamp: ["stamp", t("File stamped")],
   enrolment: ["vote", t("Invited to vote")], entry: ["file", t("Entry recorded")], call: ["code", t("Other transaction")],
   cancellation: ["close", t("Transaction cancelled")],

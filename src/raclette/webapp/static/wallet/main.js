@@ -10,6 +10,7 @@ import { openBackup } from "./backup.js";
 import { announceMessages, chatView, chatsView, openNewChat, unread } from "./chats.js";
 import { enter } from "./entrance.js";
 import { NOT_LOADED, homeView, loadForOffline } from "./home.js";
+import { lostBanner } from "./lost-list.js";
 import { notaryView, openFiles } from "./notary.js";
 import { openPay } from "./pay.js";
 import { pendingBanners } from "./pending.js";
@@ -89,6 +90,7 @@ function currentBanners() {
       openBackup();
     })),
     isExposed(key.address) && banner("bad", t("This browser also has your key without its passphrase."), button(t("Set a passphrase"), openPassphrase)),
+    lostBanner(),
     pendingBanners(),
     session.member ? standingBanners(session.member) : !maySend && banner("warn", NOT_PERMITTED),
     notices().map(text => banner("warn", text, button(t("Dismiss"), () => dismiss(text)))),

@@ -4,7 +4,7 @@ import { shortAddress } from "../lib/bytes.js";
 import { toast } from "../lib/components.js";
 import { showAmount, useCurrency } from "../lib/local-amounts.js";
 import { loadCipher } from "../lib/memos.js";
-import { cancellationOf, deliver, settle, unsettled, useUpNonce } from "../lib/outbox.js";
+import { cancellationOf, deliver, keepWithoutConsent, settle, unsettled, useUpNonce } from "../lib/outbox.js";
 import { call, chainInfo, NodeError, query, Unreachable } from "../lib/rpc.js";
 import * as storage from "../lib/storage.js";
 import { t } from "../lib/texts.js";
@@ -88,6 +88,8 @@ export function items() {
   return [...waiting, ...listed];
 }
 
+const itemsWithLost = () => [...items(), ...(session.history?.lost ?? [])];
+
 /**
  * Name a record as the subject of a sentence.
  * @param {Outgoing} record
@@ -167,6 +169,8 @@ export async function submit(record) {
     if (found) reportCancellation(found);
     const before = cancellationOf(record);
     await refresh();
+    // The history may lack it, and a restore of the server would then leave no trace of it.
+    if (found?.block && session.outage) keepWithoutConsent(found);
     // The sheet offers to cancel until this function returns.
     if (found && !before) reportCancellation(found);
   }
@@ -220,7 +224,8 @@ async function poll(isForced) {
   if (!hasChanged) return;
   await readAccount();
   await readNames(isOld);
-  if (session.name || items().some(item => item.kind === "message")) await loadCipher();
+  await session.history?.losses.keepNames(names);
+  if (session.name || itemsWithLost().some(item => item.kind === "message")) await loadCipher();
   for (const poller of session.pollers) await poller();
   last = { digest, readAt: isOld ? Date.now() : last.readAt };
 }
@@ -242,11 +247,12 @@ function followChain(chain) {
   const isRestarted = seen && (seen.genesisHash !== chain.genesisHash || chain.hasBlock === false);
   if (isRestarted) {
     session.notices.add(RESTARTED);
+    unsettled(session.key.address).forEach(keepWithoutConsent);
     [...storage.keys("read/"), ...storage.keys("faucet/")].forEach(storage.remove);
     names.clear();
     retired.clear();
   }
-  if (isRestarted || !session.history) session.history = new History(session.key, chain.chainId);
+  if (isRestarted || !session.history) session.history = new History(session.key, chain.chainId, session.history);
   session.chain = chain;
   useCurrency(chain.treasury);
   if (!seen || isRestarted || chain.finalized.number > seen.finalized.number) {
@@ -286,7 +292,7 @@ async function readHistory() {
  * @param {boolean} isThorough
  */
 async function readNames(isThorough) {
-  const peers = [...new Set([session.key.address, ...items().flatMap(item => item.peer ?? [])])];
+  const peers = [...new Set([session.key.address, ...itemsWithLost().flatMap(item => item.peer ?? [])])];
   const repeated = isThorough ? NAMES_AT_ONCE : 10;
   const wanted = peers.filter((peer, place) => !names.has(peer) || (!names.get(peer) && place < repeated));
   while (wanted.length) {

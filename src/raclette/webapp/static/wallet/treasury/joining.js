@@ -45,18 +45,20 @@ async function lookUp(ticket) {
 }
 
 /**
- * Return the member's key, stored before the ticket is used. A second attempt gets the first one's key.
+ * Return the member's account, stored before the ticket is used. A second attempt, as after a restore of the chain,
+ * gets the first one's account; without its `key` if that has a passphrase by now.
  * @param {Key} ticket
  */
-function memberKey(ticket) {
+function memberAccount(ticket) {
   const slot = `joining/${ticket.address}`;
-  const secret = storedAccount(storage.load(slot))?.secret;
-  const key = accountKey(secret ? fromHex(secret) : undefined);
+  const earlier = storedAccount(storage.load(slot));
+  if (earlier && !earlier.secret) return { address: earlier.address, key: null };
+  const key = accountKey(earlier ? fromHex(earlier.secret) : undefined);
   const before = chosenAccount();
   keep(key);
   if (before) choose(before.address); // if the join fails, the wallet must not open an empty account
   storage.trySave(slot, key.address);
-  return key;
+  return { address: key.address, key };
 }
 
 /**
@@ -71,15 +73,17 @@ async function join(ticket, typed) {
     return;
   }
   const name = await freeName(typed);
-  const key = memberKey(ticket);
+  const { address, key } = memberAccount(ticket);
   unsettled(ticket.address).forEach(discard); // the chain lets a ticket join only once
-  const { block } = await deliver(await prepare(ticket, action("join", key.address)));
+  const { block } = await deliver(await prepare(ticket, action("join", address)));
   if (!block) throw new Error(t("No connection to the node. Check your network, then try again."));
-  choose(key.address);
+  choose(address);
+  const nameless = t("You have joined, but the name “{name}” was not registered. Choose a name again.", { name });
+  if (!key) return notify(nameless);
   try {
     await deliver(await prepare(key, registration(key, name)));
   } catch {
-    notify(t("You have joined, but the name “{name}” was not registered. Choose a name again.", { name }));
+    notify(nameless);
   }
 }
 

@@ -1,0 +1,192 @@
+"""The pages in Chromium, when their server returns to an earlier state of its chain."""
+
+import json
+import shutil
+from contextlib import ExitStack
+
+import pytest
+from electors import Elector, read_table
+from members import Member, network_up
+from page_proxy import proxy_to
+from treasury_walk import OPTIONS, check, join, visit
+from waiting import eventually
+
+pytestmark = [pytest.mark.live, pytest.mark.slow]
+PASSPHRASE = "gruyère à volonté"
+
+
+class Server:
+    """A network of one node, whose pages keep their address `page` through restores."""
+
+    def __init__(self, folder, proxy, running):
+        self.folder, self.proxy, self.page, self.running = folder, proxy, proxy.url, running
+
+    def start(self, *options):
+        self.network = self.running.enter_context(network_up(self.folder, *options))
+        self.proxy.reset(self.network.page)
+
+    def run(self, *arguments):
+        return self.network.run(*arguments)
+
+    def back_up(self, name):
+        self.running.close()
+        shutil.copytree(self.folder, self.folder.with_name(name))
+        self.start()
+
+    def restore(self, name):
+        self.running.close()
+        shutil.rmtree(self.folder)
+        shutil.copytree(self.folder.with_name(name), self.folder)
+        self.start()
+
+
+@pytest.fixture
+def server(tmp_path):
+    with proxy_to(None) as proxy, ExitStack() as running:
+        yield Server(tmp_path / "network", proxy, running)
+
+
+def saved_losses(member):
+    member.use("Show", "Lost transactions")
+    member.use("Save as CSV")
+    rows = read_table(file := member.downloaded("raclette-lost-*.csv"))
+    file.unlink()
+    check(member, f"lost-list-{len(rows)}")
+    member.press("Escape")
+    return [(row["kind"], row["name"], row["amount"], row["message"], row["status"]) for row in rows]
+
+
+def test_payer_and_payee_keep_lost_payments_until_they_dismiss_them(server, tmp_path):
+    server.start("-n1", *OPTIONS)
+    made = server.run("treasury", "invite", "2", "--amount=20", f"--page={server.page}", "--yes")
+    first, second = (one["link"] for one in made["invitations"])
+    with Member(tmp_path / "shop") as shop, Member(tmp_path / "maria") as maria:
+        join(shop, first, "shop")
+        server.back_up("copy")
+        join(maria, second, "maria")
+        maria.preview("shop", "7.5", "Bread")
+        maria.use("Pay 7.50", "Paid")
+        maria.use("Done")
+        maria.use("Set a passphrase", "Save passphrase")
+        maria.enter({"Passphrase": PASSPHRASE, "Passphrase again": PASSPHRASE}, "The passphrase is set")
+        shop.sees("+7.50", "maria")
+        shop.open("about:blank")
+
+        # Her page stays open. The shop's returns when the chain has passed its old height.
+        height = int(server.network.call("eth_blockNumber"), 16)
+        server.restore("copy")
+        maria.sees("has lost 3 transactions", "not a member yet")
+        check(maria, "lost-banner")
+        assert [row[:3] for row in saved_losses(maria)] == [
+            ("join", "", "20"),
+            ("name", "", "0"),
+            ("payment", "shop", "-7.5"),
+        ]
+        server.run("send", "shop", "2")
+        while (number := int(server.network.call("eth_blockNumber"), 16)) <= height:
+            server.run("send", "bob", number)
+        visit(shop, server.page, "has lost 1 transaction", "+2.00")
+        bread = ("payment", "maria", "7.5", "Bread", "lost")
+        assert (saved_losses(shop), server.proxy.sent) == ([bread], [])
+
+        server.restore("copy")
+        shop.sees("has lost 2 transactions")
+        server.run("send", "shop", "2")
+        earlier_tab = shop.tab
+        shop.new_tab()
+        visit(shop, server.page, "has lost 2 transactions", "+2.00")
+        assert saved_losses(shop) == [bread, ("payment", "sample-0", "2", "", "repeated")]
+        shop.use("Show", "An identical one went through")
+        shop.use("Dismiss", "the only record")
+        shop.use("Dismiss for good")
+        shop.tab = earlier_tab
+        eventually(lambda: "of this account" not in shop.text(), "the dismissal in the other tab")
+        visit(shop, server.page, "@shop")
+        assert "of this account" not in shop.text()
+
+        visit(maria, second, "Welcome to")
+        maria.enter({"Name": "maria"}, "Unlock")
+        maria.enter({"Passphrase": PASSPHRASE}, "has lost 3 transactions", "20.00 <T>", "Choose a name again")
+
+
+def test_history_of_format_1_names_only_what_a_current_node_should_have(server, tmp_path):
+    server.start("-n1", "--ledger=bank")
+    with Member(tmp_path / "member") as member:
+        member.join(server.page, "maria")
+        address = server.network.call("raclette_resolve", "maria")["address"]
+        row = {"hash": "0x" + "11" * 32, "from": "0x" + "22" * 20, "to": address, "nonce": 0, "input": "0x"}
+        row |= {"value": "5", "amount": "5", "fee": "0", "time": 1_700_000_000, "block": 900, "succeeded": True}
+        unsettled = row | {"hash": "0x" + "33" * 32, "block": 901}
+        old = json.dumps({"rows": [unsettled, row], "anchor": [900, row["hash"]], "first": 0})
+
+        def store():
+            member.open(f"{server.page}/elections")
+            member.sees("No secret elections")
+            member.ask(f"import('/lib/cache.js').then(cache => cache.save('history/1/{address}', {old}))")
+
+        def text_with(**claims):
+            server.proxy.changes["page_activity"] = lambda page: page and page | claims
+            visit(member, server.page, "@maria")
+            return member.text()
+
+        store()
+        assert "has lost" not in text_with(first=950)
+        store()
+        assert "has lost" not in text_with(ready=False)
+        assert "has lost 1 transaction" in text_with(ready=True)
+        assert "has lost" not in text_with(rows=[row], first=800)  # the node lagged without knowing it
+
+
+def test_payment_that_the_history_missed_is_named_and_not_sent_again(server, tmp_path):
+    server.start("-n1", "--ledger=bank")
+    with Member(tmp_path / "member") as member:
+        member.join(server.page, "maria")
+        server.back_up("copy")
+        member.preview("sample-1", "3")
+        server.proxy.blocked = {"page_digest"}
+        member.use("Pay 3 coins", "Paid")
+        member.open("about:blank")
+        server.restore("copy")
+        visit(member, server.page, "Payment of 3 to", "25 coins")
+        assert server.proxy.sent == []
+
+
+def test_voter_is_told_of_a_lost_ballot(server, tmp_path):
+    server.start("-n1", "--ledger=poll")
+    server.back_up("empty")
+    (tmp_path / "voters.csv").write_text("name,email\nAnn,a@example.org\nBo,b@example.org\nCy,c@example.org\n")
+    links = tmp_path / "links"
+    options = (f"--voters={tmp_path}/voters.csv", f"--links={links}", f"--page={server.page}")
+    server.run("election", "open", "fee", "Raise the fee?", "--lasting=1days", "--trustee=Dora", *options)
+    server.run("election", "ceremony", read_table(links / "trustees-1.csv")[0]["link"], f"--secret={tmp_path}/secret")
+    link, lost = read_table(links / "voters-1.csv")[0]["link"], "has lost your last ballot"
+    server.back_up("open")
+
+    with Elector(tmp_path / "voter") as voter:
+
+        def vote():
+            voter.sees("Cast my vote")
+            voter.tick("Yes")
+            voter.use("Cast my vote", "Your vote is recorded")
+            assert lost not in voter.text()
+
+        voter.visit(link)
+        vote()
+        server.restore("open")
+        voter.sees(lost, "Cast my vote")
+        check(voter, "lost-ballot")
+        server.proxy.changes["page_chain"] = lambda chain: chain | {"ready": False}
+        voter.visit(link, "Cast my vote")
+        assert lost not in voter.text()
+        server.proxy.changes.clear()
+        voter.sees(lost)
+        assert server.proxy.sent == []
+        vote()
+
+        server.back_up("voted")
+        voter.use("Vote again")
+        vote()
+        server.restore("voted")
+        voter.use("Keep the earlier one", lost, "Your earlier vote is recorded")
+        server.restore("empty")
+        voter.sees(lost, "Unknown election")
