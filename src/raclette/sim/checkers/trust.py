@@ -68,7 +68,8 @@ class Trust(Base):
     def _trial(self, world: World, source: Node) -> Iterator[str]:
         archive = self._subject.archive
         line = list(archive.branch(archive.blocks[last_certified(source).hash].header))[::-1]
-        passive = replace(source.config, active=False, trusted=None, keep_blocks=0)
+        # The victim borrows a founder's key without its votes, so TERM-58 would keep it passive.
+        passive = replace(source.config, active=False, trusted=None, keep_blocks=0, seeks_unknown_votes=False)
         liar, honest = (replace(passive, signer=world.signatures.signer(bytes((name,)) * 32)) for name in (1, 2))
         signers = {signer.public_key: signer for signer in make_signers(self._subject.config)}
         terms = cast(Terms, source.view.terms()).all
