@@ -5,7 +5,9 @@ from term_cluster import TermCluster
 
 from raclette.node.consensus import lost_record
 from raclette.node.consensus.lost_record import is_marked, mark_lost, mark_new, salt_of, waive
+from raclette.node.host import Lane
 from raclette.primitives.hashing import sha256
+from raclette.primitives.units import HOUR
 from raclette.protocols.terms import Border
 from raclette.protocols.terms.renewals import Code
 from raclette.sim.checkers.stored_rows import copy_of
@@ -295,3 +297,21 @@ def test_waiver_covers_the_unknown_votes_that_the_node_fetches_later(protocol):
     waive(left)
     switch_to(cluster, 3, left)
     assert votes(cluster, 3)
+
+
+def test_waiver_covers_the_votes_before_its_final_block_although_the_clock_is_behind(protocol):
+    cluster = TermCluster(protocol, 4, 4).start().run(100)
+    for _ in range(4):
+        cluster.settle()
+    lost = [sent.frame for sender, sent in cluster.sent if sender == 3 and sent.lane is Lane.CONSENSUS]
+    lose(cluster, 3)
+    cluster.run(2_000).settle()
+    cluster.settle()
+    waive(cluster.stores[3])
+    cluster.crash(3)
+    cluster.now -= HOUR
+    cluster.start(3)
+    cluster.now += HOUR
+    for frame in lost:
+        cluster.inject(3, 0, frame)
+    assert cluster.run(1_000).node(3).signs

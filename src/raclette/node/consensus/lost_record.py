@@ -209,7 +209,7 @@ class VotingRecord:
         return True
 
     def start(self, seconds: int) -> None:
-        """Note the time of day if this is the first start after a waiver."""
+        """Note the time, by the clock or a later final block, if this is the first start after a waiver."""
         waived, at = self._store.get_many(Table.META, [WAIVED_KEY, WAIVED_AT_KEY])
         if waived is not None and at is None:
             self._store.write(Batch((Table.META, WAIVED_AT_KEY, b"%d" % seconds)))
