@@ -345,3 +345,8 @@ def test_overdue_empty_block_is_no_quorum_with_all_links_up() -> None:
 def test_replaced_node_reports_no_stall_and_advises_for_a_missing_successor() -> None:
     (condition,) = Life().wait(60, is_replaced=True, is_block_due=True, peers=0).conditions.standing
     assert "`raclette db mark-lost data`" in condition.helps
+
+
+def test_lost_record_advises_to_stop_a_folder_that_a_move_left_behind() -> None:
+    (rule,) = (rule for rule in RULES if rule.name == "lost-record")
+    assert "stop this copy" in rule.helps

@@ -410,7 +410,8 @@ RULES = (
     Rule(
         "lost-record",
         _lost_record,
-        "Let it catch up, stop it, and run `raclette db sign-again data`, which shows the risk and asks.",
+        "Let it catch up, stop it, and run `raclette db sign-again data`, which shows the risk and asks. "
+        "If the node has moved to another folder or machine, stop this copy and disable its service instead.",
         advise=_help_renew,
     ),
     Rule(
