@@ -1,4 +1,4 @@
-"""Tests that commands sign only for the chain that the wallet knows at a node's address."""
+"""Tests that commands sign only for the chain that the wallet knows at a node's address, and of access to keys."""
 
 import re
 import shlex
@@ -34,6 +34,13 @@ def test_only_signing_key_opens_a_keystore_for_a_node():
     }
     found = [one for one in calls(r"\b(unlock\w*|decrypt_key)\(|\.opened\(") if one != "keystores.py"]
     assert found == [one for one in others if one in found], "a command that signs calls keystores.signing_key"
+
+
+def test_every_new_keystore_takes_its_passphrase_from_new_passphrase():
+    of_samples = {"nodes/demo.py", "nodes/up.py"}
+    encrypting = r"(?i)wallet(\([^)]*\))?\.(create|keep)\(|\b(new_keystore|encrypt_key|create_network)\("
+    assert set(calls(encrypting)) - set(calls(r"keystores import .*\bnew_passphrase")) == of_samples
+    assert set(calls(r"\b(passphrase_from|ask_new_passphrase)\b")) == {"keystores.py", "accounts/wallet.py"}
 
 
 def test_remembered_address_is_not_a_pin_and_yields_only_to_the_user(tmp_path):

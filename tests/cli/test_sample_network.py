@@ -13,7 +13,7 @@ from waiting import eventually
 
 from cli.meeting import START_S
 from cli.shell import up_here
-from raclette.cli import sample_network
+from raclette.cli import prompts, sample_network
 from raclette.deploy.moved_ports import MovedPort, port_warnings
 from raclette.deploy.ports import free_port
 from raclette.deploy.running_networks import RunningNetwork, announced, running_networks
@@ -116,6 +116,29 @@ def test_error_of_an_own_wallet_names_that_of_the_samples(url, shell, home):
     shell.env["RACLETTE_PASSPHRASE"] = "private"
     shell("wallet", "new", "mine")
     assert f"add --wallet {home / 'net' / 'wallet'}" in shell("send", "bob", "1", "--rpc", url).err
+
+
+def test_printed_variables_have_no_passphrase_and_need_none(home, shell):
+    with up_here("bank", home / "net", shell) as said:
+        assert "RACLETTE_PASSPHRASE" not in said
+        assert shell("send", "bob", "1", RACLETTE_PASSPHRASE=None).code == 0
+        assert shell("wallet", "export", "bob", "--yes", RACLETTE_PASSPHRASE="private").code == 0
+
+
+@pytest.mark.parametrize("is_terminal", [False, True])
+def test_lasting_key_never_gets_the_public_passphrase_unannounced(url, shell, home, monkeypatch, is_terminal):
+    monkeypatch.chdir(home)
+    monkeypatch.setattr(prompts, "is_terminal", lambda: is_terminal)
+    shell.env |= dict(zip(VARIABLES, (url, "net/wallet", "raclette"), strict=True))
+    (home / "key").write_text("11" * 32)
+    for line, file in {
+        "new network club --hosts 127.0.0.1": "club/wallet/owner.json",
+        "wallet new mine --wallet own": "own/mine.json",
+        "wallet import plain key": "net/wallet/plain.json",
+        "wallet import copy net/wallet/bob.json --wallet own": "own/copy.json",
+    }.items():
+        assert re.search("warning: .* public passphrase", shell(*line.split(), typed="private\nprivate\n").err)
+        assert Account.decrypt((home / file).read_text(), "private" if is_terminal else "raclette")
 
 
 def test_file_of_a_killed_network_does_not_count(home):

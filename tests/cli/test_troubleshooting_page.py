@@ -47,10 +47,11 @@ def strings_in(source: str) -> list[str]:
 def provoked(shell: Shell, folder: Path) -> list[str]:
     """Return the errors of common mistakes."""
     with up_here("bank", folder / "bank", shell):
+        shell("wallet", "new", "own", RACLETTE_PASSPHRASE="private")
         found = [
             shell.refusal(2, "send", "bobb", "1"),
-            shell.refusal(2, "send", "bob", "1", RACLETTE_PASSPHRASE="wrong"),
-            shell("send", "bob", "1", RACLETTE_PASSPHRASE=None).err,
+            shell.refusal(2, "send", "bob", "1", "--from", "own", RACLETTE_PASSPHRASE="wrong"),
+            shell("send", "bob", "1", "--from", "own", RACLETTE_PASSPHRASE=None).err,
             shell.refusal(5, "send", "bob", "1000"),
             shell.refusal(2, "send", "bob", "1", RACLETTE_WALLET=str(folder / "empty")),
         ]

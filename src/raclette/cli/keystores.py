@@ -1,14 +1,26 @@
 """A command's access to the wallet's accounts: choice of the account, and prompts for its passphrase."""
 
+import os
+
 import typer
 
+from raclette.cli import prompts
 from raclette.cli.connection import at_node
 from raclette.cli.destination import accept_chain, check_chain, short_chain
 from raclette.cli.output import errors, readable
+from raclette.cli.sample_network import makes_test_account
 from raclette.cli.shared_options import DEFAULT_RPC
+from raclette.cli.verified import warn
 from raclette.deploy.running_networks import running_networks
 from raclette.primitives.keys import AccountKey
-from raclette.wallet.folder import Account, Wallet, passphrase_from
+from raclette.wallet.folder import (
+    PASSPHRASE_VARIABLE,
+    SAMPLE_PASSPHRASE,
+    Account,
+    Wallet,
+    passphrase_from,
+    typed_passphrase,
+)
 from raclette.wallet.pins import node_of
 
 
@@ -17,9 +29,26 @@ def ask_new_passphrase() -> str:
     return str(typer.prompt("Passphrase", "", hide_input=True, confirmation_prompt=True, show_default=False))
 
 
-def new_passphrase() -> str:
-    """Get the passphrase for a new keystore; an empty one is allowed with a warning."""
-    passphrase = passphrase_from(ask_new_passphrase)
+def new_passphrase(imported: str | None = None) -> str:
+    """Get the passphrase for a new keystore; `imported` is that of the file from which its key comes.
+
+    Only a test account gets the public one by default. For other keys, a terminal asks for another, and a script gets
+    a warning. An empty one is allowed with a warning.
+    """
+    public = f'the public passphrase "{SAMPLE_PASSPHRASE}"'
+    if makes_test_account.get():
+        said = f"this test account joins the sample accounts of `raclette up`, with {public}"
+        advice = "for an account of your own, run `raclette wallet new NAME --wallet ~/.raclette/wallet`"
+        errors.print(f"note: {said}; {advice}", markup=False, soft_wrap=True, style="dim")
+        return SAMPLE_PASSPHRASE
+    passphrase = passphrase_from(ask_new_passphrase) if imported is None else imported
+    is_exported = PASSPHRASE_VARIABLE in os.environ
+    if passphrase == SAMPLE_PASSPHRASE and (is_exported or imported) and prompts.is_terminal():
+        afterwards = f", and afterwards run `unset {PASSPHRASE_VARIABLE}`" if is_exported else ""
+        warn(f"this key would get {public} of the sample accounts. Choose your own{afterwards}")
+        passphrase = typed_passphrase(ask_new_passphrase)
+    if passphrase == SAMPLE_PASSPHRASE:
+        warn(f"this key gets {public}, which does not protect it; for a real key, set another ${PASSPHRASE_VARIABLE}")
     if not passphrase:
         errors.print("without a passphrase, read access to the file is enough to use the key")
     return passphrase

@@ -4,7 +4,7 @@ import os
 import re
 import shlex
 from collections.abc import Iterator, Mapping
-from contextlib import contextmanager, suppress
+from contextlib import ExitStack, contextmanager, suppress
 from contextvars import ContextVar
 from typing import Any
 
@@ -12,13 +12,17 @@ import typer
 
 from raclette.cli.output import errors
 from raclette.cli.shared_options import DEFAULT_RPC
-from raclette.deploy.running_networks import PASSPHRASE, RunningNetwork, running_networks
+from raclette.deploy.running_networks import RunningNetwork, running_networks
 from raclette.primitives.errors import ConfigError, Misuse
 from raclette.store.paths import parse_path
+from raclette.wallet.folder import SAMPLE_PASSPHRASE, UnknownAccount, default_folder, keystores_in
 
 RPC, WALLET, SECRET = "RACLETTE_RPC", "RACLETTE_WALLET", "RACLETTE_PASSPHRASE"
 # What these store must outlast a temporary network, and must not get its public passphrase.
 _OF_OWN_WALLET = ("wallet import", "wallet pin")
+_MAKE_KEYS = ("wallet new", "join", "treasury join")
+# Whether a key that the running command makes joins the sample accounts.
+makes_test_account: ContextVar[bool] = ContextVar("makes a test account", default=False)
 # The network of the open console. Only those of its lines that take defaults get the sample wallet and passphrase.
 _of_console: ContextVar[RunningNetwork | None] = ContextVar("network of the console", default=None)
 # The node that the console got by default, and passes to its lines.
@@ -27,7 +31,6 @@ _node_of_console: ContextVar[str] = ContextVar("node of the console", default=""
 
 def has_own_wallet() -> bool:
     """Return whether the user has named a wallet, or has keys or pinned chains in the default one."""
-    from raclette.wallet.folder import default_folder, keystores_in
     from raclette.wallet.pins import Pins
 
     if os.environ.get(WALLET):
@@ -56,11 +59,19 @@ def sample_defaults(command: str, context: Any) -> Iterator[None]:
     url = rpc or _node_for(command, parameters, network, is_named=bool(wallet or _of_console.get()))
     if "rpc" in parameters:
         parameters["rpc"] = url
-    if not wallet and (_of_console.get() is None or command == "wallet new"):
-        errors.print(f"note: {_note(command, parameters, url)}", markup=False, soft_wrap=True, style="dim")
-    variables = {} if wallet else {WALLET: str(network.wallet), SECRET: PASSPHRASE}
-    defaults = _console_on(network, "" if rpc else url) if command == "console" else _variables(variables)
-    with defaults, _explained(rpc, str(network.wallet)):
+    if not wallet and _of_console.get() is None and command != "wallet new":
+        accounts = " and its sample accounts" if command == "join" or "wallet" in parameters else ""
+        errors.print(f"note: using `raclette up` at {url}{accounts}", markup=False, soft_wrap=True, style="dim")
+    # With --wallet and no passphrase in the variable, a new key's passphrase is asked for, as in any wallet.
+    is_test = command in _MAKE_KEYS and (SECRET in os.environ or not parameters.get("wallet"))
+    with ExitStack() as stack:
+        if command == "console":  # it keeps the network, even if another starts or the user gets a wallet
+            stack.callback(_of_console.reset, _of_console.set(network))
+            stack.callback(_node_of_console.reset, _node_of_console.set("" if rpc else url))
+        elif not wallet:
+            stack.enter_context(_variables({WALLET: str(network.wallet), SECRET: SAMPLE_PASSPHRASE}))
+        stack.callback(makes_test_account.reset, makes_test_account.set(is_test))
+        stack.enter_context(_explained(rpc, str(network.wallet)))
         yield
 
 
@@ -141,7 +152,6 @@ def _explained(rpc: str, wallet: str) -> Iterator[None]:
 
 
 def _advice(error: BaseException | None, network: RunningNetwork, rpc: str, wallet: str) -> str:
-    from raclette.wallet.folder import UnknownAccount
     from raclette.wallet.pins import OtherChain
     from raclette.wallet.rpc_errors import Unreachable
 
@@ -160,7 +170,7 @@ def _takes_defaults(command: str, parameters: Mapping[str, Any], rpc: str) -> bo
     """Return whether the command needs a node or a wallet that a running network may provide."""
     if command in _OF_OWN_WALLET:
         return False
-    if command in ("wallet new", "join", "treasury join") and os.environ.get(SECRET, PASSPHRASE) != PASSPHRASE:
+    if command in _MAKE_KEYS and os.environ.get(SECRET, SAMPLE_PASSPHRASE) != SAMPLE_PASSPHRASE:
         return False  # a new key with a passphrase of the user's own is no sample account
     if command.startswith("validators"):  # its subcommands use the node whose key signs
         return command == "validators" and not (rpc or parameters["config"])
@@ -178,27 +188,6 @@ def _works_offline(command: str, parameters: Mapping[str, Any]) -> bool:
     """Return whether the command only reads local files, so that it needs no choice between networks."""
     is_record = command == "election verify" and re.search("[./]", parameters["election"])
     return bool(is_record or any(map(parameters.get, ("check", "receipt", "lists"))))
-
-
-def _note(command: str, parameters: Mapping[str, Any], url: str) -> str:
-    if command == "wallet new":
-        return (
-            f'this test account joins the sample accounts of `raclette up`, with the public passphrase "{PASSPHRASE}"; '
-            "for an account of your own, add --wallet ~/.raclette/wallet"
-        )
-    has_wallet = command == "join" or "wallet" in parameters
-    return f"using `raclette up` at {url}" + (" and its sample accounts" if has_wallet else "")
-
-
-@contextmanager
-def _console_on(network: RunningNetwork, node: str) -> Iterator[None]:
-    """Keep the network for the commands within the block, even if another starts or the user gets a wallet."""
-    token, node_token = _of_console.set(network), _node_of_console.set(node)
-    try:
-        yield
-    finally:
-        _of_console.reset(token)
-        _node_of_console.reset(node_token)
 
 
 @contextmanager

@@ -17,8 +17,6 @@ from raclette.store.paths import parse_path
 from raclette.store.text_files import read_json
 
 FOLDER = "~/.raclette/running"
-# Of the sample accounts. Their keys are public knowledge, so their passphrase may be.
-PASSPHRASE = "raclette"
 
 
 class RunningNetwork(NamedTuple):

@@ -26,6 +26,8 @@ from raclette.store.text_files import read_text
 
 FOLDER_VARIABLE = "RACLETTE_WALLET"
 PASSPHRASE_VARIABLE = "RACLETTE_PASSPHRASE"
+# Of the sample accounts. Their keys are public knowledge, so their passphrase may be.
+SAMPLE_PASSPHRASE = "raclette"
 NAME_RULE = "1 to 32 of a-z, 0-9 and -, beginning with a letter or digit"
 _NAME = re.compile(r"[a-z0-9][a-z0-9-]{0,31}")
 # Prefix of geth's keystore file names, followed by time and address.
@@ -68,6 +70,7 @@ class Wallet:
     def __init__(self, folder: Path | None = None) -> None:
         self.folder = parse_path(str(folder)) if folder else default_folder()
         self._default_file = self.folder / "default"
+        self._sample_file = self.folder / "sample"
 
     def accounts(self) -> list[Account]:
         """Return all accounts, sorted by name."""
@@ -146,12 +149,26 @@ class Wallet:
         return account
 
     def opened(self, account: Account, ask: Callable[[], str]) -> AccountKey:
-        """Unlock the key with `passphrase_from(ask)`, only once inside `remembered`. Raises as that and `unlock`."""
+        """Do `unlock_asking`, only once inside `remembered`."""
         kept = None if _remembered is None else _remembered.get(account.path)
-        key = kept or self.unlock(account, passphrase_from(ask))
+        key = kept or self.unlock_asking(account, ask)
         if _remembered is not None:
             _remembered[account.path] = key
         return key
+
+    def mark_as_sample(self) -> None:
+        """Let the accounts that have SAMPLE_PASSPHRASE open without a prompt or variable."""
+        write_file(self._sample_file, f'The sample accounts have the public passphrase "{SAMPLE_PASSPHRASE}".\n')
+
+    def unlock_asking(self, account: Account, ask: Callable[[], str]) -> AccountKey:
+        """Unlock a sample account, or any other with `passphrase_from(ask)`. Raises as that and `unlock`."""
+        if not self._sample_file.exists():
+            return self.unlock(account, passphrase_from(ask))
+        # The variable comes first, since a wrong attempt at an own key is slow.
+        is_given = PASSPHRASE_VARIABLE in os.environ
+        with suppress(WrongPassphrase):
+            return self.unlock(account, passphrase_from(ask) if is_given else SAMPLE_PASSPHRASE)
+        return self.unlock(account, SAMPLE_PASSPHRASE if is_given else passphrase_from(ask))
 
     def unlock(self, account: Account, passphrase: str) -> AccountKey:
         """Decrypt the key. Raises WrongPassphrase, or ConfigError if the file is damaged."""
@@ -238,7 +255,10 @@ def _address_in_name(path: Path) -> str:
 def passphrase_from(ask: Callable[[], str]) -> str:
     """Return `$RACLETTE_PASSPHRASE` if set, even empty, else prompt. Raises ConfigError on no or undecodable input."""
     given = os.environ.get(PASSPHRASE_VARIABLE)
-    passphrase = _ask(ask) if given is None else given
+    return typed_passphrase(ask) if given is None else _checked(given)
+
+
+def _checked(passphrase: str) -> str:
     try:
         check_typed(passphrase)
     except TextError as error:
@@ -246,12 +266,13 @@ def passphrase_from(ask: Callable[[], str]) -> str:
     return passphrase
 
 
-def _ask(ask: Callable[[], str]) -> str:
+def typed_passphrase(ask: Callable[[], str]) -> str:
+    """Prompt, whatever the variable says. Raises ConfigError on no or undecodable input."""
     try:
         with warnings.catch_warnings():
             if not sys.stdin.isatty():  # nothing is echoed where there is no terminal
                 warnings.simplefilter("ignore", GetPassWarning)
-            return ask()
+            return _checked(ask())
     except typer.Abort:
         raise ConfigError(f"no passphrase: type it, or set ${PASSPHRASE_VARIABLE}") from None
 

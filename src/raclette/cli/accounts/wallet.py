@@ -78,7 +78,7 @@ def import_(
         return asked[0]
 
     keys = [_key_in(file, ask) for file in found]
-    passphrase = asked[0] if asked else new_passphrase()
+    passphrase = new_passphrase(asked[0] if asked else None)
     _tell([user_wallet.keep(one, key, passphrase) for one, key in zip(names, keys, strict=True)], json)
     if rpc:
         _report_unused([checksum_address(key.address) for key in keys], rpc)
@@ -148,7 +148,7 @@ def export(
         errors.print(f"This key gives access to all current and future funds of {account.name}.", markup=False)
         if not typer.confirm("Show it?", err=True):
             return
-    key = user_wallet.unlock(account, passphrase_from(ask_passphrase))
+    key = user_wallet.unlock_asking(account, ask_passphrase)
     text = " ".join(words_of(key)) if words else "0x" + key.secret.hex()
     if json:
         print_json({**shown(account), "words" if words else "key": text})
