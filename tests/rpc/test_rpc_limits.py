@@ -364,7 +364,8 @@ def test_an_idle_connection_makes_room_for_a_new_one(tight: World) -> None:
 
 
 @pytest.mark.slow
-def test_memos_are_searched_a_bounded_number_of_blocks_at_a_time(tight: World) -> None:
+def test_memos_are_searched_a_bounded_number_of_blocks_at_a_time(tight: World, monkeypatch) -> None:
+    monkeypatch.setattr(tight.backend, "index", None)
     for _ in range(4):
         tight.mine()
     pages, start = 0, "0x0"

@@ -12,7 +12,7 @@ from typing import Any, NamedTuple, Protocol, runtime_checkable
 from raclette.chain.address_index import END, MET, SENT, START, Mention, Place, mention_finder, places
 from raclette.chain.block import Block
 from raclette.chain.indexing import Index
-from raclette.chain.ledger import Transaction
+from raclette.chain.ledger import OptionalMembers, Transaction, optional_members
 from raclette.chain.receipt import Log, Receipt
 from raclette.ledgers.evm.tokens import transfer_in
 from raclette.rpc.errors import server_error
@@ -63,6 +63,13 @@ def index_of(context: Context) -> Index | None:
     """Return the host's address index, or None if it keeps none."""
     backend: Any = context.backend
     return backend.index if isinstance(backend, Indexed) else None
+
+
+def knows_receivers(context: Context) -> bool:
+    """Return whether `find` can answer at once, and with the transactions that an account has received."""
+    index, view = index_of(context), context.view
+    is_level = index is not None and view.head.number - index.reached <= BEHIND_MAX
+    return is_level and optional_members(view.ledger).mentions is not OptionalMembers().mentions
 
 
 async def blocks_mentioning(reader: Reader, addresses: Iterable[bytes], first: int, last: int) -> AsyncIterator[int]:

@@ -1,5 +1,6 @@
 """Command `raclette wallet history`: an account's payments, fees and token transfers."""
 
+from collections.abc import Callable
 from typing import Annotated, Any
 
 import typer
@@ -7,7 +8,8 @@ import typer
 from raclette.cli.commands import examples
 from raclette.cli.connection import at_node
 from raclette.cli.formatting import moment
-from raclette.cli.output import Json, console, errors, one_line_errors, print_json, print_table, readable
+from raclette.cli.listing import print_rows
+from raclette.cli.output import Json, console, errors, one_line_errors, print_json, readable
 from raclette.cli.progress_bars import progress_bar
 from raclette.cli.shared_options import DEFAULT_RPC, Csv, Folder, Rpc
 from raclette.primitives.currency import Currency, show_money
@@ -58,13 +60,17 @@ def history(
         print_json(entries[::-1])
     elif csv is not None:
         console.print(f"wrote {len(entries):,} rows to {csv}", markup=False, soft_wrap=True)
+    elif not entries:
+        console.print("no transactions")
     else:
-        rows = (_row(entry, currency) for entry in reversed(entries))
-        print_table("", ("block", "time", "kind", "", "account", "amount"), rows)
+        rows = [_row(entry, currency) for entry in reversed(entries)]
+        print_rows(("block", "time", "kind", "", "account", "amount"), rows, numbers=("block", "amount"))
 
 
-async def read_entries(client: RpcClient, address: bytes) -> list[dict[str, Any]]:
-    """Fetch all pages, newest entry first."""
+async def read_entries(
+    client: RpcClient, address: bytes, is_enough: Callable[[list[dict[str, Any]]], bool] = lambda entries: False
+) -> list[dict[str, Any]]:
+    """Fetch pages, newest entry first, to the end or until the entries so far are enough."""
     entries: list[dict[str, Any]] = []
     cursor = None
     with progress_bar(elapsed=True) as progress:
@@ -73,7 +79,7 @@ async def read_entries(client: RpcClient, address: bytes) -> list[dict[str, Any]
             page = await client.call(_METHOD, f"0x{address.hex()}", cursor, _PAGE)
             entries += page["entries"]
             progress.update(bar, completed=len(entries))
-            if page["next"] is None:
+            if page["next"] is None or is_enough(entries):
                 return entries
             if len(page["entries"]) < _PAGE or (cursor is not None and page["next"] >= cursor):
                 raise FalseAnswer(_METHOD, "its pages do not advance")

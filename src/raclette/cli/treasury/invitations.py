@@ -12,13 +12,13 @@ from raclette.cli.connection import at_node
 from raclette.cli.formatting import lasting, moment
 from raclette.cli.keystores import acting_account, signing_key
 from raclette.cli.links import page_of
+from raclette.cli.listing import print_rows, write_rows
 from raclette.cli.output import Json, console, one_line_errors, print_json
 from raclette.cli.results import file_for
 from raclette.cli.sending import Sender, tell
 from raclette.cli.shared_options import DEFAULT_RPC, Csv, Folder, From, Id, Rpc, Wait
 from raclette.cli.summaries import tell_summary
 from raclette.cli.treasury.acting import Yes, explained, preview, send_actions
-from raclette.cli.treasury.listing import print_rows, write_rows
 from raclette.ledgers.community.treasury.actions import TICKETS_MAX, Invite
 from raclette.primitives.currency import Currency
 from raclette.primitives.errors import ConfigError, DecodeError, Refused

@@ -9,10 +9,10 @@ from raclette.cli.accounts.history import read_entries
 from raclette.cli.commands import examples
 from raclette.cli.connection import at_node
 from raclette.cli.formatting import lasting, moment
+from raclette.cli.listing import print_rows, write_rows
 from raclette.cli.output import Json, console, one_line_errors, print_json, print_pairs
 from raclette.cli.shared_options import DEFAULT_RPC, Csv, Folder, Rpc
 from raclette.cli.summaries import tell_summary
-from raclette.cli.treasury.listing import print_rows, write_rows
 from raclette.ledgers.community.treasury.actions import RESERVE
 from raclette.primitives.currency import Currency
 from raclette.wallet import operations
@@ -36,7 +36,15 @@ def overview(csv: Csv = None, rpc: Rpc = DEFAULT_RPC, json: bool = Json) -> None
 
     async def work(client: RpcClient) -> tuple[Treasury, list[dict[str, Any]], list[str]]:
         treasury = await read_treasury(client)
-        entries = await read_entries(client, RESERVE)
+
+        def has_the_latest(entries: list[dict[str, Any]]) -> bool:
+            # The oldest block so far may go on in the next page.
+            moves = (
+                one for one in entries if int(one["amount"]) and entries[-1]["block"] < one["block"] <= treasury.block
+            )
+            return not (csv or json) and sum(1 for _ in moves) > CHANGES_SHOWN
+
+        entries = await read_entries(client, RESERVE, has_the_latest)
         changes = changes_in(entries, treasury)
         wanted = changes if csv or json else changes[-CHANGES_SHOWN:]
         accounts = await query_each(client, "member", [[change["account"]] for change in wanted])
@@ -104,7 +112,7 @@ def _print_changes(changes: Sequence[dict[str, Any]], currency: Currency) -> Non
     console.print()
     print_rows(("time", "kind", "account", "change", "circulation"), rows, numbers=("change", "circulation"))
     if len(changes) > CHANGES_SHOWN:
-        console.print(f"the latest {CHANGES_SHOWN} of {len(changes):,} changes; --csv writes all")
+        console.print(f"the latest {CHANGES_SHOWN} changes; --csv writes all")
 
 
 @examples("raclette treasury members", "raclette treasury members bob", "raclette treasury members --csv members.csv")

@@ -6,6 +6,7 @@ from collections.abc import Callable
 from functools import partial
 from typing import Any
 
+from raclette.chain.address_index import MET, SENT, Place
 from raclette.chain.block import Block
 from raclette.chain.header import Header
 from raclette.chain.ledger import Transaction
@@ -17,6 +18,7 @@ from raclette.primitives.defaults import DEFAULT_PROTOCOL
 from raclette.primitives.errors import DecodeError, Refused
 from raclette.rpc.block_votes import describe_node, election_of, node_names
 from raclette.rpc.errors import invalid_parameters
+from raclette.rpc.index_queries import find, knows_receivers
 from raclette.rpc.lookup import find_header, on_branch, require_header, up_to_certified
 from raclette.rpc.methods.state import ask_ledger, list_permissions
 from raclette.rpc.methods.terms import summarise_term
@@ -306,6 +308,8 @@ async def memos(context: Context, address: bytes, start: BlockRef, stop: BlockRe
     first, last = require_header(view, start).number, require_header(view, stop).number
     if last < first:
         raise invalid_parameters("invalid argument 2: the range ends before it begins")
+    if first >= view.first and knows_receivers(context):
+        return await _indexed_memos(context, address, first, last)
     found: list[dict[str, Any]] = []
     number = first
     end = min(last, first + context.limits.memo_blocks_max - 1)
@@ -317,6 +321,22 @@ async def memos(context: Context, address: bytes, start: BlockRef, stop: BlockRe
             found.extend(await _memos_of(context, block, address))
         number = header.number + 1
     return {"memos": found, "nextBlock": hex(number) if number <= last else None}
+
+
+async def _indexed_memos(context: Context, address: bytes, first: int, last: int) -> dict[str, Any]:
+    """Answer `memos` from the account's own transactions. A page ends with a whole block."""
+    from raclette.primitives.sealed_memos import is_sealed
+
+    found: list[dict[str, Any]] = []
+    read, number = 0, first
+    async for hit in find(context, (SENT, MET), address, Place(first, 0), Place(last + 1, 0), newest=False):
+        if read >= MEMOS_MAX and hit.block.number > number:
+            return {"memos": found, "nextBlock": hex(hit.block.number)}
+        read, number, detail = read + 1, hit.block.number, hit.transaction.detail
+        is_memo = isinstance(detail, EthereumTransaction) and is_sealed(detail.data)
+        if is_memo and address in (hit.transaction.sender, detail.to):
+            found.append(_memo_json(hit.block, hit.place.position, hit.transaction, detail))
+    return {"memos": found, "nextBlock": None}
 
 
 async def _memos_of(context: Context, block: Block, address: bytes) -> list[dict[str, Any]]:
