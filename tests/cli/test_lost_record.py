@@ -361,3 +361,14 @@ def test_standby_takes_the_seat_and_the_replaced_machine_becomes_the_next_standb
         fail_over(2)
         net.stop(1)
         net.pay()
+
+
+def test_reset_to_the_same_validators_needs_no_ids_after_a_restore(tmp_path, shell):
+    with founded(tmp_path, shell, 1) as net:
+        net.pay()
+        lose(net, 0, "restore")
+        reset = "validators", "reset", "--same", "--config", str(data_of(net, 0).with_name("node.toml")), "--yes"
+        assert [shell(*reset, "--json").json["status"] for _ in range(2)] == ["changed", "already"]
+        assert shell("db", "sign-again", str(data_of(net, 0)), "--yes").code == 0
+        net.start(0)
+        net.pay()

@@ -45,7 +45,7 @@ if TYPE_CHECKING:
 
 FORGOTTEN = (
     "A backup has no votes, peers or pending transactions. A validator that has voted with this key has forgotten how, "
-    "and does not sign. Start the node: `raclette status` then names the command that gives it its vote back. "
+    "and does not sign. When it runs, `raclette status` names the command that gives it its vote back. "
     "See `raclette docs backup-and-upgrade`."
 )
 

@@ -216,6 +216,7 @@ def reset(
     config: Config = None,
     yes: Yes = False,
     json: bool = Json,
+    same: Annotated[bool, typer.Option("--same", help="Keep the present validators, as after a restore.")] = False,
 ) -> None:
     """Replace the validators without approvals, after a quorum is lost for good. The node must be stopped.
 
@@ -226,6 +227,6 @@ def reset(
     from raclette.cli.nodes.validators.reset import reset_node
     from raclette.cli.nodes.validators.signing import load_settings
 
-    if bool(ids) == (file is not None):
-        raise ConfigError("accepted: either the ids of all new validators, or --file with another node's reset")
+    if bool(ids) + (file is not None) + same != 1:
+        raise ConfigError("accepted: either the ids of all new validators, --same, or --file with another node's reset")
     reset_node(load_settings(config), parse_seats(ids or ()), file, yes=yes, json=json)

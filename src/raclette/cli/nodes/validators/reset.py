@@ -84,8 +84,8 @@ def reset_node(
 
 
 def _new_reset(node: Node, term: Term, wanted: Mapping[bytes, int | None]) -> Border:
-    """Return the reset to these validators at the last final block, which may be the one that began `term`."""
-    seats = {node_id: wanted[node_id] or term.record.seats.get(node_id, 1) for node_id in wanted}
+    """Return the reset to these validators, or else the present ones, at the last final block. It may be `term`'s."""
+    seats = {node_id: wanted[node_id] or term.record.seats.get(node_id, 1) for node_id in wanted} or term.record.seats
     last = _reset_to(term, seats)
     if last is not None and last.header.hash == node.chain.finalized.hash:
         return last
