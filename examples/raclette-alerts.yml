@@ -117,7 +117,7 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} has a clock that differs from its peers'"
+          summary: "{{ $labels.instance }} has a clock that differs from its peers' or its chain's"
           description: "See `raclette docs troubleshooting#health-states`."
       - alert: RacletteLostBlocks
         expr: raclette_condition{name="lost-blocks"} == 1

@@ -233,6 +233,16 @@ def test_clock_off_is_reported_only_for_a_large_offset() -> None:
     assert life.said == ["+clock-off", "-clock-off"]
 
 
+def test_head_in_the_future_is_reported_unless_only_this_clock_is_behind() -> None:
+    days = 2 * 24 * 3600 * SECOND
+    assert Life(VOTER).wait(15, head_lead=-200 * days).wait(15, head_lead=20 * SECOND).said == []
+    (ahead,) = Life(VOTER).wait(15, head_lead=days).conditions.standing
+    assert ahead.detail.endswith("is dated in the future, by 2 days, 0:00:00")
+    assert "restore an earlier backup" in ahead.helps
+    (behind,) = Life(VOTER).wait(15, head_lead=days, clock_offset=-days).conditions.standing
+    assert "NTP" in behind.helps
+
+
 def test_duplicate_key_is_reported_until_a_minute_after_it_was_last_seen() -> None:
     life = Life(VOTER).wait(1, twins=1)
     assert (life.word, life.conditions.is_ready) == ("twin", True)

@@ -96,7 +96,7 @@ def _at_a_glance(found: dict[str, Any], rate: float) -> dict[str, Any]:
         "node": f"{name}, up for {lasting(host.get('uptime_s', 0))}",
         "version": readable(found["version"]),
         "chain": f"id {found['chainId']}, protocol {found['protocol']}, ledger {found['ledger']}",
-        "head": f"block {height:,}" + (f", {lasting(time() - found['timestamp'])} old" if height else ", the genesis"),
+        "head": f"block {height:,}" + (f", {_age(found['timestamp'])}" if height else ", the genesis"),
         "final": f"block {final:,}" + (f", {behind:,} below the head" if behind else ", the head"),
         "pruned": f"the blocks below {first:,}" if (first := first_in(found)) else "",
         "term": term_in_figures(found["term"]) if found.get("term") else "",
@@ -112,6 +112,11 @@ def _at_a_glance(found: dict[str, Any], rate: float) -> dict[str, Any]:
     if found["syncing"]:
         shown["syncing"] = ", ".join(f"{name} {value}" for name, value in found["syncing"].items())
     return {name: value for name, value in shown.items() if value}
+
+
+def _age(timestamp: int) -> str:
+    """Describe a block's age, or its date if that is well ahead."""
+    return f"dated {moment(timestamp)}" if timestamp > time() + 60 else f"{lasting(time() - timestamp)} old"
 
 
 def _backup_age(backup: dict[str, Any]) -> str:

@@ -1,5 +1,7 @@
 """Health rules of a node, one per health state, most severe first. `conditions.py` evaluates them."""
 
+from datetime import timedelta
+
 from raclette.node.health.conditions import LEVEL_BLOCKS, MEMORY, FactHistory, Facts, Rule
 from raclette.primitives.errors import StoreDamaged
 from raclette.primitives.units import HOUR, MEBIBYTE, MINUTE, SECOND
@@ -18,6 +20,8 @@ UNVOTED = 10
 STANDBY = 1 * HOUR
 # A third of what most chains tolerate (`clock_drift_s`), far above what a measurement over a busy network errs by.
 CLOCK_OFF = 5 * SECOND
+# Leads of the head's time that no right clock explains. Genesis may allow miners two hours.
+HEAD_LEAD, MINED_HEAD_LEAD = 5 * MINUTE, 3 * HOUR
 # How long a changed key without a vote is reported: the change may be deliberate.
 NEW_KEY_SHOWN = 10 * MINUTE
 # A peer that restarts is back before this.
@@ -181,7 +185,23 @@ def _disk_low(facts: Facts, past: FactHistory) -> str | None:
     return f"{facts.disk_free // MEBIBYTE:,} MiB free" if facts.disk_free < bound else None
 
 
+def _is_head_in_future(facts: Facts) -> bool:
+    """Return whether the head is ahead of this machine's clock, and of its peers' clocks where those are later."""
+    return facts.head_lead + min(0, facts.clock_offset or 0) > (MINED_HEAD_LEAD if facts.is_mined else HEAD_LEAD)
+
+
+def _help_clock(facts: Facts) -> str | None:
+    if not _is_head_in_future(facts):
+        return None
+    return (
+        "If this machine's clock is right, the chain's time stands still until then, which breaks invitations and "
+        "deadlines. Wait, or restore an earlier backup: see `raclette docs troubleshooting#the-head-is-in-the-future`."
+    )
+
+
 def _clock_off(facts: Facts, past: FactHistory) -> str | None:
+    if _is_head_in_future(facts):
+        return f"block {facts.height:,} is dated in the future, by {timedelta(minutes=facts.head_lead // MINUTE)}"
     offset = facts.clock_offset or 0
     if abs(offset) < (CLOCK_OFF // 2 if past.stands else CLOCK_OFF):
         return None
@@ -428,6 +448,8 @@ RULES = (
         "Set the machine's clock by NTP.",
         begins_after=RESTART,
         ends_after=RESTART,
+        at_first=True,
+        advise=_help_clock,
     ),
     Rule(
         "lost-blocks",

@@ -139,6 +139,8 @@ class Facts:
     disk_size: int = 0
     # How far this machine's clock is ahead of (or, negative, behind) what its peers' clocks say.
     clock_offset: int | None = None
+    # How far the head's time is ahead of this machine's clock; 0 for block 0.
+    head_lead: int = 0
     # Total time for which the event loop was stalled.
     stood_still: int = 0
 

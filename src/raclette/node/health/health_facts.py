@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING, Any
 from raclette.engine.contract import Engine, HealthReport, optional_members, time_of_day
 from raclette.node.health.conditions import Facts, LeaderChanges
 from raclette.node.health.fork_facts import fork_of
+from raclette.primitives.units import SECOND
 from raclette.protocols import find_protocol
 from raclette.protocols.terms import TermsEngine
 from raclette.protocols.terms.renewals import Code
@@ -40,8 +41,9 @@ def facts_of(node: "Node") -> Facts:
     due_since = min((since for since in (node.idle.due_since(), report.due_since) if since is not None), default=None)
     # Such a node may be on a chain where users mine each block by a command.
     awaits_request = node.config.active and node.config.mines_on_request and optional_members(engine).mines_on_request
+    head = node.chain.head
     return Facts(
-        height=node.chain.head.number,
+        height=head.number,
         final=node.chain.finalized.number,
         highest=highest_told(node),
         unproven=proof.trusted.number if (proof := node.sync.proof) and not proof.is_proven else None,
@@ -50,6 +52,9 @@ def facts_of(node: "Node") -> Facts:
         peers=len(links),
         waits=len(node.mempool) > 0 and node.chain.has_executable(),
         is_block_due=due_since is not None,
+        head_lead=head.timestamp * SECOND - time_of_day(node.chain, node.out.now)
+        if head.number and node.out.now
+        else 0,
         late_by_clock=time_of_day(node.chain, node.out.now) - due_since if due_since else None,
         patience=None if awaits_request else report.patience,
         is_mined=not engine.needs_certificate,
