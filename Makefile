@@ -49,7 +49,7 @@ endef
 .PHONY: help setup demo test test-slow test-all long check lint types imports pages ci format hunt mutants experiments matrix kill soak upgrade
 .PHONY: evm-tests rpc-tests evm-fuzz web3-tests contracts clients browser operations belenios newest speed bench nightly protobuf docs site pictures score comparison
 .PHONY: requirements clean nightly-clients nightly-evm nightly-hunts nightly-soak nightly-speed lowest unusable-venv setup-javascript nodejs
-.PHONY: findings nightly-findings hunt-coverage gate test-gate test-area release
+.PHONY: findings nightly-findings hunt-coverage gate test-gate test-area release server
 
 # A stamp exists only while its step is complete.
 $(VENV)/run.stamp: $(shell .ci/venv check $(VENV) $(PYTHON) 2> /dev/null || echo unusable-venv)
@@ -175,6 +175,16 @@ upgrade: $(VENV)/dev.stamp ## Upgrade a running network of commit FROM node by n
 
 operations: $(VENV)/dev.stamp ## Test the deployment files with Prometheus, nginx, Caddy and Compose (installs them with micromamba or apt)
 	.ci/operations
+
+# Both wheels are built from commits, so that neither has stray files.
+server: setup ## Run the server's recipe of HEAD under a real systemd, in an emulated guest (as root on Debian 12; needs mmdebstrap and QEMU)
+	rm -rf --one-file-system build/server && mkdir -p build/server
+	git archive --prefix=source/ --output build/server/new.tar HEAD
+	git archive --prefix=source/ --output build/server/old.tar $(or $(PREVIOUS_RELEASE),$(error this clone has no earlier release: fetch its history))
+	for age in new old; do $(BIN)/pip wheel --quiet --no-deps --no-build-isolation --wheel-dir build/server/$$age build/server/$$age.tar || exit 1; done
+	$(BIN)/pip download --quiet --python-version 3.11 --only-binary :all: --dest build/server/libraries -r requirements/locked.txt pip setuptools wheel
+	sh tools/server_guest/build.sh build/server
+	for stage in publish replace upgrade; do sh tools/server_guest/boot.sh build/server $$stage || exit 1; done
 
 belenios: $(VENV)/dev.stamp ## Check secret elections with belenios-tool (unpacks it from Debian with apt)
 	.ci/belenios

@@ -1,0 +1,71 @@
+#!/bin/sh
+# The checks in the guest. Each boot runs one stage, as root. Each call of `as` is a whole login, with its logout.
+set -eu
+repository=sftp:bob@guest:backups
+member=0x1111111111111111111111111111111111111111
+
+as() {
+    echo "$1\$ $2" >&2
+    ssh -n "$1@guest" "export PATH=\$HOME/.local/bin:\$PATH RACLETTE_PASSPHRASE='only in the guest'; set -e; $2"
+}
+
+wait_for() {
+    echo "waiting: $*"
+    for _ in $(seq 180); do
+        if "$@"; then return; fi
+        sleep 5
+    done
+    journalctl -n 60 --no-pager
+    exit 1
+}
+
+page_answers() { curl --silent --fail --insecure --output /dev/null https://pay.example.org/; }
+is_logged_out() { ! loginctl list-sessions --no-legend | grep -q alice; }
+has_uploaded_since() { test "$(sed -n 's/.*"uploaded": \([0-9]*\).*/\1/p' ~alice/shop/shop-1/data/copies.json)" -gt "$1"; }
+
+publish() {
+    as alice 'raclette new network shop --hosts 127.0.0.1 --page https://pay.example.org --currency Taler'
+    cp /etc/caddy/Caddyfile /run/plain
+    printf 'guest, pay.example.org {\n}\n' >> /etc/caddy/Caddyfile
+    cp /etc/caddy/Caddyfile /run/conflicting
+    if as alice 'sh shop/shop-1/publish'; then exit 1; fi
+    cmp /run/conflicting /etc/caddy/Caddyfile
+    cp /run/plain /etc/caddy/Caddyfile
+
+    as alice 'sh shop/shop-1/publish'
+    as alice "raclette node backup shop/shop-1 --repository $repository"
+    wait_for is_logged_out
+    test "$(loginctl show-user alice --property State --value)" = lingering
+    wait_for page_answers
+}
+
+replace() {
+    wait_for page_answers
+    as alice "raclette permissions grant $member send --wallet shop/wallet"
+    wait_for has_uploaded_since "$(date +%s)"
+    as alice 'raclette status' | grep 'in the repository'
+    as alice 'journalctl --user -u shop-1 -t raclette -p warning' | grep unsafe-genesis
+
+    sed -n 's/^password = "\(.*\)"/\1/p' ~alice/shop/shop-1/repository.toml > /run/paper
+    as alice 'systemctl --user stop shop-1 shop-1-backup.timer shop-1-backup; rm -r shop .config/systemd'
+    as alice 'systemctl --user daemon-reload'
+    as alice "raclette node restore shop/shop-1 --repository $repository --yes < /run/paper"
+    wait_for page_answers
+    as alice 'raclette permissions --json' | grep $member
+    as alice 'systemctl --user disable shop-1 shop-1-backup.timer'
+}
+
+upgrade() {
+    loginctl enable-linger bob
+    as bob 'raclette new network cheese --hosts 127.0.0.1 --ledger evm > /dev/null; cp -a cheese/cheese-1 .'
+    as bob "sh cheese-1/start; raclette send $member 1 --wallet cheese/wallet --no-wait"
+    # Between releases both wheels have one version, which pip would not install again.
+    as bob "pipx runpip raclette uninstall -q -y raclette; pipx install --force '$(ls /opt/new/*)[locked]'"
+    as bob "systemctl --user restart cheese-1; raclette send $member 2 --wallet cheese/wallet"
+    version=$(as alice 'raclette --version')
+    as bob 'raclette status' | grep -F "${version#raclette }"
+    as bob "raclette balance $member --json" | grep 3000000000000000000
+}
+
+"$1"
+echo "passed: $1"
