@@ -47,6 +47,11 @@ def _is_sample(context: Context, address: bytes) -> bool:
     return is_sample(address)
 
 
+def _backup(context: Context) -> dict[str, Any] | None:
+    """Describe the server's last complete backup, without paths or hosts; null if none was tried."""
+    return context.backend.host_info().get("backup")
+
+
 def _proof_of_terms(context: Context) -> dict[str, Any]:
     """Return the part of `raclette_terms` that verifying clients need. The rest names peers."""
     found = terms(context)
@@ -54,7 +59,7 @@ def _proof_of_terms(context: Context) -> dict[str, Any]:
 
 
 def page_methods(genesis_hash: bytes) -> MethodTable:
-    """Return the methods above, and those named `page_`, which describe neither node nor peers."""
+    """Return the methods above, and those named `page_`, which name neither node nor peers."""
 
     def chain(context: Context, number: int, seen: bytes | None) -> dict[str, Any]:
         """Describe the chain. `hasBlock` tells whether block `number` has the hash `seen`; null if unknown."""
@@ -93,6 +98,7 @@ def page_methods(genesis_hash: bytes) -> MethodTable:
     changes, cursor = PageChanges(genesis_hash), Parameter("cursor", CURSOR, None)
     table.add("raclette_terms", Reads.NODE, returns="object")(_proof_of_terms)
     table.add("page_chain", Reads.NODE, *block, returns="object")(chain)
+    table.add("page_backup", Reads.NODE, returns="object")(_backup)
     table.add("page_isSample", Reads.NODE, address, returns="boolean")(_is_sample)
     table.add("page_activity", Finds.OWN, address, cursor, *block, returns="object")(activity_of)
     table.add("page_names", Reads.NODE, Parameter("addresses", _ADDRESSES), returns="array")(names_of)

@@ -5,6 +5,7 @@ import { loadLanguage } from "../lib/languages.js";
 import { qrCode } from "../lib/qr.js";
 import { slipOf } from "../lib/slips.js";
 import { query } from "../lib/rpc.js";
+import { readServerBackup, serverBackupBanner } from "../lib/server-backup.js";
 import * as storage from "../lib/storage.js";
 import { t } from "../lib/texts.js";
 import * as actions from "./actions.js";
@@ -67,6 +68,7 @@ export function manage(name, key) {
   const refresh = poll(async () => {
     const { status: found } = await checkedStatus(name), age = Date.now() - readAt;
     const hasNewLinks = found.voters !== read?.voters || found.replaced !== read.replaced || found.removed !== read.removed;
+    await readServerBackup();
     pin ??= await pinOf(found);
     mayCorrect ??= await query("corrections");
     if (hasNewLinks || (found.voted !== read.voted && age > REREAD_MS_PER_VOTER * found.voters)) [enrolled, read, readAt] = [await enrolledAt(found), found, Date.now()];
@@ -88,7 +90,7 @@ export function manage(name, key) {
     if (isPrinting) return;
     show(`${status.phase} ${status.closes_at}`, () => [heading(status), next,
       h(".columns", card(t("Voters"), reuse, invitations, search, people), h(".stack", card(t("Trustees"), trustees), card(t("Turnout"), figures), publicLink(status)))]);
-    fill(next, nextStep(), isOpen(status) ? caution(exposureOf([...enrolled.values()]))
+    fill(next, nextStep(), serverBackupBanner(), isOpen(status) ? caution(exposureOf([...enrolled.values()]))
       : h("a.secondary", { href: `/elections?new=${name}` }, t("Run-off or next election")));
     const close = () => confirm(t("Close voting now?"), t("Close voting"), () => submit(key, () => actions.close(name)),
       h("p", t("{count} voter can then no longer vote.|{count} voters can then no longer vote.", { count: status.voters - status.voted }),

@@ -5,6 +5,7 @@ import { banner, facts, row } from "../../lib/components.js";
 import { fill, h } from "../../lib/dom.js";
 import { icon } from "../../lib/icons.js";
 import { call, NodeError } from "../../lib/rpc.js";
+import { readServerBackup, serverBackupBanner } from "../../lib/server-backup.js";
 import { dateTime, number, t } from "../../lib/texts.js";
 import { signed } from "../home.js";
 import { badge } from "../profile.js";
@@ -40,7 +41,11 @@ async function readChanges() {
     asked.note = t("The history is not available: {problem}", { problem: error.message });
   }
 }
-session.pollers.push(readChanges);
+
+async function readBackup() {
+  if (showsTreasury() && hasRole("admin")) await readServerBackup();
+}
+session.pollers.push(readChanges, readBackup);
 
 /** @param {Change} change */
 function changeRow(change) {
@@ -90,6 +95,7 @@ function content() {
   /** @type {(label: string, which: () => any) => HTMLElement} */
   const turn = (label, which) => h("button.link", { onclick: () => turnTo(which()), "data-key": label }, label);
   return [
+    hasRole("admin") && serverBackupBanner(),
     h(
       ".card.stack",
       h(".spread", h("h2.text", treasury.name), h("small.text", treasury.currency)),
