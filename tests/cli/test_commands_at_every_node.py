@@ -104,6 +104,7 @@ OMITTED = {
     "reads only the voting record and the current term": "db sign-again",
     "needs a currency, and reads as `wallet history` does": "treasury",
     "needs a currency, and reads only the state": ", ".join(one.name for one in commands.below(("treasury",)).values()),
+    "needs a server's folder, and reads as `db backup` and `db restore` do": "node backup, node restore",
     "has no chain": "node tracker",
     "needs another protocol or ledger, and reads only the state": "chain mine, node enroll, ledger send",
     "needs a deadline to pass, and reads only the state": "election reveal",

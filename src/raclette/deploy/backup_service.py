@@ -18,10 +18,36 @@ def write_backup_service(folder: Path, name: str) -> None:
     if program is None:
         raise ConfigError(f"{unit}: expected: a line ExecStart that runs `raclette node --config`")
     place = "\n".join(re.findall(r"^(?:WorkingDirectory|Environment)=.*", text, re.MULTILINE))
+    write_file(folder / "copy-settings", COPY_SETTINGS, 0o600)
     write_file(folder / f"{name}-backup.service", _SERVICE.format(node=name, place=place, program=program[1]), 0o600)
     write_file(folder / f"{name}-backup.timer", _TIMER.format(node=name, minutes=INTERVAL_MINUTES), 0o600)
 
 
+# `raclette node backup` runs this text. Operators' own jobs run its file.
+COPY_SETTINGS = """\
+# Copies this node's files, its key and the founder's encrypted keystore beside the backup of its chain.
+set -e
+umask 077
+mkdir -p backup/data
+copy() {
+    if test -d "$1"; then
+        cp -R "./$1" "$2"
+    elif test -f "$1"; then
+        # A full disk must not cut off the earlier copy.
+        cp "./$1" backup/.settings.part
+        mv backup/.settings.part "$2/${1##*/}"
+    fi
+}
+for path in * ../wallet/owner.json; do
+    case $path in
+        data | backup | chain.backup*) ;;
+        *) copy "$path" backup ;;
+    esac
+done
+for name in node.key past.json resets; do
+    copy "data/$name" backup/data
+done
+"""
 _SERVICE = """\
 [Unit]
 Description=Backup of the Raclette node {node}

@@ -1,23 +1,23 @@
 """A server's backup: one folder with all that its node needs on another machine, and its upload to a repository."""
 
-import shutil
+import subprocess
 import time
 from contextlib import closing, suppress
 from pathlib import Path
 
 from raclette.chain.archive import HEAD_KEY
+from raclette.deploy.backup_service import COPY_SETTINGS
 from raclette.deploy.restic import Repository
-from raclette.live import folder_metadata
-from raclette.live.backup import explained, write_backup
+from raclette.live.backup import write_backup
 from raclette.live.config import NodeConfigFile, load_config
-from raclette.live.folder_metadata import CHAIN_FILE, OWNER_FILE, last_backup
+from raclette.live.folder_metadata import CHAIN_FILE, last_backup
 from raclette.live.replaced_backups import NotContinued, refuse_empty_chain
 from raclette.live.server_copies import Copies, read_copies, write_copies
 from raclette.node.consensus.lost_record import WAIVED_KEY
-from raclette.primitives.errors import ConfigError, RacletteError
+from raclette.primitives.errors import ConfigError, RacletteError, StoreRefused
 from raclette.store.contract import Table
 from raclette.store.database import open_existing
-from raclette.store.files import make_folder, move_file, write_file
+from raclette.store.files import make_folder, move_file
 from raclette.store.locks import folder_locked
 
 FOLDER, DATA, KEY = "backup", "data", "node.key"
@@ -50,8 +50,7 @@ def back_up(folder: Path, new_repository: Repository | None = None) -> Copies:
             repository = Repository.of(folder)
             copies = copies._replace(has_repository=repository is not None, problem="")
             chain = _copy_chain(folder, now)
-            with explained(folder / FOLDER):
-                _copy_files(folder)
+            _copy_files(folder)
             copies = copies._replace(local=now)
             if repository is not None:
                 repository.upload(folder / FOLDER, chain)
@@ -88,19 +87,8 @@ def _copy_chain(folder: Path, now: int) -> str:
 
 def _copy_files(folder: Path) -> None:
     """Copy settings, scripts, the node's key, its note of having run, and the founder's encrypted keystore."""
-    copy = folder / FOLDER
-    for part in copy.glob(".*.part"):  # of a backup that was killed
+    for part in (folder / FOLDER).glob(".*.part"):  # of a backup that was killed
         part.unlink()
-    for path in folder.iterdir():
-        if path.name not in (DATA, FOLDER) and not path.name.startswith((CHAIN_FILE, ".")):
-            _copy(path, copy)
-    _copy(folder.resolve().parent / "wallet" / OWNER_FILE, copy)
-    for name in (KEY, folder_metadata.FILE, "resets"):
-        _copy(folder / DATA / name, copy / DATA)
-
-
-def _copy(path: Path, into: Path) -> None:
-    if path.is_dir():
-        shutil.copytree(path, into / path.name, dirs_exist_ok=True, ignore_dangling_symlinks=True)
-    elif path.is_file():
-        write_file(into / path.name, path.read_bytes(), 0o600)
+    done = subprocess.run(["sh", "-c", COPY_SETTINGS], cwd=folder, capture_output=True, text=True, check=False)
+    if done.returncode:
+        raise StoreRefused(f"{folder}: its settings were not copied: {done.stderr.strip()}")
