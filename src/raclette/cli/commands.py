@@ -94,6 +94,7 @@ SECTIONS: Mapping[str, Sequence[Entry]] = {
         Entry("treasury issue", "Put money from the reserve into circulation", "treasury.money:issue"),
         Entry("treasury withdraw", "Return money to the reserve", "treasury.money:withdraw"),
         Entry("treasury members", "List members, balances and open recoveries", "treasury.reports:members"),
+        Entry("treasury books", "Show or save the movements and balances of a period", "treasury.books:books"),
         Entry("treasury invite", "Make links that each admit one member", "treasury.invitations:invite"),
         Entry("treasury invitations", "Show the status of your invitations", "treasury.invitations:invitations"),
         Entry("treasury uninvite", "Withdraw unused invitations", "treasury.invitations:uninvite"),

@@ -9,7 +9,7 @@ _PATTERNS = {
     "trace": "debug_* trace_* ots_* raclette_proveCall",
     "read": (
         "eth_* net_* web3_* rpc_* txpool_* erigon_* parity_* raclette_status raclette_supply raclette_consensusState "
-        "raclette_blockVotes raclette_committees "
+        "raclette_blockVotes raclette_committees raclette_books "
         "raclette_votes raclette_leader raclette_certificate raclette_memos raclette_mempool raclette_evidence "
         "raclette_cautions raclette_query raclette_terms raclette_borders raclette_transactionsOf raclette_token* "
         "raclette_holdersOf raclette_history raclette_resolve raclette_genesis raclette_prove*"

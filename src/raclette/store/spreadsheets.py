@@ -35,10 +35,15 @@ def from_cell(text: str) -> str:
     return re.sub(f"(^|;)'{_BEFORE_SIGN}", r"\1", text)
 
 
-def to_csv(rows: Iterable[Sequence[object]]) -> bytes:
+def as_text(text: str | None) -> str | None:
+    """Keep a spreadsheet from reading a text such as "007" or "3-4" as a number or date."""
+    return f"'{text}" if text and re.fullmatch(r"\d[\d\s.,:/%eE-]*", text) else text
+
+
+def to_csv(rows: Iterable[Sequence[object]], separator: str = ",") -> bytes:
     """Encode rows by RFC 4180, in UTF-8 with the byte order mark that Excel needs."""
     text = io.StringIO()
-    csv.writer(text).writerows(map(as_cell, row) for row in rows)
+    csv.writer(text, delimiter=separator).writerows(map(as_cell, row) for row in rows)
     return text.getvalue().encode("utf-8-sig")
 
 

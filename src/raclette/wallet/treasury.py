@@ -1,10 +1,18 @@
 """The client side of `spec/treasury.md`: queries, and the submission of actions."""
 
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from typing import Any, NamedTuple
 
 from raclette.chain.transaction import sign_transaction
-from raclette.ledgers.community.treasury.actions import RESERVE, Action, Issue, encode_action, words_of
+from raclette.ledgers.community.treasury.actions import (
+    RESERVE,
+    Action,
+    Claim,
+    Issue,
+    encode_action,
+    parse_action,
+    words_of,
+)
 from raclette.ledgers.community.treasury.queries import PAGE
 from raclette.ledgers.traits import TREASURY
 from raclette.primitives.currency import Currency
@@ -21,6 +29,8 @@ from raclette.wallet.sending import Keeper
 
 # Queries in one request. Twenty pages of members are about 300 kB.
 _BATCH = 20
+# Recoveries of one account that a client follows; it also ends the answers of a node that lies.
+RECOVERIES_MAX = 100
 
 
 class Treasury(NamedTuple):
@@ -71,6 +81,26 @@ async def read_member(client: RpcClient, account: bytes) -> dict[str, Any]:
     if not isinstance(found, dict) or found.get("address") != asked:
         raise FalseAnswer("the query member", f"it does not describe {asked}")
     return found
+
+
+async def present_names(client: RpcClient, accounts: Collection[str]) -> dict[str, str | None]:
+    """Return each account's name; a retired one has that of its last successor."""
+    names: dict[str, str | None] = dict.fromkeys(accounts)
+    asked = {account: account for account in accounts}
+    for _ in range(RECOVERIES_MAX):
+        members = dict(zip(asked, await query_each(client, "member", [[one] for one in asked.values()]), strict=True))
+        names |= {account: member["name"] for account, member in members.items()}
+        asked = {account: member["successor"] for account, member in members.items() if member["successor"]}
+    return names
+
+
+async def predecessor_in(client: RpcClient, entries: Sequence[dict[str, Any]]) -> bytes | None:
+    """Return the key from which an account with this history was recovered: its first own action is then the claim."""
+    own = (one for one in reversed(entries) if one["succeeded"] and one["direction"] == "out")
+    first = next((one for one in own if one["to"] == checksum_address(RESERVE) and not int(one["amount"])), None)
+    signed = first and await client.call("eth_getTransactionByHash", first["transaction"])
+    data = bytes.fromhex(signed["input"].removeprefix("0x")) if signed else b""
+    return action.old if data and isinstance(action := parse_action(data), Claim) else None
 
 
 async def read_members(client: RpcClient, treasury: Treasury) -> list[dict[str, Any]]:

@@ -10,10 +10,13 @@ from raclette.cli.connection import at_node
 from raclette.cli.formatting import moment
 from raclette.cli.listing import print_rows
 from raclette.cli.output import Json, console, errors, one_line_errors, print_json, readable
+from raclette.cli.periods import Since, Until, Year, Zone, period_of
 from raclette.cli.progress_bars import progress_bar
 from raclette.cli.shared_options import DEFAULT_RPC, Csv, Folder, Rpc
+from raclette.cli.summaries import tell_summary
 from raclette.primitives.currency import Currency, show_money
 from raclette.primitives.errors import RacletteError, Refused
+from raclette.primitives.keys import checksum_address
 from raclette.store.files import write_file
 from raclette.store.spreadsheets import history_csv
 from raclette.wallet import operations
@@ -35,14 +38,27 @@ def history(
     rpc: Rpc = DEFAULT_RPC,
     wallet: Folder = None,
     json: bool = Json,
+    year: Year = None,
+    since: Since = None,
+    until: Until = None,
+    zone: Zone = None,
 ) -> None:
     """List an account's payments, fees and token transfers, oldest first, as the node reports them.
 
     Genesis balances, block rewards and the fees that a proposer earns are no transactions, and are not listed.
+    The history of a community's member continues across its recoveries.
     """
+    period = period_of(year, since, until, zone) if year is not None or since or until else None
 
     async def work(client: RpcClient) -> list[dict[str, Any]]:
-        return await read_entries(client, (await operations.resolve(client, Wallet(wallet), name)).address)
+        entries = await read_entries(client, (await operations.resolve(client, Wallet(wallet), name)).address)
+        if await currency_of(client) is not None:
+            entries = await _across_recoveries(client, entries)
+        if period is None:
+            return entries
+        tell_summary([str(period)])
+        seconds = period.seconds
+        return [entry for entry in entries if seconds.start <= entry["time"] < seconds.stop or "note" in entry]
 
     try:
         entries = at_node(rpc, work, Wallet(wallet).folder)
@@ -65,6 +81,20 @@ def history(
     else:
         rows = [_row(entry, currency) for entry in reversed(entries)]
         print_rows(("block", "time", "kind", "", "account", "amount"), rows, numbers=("block", "amount"))
+
+
+async def _across_recoveries(client: RpcClient, entries: list[dict[str, Any]]) -> list[dict[str, Any]]:
+    """Add the entries of the account's earlier keys. A recovery's money leaves the old key and reaches the new one."""
+    from raclette.wallet.treasury import RECOVERIES_MAX, predecessor_in
+
+    earlier = entries
+    for _ in range(RECOVERIES_MAX):
+        if (old := await predecessor_in(client, earlier)) is None:
+            break
+        tell_summary([f"The account was recovered from {checksum_address(old)}, whose history is included."])
+        earlier, known = await read_entries(client, old), {entry["transaction"] for entry in entries}
+        entries = entries + [entry for entry in earlier if entry["direction"] or entry["transaction"] not in known]
+    return sorted(entries, key=lambda entry: -entry["block"])
 
 
 async def read_entries(

@@ -18,7 +18,7 @@ from raclette.primitives.currency import Currency
 from raclette.wallet import operations
 from raclette.wallet.client import RpcClient
 from raclette.wallet.folder import Wallet
-from raclette.wallet.treasury import Treasury, query_each, read_member, read_members, read_treasury
+from raclette.wallet.treasury import Treasury, present_names, read_member, read_members, read_treasury
 
 CHANGES_SHOWN = 20
 # Two columns without signs: in a CSV file, a cell with a sign is marked as text.
@@ -47,9 +47,9 @@ def overview(csv: Csv = None, rpc: Rpc = DEFAULT_RPC, json: bool = Json) -> None
         entries = await read_entries(client, RESERVE, has_the_latest)
         changes = changes_in(entries, treasury)
         wanted = changes if csv or json else changes[-CHANGES_SHOWN:]
-        accounts = await query_each(client, "member", [[change["account"]] for change in wanted])
-        for change, account in zip(wanted, accounts, strict=True):
-            change["name"] = account["name"]
+        names = await present_names(client, {change["account"] for change in wanted})
+        for change in wanted:
+            change["name"] = names[change["account"]]
         return treasury, changes, [entry["note"] for entry in entries if "note" in entry]
 
     treasury, changes, notes = at_node(rpc, work)

@@ -28,6 +28,7 @@ from raclette.rpc.methods import (
     trace_search,
     traces,
     transactions,
+    treasury,
 )
 from raclette.rpc.table import MethodTable
 
@@ -57,6 +58,7 @@ def method_table(groups: Collection[str] = GROUPS) -> MethodTable:
         terms,
         proofs,
         explorers,
+        treasury,
         names,
         faucet,
         mining,

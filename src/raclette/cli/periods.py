@@ -1,0 +1,77 @@
+"""The options that name a period of whole days in a time zone."""
+
+import os
+from datetime import UTC, date, datetime, time, timedelta, tzinfo
+from typing import Annotated, NamedTuple
+from zoneinfo import ZoneInfo, ZoneInfoNotFoundError
+
+import typer
+
+from raclette.primitives.errors import ConfigError
+
+_YEARS = range(1971, 9999)
+# The end of a period without a last day.
+_NEVER = 2**53 - 1
+
+Year = Annotated[int | None, typer.Option("--year", help="The period is this calendar year.")]
+Since = Annotated[str | None, typer.Option("--since", help="The period's first day, such as 2026-07-01.")]
+Until = Annotated[str | None, typer.Option("--until", help="The period's last day, which is included.")]
+Zone = Annotated[
+    str | None, typer.Option("--zone", help="The days' time zone, such as Europe/Zurich (default: this machine's).")
+]
+
+
+class Period(NamedTuple):
+    """The days from `first` to `last`, both included; None leaves that side open."""
+
+    first: date | None
+    last: date | None
+    zone: tzinfo
+
+    @property
+    def seconds(self) -> range:
+        """The times of its blocks."""
+        start = 0 if self.first is None else self._midnight(self.first)
+        return range(start, _NEVER if self.last is None else self._midnight(self.last + timedelta(days=1)))
+
+    def _midnight(self, day: date) -> int:
+        return int(datetime.combine(day, time(), self.zone).timestamp())
+
+    def local(self, seconds: int) -> str:
+        """Format a block's time in the period's zone."""
+        return f"{datetime.fromtimestamp(seconds, self.zone):%Y-%m-%d %H:%M:%S}"
+
+    def __str__(self) -> str:
+        return f"{self.first or 'the founding'} to {self.last or 'now'}, time zone {self.zone}"
+
+
+def period_of(year: int | None, since: str | None, until: str | None, zone: str | None) -> Period:
+    """Read the options. Raises ConfigError."""
+    if year is not None:
+        if since or until or year not in _YEARS:
+            raise ConfigError(f"--year {year}: accepted: a year such as 2026, without --since and --until")
+        since, until = f"{year}-01-01", f"{year}-12-31"
+    period = Period(_day("--since", since), _day("--until", until), _zone(zone))
+    if not period.seconds:
+        raise ConfigError(f"--until {until} lies before --since {since}")
+    return period
+
+
+def _day(option: str, text: str | None) -> date | None:
+    if text is None:
+        return None
+    try:
+        if (day := date.fromisoformat(text.strip())).year in _YEARS:
+            return day
+    except ValueError:
+        pass
+    raise ConfigError(f"{option} {text!r}: accepted: year, month and day, such as 2026-12-31")
+
+
+def _zone(name: str | None) -> tzinfo:
+    own = os.environ.get("TZ", "").removeprefix(":") or "/etc/localtime"
+    name = name or (os.path.realpath(own).partition("zoneinfo/")[2] if own.startswith("/") else own)
+    try:
+        return UTC if name in ("", "UTC", "Etc/UTC") else ZoneInfo(name)
+    except (ZoneInfoNotFoundError, ValueError, OSError):
+        raise ConfigError(f"time zone {name!r} is unknown here; accepted for --zone: UTC, Europe/Zurich, …") from None
