@@ -1,5 +1,6 @@
 """A local network that persists in a folder and resumes from it, without silently replacing any file."""
 
+import asyncio
 import socket
 from collections.abc import Collection, Iterator, Mapping
 from contextlib import contextmanager, suppress
@@ -32,12 +33,16 @@ from raclette.protocols.terms import Term, has_terms
 from raclette.store.files import create_file, make_folder
 from raclette.store.locks import folder_locked, lock_holder
 from raclette.store.text_files import read_toml
-from raclette.wallet.client import RpcClient
 
 # Initial balance of the first node's faucet: enough for a hundred new accounts.
 FAUCET_COINS = 10_000
 # The wallet page's usual port is the first RPC port plus this.
 PAGE_PORT_OFFSET = 100
+# How often a network starts again because other programs have taken its ports.
+RESTARTS_MAX = 4
+# What a tracker and a node print once they have all their ports, at any log level.
+_TRACKER_READY, _NODE_READY = "tracker is listening", "JSON-RPC on"
+_PAGE_MOVED = "; browsers show its accounts only at their own port"
 
 
 @contextmanager
@@ -87,7 +92,7 @@ class PersistentNetwork(LocalNetwork):
     """A local network that resumes from its folder. `notes` lists missing files and their consequences.
 
     Node `i` serves RPC at `rpc_port` + i if that is free; 0 means any port. `moved` has the warnings about ports that
-    were taken.
+    were taken, including those taken during the start.
     """
 
     def __init__(self, plan: NetworkPlan, rpc_port: int = 0) -> None:
@@ -118,6 +123,49 @@ class PersistentNetwork(LocalNetwork):
         """Return how many of the current validators may be offline; None if unknown."""
         return tolerance_of(replace(self.genesis, protocol_parameters=self.parameters), self.plan.nodes)
 
+    async def _start(self) -> None:
+        """Start all processes, and again on other ports if a port was taken after its choice."""
+        if any(node.is_far for node in self.nodes):  # the inventory fixes their ports
+            await super()._start()
+            return
+        restarts = 0
+        while taken := await self._spawn_all():
+            if restarts == RESTARTS_MAX:
+                self.check()
+            restarts += 1
+            await self.stop()
+            self._replace_ports(taken)
+
+    async def _spawn_all(self) -> set[int]:
+        """Start the tracker and the nodes; return the ports that they found taken. Raises ProcessFailed."""
+        nodes = (node.spawn_listening(_NODE_READY) for node in self.nodes)
+        ports = await asyncio.gather(self.tracker.spawn_listening(_TRACKER_READY), *nodes)
+        return {port for port in ports if port is not None}
+
+    def _replace_ports(self, taken: Collection[int]) -> None:
+        """Replace the stopped network's ports that were `taken` or are in use now, and write its configuration."""
+        moves: list[MovedPort] = []
+
+        def usable(listener: str, port: int) -> int:
+            if port not in taken and _is_free(port):
+                return port
+            moves.append(MovedPort(listener, port, free_port()))
+            return moves[-1].used
+
+        self.tracker_port = usable("tracker", self.tracker_port)
+        for node in self.members:
+            node.port = usable("peer", node.port)
+            node.serve_at(usable("RPC", node.rpc_port), usable("metrics", node.metrics_port))
+        self.moved += port_warnings(moves)
+        if page := [parse_host_port(address) for address in self.plan.wallet_page]:
+            moves.clear()
+            port = usable("wallet page", page[0][1])
+            self.plan = replace(self.plan, wallet_page=tuple(f"{host}:{port}" for host, _ in page))
+            self.moved += [warning + (_PAGE_MOVED if self._kept else "") for warning in port_warnings(moves)]
+        super()._write_tracker_config(self.tracker.folder)
+        for node in self.members:
+            self._write_node_config(node)
+
     def _prefer(self, listener: str, wanted: int, other: int) -> int:
         """Return the `wanted` port, unless it is 0 or taken; else the `other` one."""
         if wanted and _is_free(wanted):
@@ -138,8 +186,7 @@ class PersistentNetwork(LocalNetwork):
         node.port = self._prefer("peer", _last_port(node.folder / "node.toml"), node.port)
         port = self._prefer("RPC", self._first_rpc_port and self._first_rpc_port + index, node.rpc_port)
         if port != node.rpc_port:
-            node.rpc_port, node.rpc_url = port, f"http://{LOOPBACK}:{port}"
-            node.client = RpcClient(node.rpc_url)
+            node.serve_at(port, node.metrics_port)
         return node
 
 
@@ -162,7 +209,7 @@ def with_wallet_page(plan: NetworkPlan, rpc_port: int, lan: str = "") -> tuple[N
         if 0 < port < 2**16 and port not in of_nodes and all(_is_free(port, host) for host in hosts) and hold_port(port)
     )
     moved = port_warnings([MovedPort("wallet page", last or usual or port, port)])
-    consequence = "; browsers show its accounts only at their own port" if last else ""
+    consequence = _PAGE_MOVED if last else ""
     addresses = tuple(f"{host}:{port}" for host in hosts)
     return replace(plan, wallet_page=addresses), [warning + consequence for warning in moved]
 

@@ -423,11 +423,18 @@ async def run_node(config: NodeConfigFile) -> None:
         raise process.host.failure
 
 
-async def run_tracker(config: TrackerConfigFile, *, with_input: bool = False) -> None:
-    """Run a tracker until SIGINT, SIGTERM or (`with_input`) the end of standard input. Raises its failure."""
+async def run_tracker(
+    config: TrackerConfigFile, *, with_input: bool = False, on_ready: Callable[[], None] | None = None
+) -> None:
+    """Run a tracker until SIGINT, SIGTERM or (`with_input`) the end of standard input. Raises its failure.
+
+    `on_ready` is called once it listens.
+    """
     async with open_tracker(config) as host:
         end_when_told(host.end, with_input=with_input)
         report_ready()
+        if on_ready is not None:
+            on_ready()
         await host.wait()
     if host.failure is not None:
         raise host.failure

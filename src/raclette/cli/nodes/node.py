@@ -16,7 +16,7 @@ from raclette.primitives.errors import ConfigError
 
 # Imported lazily: a tracker needs no RPC, help needs neither, and a network starts many processes at once.
 if TYPE_CHECKING:
-    from raclette.live.config import NodeConfigFile, RpcSection
+    from raclette.live.config import NodeConfigFile, RpcSection, TrackerConfigFile
     from raclette.live.disk import Disk
     from raclette.live.process import NodeProcess, PreparedProcess
     from raclette.node.view import NodeView
@@ -215,11 +215,11 @@ def _has_explorer(section: "RpcSection") -> bool:
     return section.explorer and "read" in section.methods
 
 
-def _announce(line: str, settings: "NodeConfigFile") -> None:
+def _announce(line: str, settings: "NodeConfigFile | TrackerConfigFile") -> None:
     if settings.log.format == "json":  # supervisors merge standard output into the log
         print(json.dumps({"event": line, "level": "info"}), flush=True)
     else:
-        console.print(line)
+        console.print(line, soft_wrap=True)
 
 
 def _rpc_config(section: "RpcSection") -> "RpcConfig":
@@ -259,6 +259,10 @@ def tracker(config: ConfigPath = None, end_with_input: EndWithInput = False) -> 
     _check_genesis(settings.tracker.genesis, config, "tracker.toml")
     set_up_logs(settings.log.level, settings.log.format)
     settings = fitted(settings, raise_limit())
+
+    def announce() -> None:
+        _announce("tracker is listening", settings)
+
     with restartable():
         check_threads()
-        uvloop.run(run_tracker(settings, with_input=end_with_input))
+        uvloop.run(run_tracker(settings, with_input=end_with_input, on_ready=announce))
