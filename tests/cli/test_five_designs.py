@@ -62,7 +62,7 @@ SHOWN = {
     },
     "D": {
         "raclette chain leader": r"node-\d leads the vote",
-        "raclette chain votes": r"(?s)Senate of block.*stake.*seats.*node-\d +100,000\.00 +25\.0% +256",
+        "raclette chain votes": r"(?s)Senate of block.*stake.*seats.*node-0 +\S+ +32\.0% +3[23]\d.* 16\.0% +16\d",
         "raclette join HOST:PORT": r"senate, ledger coins",
     },
     "E": {

@@ -188,7 +188,13 @@ def test_preset_genesis_has_only_its_own_accounts(tmp_path: Path) -> None:
 
 def test_up_refuses_an_unknown_preset(shell: Shell) -> None:
     said = shell.refusal(2, "up", "--start", "poor")
-    assert said == "no starting chain 'poor'; accepted: bank, genic, 10_rich_man, 100_rich_man"
+    assert said == "no starting chain 'poor'; accepted: bank, genic, 10_rich_man, 100_rich_man, unequal"
+
+
+def test_unequal_stakes_tolerate_an_offline_node(tmp_path: Path) -> None:
+    network = PersistentNetwork(NetworkPlan(tmp_path, protocol="senate", ledger="coins", alloc=preset_alloc("unequal")))
+    assert len({entry["balance"] for entry in network.genesis.alloc.values() if "node" in entry}) == 4
+    assert network.tolerance().offline == 1
 
 
 def test_up_prints_commands_that_fit_its_wallet(tmp_path: Path) -> None:

@@ -56,17 +56,24 @@ def even_alloc(owners: int, each: int) -> dict[str, Any]:
     return alloc
 
 
-# Name: (owners, wei of each).
+# Presets with equal balances. Name: (owners, wei of each).
 PRESETS: Mapping[str, tuple[int, int]] = {
     "bank": (SAMPLE_ACCOUNTS, SAMPLE_BALANCE),
     "genic": (1, RICH_TOTAL),
     "10_rich_man": (10, RICH_TOTAL // 10),
     "100_rich_man": (100, RICH_TOTAL // 100),
 }
+# Percent of RICH_TOTAL in the preset "unequal". Each is below a third, so any one stakeholder may be offline.
+_UNEQUAL_PERCENT = (32, 28, 24, 16)
 
 
 def preset_alloc(name: str) -> dict[str, Any]:
     """Return the `alloc` of a preset. Raises ConfigError for an unknown name."""
+    if name == "unequal":
+        alloc = even_alloc(len(_UNEQUAL_PERCENT), 0)
+        for entry, percent in zip(alloc.values(), _UNEQUAL_PERCENT, strict=True):
+            entry["balance"] = str(RICH_TOTAL * percent // 100)
+        return alloc
     if name not in PRESETS:
-        raise ConfigError(f"no starting chain {name!r}; accepted: {', '.join(PRESETS)}")
+        raise ConfigError(f"no starting chain {name!r}; accepted: {', '.join(PRESETS)}, unequal")
     return even_alloc(*PRESETS[name])
