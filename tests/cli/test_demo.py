@@ -1,6 +1,7 @@
 """Tests of `raclette demo`: its progress, its scale and when it keeps its folder. README's commands run it too."""
 
 import json
+from collections import defaultdict
 from contextlib import suppress
 from io import StringIO
 from pathlib import Path
@@ -11,9 +12,10 @@ from waiting import eventually
 
 from cli.shell import Shell
 from raclette.cli.laboratory.load import LoadFailed
-from raclette.cli.nodes import timeline
+from raclette.cli.nodes import demo, timeline
 from raclette.cli.nodes.demo import WRITERS, kept_if_it_fails
 from raclette.primitives.errors import ConfigError, RacletteError
+from raclette.primitives.units import ETHER
 from raclette.wallet.folder import Wallet
 
 
@@ -61,3 +63,13 @@ def test_demo_keeps_logs_only_after_a_failed_run(capsys: pytest.CaptureFixture[s
     folder.rmdir()
     assert not folder_after(None).exists()
     assert not folder_after(ConfigError("no such protocol")).exists()
+
+
+def test_demo_shows_equal_coins_for_a_node_that_is_one_reward_ahead() -> None:
+    row = {"name": "node", "height": 5, "head": "0xab", "state_root": "0xcd", "peers": 4, "tokens": []}
+    table = [row | {"supply": str((700 + mined) * ETHER), "issued": str(mined * ETHER)} for mined in (250, 300)]
+    simulated = defaultdict(int, digest="ef")
+    with demo.console.capture() as captured:
+        demo.show(defaultdict(lambda: 1, table=table, simulated=simulated, ledger="bank"))
+    assert captured.get().count(" 700 ") == 2
+    assert "before block rewards" in captured.get()

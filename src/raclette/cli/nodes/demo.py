@@ -312,6 +312,7 @@ async def describe(node: LocalNode, height: int, ledger: str) -> dict[str, Any]:
         "state_root": block["stateRoot"],
         "supply": int(supply["supply"]),
         "issued": int(supply["issued"]),
+        "supply_height": supply["number"],
         "peers": int(await node.client.call("net_peerCount"), 16),
     }
 
@@ -369,12 +370,14 @@ def show(result: dict[str, Any]) -> None:
             row["height"],
             row["head"][:14] + "…",
             row["state_root"][:14] + "…",
-            format_amount(int(row["supply"])),
+            format_amount(int(row["supply"]) - int(row["issued"])),  # the same at every height
             row["peers"],
         )
         for row in result["table"]
     )
     print_table("", ("node", "height", "block", "state root", "coins", "peers"), rows)
+    if any(int(row["issued"]) for row in result["table"]):
+        console.print("coins      the supply before block rewards and burnt fees")
     simulated = result["simulated"]
     console.print(
         f"live       {result['transactions']:,} transactions, {result['committed_per_s']:,.0f} a second, "
