@@ -9,6 +9,7 @@ import sys
 from pathlib import Path
 
 import pytest
+from rich.console import Console
 from system_features import needs_proc
 
 from cli.shell import Shell
@@ -24,6 +25,18 @@ def test_the_first_screen_fits_and_warns(shell: Shell) -> None:
     assert "0xac0974bec39a17e36ba4a6b4d238ff944bacb478cbed5efcae784d7bf4f2ff80" in said
     assert "Real funds sent to these accounts will be lost" in said
     assert max(map(len, said.splitlines())) <= 80
+
+
+@pytest.mark.parametrize(("height", "accounts"), [(24, 6), (40, 10)])
+def test_dev_keeps_its_url_on_the_screen(
+    height: int, accounts: int, shell: Shell, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    terminal = Console(force_terminal=True, width=80, height=height)
+    monkeypatch.setattr("raclette.cli.ethereum.dev_screen.console", terminal)
+    said = shell(*START).out
+    assert len(said.splitlines()) < height
+    assert said.count(" ETH") == accounts
+    assert ("and 4 more" in said) == (accounts == 6)
 
 
 def test_dev_derives_accounts_from_a_mnemonic_and_rejects_a_typo(shell: Shell) -> None:

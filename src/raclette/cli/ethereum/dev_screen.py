@@ -25,6 +25,8 @@ from raclette.rpc.render import hex_data
 
 # Accounts that are shown with their keys, in two lines each.
 SHOWN_MAX = 10
+# Rows of a terminal that stay free for the warnings below the accounts, folded lines and the cursor.
+SPARE_ROWS = 9
 # Seconds for which block output is buffered: printing a block costs more than making one.
 PRINT_S = 0.05
 # Characters shown of a function's name.
@@ -123,11 +125,14 @@ def how_to_use(chain: DevChain, url: str, block_time: float | None) -> None:
     if chain.origin is not None:
         lines += _about_origin(chain.origin)
     lines.append("")
-    for index, key in enumerate(keys[:SHOWN_MAX]):
+    count = SHOWN_MAX
+    if console.is_terminal:  # the URL must not scroll away
+        count = min(count, max(1, (console.height - len(lines) - SPARE_ROWS) // 2))
+    for index, key in enumerate(keys[:count]):
         money = format_amount(chain.ledger.query("balance", [key.address], chain.state))
         lines += [f"{index:2}  {checksum_address(key.address)}  {money} ETH", f"    {hex_data(key.secret)}"]
-    if len(keys) > SHOWN_MAX:
-        lines.append(f"    and {len(keys) - SHOWN_MAX} more: --json lists them")
+    if len(keys) > count:
+        lines.append(f"    and {len(keys) - count} more: --json lists them")
     for line in lines:
         console.print(line, markup=False, highlight=False, soft_wrap=True)
     console.print()
