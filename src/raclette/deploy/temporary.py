@@ -11,9 +11,8 @@ from raclette.deploy.kept_network import has_secret_election
 from raclette.primitives.errors import ConfigError
 from raclette.store.files import make_folder
 from raclette.store.paths import parse_path
-from raclette.wallet.folder import Wallet, keystores_in
+from raclette.wallet.folder import TEMPORARY_PREFIX, Wallet, keystores_in
 
-PREFIX = "raclette-up-"
 # Destination of folders that hold the user's keys.
 KEPT = "~/.raclette/networks"
 
@@ -31,7 +30,7 @@ class TemporaryNetwork:
         self.own_keys: list[Path] = []
 
     def __enter__(self) -> "TemporaryNetwork":
-        self.folder = Path(tempfile.mkdtemp(prefix=PREFIX)).resolve()
+        self.folder = Path(tempfile.mkdtemp(prefix=TEMPORARY_PREFIX)).resolve()
         return self
 
     def __exit__(self, *_: object) -> None:
@@ -64,5 +63,5 @@ def _moved(folder: Path) -> Path:
     with suppress(OSError, ConfigError):
         place = parse_path(KEPT)
         make_folder(place)
-        return Path(shutil.move(folder, place / folder.name.removeprefix(PREFIX)))
+        return Path(shutil.move(folder, place / folder.name.removeprefix(TEMPORARY_PREFIX)))
     return folder

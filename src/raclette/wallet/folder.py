@@ -28,6 +28,8 @@ FOLDER_VARIABLE = "RACLETTE_WALLET"
 PASSPHRASE_VARIABLE = "RACLETTE_PASSPHRASE"
 # Of the sample accounts. Their keys are public knowledge, so their passphrase may be.
 SAMPLE_PASSPHRASE = "raclette"
+# Start of the name of a temporary network's folder; `mkdtemp` adds eight characters.
+TEMPORARY_PREFIX = "raclette-up-"
 NAME_RULE = "1 to 32 of a-z, 0-9 and -, beginning with a letter or digit"
 _NAME = re.compile(r"[a-z0-9][a-z0-9-]{0,31}")
 # Prefix of geth's keystore file names, followed by time and address.
@@ -123,9 +125,19 @@ class Wallet:
     @property
     def advice_if_empty(self) -> str:
         """The message for a wallet without accounts, with both remedies."""
-        return (
+        return self._advice_if_ended() or (
             f"no account in {self.folder}: `raclette up` starts a network with sample accounts, and needs nothing "
             "else. Only for another network, make an account with `raclette wallet new NAME`"
+        )
+
+    def _advice_if_ended(self) -> str:
+        """Return an error message if the wallet was removed with its temporary network, else an empty text."""
+        network = self.folder.parent
+        if not re.fullmatch(rf"{TEMPORARY_PREFIX}\w{{8}}", network.name) or network.exists():
+            return ""
+        return (
+            f"{self.folder} was the wallet of a `raclette up` that has ended; run "
+            f"`unset {FOLDER_VARIABLE} RACLETTE_RPC`, or name another --wallet"
         )
 
     def default(self) -> Account:
@@ -185,7 +197,9 @@ class Wallet:
         return self.keep(name, AccountKey.from_entropy(secrets.token_bytes(64)), passphrase)
 
     def check_free(self, name: str) -> Path:
-        """Return the path for a new account `name`. Raises ConfigError if the name is taken or invalid."""
+        """Return the path for a new account. Raises ConfigError for a taken or invalid name, or a removed wallet."""
+        if advice := self._advice_if_ended():
+            raise ConfigError(advice)
         path = self._path(name)
         if path.exists():
             raise _taken(path)

@@ -1,5 +1,7 @@
 """Commands `raclette send`, `inbox`, `balance` and `register`."""
 
+import re
+import shlex
 from contextlib import suppress
 from typing import Annotated, Any
 
@@ -36,6 +38,8 @@ from raclette.wallet.pending_transactions import Sent
 from raclette.wallet.pruned_nodes import unless_pruned
 from raclette.wallet.rpc_errors import Unreachable
 from raclette.wallet.sending import Keeper
+
+_NUMBER_START = re.compile(r"(?!0[xX])[-+.]?\d")
 
 
 @examples(
@@ -80,7 +84,12 @@ def send(
         amount, message = [prompts.ask_amount(own.symbol if own else "coins")], message or prompts.ask_message()
     elif not amount:
         raise ConfigError(f"send {name}: the amount is missing; accepted: NAME AMOUNT")
-    wei, bid = _read_amount(" ".join(amount), rpc), bidding(fee)
+    try:
+        wei = _read_amount(" ".join(amount), rpc)
+    except ConfigError:
+        _check_order([name, *amount])
+        raise
+    bid = bidding(fee)
     key = signing_key(user_wallet, sender, rpc)
 
     async def work(client: RpcClient) -> tuple[str, dict[str, Any]]:
@@ -94,6 +103,14 @@ def send(
 
     what, result = sending.run(rpc, work)
     tell(result, what, json)
+
+
+def _check_order(words: list[str]) -> None:
+    """Raise ConfigError if the words look like an amount and then a recipient."""
+    first, *middle, last = words
+    if _NUMBER_START.match(first) and not _NUMBER_START.match(last):
+        meant = shlex.join([last, first, *(word for word in middle if word != "to")])
+        raise ConfigError(f"{last!r} is not an amount; the recipient comes first: `raclette send {meant}`")
 
 
 def _read_amount(text: str, rpc: str) -> int:
