@@ -1,6 +1,7 @@
 """The RPC methods on the wallet page's port: those that its scripts and links need, and no others."""
 
 import time
+from dataclasses import replace
 from typing import Any
 
 from raclette.chain.presets import is_sample
@@ -16,6 +17,7 @@ from raclette.rpc.render import hex_data
 from raclette.rpc.table import Context, Finds, MethodTable, Parameter, Reads
 from raclette.webapp.activity import PAGE, activity_of, ask, has_treasury, header_at, is_ready, names_of
 from raclette.webapp.changes import PageChanges
+from raclette.webapp.election_queries import ElectionQueries
 from raclette.webapp.election_transactions import election_transactions
 
 ALLOWED = (
@@ -27,6 +29,7 @@ ALLOWED = (
     "eth_getTransactionReceipt",
     "eth_maxPriorityFeePerGas",
     "eth_sendRawTransaction",
+    "raclette_books",
     "raclette_borders",
     "raclette_faucet",
     "raclette_genesis",
@@ -107,4 +110,7 @@ def page_methods(genesis_hash: bytes) -> MethodTable:
     election, start = Parameter("election", TEXT), Parameter("start", COUNT, 0)
     table.add("page_electionTransactions", Finds.OWN, election, start, returns="array")(election_transactions)
     table.add("page_electorate", Finds.OWN, election, Parameter("block", BLOCK), returns="object")(electorate)
+    shared = ElectionQueries()
+    table.methods["raclette_query"] = replace(of_node["raclette_query"], handler=shared.query)
+    table.add("page_weights", Reads.NODE, election, returns="array")(shared.weights)
     return table

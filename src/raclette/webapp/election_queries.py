@@ -1,0 +1,61 @@
+"""Answers about secret elections that many open pages share."""
+
+import asyncio
+from typing import Any
+
+from raclette.ledgers.poll.secret.records import Records, exists
+from raclette.primitives.hashing import sha256
+from raclette.primitives.units import KIBIBYTE, MEBIBYTE
+from raclette.rpc.encoding import Json, ResultCache, encode_to_keep
+from raclette.rpc.lookup import require_header
+from raclette.rpc.methods.raclette import query
+from raclette.rpc.parameter_types import BlockRef
+from raclette.rpc.table import Context
+
+# The queries whose answers are the same for every visitor.
+SHARED = frozenset({"secret_election", "secret_ceremony", "secret_trace", "secret_voters"})
+CACHE_BYTES = 4 * MEBIBYTE
+
+
+class ElectionQueries:
+    """A cache of encoded answers for one chain."""
+
+    def __init__(self) -> None:
+        # The extra size limits the number of short answers.
+        self._answers: ResultCache[bytes] = ResultCache(CACHE_BYTES, lambda text: KIBIBYTE + len(text))
+
+    async def query(self, context: Context, path: str, arguments: list[Any], ref: BlockRef) -> Any:
+        """Answer `raclette_query`; the queries in SHARED run once for each block."""
+        if path not in SHARED:
+            return await query(context, path, arguments, ref)
+        header = require_header(context.view, ref)
+        if header.number > context.view.finalized.number:
+            return await query(context, path, arguments, ref)
+
+        async def read() -> bytes:
+            return encode_to_keep(await query(context, path, arguments, BlockRef(hash=header.hash)))
+
+        return Json(await self._answers.recall(_key(header.hash, path, arguments), read))
+
+    async def weights(self, context: Context, name: str) -> Json | None:
+        """List the weights of a secret election's voters in the last final block; null for an unknown election."""
+        state = (await context.lookup.snapshot(context.view, context.view.finalized)).state
+        if not exists(name.encode(), state):
+            return None
+        records = Records(name.encode(), state)
+        progress = records.progress()
+
+        async def read() -> bytes:
+            weights = []
+            for place in range(progress.voters):
+                if voter := records.voter(records.get("roll", place)):
+                    weights.append(voter.weight)
+                await asyncio.sleep(0)
+            return encode_to_keep(weights)
+
+        # Each change of the roll lengthens the trace, and no ballot does.
+        return Json(await self._answers.recall(_key(name, progress.trace), read))
+
+
+def _key(*parts: object) -> bytes:
+    return sha256(repr(parts).encode())
