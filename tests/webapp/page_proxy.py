@@ -12,7 +12,8 @@ class Proxy(ThreadingHTTPServer):
     """A new origin for the page at `target`. `changes[method](result)` replaces a result; `lost` methods get no answer.
 
     `blocked` methods do not reach the node either. `sent` lists the transactions that the page has submitted,
-    and `asked` all methods.
+    and `asked` all methods. `queries` lists the ledger's queries. Each entry of `busy` refuses one call of that method,
+    or one path with that end. `headers` are added to the answers of calls.
     """
 
     def __init__(self, target):
@@ -22,7 +23,7 @@ class Proxy(ThreadingHTTPServer):
 
     def reset(self, target):
         self.target, self.changes, self.lost, self.blocked, self.sent = target, {}, set(), set(), []
-        self.asked = []
+        self.asked, self.queries, self.busy, self.headers = [], [], [], {}
 
     def handle_error(self, *_):
         """Ignore a browser that has left, and a node that has stopped."""
@@ -30,6 +31,8 @@ class Proxy(ThreadingHTTPServer):
 
 class _Forward(BaseHTTPRequestHandler):
     def do_GET(self):
+        if self.refuses(self.path):
+            return
         answer = self.server.client.get(self.server.target + self.path, headers={"accept-encoding": "identity"})
         self.reply(answer.content, answer.headers)
 
@@ -38,15 +41,23 @@ class _Forward(BaseHTTPRequestHandler):
         if (method := asked["method"]) == "eth_sendRawTransaction":
             proxy.sent.append(asked["params"][0])
         proxy.asked.append(method)
-        if method not in proxy.blocked:
+        if method == "raclette_query":
+            proxy.queries.append(asked["params"][0])
+        if method not in proxy.blocked and not self.refuses(method):
             answer = proxy.client.post(proxy.target, json=asked).json()
             if method in proxy.changes and "result" in answer:
                 answer["result"] = proxy.changes[method](answer["result"])
             if method not in proxy.lost:
-                self.reply(json.dumps(answer).encode(), {})
+                self.reply(json.dumps(answer).encode(), proxy.headers)
 
-    def reply(self, body, headers):
-        self.send_response_only(200)
+    def refuses(self, name):
+        if entry := next(filter(name.endswith, self.server.busy), None):
+            self.server.busy.remove(entry)
+            self.reply(b"limit exceeded\n", {"content-type": "text/plain", "retry-after": "1"}, 503)
+        return bool(entry)
+
+    def reply(self, body, headers, status=200):
+        self.send_response_only(status)
         for header in headers.items():
             self.send_header(*header)
         self.end_headers()

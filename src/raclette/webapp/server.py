@@ -9,7 +9,7 @@ from raclette.primitives.errors import ConfigError
 from raclette.rpc.config import RpcConfig
 from raclette.rpc.http.server import RpcServer
 from raclette.webapp.methods import page_methods
-from raclette.webapp.site import StaticSite
+from raclette.webapp.site import DIGEST_HEADER, StaticSite
 
 
 def wallet_page_servers(process: NodeProcess, rpc: RpcConfig) -> list[RpcServer]:
@@ -23,6 +23,6 @@ def wallet_page_servers(process: NodeProcess, rpc: RpcConfig) -> list[RpcServer]
     site, methods = StaticSite("index" if traits.has_wallet_page else "elections"), page_methods(process.genesis_hash)
     config = replace(rpc, origins=(), files=None, key="wallet_page.listen")
     return [
-        RpcServer(process.host, replace(config, host=host, port=port), methods, site)
+        RpcServer(process.host, replace(config, host=host, port=port), methods, site, [(DIGEST_HEADER, site.digest)])
         for host, port in map(parse_host_port, addresses)
     ]

@@ -1,17 +1,17 @@
 """The files of `static`, served under a content security policy that allows nothing else.
 
-`static/NAME.html` is served at `/NAME`, and `index.html` at `/`. The import map replaces their `<!--imports-->`.
-`elections.html` also serves the routes below `/elections`. Their `data-languages` gets the names of `texts/*.json`.
+`static/NAME.html` is served at `/NAME`, and `index.html` at `/`. The import map and `start.js` replace their
+`<!--scripts-->`. `elections.html` also serves the routes below `/elections`. Their `data-languages` gets the names of
+`texts/*.json`.
 
 Pages name the other files below `/v/DIGEST`, in place of `/v/0`. The digest covers all files, so browsers keep them
-without asking again.
+without asking again. Each response names it in the header DIGEST_HEADER, from which open pages learn of an upgrade.
 """
 
 import base64
 import gzip
 import json
 import re
-from functools import cache
 from pathlib import Path
 
 from raclette.primitives.hashing import sha256
@@ -19,6 +19,7 @@ from raclette.rpc.http.site import HTML, Page, PageRequest
 from raclette.webapp.catalogues import page_catalogues
 
 STATIC = Path(__file__).parent / "static"
+DIGEST_HEADER = "raclette-pages"
 # Folder in `static/vendor` by the name of its npm package.
 PACKAGES = {
     "@noble/ciphers": "noble-ciphers-2.4.0",
@@ -36,10 +37,13 @@ _IMPORTS = {
     for name, folder in PACKAGES.items()
     for end, file in (("", "index.js"), ("/", ""))
 }
-# Browsers accept only inline import maps, so the policy allows this one by its hash.
 _IMPORT_MAP = json.dumps({"imports": _IMPORTS}).encode()
+_LOADER = (STATIC / "start.js").read_text("utf-8").encode()
+# Browsers accept only inline import maps, and a refused loader could not repeat itself. The policy names their hashes.
+_SCRIPTS = b'<script type="importmap">%b</script>\n<script>%b</script>' % (_IMPORT_MAP, _LOADER)
+_HASHES = " ".join(f"'sha256-{base64.b64encode(sha256(script)).decode()}'" for script in (_IMPORT_MAP, _LOADER))
 POLICY = (
-    f"default-src 'none'; script-src 'self' 'sha256-{base64.b64encode(sha256(_IMPORT_MAP)).decode()}'; "
+    f"default-src 'none'; script-src 'self' {_HASHES}; "
     "style-src 'self'; img-src 'self'; font-src 'self'; connect-src 'self'; worker-src 'self'; form-action 'none'; "
     "base-uri 'none'; frame-ancestors 'none'; require-trusted-types-for 'script'; trusted-types worker"
 )
@@ -66,16 +70,17 @@ class StaticSite:
     def __init__(self, home: str = "index") -> None:
         """Serve the page `home` at `/`."""
         self._home = f"{home}.html"
+        self._pages: dict[tuple[str, bool, bool], Page] = {}
         files = sorted(file for file in STATIC.rglob("*") if file.is_file())
         self._files = {file.relative_to(STATIC).as_posix(): file.read_bytes() for file in files}
-        self._digest = sha256(b"".join(self._files.values()))[:6].hex()
+        self.digest = sha256(b"".join(self._files.values()))[:6].hex()
         self._files |= page_catalogues(self._files)
         languages = " ".join(file.stem for file in files if file.match("texts/*.json"))
         for name, body in self._files.items():
             if name.endswith(".html"):
-                mapped = body.replace(b"<!--imports-->", b'<script type="importmap">%b</script>' % _IMPORT_MAP)
+                mapped = body.replace(b"<!--scripts-->", _SCRIPTS)
                 mapped = mapped.replace(b'data-languages=""', f'data-languages="{languages}"'.encode())
-                self._files[name] = mapped.replace(b'"/v/0/', f'"/v/{self._digest}/'.encode())
+                self._files[name] = mapped.replace(b'"/v/0/', f'"/v/{self.digest}/'.encode())
 
     async def answer(self, visit: PageRequest) -> Page:
         """Return the file at the request's path. A page of an earlier release gets today's files."""
@@ -86,7 +91,13 @@ class StaticSite:
         if name not in self._files:
             return Page(b"not found: the wallet page is at /\n", 404, _TEXT)
         is_release = name.startswith("vendor/") and name.count("/") > 1  # its path has the version
-        is_fixed = is_release or digest == self._digest
+        is_fixed = is_release or digest == self.digest
+        key = name, is_fixed, visit.accepts_gzip
+        if key not in self._pages:
+            self._pages[key] = self._page(name, is_fixed=is_fixed, accepts_gzip=visit.accepts_gzip)
+        return self._pages[key]
+
+    def _page(self, name: str, *, is_fixed: bool, accepts_gzip: bool) -> Page:
         # Only documents and workers take their policy from their own response. The others get a short, stricter one.
         policy = POLICY if name.endswith((".html", "-worker.js")) else "default-src 'none'"
         headers = [
@@ -96,12 +107,7 @@ class StaticSite:
             (b"vary", b"accept-encoding"),
         ]
         body = self._files[name]
-        if visit.accepts_gzip and not name.endswith(".woff2"):
-            body = _compressed(body)
+        if accepts_gzip and not name.endswith(".woff2"):
+            body = gzip.compress(body, mtime=0)
             headers.append((b"content-encoding", b"gzip"))
         return Page(body, kind=_KINDS.get(Path(name).suffix, _TEXT), headers=tuple(headers))
-
-
-@cache
-def _compressed(body: bytes) -> bytes:
-    return gzip.compress(body, mtime=0)

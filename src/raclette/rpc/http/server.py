@@ -1,7 +1,7 @@
 """RPC server: uvicorn on the host's event loop, with its own socket and resource limits."""
 
 import asyncio
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from typing import Any, cast
 
@@ -40,10 +40,15 @@ class RpcServer:
         config: RpcConfig | None = None,
         methods: MethodTable | None = None,
         site: Site | None = None,
+        headers: Sequence[tuple[str, str]] = (),
     ) -> None:
-        """Serve `methods` (default: a node's) and optionally the web pages of `site` at the same address."""
+        """Serve `methods` (default: a node's) and optionally the web pages of `site` at the same address.
+
+        Every response has the `headers`.
+        """
         self._methods = methods or method_table()
         self._site = site
+        self._headers = list(headers)
         self._config = config or RpcConfig()
         self._backend = backend
         self._app: RpcApp | None = None
@@ -62,7 +67,7 @@ class RpcServer:
         )
         host, port = listener.getsockname()[:2]
         self._app = RpcApp(self._backend, self._config, self._methods, self._site)
-        self._server = _Server(_uvicorn_config(self._app, self._config.limits))
+        self._server = _Server(_uvicorn_config(self._app, self._config.limits, self._headers))
         self._task = asyncio.get_running_loop().create_task(self._server.serve(sockets=[listener]))
         while not self._server.started:
             await asyncio.sleep(0)
@@ -87,7 +92,7 @@ class RpcServer:
         self._task = None
 
 
-def _uvicorn_config(app: RpcApp, limits: RpcLimits) -> uvicorn.Config:
+def _uvicorn_config(app: RpcApp, limits: RpcLimits, headers: list[tuple[str, str]]) -> uvicorn.Config:
     return uvicorn.Config(
         cast(Any, app),
         loop="none",
@@ -101,6 +106,7 @@ def _uvicorn_config(app: RpcApp, limits: RpcLimits) -> uvicorn.Config:
         access_log=False,
         proxy_headers=False,
         server_header=False,
+        headers=headers,
         timeout_graceful_shutdown=STOP_S,
         timeout_keep_alive=IDLE_S,
         backlog=BACKLOG,

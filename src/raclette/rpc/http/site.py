@@ -18,6 +18,14 @@ if TYPE_CHECKING:
 HTML = "text/html; charset=utf-8"
 # Header of a refusal for lack of room: the seconds after which a client may retry (RFC 9110, 10.2.3).
 RETRY_AFTER = (b"retry-after", b"1")
+# What a browser shows in place of a refused page, and the header with which it asks again.
+BUSY_PAGE = """<!doctype html><html lang="en"><meta name="viewport" content="width=device-width"><title>Raclette</title>
+<p>The server is busy. Please wait: this page keeps trying.
+<p lang="de">Der Server ist ausgelastet. Bitte warten Sie: Diese Seite versucht es weiter.
+<p lang="es">El servidor está ocupado. Espere: esta página sigue intentándolo.
+<p lang="fr">Le serveur est occupé. Veuillez patienter, cette page va réessayer.
+""".encode()
+REFRESH = (b"refresh", b"5")
 METHODS = ("GET", "HEAD", "POST")
 VISITOR_COOKIE = "raclette-visitor"
 _VISITOR = re.compile(rb"(?:^|;) *%b=([0-9a-f]+)" % VISITOR_COOKIE.encode())
@@ -95,8 +103,7 @@ class SiteAdapter:
         path, ours = scope["path"], self._site.path
         if not ours:  # a site at the root leaves POST to JSON-RPC
             return scope["method"] in ("GET", "HEAD")
-        wants_page = scope["method"] == "GET" and b"text/html" in headers.get(b"accept", b"")
-        is_lost = self._is_home and path == "/" and wants_page
+        is_lost = self._is_home and path == "/" and wants_page(scope, headers)
         return is_lost or path == ours or path.startswith(f"{ours}/")
 
     async def serve(
@@ -212,6 +219,11 @@ class SiteAdapter:
             leaving.cancel()
             await asyncio.gather(sending, leaving, return_exceptions=True)
             await more.aclose()
+
+
+def wants_page(scope: Mapping[str, Any], headers: Mapping[bytes, bytes]) -> bool:
+    """Return whether a browser asks for a document."""
+    return scope["method"] == "GET" and b"text/html" in headers.get(b"accept", b"")
 
 
 def _visitor_of(scope: Mapping[str, Any]) -> str:

@@ -1,13 +1,93 @@
-// Loader of a page's main module. It is a classic script, so that it also runs where the modules cannot.
-const main = document.currentScript?.dataset.main ?? "";
-import("./lib/languages.js")
-  .then(({ chooseLanguage }) => chooseLanguage())
-  .then(() => import(main))
-  .catch(error => {
-    const message = document.getElementById("loading");
-    if (!message) throw error;
-    message.textContent = HTMLScriptElement.supports?.("importmap")
-      ? "This page could not load one of its scripts. Check your connection, then reload."
-      : "This browser is too old for this page. It needs iOS 16.4, Chrome 110 or Firefox 115, or a later version.";
-    console.warn(error);
-  });
+// Loader of a page's modules. `webapp/site.py` puts it into the page, so it runs even if no other file arrives.
+// For that reason it has its own texts. It avoids `?.` and `??`, which old browsers cannot parse.
+{
+  /** @type {Record<string, Record<"old" | "missing" | "wait" | "reload", string>>} */
+  const TEXTS = {
+    en: {
+      old: "This browser is too old for this page. It needs iOS 16.4, Chrome 110 or Firefox 115, or a later version.",
+      missing: "This page could not load one of its scripts or styles.",
+      wait: "The server may be busy. Please wait: the page tries again.",
+      reload: "Check your connection, then reload.",
+    },
+    de: {
+      old: "Dieser Browser ist zu alt für diese Seite. Sie braucht mindestens iOS 16.4, Chrome 110 oder Firefox 115.",
+      missing: "Diese Seite konnte eine ihrer Dateien nicht laden.",
+      wait: "Vielleicht ist der Server ausgelastet. Bitte warten Sie: Die Seite versucht es erneut.",
+      reload: "Prüfen Sie Ihre Verbindung und laden Sie die Seite neu.",
+    },
+    es: {
+      old: "Este navegador es demasiado antiguo. La página necesita al menos iOS 16.4, Chrome 110 o Firefox 115.",
+      missing: "Esta página no ha podido cargar uno de sus archivos.",
+      wait: "Puede que el servidor esté ocupado. Espere: la página lo intentará de nuevo.",
+      reload: "Compruebe su conexión y recargue la página.",
+    },
+    fr: {
+      old: "Ce navigateur est trop ancien. Cette page nécessite au moins iOS 16.4, Chrome 110 ou Firefox 115.",
+      missing: "Cette page n’a pas pu charger l’un de ses fichiers.",
+      wait: "Le serveur est peut-être occupé. Veuillez patienter, la page va réessayer.",
+      reload: "Vérifiez votre connexion, puis rechargez la page.",
+    },
+  };
+  const RELOADS_MAX = 6;
+  const RELOADS_KEY = "raclette/reloads";
+  const { files, page } = document.documentElement.dataset;
+  const code = navigator.languages.map(tag => tag.split("-")[0]).find(one => one in TEXTS) || "en";
+  const texts = TEXTS[code];
+  let lacksStyle = false;
+
+  const isSupported = () =>
+    "supports" in HTMLScriptElement &&
+    HTMLScriptElement.supports("importmap") &&
+    "timeout" in AbortSignal &&
+    "showModal" in document.createElement("dialog");
+
+  /** Return this tab's reloads in a row, and forget them. Without storage they could never end, so none is left. */
+  const takeReloads = () => {
+    try {
+      const reloads = Number(sessionStorage.getItem(RELOADS_KEY));
+      sessionStorage.removeItem(RELOADS_KEY);
+      return reloads;
+    } catch {
+      return RELOADS_MAX;
+    }
+  };
+
+  /**
+   * Reload after a random pause: a browser does not fetch a failed module again. The other files are in its cache.
+   * @param {number} reloads
+   */
+  const reloadLater = reloads => {
+    const reload = () => {
+      sessionStorage.setItem(RELOADS_KEY, String(reloads + 1));
+      location.reload();
+    };
+    setTimeout(reload, 1000 * 2 ** reloads * (1 + Math.random()));
+  };
+
+  const start = async () => {
+    const message = /** @type {HTMLElement} */ (document.getElementById("loading"));
+    const say = (/** @type {string} */ text) => Object.assign(message, { textContent: text, lang: code });
+    if (!isSupported()) return say(texts.old);
+    const reloads = takeReloads();
+    try {
+      if (lacksStyle) throw new Error("a style sheet has not arrived");
+      const { chooseLanguage } = await import(`${files}lib/languages.js`);
+      await chooseLanguage();
+      await import(`${files}${page}/main.js`);
+    } catch (error) {
+      if (!message.isConnected) throw error;
+      console.warn(error);
+      say(`${texts.missing} ${reloads < RELOADS_MAX ? texts.wait : texts.reload}`);
+      if (reloads < RELOADS_MAX) reloadLater(reloads);
+    }
+  };
+
+  /** @param {Event} event */
+  const noteMissingStyle = ({ target }) => {
+    if (target instanceof HTMLLinkElement && target.rel === "stylesheet") lacksStyle = true;
+  };
+
+  addEventListener("error", noteMissingStyle, true);
+  if (document.readyState === "loading") addEventListener("load", start);
+  else start();
+}

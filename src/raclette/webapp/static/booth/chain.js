@@ -46,9 +46,9 @@ export async function pagesAt(status, path, most = Infinity) {
 }
 
 let weighted;
-/** Return all voters, read again only after a change; none if each has one vote, or if they are more than `most`. */
-export async function weightedVoters(status, most = Infinity) {
-  if (status.weight === status.voters || status.voters > most) return [];
+/** Return all voters, read again only after a change; none if each has one vote. */
+export async function weightedVoters(status) {
+  if (status.weight === status.voters) return [];
   const state = [status.uuid, status.phase, status.voters, status.weight, status.removed].join();
   if (state !== weighted?.state) weighted = { state, voters: await pagesAt(status, "voters") };
   return weighted.voters;

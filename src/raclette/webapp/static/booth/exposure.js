@@ -1,9 +1,11 @@
 // The voters whose choices a result would reveal through their weights, as in `wallet/secret_elections/exposure.py`.
+import { call } from "../lib/rpc.js";
 import { t } from "../lib/texts.js";
+import { rereader } from "./polling.js";
 
 const TOTAL_MAX = 1_000_000;
 const WORK_MAX = 50_000_000;
-export const VOTERS_READ_MAX = 500;
+const VOTERS_READ_MAX = 500;
 const ONES = [0, 1, 1, 2, 1, 2, 2, 3, 1, 2, 2, 3, 2, 3, 3, 4];
 
 /** @type {(a: number, b: number) => number} */
@@ -76,4 +78,19 @@ export function exposureOf(voters, own) {
         count,
         total,
       });
+}
+
+const rereadWeights = rereader();
+
+/**
+ * Return the warning for a voter of the weight `own`; empty without weights, and in a large election.
+ * @param {{id: string, uuid: string, voters: number, weight: number, removed?: number}} status
+ * @param {number} own
+ */
+export async function exposureFor({ id, uuid, voters, weight, removed }, own) {
+  if (weight === voters || voters > VOTERS_READ_MAX) return "";
+  /** @type {number[]} */
+  const weights = await rereadWeights([uuid, voters, weight, removed], () => call("page_weights", id));
+  const roll = weights.map(one => ({ weight: one }));
+  return exposureOf(roll, own);
 }

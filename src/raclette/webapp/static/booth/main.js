@@ -4,7 +4,7 @@ import { NodeError } from "../lib/rpc.js";
 import { t } from "../lib/texts.js";
 import { FINAL, LATEST, ask, pause } from "./chain.js";
 import { lossOfLink } from "./lost-ballot.js";
-import { markSample, outcome, show, title } from "./parts.js";
+import { markSample, outcome, root, show, title } from "./parts.js";
 import { fitsLink } from "./pins.js";
 
 if (!location.hash) history.replaceState(null, "", location.href.replace("%23", "#")); // as some mail programs write it
@@ -33,5 +33,6 @@ async function isReady() {
 
 addEventListener("hashchange", () => location.reload()); // another link was opened in this tab
 const page = await import(name ? PAGES[role] : new URLSearchParams(location.search).has("new") ? "./announce.js" : "./overview.js");
+document.getElementById("app").replaceChildren(root); // until here, `start.js` handles a missing file
 while (!(await isReady())) await pause(2000);
 page.start(name);

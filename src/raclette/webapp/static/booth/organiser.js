@@ -19,9 +19,10 @@ import { exposureOf } from "./exposure.js";
 import { linkUrl } from "./links.js";
 import { forgetMail, openMail, votersLanguage, votersLanguageField } from "./mail.js";
 import {
-  button, card, caution, frame, heading, isOpen, isWeighted, minorForm, number, poll, publicLink, record, show, textButton, tick, title,
+  button, card, caution, frame, heading, isOpen, isWeighted, minorForm, number, publicLink, record, show, textButton, tick, title,
   trusteeList, turnout, voidNotice, when,
 } from "./parts.js";
+import { poll } from "./polling.js";
 import { pinOf } from "./pins.js";
 import { enrol, enrolledAt, forgetRoster, isWaiting, lastBatch, loadRoster, mailMerge, removeVoter, replaceLink, turnoutTable, validLink } from "./roster.js";
 import { votersOf } from "./runoff.js";

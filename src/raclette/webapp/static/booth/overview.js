@@ -4,7 +4,8 @@ import { fill, h } from "../lib/dom.js";
 import { icon } from "../lib/icons.js";
 import { t } from "../lib/texts.js";
 import { FINAL, ask } from "./chain.js";
-import { number, pathOf, phasePill, poll, show, textButton, title } from "./parts.js";
+import { number, pathOf, phasePill, show, textButton, title } from "./parts.js";
+import { PACE, poll } from "./polling.js";
 
 const PAGE = 20;
 
@@ -27,5 +28,5 @@ export function start() {
     });
     fill(list, h(".card.list", names.length ? latest.map(name => entry(known.get(name))) : empty("vote", t("No elections yet"), t("When an organiser opens one, it appears here."))),
       names.length > wanted && textButton(t("Show older"), () => [wanted += PAGE, refresh()]));
-  });
+  }, () => PACE.watching);
 }

@@ -3,19 +3,18 @@ import { banner, facts } from "../lib/components.js";
 import { fill, h } from "../lib/dom.js";
 import { icon } from "../lib/icons.js";
 import { languageSwitch } from "../lib/languages.js";
-import { Unreachable, call } from "../lib/rpc.js";
+import { call } from "../lib/rpc.js";
 import { language, number, rich, t } from "../lib/texts.js";
-import { pause } from "./chain.js";
 import { electorateLines } from "./electorate.js";
+import { trouble } from "./polling.js";
 
-const POLL_MS = 1000, HIDDEN_MS = 4000;
 const PHASES = { ceremony: t("Being prepared"), voting: t("Open"), closed: t("Closed"), counted: t("Counted"), void: t("Void"), cancelled: t("Cancelled") };
 const rehearsal = h(".stack", { hidden: true });
-const content = h(".stack"), trouble = h(".stack.screen", { role: "status" }), role = h("span.muted");
-document.getElementById("app").replaceChildren(h("main.page.stack",
-  h("header.spread.screen", h("a.brand", { href: "/elections" }, h("img", { src: "/icon.svg", alt: "" }), t("Elections")), role),
+const content = h(".stack"), role = h("span.muted");
+export const root = h("main.page.stack",
+  h("header.spread.screen", h("a.brand", { href: "/elections" }, h("img", { src: new URL("../icon.svg", import.meta.url), alt: "" }), t("Elections")), role),
   !isSecureContext && banner("warn", [h("b", t("Not for real elections."), " "), t("This connection is not encrypted, so others in this network can change the page and read your choice.")]),
-  rehearsal, trouble, content, languageSwitch()));
+  rehearsal, trouble, content, languageSwitch());
 
 export { number };
 export const when = (seconds, { locale } = language) => new Date(1000 * seconds).toLocaleString(locale, { day: "numeric", month: "long", year: "numeric", hour: "2-digit", minute: "2-digit", timeZoneName: "short" });
@@ -64,17 +63,6 @@ export const heading = status => h(".stack.tight.heading",
 /** Return a card that states one outcome. `picture` is an icon's name with its colour, such as "check.good"; null is a spinner. */
 export const outcome = (picture, headline, text, ...more) => card(null, h(".stack.tight.centre.outcome",
   picture ? h(`.badge.large.${picture.split(".")[1] ?? ""}`, icon(picture.split(".")[0])) : h(".spinner"), h("h2", { tabindex: -1 }, headline), h("p.muted", text)), more);
-
-/** Run `step` now and then every second, one at a time, and show its errors. Return a function that runs it at once. */
-export function poll(step) {
-  let running = Promise.resolve();
-  const now = () => (running = running.then(step).then(() => fill(trouble), error =>
-    fill(trouble, banner("bad", error instanceof Unreachable ? t("No connection to the node. This page keeps trying.") : error.message))));
-  (async () => {
-    for (;; await pause(document.hidden ? HIDDEN_MS : POLL_MS)) await now();
-  })();
-  return now;
-}
 
 /** Return a label, a `textarea` or `select`, and a hint, laid out as `field` does. */
 export function labelled(label, control, hint) {

@@ -5,12 +5,14 @@ import { rich, t } from "../lib/texts.js";
 import { audit, checkedStatus } from "./audit.js";
 import { FINAL, ask, pagesAt } from "./chain.js";
 import { hasWeights, weightNote, withElectorate } from "./electorate.js";
-import { button, card, frame, heading, isUncounted, isWeighted, minorForm, number, pathOf, poll, record, ruleOf, show, textButton, trusteeList, turnout, voidNotice, when } from "./parts.js";
+import { button, card, frame, heading, isUncounted, isWeighted, minorForm, number, pathOf, record, ruleOf, show, trusteeList, turnout, voidNotice, when } from "./parts.js";
+import { PACE, poll, rereader } from "./polling.js";
 import { formatTable } from "../lib/csv.js";
+import { receiptList } from "./receipts.js";
 import { readRecord } from "./record.js";
 import { standingsOf } from "./standings.js";
 
-const LINKS_PER_READING = 500, RECEIPT = /^[A-Za-z0-9+/]{43}$/;
+const RECEIPT = /^[A-Za-z0-9+/]{43}$/;
 const CHANGES = {
   announce: () => t("Election announced"), invite: count => t("{count} voter invited|{count} voters invited", { count }),
   replace: count => t("{count} link replaced|{count} links replaced", { count }),
@@ -66,9 +68,10 @@ function recordForm(name) {
 
 export function start(name) {
   frame(t("Public page"), true);
-  const figures = h(".stack"), trustees = h(".stack"), changes = h("ul.entries"), receipts = h(".stack.tight"), verdict = h(".stack", { role: "status" });
+  const figures = h(".stack"), trustees = h(".stack"), changes = h("ul.entries"), verdict = h(".stack", { role: "status" });
   const linked = RECEIPT.test(location.hash.slice(1)) ? location.hash.slice(1) : "";
-  let status, read, wanted = LINKS_PER_READING;
+  const receipts = receiptList(linked, () => refresh()), rereadTrace = rereader(), rereadVerdict = rereader();
+  let status;
 
   async function find({ receipt }) {
     fill(verdict);
@@ -94,7 +97,7 @@ export function start(name) {
       status.phase === "ceremony" && banner("info", t("Voting begins when the trustees have made the key.")),
       status.phase === "closed" && banner("info", t("The result appears when {threshold} of the trustees have decrypted the total.", { threshold: status.threshold })),
       h(".columns", h(".stack", status.questions.map((question, i) => questionCard(status, question, i)),
-        h(".screen", card(t("Receipts"), minorForm(t("Find receipt"), find, field(t("Your receipt"), { name: "receipt", value: linked })), !linked && verdict, receipts))),
+        h(".screen", card(t("Receipts"), minorForm(t("Find receipt"), find, field(t("Your receipt"), { name: "receipt", value: linked })), !linked && verdict, receipts.element))),
       h(".stack.aside", card(t("Turnout"), figures), card(t("Trustees"), h("small", t("Decryption needs {threshold} of {count}.", { threshold: status.threshold, count: status.trustees.length })), trustees),
         h(".screen", card(t("Changes"), changes)),
         card(t("Verification"), facts([t("Organiser"), h("code", status.organiser)], status.fingerprint && [t("Fingerprint"), h("code", status.fingerprint)]),
@@ -109,15 +112,10 @@ export function start(name) {
     show(`${status.phase} ${status.closes_at}`, layout);
     fill(figures, turnout(status), record(status));
     fill(trustees, trusteeList(status));
-    const state = JSON.stringify({ ...status, height: 0, time: 0, wanted });
-    if (state === read) return;
-    if (linked && !read) await find({ receipt: linked });
-    const events = (await pagesAt(status, "trace")).filter(event => CHANGES[event.kind]), voters = await pagesAt(status, "voters", wanted);
-    fill(changes, events.map(event => changeRow(status, event)));
-    const listed = voters.map(voter => voter.receipt).filter(Boolean).sort();
-    fill(receipts, h("small", status.voted ? t("Each voter's last ballot: {count} of {voted}", { count: number(listed.length), voted: number(status.voted) }) : t("No ballots yet.")),
-      listed.length > 0 && h("ul.receipts", { tabindex: 0, "aria-label": t("Receipts"), "data-key": "receipts" }, listed.map(text => h("li", h("code", text === linked ? h("mark", text) : text)))),
-      voters.length < status.voters && textButton(t("Show more"), () => [wanted += 4 * LINKS_PER_READING, refresh()]));
-    read = state;
-  });
+    if (linked) await rereadVerdict(linked, () => find({ receipt: linked }));
+    const withoutBallots = { ...status, height: 0, time: 0, ballots: 0, voted: 0, voted_weight: 0 };
+    const trace = await rereadTrace(withoutBallots, () => pagesAt(status, "trace"));
+    fill(changes, trace.filter(event => CHANGES[event.kind]).map(event => changeRow(status, event)));
+    await receipts.update(status);
+  }, () => (status && (status.result || isUncounted(status)) ? PACE.resting : PACE.watching));
 }

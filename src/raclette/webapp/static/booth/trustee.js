@@ -16,7 +16,8 @@ import { withElectorate } from "./electorate.js";
 import { exposureOf } from "./exposure.js";
 import { grouped, isSecret, linkKey, newSecret, readSecret, trusteeKey } from "./links.js";
 import { abstentionNote } from "./motions.js";
-import { button, card, caution, frame, heading, isOpen, isUncounted, outcome, pathOf, poll, publicLink, record, ruleOf, show, textButton, trusteeList, turnout, voidNotice, when } from "./parts.js";
+import { button, card, caution, frame, heading, isOpen, isUncounted, outcome, pathOf, publicLink, record, ruleOf, show, textButton, trusteeList, turnout, voidNotice, when } from "./parts.js";
+import { poll } from "./polling.js";
 import { linkedPin, linkedSecret } from "./pins.js";
 
 const OTHER_SUM = t("This browser has decrypted another total of this election. Two totals would reveal the ballots in which they differ, so nothing was decrypted. Tell the other trustees.");

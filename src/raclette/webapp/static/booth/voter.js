@@ -9,11 +9,12 @@ import * as actions from "./actions.js";
 import { checkedStatus } from "./audit.js";
 import { credentialSecret, makeBallot, parametersOf } from "./belenios/ballots.js";
 import { textOf, times } from "./belenios/group.js";
-import { LATEST, ask, askAt, pause, resume, submit, weightedVoters } from "./chain.js";
-import { VOTERS_READ_MAX, exposureOf } from "./exposure.js";
+import { LATEST, ask, askAt, pause, resume, submit } from "./chain.js";
+import { exposureFor } from "./exposure.js";
 import { grouped, isSecret, linkKey, newSecret, readSecret } from "./links.js";
 import { forgetBallot, lossOf, noteBallot, statusOrReload } from "./lost-ballot.js";
-import { button, card, frame, heading, isUncounted, isWeighted, number, outcome, pathOf, poll, publicLink, readers, ruleOf, show, textButton, tick, title, voidNotice, when } from "./parts.js";
+import { button, card, frame, heading, isUncounted, isWeighted, number, outcome, pathOf, publicLink, readers, ruleOf, show, textButton, tick, title, voidNotice, when } from "./parts.js";
+import { PACE, poll } from "./polling.js";
 import { linkedSecret } from "./pins.js";
 
 const BALLOTS_MAX = 10;
@@ -45,13 +46,13 @@ export function start(name) {
       ({ status } = await checkedStatus(name));
     }
     const found = await askAt(status, "voter", key.address), isComing = !found && await ask(LATEST, "voter", name, key.address);
-    if (found && status.phase === "voting") exposure = exposureOf(await weightedVoters(status, VOTERS_READ_MAX), found.weight);
+    if (found && status.phase === "voting") exposure = await exposureFor(status, found.weight);
     loss = await lossOf(name, key.address, found);
     if (isSending) return;
     voter = found;
     if (isComing) screen("coming", () => outcome(null, t("Your invitation is being recorded"), t("This page continues by itself.")));
     else draw();
-  });
+  }, () => (voter && status.phase !== "ceremony" ? PACE.resting : PACE.watching));
 
   function draw() {
     const lost = problem && banner("bad", t("Your last ballot was not recorded. {problem}", { problem }));

@@ -1,8 +1,7 @@
 // JSON-RPC to the server of the page; `webapp/methods.py` lists the methods.
 import { explain } from "./refusals.js";
+import { post, postOnce } from "./server.js";
 import { t } from "./texts.js";
-
-const TIMEOUT_MS = 20_000;
 
 /** The node's answer that it does not do what was asked. `reason` is its code for a refusal, if any. */
 export class NodeError extends Error {
@@ -24,12 +23,9 @@ export class Unreachable extends Error {
 export async function call(method, ...params) {
   let answer;
   try {
-    const response = await fetch("/", {
-      method: "POST",
-      headers: { "content-type": "application/json" },
-      body: JSON.stringify({ jsonrpc: "2.0", id: 1, method, params }),
-      signal: AbortSignal.timeout(TIMEOUT_MS),
-    });
+    // Only the outbox repeats a transaction, since its sender may cancel it meanwhile.
+    const send = method === "eth_sendRawTransaction" ? postOnce : post;
+    const response = await send(JSON.stringify({ jsonrpc: "2.0", id: 1, method, params }));
     answer = await response.json();
   } catch {
     throw new Unreachable();

@@ -1,0 +1,68 @@
+// The pace at which open pages ask the node. A hall has a thousand voters' pages, and few of organiser and trustees.
+import { banner } from "../lib/components.js";
+import { fill, h } from "../lib/dom.js";
+import { Unreachable } from "../lib/rpc.js";
+import { t } from "../lib/texts.js";
+
+/** Milliseconds between polls of a page that runs the election, that watches it, and that waits for nothing. */
+export const PACE = { working: 1000, watching: 3000, resting: 10_000 };
+const HIDDEN_FACTOR = 4;
+// Pauses are shorter by up to this share, so that pages that were opened together drift apart.
+const JITTER = 0.2;
+
+/** The error of the last poll. */
+export const trouble = h(".stack.screen", { role: "status" });
+
+/** @param {Error} error */
+function showTrouble(error) {
+  const text = error instanceof Unreachable ? t("No connection to the node. This page keeps trying.") : error.message;
+  fill(trouble, banner("bad", text));
+}
+
+/**
+ * Run `step` now, after each pause of `pace()`, and when the reader or the network returns; one at a time.
+ * Return a function that runs it at once.
+ * @param {() => Promise<unknown>} step
+ */
+export function poll(step, pace = () => PACE.working) {
+  let running = Promise.resolve();
+  let timer = 0;
+
+  async function run() {
+    clearTimeout(timer);
+    let pause;
+    try {
+      await step();
+      fill(trouble);
+      pause = pace();
+    } catch (error) {
+      showTrouble(/** @type {Error} */ (error));
+      pause = Math.min(pace(), PACE.watching);
+    }
+    timer = setTimeout(refresh, pause * (document.hidden ? HIDDEN_FACTOR : 1) * (1 - JITTER * Math.random()));
+  }
+
+  function refresh() {
+    running = running.then(run);
+    return running;
+  }
+
+  document.addEventListener("visibilitychange", () => document.hidden || refresh());
+  addEventListener("online", refresh);
+  refresh();
+  return refresh;
+}
+
+/**
+ * Return a function that calls `read` only if its `facts` differ from those of the last successful call.
+ * @returns {<T>(facts: unknown, read: () => Promise<T>) => Promise<T>}
+ */
+export function rereader() {
+  /** @type {{key: string, value: any} | undefined} */
+  let last;
+  return async (facts, read) => {
+    const key = JSON.stringify(facts);
+    if (key !== last?.key) last = { key, value: await read() };
+    return last.value;
+  };
+}
