@@ -113,3 +113,14 @@ def test_client_behind_a_proxy_cannot_hold_all_its_connections():
         assert requests.enter_context(clients.passage("10.0.0.5", "b"))
         assert requests.enter_context(clients.passage("192.0.2.1", "a"))
     assert not clients.forwarded.held
+
+
+def test_refused_browser_gets_a_page_that_asks_again():
+    for world in serve(RpcConfig(port=0, limits=RpcLimits(connections_max=12), proxies=("127.0.0.1",))):
+        with ExitStack() as requests:
+            for _ in range(8):
+                requests.enter_context(world.server._app.clients.passage("127.0.0.1", "203.0.113.0/24"))
+            headers = {"accept": "text/html", "x-forwarded-for": "203.0.113.1"}
+            answer = httpx.get(f"http://{world.host}:{world.port}/", headers=headers, trust_env=False)
+        assert (answer.status_code, answer.headers["refresh"]) == (503, "5")
+        assert "Please wait" in answer.text

@@ -3,12 +3,12 @@
 import asyncio
 from typing import Any
 
-from raclette.ledgers.poll.secret.records import Records, exists
 from raclette.primitives.hashing import sha256
 from raclette.primitives.units import KIBIBYTE, MEBIBYTE
 from raclette.rpc.encoding import Json, ResultCache, encode_to_keep
 from raclette.rpc.lookup import require_header
 from raclette.rpc.methods.raclette import query
+from raclette.rpc.methods.state import ask_ledger
 from raclette.rpc.parameter_types import BlockRef
 from raclette.rpc.table import Context
 
@@ -40,21 +40,19 @@ class ElectionQueries:
     async def weights(self, context: Context, name: str) -> Json | None:
         """List the weights of a secret election's voters in the last final block; null for an unknown election."""
         state = (await context.lookup.snapshot(context.view, context.view.finalized)).state
-        if not exists(name.encode(), state):
+        status = ask_ledger(context, "secret_election", [name], state)
+        if status is None:
             return None
-        records = Records(name.encode(), state)
-        progress = records.progress()
 
         async def read() -> bytes:
-            weights = []
-            for place in range(progress.voters):
-                if voter := records.voter(records.get("roll", place)):
-                    weights.append(voter.weight)
+            weights: list[int] = []
+            while page := ask_ledger(context, "secret_voters", [name, len(weights)], state)["entries"]:
+                weights += (voter["weight"] for voter in page)
                 await asyncio.sleep(0)
             return encode_to_keep(weights)
 
-        # Each change of the roll lengthens the trace, and no ballot does.
-        return Json(await self._answers.recall(_key(name, progress.trace), read))
+        # Only invitations and removals change the weights.
+        return Json(await self._answers.recall(_key(name, status["voters"], status.get("removed")), read))
 
 
 def _key(*parts: object) -> bytes:
