@@ -122,5 +122,5 @@ def test_refused_browser_gets_a_page_that_asks_again():
                 requests.enter_context(world.server._app.clients.passage("127.0.0.1", "203.0.113.0/24"))
             headers = {"accept": "text/html", "x-forwarded-for": "203.0.113.1"}
             answer = httpx.get(f"http://{world.host}:{world.port}/", headers=headers, trust_env=False)
-        assert (answer.status_code, answer.headers["refresh"]) == (503, "5")
-        assert "Please wait" in answer.text
+        assert (answer.status_code, answer.headers["content-type"]) == (503, "text/html; charset=utf-8")
+        assert "location.reload()" in answer.text

@@ -23,7 +23,7 @@ from raclette.rpc.http.guard import Guard
 from raclette.rpc.http.loop_time_budget import LoopTimeBudget
 from raclette.rpc.http.repeated_requests import Caller
 from raclette.rpc.http.session import Receive, Send, Session
-from raclette.rpc.http.site import BUSY_PAGE, HTML, METHODS, REFRESH, RETRY_AFTER, Site, SiteAdapter, wants_page
+from raclette.rpc.http.site import BUSY_PAGE, HTML, METHODS, RETRY_AFTER, Site, SiteAdapter, wants_page
 from raclette.rpc.lookup import Lookup
 from raclette.rpc.table import Context, MethodTable
 
@@ -312,7 +312,7 @@ def _first_of_each(headers: Iterable[tuple[bytes, bytes]]) -> dict[bytes, bytes]
 
 # The rest of a refused request is not worth reading: close.
 _REFUSAL: Headers = [(b"content-type", b"text/plain"), (b"connection", b"close")]
-_BUSY: Headers = [(b"content-type", HTML.encode()), (b"connection", b"close"), RETRY_AFTER, REFRESH]
+_BUSY: Headers = [(b"content-type", HTML.encode()), (b"connection", b"close"), RETRY_AFTER]
 
 
 def _preflight(headers: dict[bytes, bytes]) -> Headers:

@@ -18,14 +18,14 @@ if TYPE_CHECKING:
 HTML = "text/html; charset=utf-8"
 # Header of a refusal for lack of room: the seconds after which a client may retry (RFC 9110, 10.2.3).
 RETRY_AFTER = (b"retry-after", b"1")
-# What a browser shows in place of a refused page, and the header with which it asks again.
+# What a browser shows in place of a refused page. The header `Refresh` would not reload a link with a `#`.
 BUSY_PAGE = """<!doctype html><html lang="en"><meta name="viewport" content="width=device-width"><title>Raclette</title>
 <p>The server is busy. Please wait: this page keeps trying.
 <p lang="de">Der Server ist ausgelastet. Bitte warten Sie: Diese Seite versucht es weiter.
 <p lang="es">El servidor está ocupado. Espere: esta página sigue intentándolo.
 <p lang="fr">Le serveur est occupé. Veuillez patienter, cette page va réessayer.
+<script>setTimeout(() => location.reload(), 3000 * (1 + Math.random()))</script>
 """.encode()
-REFRESH = (b"refresh", b"5")
 METHODS = ("GET", "HEAD", "POST")
 VISITOR_COOKIE = "raclette-visitor"
 _VISITOR = re.compile(rb"(?:^|;) *%b=([0-9a-f]+)" % VISITOR_COOKIE.encode())
