@@ -38,7 +38,7 @@ def write_page(found: CreatedNetwork, plan: Plan, host: str, home: Path) -> None
     settings = read_toml(folder / "node.toml")
     settings["rpc"] |= {"vhosts": [host], "trusted_proxies": ["127.0.0.1"]}
     write_toml(folder / "node.toml", settings | {"wallet_page": {"listen": [listen]}})
-    write_file(folder / "Caddyfile", f"\n{host} {{\n    reverse_proxy {listen}\n}}\n")
+    write_file(folder / "Caddyfile", _caddy_site(host, listen))
     place = home.resolve() / name if is_loopback(machine.host) else None  # else it is copied to another machine
     write_service(folder, name, machine.program, place)
     write_backup_service(folder, name)
@@ -68,6 +68,27 @@ def publish(folder: Path) -> None:
     script = str(folder.resolve() / SCRIPT)
     if subprocess.run(["sh", script], stdout=_STANDARD_ERROR, check=False).returncode:
         raise MachineRefuses(f"{SCRIPT} has failed; mend the cause above, and run: sh {quote(script)}")
+
+
+def _caddy_site(host: str, listen: str) -> str:
+    """Return the site's block for Caddy 2.6 and later.
+
+    The node compresses its files, and Caddy the long answers. Caddy's default of 32 idle connections is less than one
+    visit opens. They end before the node's own idle timeout, since a request that crosses the node's close is lost.
+    """
+    return f"""
+{host} {{
+    encode gzip {{
+        minimum_length 4096
+    }}
+    reverse_proxy {listen} {{
+        transport http {{
+            keepalive 90s
+            keepalive_idle_conns_per_host 256
+        }}
+    }}
+}}
+"""
 
 
 def _script(name: str, host: str) -> str:
