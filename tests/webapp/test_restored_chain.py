@@ -163,6 +163,8 @@ def test_voter_is_told_of_a_lost_ballot(server, tmp_path):
     server.back_up("open")
 
     with Elector(tmp_path / "voter") as voter:
+        wake = "setInterval(() => document.dispatchEvent(new Event('visibilitychange')), 1000)"  # shortens its rest
+        voter.call("Page.addScriptToEvaluateOnNewDocument", source=wake)
 
         def vote():
             voter.sees("Cast my vote")
