@@ -49,7 +49,7 @@ endef
 .PHONY: help setup demo test test-slow test-all long check lint types imports pages ci format hunt mutants experiments matrix kill soak upgrade
 .PHONY: evm-tests rpc-tests evm-fuzz web3-tests contracts clients browser operations belenios newest speed bench nightly protobuf docs site pictures score comparison
 .PHONY: requirements clean nightly-clients nightly-evm nightly-hunts nightly-soak nightly-speed lowest unusable-venv setup-javascript nodejs
-.PHONY: findings nightly-findings hunt-coverage gate test-gate test-area release server
+.PHONY: findings nightly-findings hunt-coverage gate test-gate test-area release server crowd
 
 # A stamp exists only while its step is complete.
 $(VENV)/run.stamp: $(shell .ci/venv check $(VENV) $(PYTHON) 2> /dev/null || echo unusable-venv)
@@ -269,6 +269,9 @@ else
 	$(BIN)/raclette lab bench all --json > build/speed.json
 	$(BIN)/python -m raclette.cli.benchmarks.speed_page docs/reference/performance.md < build/speed.json
 endif
+
+crowd: $(VENV)/dev.stamp ## Play a crowd of voters or wallets behind Caddy (needs Chromium and Node.js 20; ARGS="voters 300"; without ARGS, its help)
+	PYTHONPATH=tools:tests:tests/explorer:tests/operations:tests/rpc:tests/webapp $(BIN)/python -m crowd $(or $(ARGS),--help)
 
 ##@ Manual and generated files
 

@@ -64,17 +64,22 @@ def on_free_ports():
     return page, config
 
 
-@contextmanager
-def served(sites):
-    """Run the node and Caddy on free ports, as systemd would on the usual ones; yield the pages' address."""
-    port, page, config = free_port(), *on_free_ports()
+def local_caddy(sites, port, page, **options):
+    """Return a context that runs Caddy on `port`, in front of the node's port `page`. Its certificate is `cert`."""
     request = f"req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN={HOST}"
     output_of(program("openssl"), *f"{request} -addext subjectAltName=DNS:{HOST} -keyout key -out cert".split())
     local = replaced(sites, {f"{HOST} {{": f"{HOST}:{port} {{\nbind 127.0.0.1\ntls cert key", ":8645": f":{page}"})
     Path("Caddyfile").write_text(f"{{\nadmin off\nauto_https off\n}}\n{local}")
     environment = os.environ | dict.fromkeys(("HOME", "XDG_DATA_HOME", "XDG_CONFIG_HOME"), str(Path.cwd()))
+    return running(program("caddy"), "run", "--config", "Caddyfile", env=environment, **options)
+
+
+@contextmanager
+def served(sites):
+    """Run the node and Caddy on free ports, as systemd would on the usual ones; yield the pages' address."""
+    port, page, config = free_port(), *on_free_ports()
     with (
-        running(program("caddy"), "run", "--config", "Caddyfile", env=environment),
+        local_caddy(sites, port, page),
         running(sys.executable, "-m", "raclette", "node", "--config", config),
     ):
         eventually(lambda: listens(port) and listens(page), "the proxy and the node")

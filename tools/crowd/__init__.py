@@ -1,0 +1,1 @@
+"""Benchmark of the pages under a crowd of visitors."""
