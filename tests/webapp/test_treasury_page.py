@@ -2,6 +2,7 @@
 
 import csv
 import re
+from decimal import Decimal
 
 import pytest
 from cli.shell import Shell
@@ -18,11 +19,33 @@ def alice_of(network):
     return f"{variables['RACLETTE_WALLET']}/alice.json", variables["RACLETTE_PASSPHRASE"]
 
 
+def compare_books(browser, network, folder):
+    """Check that the page saves the tables of the command."""
+
+    def cells(file):
+        rows = csv.reader(file.read_text("utf-8-sig").splitlines())
+        return [[Decimal(cell) if re.fullmatch(r"[\d.]+", cell) else cell for cell in row] for row in rows]
+
+    browser.call("Emulation.setTimezoneOverride", timezoneId="Pacific/Auckland")
+    sign_in(browser, network.page, *alice_of(network))
+    browser.use("Books", "Time zone: Pacific/Auckland")
+    check(browser, "period")
+    browser.ask("(form => { form.first.value = '2020-01-01'; form.last.value = '2999-12-31'; })(document.forms[0])")
+    browser.use("Continue", "can still change", "190.00 <T>")
+    check(browser, "books")
+    period = "--since=2020-01-01", "--until=2999-12-31", "--zone=Pacific/Auckland"
+    network.run("treasury", "books", *period, f"--out={folder}")
+    for name in ("balances", "movements"):
+        browser.use(f"Save the {name}")
+        assert cells(browser.downloaded(f"*{name}*.csv")) == cells(folder / f"{name}.csv")
+
+
 @pytest.mark.timeout(900)
 def test_members_join_pay_and_recover(tmp_path):
     with network_up(tmp_path / "network", "-n2", "--accounts=1", *OPTIONS) as network:
         walk(tmp_path, network.page, *alice_of(network))
         with Member(tmp_path / "visitor") as visitor:
+            compare_books(visitor, network, tmp_path / "books")
             explorer = network.ready["explorer"]
             visit(visitor, f"{explorer}/permissions", "Only administrators may issue")
             visit(visitor, f"{explorer}/txs", "Withdrawal", "2.50 <T>")

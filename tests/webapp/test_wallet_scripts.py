@@ -579,8 +579,18 @@ def test_long_history_is_whole_and_fetched_once(member, proxy, network):
         last = network.call("eth_sendRawTransaction", f"0x{raw.hex()}")
     eventually(lambda: network.call("eth_getTransactionReceipt", last), "the payments")
     fetched = []
-    proxy.changes["page_activity"] = lambda page: fetched.extend(page["rows"]) or page
-    member.open(f"{proxy.url}/#/chats")
+
+    def break_after_the_first(page):
+        if not fetched:
+            proxy.blocked = {"page_activity"}
+        fetched.extend(page["rows"])
+        return page
+
+    proxy.changes["page_activity"] = break_after_the_first
+    member.open(proxy.url)
+    member.sees("Balance", "transactions so far", "No connection")
+    proxy.blocked = set()
+    member.ask("location.hash = '#/chats'")
     member.sees("Two wheels, please", "1 unread")
     member.ask("import('/lib/cache.js').then(m => m.load(''))")  # waits for the earlier write
     member.reload()

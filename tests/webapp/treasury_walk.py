@@ -167,7 +167,7 @@ def walk(folder, page, keystore, passphrase, **browser):
         phone.use("Later", "@maria", f"22.50 {SYMBOL}", "Account recovered")
         maria.sees("This key no longer works")
         amounts = [statement(maria), statement(phone)]
-        assert amounts == [[20, Decimal("2.5"), Decimal("-22.5")], [Decimal("22.5")]]
+        assert amounts == [[20, Decimal("2.5"), Decimal("-22.5")], [20, Decimal("2.5")]]
 
         suspend(admin, "jonas")
         phone.preview("jonas", "1")

@@ -5,16 +5,16 @@ import time
 from contextlib import suppress
 from typing import Any
 
-from raclette.chain.address_index import MET, SENT
+from raclette.chain.address_index import MET, SENT, Place, places
 from raclette.ledgers import capabilities_of
 from raclette.ledgers.permissions import PERMISSIONS, permissions_of
 from raclette.ledgers.traits import ELECTIONS
 from raclette.primitives.hashing import sha256
 from raclette.rpc.errors import RpcError
-from raclette.rpc.index_queries import find
+from raclette.rpc.index_queries import up_to_date
 from raclette.rpc.render import hex_data
 from raclette.rpc.table import Context
-from raclette.webapp.activity import ask, has_treasury, is_ready
+from raclette.webapp.activity import ask, has_treasury, header_at, is_ready
 
 _DIGEST_BYTES = 8
 
@@ -67,9 +67,12 @@ class PageChanges:
             is_due = (member["recovery"] or {}).get("due", 0) <= time.time()
             facts += [member, is_due, with_tallies and ask(context, "treasury")]
         with suppress(RpcError):  # without an index, the page has no history
-            hit = await anext(find(context, (SENT, MET), address), None)
+            # The index's last row is enough. One that a reorganisation has left causes only a needless read.
+            reader, end = await up_to_date(context), Place(view.head.number + 1, 0)
+            last = next(places(reader, (SENT, MET), address, Place(view.first, 0), end, newest=True), None)
+            header = last and header_at(context, last.number)
             facts.append(
-                hit and (hit.block.hash, [min(hit.block.number, one.number) for one in (view.safe, view.finalized)])
+                header and (header.hash, [min(header.number, one.number) for one in (view.safe, view.finalized)])
             )
         shown = ("id", "phase", "cast", "enrolled") if with_tallies else ("id", "phase")
         facts += [tally[name] for tally in await self._unfinished(context) for name in shown]

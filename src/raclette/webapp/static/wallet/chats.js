@@ -13,15 +13,13 @@ import { openPay, preparePayment, reviewPayment } from "./pay.js";
 import { openName } from "./profile.js";
 import { lookalikeWarning, recipientField } from "./recipients.js";
 import { hasMoved, items, knownName, labelOf, learnName, notify, session, submit } from "./session.js";
+import { messages, readKey, unread } from "./unread.js";
 
-const readKey = peer => `read/${session.key.address}/${peer}`;
-const messages = () => items().filter(item => item.kind === "message");
-export const unread = () => messages().filter(item => !item.isOwn && item.block > (storage.load(readKey(item.peer)) ?? 0));
 let announced;
 
 /** Show a notice for a message that has arrived since the last call, unless its conversation is open. */
 export function announceMessages() {
-  if (session.balance === null) return;
+  if (session.balance === null || session.history.isReading) return;
   const fresh = announced && unread().find(item => !announced.has(item.hash));
   if (fresh) toast(t("New message from {name}", { name: labelOf(fresh.peer) }));
   announced = new Set(messages().map(item => item.hash));

@@ -14,10 +14,13 @@ import { idOf, Losses } from "./losses.js";
  * @typedef {{hash: string, from: string, to: string | null, nonce: number, input: string, value?: string}} Signed
  * @typedef {Signed & {amount: string, fee: string, time: number, block: number, succeeded: boolean}} Row
  * @typedef {{rows: Row[], anchor: [number, string] | [], first: number}} Fetched Rows up to the anchor are settled.
+ * @typedef {{known: Fetched, seen: Row[], newest: any, page: any, fresh: Row[]}} Reading An unfinished fetch.
  */
 
 const ROWS_MAX = 20_000;
-const CUT = t("This page shows the newest {max} transactions. The command “raclette history” has all.", {
+// Pages of a long history between two polls. The first poll reads one, so that the wallet draws at once.
+const PAGES_AT_ONCE = 10;
+const CUT = t("This page shows the newest {max} transactions. The command “raclette wallet history” has all.", {
   max: ROWS_MAX,
 });
 /** @type {Map<string | null, string>} */
@@ -55,7 +58,7 @@ export class Item {
 
   /**
    * @param {Signed} transaction With checksummed addresses.
-   * @param {Key} key
+   * @param {Key | {address: string}} key Without the secret, a message has no text.
    * @param {number} chainId
    */
   constructor({ hash, from, to, nonce, input, value }, key, chainId) {
@@ -69,18 +72,29 @@ export class Item {
       this.peer = null;
       this.detail = to === DIRECTORY ? `@${new TextDecoder().decode(data.slice(33))}` : toHex(data);
     } else if (currency && (to === RESERVE || to === PERMISSIONS)) {
-      this.kind = new TextDecoder().decode(data).split(" ")[0] || "withdrawal";
+      this.words = new TextDecoder().decode(data).split(" ");
+      this.kind = this.words[0] || "withdrawal";
       this.peer = null;
     } else if (from === to && value === "0" && !data.length) {
       this.kind = "cancellation"; // see `useUpNonce`
       this.peer = null;
     } else if (isDirect && isSealed(data)) {
       this.kind = "message";
-      this.#open = () => openSealed(data, key, { chainId, from, to, nonce: BigInt(nonce) });
+      if ("secret" in key) this.#open = () => openSealed(data, key, { chainId, from, to, nonce: BigInt(nonce) });
     } else {
       this.kind = isDirect && !data.length ? "payment" : "call";
       this.peer = isDirect ? this.peer : to;
     }
+  }
+
+  /**
+   * Take the outcome from the transaction's row.
+   * @param {Row} row
+   * @param {Parameters<typeof depthOf>[1]} chain
+   */
+  executed({ amount, fee, time, block, succeeded }, chain) {
+    const state = succeeded ? depthOf(block, chain) : "failed";
+    return Object.assign(this, { amount: BigInt(amount), fee: BigInt(fee), time, block, state });
   }
 
   /** The message. It is decrypted when it is first shown, which takes milliseconds. */
@@ -107,6 +121,8 @@ export class History {
   #fetched;
   /** @type {Item[]} */
   #lost = [];
+  /** @type {Reading | null} */
+  #reading = null;
 
   /**
    * @param {Key} key
@@ -126,36 +142,64 @@ export class History {
     return this.#lost.filter(item => !dismissed.has(idOf(item)));
   }
 
-  /**
-   * Fetch what has changed. `onProgress` gets the number of transactions so far, if more are to come.
-   * @param {(count: number) => void} onProgress
-   */
-  async refresh(onProgress) {
+  /** Whether `items` lacks rows that the next calls of `refresh` will bring. */
+  get isReading() {
+    return this.#reading !== null;
+  }
+
+  get isCut() {
+    return this.items.length === ROWS_MAX;
+  }
+
+  /** Fetch what has changed, or the next part of that. After an error, the next call continues with the same page. */
+  async refresh() {
+    const pages = this.#reading ? PAGES_AT_ONCE : 0;
+    this.#reading ??= await this.#begin();
+    const reading = this.#reading;
+    const { known, fresh, newest } = reading;
+    const hasMore = () => reading.page.next && fresh.length < ROWS_MAX;
+    for (let count = 0; count < pages && hasMore(); count++) {
+      const page = await call("page_activity", this.key.address, reading.page.next, ...known.anchor);
+      if (!page) {
+        this.#reading = null;
+        throw new Error(t("the chain has changed while the history was read"));
+      }
+      reading.page = page;
+      fresh.push(...page.rows);
+    }
+    const rows = [...fresh, ...settledRows(known)].slice(0, ROWS_MAX);
+    if (!hasMore()) await this.#finish(reading, rows);
+    // An earlier item keeps its decrypted message.
+    const before = new Map(this.items.map(item => [item.hash, item]));
+    this.items = rows.map(row => (before.get(row.hash) ?? new Item(row, this.key, this.chainId)).executed(row, newest));
+    this.balance = BigInt(newest.balance);
+    this.note = this.isCut ? CUT : newest.note;
+  }
+
+  /** @returns {Promise<Reading>} */
+  async #begin() {
     const { address } = this.key;
     // Read each time, since another tab may have seen rows that this one has not.
     /** @type {Fetched} */
     const stored = (await cache.load(cacheKey(address))) ?? NOTHING;
     let known = this.#fetched ?? stored;
     const seen = [known, stored].flatMap(settledRows);
-    /** @param {string | null} cursor */
-    const fetchPage = cursor => call("page_activity", address, cursor, ...known.anchor);
-    let newest = await fetchPage(null);
+    let newest = await call("page_activity", address, null, ...known.anchor);
     // The node's chain lacks the anchor, or it has older blocks than at the first fetch.
     if (!newest || newest.first < known.first) {
       known = NOTHING;
-      newest = await fetchPage(null);
+      newest = await call("page_activity", address, null);
     }
-    /** @type {Row[]} */
-    const fresh = [...newest.rows];
-    let page = newest;
-    while (page.next && fresh.length < ROWS_MAX) {
-      onProgress(fresh.length);
-      page = await fetchPage(page.next);
-      if (!page) throw new Error(t("the chain has changed while the history was read"));
-      fresh.push(...page.rows);
-    }
-    const rows = [...fresh, ...settledRows(known)].slice(0, ROWS_MAX);
+    return { known, seen, newest, page: newest, fresh: [...newest.rows] };
+  }
 
+  /**
+   * Note the rows that the chain has lost, and store the others.
+   * @param {Reading} reading
+   * @param {Row[]} rows
+   */
+  async #finish({ known, seen, newest, page, fresh }, rows) {
+    const { address } = this.key;
     // Up to this block, a row may be absent because the node has pruned it or the list is cut.
     const incomplete = Math.max(page.first, rows[ROWS_MAX - 1]?.block ?? 0);
     const present = new Set(rows.map(idOf));
@@ -169,26 +213,12 @@ export class History {
       if (areLossesStored && (fresh.length || missing.length)) await cache.save(cacheKey(address), this.#fetched);
     }
 
-    const before = new Map(this.items.map(item => [item.hash, item]));
-    this.items = rows.map(row =>
-      this.#itemOf(row, row.succeeded ? depthOf(row.block, newest) : "failed", before.get(row.hash)),
-    );
     const times = new Map(rows.filter(row => row.succeeded).map(row => [row.hash, row.time]));
     this.#lost = this.losses.rows.map(row => {
       const repeatedAt = times.get(row.hash);
-      return Object.assign(this.#itemOf(row, repeatedAt ? "repeated" : "lost"), { repeatedAt });
+      const item = new Item(row, this.key, this.chainId).executed(row, newest);
+      return Object.assign(item, { state: repeatedAt ? "repeated" : "lost", repeatedAt });
     });
-    this.balance = BigInt(newest.balance);
-    this.note = rows.length === ROWS_MAX ? CUT : newest.note;
-  }
-
-  /**
-   * @param {Row} row
-   * @param {string} state
-   * @param {Item} item An earlier one keeps its decrypted message.
-   */
-  #itemOf(row, state, item = new Item(row, this.key, this.chainId)) {
-    const { time, block } = row;
-    return Object.assign(item, { amount: BigInt(row.amount), fee: BigInt(row.fee), time, block, state });
+    this.#reading = null;
   }
 }

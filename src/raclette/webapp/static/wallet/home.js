@@ -2,7 +2,7 @@
 import { COIN } from "../lib/amounts.js";
 import { quantity, shortAddress } from "../lib/bytes.js";
 import { banner, copyable, empty, facts, row, sheet, toast } from "../lib/components.js";
-import { download, fill, h } from "../lib/dom.js";
+import { fill, h } from "../lib/dom.js";
 import { icon, identicon } from "../lib/icons.js";
 import { currency, pluralCount, shortAmount, showAmount } from "../lib/local-amounts.js";
 import { unsettled } from "../lib/outbox.js";
@@ -15,7 +15,8 @@ import { openPay } from "./pay.js";
 import { cancelButton } from "./pending.js";
 import { badge, openName } from "./profile.js";
 import { openPassphrase } from "./protection.js";
-import { can, hasMoved, isFaucet, items, knownName, labelOf, notify, refresh, session } from "./session.js";
+import { can, hasMoved, isFaucet, items, labelOf, notify, session } from "./session.js";
+import { statementLinks } from "./statement-links.js";
 
 const ROWS_AT_ONCE = 50;
 export const NOT_LOADED = t("A part of this page could not be loaded. Check your connection, then reload.");
@@ -59,15 +60,6 @@ export const loadForOffline = () => navigator.onLine && import("./receive.js").c
 
 const openReceive = () => import("./receive.js").then(module => module.openReceive(), () => notify(NOT_LOADED));
 
-async function saveStatement() {
-  const module = await import("./statement.js").catch(() => null);
-  await refresh();
-  const problem = module ? session.outage || session.historyProblem : NOT_LOADED;
-  if (problem) return notify(t("No statement was saved. {problem}", { problem }));
-  const text = module.statementOf(session.history, address => (isFaucet(address) ? labelOf(address) : knownName(address)));
-  download(`raclette-statement-${session.name ?? session.key.address.slice(0, 10)}.csv`, text, "text/csv");
-}
-
 const faucetKey = () => `faucet/${session.key.address}`;
 const firstMoney = () => (BigInt(session.chain.faucet) < FIRST_MONEY ? BigInt(session.chain.faucet) : FIRST_MONEY);
 
@@ -95,8 +87,8 @@ export function homeView() {
       can("treasury") && isSecureContext && !session.account.keystore && step("lock", t("Set a passphrase"), t("Your key is stored unencrypted"), openPassphrase),
     ]);
     const moves = all.filter(item => item.kind !== "message" || item.amount);
-    const statement = moves.length > 0 && h("button.link", { onclick: saveStatement, "data-key": "statement" }, t("Statement (CSV)"));
-    fill(list, h(".spread", h("h2", t("Activity")), statement), isLoaded && h(".card.list", rows.cut(moves).map(activityRow),
+    const statement = moves.length > 0 && statementLinks(address);
+    fill(list, h("h2", t("Activity")), statement, isLoaded && h(".card.list", rows.cut(moves).map(activityRow),
       !moves.length && empty("wallet", t("No activity yet"), t("Payments that you send and receive appear here."))), rows.end(moves));
     if (balance > 0n && storedAccount(address) && !storage.load(`backup/${address}`) && !document.querySelector("dialog")) {
       if (storage.trySave(`backup/${address}`, "asked")) openBackup();

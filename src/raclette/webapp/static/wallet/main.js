@@ -7,7 +7,7 @@ import { t } from "../lib/texts.js";
 import { isExposed, keep, storedAccount } from "./accounts.js";
 import { lockWhenHidden } from "./auto-lock.js";
 import { openBackup } from "./backup.js";
-import { announceMessages, chatView, chatsView, openNewChat, unread } from "./chats.js";
+import { announceMessages, chatView, chatsView, openNewChat } from "./chats.js";
 import { enter } from "./entrance.js";
 import { NOT_LOADED, homeView, loadForOffline } from "./home.js";
 import { lostBanner } from "./lost-list.js";
@@ -20,6 +20,7 @@ import { readRequest } from "./requests.js";
 import { NOT_PERMITTED } from "./sending.js";
 import { can, dismiss, notices, refresh, session, startSession } from "./session.js";
 import { standingBanners } from "./treasury/standing.js";
+import { unread } from "./unread.js";
 import { openBallots, votesView } from "./votes.js";
 
 const TABS = [
@@ -114,14 +115,12 @@ if (location.hash.startsWith(JOIN)) {
   await (await import("./treasury/joining.js")).offerToJoin(root, location.hash.slice(JOIN.length));
   history.replaceState(null, "", "#/");
 }
-startSession(await enter(root, location.hash === "#/accounts"));
+const firstPoll = startSession(await enter(root, location.hash === "#/accounts"));
 // After the storage was cleared, locking would destroy the only copy of the key.
 lockWhenHidden(() => Boolean(storedAccount(session.key.address)?.keystore));
 const brand = h(".brand", h("img", { src: "icon.svg", alt: "" }), "Raclette");
-const progress = h("p.muted", { role: "status" });
-root.replaceChildren(h("main.page", h("h1", t("Connecting…")), h(".spinner"), progress));
-session.onChange = () => fill(progress, session.historyProblem);
-await refresh(false);
+root.replaceChildren(h("main.page", h("h1", t("Connecting…")), h(".spinner")));
+await firstPoll;
 root.replaceChildren(h("main.stack", h("header.spread", title, profile), banners, content), h("nav", { "aria-label": t("Sections") }, brand, tabs));
 session.onChange = draw;
 addEventListener("hashchange", route);

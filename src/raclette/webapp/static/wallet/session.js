@@ -15,8 +15,9 @@ import { History, Item } from "./history.js";
 
 // Milliseconds between polls: within BUSY_MS of the member's last input, later, and in a hidden tab.
 const BUSY_POLL_MS = 1000;
-const IDLE_POLL_MS = 4000;
+const IDLE_POLL_MS = 2400;
 const HIDDEN_POLL_MS = 15_000;
+const TICK_MS = 200;
 const BUSY_MS = 30_000;
 // The digest does not cover names that others register, so everything is read this often.
 const FULL_POLL_MS = 600_000;
@@ -44,6 +45,8 @@ export const session = {
   // Why the node does not answer, or the history is not whole; and messages that stay until they are dismissed.
   outage: "",
   historyProblem: "",
+  // Whether the next poll follows at once, for the rest of the history.
+  readsOn: false,
   notices: /** @type {Set<string>} */ (new Set()),
   onChange: () => {},
   // Open sheets that redraw with the views.
@@ -188,7 +191,10 @@ export async function refresh(isForced = true) {
   session.onChange();
 }
 
-/** @param {Pick<typeof session, "key" | "account">} opened */
+/**
+ * Start polling. The result ends with the first poll.
+ * @param {Pick<typeof session, "key" | "account">} opened
+ */
 export function startSession(opened) {
   Object.assign(session, opened);
   let usedAt = performance.now();
@@ -199,21 +205,24 @@ export function startSession(opened) {
     });
   }
   const loop = async () => {
-    const shownPause = performance.now() - usedAt < BUSY_MS ? 0 : IDLE_POLL_MS;
+    const shownPause = performance.now() - usedAt < BUSY_MS ? BUSY_POLL_MS : IDLE_POLL_MS;
     try {
-      if (performance.now() - polledAt < (document.hidden ? HIDDEN_POLL_MS : shownPause)) return;
-      polledAt = performance.now();
+      if (!session.readsOn && performance.now() - polledAt < (document.hidden ? HIDDEN_POLL_MS : shownPause)) return;
       await refresh(false);
+      // Counted from the answer, so that a slow node gets fewer polls.
+      polledAt = performance.now();
     } finally {
-      setTimeout(loop, BUSY_POLL_MS);
+      setTimeout(loop, TICK_MS);
     }
   };
-  loop();
+  return loop();
 }
 
 /** @param {boolean} isForced */
 async function poll(isForced) {
   const { address } = session.key;
+  const wasReading = session.history?.isReading;
+  session.readsOn = false;
   const digest = await call("page_digest", address, showsVotes() || showsTreasury());
   const isOld = Math.abs(Date.now() - last.readAt) > FULL_POLL_MS;
   const hasChanged = isForced || isOld || digest !== last.digest;
@@ -227,7 +236,9 @@ async function poll(isForced) {
   await session.history?.losses.keepNames(names);
   if (session.name || itemsWithLost().some(item => item.kind === "message")) await loadCipher();
   for (const poller of session.pollers) await poller();
-  last = { digest, readAt: isOld ? Date.now() : last.readAt };
+  // A history that has taken several polls lacks what has happened since the first.
+  const isWhole = !wasReading && !session.history?.isReading;
+  last = { digest: isWhole ? digest : "", readAt: isOld ? Date.now() : last.readAt };
 }
 
 /** @param {Outgoing} record */
@@ -276,14 +287,24 @@ async function readAccount() {
 
 async function readHistory() {
   try {
-    await session.history?.refresh(count => {
-      session.historyProblem = t("Reading your history: {count} transactions so far…", { count });
-      session.onChange();
-    });
-    session.historyProblem = "";
+    await session.history?.refresh();
+    session.readsOn = Boolean(session.history?.isReading);
+    const count = session.history?.items.length;
+    session.historyProblem = session.readsOn ? t("Reading your history: {count} transactions so far…", { count }) : "";
   } catch (error) {
     if (!(error instanceof NodeError)) throw error;
     session.historyProblem = t("The history is not available: {problem}", { problem: error.message });
+  }
+}
+
+/** @param {string[]} addresses */
+export async function fetchNames(addresses) {
+  for (let start = 0; start < addresses.length; start += NAMES_AT_ONCE) {
+    const asked = addresses.slice(start, start + NAMES_AT_ONCE);
+    const found = await call("page_names", asked);
+    for (const [place, peer] of asked.entries()) {
+      names.set(peer, typeof found[place] === "string" && isName(found[place]) ? found[place] : null);
+    }
   }
 }
 
@@ -294,14 +315,7 @@ async function readHistory() {
 async function readNames(isThorough) {
   const peers = [...new Set([session.key.address, ...itemsWithLost().flatMap(item => item.peer ?? [])])];
   const repeated = isThorough ? NAMES_AT_ONCE : 10;
-  const wanted = peers.filter((peer, place) => !names.has(peer) || (!names.get(peer) && place < repeated));
-  while (wanted.length) {
-    const asked = wanted.splice(0, NAMES_AT_ONCE);
-    const found = await call("page_names", asked);
-    for (const [place, peer] of asked.entries()) {
-      names.set(peer, typeof found[place] === "string" && isName(found[place]) ? found[place] : null);
-    }
-  }
+  await fetchNames(peers.filter((peer, place) => !names.has(peer) || (!names.get(peer) && place < repeated)));
   session.name = knownName(session.key.address);
   for (const peer of can("treasury") ? peers.filter(hasMoved) : []) {
     const contact = formerAddress(knownName(peer), peer);

@@ -2,6 +2,7 @@
 import { formatAmount } from "../lib/amounts.js";
 import { formatTable } from "../lib/csv.js";
 import { currency, decimalMark } from "../lib/local-amounts.js";
+import { rest } from "../lib/slices.js";
 
 /** @import {Item} from "./history.js" */
 /** @typedef {import("../lib/csv.js").Cell | bigint} Cell Amounts are in wei. */
@@ -19,13 +20,15 @@ const COLUMNS = [
   "status",
   "transaction",
 ];
+const ALWAYS = { first: "", last: "", zone: "", start: 0, end: Infinity };
+const ROWS_BETWEEN_REPORTS = 100;
 const UNLISTED = "From genesis, block rewards, or transactions that this history lacks";
 
 /**
  * Keep a spreadsheet from reading a text such as "007" or "3-4" as a number or date.
  * @param {string | null | undefined} text
  */
-const asText = text => text?.replace(/^(?=\d[\d\s.,:/%e-]*$)/i, "'");
+export const asText = text => text?.replace(/^(?=\d[\d\s.,:/%e-]*$)/i, "'");
 
 /**
  * Return an item's cells from the time to the fee.
@@ -38,17 +41,30 @@ function cellsOf({ time = 0, kind, peer, text, amount, fee }, nameOf) {
   return [moment, ...about, amount, fee];
 }
 
-/**
- * @param {Cell[][]} rows The first has the columns' names.
- * @param {string} [locale]
- */
-function tableOf(rows, locale) {
-  const mark = decimalMark(locale);
-  /** @param {bigint} wei */
-  const number = wei => ({ number: (wei < 0n ? `-${formatAmount(-wei)}` : formatAmount(wei)).replace(".", mark) });
-  const written = rows.map(row => row.map(cell => (typeof cell === "bigint" ? number(cell) : cell)));
-  const labelled = written.map((row, place) => (currency ? [...row, place ? currency.symbol : "currency"] : row));
-  return formatTable(labelled, mark === "," ? ";" : ",");
+/** @type {(wei: bigint, mark: string) => {number: string}} */
+export const amountCell = (wei, mark) => ({
+  number: (wei < 0n ? `-${formatAmount(-wei)}` : formatAmount(wei)).replace(".", mark),
+});
+
+/** A CSV file that grows by rows. A chain with its own money adds a column for that. */
+class Table {
+  /**
+   * @param {string[]} columns
+   * @param {string} [locale]
+   */
+  constructor(columns, locale) {
+    this.mark = decimalMark(locale);
+    /** @type {";" | ","} */
+    this.separator = this.mark === "," ? ";" : ",";
+    this.text = formatTable([currency ? [...columns, "currency"] : columns], this.separator);
+  }
+
+  /** @param {Cell[]} row */
+  add(row) {
+    const cells = row.map(cell => (typeof cell === "bigint" ? amountCell(cell, this.mark) : cell));
+    // Only the first row has a byte order mark.
+    this.text += formatTable([currency ? [...cells, currency.symbol] : cells], this.separator).slice(1);
+  }
 }
 
 /**
@@ -56,18 +72,22 @@ function tableOf(rows, locale) {
  * @param {{items: Item[], balance: bigint}} history
  * @param {NameOf} nameOf
  * @param {string} [locale]
+ * @param {{period?: import("./periods.js").Period, onProgress?: (done: number, count: number) => void}} options
  */
-export function statementOf({ items, balance }, nameOf, locale) {
-  const moves = items.filter(item => item.amount || item.fee).reverse();
-  let running = moves.reduce((rest, item) => rest - item.amount + item.fee, balance);
-  /** @type {Cell[][]} */
-  const rows = [COLUMNS];
-  if (running) rows.push(["", "opening", "", "", UNLISTED, running, 0n, running, "", ""]);
-  for (const item of moves) {
+export async function statementOf({ items, balance }, nameOf, locale, { period = ALWAYS, onProgress } = {}) {
+  const since = items.filter(({ amount, fee, time = 0 }) => (amount || fee) && time >= period.start).reverse();
+  const moves = since.filter(({ time = 0 }) => time < period.end);
+  let running = since.reduce((left, item) => left - item.amount + item.fee, balance);
+  const table = new Table(COLUMNS, locale);
+  const about = (period.first || period.last) && `Period ${period.first} to ${period.last}, time zone ${period.zone}`;
+  if (running || about) table.add(["", "opening", "", "", about || UNLISTED, running, 0n, running, "", ""]);
+  for (const [place, item] of moves.entries()) {
+    if (place % ROWS_BETWEEN_REPORTS === 0) onProgress?.(place + 1, moves.length);
+    await rest();
     running += item.amount - item.fee;
-    rows.push([...cellsOf(item, nameOf), running, item.state, item.hash]);
+    table.add([...cellsOf(item, nameOf), running, item.state, item.hash]);
   }
-  return tableOf(rows, locale);
+  return table.text;
 }
 
 /**
@@ -76,6 +96,7 @@ export function statementOf({ items, balance }, nameOf, locale) {
  * @param {NameOf} nameOf
  */
 export function lossesOf(items, nameOf) {
-  const rows = items.map(item => [...cellsOf(item, nameOf), item.state, item.hash]).reverse();
-  return tableOf([COLUMNS.filter(column => column !== "balance"), ...rows]);
+  const table = new Table(COLUMNS.filter(column => column !== "balance"));
+  for (const item of [...items].reverse()) table.add([...cellsOf(item, nameOf), item.state, item.hash]);
+  return table.text;
 }

@@ -6,6 +6,7 @@ import { query } from "../../lib/rpc.js";
 import { dateTime, listOf, number, t } from "../../lib/texts.js";
 import { findRecipient } from "../contacts.js";
 import { refresh, session } from "../session.js";
+import { statementLinks } from "../statement-links.js";
 import { action, permissionChange } from "./actions.js";
 import { hasRole, money, nameOf, portrait, preview } from "./parts.js";
 
@@ -104,6 +105,7 @@ function showMember(opened, member, back) {
       successor && [t("New key"), h("code", successor)],
       recovery?.open && [t("Waiting time ends"), dateTime(recovery.due)],
     ),
+    member.status !== "new" && statementLinks(address),
     hasRole("admin")
       ? h(".stack.tight", choicesFor(opened, member))
       : h("small", t("Only an administrator can admit, suspend or recover an account.")),
