@@ -86,6 +86,12 @@ def test_open_pages_rest_and_read_the_roll_only_on_request_or_at_the_end(network
     second = vote(links[1])
     browser.sees("last ballot: 1 of 2", "List the current receipts")
     assert set(proxy.queries) == {"secret_election"}
+    public = browser.tab
+    browser.new_tab()
+    browser.call("Page.addScriptToEvaluateOnNewDocument", source=HASTE)
+    browser.visit(links[0].url(proxy.url), "already used")
+    assert browser.ask("Math.max(...pauses)") >= 24_000
+    browser.tab = public
     run(network, organiser.close, ORGANISER)
     browser.sees(first, second)
     assert browser.errors == []

@@ -4,11 +4,21 @@ import { fill, h } from "../lib/dom.js";
 import { Unreachable } from "../lib/rpc.js";
 import { t } from "../lib/texts.js";
 
-/** Milliseconds between polls of a page that runs the election, that watches it, and that waits for nothing. */
-export const PACE = { working: 1000, watching: 3000, resting: 10_000 };
+/** Milliseconds between polls of a page that runs the election, watches it, waits for nothing, or has voted. */
+export const PACE = { working: 1000, watching: 3000, resting: 10_000, done: 30_000 };
 const HIDDEN_FACTOR = 4;
 // Pauses are shorter by up to this share, so that pages that were opened together drift apart.
 const JITTER = 0.2;
+
+/**
+ * Return the pace of a voter's page.
+ * @param {{phase: string}} status
+ * @param {{ballots: number} | null} [voter]
+ */
+export function paceOfVoter(status, voter) {
+  if (!voter || status.phase === "ceremony") return PACE.watching;
+  return voter.ballots && status.phase === "voting" ? PACE.done : PACE.resting;
+}
 
 /** The error of the last poll. */
 export const trouble = h(".stack.screen", { role: "status" });

@@ -14,7 +14,7 @@ import { exposureFor } from "./exposure.js";
 import { grouped, isSecret, linkKey, newSecret, readSecret } from "./links.js";
 import { forgetBallot, lossOf, noteBallot, statusOrReload } from "./lost-ballot.js";
 import { button, card, frame, heading, isUncounted, isWeighted, number, outcome, pathOf, publicLink, readers, ruleOf, show, textButton, tick, title, voidNotice, when } from "./parts.js";
-import { PACE, poll } from "./polling.js";
+import { paceOfVoter, poll } from "./polling.js";
 import { linkedSecret } from "./pins.js";
 
 const BALLOTS_MAX = 10;
@@ -52,7 +52,7 @@ export function start(name) {
     voter = found;
     if (isComing) screen("coming", () => outcome(null, t("Your invitation is being recorded"), t("This page continues by itself.")));
     else draw();
-  }, () => (voter && status.phase !== "ceremony" ? PACE.resting : PACE.watching));
+  }, () => paceOfVoter(status, voter));
 
   function draw() {
     const lost = problem && banner("bad", t("Your last ballot was not recorded. {problem}", { problem }));
