@@ -180,6 +180,8 @@ def walk(folder, page, keystore, passphrase, **browser):
         phone.sees("The recovery of jonas was refused")
 
         check(admin, "treasury")
+        admin.use("Acts of", "Recovery refused jonas", "Account recovered maria", "Money withdrawn 30.00")
+        admin.press("Escape")
         admin.use("Wallet")
         amounts += [statement(jonas, ";"), statement(admin)]
         assert (amounts[2], amounts[3][-2:]) == ([20, Decimal("-2.5")], [80, -30])

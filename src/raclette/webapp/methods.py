@@ -16,6 +16,7 @@ from raclette.rpc.parameter_types import ADDRESS, BLOCK, BOOLEAN, COUNT, HASH, T
 from raclette.rpc.render import hex_data
 from raclette.rpc.table import Context, Finds, MethodTable, Parameter, Reads
 from raclette.webapp.activity import PAGE, activity_of, ask, has_treasury, header_at, is_ready, names_of
+from raclette.webapp.acts import acts_of
 from raclette.webapp.changes import PageChanges
 from raclette.webapp.election_queries import ElectionQueries
 from raclette.webapp.election_transactions import election_transactions
@@ -104,6 +105,7 @@ def page_methods(genesis_hash: bytes) -> MethodTable:
     table.add("page_backup", Reads.NODE, returns="object")(_backup)
     table.add("page_isSample", Reads.NODE, address, returns="boolean")(_is_sample)
     table.add("page_activity", Finds.OWN, address, cursor, *block, returns="object")(activity_of)
+    table.add("page_acts", Finds.OWN, cursor, returns="object")(acts_of)
     table.add("page_names", Reads.NODE, Parameter("addresses", _ADDRESSES), returns="array")(names_of)
     table.add("page_ballots", Reads.NODE, address, returns="array")(changes.ballots)
     table.add("page_digest", Finds.OWN, address, Parameter("tallies", BOOLEAN, False), returns="text")(changes.digest)

@@ -51,6 +51,8 @@ export class Item {
   block;
   /** @type {number | undefined} For a lost transaction, the time at which the chain has executed the same bytes again. */
   repeatedAt;
+  /** @type {string | undefined} The sender of an act in the treasury, unless that is a ticket or a new key. */
+  author;
   /** @type {(() => string | null) | undefined} */
   #open;
   /** @type {string | null | undefined} */
@@ -74,6 +76,7 @@ export class Item {
     } else if (currency && (to === RESERVE || to === PERMISSIONS)) {
       this.words = new TextDecoder().decode(data).split(" ");
       this.kind = this.words[0] || "withdrawal";
+      if (!["join", "claim"].includes(this.kind)) this.author = from;
       this.peer = null;
     } else if (from === to && value === "0" && !data.length) {
       this.kind = "cancellation"; // see `useUpNonce`

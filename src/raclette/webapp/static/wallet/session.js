@@ -313,7 +313,8 @@ export async function fetchNames(addresses) {
  * @param {boolean} isThorough
  */
 async function readNames(isThorough) {
-  const peers = [...new Set([session.key.address, ...itemsWithLost().flatMap(item => item.peer ?? [])])];
+  const others = itemsWithLost().flatMap(item => item.peer ?? item.author ?? []);
+  const peers = [...new Set([session.key.address, session.member?.recovery?.proposer ?? [], others].flat())];
   const repeated = isThorough ? NAMES_AT_ONCE : 10;
   await fetchNames(peers.filter((peer, place) => !names.has(peer) || (!names.get(peer) && place < repeated)));
   session.name = knownName(session.key.address);

@@ -19,7 +19,7 @@ const REINSTATES = t("This also ends the account's suspension.");
 /** @type {Record<string, string>} */
 const STATUSES = { member: t("Member"), suspended: t("Suspended"), retired: t("Replaced by a new key") };
 /** @type {Record<string, {title: string, power: string}>} */
-const ROLES = {
+export const ROLES = {
   issue: { title: t("Treasurer"), power: t("A treasurer can issue the whole reserve.") },
   organise: { title: t("Organiser"), power: t("An organiser can open elections.") },
   admin: {

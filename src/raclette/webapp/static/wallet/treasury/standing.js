@@ -5,7 +5,7 @@ import { h } from "../../lib/dom.js";
 import { identicon } from "../../lib/icons.js";
 import { query } from "../../lib/rpc.js";
 import { dateTime, t } from "../../lib/texts.js";
-import { notify, session } from "../session.js";
+import { labelOf, notify, session } from "../session.js";
 import { action } from "./actions.js";
 import { money, nameOf, portrait, preview, terms } from "./parts.js";
 
@@ -98,9 +98,13 @@ export function standingBanners({ status, recovery, successor }) {
   if (status === "new") return newcomerBanner(recovery);
   const warning =
     recovery &&
-    t("An administrator has proposed to move your money and name to another key. From {time}, it can take them.", {
-      time: dateTime(recovery.due),
-    });
+    t(
+      "The administrator {name} has proposed to move your money and name to another key. From {time}, it can take them.",
+      {
+        name: labelOf(recovery.proposer),
+        time: dateTime(recovery.due),
+      },
+    );
   return [
     warning && banner("bad", h("b", warning), button(t("Refuse"), refuse)),
     status === "suspended" &&

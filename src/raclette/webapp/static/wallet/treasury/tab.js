@@ -10,6 +10,7 @@ import { dateTime, number, t } from "../../lib/texts.js";
 import { signed } from "../home.js";
 import { badge } from "../profile.js";
 import { notify, refresh, session, showsTreasury } from "../session.js";
+import { showActs } from "./acts.js";
 import { openBooks } from "./books.js";
 import { counted, openInvite, showBatch } from "./invitations.js";
 import { openMember, openMembers } from "./members.js";
@@ -110,6 +111,7 @@ function content() {
       hasRole("admin") && task("qr", t("Invite members"), t("With links or printed slips"), openInvite),
       task("people", t("Members"), number(treasury.members), openMembers),
       task("file", t("Books"), t("Movements and balances of a period"), openBooks),
+      task("shield", t("Acts of administrators"), t("Recoveries, roles, invitations and money"), showActs),
     ),
     made.length > 0 && section(t("Invitations from this browser"), h(".card.list", made.map(batchRow))),
     section(

@@ -1,0 +1,54 @@
+"""The acts of a community's administrators and treasurers, and the outcomes of their recoveries."""
+
+from typing import Any
+
+from raclette.chain.address_index import MET, START, Place
+from raclette.ledgers.community.treasury.actions import RESERVE
+from raclette.ledgers.permissions import PERMISSIONS_ADDRESS
+from raclette.primitives.keys import checksum_address
+from raclette.rpc.account_history import notes_of
+from raclette.rpc.index_queries import IndexHit, find
+from raclette.rpc.render import hex_data
+from raclette.rpc.table import Context
+
+# Transactions that one call covers. Each can name 200 accounts.
+PAGE = 50
+
+
+async def acts_of(context: Context, cursor: bytes | None) -> dict[str, Any]:
+    """List the successful transactions to the reserve and the permissions, newest first.
+
+    Joins are left out, so a page can be empty although it has a `next` cursor.
+    """
+    end = Place.decode(cursor) if cursor else Place(context.view.head.number + 1, 0)
+    hits = [hit for address in (RESERVE, PERMISSIONS_ADDRESS) for hit in await _newest(context, address, end)]
+    hits = sorted(hits, key=lambda hit: hit.place, reverse=True)[:PAGE]
+    return {
+        "acts": [_act(hit) for hit in hits if _is_act(hit)],
+        "next": hex_data(hits[-1].place.encode()) if len(hits) == PAGE else None,
+        "note": " ".join(entry["note"] for entry in notes_of(context)),
+    }
+
+
+async def _newest(context: Context, address: bytes, end: Place) -> list[IndexHit]:
+    hits = []
+    async for hit in find(context, (MET,), address, START, end):
+        if hit.transaction.detail.to == address:  # other transactions can mention it, as an enrolment does
+            hits.append(hit)
+        if len(hits) == PAGE:
+            break
+    return hits
+
+
+def _is_act(hit: IndexHit) -> bool:
+    detail = hit.transaction.detail
+    return hit.receipt.succeeded and bool(detail.data or detail.value) and not detail.data.startswith(b"join ")
+
+
+def _act(hit: IndexHit) -> dict[str, Any]:
+    detail = hit.transaction.detail
+    return {
+        "author": checksum_address(hit.transaction.sender),
+        "words": detail.data.decode("ascii", "replace").split() or ["withdrawal", str(detail.value)],
+        "time": hit.block.header.timestamp,
+    }

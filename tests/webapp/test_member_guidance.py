@@ -1,0 +1,54 @@
+"""What the wallet page tells a community's members about administrators, their keys and links."""
+
+import pytest
+from members import Member, network_up
+from treasury_walk import OPTIONS, check, join
+from waiting import eventually
+
+from raclette.chain.presets import sample_key
+from raclette.chain.transaction import sign_transaction
+from raclette.ledgers.community.treasury.actions import RESERVE, encode_action
+from raclette.ledgers.permissions import PERMISSIONS_ADDRESS, Change
+from raclette.webapp.acts import PAGE
+
+pytestmark = [pytest.mark.live, pytest.mark.slow]
+
+
+@pytest.fixture
+def network(tmp_path):
+    with network_up(tmp_path / "network", "-n1", *OPTIONS, "--recovery=7days") as running:
+        yield running
+
+
+def invitation(network, amount=20):
+    made = network.run("treasury", "invite", "1", f"--amount={amount}", f"--page={network.page}", "--yes")
+    return made["invitations"][0]["link"]
+
+
+def administer(network, orders):
+    """Send each (receiver, data) as alice, and wait for the last."""
+    key, chain_id = sample_key(0), int(network.call("eth_chainId"), 16)
+    first = int(network.call("eth_getTransactionCount", f"0x{key.address.hex()}", "latest"), 16)
+    for nonce, (to, data) in enumerate(orders, first):
+        raw = sign_transaction(key, chain_id=chain_id, nonce=nonce, to=to, data=data)
+        sent = network.call("eth_sendRawTransaction", f"0x{raw.hex()}")
+    eventually(lambda: network.call("eth_getTransactionReceipt", sent), "the last act")
+
+
+def test_page_lists_each_act_with_author_and_targets(network, tmp_path):
+    with Member(tmp_path / "maria") as maria:
+        join(maria, invitation(network), "maria")
+        suspension = Change(False, ("send",), (sample_key(1).address, sample_key(2).address))
+        orders = [(RESERVE, encode_action("issue", 10**18)), (PERMISSIONS_ADDRESS, suspension.encode())]
+        administer(network, orders * (PAGE // 2))
+        network.run("treasury", "recover", "maria", "0x" + "11" * 20, "--yes")
+        alice, bob, carol = (network.run("treasury", "members", one)[0]["name"] for one in ("alice", "bob", "carol"))
+        maria.sees(f"The administrator {alice} has proposed", f"Recovery proposed By {alice}")
+        check(maria, "proposer")
+        maria.use("Treasury")
+        maria.use("Acts of administrators", "Recovery proposed maria · New key 0x1111")
+        maria.sees(f"Permission revoked {bob} and {carol} · Member By {alice}")
+        check(maria, "acts")
+        newest = maria.text()
+        maria.use("Show older", "1 invitation × 20.00 <T> · Used by maria")
+        assert (newest + maria.text()).count(f"By {alice}") == PAGE + 2
