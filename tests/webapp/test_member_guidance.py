@@ -2,7 +2,7 @@
 
 import pytest
 from members import Member, network_up
-from treasury_walk import OPTIONS, check, join
+from treasury_walk import OPTIONS, check, join, link_in, visit
 from waiting import eventually
 
 from raclette.chain.presets import sample_key
@@ -52,3 +52,27 @@ def test_page_lists_each_act_with_author_and_targets(network, tmp_path):
         newest = maria.text()
         maria.use("Show older", "1 invitation × 20.00 <T> · Used by maria")
         assert (newest + maria.text()).count(f"By {alice}") == PAGE + 2
+
+
+def test_iphone_warns_of_deletion_and_used_invitation_leads_back(network, tmp_path):
+    link, warning = invitation(network, amount=0), "may delete your key"
+    with Member(tmp_path / "phone") as phone:
+        visit(phone, link, "Welcome to")
+        assert warning not in phone.text()
+        phone.call("Emulation.setUserAgentOverride", userAgent="Mozilla/5.0 (iPhone)")
+        visit(phone, link, warning)
+        join(phone, link, "maria")
+        phone.open("about:blank")
+        phone.call("Storage.clearDataForOrigin", origin=network.page, storageTypes="all")
+        visit(phone, link, "has deleted your key")
+        check(phone, "used")
+        phone.use("Import an account", "Keystore file")
+        visit(phone, link)
+        phone.use("Recover an account", warning)
+        phone.use("Skip")
+        phone.use("Show code", "Show this to")
+        network.run("treasury", "recover", "maria", link_in(phone)[-42:], "--yes")
+        phone.press("Escape")
+        phone.sees("Save backup file", warning)
+        phone.use("Later", "You can take over maria", warning)
+        check(phone, "waiting")

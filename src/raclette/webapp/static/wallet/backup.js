@@ -6,6 +6,7 @@ import { decryptKey, encryptKey, readKeystore } from "../lib/keystore.js";
 import { t } from "../lib/texts.js";
 import { markBackedUp, newPassphrase } from "./accounts.js";
 import { passphraseField, passphraseFields } from "./entrance.js";
+import { evictionBanner } from "./eviction.js";
 import { session } from "./session.js";
 
 /** @import {Submit} from "../lib/components.js" */
@@ -109,6 +110,7 @@ export function openBackup() {
         account.keystore ? t("The file opens with your passphrase.") : t("Choose a passphrase for the file."),
       ),
     ),
+    evictionBanner(),
     !isSecureContext && banner("info", t("A backup can be imported only where this page has HTTPS.")),
     form(t("Save backup file"), saveFile, !account.keystore && passphraseFields()),
     wordsButton(),

@@ -9,6 +9,7 @@ import { chainInfo, query } from "../lib/rpc.js";
 import { t } from "../lib/texts.js";
 import { accountKey } from "../lib/transactions.js";
 import { PASSPHRASE_MIN, accounts, choose, chosenAccount, keep, keyFromText, markBackedUp, newPassphrase, protect } from "./accounts.js";
+import { evictionBanner } from "./eviction.js";
 import { notify } from "./session.js";
 
 const NO_IMPORT = t("Keys cannot be imported here: others in this network can change a page that comes without HTTPS.");
@@ -38,8 +39,8 @@ function communityAdvice() {
   return element;
 }
 
-/** Show screens in `root` until an account is open, and return {account, key}. `isAdding` skips the stored accounts. */
-export function enter(root, isAdding) {
+/** Show screens in `root` until an account is open, and return {account, key}. `first`, if given, is "welcome", "create" or "restore". */
+export function enter(root, first) {
   const show = (title, ...content) => {
     const heading = h("h1", { tabindex: -1 }, title);
     root.replaceChildren(h("main.page.stack.entrance",
@@ -74,6 +75,7 @@ export function enter(root, isAdding) {
         h("p.muted", t("Pay by name and send private messages. Your key is made in this browser and stays here.")),
         location.hash.startsWith("#/pay/") && banner("info", t("This link asks for a payment. You see it as soon as your account is open.")),
         communityAdvice(),
+        !isSecureContext && evictionBanner(),
         known.length > 0 && h(".card.list", known),
         form(t("Create account"), isSecureContext ? create : () => add(accountKey())),
         isSecureContext && h("button.secondary", { onclick: restore }, t("Import an account")),
@@ -84,7 +86,7 @@ export function enter(root, isAdding) {
 
     function create() {
       const skip = minorForm(t("Skip: test money only"), () => add(accountKey()));
-      show(t("Choose a passphrase"), h("p.muted", t("It encrypts your key in this browser and in your backup.")),
+      show(t("Choose a passphrase"), h("p.muted", t("It encrypts your key in this browser and in your backup.")), evictionBanner(),
         form(t("Create account"), (values, progress) => addProtected(accountKey(), values, progress), passphraseFields(true)),
         skip, link(t("Back"), welcome));
     }
@@ -123,7 +125,9 @@ export function enter(root, isAdding) {
     }
 
     const account = chosenAccount();
-    if (account && !isAdding) open(account);
+    if (account && !first) open(account);
+    else if (isSecureContext && first === "restore") restore();
+    else if (isSecureContext && first === "create") create();
     else welcome();
   });
 }

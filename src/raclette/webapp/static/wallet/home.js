@@ -11,6 +11,7 @@ import * as storage from "../lib/storage.js";
 import { dateTime, t } from "../lib/texts.js";
 import { isBackedUp, storedAccount } from "./accounts.js";
 import { openBackup } from "./backup.js";
+import { mayEvict } from "./eviction.js";
 import { openPay } from "./pay.js";
 import { cancelButton } from "./pending.js";
 import { badge, openName } from "./profile.js";
@@ -74,6 +75,8 @@ export function homeView() {
   const rows = pager();
   const update = () => {
     const { balance, name, chain, key: { address } } = session, all = items(), isLoaded = balance !== null;
+    // A membership or a pending recovery is lost with the key too.
+    const isValuable = balance > 0n || session.member?.status === "member" || session.member?.recovery?.open;
     const shown = isLoaded ? shortAmount(balance) : "…";
     const unit = currency?.symbol ?? t("coin|coins", { count: pluralCount(balance ?? 0n) });
     fill(card, h("p", t("Balance")), h(shown.length > 9 ? "p.total.long" : "p.total", h("span", { title: isLoaded && showAmount(balance) }, shown), " ", h("span.unit", unit)),
@@ -83,14 +86,14 @@ export function homeView() {
     fill(steps, isLoaded && [
       chain.faucet && !hasFirstMoney() && step("down", t("Get your first coins"), t("Free, from the faucet"), askFaucet),
       can("names") && !name && session.maySend && step("at", t("Choose a name"), t("To be paid and get messages"), openName),
-      balance > 0n && !isBackedUp(address) && step("shield", t("Back up your account"), t("Your key is only in this browser"), openBackup),
+      isValuable && !isBackedUp(address) && step("shield", t("Back up your account"), t("Your key is only in this browser"), openBackup),
       can("treasury") && isSecureContext && !session.account.keystore && step("lock", t("Set a passphrase"), t("Your key is stored unencrypted"), openPassphrase),
     ]);
     const moves = all.filter(item => item.kind !== "message" || item.amount);
     const statement = moves.length > 0 && statementLinks(address);
     fill(list, h("h2", t("Activity")), statement, isLoaded && h(".card.list", rows.cut(moves).map(activityRow),
       !moves.length && empty("wallet", t("No activity yet"), t("Payments that you send and receive appear here."))), rows.end(moves));
-    if (balance > 0n && storedAccount(address) && !storage.load(`backup/${address}`) && !document.querySelector("dialog")) {
+    if ((balance > 0n || (mayEvict && isValuable)) && storedAccount(address) && !storage.load(`backup/${address}`) && !document.querySelector("dialog")) {
       if (storage.trySave(`backup/${address}`, "asked")) openBackup();
     }
   };

@@ -111,11 +111,12 @@ for (const type of ["dragover", "dragleave", "drop"]) {
 }
 
 addEventListener("hashchange", () => location.hash.startsWith(JOIN) && location.reload());
+let firstScreen = location.hash === "#/accounts" && "welcome";
 if (location.hash.startsWith(JOIN)) {
-  await (await import("./treasury/joining.js")).offerToJoin(root, location.hash.slice(JOIN.length));
+  firstScreen = await (await import("./treasury/joining.js")).offerToJoin(root, location.hash.slice(JOIN.length));
   history.replaceState(null, "", "#/");
 }
-const firstPoll = startSession(await enter(root, location.hash === "#/accounts"));
+const firstPoll = startSession(await enter(root, firstScreen));
 // After the storage was cleared, locking would destroy the only copy of the key.
 lockWhenHidden(() => Boolean(storedAccount(session.key.address)?.keystore));
 const brand = h(".brand", h("img", { src: "icon.svg", alt: "" }), "Raclette");

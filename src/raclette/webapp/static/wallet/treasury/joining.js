@@ -1,7 +1,7 @@
 // The screen of an invitation's link, `#/join/KEY`. Only its button sends anything, since mail scanners open links.
 import { registration } from "../../lib/actions.js";
 import { fromHex } from "../../lib/bytes.js";
-import { banner, field, form, insecureBanner } from "../../lib/components.js";
+import { banner, field, form, insecureBanner, minorForm } from "../../lib/components.js";
 import { h } from "../../lib/dom.js";
 import { languageSwitch } from "../../lib/languages.js";
 import { useCurrency } from "../../lib/local-amounts.js";
@@ -12,6 +12,7 @@ import * as storage from "../../lib/storage.js";
 import { rich, t } from "../../lib/texts.js";
 import { accountKey } from "../../lib/transactions.js";
 import { accounts, choose, chosenAccount, keep, storedAccount } from "../accounts.js";
+import { evictionBanner } from "../eviction.js";
 import { freeName } from "../profile.js";
 import { notify } from "../session.js";
 import { action } from "./actions.js";
@@ -29,7 +30,7 @@ function ticketIn(text) {
 }
 
 /**
- * Return the chain's treasury and the invitation, which is open or was used in this browser. Throws for any other.
+ * Return the chain's treasury and the invitation, which is open or used. Throws for any other.
  * @param {Key} ticket
  */
 async function lookUp(ticket) {
@@ -37,7 +38,7 @@ async function lookUp(ticket) {
   /** @type {Invitation | null} */
   const invitation = treasury ? (await query("invitations", ticket.address))[0] : null;
   if (!invitation) throw new Error(REASONS[ready ? "no-invitation" : "syncing"]);
-  if (!storedAccount(invitation.member)) {
+  if (!invitation.member) {
     if (invitation.status !== "open") throw new Error(REASONS[`invitation-${invitation.status}`]);
     if (time >= invitation.until) throw new Error(REASONS["invitation-expired"]);
   }
@@ -67,11 +68,6 @@ function memberAccount(ticket) {
  * @param {string} typed
  */
 async function join(ticket, typed) {
-  const { member } = (await lookUp(ticket)).invitation;
-  if (member) {
-    choose(member);
-    return;
-  }
   const name = await freeName(typed);
   const { address, key } = memberAccount(ticket);
   unsettled(ticket.address).forEach(discard); // the chain lets a ticket join only once
@@ -91,7 +87,7 @@ async function join(ticket, typed) {
  * Show the invitation in `root`, until the visitor has joined or leaves it for the wallet.
  * @param {HTMLElement} root
  * @param {string} text what follows `#/join/`
- * @returns {Promise<void>}
+ * @returns {Promise<"create" | "restore" | null>} the screen of `enter` that the visitor has asked for
  */
 export function offerToJoin(root, text) {
   return new Promise(done => {
@@ -99,25 +95,54 @@ export function offerToJoin(root, text) {
     function show(title, ...content) {
       const heading = h("h1", { tabindex: -1 }, title);
       const brand = h(".brand", h("img", { src: "icon.svg", alt: "" }), "Raclette");
-      const leave = h("button.link", { onclick: () => done() }, t("I already have an account"));
+      const leave = h("button.link", { onclick: () => done(null) }, t("I already have an account"));
       root.replaceChildren(
         h("main.page.stack.entrance", brand, insecureBanner(), heading, content, leave, languageSwitch()),
       );
       heading.focus();
     }
 
+    /**
+     * Open the account that has used the invitation, or offer the ways back to it.
+     * @param {string} member
+     * @param {import("./actions.js").Treasury} treasury
+     */
+    function resume(member, { recoverySeconds }) {
+      if (storedAccount(member)) {
+        choose(member);
+        return done(null);
+      }
+      show(
+        t("Invitation"),
+        banner("warn", REASONS["invitation-used"]),
+        h(
+          "p",
+          t("If it was this browser, it has deleted your key."),
+          " ",
+          isSecureContext && t("Your backup file or words open the account again."),
+        ),
+        isSecureContext && form(t("Import an account"), () => done("restore")),
+        recoverySeconds
+          ? [
+              h("p", t("Without a backup, create a new account, and show its code to an administrator.")),
+              minorForm(t("Recover an account"), () => done("create")),
+            ]
+          : h("p", t("Without a backup, the account is lost. Ask an administrator for a new invitation.")),
+      );
+    }
+
     async function welcome() {
       const ticket = ticketIn(text);
       const { treasury, invitation } = await lookUp(ticket);
-      if (invitation.member) {
-        choose(invitation.member);
-        return done();
-      }
+      if (invitation.member) return resume(invitation.member, treasury);
       useCurrency(treasury);
       /** @type {import("../../lib/components.js").Submit} */
       const submit = async ({ name }, progress) => {
         progress(t("Joining…"));
-        done(await join(ticket, name));
+        const { member } = (await lookUp(ticket)).invitation;
+        if (member) return resume(member, treasury);
+        await join(ticket, name);
+        done(null);
       };
       const hasOther = accounts().some(account => account.address !== storage.load(`joining/${ticket.address}`));
       const hint = [t("Letters a-z, digits and hyphens."), " ", t("A name is public, and cannot be changed.")];
@@ -126,6 +151,7 @@ export function offerToJoin(root, text) {
         invitation.amount !== "0" &&
           h("p", rich("You start with {amount}.", { amount: h("b", money(invitation.amount)) })),
         h(".card", terms(treasury)),
+        evictionBanner(),
         hasOther && banner("info", t("This browser already has an account. Joining makes another one.")),
         form(t("Join"), submit, field(t("Name"), { name: "name", placeholder: "maria" }, hint)),
         h("small", t("Your key stays in this browser. Use your usual one, not a private window.")),

@@ -5,6 +5,8 @@ import { h } from "../../lib/dom.js";
 import { identicon } from "../../lib/icons.js";
 import { query } from "../../lib/rpc.js";
 import { dateTime, t } from "../../lib/texts.js";
+import { isBackedUp } from "../accounts.js";
+import { evictionBanner } from "../eviction.js";
 import { labelOf, notify, session } from "../session.js";
 import { action } from "./actions.js";
 import { money, nameOf, portrait, preview, terms } from "./parts.js";
@@ -87,7 +89,7 @@ function newcomerBanner(recovery) {
   if (session.chain.time < recovery.due) {
     const time = dateTime(recovery.due);
     const advice = t("You can take over {name} from {time}. Back up this new account meanwhile.", { name, time });
-    return banner("info", [advice, " ", UNREADABLE]);
+    return [banner("info", [advice, " ", UNREADABLE]), !isBackedUp(session.key.address) && evictionBanner()];
   }
   const take = button(t("Take over"), opened => claim(opened, recovery.old));
   return banner("good", t("The waiting time for {name} has ended.", { name }), take);
