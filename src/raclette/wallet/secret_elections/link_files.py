@@ -1,20 +1,20 @@
 """The organiser's folder of links: for each batch, a CSV file for a mail merge and a page of QR slips.
 
 A batch is saved before its links are enrolled. After that they get their pin, which depends on the announcement, and
-their slips. A finished batch is never changed.
+their slips. In a finished batch, only names and addresses can change.
 """
 
 import csv
 import io
 import re
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from html import escape
 from pathlib import Path
 from typing import NamedTuple
 
 from raclette.primitives.errors import ConfigError
 from raclette.store.files import create_file, make_folder, write_file
-from raclette.store.spreadsheets import to_csv
+from raclette.store.spreadsheets import from_cell, to_csv
 from raclette.store.text_files import read_text
 from raclette.wallet.secret_elections.links import TRUSTEE, VOTER, Link, parse_link
 from raclette.wallet.secret_elections.members import COLUMNS, Member
@@ -42,6 +42,11 @@ class Invitation(NamedTuple):
     def url(self) -> str:
         """The whole link."""
         return self.link.url(self.page)
+
+    def as_typed(self) -> "Invitation":
+        """Remove the apostrophes that a file has before a name or address that looks like a formula."""
+        name, email = map(from_cell, self.member[:2])
+        return self._replace(member=self.member._replace(name=name, email=email.strip()))
 
 
 def _invitation(row: dict[str, str]) -> Invitation:
@@ -107,6 +112,21 @@ class LinkFiles:
         create_file(self.path(number), _table(batch))
         self.batches[number] = batch
         return batch
+
+    def rename(self, details: Mapping[tuple[str, str], Member], title: str) -> None:
+        """Give the people with these identities another name and address, in files and slips. Raises OSError."""
+
+        def renamed(one: Invitation) -> Invitation:
+            new = details.get(one.member.identity, one.member)
+            return one._replace(member=one.member._replace(name=new.name, email=new.email))
+
+        for number, batch in self.batches.items():
+            if (changed := [*map(renamed, batch)]) != batch:
+                if self.is_finished(number):
+                    typed = [one.as_typed() for one in changed]
+                    write_file(self.path(number).with_suffix(".html"), _slips(typed, title).encode(), 0o600)
+                write_file(self.path(number), _table(changed), 0o600)
+                self.batches[number] = changed
 
     def is_finished(self, number: int) -> bool:
         """Return whether a batch has its slips, which a command writes last."""

@@ -111,7 +111,8 @@ def _tell(text: str) -> None:
 def _send(mailing: Mailing, server: Server, pause: int, *, test: bool, yes: bool) -> None:
     """Show one message, send a test and ask unless `yes`, then send all unless `test`."""
     sample, count = mailing.sample(), len(mailing.remaining())
-    _tell(f"From: {mailing.sender}\nSubject: {sample.subject}\n\n{sample.text}\n")
+    recipient = mailing.voters[mailing.remaining()[0]].member.email
+    _tell(f"From: {mailing.sender}\nTo: {recipient}\nSubject: {sample.subject}\n\n{sample.text}\n")
     _tell(f"to send: {count:,}; sent earlier, according to {mailing.journal.path}: {len(mailing.in_state(SENT)):,}")
     if test or not yes:
         mailing.send_test(server)

@@ -6,6 +6,7 @@ from typing import Annotated, Any
 
 import typer
 
+from raclette.cli import prompts
 from raclette.cli.commands import examples
 from raclette.cli.connection import at_node
 from raclette.cli.elections.election_deadline import format_time
@@ -18,6 +19,7 @@ from raclette.cli.elections.secret.voter_list import read_members
 from raclette.cli.output import Json, one_line_errors, print_json, print_table
 from raclette.cli.progress_bars import progress_bar
 from raclette.cli.shared_options import DEFAULT_RPC, Csv, Folder, From, Rpc
+from raclette.cli.summaries import tell_summary
 from raclette.cli.verified import warn
 from raclette.ledgers.poll.belenios.ballots import VERSION, Question
 from raclette.ledgers.poll.limits import WEIGHT_MAX
@@ -31,10 +33,12 @@ from raclette.store.files import write_file
 from raclette.store.spreadsheets import to_csv
 from raclette.wallet.client import RpcClient
 from raclette.wallet.secret_elections import organiser
+from raclette.wallet.secret_elections.details import Correction, match_rows, save_corrections
 from raclette.wallet.secret_elections.exposure import exposure_of
 from raclette.wallet.secret_elections.link_files import Invitation, LinkFiles
 from raclette.wallet.secret_elections.links import TRUSTEE, VOTER, Link
 from raclette.wallet.secret_elections.lists.choices import Choices
+from raclette.wallet.secret_elections.lists.layout import is_address, mailbox
 from raclette.wallet.secret_elections.members import Member, members_of
 from raclette.wallet.secret_elections.pinning import pin_of
 from raclette.wallet.secret_elections.session import Session
@@ -172,7 +176,10 @@ def _refuse_second_links(invited: Sequence[Member], members: Sequence[Member]) -
         alike = next((absent[text] for text in member.identity if text in absent), None)
         if alike is not None and member.identity not in known:
             said = f"{member} may be {alike}, who has a link, and would get a second vote"
-            raise ConfigError(f"{said}; accepted: the name and address as before, or both if they are two people")
+            accepted = "the name and address as before, or both if they are two people"
+            raise ConfigError(
+                f"{said}; accepted: {accepted}. To correct a voter, see `raclette election replace --help`"
+            )
 
 
 async def _removed_people(session: Session, files: LinkFiles) -> set[tuple[str, str]]:
@@ -186,9 +193,33 @@ async def _removed_people(session: Session, files: LinkFiles) -> set[tuple[str, 
     return found
 
 
+def _correct_from_list(desk: Desk, files: LinkFiles, rows: Sequence[Member]) -> list[Member]:
+    """Correct the voters whose links these rows have, and return the rows with the latest details."""
+    members, corrections = match_rows(files, rows)
+    for row, member in zip(rows, members, strict=True):
+        if row.identity != member.identity:
+            warn(f"the list's {row} is the voter {member}, and gets no second link")
+    if corrections:
+        tell_summary(map(str, corrections))
+        if prompts.is_terminal() and not desk.yes:
+            typer.confirm("Save these corrections?", err=True, abort=True)
+        status = at_node(desk.rpc, lambda client: Session(client, desk.name).status())
+        save_corrections(files, corrections, status["title"])
+        _warn_of_kept_links(corrections)
+    return members
+
+
+def _warn_of_kept_links(corrections: Sequence[Correction]) -> None:
+    for one in corrections:
+        if one.is_new_address and one.saved.member.email:
+            said = f"{one.member} keeps the link. If it has reached {one.saved.member.email}, use `election replace`"
+            warn(f"{said}; after a bounce, `election mail --again`")
+
+
 def add_secret(desk: Desk, members: Sequence[Member], json: bool) -> None:
-    """Invite the members that have no link yet."""
+    """Invite the members that have no link yet, and correct those whose row has their link."""
     files = desk.files(VOTER)
+    members = _correct_from_list(desk, files, members)
     history = files.by_person()
     page = next(iter(history.values()))[0].page
     removed = at_node(desk.rpc, lambda client: _removed_people(Session(client, desk.name), files))
@@ -227,12 +258,60 @@ def add_secret(desk: Desk, members: Sequence[Member], json: bool) -> None:
     _report(status, done, paths, json, new=added)
 
 
-@examples('raclette election replace board "Ann Meier" bo@example.org')
+def _correction(
+    files: LinkFiles,
+    roll: dict[str, dict[str, Any]],
+    history: Sequence[Invitation],
+    name: str | None,
+    email: str | None,
+) -> Correction:
+    """Apply --name and --email to a person's valid link, without saving. Raises Refused, ConfigError."""
+    if (current := current_link(history, roll)) is None:
+        raise Refused("not-enrolled", f"no saved link of {history[0].member} is enrolled in {files.name}")
+    member = current.member
+    if name is not None:
+        member = member._replace(name=" ".join(name.split()))
+    if email is not None:
+        if email and not is_address(email.strip()):
+            raise ConfigError(f"--email {email!r} is no mail address; accepted: one, such as ann@example.org")
+        member = member._replace(email=mailbox(email.strip())[1])
+    if not any(member.identity):
+        raise ConfigError(f"{current.member} would have neither a name nor a mail address; accepted: at least one")
+    if member.identity != current.member.identity and current_link(files.by_person().get(member.identity, []), roll):
+        raise ConfigError(f"{member} is another voter already; accepted: a different name or address")
+    return Correction(current, member)
+
+
+def _correct_only(desk: Desk, who: str, name: str | None, email: str | None, json: bool) -> None:
+    """Correct a voter in the folder. The chain does not change, so this needs no key and works in any phase."""
+    files = desk.files(VOTER)
+    history = find_person(files, who)
+
+    async def work(session: Session) -> tuple[dict[str, Any], Correction, list[Path]]:
+        status, correction = (
+            await session.status(),
+            _correction(files, await read_roll(session, files), history, name, email),
+        )
+        save_corrections(files, [correction], status["title"])
+        return status, correction, files.files_of([correction.saved], status["title"], await pin_of(session))
+
+    status, correction, paths = at_node(desk.rpc, lambda client: work(Session(client, desk.name)))
+    _warn_of_kept_links([correction])
+    _report(status, str(correction), paths, json, new=0)
+
+
+@examples(
+    'raclette election replace board "Ann Meier" bo@example.org',
+    'raclette election replace board "Ann Meier" --email ann@example.org',
+)
 @one_line_errors
 def replace(
     election: Named,
     voters: Annotated[list[str], typer.Argument(help="Names or mail addresses, as in the list of voters.")],
     again: Annotated[bool, typer.Option("--again", help="Also replace a link that is itself a replacement.")] = False,
+    email: Annotated[str | None, typer.Option(metavar="ADDRESS", help="The voter's corrected mail address.")] = None,
+    name: Annotated[str | None, typer.Option(help="The voter's corrected name.")] = None,
+    keep_link: Annotated[bool, typer.Option("--keep-link", help="Only correct the name or address.")] = False,
     links: Links = None,
     sender: From = None,
     rpc: Rpc = DEFAULT_RPC,
@@ -241,29 +320,40 @@ def replace(
 ) -> None:
     """Replace voters' unused links by new ones, in an election with secret ballots. The chain records how many."""
     desk = Desk(election, links, sender, rpc, wallet)
+    is_correction = (name, email) != (None, None)
+    if is_correction and len(voters) > 1:
+        raise ConfigError(f"--name and --email correct one voter, and {len(voters)} are named; accepted: one")
+    if keep_link:
+        if not is_correction:
+            raise ConfigError("--keep-link leaves nothing to change; add --email or --name")
+        _correct_only(desk, voters[0], name, email, json)
+        return
     files = desk.files(VOTER)
     people = {found[0].link: found for found in (find_person(files, who) for who in voters)}.values()
 
     async def work(session: Session, key: AccountKey) -> tuple[dict[str, Any], list[Invitation], list[Path]]:
-        await require_phase(session, key, CEREMONY, VOTING)
-        roll, old = await read_roll(session, files), []
-        for history in people:
-            current = current_link(history, roll)
-            if current is None:
-                raise Refused("not-enrolled", f"no saved link of {history[0].member} is enrolled in {election}")
+        status = await require_phase(session, key, CEREMONY, VOTING)
+        roll, lacking = await read_roll(session, files), []
+        corrections = [_correction(files, roll, history, name, email) for history in people]
+        for history, correction in zip(people, corrections, strict=True):
+            current = correction.saved
             if roll[account_of(current)]["ballots"]:
-                raise Refused("link-used", f"the link of {current.member} has voted, so it cannot be replaced")
-            if current != history[0] and current == history[-1] and not again:
+                said = f"the link of {current.member} has voted, so it cannot be replaced"
+                raise Refused("link-used", said + "; to correct only the list, add --keep-link" * is_correction)
+            if current != history[0] and current == history[-1] and not (again or correction.is_change):
                 path, _ = await _files_to_send(session, files, [current])
                 said = f"{current.member} has a new link already, in {path}"
                 raise Refused("replaced-already", f"{said}; to cancel that one too, add --again")
-            old.append(current)
-        # A later link than the enrolled one is from an interrupted run.
-        if lacking := [one for one, history in zip(old, people, strict=True) if one == history[-1]]:
+            # A last link that the chain has never had is from an interrupted run.
+            if correction.is_change or current == history[-1] or await session.ask("voter", account_of(history[-1])):
+                lacking.append(current)
+        if lacking:
             files.add([one.member for one in lacking], lacking[0].page)
+        save_corrections(files, corrections, status["title"])
         saved = files.by_person()
-        new = [saved[one.member.identity][-1] for one in old]
-        await organiser.replace(session, key, [(one.link, other.link) for one, other in zip(old, new, strict=True)])
+        new = [saved[one.member.identity][-1] for one in corrections]
+        pairs = [(one.saved.link, other.link) for one, other in zip(corrections, new, strict=True)]
+        await organiser.replace(session, key, pairs)
         return await session.status(), new, await _files_to_send(session, files, new)
 
     status, new, paths = desk.run(work)

@@ -3,7 +3,6 @@
 from pathlib import Path
 
 from raclette.primitives.errors import ConfigError
-from raclette.store.spreadsheets import from_cell
 from raclette.wallet.secret_elections.link_files import Invitation, LinkFiles, read_invitations
 from raclette.wallet.secret_elections.links import VOTER
 
@@ -21,11 +20,4 @@ def read_source(path: Path) -> list[Invitation]:
     for one in found:
         if (other := owners[one.link.secret]) != one.member:
             raise ConfigError(f"{path}: {one.member} and {other} have the same link; accepted: one row for each link")
-    return [*map(_as_typed, found)]
-
-
-def _as_typed(invitation: Invitation) -> Invitation:
-    member = invitation.member
-    return invitation._replace(
-        member=member._replace(name=from_cell(member.name), email=from_cell(member.email).strip())
-    )
+    return [one.as_typed() for one in found]

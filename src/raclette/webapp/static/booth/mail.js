@@ -14,10 +14,23 @@ import { labelled, minorForm, textButton, when } from "./parts.js";
 
 const KINDS = { invitation: t("Invitation"), reminder: t("Reminder"), trustee: t("Trustee") };
 
-/** @type {(status: Status, name: string) => string} */
+/** @type {(status: {uuid: string}, name: string) => string} */
 const keyOf = (status, name) => `election/${status.uuid}/mail/${name}`;
 /** @param {Status} status */
 export const forgetMail = status => storage.keys(keyOf(status, "")).forEach(storage.remove);
+
+/**
+ * Offer the drafts for these links again, as after a change of their address.
+ * @param {{uuid: string}} status
+ * @param {{account: string}[]} links
+ */
+export function forgetDrafts(status, links) {
+  for (const key of storage.keys(keyOf(status, "opened/"))) {
+    const opened = new Set(storage.load(key));
+    for (const { account } of links) opened.delete(account);
+    storage.save(key, [...opened]);
+  }
+}
 
 /**
  * Return the code of the language of this election's slips and mail.
@@ -105,6 +118,7 @@ export async function openMail(current, kinds, recipients) {
     const names = [...lacking].flatMap((one, place) => [place > 0 && ", ", h("bdi", one.name)]);
     fill(progress, t("Drafts opened: {count} of {total}.", { count: done.length, total: all.length - lacking.size }));
     const parts = [
+      next?.email && h("p.text", rich("To: {email}", { email: h("bdi", next.email) })),
       next && draftLink(next),
       done.length > 0 && textButton(t("Back to the last draft"), () => mark(done.slice(-1), false)),
       done.length > 1 && textButton(t("Start again"), () => mark(done, false)),

@@ -14,6 +14,7 @@ import { demand } from "./belenios/group.js";
 import { FINAL, ask, isDecrypted, publish, rest, submit } from "./chain.js";
 import { committeeFields, forgetLinks, readCommittee, secretOf } from "./committee.js";
 import { NO_CORRECTIONS, correctionButtons } from "./corrections.js";
+import { detailsForm } from "./details-form.js";
 import { withElectorate } from "./electorate.js";
 import { exposureOf } from "./exposure.js";
 import { linkUrl } from "./links.js";
@@ -193,12 +194,18 @@ export function manage(name, key) {
   }
 
   function openVoter(voter, link) {
-    const replace = async (_, say) => {
-      say(t("Replacing…"));
-      const fresh = await replaceLink(key, status, link.account);
+    const isUsed = enrolled.get(link.account).ballots > 0;
+    const showChanged = async (changed, valid) => {
       await refresh();
-      opened.show(nameOf(voter), banner("good", t("This is the new link. The old one no longer works.")), linkParts("vote", fresh.secret),
-        mailForm(() => [{ ...voter, links: [fresh] }], opened.close));
+      opened.show(nameOf(changed), banner("good", valid === link ? t("Saved. The link stays the same.") : t("This is the new link. The old one no longer works.")),
+        changed.email && h("p.text", t("To: {email}", { email: changed.email })), linkParts("vote", valid.secret),
+        !isUsed && mailForm(() => [{ ...changed, links: [valid] }], opened.close), h("small", t("Files that you saved earlier are outdated.")));
+    };
+    const details = detailsForm(key, status, { voter, link, isUsed }, showChanged);
+    const replace = async (_, say) => {
+      details.requireSaved();
+      say(t("Replacing…"));
+      await showChanged(voter, await replaceLink(key, status, link.account));
     };
     const remove = () => {
       opened.close();
@@ -206,8 +213,8 @@ export function manage(name, key) {
         h("p", t("The link then no longer works. The public page counts removed voters, without their names.")),
         status.voters <= status.minimum && caution(t("Fewer voters remain than the minimum of {count} ballot.|Fewer voters remain than the minimum of {count} ballots.", { count: status.minimum })));
     };
-    const opened = sheet(nameOf(voter), linkParts("vote", link.secret), enrolled.get(link.account).ballots ? banner("info", t("This link is used, so it cannot be replaced or removed."))
-      : [mailForm(() => [voter], () => opened.close()),
+    const opened = sheet(nameOf(voter), linkParts("vote", link.secret), details.element, isUsed ? banner("info", t("This link is used, so it cannot be replaced or removed."))
+      : [mailForm(() => [details.requireSaved()], () => opened.close()),
         minorForm(t("Replace this link"), replace, h("small", t("For a link that was lost or misdirected. The public page counts replaced links."))),
         mayCorrect ? textButton(t("Remove this voter"), remove) : h("small", NO_CORRECTIONS)]);
   }

@@ -1,16 +1,16 @@
-// The organiser's list of voters, which exists only in this browser: [{name, email, weight, more, links, batch}].
+// The organiser's list of voters, which exists only in this browser: [{name, email, weight, more, links, batch, former}].
 // A voter keeps every link that was drawn for it, and the chain says which one is valid. So no interruption loses a link.
 import * as storage from "../lib/storage.js";
 import { t } from "../lib/texts.js";
 import * as actions from "./actions.js";
 import { LATEST, ask, pagesAt, rest, resume, submit } from "./chain.js";
+import { bySecret, identity, mergeByLink, setDetails } from "./details.js";
 import { linkKey, linkUrl, newLink } from "./links.js";
 import { formatTable } from "../lib/csv.js";
 
-export const identity = ({ name, email }) => JSON.stringify([name, email]).normalize().toLowerCase();
 const keyOf = status => `election/${status.uuid}/roster`;
-export const loadRoster = status => storage.load(keyOf(status)) ?? [];
-/** Return the voters that this browser has removed, as [{name, email}]. */
+export const loadRoster = status => mergeByLink(storage.load(keyOf(status)) ?? []);
+/** Return the voters that this browser has removed, as [{name, email, former}]. */
 export const loadRemoved = status => storage.load(`${keyOf(status)}/removed`) ?? [];
 export const forgetRoster = status => [keyOf(status), `${keyOf(status)}/removed`].forEach(storage.remove);
 /** Return the number of the last list that has added voters. Those of earlier releases have none. */
@@ -20,13 +20,13 @@ export const isWaiting = (voter, enrolled) => !voter.wasEnrolled && !validLink(v
 /** Return the entries of `secret_voters` by account. */
 export const enrolledAt = async status => new Map((await pagesAt(status, "voters")).map(voter => [voter.account, voter]));
 
-function change(status, edit) {
+export function changeRoster(status, edit) {
   const roster = loadRoster(status);
   edit(roster);
   storage.save(keyOf(status), roster);
 }
 
-/** Draw links for the `voters` of `review`, and store them. Throws for a link that the election never had. */
+/** Draw links for the `voters` of `review`, and store them; a known link corrects its voter. Throws for a link that the election never had. */
 export async function addVoters(status, voters, say) {
   const added = [], enrolled = voters.some(voter => voter.secret) && await enrolledAt(await ask(LATEST, "election", status.id));
   for (const { secret, ...voter } of voters) {
@@ -38,13 +38,14 @@ export async function addVoters(status, voters, say) {
     added.push({ ...voter, links: [link], wasEnrolled: Boolean(secret) });
     await rest();
   }
-  change(status, roster => {
+  changeRoster(status, roster => {
     const listed = new Map(roster.map(voter => [identity(voter), voter]));
-    const batch = lastBatch(roster) + 1;
+    const batch = lastBatch(roster) + 1, owners = bySecret(roster);
     for (const voter of added) {
-      const known = listed.get(identity(voter));
-      if (!known) roster.push({ ...voter, batch });
-      else if (voter.wasEnrolled && !known.links.some(link => link.secret === voter.links[0].secret)) known.links.push(...voter.links);
+      const known = listed.get(identity(voter)), owner = owners.get(voter.links[0].secret);
+      if (owner) setDetails(owner, voter);
+      else if (!known) roster.push({ ...voter, batch });
+      else if (voter.wasEnrolled) known.links.push(...voter.links);
     }
   });
 }
@@ -56,7 +57,7 @@ export async function enrol(key, name, say) {
   for (const [place, voter] of loadRoster(status).entries()) {
     if (!isWaiting(voter, enrolled)) continue;
     const [{ account }] = voter.links, wasReplacedElsewhere = (status.replaced || status.removed) && await ask(LATEST, "voter", name, account);
-    if (wasReplacedElsewhere) change(status, roster => { roster[place].wasEnrolled = true; });
+    if (wasReplacedElsewhere) changeRoster(status, roster => { roster[place].wasEnrolled = true; });
     else waiting.push({ account, weight: voter.weight });
   }
   waiting.sort((a, b) => (a.account.toLowerCase() < b.account.toLowerCase() ? -1 : 1));
@@ -69,7 +70,7 @@ export async function enrol(key, name, say) {
 /** Replace the unused link with this account, and return the new one. */
 export async function replaceLink(key, status, account) {
   const link = newLink();
-  change(status, roster => roster.find(voter => voter.links.some(one => one.account === account)).links.push(link));
+  changeRoster(status, roster => roster.find(voter => voter.links.some(one => one.account === account)).links.push(link));
   await submit(key, () => actions.replace(status.id, account, link.account));
   return link;
 }
@@ -78,7 +79,7 @@ export async function replaceLink(key, status, account) {
 export async function removeVoter(key, status, account) {
   await submit(key, () => actions.remove(status.id, account));
   const roster = loadRoster(status), hasLink = voter => voter.links.some(link => link.account === account);
-  storage.save(`${keyOf(status)}/removed`, [...loadRemoved(status), ...roster.filter(hasLink).map(({ name, email }) => ({ name, email }))]);
+  storage.save(`${keyOf(status)}/removed`, [...loadRemoved(status), ...roster.filter(hasLink).map(({ name, email, former }) => ({ name, email, former }))]);
   storage.save(keyOf(status), roster.filter(voter => !hasLink(voter)));
 }
 

@@ -3,11 +3,13 @@ import { field, form, sheet, toast } from "../lib/components.js";
 import { h } from "../lib/dom.js";
 import { t } from "../lib/texts.js";
 import { demand } from "./belenios/group.js";
+import { ask, LATEST } from "./chain.js";
 import { likelySheets } from "./lists/layout.js";
 import { SheetPreview } from "./lists/preview.js";
 import { FILE_BYTES_MAX, readSheets } from "./lists/sheets.js";
+import { forgetDrafts } from "./mail.js";
 import { caution, labelled } from "./parts.js";
-import { addVoters, enrol, loadRemoved } from "./roster.js";
+import { addVoters, enrol, enrolledAt, loadRemoved, replaceLink, validLink } from "./roster.js";
 
 /** @typedef {import("./lists/sheets.js").Sheet} Sheet */
 
@@ -54,10 +56,22 @@ export function openVoterList(key, status, refresh, enrolled, given) {
     const add = async (_, say) => {
       if (!preview) throw new Error(t("Nothing was added. Choose a sheet."));
       const voters = preview.voters();
+      const readdressed = preview.readdressed();
+      const count = voters.length - preview.entries.filter(entry => entry.state === "in" && entry.known).length;
+      // Before the addresses are stored, so that a repetition after a failure still finds them changed.
+      if (preview.replacing.firstChild.checked) await replaceUnused(key, status, readdressed, say);
       await addVoters(status, voters, say);
+      forgetDrafts(
+        status,
+        readdressed.flatMap(voter => voter.links),
+      );
       await enrol(key, status.id, say).finally(refresh);
       opened.close();
-      toast(t("{count} voter added|{count} voters added", { count: voters.length }));
+      toast(
+        count || !preview.entries.some(entry => entry.corrects)
+          ? t("{count} voter added|{count} voters added", { count })
+          : t("The list is corrected"),
+      );
     };
     const late = status.ballots ? t("Voting has begun, so the public page shows these as late voters.") : "";
     opened.dialog.classList.add("broad");
@@ -69,6 +83,20 @@ export function openVoterList(key, status, refresh, enrolled, given) {
       (status.removed ?? 0) > loadRemoved(status).length && caution(ELSEWHERE),
       form(t("Make links"), add, h("small", t("A voter cannot be removed after voting."), " ", late)),
     );
+  }
+}
+
+/**
+ * @param {unknown} key
+ * @param {{id: string}} status
+ * @param {import("./details.js").Voter[]} voters
+ * @param {(text: string) => unknown} say
+ */
+async function replaceUnused(key, status, voters, say) {
+  say(t("Replacing…"));
+  const enrolled = await enrolledAt(await ask(LATEST, "election", status.id));
+  for (const link of voters.map(voter => validLink(voter, enrolled))) {
+    if (link && !enrolled.get(link.account).ballots) await replaceLink(key, status, link.account);
   }
 }
 

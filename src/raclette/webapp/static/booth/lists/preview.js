@@ -3,8 +3,9 @@ import { banner, facts } from "../../lib/components.js";
 import { fill, h } from "../../lib/dom.js";
 import { listOf, t } from "../../lib/texts.js";
 import { demand } from "../belenios/group.js";
+import { described, isNewAddress } from "../details.js";
 import { exposureOf } from "../exposure.js";
-import { caution, labelled, number } from "../parts.js";
+import { caution, labelled, number, tick } from "../parts.js";
 import { WEIGHT_MAX } from "./entries.js";
 import { columnsOf, guessHeader, guessLayout, titlesOf } from "./layout.js";
 import { hasFault, kindsOf, review, votersIn } from "./review.js";
@@ -59,6 +60,7 @@ export class SheetPreview {
       h("option", t("Marked rows")),
     );
     this.search = h("input", { type: "search", oninput: refilter });
+    this.replacing = tick(t("Also replace the unused links of changed addresses"), {});
     this.questions = h(".stack.tight");
     this.summary = h(".stack.tight", { role: "status" });
     const controls = [
@@ -66,12 +68,26 @@ export class SheetPreview {
       labelled(t("Show"), this.shown),
       labelled(t("Rows that contain"), this.search),
     ];
-    this.element = h(".stack", h(".controls", controls), this.questions, this.table.element, this.summary);
+    this.element = h(
+      ".stack",
+      h(".controls", controls),
+      this.questions,
+      this.table.element,
+      this.summary,
+      this.replacing,
+    );
     this.update();
   }
 
   get titles() {
     return titlesOf(this.rows, this.layout.header);
+  }
+
+  /** Return the stored voters whose address the list changes. */
+  readdressed() {
+    return this.entries.flatMap(({ state, corrects, known, email }) =>
+      state === "in" && corrects && known?.email && isNewAddress(known, email) ? [known] : [],
+    );
   }
 
   /** Return the voters to add. Throws while a choice is open. */
@@ -153,9 +169,17 @@ export class SheetPreview {
     const counts = Object.entries(others).map(([label, count]) => count > 0 && [label, number(count)]);
     const read = new Set([this.layout.header, ...this.entries.map(entry => entry.row.line)]);
     const titles = this.rows.filter(row => !read.has(row.line)).slice(0, TITLES_MAX);
+    const corrections = having("in").map(
+      ({ known, corrects, ...entry }) =>
+        known &&
+        corrects &&
+        h("p.text", t("{old} becomes {corrected}.", { old: described(known), corrected: described(entry) })),
+    );
+    this.replacing.hidden = !this.readdressed().length;
     fill(
       this.summary,
       facts([t("New voters"), number(fresh.length)], [t("Their weight"), number(weightOf(having("in")))], ...counts),
+      corrections,
       titles.map(row =>
         h(
           "small.text",

@@ -1,18 +1,20 @@
 // A list's rows under the organiser's decisions, compared with the voters that the election has or had.
 import { t } from "../../lib/texts.js";
+import { bySecret, described, identity } from "../details.js";
 import { isSecret } from "../links.js";
-import { identity, loadRemoved, loadRoster } from "../roster.js";
+import { loadRemoved, loadRoster } from "../roster.js";
 import { wordsOf } from "./doubts.js";
 import { readEntries, textAt } from "./entries.js";
 import { titlesOf } from "./layout.js";
 
 /** @typedef {import("./doubts.js").Entry} Entry */
-/** @typedef {{name: string, email: string, weight?: number}} Person */
+/** @typedef {import("../details.js").Voter} Voter */
+/** @typedef {{name: string, email: string, former?: string[]}} Person */
 /** @typedef {{id: string, uuid: string, voters: number, weight: number, ballots?: number, removed?: number}} Status */
 /**
  * A row is `in` the election, left `out`, `open` until the organiser decides, or `listed` already. With the `secret`
- * of a link of this election, as in a mail-merge file, it brings that link back.
- * @typedef {Entry & {state: "in" | "out" | "open" | "listed", secret?: string}} Reviewed
+ * of a link of this election, as in a mail-merge file, it brings that link back, or `corrects` the `known` voter.
+ * @typedef {Entry & {state: "in" | "out" | "open" | "listed", secret?: string, known?: Voter, corrects?: boolean}} Reviewed
  */
 /**
  * By line: null for a row that is left out, else the kinds of doubt despite which it was kept.
@@ -40,6 +42,7 @@ export function review(status, rows, layout, decisions) {
     const secret = entry.row.cells[linkAt]?.replace(/\?[^#]*/, "").split(`/elections/${status.id}/vote#`)[1];
     return { ...entry, secret, state: "in" };
   });
+  matchVoters(loadRoster(status), entries, leftOut);
   compareWithRoster(status, entries, layout.roles.includes("weight"));
   for (const entry of entries.filter(one => one.state !== "listed")) {
     const accepted = decisions.get(entry.row.line);
@@ -50,22 +53,50 @@ export function review(status, rows, layout, decisions) {
 }
 
 /**
+ * Find each row's voter: by its link, else by present or former details. An outdated row gets the latest ones.
+ * @param {Voter[]} roster
+ * @param {Reviewed[]} entries
+ * @param {Set<number>} leftOut
+ */
+function matchVoters(roster, entries, leftOut) {
+  const owners = bySecret(roster);
+  const listed = new Map(roster.map(voter => [identity(voter), voter]));
+  const former = new Map(roster.flatMap(voter => (voter.former ?? []).map(one => [one, voter])));
+  /** @type {Map<Voter | string, Reviewed>} */
+  const seen = new Map();
+  for (const entry of entries) {
+    const owner = entry.secret ? owners.get(entry.secret) : undefined;
+    const known = owner ?? listed.get(identity(entry)) ?? former.get(identity(entry));
+    if (known) {
+      const { name, email } = known.former?.includes(identity(entry)) ? known : entry;
+      Object.assign(entry, { known, name: name || known.name, email: email || known.email });
+      entry.corrects = owner && described(entry) !== described(owner);
+    }
+    if (!entry.secret) continue;
+    const isSwapped = owner && (listed.get(identity(entry)) ?? owner) !== owner;
+    const other = isSwapped ? owner : seen.get(owner ?? entry.secret);
+    if (other) {
+      const text = t("has the link of {name}", { name: described(other) });
+      entry.doubts.push({ kind: "same-link", text, isFault: true });
+    } else if (!leftOut.has(entry.row.line)) seen.set(owner ?? entry.secret, entry);
+  }
+}
+
+/**
  * Mark the rows that have a link already, may have one, or had one.
  * @param {Status} status
  * @param {Reviewed[]} entries
  * @param {boolean} hasWeights
  */
 function compareWithRoster(status, entries, hasWeights) {
-  /** @type {Person[]} */
   const roster = loadRoster(status);
-  const listed = new Map(roster.map(voter => [identity(voter), voter]));
-  const present = new Set(roster.length ? entries.map(identity) : []);
+  const present = new Set(entries.map(entry => entry.known && identity(entry.known)));
   const findAbsent = finder(roster.filter(voter => !present.has(identity(voter))));
   const findRemoved = finder(loadRemoved(status));
-  const restored = entries.filter(entry => entry.secret && !listed.has(identity(entry)));
-  const unknown = status.voters - listed.size - restored.length;
+  const restored = entries.filter(entry => entry.secret && !entry.known);
+  const unknown = status.voters - roster.length - restored.length;
   for (const entry of entries) {
-    const known = listed.get(identity(entry));
+    const { known } = entry;
     /** @type {(kind: string, text: string, isFault?: boolean) => void} */
     const mark = (kind, text, isFault) => entry.doubts.push({ kind, text, isFault });
     if (known && hasWeights && known.weight !== entry.weight) {
@@ -109,8 +140,10 @@ function compareWithRoster(status, entries, hasWeights) {
 function finder(people) {
   /** @param {Person} person */
   const keysOf = ({ name, email }) => [name, email].filter(Boolean).map(wordsOf);
-  const names = new Map(people.flatMap(one => keysOf(one).map(key => [key, one.name || one.email])));
-  return person => (names.size ? keysOf(person) : []).map(key => names.get(key)).find(Boolean);
+  const names = new Map(
+    people.flatMap(one => [...keysOf(one), ...(one.former ?? [])].map(key => [key, one.name || one.email])),
+  );
+  return person => (names.size ? [...keysOf(person), identity(person)] : []).map(key => names.get(key)).find(Boolean);
 }
 
 /**

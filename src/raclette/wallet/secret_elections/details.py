@@ -1,0 +1,83 @@
+"""Corrections of voters' names and addresses in the folder of links, like `booth/details.js`.
+
+A correction rewrites the rows of all the voter's links. `former.json` keeps what they said, so that an outdated list
+neither undoes the correction nor adds a voter. Its format 1 has `[account, name, email]` for each correction.
+"""
+
+import json
+from collections.abc import Sequence
+from typing import NamedTuple
+
+from raclette.primitives.errors import ConfigError
+from raclette.store.files import write_file
+from raclette.store.spreadsheets import as_cell
+from raclette.wallet.secret_elections.link_files import Invitation, LinkFiles
+from raclette.wallet.secret_elections.members import Member
+
+FORMER_FILE, FORMAT = "former.json", 1
+
+
+class Correction(NamedTuple):
+    """A voter's saved invitation, and the member that it should name."""
+
+    saved: Invitation
+    member: Member
+
+    @property
+    def is_change(self) -> bool:
+        """Whether name or address differ, even if only in case."""
+        return [*map(as_cell, self.saved.member[:2])] != [*map(as_cell, self.member[:2])]
+
+    @property
+    def is_new_address(self) -> bool:
+        """Whether mail goes to another mailbox."""
+        return self.saved.member.identity[1] != self.member.identity[1]
+
+    def __str__(self) -> str:
+        return f"{self.saved.member} becomes {self.member}"
+
+
+def _read_former(files: LinkFiles) -> list[tuple[str, str, str]]:
+    if not (path := files.folder / FORMER_FILE).exists():
+        return []
+    try:
+        stored = json.loads(path.read_bytes())
+        if stored["format"] == FORMAT:
+            return [(str(account), str(name), str(email)) for account, name, email in stored["former"]]
+    except (KeyError, TypeError, ValueError):
+        pass
+    raise ConfigError(f"{path} is damaged or from a later version; accepted: format {FORMAT}")
+
+
+def save_corrections(files: LinkFiles, corrections: Sequence[Correction], title: str) -> None:
+    """Change these voters in all files and slips. Raises ConfigError, OSError."""
+    if changes := [one for one in corrections if one.is_change]:
+        former = _read_former(files) + [(one.saved.link.key.address.hex(), *one.saved.member[:2]) for one in changes]
+        write_file(files.folder / FORMER_FILE, json.dumps({"format": FORMAT, "former": former}).encode(), 0o600)
+        files.rename({one.saved.member.identity: one.member for one in changes}, title)
+
+
+def match_rows(files: LinkFiles, rows: Sequence[Member]) -> tuple[list[Member], list[Correction]]:
+    """Return a list's people with their latest details, and the corrections that it implies. Raises ConfigError."""
+    people = files.by_person()
+    by_secret = {one.link.secret: links[-1] for links in people.values() for one in links}
+    stored = _read_former(files)
+    by_account = {one.link.key.address.hex(): links[-1] for links in people.values() for one in links if stored}
+    former = {Member(name, email).identity: by_account.get(account) for account, name, email in stored}
+    members, corrections, seen = [], [], dict[Invitation, Member]()
+    for row in rows:
+        linked = next(filter(None, (by_secret.get(cell.rpartition("#")[2]) for _, cell in row.more)), None)
+        named = people[row.identity][-1] if row.identity in people else former.get(row.identity)
+        if (saved := linked or named) is None:
+            members.append(row)
+            continue
+        if seen.setdefault(saved, row) is not row:
+            raise ConfigError(f"{seen[saved]} and {row} are the same voter; accepted: one row for each link")
+        latest = row._replace(name=saved.member.name, email=saved.member.email)
+        if linked and (named != linked or row.identity in people):
+            latest = row._replace(name=row.name or latest.name, email=row.email or latest.email)
+            if people.get(latest.identity, [saved])[-1] != saved:
+                raise ConfigError(f"{row} has the link of {saved.member}; accepted: each voter with their own link")
+            corrections.append(Correction(saved, latest))
+        members.append(latest)
+    return members, [one for one in corrections if one.is_change]

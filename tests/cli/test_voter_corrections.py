@@ -1,0 +1,180 @@
+"""Corrections of a voter's name and address. Page and command get the same drawn sequences."""
+
+import json
+from pathlib import Path
+from random import Random
+
+import pytest
+from booth_scripts import booth_scripts
+from electors import Elector
+from members import network_up
+from waiting import eventually
+
+from raclette.cli.elections.secret.desk import earlier_election
+from raclette.primitives.errors import ConfigError
+from raclette.store.spreadsheets import to_csv
+from raclette.wallet.secret_elections.details import FORMER_FILE, match_rows
+from raclette.wallet.secret_elections.link_files import COLUMNS, LinkFiles
+from raclette.wallet.secret_elections.links import VOTER, parse_link
+from raclette.wallet.secret_elections.mail.sources import read_source
+from raclette.wallet.secret_elections.members import Member
+
+PEOPLE = [("Ann", "family@x.org"), ("Bo", "family@x.org"), ("", "cy@x.org"), ("Zoë", "zoe@x.org"), ("Ed", "ed@x.org")]
+STEPS = ("correct", "correct and replace", "replace", "remove", "load edited", "load older")
+
+
+class ByCommand:
+    def __init__(self, shell, network, name):
+        self.shell, self.network, self.name = shell, network, name
+        voters = [f"--voter={Member(*one)}" for one in PEOPLE]
+        self.run("open", "Fee", *voters, "--trustee=Tea", "--lasting=1h", "--page", network.page)
+
+    def run(self, command, *words):
+        outcome = self.shell("election", command, self.name, *words)
+        assert outcome.code == 0, outcome.err
+
+    def roll(self):
+        voters = self.network.call("raclette_query", "secret_voters", [self.name, 0], "latest")["entries"]
+        return {bytes.fromhex(one["account"][2:]) for one in voters}
+
+    def correct(self, who, new, replaces):
+        options = ["--name", new.name] * (new.name != who.name) + ["--keep-link"] * (not replaces)
+        self.run("replace", str(who), "--email", new.email, *options)
+
+    def replace(self, who):
+        self.run("replace", str(who), "--again")
+
+    def remove(self, who):
+        self.run("remove", str(who))
+
+    def load(self, path):
+        self.run("add-voters", "--voters", str(path), "--accept-lines=same-address,no-name")
+
+    def save(self):
+        roll = self.roll()
+        return [
+            (one.member, one.url) for one in read_source(Path(f"{self.name}-links")) if one.link.key.address in roll
+        ]
+
+    def run_off(self):
+        return earlier_election(self.name, self.network.ready["nodes"][0]["rpc"]).members
+
+
+class ByPage(ByCommand):
+    def __init__(self, shell, network, name, browser):
+        super().__init__(shell, network, name)
+        self.browser = browser
+        browser.visit(f"{network.page}/elections/{name}/organiser")
+        browser.sign_in("Turnout")
+        self.load(Path(f"{name}-links/voters-1.csv"))
+
+    def closed(self):
+        eventually(lambda: not self.browser.ask("!!document.querySelector('dialog')"), "the sheet to close")
+
+    def correct(self, who, new, replaces):
+        self.browser.link_of(who.name or who.email)
+        self.browser.type({"Name": new.name, "Mail address": new.email})
+        self.browser.use("Replace this link", "Save the changed name or address first")
+        if not replaces:
+            self.browser.tick("Also replace the link")
+        self.browser.use("Save name and address", "the new link" if replaces else "stays the same", f"To: {new.email}")
+        self.browser.press("Escape")
+
+    def replace(self, who):
+        self.browser.link_of(who.name or who.email)
+        self.browser.use("Replace this link", "the new link")
+        self.browser.press("Escape")
+
+    def remove(self, who):
+        self.browser.link_of(who.name or who.email)
+        self.browser.use("Remove this voter")
+        self.browser.use("Remove voter")
+        self.closed()
+
+    def load(self, path, replaces=False):
+        self.browser.use("Add voters", "CSV file")
+        self.browser.choose_file("CSV file", path.absolute())
+        self.browser.use("Preview", "New voters 0")
+        if replaces:
+            self.browser.tick("Also replace the unused links")
+        self.browser.use("Make links")
+        self.closed()
+
+    def save(self):
+        return [(Member(row["name"], row["email"]), row["link"]) for row in self.browser.invitations()]
+
+    def run_off(self):
+        module = "performance.getEntries().find(one => one.name.endsWith('/runoff.js')).name"
+        rows = self.browser.ask(f"import({module}).then(m => m.votersOf({self.name!r}))")
+        return [Member(*row["cells"][:2]) for row in rows[1:]]
+
+
+def file_of(rows):
+    (path := Path("list.csv")).write_bytes(to_csv([COLUMNS, *((*member[:3], link) for member, link in rows)]))
+    return path
+
+
+def follow_sequence(desk, seed):
+    """Draw steps, and check after each that every member has one valid link, at the latest address."""
+    random, members, backups = Random(seed), dict(enumerate(Member(*one) for one in PEOPLE)), []
+    links = dict(desk.save())
+    for number, step in enumerate([*random.sample(STEPS * 2, 2 * len(STEPS)), "load older"]):
+        backups.append(before := {key: (one, links[one]) for key, one in members.items()})
+        chosen, who = random.choice([*members.items()])
+        new = Member(random.choice([who.name, f"Name {number:02}"]), f"new{number}@x.org")
+        match step:
+            case "replace":
+                desk.replace(who)
+            case "remove":
+                desk.remove(members.pop(chosen))
+            case "load older":
+                desk.load(file_of(row for key, row in random.choice(backups).items() if key in members))
+            case "load edited":
+                members[chosen] = new
+                desk.load(file_of((before | {chosen: (new, random.choice(backups)[chosen][1])}).values()))
+            case _:
+                members[chosen] = new
+                desk.correct(who, new, "replace" in step)
+        links = dict(saved := desk.save())
+        assert sorted(one for one, _ in saved) == sorted(members.values()) == sorted(desk.run_off()), step
+        assert sorted(parse_link(link)[1].key.address for _, link in saved) == sorted(desk.roll()), step
+        assert [key for key, one in members.items() if links[one] != before[key][1]] == [chosen] * ("replace" in step)
+
+
+@pytest.mark.slow
+@pytest.mark.live
+@pytest.mark.parametrize("seed", [0, *(pytest.param(seed, marks=pytest.mark.long) for seed in range(1, 4))])
+def test_each_member_keeps_one_valid_link_at_the_latest_address(shell, tmp_path, monkeypatch, seed):
+    monkeypatch.chdir(tmp_path)
+    with network_up(tmp_path / "network", "--ledger=poll", "-n1") as network, Elector(tmp_path) as browser:
+        shell.env |= network.ready["environment"]
+        follow_sequence(ByCommand(shell, network, "command"), seed)
+        follow_sequence(page := ByPage(shell, network, "page", browser), seed)
+        _, link = page.save()[0]
+        page.load(file_of([(moved := Member("Max", "max@x.org"), link)]), replaces=True)
+        assert dict(page.save())[moved] != link
+        assert browser.errors == []
+
+
+@pytest.mark.slow
+def test_page_merges_a_voter_that_an_earlier_release_stored_twice(tmp_path):
+    old, new = {"secret": "1", "account": "0x1"}, {"secret": "2", "account": "0x2"}
+    stored = [
+        {"name": "Eva", "email": "typo@x.org", "links": [old, new]},
+        {"name": "Eva", "email": "eva@x.org", "links": [old]},
+    ]
+    with booth_scripts(tmp_path) as page:
+        script = "localStorage.setItem('raclette/1/election/a/roster', given); return m.loadRoster({uuid: 'a'})"
+        (voter,) = page.run(script, json.dumps(stored))
+    assert (voter["email"], voter["links"]) == ("eva@x.org", [old, new])
+
+
+def test_command_refuses_swapped_and_repeated_links_and_a_later_format(tmp_path):
+    files = LinkFiles(tmp_path, "board", VOTER)
+    more = (("link (4)", files.add([Member("Ann"), Member("Bo")], "https://x.org")[0].url),)
+    for names, said in ((["Bo"], "has the link of Ann"), (["Ann", "Cy"], "the same voter")):
+        with pytest.raises(ConfigError, match=said):
+            match_rows(files, [Member(name, more=more) for name in names])
+    (tmp_path / FORMER_FILE).write_text('{"format": 2, "former": []}')
+    with pytest.raises(ConfigError, match="later version"):
+        match_rows(files, [])
