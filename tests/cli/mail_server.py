@@ -21,6 +21,8 @@ class Mailbox:
     def __init__(self):
         self.messages, self.recipients, self.logins = [], [], 0
         self.refused, self.quota, self.needs_login = {}, None, True
+        # The messages that one connection takes, and the reply to the next; without one, the connection is cut.
+        self.per_connection, self.limit_reply = None, None
         self.on_message = lambda transport: None
 
     def log_in(self, server, session, envelope, mechanism, given):
@@ -32,6 +34,11 @@ class Mailbox:
             return "530 5.7.0 Log in first"
         if address in self.refused:
             return self.refused[address]
+        if (count := getattr(session, "count", 0)) == self.per_connection:
+            if not self.limit_reply:
+                server.transport.abort()
+            return self.limit_reply or "421"
+        session.count = count + 1
         envelope.rcpt_tos.append(address)
         return "250 OK"
 

@@ -1,6 +1,7 @@
 """Tests of `raclette election mail`, against an SMTP server on loopback."""
 
 import email
+import email.header
 import email.policy
 import os
 import re
@@ -181,6 +182,37 @@ def test_mail_resumes_after_refusal_quota_and_lost_connection(voting, tmp_path):
         assert mail(voting, box, "--yes", "--again", ADDRESSES[3]).json["sent"] == 1
         assert mail(voting, box, "--yes").code == 0
     assert (sorted(box.recipients[:5]), box.recipients[5:]) == (ADDRESSES[:5], [ADDRESSES[3]])
+
+
+@pytest.mark.slow
+def test_mail_reconnects_while_connections_deliver(voting, tmp_path, monkeypatch):
+    monkeypatch.setattr("raclette.wallet.secret_elections.mail.mailing.RECONNECT_PAUSE_S", 0)
+    for reply in ("421 4.7.0 Too many messages", "452 Too many recipients", None):
+        JOURNAL.unlink(missing_ok=True)
+        with mail_server(tmp_path) as box:
+            box.per_connection, box.limit_reply = 0, reply
+            assert (mail(voting, box, "--yes").code, box.logins) == (VERDICT_FAILED, 1)
+            box.per_connection = 2
+            sent = mail(voting, box, "--yes")
+        assert (sent.code, box.logins, sorted(box.recipients)) == (0, 4, ADDRESSES[:5])
+        assert f"To: {box.recipients[0]}" in sent.err
+
+
+@pytest.mark.slow
+def test_mail_stops_at_deferred_recipients_which_do_not_block_the_others(voting, tmp_path, monkeypatch):
+    monkeypatch.setattr("raclette.wallet.secret_elections.mail.mailing.RECONNECT_PAUSE_S", 0)
+    with mail_server(tmp_path) as box:
+        box.refused = dict.fromkeys(ADDRESSES[:3], "450 Try later")
+        assert "3 recipients in a row: 450 Try later" in mail(voting, box, "--yes").err
+        assert box.recipients == []
+        assert listed(mail(voting, box, "--yes"), "remaining") == ADDRESSES[:3]
+
+
+def test_long_name_of_a_sender_is_split_into_short_encoded_words():
+    name = "Kleingärtnerverein Grüne Höhe Zürich, Wahlausschuss für die Mitgliederversammlung"
+    sender = email.message_from_bytes(messages.encode(messages.INVITATION, Member(name, SENDER), SENDER))["From"]
+    assert max(map(len, sender.split())) <= 75
+    assert str(email.header.make_header(email.header.decode_header(sender))) == f"{name} <{SENDER}>"
 
 
 @pytest.mark.slow

@@ -1,5 +1,6 @@
 """One round of mail: who gets a message, its delivery, and what remains."""
 
+import time
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
 from datetime import UTC, datetime
@@ -14,6 +15,9 @@ from raclette.wallet.secret_elections.members import Member
 
 # Two days before the end of the year 9999, so that each time zone has a date for it.
 _END_MAX = 253_402_128_000
+RECONNECT_PAUSE_S = 5
+# So many recipients in a row that are deferred without a cause indicate a quota.
+_DEFERRED_MAX = 3
 
 
 def local_end(seconds: int) -> str:
@@ -65,9 +69,23 @@ class Mailing:
         self.journal.note(account, state)
 
     def deliver(self, server: smtp.Server) -> Iterator[None]:
-        """Send the remaining messages, and yield after each. Raises MailError, OSError."""
+        """Send the remaining messages, and yield after each that is accepted or refused. Raises MailError, OSError.
+
+        After a transient failure, reconnect if that connection has delivered a message.
+        """
+        while accounts := [account for account in self.remaining() if account not in self.refusals]:
+            sent = len(self.in_state(SENT))
+            try:
+                yield from self._deliver_in_one_connection(server, accounts)
+            except smtp.MailError as error:
+                if not error.is_transient or len(self.in_state(SENT)) == sent:
+                    raise
+                time.sleep(RECONNECT_PAUSE_S)
+
+    def _deliver_in_one_connection(self, server: smtp.Server, accounts: list[str]) -> Iterator[None]:
+        deferred: list[str] = []
         with smtp.connected(server) as connection:
-            for account in self.remaining():
+            for account in accounts:
                 voter, earlier = self.voters[account], self.journal.states.get(account, REFUSED)
                 message = encode(self._letter_to(voter), self.sender, voter.member.email)
                 before = partial(self._note, account, UNCERTAIN)
@@ -80,6 +98,13 @@ class Mailing:
                     if not isinstance(refusal, smtp.RecipientRefused):
                         raise
                     self.refusals[account] = str(refusal)
+                    deferred = [*deferred, account] if refusal.is_transient else []
+                    if len(deferred) == _DEFERRED_MAX:
+                        for one in deferred:
+                            del self.refusals[one]
+                        said = f"the mail server deferred {_DEFERRED_MAX} recipients in a row: {refusal}"
+                        raise smtp.MailError(f"{said}; repeat the command later", is_transient=True) from None
                 else:
                     self._note(account, SENT)
+                    deferred = []
                 yield

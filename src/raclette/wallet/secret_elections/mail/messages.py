@@ -89,7 +89,11 @@ def encode(letter: Letter, sender: Member, recipient: str) -> bytes:
     # `EmailMessage` would decode a title that looks like an encoded word (RFC 2047), line breaks included.
     message = Message()
     message["Subject"] = Header(letter.subject, utf8, header_name="Subject").encode()
-    message["From"] = utils.formataddr((STEERING.sub(" ", sender.name), sender.email))
+    name = STEERING.sub(" ", sender.name)
+    if name.isascii():
+        message["From"] = utils.formataddr((name, sender.email))
+    else:  # `formataddr` makes one encoded word of any length, and RFC 2047 allows 75 characters
+        message["From"] = f"{Header(name, utf8, 76, 'From').encode()}\n <{sender.email}>"
     message["To"] = recipient
     message["Date"] = utils.formatdate(localtime=True)
     message["Message-ID"] = utils.make_msgid(domain=sender.email.partition("@")[2])

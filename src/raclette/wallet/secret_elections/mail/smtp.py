@@ -15,7 +15,11 @@ _OWN_NAME = "[127.0.0.1]"
 
 
 class MailError(RacletteError):
-    """A failure of the mail server or of the connection to it."""
+    """A failure of the mail server or of the connection to it. A new connection may overcome a transient one."""
+
+    def __init__(self, text: str, *, is_transient: bool = False) -> None:
+        super().__init__(text)
+        self.is_transient = is_transient
 
 
 class MessageRefused(MailError):
@@ -23,7 +27,7 @@ class MessageRefused(MailError):
 
 
 class RecipientRefused(MessageRefused):
-    """A refusal that concerns one address; the connection stays usable."""
+    """A refusal that concerns one address; the connection stays usable. A transient one may also be a quota."""
 
 
 @dataclass(frozen=True)
@@ -53,9 +57,14 @@ def _concerns_recipient(code: int, text: bytes) -> bool:
     return code in (450, 501, 550, 551, 553)
 
 
+def _refusal(code: int, text: bytes | str) -> MessageRefused:
+    """Return the error for a reply; those with 4xx are transient (RFC 5321, 4.2.1)."""
+    return MessageRefused(f"the mail server refused a message: {_reply(code, text)}", is_transient=code // 100 == 4)
+
+
 def _check(code: int, text: bytes | str) -> None:
     if code // 100 != 2:
-        raise MessageRefused(f"the mail server refused a message: {_reply(code, text)}")
+        raise _refusal(code, text)
 
 
 @contextmanager
@@ -68,7 +77,9 @@ def _explained(server: Server) -> Iterator[None]:
         raise MailError(f"{said}; check the server's name, or set $SSL_CERT_FILE to your own authority's") from None
     except smtplib.SMTPAuthenticationError as error:
         said = f"{server} refused the login ({_reply(error.smtp_code, error.smtp_error)})"
-        raise MailError(f"{said}; check --user and the password, which may have to be an app password") from None
+        said += "; check --user and the password, which may have to be an app password"
+        way_out = "use the mail-merge file in your mail program, or mail from the page"
+        raise MailError(f"{said}. If the provider has turned passwords off, {way_out}") from None
     except (OSError, UnicodeError) as error:
         raise MailError(f"cannot use the mail server {server} ({error}); check --server, --tls and --user") from None
 
@@ -108,16 +119,14 @@ def send(
         code, text = connection.rcpt(recipient)
         if _concerns_recipient(code, text):
             connection.rset()
-            raise RecipientRefused(_reply(code, text))
+            raise RecipientRefused(_reply(code, text), is_transient=code == 450 and not text.startswith(b"4."))
         _check(code, text)
         before()
         code, text = connection.data(message)
     except smtplib.SMTPDataError as error:
-        raise MessageRefused(
-            f"the mail server refused a message: {_reply(error.smtp_code, error.smtp_error)}"
-        ) from None
+        raise _refusal(error.smtp_code, error.smtp_error) from None
     except smtplib.SMTPException as error:
-        raise MailError(f"the connection to the mail server was lost ({error})") from None
+        raise MailError(f"the connection to the mail server was lost ({error})", is_transient=True) from None
     if code < 0:
         raise MailError("the mail server's reply to a message is unreadable")
     _check(code, text)
