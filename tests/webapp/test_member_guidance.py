@@ -76,3 +76,27 @@ def test_iphone_warns_of_deletion_and_used_invitation_leads_back(network, tmp_pa
         phone.sees("Save backup file", warning)
         phone.use("Later", "You can take over maria", warning)
         check(phone, "waiting")
+
+
+def test_links_reach_the_account_when_encoded_or_pasted(network, tmp_path):
+    (bob,) = network.run("treasury", "members", "bob")
+    request = f"{network.page}/#/pay/{bob['address']}?amount=7.5&message=Bread&ref=0a1b"
+    with Member(tmp_path / "maria") as maria:
+
+        def paste(link, *then):
+            maria.press("Escape")
+            maria.use("Pay", "Amount")
+            maria.call("Input.insertText", text=link)
+            maria.sees(*then)
+
+        visit(maria, request.replace("#", "%23"), "in another browser or app", request)
+        check(maria, "elsewhere")
+        join(maria, invitation(network).replace("#", "%23"), "maria")
+        paste(request)
+        check(maria, "pasted")
+        maria.use("Preview", "Bread")
+        maria.use("Pay 7.50", "Paid")
+        visit(maria, request)
+        maria.use("Preview", "already paid this request")
+        paste(request.replace(network.page, "https://club.example"), "belongs to another page")
+        paste(invitation(network, amount=5), "Joining makes another one")

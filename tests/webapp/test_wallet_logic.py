@@ -8,6 +8,7 @@ import shutil
 import subprocess
 from decimal import Decimal
 from pathlib import Path
+from urllib.parse import quote
 
 import pytest
 from required_programs import report_missing
@@ -16,7 +17,7 @@ from raclette.wallet.secret_elections.exposure import exposure_of
 from raclette.webapp.site import PACKAGES, STATIC
 
 pytestmark = pytest.mark.slow
-MODULES = "lib/amounts lib/local-amounts lib/consent lib/bytes lib/transactions"
+MODULES = "lib/amounts lib/local-amounts lib/consent lib/bytes lib/transactions wallet/links"
 MODULES += " wallet/similarity wallet/requests wallet/statement wallet/backup-words booth/exposure"
 LOCALES = ["en-US", "de-DE", "de-CH", "fr-FR", "en-IN", "es-ES", "ar-EG", "fa-IR"]
 
@@ -31,6 +32,9 @@ def run(tmp_path_factory):
     for target, source in {folder: STATIC, **packages}.items():
         shutil.copytree(source, target)
         (target / "package.json").write_text('{"type": "module", "main": "index.js"}')
+    # `booth/exposure.js` imports these, which need a document.
+    for name, export in (("lib/rpc.js", "call"), ("booth/polling.js", "rereader")):
+        (folder / name).write_text(f"export const {export} = () => {{}};")
 
     def call(function, *cases):
         script = f"""
@@ -100,6 +104,19 @@ def test_request_link_carries_amount_and_any_message(run):
     ]
     broken = (["a?amount=1,000"], ["a?amount=-1"], ["a?amount=1&amount=9"], ["a?amount=%"])
     assert all("value" not in found and found["problem"] for found in run("(m, text) => m.readRequest(text)", *broken))
+
+
+def test_link_is_read_in_each_encoding_and_only_for_its_site(run):
+    site, route = "https://club.example", "#/pay/maria?amount=2&message=a%26b+%23%2F%C3%A4."
+    tails = (route, route.replace("#", "%23"), quote(route, safe=""), f"?utm_source=mail{route}")
+    expected = {f"Please pay <{site}/{tail}>": route for tail in tails} | {
+        f"({site}/#/pay/maria).": "#/pay/maria",
+        f"{site}.org/{route}": f"This link belongs to another page, {site}.org. Open it there.",
+        "maria": None,
+    }
+    assert run("(m, ...given) => m.readLink(...given)?.hash", *((text, site) for text in expected)) == [
+        *expected.values()
+    ]
 
 
 @pytest.mark.parametrize(("locale", "separator"), [("en-US", ","), ("de-DE", ";")])

@@ -86,6 +86,8 @@ class StaticSite:
         """Return the file at the request's path. A page of an earlier release gets today's files."""
         is_election = _ELECTION.fullmatch(visit.path) or _ENCODED_LINK.fullmatch(visit.path)
         digest, name = _VERSIONED.findall("elections" if is_election else visit.path)[0]
+        if name.startswith("#/"):  # an encoded link of the wallet, which its script repairs
+            name = ""
         if name not in self._files:
             name = f"{name}.html" if name else self._home
         if name not in self._files:

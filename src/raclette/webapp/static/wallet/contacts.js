@@ -4,6 +4,7 @@ import { addressOf, checksummed, fromHex, parseAddress } from "../lib/bytes.js";
 import { query } from "../lib/rpc.js";
 import * as storage from "../lib/storage.js";
 import { t } from "../lib/texts.js";
+import { accountIn } from "./links.js";
 
 export const contacts = () => storage.keys("contact/").map(key => ({ name: key.slice("contact/".length), address: storage.load(key) }));
 export const remember = ({ name, address }) => name && storage.trySave(`contact/${name}`, address);
@@ -22,11 +23,11 @@ export async function nameOf(address) {
 }
 
 /**
- * Return {address, name, publicKey, former} for a typed name or address. Name and key are null if it has published none.
+ * Return {address, name, publicKey, former} for a name, address or link. Name and key are null if it has published none.
  * Throws if the name is unknown, or if the node names a key that is not the address's.
  */
 export async function findRecipient(text) {
-  const typed = text.trim().replace(/^@/, ""), isAddress = /^0x/i.test(typed) && typed.length > 32;
+  const typed = accountIn(text).trim().replace(/^@/, ""), isAddress = /^0x/i.test(typed) && typed.length > 32;
   if (!typed) throw new Error(t("Enter a name or an address."));
   if (!isAddress && !isName(typed.toLowerCase())) throw new Error(NAME_RULE);
   const name = isAddress ? await nameOf(parseAddress(typed)) : typed.toLowerCase();

@@ -1,6 +1,6 @@
 // The screens before an account is open: welcome, creation, import and unlocking.
 import { fromHex, shortAddress } from "../lib/bytes.js";
-import { banner, field, form, insecureBanner, minorForm, percent, row } from "../lib/components.js";
+import { banner, copyable, field, form, insecureBanner, minorForm, percent, row } from "../lib/components.js";
 import { fill, h } from "../lib/dom.js";
 import { icon, identicon } from "../lib/icons.js";
 import { decryptKey, readKeystore } from "../lib/keystore.js";
@@ -10,6 +10,7 @@ import { t } from "../lib/texts.js";
 import { accountKey } from "../lib/transactions.js";
 import { PASSPHRASE_MIN, accounts, choose, chosenAccount, keep, keyFromText, markBackedUp, newPassphrase, protect } from "./accounts.js";
 import { evictionBanner } from "./eviction.js";
+import { openedLink } from "./links.js";
 import { notify } from "./session.js";
 
 const NO_IMPORT = t("Keys cannot be imported here: others in this network can change a page that comes without HTTPS.");
@@ -73,13 +74,18 @@ export function enter(root, first) {
       }));
       show(t("Your community, in one wallet"),
         h("p.muted", t("Pay by name and send private messages. Your key is made in this browser and stays here.")),
-        location.hash.startsWith("#/pay/") && banner("info", t("This link asks for a payment. You see it as soon as your account is open.")),
+        openedLink().path === "pay" && [
+          banner("info", [t("This link asks for a payment. You see it as soon as your account is open."), " ",
+            t("Is your account in another browser or app? Copy the link, choose “Pay” there, and paste it as the recipient.")]),
+          h(".shareable", copyable(location.href, t("Copy link"))),
+        ],
         communityAdvice(),
         !isSecureContext && evictionBanner(),
         known.length > 0 && h(".card.list", known),
         form(t("Create account"), isSecureContext ? create : () => add(accountKey())),
         isSecureContext && h("button.secondary", { onclick: restore }, t("Import an account")),
         h("small", t("Had an account here? Accounts are missing after the browser's data is cleared, in a private window, or at another address of this page."), " ",
+          t("Each browser and home-screen app has its own accounts."), " ",
           isSecureContext ? t("Import your backup file or words to get yours back.") : NO_IMPORT),
         languageSwitch());
     }

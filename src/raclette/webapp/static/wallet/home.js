@@ -12,7 +12,7 @@ import { dateTime, t } from "../lib/texts.js";
 import { isBackedUp, storedAccount } from "./accounts.js";
 import { openBackup } from "./backup.js";
 import { mayEvict } from "./eviction.js";
-import { openPay } from "./pay.js";
+import { openPay } from "./pay-form.js";
 import { cancelButton } from "./pending.js";
 import { badge, openName } from "./profile.js";
 import { openPassphrase } from "./protection.js";

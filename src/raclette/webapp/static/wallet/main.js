@@ -10,9 +10,10 @@ import { openBackup } from "./backup.js";
 import { announceMessages, chatView, chatsView, openNewChat } from "./chats.js";
 import { enter } from "./entrance.js";
 import { NOT_LOADED, homeView, loadForOffline } from "./home.js";
+import { openedLink } from "./links.js";
 import { lostBanner } from "./lost-list.js";
 import { notaryView, openFiles } from "./notary.js";
-import { openPay } from "./pay.js";
+import { openPay } from "./pay-form.js";
 import { pendingBanners } from "./pending.js";
 import { openProfile } from "./profile.js";
 import { openPassphrase } from "./protection.js";
@@ -30,7 +31,6 @@ const TABS = [
   { path: "notary", label: t("Notary"), picture: "stamp", view: notaryView, needs: "stamps" },
   { path: "treasury", label: t("Treasury"), picture: "people", view: treasuryView, needs: "treasury" },
 ];
-const JOIN = "#/join/";
 const root = document.getElementById("app"), title = h("h1", { tabindex: -1 }), profile = h("div");
 const banners = h(".stack.tight", { role: "status" }), content = h(".content"), tabs = h(".tabs");
 const offered = () => TABS.filter(({ needs }) => !needs || can(needs));
@@ -48,8 +48,8 @@ function treasuryView(account) {
 }
 
 function route() {
-  if (location.hash.startsWith(JOIN)) return; // the page is reloading
-  const [path = "", ...rest] = location.hash.slice(2).split("/"), argument = rest.join("/");
+  const { path, argument } = openedLink();
+  if (path === "join") return; // the page is reloading
   const isChat = path === "chat" && /^0x[0-9a-f]{40}$/i.test(argument);
   tab = offered().find(one => one.path === (isChat ? "chats" : path)) ?? TABS[0];
   view = isChat && tab.path ? chatView(checksummed(argument)) : tab.view(argument);
@@ -110,10 +110,11 @@ for (const type of ["dragover", "dragleave", "drop"]) {
   });
 }
 
-addEventListener("hashchange", () => location.hash.startsWith(JOIN) && location.reload());
-let firstScreen = location.hash === "#/accounts" && "welcome";
-if (location.hash.startsWith(JOIN)) {
-  firstScreen = await (await import("./treasury/joining.js")).offerToJoin(root, location.hash.slice(JOIN.length));
+addEventListener("hashchange", () => openedLink().path === "join" && location.reload());
+const link = openedLink();
+let firstScreen = link.path === "accounts" && "welcome";
+if (link.path === "join") {
+  firstScreen = await (await import("./treasury/joining.js")).offerToJoin(root, link.argument);
   history.replaceState(null, "", "#/");
 }
 const firstPoll = startSession(await enter(root, firstScreen));

@@ -1,6 +1,6 @@
-// Sheets to pay.
+// The signing and the preview of a payment.
 import { shortAddress } from "../lib/bytes.js";
-import { banner, field, form, sheet } from "../lib/components.js";
+import { banner } from "../lib/components.js";
 import { h } from "../lib/dom.js";
 import { identicon } from "../lib/icons.js";
 import { coins, showPrice } from "../lib/local-amounts.js";
@@ -8,10 +8,9 @@ import { loadCipher, seal } from "../lib/memos.js";
 import { REASONS } from "../lib/refusals.js";
 import { query } from "../lib/rpc.js";
 import { dateTime, rich, t } from "../lib/texts.js";
-import { amountField } from "./amount-field.js";
-import { findRecipient, remember } from "./contacts.js";
+import { remember } from "./contacts.js";
 import { noteAttempt, paidWarning } from "./paid-requests.js";
-import { hasPaid, lookalikeWarning, recipientField } from "./recipients.js";
+import { hasPaid, lookalikeWarning } from "./recipients.js";
 import { prepareOwn, recentItems, review } from "./sending.js";
 import { can, labelOf, learnName, refresh, session } from "./session.js";
 
@@ -27,25 +26,6 @@ export async function preparePayment({ address, publicKey }, value, text) {
   if (text) await loadCipher();
   const data = text ? envelope => seal(text, { key: session.key, receiverKey: publicKey, ...envelope }) : undefined;
   return prepareOwn({ to: address, value, data });
-}
-
-/** Open the form, filled from a `PaymentRequest` if there is one. */
-export function openPay(request = { to: "" }) {
-  const { to, value: asked, message, problem } = request;
-  if ([session.key.address.toLowerCase(), session.name].includes(to.toLowerCase().replace(/^@/, ""))) {
-    return sheet(t("Your request"), banner("info", t("This is your own request. Give its link to the payer.")));
-  }
-  const amount = amountField({ value: asked, autofocus: Boolean(to), hint: session.balance !== null && t("You have {amount}", { amount: coins(session.balance) }) });
-  const next = async values => {
-    const value = amount.read(), text = values.message?.trim() ?? "";
-    if (!value && !text) throw new Error(t("Enter an amount above 0."));
-    const recipient = await findRecipient(values.to);
-    const isAsked = values.to === to || [recipient.address.toLowerCase(), recipient.name].includes(to.toLowerCase());
-    await reviewPayment(opened, recipient, value, text, () => opened.show(t("Pay"), entry), isAsked ? request : undefined);
-  };
-  const entry = form(t("Preview"), next, problem && banner("warn", problem), recipientField(to, "amount"), amount.elements,
-    can("messages") && field(t("Message"), { name: "message", value: message, placeholder: t("Optional"), autocapitalize: "sentences" }, t("Only you and the recipient can read it.")));
-  const opened = sheet(t("Pay"), entry);
 }
 
 export async function reviewPayment(opened, recipient, value, text, back, request = { to: "" }) {

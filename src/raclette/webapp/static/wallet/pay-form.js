@@ -1,0 +1,59 @@
+// The form of a payment, which an opened or pasted request fills.
+import { banner, field, form, sheet } from "../lib/components.js";
+import { coins } from "../lib/local-amounts.js";
+import { t } from "../lib/texts.js";
+import { amountField } from "./amount-field.js";
+import { findRecipient } from "./contacts.js";
+import { readLink } from "./links.js";
+import { reviewPayment } from "./pay.js";
+import { recipientField } from "./recipients.js";
+import { readRequest } from "./requests.js";
+import { can, session } from "./session.js";
+
+/**
+ * Show the form, filled from the request if there is one.
+ * @param {import("./requests.js").PaymentRequest} request
+ */
+export function openPay(request = { to: "" }, opened = sheet(t("Pay"))) {
+  const { to, value: asked, message, problem } = request;
+  if ([session.key.address.toLowerCase(), session.name].includes(to.toLowerCase().replace(/^@/, ""))) {
+    opened.show(t("Your request"), banner("info", t("This is your own request. Give its link to the payer.")));
+    return;
+  }
+  const hint = session.balance !== null && t("You have {amount}", { amount: coins(session.balance) });
+  const amount = amountField({ value: asked, autofocus: Boolean(to), hint });
+
+  /** @type {import("../lib/components.js").Submit} */
+  async function next(values) {
+    const link = readLink(values.to);
+    if (link?.path === "join") return location.assign(link.hash);
+    if (link?.path === "pay") return openPay(readRequest(link.argument), opened);
+    const value = amount.read();
+    const text = values.message?.trim() ?? "";
+    if (!value && !text) throw new Error(t("Enter an amount above 0."));
+    const recipient = await findRecipient(values.to);
+    const isAsked = values.to === to || [recipient.address.toLowerCase(), recipient.name].includes(to.toLowerCase());
+    await reviewPayment(opened, recipient, value, text, show, isAsked ? request : undefined);
+  }
+
+  const entry = form(
+    t("Preview"),
+    next,
+    problem && banner("warn", problem),
+    recipientField(to, "amount"),
+    amount.elements,
+    can("messages") &&
+      field(
+        t("Message"),
+        { name: "message", value: message, placeholder: t("Optional"), autocapitalize: "sentences" },
+        t("Only you and the recipient can read it."),
+      ),
+  );
+  const input = entry.elements.to;
+  // A pasted link is read at once; a typed one only when it is submitted.
+  input.addEventListener("input", (/** @type {InputEvent} */ { inputType, data }) => {
+    if ((inputType === "insertFromPaste" ? input.value : data)?.includes("://")) entry.requestSubmit();
+  });
+  const show = () => opened.show(t("Pay"), entry);
+  show();
+}
