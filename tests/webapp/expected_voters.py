@@ -48,6 +48,8 @@ TEXTS = {
     "Name,Email,Votes this year\nAnn,a@x.ch,5\nBo,b@x.ch,70\n": [1],
     "Name,Jahrgang,Year joined\nAnn,1980,2011\n": [["Ann", "", 1]],
     "Nom;Courriel;Nombre\nAnn;a@x.ch;3\nBo;b@x.ch;7\n": [1],
+    "Nom et prénom;Ville;Courriel;Remarque\nAnn;Sion;a@x.ch;ne paie pas\n": [1],
+    "Ann;Bern;a@x.ch\n": [1],
     "member,town\n101,Bern\n102,Thun\n": [["101", "", 1], ["102", "", 1]],
 }
 _TITLES = (

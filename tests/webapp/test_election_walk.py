@@ -93,6 +93,7 @@ def short_election(network, browser, folder):
     browser.tab = trustees[0].tab
     browser.visit(rows[2]["link"], "This link was replaced")
     browser.look("replaced")
+    browser.visit(rows[2]["link"].partition("#")[0] + "#TEST", "The test link works")
     browser.visit(rows[0]["link"], "Any 2 of the 3 trustees", *TRUSTEES, MARKUP, "weight 3", "a sample account")
     receipt = browser.vote([0, 4], 2)
     browser.look("counted")

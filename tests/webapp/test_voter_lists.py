@@ -4,6 +4,7 @@ import json
 import re
 import shutil
 import subprocess
+import zipfile
 
 import pytest
 from booth_scripts import booth_scripts
@@ -104,6 +105,15 @@ def test_generated_workbooks_give_their_voters_and_mark_all_other_rows(page, tmp
         assert_read_alike(page, (folder / name).read_bytes())
 
 
+def test_strict_workbook_is_read_like_a_usual_one(page, tmp_path):
+    with zipfile.ZipFile(FOLDER / "workbook.xlsx") as usual, zipfile.ZipFile(tmp_path / "strict.xlsx", "w") as strict:
+        for name in usual.namelist():
+            namespace = rb"schemas.openxmlformats.org/(spreadsheetml|officeDocument)/2006"
+            strict.writestr(name, re.sub(namespace, rb"purl.oclc.org/ooxml/\1", usual.read(name)))
+    assert by_command(tmp_path / "strict.xlsx") == EXPECTED["workbook.xlsx"]
+    assert_read_alike(page, (tmp_path / "strict.xlsx").read_bytes())
+
+
 def test_options_decide_only_what_they_name():
     numbers, headings = FOLDER / "unread-numbers.csv", FOLDER / "headings.csv"
     for column, weights in (("anteile", [10, 200, 3]), ("3", [10, 200, 3]), ("none", [1, 1, 1])):
@@ -160,6 +170,20 @@ def test_list_that_is_loaded_again_adds_only_its_new_voter(page, tmp_path):
     (tmp_path / "list").write_text("name,email\nAnn Meier,a@x.ch\nBo,b@x.ch")
     preview(page, tmp_path / "list", [ANN])
     page.sees("New voters 1", "Listed already 1")
+
+
+def test_page_and_command_ask_for_the_name_and_name_the_rows_that_they_decide(page, tmp_path):
+    (path := tmp_path / "list").write_text("Wer;Ort;E-Mail;IBAN\nAnn;Bern;a@x.ch;CH1\nBo;Thun;;CH2\nSumme\n")
+    (numbered := tmp_path / "numbered").write_text("Name;Mail;Plot\nAnn;a@x.ch;7\nBo;a@x.ch;7\nCy;;9\n")
+    with pytest.raises(TextError, match=r"none --skip-lines 4,3` \(no link for row 4, 'Cy'[^`]*row 3, 'Bo'"):
+        read_members(numbered, Choices())
+    with pytest.raises(TextError, match="add --names Wer or --names Ort"):
+        read_members(path, Choices())
+    preview(page, path)
+    page.use("Make links", "could hold the name", "Choose the roles")
+    page.focus("Role of Wer")
+    page.call("Input.dispatchKeyEvent", type="char", text="n")
+    page.sees('Row 3: "Bo"', "Row 4: Summe", "Keep all 2", "Ann Ann Bern", 'mail-merge file: "Wer", "Ort"')
 
 
 def test_organiser_decides_ten_thousand_rows_by_keyboard(page, tmp_path):

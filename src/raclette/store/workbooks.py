@@ -2,6 +2,7 @@
 
 import io
 import posixpath
+import re
 import warnings
 import zipfile
 from collections.abc import Iterator
@@ -23,6 +24,7 @@ _EXACT_END = 10**15
 # No text is legible in a row of fewer points.
 _HEIGHT_MIN = 3
 _TRUE = ("1", "true")
+_STRICT = re.compile(rb"purl\.oclc\.org/ooxml/(spreadsheetml|officeDocument)")
 _SAVE = "save it as CSV"
 
 
@@ -64,12 +66,22 @@ def read_workbook(data: bytes) -> list[Sheet]:
             if sum(part.file_size for part in archive.infolist()) > UNPACKED_BYTES_MAX:
                 raise TextError(f"is a workbook of more than {UNPACKED_BYTES_MAX} bytes when unpacked; {_SAVE}")
             looks = _looks(archive)
+            if _STRICT.search(archive.read("xl/workbook.xml")):
+                data = _transitional(archive)
         with warnings.catch_warnings(action="ignore"):  # about styles and extensions
             return [sheet for sheet in _sheets(data, looks) if sheet.rows]
     except TextError:
         raise
     except Exception as error:  # openpyxl passes on whatever its parsers raise
         raise TextError(f"is not a readable .xlsx workbook ({type(error).__name__}); {_SAVE}") from None
+
+
+def _transitional(archive: zipfile.ZipFile) -> bytes:
+    """Return a "Strict Open XML" workbook with the usual namespaces, the only ones that openpyxl knows."""
+    with zipfile.ZipFile(data := io.BytesIO(), "w") as copy:
+        for name in dict.fromkeys(archive.namelist()):
+            copy.writestr(name, _STRICT.sub(rb"schemas.openxmlformats.org/\1/2006", archive.read(name)))
+    return data.getvalue()
 
 
 def _looks(archive: zipfile.ZipFile) -> dict[str, dict[int, str]]:

@@ -88,16 +88,24 @@ def _ranges(entries: Sequence[Entry]) -> str:
     return ",".join(f"{span[0]}-{span[-1]}" if len(span) > 1 else str(span[0]) for span in spans)
 
 
+def _loss(entries: Sequence[Entry]) -> str:
+    """Name the rows that an advised command leaves out."""
+    rows = "; ".join(f"row {entry.row.line}, {_described(entry)}" for entry in entries)
+    return f" (no link for {rows}; --accept-lines keeps a voter)" if rows else ""
+
+
 def _refusal(sheets: Sequence[Sheet], choices: Choices, found: Listed | Question, command: str) -> TextError:
     """Return the error for what is open, with the commands that settle it."""
-    complete = islice(_completions(sheets, choices), _COMMANDS_SHOWN_MAX)
+    if isinstance(found, Question) and found.answers[0].keys() == {"names"}:
+        # A wrong column, such as the town, would mark most rows as repetitions.
+        return TextError(f"{found.text}; add {' or '.join(_answers(found))}", found.line)
+    complete = dict(islice(_completions(sheets, choices), _COMMANDS_SHOWN_MAX))
     commands = " or ".join(f"`{command} {shlex.join(one.options_beyond(choices))}`" for one in complete)
     if isinstance(found, Question):
-        return TextError(f"{found.text}; choose {commands or ' or '.join(_answers(found))}", found.line)
-    first, *others = found.undecided[:_ROWS_SHOWN_MAX]
+        ways = [f"`{command} {shlex.join(one.options_beyond(choices))}`{_loss(rows)}" for one, rows in complete.items()]
+        return TextError(f"{found.text}; choose {' or '.join(ways or _answers(found))}", found.line)
+    first, *others = found.undecided
     said = [_described(first), *(f"line {entry.row.line}: {_described(entry)}" for entry in others)]
-    if len(found.undecided) > _ROWS_SHOWN_MAX:
-        said.append(f"{len(found.undecided) - _ROWS_SHOWN_MAX} more lines are marked")
     ways = ["correct the list"]
     if possible := [entry for entry in found.undecided if not any(doubt.is_fault for doubt in entry.doubts)]:
         ways.append(f"keep those of --accept-lines {_ranges(possible)} that are voters")
@@ -106,18 +114,20 @@ def _refusal(sheets: Sequence[Sheet], choices: Choices, found: Listed | Question
     return TextError("; ".join([*said, ", or ".join(ways)]), first.row.line)
 
 
-def _completions(sheets: Sequence[Sheet], choices: Choices) -> Iterator[Choices]:
-    """Yield choices that give voters. They leave marked rows out: a voter can be added later, a vote not removed."""
+def _completions(
+    sheets: Sequence[Sheet], choices: Choices, skipped: Sequence[Entry] = ()
+) -> Iterator[tuple[Choices, Sequence[Entry]]]:
+    """Yield choices that give voters, and the marked rows that they leave out: a vote cannot be removed later."""
     found = apply_choices(sheets, choices)
     if isinstance(found, Question):
-        for answer in found.answers[-_COMMANDS_SHOWN_MAX:]:
+        for answer in found.answers[:-1][: _COMMANDS_SHOWN_MAX - 1] + found.answers[-1:]:
             yield from _completions(sheets, choices.with_answer(**answer))
     elif found.undecided:
         # A repetition may end with the row that it repeats.
-        own = [entry for entry in found.undecided if not entry.doubts[0].kind.startswith("same-")]
-        yield from _completions(sheets, choices.with_answer(skip_lines=_ranges(own or found.undecided)))
+        own = [entry for entry in found.undecided if not entry.doubts[0].kind.startswith("same-")] or found.undecided
+        yield from _completions(sheets, choices.with_answer(skip_lines=_ranges(own)), [*skipped, *own])
     elif found.kept:
-        yield choices
+        yield choices, skipped
 
 
 def _answers(question: Question) -> list[str]:

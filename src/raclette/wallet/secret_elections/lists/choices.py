@@ -20,6 +20,7 @@ from raclette.wallet.secret_elections.lists.layout import (
     guess_layout,
     likely_sheets,
     means,
+    repeats_names,
     titles_of,
 )
 from raclette.wallet.secret_elections.members import COLUMNS, Member
@@ -144,7 +145,7 @@ def _layout(sheet: Sheet, choices: Choices, accepted: set[int]) -> Layout | Ques
         said = f"{quoted(' '.join(titles).strip())} may be the header, or a voter"
         return Question(header, said, [{"header": str(header)}, {"header": NONE}])
     layout = _with_columns(guess_layout(sheet.rows, header), titles, choices)
-    if blocks := _blocks(layout):
+    if repeats_names(layout, titles) and (blocks := _blocks(layout)):
         return Question(top, "lists stand side by side; take one, and add the other with `election add-voters`", blocks)
     for role, option in _OPTIONS.items():
         columns = layout.columns(f"{role}?")
@@ -153,13 +154,18 @@ def _layout(sheet: Sheet, choices: Choices, accepted: set[int]) -> Layout | Ques
         if columns and not is_confirmed:
             answers = [label_of(titles, column) for column in columns]
             said = f"column {' or '.join(map(quoted, answers))} could hold the {role}"
+            if role == WEIGHT and any(re.match(r"[0-9]+ ?/", row.at(one)) for row in sheet.rows for one in columns):
+                said += " (to weigh by shares such as 120/10000, write only the 120 in the list)"
+            if role == NAME and not repeats_names(layout, titles):
+                pair = ",".join(str(column + 1) for column in columns[:2])  # a first and a last name
+                answers += [pair] * (len(columns) > 1) + [NONE]
             return Question(top, said, [{option: one} for one in answers + [NONE] * (role == WEIGHT)])
     return layout._replace(roles=tuple(UNUSED if role.endswith("?") else role for role in layout.roles))
 
 
 def _blocks(layout: Layout) -> list[dict[str, str]]:
     """Return the columns of each list, if several with the same titles stand side by side."""
-    count = len(layout.columns(f"{ADDRESS}?")) if layout.columns(f"{NAME}?") else 0
+    count = len(layout.columns(f"{ADDRESS}?"))
     blocks: list[dict[str, str]] = [{} for _ in range(count)]
     for role, option in _OPTIONS.items():
         numbers = [str(column + 1) for column in layout.columns(f"{role}?")]

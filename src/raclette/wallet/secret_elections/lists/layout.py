@@ -150,15 +150,23 @@ def guess_layout(rows: Sequence[SheetRow], header: int) -> Layout:
     if any(titles[1:]):  # a column without a title has remarks, unless it is the first
         wordy = [column for column in wordy if titles[column] or not column]
     vague = [one for one in titled("vague") if one in holding(bool)]
+    is_guess = not (names or vague) and len(wordy) > 1
     names = names or vague[:1] or wordy
     if not names and not addresses:
         names = holding(bool)[:1]
     known = [titles[column] for column in names if titles[column]]
-    assign(names, NAME, is_sure=len(set(known)) == len(known) and len(set(titled("full")) & set(names)) < 2)
+    is_repeated = len(set(known)) < len(known) or len(set(titled("full")) & set(names)) > 1
+    assign(names, NAME, is_sure=not (is_guess or is_repeated))
     if not weights:
         codes = titled("code") + [column for column, title in enumerate(titles) if title == "#"]
         assign([one for one in holding(_NUMBER.fullmatch) if one not in codes], WEIGHT, is_sure=False)
     return Layout(header, tuple(roles))
+
+
+def repeats_names(layout: Layout, titles: Sequence[str]) -> bool:
+    """Return whether the name is open since its titles repeat, as in lists side by side."""
+    known = [titles[column] for column in layout.columns(f"{NAME}?") if titles[column]]
+    return len(set(known)) < len(known) or any(map(is_title, known))
 
 
 def _mostly(test: Callable[[str], object], cells: Sequence[str]) -> bool:

@@ -1,5 +1,5 @@
 // The words of motions and abstentions. `ledgers/poll/secret/standings.py` has the same abstentions.
-import { listOf, t } from "../lib/texts.js";
+import { language, listOf, t } from "../lib/texts.js";
 
 /** @typedef {{answers: string[], max: number, blank?: boolean}} Question */
 
@@ -19,8 +19,12 @@ export const MOTIONS = {
   Spanish: { yes: ["Sí", "A favor"], no: ["No", "En contra"], abstain: ["Abstención", "Me abstengo"] },
 };
 
-/** The answers of each motion that the form offers. */
-export const OFFERED = Object.values(MOTIONS).map(({ yes, no, abstain }) => [yes[0], no[0], abstain[0]]);
+const OWN_LANGUAGE = new Intl.DisplayNames("en", { type: "language" }).of(language.code);
+
+/** The answers of each motion that the form offers, first in the page's language. */
+export const OFFERED = Object.entries(MOTIONS)
+  .sort(([a], [b]) => Number(b === OWN_LANGUAGE) - Number(a === OWN_LANGUAGE))
+  .map(([, { yes, no, abstain }]) => [yes[0], no[0], abstain[0]]);
 
 /** @param {string} text */
 const plain = text =>

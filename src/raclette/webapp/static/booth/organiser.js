@@ -230,7 +230,8 @@ export function manage(name, key) {
     };
     const save = () => {
       const voters = chosen();
-      download(`${name}-invitations.csv`, mailMerge(status, base(), voters, enrolled, pin), "text/csv");
+      const part = `${late.firstChild.checked ? "-added-last" : ""}${unused.firstChild.checked ? "-not-voted" : ""}`;
+      download(`${name}${part}-invitations.csv`, mailMerge(status, base(), voters, enrolled, pin), "text/csv");
     };
     const slips = async (_, say) => {
       const made = [], printed = await loadLanguage(votersLanguage(status));
@@ -246,7 +247,7 @@ export function manage(name, key) {
     };
     const opened = sheet(t("Invitations"), !status.election && banner("warn", t("Send them after the key ceremony.")), address.element, status.voted > 0 && unused,
       latest.length > 0 && latest.length < roster.length && late,
-      form(t("Save mail-merge file"), save), h("small", t("The file has each voter's name, email and link. It is also your backup: keep it private.")),
+      form(t("Save mail-merge file"), save), h("small", t("The file has each voter's name, email and link. Keep it private. Only a file of all voters is a backup.")),
       votersLanguageField(status), mailForm(chosen, () => opened.close()), minorForm(t("Make QR slips"), slips));
   }
 

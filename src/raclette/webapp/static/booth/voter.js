@@ -22,6 +22,9 @@ const BALLOTS_MAX = 10;
 export function start(name) {
   frame(t("Voter"));
   const secret = linkedSecret();
+  if (secret === "TEST") {
+    return show("test", () => [title(t("Vote")), outcome("check.good", t("The test link works"), t("It cannot vote. Each voter gets a personal link to this page."))]);
+  }
   if (!isSecret(secret)) {
     return show("cut", () => [title(t("Vote")), outcome("alert.bad", t("This link is incomplete"), t("It must end in # and 22 letters and digits. Copy the whole link from your invitation, or scan its code again."))]);
   }

@@ -14,7 +14,7 @@ import { addVoters, enrol, enrolledAt, loadRemoved, replaceLink, validLink } fro
 /** @typedef {import("./lists/sheets.js").Sheet} Sheet */
 
 const ABOUT = t(
-  "One row for each voter, with any columns, such as name, email and weight. Names and addresses stay in this browser, unencrypted, until you delete the list after the election.",
+  "One row for each voter, with any columns, such as name, email and weight. Names, addresses and all other columns with a title stay in this browser, unencrypted, until you delete the list after the election.",
 );
 const ELSEWHERE = t("Voters were removed in another browser or by command. Make sure that they are not ticked here.");
 

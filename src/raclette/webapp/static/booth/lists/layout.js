@@ -182,12 +182,23 @@ export function guessLayout(rows, header) {
   const any = addresses.length ? [] : holding(/./);
   const names = firstFilled([...first, ...titled("last"), ...full], vague.slice(0, 1), wordy, any.slice(0, 1));
   const known = names.map(column => titles[column]).filter(Boolean);
-  assign(names, "name", new Set(known).size === known.length && full.length < 2);
+  const isGuess = names === wordy && names.length > 1;
+  assign(names, "name", !isGuess && new Set(known).size === known.length && full.length < 2);
   if (!weights.length) {
     const numbers = holding(NUMBER).filter(column => titles[column] !== "#" && !means("code", titles[column]));
     assign(numbers, "weight", false);
   }
   return { header, roles };
+}
+
+/**
+ * Return whether the name is open since its titles repeat, as in lists side by side.
+ * @param {string[]} roles
+ * @param {string[]} titles
+ */
+export function repeatsNames(roles, titles) {
+  const known = titles.filter((title, column) => title && roles[column] === "name?");
+  return new Set(known).size < known.length || known.some(isTitle);
 }
 
 /**

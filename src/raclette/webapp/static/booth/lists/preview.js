@@ -7,8 +7,8 @@ import { described, isNewAddress } from "../details.js";
 import { exposureOf } from "../exposure.js";
 import { caution, labelled, number, tick } from "../parts.js";
 import { WEIGHT_MAX } from "./entries.js";
-import { columnsOf, guessHeader, guessLayout, titlesOf } from "./layout.js";
-import { hasFault, kindsOf, review, votersIn } from "./review.js";
+import { columnsOf, guessHeader, guessLayout, repeatsNames, titlesOf } from "./layout.js";
+import { hasFault, kindsOf, otherColumns, review, votersIn } from "./review.js";
 import { doubtsOf, ListTable, redraw } from "./table.js";
 
 /** @typedef {import("./review.js").Reviewed} Reviewed */
@@ -22,6 +22,9 @@ const action = (label, key, onclick) => h("button.link", { type: "button", "data
 
 /** @param {import("./sheets.js").Row} row */
 const excerpt = row => row.cells.filter(Boolean).join(" · ").slice(0, 60);
+
+/** @param {Reviewed} entry */
+const nameOf = entry => entry.name || entry.email || excerpt(entry.row);
 
 /** @param {{weight: number}[]} voters */
 const weightOf = voters => voters.reduce((all, voter) => all + voter.weight, 0);
@@ -120,12 +123,12 @@ export class SheetPreview {
   }
 
   /**
-   * Give a column its role. A name can have several columns; for another role, this one displaces the others.
+   * Give a column its role, which settles the question about it. Only a name can have several columns.
    * @param {number} column
    * @param {string} role
    */
   setRole(column, role) {
-    const displaced = role === "name" ? [] : [role, `${role}?`];
+    const displaced = role === "name" ? ["name?"] : [role, `${role}?`];
     this.layout.roles = this.layout.roles.map(other => (displaced.includes(other) ? "unused" : other));
     this.layout.roles[column] = role;
     this.update();
@@ -175,11 +178,17 @@ export class SheetPreview {
         corrects &&
         h("p.text", t("{old} becomes {corrected}.", { old: described(known), corrected: described(entry) })),
     );
+    const stored = otherColumns(this.titles, this.layout.roles).map(([title]) => `"${title}"`);
     this.replacing.hidden = !this.readdressed().length;
     fill(
       this.summary,
       facts([t("New voters"), number(fresh.length)], [t("Their weight"), number(weightOf(having("in")))], ...counts),
       corrections,
+      stored.length > 0 &&
+        h(
+          "small.text",
+          t("Also stored in this browser and the mail-merge file: {columns}.", { columns: listOf(stored) }),
+        ),
       titles.map(row =>
         h(
           "small.text",
@@ -202,7 +211,7 @@ export class SheetPreview {
         ],
       );
     }
-    if (roles.includes("name?") && roles.includes("address?")) {
+    if (repeatsNames(roles, this.titles) && roles.includes("address?")) {
       yield caution(t("Lists stand side by side. Choose the columns of one, and add the file again for the other."));
       return;
     }
@@ -227,7 +236,7 @@ export class SheetPreview {
     }
   }
 
-  /** Return a line for each kind of marked rows, with the buttons that decide all of them. */
+  /** Return a line for each kind of marked rows, with their names and the buttons that decide all of them. */
   rowQuestions() {
     /** @type {Map<string, Reviewed[]>} */
     const groups = new Map();
@@ -245,12 +254,15 @@ export class SheetPreview {
       const text = [
         t('Row {line}: "{name}" {doubts}.', {
           line: first.row.line,
-          name: first.name || first.email || excerpt(first.row),
+          name: nameOf(first),
           doubts: doubtsOf(first),
         }),
         others.length > 0 && [
           " ",
           t("Likewise {count} more row.|Likewise {count} more rows.", { count: others.length }),
+          " ",
+          others.map(one => t("Row {line}: {row}", { line: one.row.line, row: nameOf(one) })).join("; "),
+          ".",
         ],
         !open.length && h("b", " ", t("Kept: {kept} of {count}.", { kept: number(kept), count: number(all.length) })),
       ];

@@ -5,7 +5,7 @@ import { isSecret } from "../links.js";
 import { loadRemoved, loadRoster } from "../roster.js";
 import { wordsOf } from "./doubts.js";
 import { readEntries, textAt } from "./entries.js";
-import { titlesOf } from "./layout.js";
+import { columnsOf, titlesOf } from "./layout.js";
 
 /** @typedef {import("./doubts.js").Entry} Entry */
 /** @typedef {import("../details.js").Voter} Voter */
@@ -147,19 +147,33 @@ function finder(people) {
 }
 
 /**
+ * Return title and place of the columns that are stored beside name, address and weight.
+ * @param {string[]} titles
+ * @param {string[]} roles
+ * @returns {[string, number][]}
+ */
+export function otherColumns(titles, roles) {
+  const isSplit = columnsOf(roles, "name").length > 1;
+  return titles.flatMap((title, column) => {
+    const isName = roles[column] === "name";
+    if (!title || ["address", "weight"].includes(roles[column])) return [];
+    if (!/^(name|email|weight|link)$/i.test(title)) return [[title, column]];
+    return isName && isSplit ? [[`${title} (${column + 1})`, column]] : [];
+  });
+}
+
+/**
  * Return the rows that get links, as the roster stores them: with the other columns that have a title.
  * @param {Reviewed[]} entries
  * @param {string[]} titles
  * @param {string[]} roles
  */
 export function votersIn(entries, titles, roles) {
-  const others = [...titles.keys()].filter(
-    column => !["address", "weight"].includes(roles[column]) && !/^(name|email|weight|link|)$/i.test(titles[column]),
-  );
+  const others = otherColumns(titles, roles);
   return entries
     .filter(entry => entry.state === "in")
     .map(({ row, name, email, weight, secret }) => {
-      const more = others.map(column => [titles[column], textAt(row, [column])]);
+      const more = others.map(([title, column]) => [title, textAt(row, [column])]);
       return { name, email, weight, more, secret };
     });
 }

@@ -55,6 +55,7 @@ export class ListTable {
     const head = h(
       "tr",
       h("th", { scope: "col" }, this.tickOfAll()),
+      h("th", { scope: "col" }, t("Name in the invitation")),
       columns,
       hasNotes && h("th", { scope: "col" }, t("Note")),
     );
@@ -151,6 +152,7 @@ export class ListTable {
     return h(
       `tr.${state}`,
       h("th", { scope: "row" }, h("label", tick, row.line)),
+      h("td", { title: entry.name }, h("b", entry.name)),
       cells,
       hasNotes && h("td.note", note),
     );
