@@ -45,7 +45,10 @@ def test_page_lists_each_act_with_author_and_targets(network, tmp_path):
         alice, bob, carol = (network.run("treasury", "members", one)[0]["name"] for one in ("alice", "bob", "carol"))
         maria.sees(f"The administrator {alice} has proposed", f"Recovery proposed By {alice}")
         check(maria, "proposer")
-        maria.use("Treasury")
+        maria.ask("""void new MutationObserver(() => window.wasEmpty ||= document.body.innerText.includes("No changes"))
+            .observe(document.body, { childList: true, subtree: true })""")
+        maria.use("Treasury", "Starting money")
+        assert maria.ask("window.wasEmpty") is False
         maria.use("Acts of administrators", "Recovery proposed maria · New key 0x1111")
         maria.sees(f"Permission revoked {bob} and {carol} · Member By {alice}")
         check(maria, "acts")
@@ -61,6 +64,7 @@ def test_iphone_warns_of_deletion_and_used_invitation_leads_back(network, tmp_pa
         assert warning not in phone.text()
         phone.call("Emulation.setUserAgentOverride", userAgent="Mozilla/5.0 (iPhone)")
         visit(phone, link, warning)
+        phone.enter({"Name": "Maria Müller-Groß"}, "Try “maria-muller-gross”")
         join(phone, link, "maria")
         phone.open("about:blank")
         phone.call("Storage.clearDataForOrigin", origin=network.page, storageTypes="all")
@@ -93,6 +97,8 @@ def test_links_reach_the_account_when_encoded_or_pasted(network, tmp_path):
         check(maria, "elsewhere")
         join(maria, invitation(network).replace("#", "%23"), "maria")
         paste(request)
+        values = "[...document.querySelectorAll('dialog[open] input')].map(one => one.value)"
+        eventually(lambda: maria.ask(values) == [bob["name"], "7.50", "Bread"], "the request's name and price")
         check(maria, "pasted")
         maria.use("Preview", "Bread")
         maria.use("Pay 7.50", "Paid")

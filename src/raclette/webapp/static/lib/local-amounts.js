@@ -110,7 +110,8 @@ export function shortAmount(wei, locale) {
  */
 export function editableAmount(wei, locale) {
   const text = formatAmount(wei).replace(".", decimalMark(locale));
-  return readAmounts(text, locale).length > 1 ? `${text}0` : text;
+  const isShortPrice = /[.,]\d$/.test(text) && (currency?.decimals ?? 0) >= PRICE_DECIMALS;
+  return isShortPrice || readAmounts(text, locale).length > 1 ? `${text}0` : text;
 }
 
 /**

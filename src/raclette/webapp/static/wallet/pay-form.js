@@ -3,7 +3,7 @@ import { banner, field, form, sheet } from "../lib/components.js";
 import { coins } from "../lib/local-amounts.js";
 import { t } from "../lib/texts.js";
 import { amountField } from "./amount-field.js";
-import { findRecipient } from "./contacts.js";
+import { findRecipient, nameOf } from "./contacts.js";
 import { readLink } from "./links.js";
 import { reviewPayment } from "./pay.js";
 import { recipientField } from "./recipients.js";
@@ -22,6 +22,8 @@ export function openPay(request = { to: "" }, opened = sheet(t("Pay"))) {
   }
   const hint = session.balance !== null && t("You have {amount}", { amount: coins(session.balance) });
   const amount = amountField({ value: asked, autofocus: Boolean(to), hint });
+  // What the field shows for the request's recipient. The payment still goes to the link's address.
+  let shownName = to;
 
   /** @type {import("../lib/components.js").Submit} */
   async function next(values) {
@@ -31,8 +33,9 @@ export function openPay(request = { to: "" }, opened = sheet(t("Pay"))) {
     const value = amount.read();
     const text = values.message?.trim() ?? "";
     if (!value && !text) throw new Error(t("Enter an amount above 0."));
-    const recipient = await findRecipient(values.to);
-    const isAsked = values.to === to || [recipient.address.toLowerCase(), recipient.name].includes(to.toLowerCase());
+    const typed = values.to === shownName ? to : values.to;
+    const recipient = await findRecipient(typed);
+    const isAsked = typed === to || [recipient.address.toLowerCase(), recipient.name].includes(to.toLowerCase());
     await reviewPayment(opened, recipient, value, text, show, isAsked ? request : undefined);
   }
 
@@ -56,4 +59,12 @@ export function openPay(request = { to: "" }, opened = sheet(t("Pay"))) {
   });
   const show = () => opened.show(t("Pay"), entry);
   show();
+
+  async function showName() {
+    const name = await nameOf(to).catch(() => null); // the preview reports a lost connection
+    if (!name || input.value !== to || document.activeElement === input) return;
+    shownName = name;
+    input.value = name;
+  }
+  if (/^0x[0-9a-f]{40}$/i.test(to)) showName();
 }

@@ -1,5 +1,5 @@
 // Sheets about the account itself: its name, and the menu of its settings.
-import { NAME_RULE, isName, registration } from "../lib/actions.js";
+import { isName, registration } from "../lib/actions.js";
 import { shortAddress } from "../lib/bytes.js";
 import { copyable, field, form, row, sheet } from "../lib/components.js";
 import { h } from "../lib/dom.js";
@@ -9,6 +9,7 @@ import { query } from "../lib/rpc.js";
 import { rich, t } from "../lib/texts.js";
 import { isBackedUp } from "./accounts.js";
 import { openBackup } from "./backup.js";
+import { nameAdvice } from "./names.js";
 import { openPassphrase, openRemoval } from "./protection.js";
 import { openContacts } from "./recipients.js";
 import { prepareOwn, review } from "./sending.js";
@@ -19,7 +20,7 @@ export const badge = (name, kind = "") => h(`.badge.${kind}`, icon(name));
 /** Return the name that was typed. Throws if it is invalid or taken. */
 export async function freeName(text) {
   const name = text.trim().replace(/^@/, "").toLowerCase();
-  if (!isName(name)) throw new Error(NAME_RULE);
+  if (!isName(name)) throw new Error(nameAdvice(name));
   if (await query("whois", name)) throw new Error(t("The name “{name}” is taken.", { name }));
   return name;
 }

@@ -21,8 +21,8 @@ import { batches } from "./tickets.js";
 /** @typedef {import("../history.js").Row & {account: {address: string, name: string | null}}} Change */
 
 const LABELS_SHOWN = 3;
-// One page of the reserve's history, from `cursor` on.
-let page = { cursor: null, next: null, note: "", changes: /** @type {Change[]} */ ([]) };
+// One page of the reserve's history, from `cursor` on. `changes` is null until the first answer.
+let page = { cursor: null, next: null, note: "", changes: /** @type {Change[] | null} */ (null) };
 
 /** @param {import("../history.js").Row} transaction */
 const wordsOf = ({ input }) => new TextDecoder().decode(fromHex(input)).split(" ");
@@ -117,7 +117,9 @@ function content() {
     section(
       t("Changes of circulation"),
       page.cursor && turn(t("Show the newest"), () => null),
-      page.changes.length ? h(".card.list", page.changes.map(changeRow)) : h("p.muted", t("No changes to show.")),
+      page.changes?.length
+        ? h(".card.list", page.changes.map(changeRow))
+        : !page.note && h("p.muted", page.changes ? t("No changes to show.") : t("Loading…")),
       page.note && banner("info", page.note),
       page.next && turn(t("Show older"), () => page.next),
     ),
