@@ -64,6 +64,16 @@ def test_new_network_refuses_a_wrong_founding(tmp_path, options, message):
     assert message in done.err
 
 
+def test_imported_members_get_no_role(tmp_path):
+    member = f"0x{'33' * 20}"
+    Path("old.json").write_text(json.dumps({member: {"balance": str(10**18)}}))
+    options = f"--hosts=127.0.0.1 --currency T --alloc old.json --admin 0x{'22' * 20}".split()
+    done = Shell(tmp_path)("new", "network", "shop", *options, RACLETTE_PASSPHRASE=PASSPHRASE)
+    assert done.code == 0, done.err
+    roles = json.loads((NODE / "genesis.json").read_text())["config"]["ledger"]["permissions"]
+    assert {role for role, holders in roles.items() if member in str(holders)} == set()
+
+
 def test_founders_are_warned_and_a_node_refuses_block_rewards(tmp_path):
     shell = Shell(tmp_path)
     notes = shell(*typed("new network"), RACLETTE_PASSPHRASE=PASSPHRASE).err

@@ -8,7 +8,7 @@ from raclette.chain.genesis import Genesis, owners_of
 from raclette.ledgers import ledger_of, ledgers_with, traits_of
 from raclette.ledgers.community.treasury.actions import RESERVE
 from raclette.ledgers.community.treasury.settings import Settings
-from raclette.ledgers.permissions import ISSUE, PERMISSIONS
+from raclette.ledgers.permissions import ISSUE, ORGANISE, PERMISSIONS
 from raclette.ledgers.traits import TREASURY
 from raclette.primitives.defaults import DEFAULT_PROTOCOL
 from raclette.primitives.errors import ConfigError
@@ -73,6 +73,8 @@ def with_treasury(genesis: Genesis, founding: Founding | None) -> Genesis:
             f"--ceiling is {show(founding.ceiling)}; accepted: at least the first accounts' {show(given)}"
         )
     permissions = {**genesis.ledger_parameters[PERMISSIONS], ISSUE: []}
+    if ORGANISE in permissions:  # a role would keep the first members from being recovered (TRE-16)
+        permissions[ORGANISE] = []
     genesis = replace(
         genesis,
         ledger_parameters={
