@@ -30,7 +30,6 @@ class Entry(NamedTuple):
 HABITS = {
     "start": "up",
     "run": "up",
-    "explorer": "up",
     "pay": "send",
     "transfer": "send",
     "simulate": "sim",
@@ -41,6 +40,7 @@ _STOP = "Ctrl-C in its terminal stops `raclette up`, `dev` or `node`; `systemctl
 INSTEAD = {
     "stop": _STOP,
     "down": _STOP,
+    "explorer": "a node serves it, usually at http://127.0.0.1:8545/explorer; `raclette up` prints the address",
     "logs": "`raclette up` writes FOLDER/NODE/log; `journalctl --user -u NAME` shows a service's log",
 }
 SECTIONS: Mapping[str, Sequence[Entry]] = {
