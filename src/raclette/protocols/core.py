@@ -7,6 +7,8 @@ deliberately not shared, so that each protocol can be read in its own folder.
 
 from collections.abc import Callable
 
+from collections.abc import Container
+
 from raclette.chain.block import Block
 from raclette.chain.header import Header
 from raclette.engine.contract import EngineSetup, time_of_day
@@ -63,6 +65,8 @@ class FinalisingCore(EngineCore):
         self.final = setup.chain.finalized
         # hash -> peer we asked last.
         self.wanted: dict[bytes, bytes] = {}
+        # hash -> the latest round that a requested block can have.
+        self._wanted_until: dict[bytes, int] = {}
         # hash -> position (height or round) of each unfinalised block whose body is in the records.
         self.bodies: dict[bytes, int] = {}
         self._forgotten: list[bytes] = []
@@ -101,12 +105,28 @@ class FinalisingCore(EngineCore):
 
     def want(self, block_hash: bytes, peer: bytes) -> None:
         """Request a block from `peer` unless it is already requested. Retries go to other peers."""
+        self._wanted_until.pop(block_hash, None)
         if block_hash in self.wanted or peer == self.node_id:
             return
         while len(self.wanted) >= WANTED_MAX:
             self.wanted.pop(next(iter(self.wanted)))
         self.wanted[block_hash] = peer
         self.emit(Fetch(peer, block_hash))
+
+    def want_until(self, block_hash: bytes, peer: bytes, round: int) -> None:
+        """Request a block that a message of `round` names. The request ends when that round is final."""
+        ends = {block: last for block, last in self._wanted_until.items() if block in self.wanted}
+        if block_hash in ends or block_hash not in self.wanted:
+            ends[block_hash] = max(round, ends.get(block_hash, 0))
+        self.want(block_hash, peer)
+        self._wanted_until = ends
+
+    def end_requests(self, final_round: int, decided: Container[bytes] = ()) -> None:
+        """Stop asking for blocks up to this round, which are final or abandoned, unless they are `decided`."""
+        for block_hash in [block for block, last in self._wanted_until.items() if last <= final_round]:
+            del self._wanted_until[block_hash]
+            if block_hash not in decided:
+                self.wanted.pop(block_hash, None)
 
 
 class CommitteeCore(FinalisingCore):

@@ -145,3 +145,13 @@ def test_hunt_finds_the_fork_of_a_planted_mistake(name, right, wrong):
     file.write_text(file.read_text().replace(right, wrong))
     breaches = (breach for seed in range(200) for breach in forks.run(forks.draw(name, seed)).breaches)
     assert any(breach.checker == "agreement" for breach in breaches)
+
+
+def test_request_for_an_abandoned_block_ends_when_its_round_is_final():
+    world = world_of()
+    engine = world[0].engine
+    engine.header_of(BLOCK, signed(world, 1, Vote(1, BLOCK)))
+    engine.header_of(OTHER, signed(world, 1, Vote(2, OTHER)))
+    world.submit(b"pay bob")
+    world.run_for(300)
+    assert (engine.round_of(engine.final), list(engine.wanted)) == (1, [OTHER])

@@ -14,7 +14,7 @@ from raclette.protocols.certified import Decided
 from raclette.protocols.core import WANTED_MAX
 from raclette.protocols.kit.finality import DecodedCertificate
 from raclette.protocols.kit.messaging import WINDOW, Speaker
-from raclette.protocols.kit.words import claims_in
+from raclette.protocols.kit.words import claims_in, words_in
 
 ROUND_BYTES = 8
 
@@ -53,7 +53,7 @@ class Learner(Speaker):
         header = self.chain.header(block_hash)
         if header is None:
             holder = next((claim.author for claim in claims_in(shown) if claim.author != self.node_id), self.node_id)
-            self.want(block_hash, holder)
+            self.want_until(block_hash, holder, max((word.round for word in words_in(shown)), default=self.round))
         return header
 
     def finalize(self, block_hash: bytes, proof: Any) -> None:
@@ -114,6 +114,7 @@ class Learner(Speaker):
         # The chain sends `Pending` again after adopting the block if transactions remain.
         self._pending = False
         self.forget_bodies(self.round_of(final))
+        self.end_requests(self.round_of(final), self._missing)
         self.forget_words()
 
     def overtaken(self) -> None:

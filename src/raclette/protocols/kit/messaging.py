@@ -74,7 +74,7 @@ class Speaker(CommitteeCore):
         """Sign, persist and send `word` to the replicas `to` (default: all). Repeating a word has no effect.
 
         Returns False and sends nothing on an observer, or if this replica has signed a different word of this kind for
-        this round or a later one.
+        this round or a later one. During a stall, the last word of each kind is sent again to all, whatever `to` was.
         """
         if self.me is None:
             return False

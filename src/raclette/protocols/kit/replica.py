@@ -199,7 +199,7 @@ class Replica(Learner, DecidingEngine):
             return False
         parent = self.chain.header(header.parent_hash)
         if parent is None:
-            self.want(header.parent_hash, proposal.sender)
+            self.want_until(header.parent_hash, proposal.sender, proposal.round - 1)
             return False
         try:
             if header.extra_data != extra_data(proposal.sender, proposal.round):

@@ -71,7 +71,7 @@ class Core(CommitteeCore):
         """Request a certificate's block from a signer; every honest signer has it."""
         holder = next((self.committee.ids[number] for number, _ in certificate.votes if number != self.me), None)
         if holder is not None:
-            self.want(certificate.block_hash, holder)
+            self.want_until(certificate.block_hash, holder, certificate.iteration)
 
     # --- queries --------------------------------------------------------------------------------------------------
 

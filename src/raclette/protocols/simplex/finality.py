@@ -82,6 +82,7 @@ class Finality:
             self.missing = None
         if core.final_iteration >= core.iteration:
             self.skip_to(core.final_iteration + 1)
+        core.end_requests(core.final_iteration)
         core.forget_old()
 
     def overtaken(self) -> None:

@@ -216,7 +216,7 @@ class Voting:
         """Fetch a proposal's notarized parent, which need not be the highest notarized block."""
         core = self.core
         if any(known.block_hash == header.parent_hash for known in core.notarized.values()):
-            core.want(header.parent_hash, core.committee.ids[leader])
+            core.want_until(header.parent_hash, core.committee.ids[leader], core.iteration - 1)
 
     def extends_notarized(self, parent: Header, iteration: int) -> bool:
         """Return whether `parent` is notarized or final and only dummies follow it before `iteration` (SIM-12)."""

@@ -26,6 +26,7 @@ def left_over(node: Node, liars: Container[bytes] = ()) -> dict[str, int]:
         "assemblies": len(blocks._assemblies),
         "judging": len(blocks.judging),
         "requests of peers": sum(abs(known.requests) for known in sync._peers.values()),
+        "blocks that the engine requests": node.engine.status().get("fetching", 0),
         "owed": sum(known.owed for peer, known in sync._peers.items() if peer not in liars),
     }
     return {name: size for name, size in sizes.items() if size}
