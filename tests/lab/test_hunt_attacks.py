@@ -168,3 +168,60 @@ def test_a_finding_spells_out_each_lie_on_one_line():
     assert re.search(r'"say".*"child of', text)
     assert "choice" not in text
     assert "could not happen" not in hunt("unjustified --replay found/replay.json", 1)
+
+
+def write_attack(**schedule):
+    Path("attack.json").write_text(json.dumps({"format": 1, "tactic": "forks", "schedule": schedule}))
+
+
+def step(kind, round, phase, places, **keys):
+    return {"kind": kind, "round": round, "phase": phase, "places": places, **keys}
+
+
+def test_a_long_attack_checks_progress_or_says_that_it_did_not():
+    steps = [step("delay", 1, "prevote", [2, 3]), step("delay", 2, "prevote", [1, 3])]
+    steps += [step("delay", round, "prevote", [1, 2, 3], senders=[0]) for round in (3, 5, 6, 7)]
+    BUGS["lock_kept"].write(Path())
+    write_attack(rounds=8, liar=0, steps=steps)
+    assert "broken liveness" in hunt("lock_kept --replay attack.json", 1)
+    write_attack(rounds=8, liar=0, steps=steps, brief=True)
+    verdict = "final blocks: 0 everything held, but these checks were skipped or relaxed: liveness"
+    assert verdict in hunt("lock_kept --replay attack.json", 0)
+
+
+@pytest.mark.parametrize("example", ["tendermint", "fast_hotstuff", "qbft"])
+def test_grown_timeouts_are_no_stall(example):
+    Bug("correct", example).write(Path())
+    write_attack(rounds=12, liar=1, steps=[step("delay", round, "proposal", [0, 2, 3]) for round in range(1, 14)])
+    assert "skipped" not in hunt("correct --replay attack.json", 0)
+
+
+def test_the_liar_sends_a_false_certificate_in_a_note():
+    others = [1, 3, 4, 5]
+    steps = [
+        step("delay", 1, "vote", others),
+        step("say", 2, "nullification", others, fields={"votes": [{"round": 1}] * 3}),
+        step("say", 2, "proposal", others, fields={"header": "child of genesis"}),
+    ]
+    write_attack(rounds=3, nodes=6, liar=2, steps=steps)
+    BUGS["words_counted"].write(Path())
+    Bug("correct", "minimmit").write(Path())
+    assert "broken agreement" in hunt("words_counted --replay attack.json", 1)
+    assert "r2 nullification, r2's nullify of round 1" in hunt("correct --replay attack.json", 0)
+
+
+def test_a_liar_must_not_halt_a_perfect_network():
+    hears_nullify = "if self.is_undecided(round):", "if self.is_undecided(round) and not self.heard(Nullify, round):"
+    Bug("timid", "minimmit", edits=(hears_nullify,)).write(Path())
+    Bug("correct", "minimmit").write(Path())
+    steps = [step("say", round, "nullify", [0, 2, 3, 4, 5], fields={"round": round + 1}) for round in range(1, 19)]
+    write_attack(rounds=18, nodes=6, liar=1, decides=19, steps=steps)
+    assert "on a perfect network" in hunt("timid --replay attack.json", 1)
+    assert "everything held" in hunt("correct --replay attack.json", 0)
+
+
+def test_a_delay_ends_just_after_a_timer():
+    Bug("correct", "minimmit").write(Path())
+    write_attack(rounds=1, nodes=6, steps=[step("delay", 1, "proposal", [0, 2, 3, 4, 5], timer="patience")])
+    told = hunt("correct --replay attack.json", 0)
+    assert told.index(" nullify") < told.index("the delayed proposal of round 1 arrives") < told.index("network heals")

@@ -83,3 +83,12 @@ def test_a_replay_file_is_read_back_or_refused():
     assert FORKS.read("correct", json.loads(text), "schedule") == schedule
     with pytest.raises(ConfigError, match=r"steps\.0\.phase: 'prevot' is unknown"):
         FORKS.read("correct", json.loads(text.replace("prevote", "prevot")), "schedule")
+
+
+def test_a_pass_names_a_guard_that_never_refused():
+    guard = "is_next and self.may_prevote(block_hash, 0)", "round != 987654 and is_next and self.may_prevote(block_hash, 0)"
+    Bug("guarded", "tendermint", edits=(guard,)).write(Path())
+    line = Path("guarded.py").read_text().partition("987654")[0].count("\n") + 1
+    told = command("hunt guarded --tactic forks --seeds 3 --jobs 1")
+    assert f"guarded.py:{line}: never false: round != 987654" in told
+    assert "never true: round != 987654" not in told

@@ -15,7 +15,7 @@ from raclette.lab.hunt.outcome import Outcome
 from raclette.lab.hunt.pool import run_seeds
 from score.bugs import EXAMPLES, KNOWN, UNSEEN, Bug
 
-BUG_SECONDS, CORRECT_SECONDS = 60, 180
+BUG_SECONDS, CORRECT_SECONDS = 60, 120
 HEADING = "\n## Results\n"
 
 

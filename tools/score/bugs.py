@@ -139,6 +139,12 @@ KNOWN = (
             ),
         ),
     ),
+    Bug(
+        "words_counted",
+        "minimmit",
+        "A certificate may repeat an author.",
+        edits=(("self.seats_of(votes) >= self.small_quorum", "len(votes) >= self.small_quorum"),),
+    ),
 )
 # No draw was changed for these. A change of the hunt for one of them moves it to `KNOWN`.
 UNSEEN = (
@@ -186,5 +192,35 @@ UNSEEN = (
         "A restart forgets the longest notarised chain.",
         "radixdlt/babylon-node/pull/110",
         (("self.keep(Longest(notarised))", "pass"),),
+    ),
+    Bug(
+        "nullifies_voted",
+        "minimmit",
+        "A replica that has voted nullifies after its timeout.",
+        edits=(("(is_late and self.is_undecided(round))", "is_late"),),
+    ),
+    Bug(
+        "any_parent",
+        "minimmit",
+        "A proposal may extend any block.",
+        edits=(("proposal.header.parent_hash in parents", "True"),),
+    ),
+    Bug(
+        "tiny_quorum",
+        "minimmit",
+        "The small quorum is f + 1.",
+        edits=(("2 * self.committee.faults + 1", "self.committee.faults + 1"),),
+    ),
+    Bug(
+        "no_dissent",
+        "minimmit",
+        "A replica that has voted never nullifies.",
+        edits=((" or self.dissent(round) >= self.small_quorum", ""),),
+    ),
+    Bug(
+        "unequal_words",
+        "minimmit",
+        "A certificate may mix rounds and blocks.",
+        edits=(("return are_equal and ", "return "),),
     ),
 )

@@ -220,6 +220,7 @@ def _show(report: "HuntReport") -> None:
     reached = len(coverage.situations) - len(never)
     remark("situations:", f"{reached:,} of {len(coverage.situations):,} reached; --json names the others", "dim")
     if not report.caught:
+        _show_untested(coverage)
         _show_votes(coverage)
     for finding in report.findings[:SHOWN_FINDINGS_MAX]:
         remark(f"seed {finding.seed}", f"({finding.tactic}) {finding.breach}", "red")
@@ -237,6 +238,21 @@ def _show(report: "HuntReport") -> None:
                 console.print(f"    {line}", markup=False, highlight=False, soft_wrap=True)
     if report.findings:
         console.print("see it happen: the replay with --explore", markup=False)
+
+
+def _show_untested(coverage: "Coverage") -> None:
+    """Print the conditions of a custom protocol that no run saw both ways."""
+    untested = coverage.untested
+    if not untested:
+        return
+    remark("not tested:", "no run took these branches of your code, so a bug in them would pass", "yellow")
+    for branch in untested:
+        console.print(f"  {branch}", markup=False, highlight=False, soft_wrap=True)
+    console.print(
+        'To test a guard, remove it and write the attack that it stops; the manual\'s page "Write an attack" shows how.'
+        f" `raclette hunt {coverage.protocol} --replay attack.json` plays it.",
+        markup=False,
+    )
 
 
 def _show_votes(coverage: "Coverage") -> None:
@@ -304,6 +320,7 @@ def _show_replay(
                 "breaches": [breach.to_json() for breach in outcome.breaches],
                 "happened": dict(outcome.happened),
                 "digest": outcome.digest,
+                "excused": list(outcome.excused),
                 "story": list(outcome.story),
                 "unplayed": list(outcome.unplayed),
                 "schedule": content.schedule.to_json(),
@@ -323,12 +340,30 @@ def _show_replay(
         remark("broken", breach, "red")
         if breach.traceback:
             console.print(breach.traceback, markup=False)
-    if not outcome.breaches and outcome.unplayed:
-        console.print("[yellow]everything held, but the schedule was not played in full[/yellow]")
-    elif not outcome.breaches:
-        console.print("[green]everything held[/green]")
+    if not outcome.breaches:
+        _show_pass(outcome, content.without)
     if screen is not None:
         screen.tell()
+
+
+def _show_pass(outcome: "Outcome", without: Sequence[str]) -> None:
+    """Print the verdict of a run without a violation, with all that it does not cover."""
+    from raclette.lab.hunt.engines.run_schedule import HEALED
+    from raclette.lab.hunt.outcome import FINAL_BLOCKS
+
+    if outcome.tactic == "forks":
+        remark("final blocks:", outcome.happened.get(FINAL_BLOCKS, 0), "dim")
+    elif "blocks" in outcome.happened:
+        remark("blocks:", outcome.happened["blocks"], "dim")
+    # Progress is always checked after healing, so that is no gap of this run.
+    skipped = [*without, *(reason for reason in outcome.excused if reason != HEALED)]
+    gaps = ["the schedule was not played in full"] if outcome.unplayed else []
+    if skipped:
+        gaps.append(f"these checks were skipped or relaxed: {'; '.join(skipped)}")
+    if gaps:
+        remark("everything held, but", ", and ".join(gaps), "yellow")
+    else:
+        console.print("[green]everything held[/green]")
 
 
 @examples(

@@ -11,9 +11,10 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from functools import lru_cache
 from importlib import import_module
+from pathlib import Path
 from pkgutil import iter_modules
 from types import CodeType, FunctionType, ModuleType
-from typing import Any
+from typing import Any, NamedTuple
 
 from raclette.protocols import find_protocol
 
@@ -26,16 +27,30 @@ _LEFT_OUT = ("parameters", "codec", "lab")
 _LIMIT = "_MAX"
 
 
+class Branch(NamedTuple):
+    """One outcome of a condition. `name` is its function, its text, and "yes" or "no"."""
+
+    file: str
+    line: int
+    name: str
+
+    def __str__(self) -> str:
+        what = self.name.partition(": ")[2]
+        text, _, outcome = what.rpartition(": ")
+        never = {"yes": f"never true: {text}", "no": f"never false: {text}"}.get(outcome, f"never entered: {what}")
+        return f"{self.file}:{self.line}: {never}"
+
+
 class _Marker(ast.NodeTransformer):
     """Transformer that rewrites a condition `x` to `(mark(k) is None) if x else (mark(k + 1) is not None)`."""
 
-    def __init__(self, module: str, names: list[str]) -> None:
-        self._path = [module]
-        self._names = names
+    def __init__(self, module: str, file: str, branches: list[Branch]) -> None:
+        self._path, self._file = [module], file
+        self._branches = branches
 
-    def _number(self, what: str) -> int:
-        self._names.append(f"{'.'.join(self._path)}: {what}")
-        return len(self._names) - 1
+    def _number(self, what: str, line: int) -> int:
+        self._branches.append(Branch(self._file, line, f"{'.'.join(self._path)}: {what}"))
+        return len(self._branches) - 1
 
     def _mark(self, number: int) -> ast.expr:
         return ast.Call(ast.Name(_MARK, ast.Load()), [ast.Constant(number)], [])
@@ -45,7 +60,7 @@ class _Marker(ast.NodeTransformer):
         if _LIMIT in words:
             return node
         words = words if len(words) <= WORDS_MAX else words[: WORDS_MAX - 3] + "..."
-        yes, no = self._number(f"{words}: yes"), self._number(f"{words}: no")
+        yes, no = self._number(f"{words}: yes", node.lineno), self._number(f"{words}: no", node.lineno)
         is_none = ast.Compare(self._mark(yes), [ast.Is()], [ast.Constant(None)])
         is_some = ast.Compare(self._mark(no), [ast.IsNot()], [ast.Constant(None)])
         inner: Any = self.generic_visit(node) if isinstance(node, ast.Compare) else self.visit(node)
@@ -94,7 +109,8 @@ class _Marker(ast.NodeTransformer):
         return self._enter(node, f"except {ast.unparse(node.type) if node.type else ''}")
 
     def _enter(self, node: Any, what: str) -> Any:
-        node.body.insert(0, ast.copy_location(ast.Expr(self._mark(self._number(what))), node.body[0]))
+        number = self._number(what, node.body[0].lineno)
+        node.body.insert(0, ast.copy_location(ast.Expr(self._mark(number)), node.body[0]))
         return node
 
     def visit_ClassDef(self, node: ast.ClassDef) -> ast.AST:
@@ -111,28 +127,29 @@ class _Marker(ast.NodeTransformer):
 
 
 class Branches:
-    """Instrumented code of some modules. `names` describes each mark; `seen` holds the marks passed."""
+    """Instrumented code of some modules. `all` describes each mark; `seen` holds the marks passed."""
 
     def __init__(self, modules: list[ModuleType]) -> None:
-        self.names: list[str] = []
+        self.all: list[Branch] = []
         self.seen: set[int] = set()
         self._functions: list[tuple[FunctionType, CodeType, CodeType]] = []
         for module in modules:
             self._compile(module)
+        self.names = [branch.name for branch in self.all]
 
     def _compile(self, module: ModuleType) -> None:
         try:
             tree = ast.parse(inspect.getsource(module))
         except (OSError, TypeError):  # no source to instrument
             return
-        first = len(self.names)
+        first = len(self.all)
         short = module.__name__.removeprefix("raclette.protocols.")
-        marked = ast.fix_missing_locations(_Marker(short, self.names).visit(tree))
+        marked = ast.fix_missing_locations(_Marker(short, Path(module.__file__ or short).name, self.all).visit(tree))
         code = compile(marked, module.__file__ or short, "exec", dont_inherit=True)
         codes = {(one.co_qualname, one.co_firstlineno): one for one in _codes_in(code)}
         found = [function for function in _functions_of(module) if _place(function.__code__) in codes]
         if not found:
-            del self.names[first:]
+            del self.all[first:]
             return
         module.__dict__[_MARK] = self.seen.add
         self._functions += [(function, function.__code__, codes[_place(function.__code__)]) for function in found]

@@ -8,10 +8,11 @@ from collections import Counter
 from functools import cached_property
 from typing import Any
 
-from raclette.lab.hunt.branches import branches_of
+from raclette.lab.hunt.branches import Branch, branches_of
 from raclette.lab.hunt.catching_up.faulty_responses import WRONG
 from raclette.lab.hunt.engines.reached_situations import situations_of
 from raclette.lab.hunt.outcome import EXCUSED, Outcome
+from raclette.protocols import find_protocol
 from raclette.sim.harness.adapter import find_adapter
 
 # Hunts with fewer seeds have no coverage requirement.
@@ -58,6 +59,13 @@ class Coverage:
         return sorted(self.situations - self.reached.keys())
 
     @property
+    def untested(self) -> list[Branch]:
+        """The branches of a custom protocol's code that no run took, in the order of its files."""
+        if find_protocol(self.protocol).own is None:
+            return []
+        return sorted(one for one in branches_of(self.protocol).all if one.name not in self.reached)
+
+    @property
     def missing(self) -> list[str]:
         """Expected events that never occurred; empty for a hunt below `GLANCE_SEEDS`, or of chosen tactics."""
         if self.seeds < GLANCE_SEEDS or not self._has_all_tactics:
@@ -78,4 +86,5 @@ class Coverage:
             "runs_with": dict(sorted(self.runs.items())),
             "excused": dict(self.excused.most_common()),
             "situations": {"known": len(self.situations), "reached": len(self.situations) - len(never), "never": never},
+            "untested": [branch._asdict() for branch in self.untested],
         }

@@ -12,6 +12,8 @@ DIED = "worker-died"
 EXCUSED = "excused: "
 # Prefix in `Outcome.happened` of the size of a run that seeks a fork.
 FORKS_AMONG = "forks sought among "
+# Key in `Outcome.happened`, where the tactic tells final blocks from others.
+FINAL_BLOCKS = "final-blocks"
 
 
 @dataclass(frozen=True)
@@ -57,6 +59,11 @@ class Outcome:
     def failed(self) -> bool:
         """Whether any invariant was violated."""
         return bool(self.breaches)
+
+    @property
+    def excused(self) -> tuple[str, ...]:
+        """The checks that were skipped or relaxed, each with the reason."""
+        return tuple(what.removeprefix(EXCUSED) for what in self.happened if what.startswith(EXCUSED))
 
     @property
     def checkers(self) -> tuple[str, ...]:

@@ -12,7 +12,7 @@ from raclette.engine.message import Message, carries_block
 from raclette.engine.vote_counting import CountsVotes
 from raclette.primitives.units import MILLISECOND, SECOND
 from raclette.protocols import Protocol
-from raclette.protocols.kit import Word
+from raclette.protocols.kit import Note, Word
 from raclette.protocols.kit.messaging import Speaker
 from raclette.sim.harness.adapter import Adapter
 from raclette.sim.harness.invariants import Agreement, FinalityKept, Validity
@@ -91,6 +91,9 @@ class Profile(NamedTuple):
     work: int
     fault_free_phases: Sequence[str] = ()
     words: Mapping[str, type[Word]] = MappingProxyType({})
+    # On the kit: all declared messages, and the names of the timers.
+    messages: Mapping[str, type] = MappingProxyType({})
+    timers: Sequence[str] = ()
 
 
 @cache
@@ -116,7 +119,9 @@ def profile_of(protocol: Protocol) -> Profile:
     declared = engine.messages if isinstance(engine, Speaker) else ()
     words = {kind.kind: kind for kind in declared if issubclass(kind, Word)}
     kinds, phases = _kinds([*said, *words.values()]), _kinds([*signed, *words.values()])
-    return Profile(kinds, phases, patience_ms, work, _kinds(signed), words)
+    timers = sorted({effect.name for effect in effects if isinstance(effect, SetTimer)})
+    messages = {kind.kind: kind for kind in declared if issubclass(kind, Word | Note)}
+    return Profile(kinds, phases, patience_ms, work, _kinds(signed), words, messages, timers)
 
 
 def _kinds(messages: Iterable[Message | type[Word]]) -> Sequence[str]:

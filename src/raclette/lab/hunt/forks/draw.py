@@ -4,6 +4,7 @@ A value that is repeated in a tuple is drawn that much more often.
 """
 
 from collections.abc import Iterator
+from dataclasses import replace
 
 from raclette.lab.hunt.forks.draw_lies import is_report
 from raclette.lab.hunt.forks.schedule import (
@@ -24,10 +25,12 @@ from raclette.primitives.errors import ConfigError
 from raclette.primitives.randomness import Random
 from raclette.protocols import find_protocol
 from raclette.protocols.committee import Committee
+from raclette.protocols.kit import BlockWord
+from raclette.protocols.kit.replica import REPEAT
 from raclette.sim.harness.adapter import find_adapter
 from raclette.sim.harness.fallback_adapter import profile_of
 
-_STREAM = 141
+_STREAM, _VARIANT_STREAM = 141, 142
 # Replicas beyond the fewest that bear a liar. The fewest are cheapest, but there all usual formulas for a quorum agree.
 # They differ most at two more, 3f + 3.
 _FURTHER_NODES = (0, 0, 0, 0, 0, 0, 0, 0, 1, 2, 2, 3)
@@ -77,6 +80,28 @@ class _Draw:
         self.honest = tuple(place for place in range(committee.size) if place != self.liar)
 
     def schedule(self) -> ForkSchedule:
+        random, schedule = Random(self.seed, _VARIANT_STREAM), self._search_for_fork()
+        steps, timers = schedule.steps, [name for name in self.profile.timers if name != REPEAT]
+        # A message that arrives just after a timer tests what a replica may still sign then.
+        if timers and random.chance(1, 8):
+            timer = random.choice(timers)
+            steps = tuple(replace(one, until=FOREVER, timer=timer) if isinstance(one, Delay) else one for one in steps)
+        if self.liar != NO_LIAR and random.chance(1, 3):
+            steps = tuple(self._with_one_lie(random, steps))
+        return replace(schedule, steps=steps, brief=True)
+
+    def _with_one_lie(self, random: Random, steps: tuple[Step, ...]) -> Iterator[Step]:
+        """Yield the steps with one falsehood in every round. A quarter of these runs have a perfect network."""
+        false, falsehood = random.choice(list(self.profile.messages)), random.below(1 << 16)
+        further = () if issubclass(self.profile.messages[false], BlockWord) else (false,)
+        is_perfect = random.chance(1, 4)
+        for step in steps:
+            if isinstance(step, Propose):
+                yield replace(step, also=tuple(dict.fromkeys(step.also + further)), false=false, falsehood=falsehood)
+            elif not is_perfect:
+                yield step
+
+    def _search_for_fork(self) -> ForkSchedule:
         random, committee = self.random, self.committee
         first = random.choice(_FIRST_ROUNDS)
         troubled = range(first, first + random.choice(_TROUBLED_ROUNDS))

@@ -1,15 +1,17 @@
 """Drawing of a liar's messages during a run, from what it has heard by then.
 
 Fields that are drawn alone seldom fit together, and the first check refuses them. So all fields of a message are filled
-around one *rival* block, and each departs from that only now and then.
+around one *rival* block, and each departs from that only now and then. `falsified` may then replace any one value.
 """
 
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import suppress
+from dataclasses import replace
 from enum import IntEnum
 from typing import Annotated, Any, TypeVar, get_args, get_origin
 
 from raclette.chain.header import Header
+from raclette.lab.hunt.forks.falsify import falsified
 from raclette.lab.hunt.forks.knowledge import CHILD_OF, GENESIS, NO_BLOCK, subject_of
 from raclette.lab.hunt.forks.liar import CannotSay, Liar, present_type
 from raclette.lab.hunt.forks.schedule import Propose, Say
@@ -22,7 +24,17 @@ T = TypeVar("T")
 
 
 def draw_lies(liar: Liar, step: Propose, avoids: Callable[[bytes], bool]) -> Iterator[Say]:
-    """Yield the messages of a step, about blocks outside the branch that the liar `avoids`.
+    """Yield the messages of a step, about blocks outside the branch that the liar `avoids`."""
+    for lie in _plausible(liar, step, avoids):
+        kind, fields = liar.kinds[lie.phase], dict(lie.fields)
+        if lie.phase == step.false:
+            round = {"round": f"round {step.round}"} if issubclass(kind, Word) else {}
+            fields = falsified(liar, Random(step.falsehood), kind, round | fields)
+        yield replace(lie, fields=fields)
+
+
+def _plausible(liar: Liar, step: Propose, avoids: Callable[[bytes], bool]) -> Iterator[Say]:
+    """Yield messages whose fields fit together.
 
     Replay files hold only the step's `choice`, so the draws of the proposal must keep their order.
     """
@@ -53,8 +65,9 @@ def draw_lies(liar: Liar, step: Propose, avoids: Callable[[bytes], bool]) -> Ite
 
 def _proposal_kinds(liar: Liar, random: Random, parent: str) -> list[type[Word]]:
     """Return the kinds to try in turn. Half the time, words that hold a quorum propose its block again."""
-    new = [kind for kind in liar.kinds.values() if issubclass(kind, BlockWord)]
-    again = [kind for kind in liar.kinds.values() if kind not in new and _needs_quorum(kind)]
+    words = [kind for kind in liar.kinds.values() if issubclass(kind, Word)]
+    new = [kind for kind in words if issubclass(kind, BlockWord)]
+    again = [kind for kind in words if kind not in new and _needs_quorum(kind)]
     again = again if parent != GENESIS and random.chance(1, 2) else []
     return [*random.sample(again, len(again)), *random.sample(new, len(new))]
 
@@ -70,7 +83,9 @@ def _needs_quorum(kind: type) -> bool:
 
 
 def _report(liar: Liar, random: Random, round: int, rival: str, kind: type) -> dict[str, Any]:
-    """Draw a word about the rival. Half of the reports deny knowing any block instead."""
+    """Draw a message about the rival. Half of the reports deny knowing any block instead."""
+    if issubclass(kind, Note):
+        return _Certificate(liar, random, round, rival).fields(kind)
     return _Report(liar, random, round, GENESIS if is_report(kind) and random.chance(1, 2) else rival).fields(kind)
 
 
@@ -178,6 +193,15 @@ class _Report(_Around):
         # A third of the proofs are borrowed from the latest block that has one.
         proofs = self.known.quorums_of(get_args(kind)[0]) if get_origin(kind) is Quorum else {}
         return [*proofs][-1] if proofs and self.random.chance(1, 3) else super().value(name, kind)
+
+
+class _Certificate(_Report):
+    """The fields of a note that tells how the last round ended, whether or not an honest replica agrees."""
+
+    def _forwarded(self, kind: type[Word]) -> list[Any]:
+        round = self.round - 1
+        own = {"round": self.named(round), **_report(self.liar, self.random, round, self.block, kind)}
+        return [own, *(name for name, word in self.known.words_of(kind).items() if word.round == round)]
 
 
 def _reported(word: Word) -> tuple[int, ...]:

@@ -29,11 +29,11 @@ class CannotSay(Exception):
 
 
 class Liar:
-    """The messages of the Byzantine `replica`. `kinds` has the protocol's words, and `built` its own blocks."""
+    """The messages of the Byzantine `replica`. `kinds` has the protocol's messages, and `built` its own blocks."""
 
     def __init__(self, replica: Replica) -> None:
         self.replica, self.knowledge = replica, Knowledge(replica)
-        self.kinds: dict[str, type[Word]] = {one.kind: one for one in replica.engine.messages if issubclass(one, Word)}
+        self.kinds: dict[str, type[Word | Note]] = {one.kind: one for one in replica.engine.messages}
         self.built: set[bytes] = set()
 
     def echo(self, word: Word) -> Word:
@@ -42,15 +42,16 @@ class Liar:
         self.knowledge.count(echo)
         return echo
 
-    def say(self, step: Say) -> Word:
-        """Return the signed word of this step. Raises CannotSay."""
+    def say(self, step: Say) -> Word | Note:
+        """Return the message of this step. Raises CannotSay."""
         try:
-            word: Word = self._build(self.kinds[step.phase], step.fields, step.round)
+            message: Word | Note = self._build(self.kinds[step.phase], step.fields, step.round)
+            self.replica.engine.encode(message)  # refuses a tuple that is too long
         except Misuse as wrong:
             raise CannotSay(str(wrong)) from None
-        if isinstance(word, BlockWord):
-            self.knowledge.add_block(word)
-        return word
+        if isinstance(message, BlockWord):
+            self.knowledge.add_block(message)
+        return message
 
     def _sign(self, word: Word) -> Word:
         engine = self.replica.engine

@@ -5,17 +5,19 @@ from contextlib import suppress
 from dataclasses import replace
 
 from raclette.lab.hunt.engines.reached_situations import ReachedSituations
-from raclette.lab.hunt.engines.run_schedule import HEALED, await_progress, replica_id
+from raclette.lab.hunt.engines.run_schedule import HEALED, LAST, await_progress, replica_id
 from raclette.lab.hunt.forks.schedule import Delay, ForkSchedule, Restart, Step, parameters_of
 from raclette.lab.hunt.forks.world import ForkWorld
-from raclette.lab.hunt.outcome import EXCUSED, FORKS_AMONG, Breach, Outcome
+from raclette.lab.hunt.outcome import EXCUSED, FINAL_BLOCKS, FORKS_AMONG, Breach, Outcome
 from raclette.lab.hunt.parameters import WithDefaults
 from raclette.lab.hunt.tactic import Sink
-from raclette.sim.harness.adapter import find_adapter
+from raclette.sim.harness.adapter import Adapter, find_adapter
 from raclette.sim.harness.world import Checker, Violation
 
 # Turns of each leader after the decision: a rival block may need one for its quorum, and one to become final.
 _TURNS_AFTER_DECISION = 2
+# Turns of each leader within which a perfect network must finalise a block.
+_TURNS_TO_GROW = 3
 # Timeouts after which a run is long. Adaptive timeouts have then grown, and recovery would cost more than the run.
 _LONG = 12
 
@@ -27,14 +29,18 @@ def play_forks(schedule: ForkSchedule, tactic: str, sink: Sink | None = None) ->
     breaches: tuple[Breach, ...] = ()
     try:
         unit = _run_rounds(world, schedule)
-        if world.elapsed_ms > _LONG * unit:
+        is_long = world.elapsed_ms > _LONG * unit
+        if is_long and schedule.brief:
             world.excuse("liveness: not asked after a long search for a fork")
         else:
             world.excuse(HEALED)
+            if is_long:
+                _outlast_timeouts(world, adapter)
             await_progress(world, adapter)
     except Violation as violation:
         breaches = (Breach(violation.checker, violation.detail, world.now - world.start_time, violation.node),)
     counts = {**world.tally, **adapter.tally(world), "liars": len(world.liars), "events": world.events}
+    counts[FINAL_BLOCKS] = max(replica.height for replica in world.replicas)
     counts[f"{FORKS_AMONG}{schedule.nodes} replicas" + " with unequal seats" * bool(schedule.weights)] = 1
     counts |= {EXCUSED + reason: 1 for reason in world.excuses}
     happened = {key: count for key, count in sorted(counts.items()) if count}
@@ -69,8 +75,27 @@ def _run_rounds(world: ForkWorld, schedule: ForkSchedule) -> int:
     while _run_round(world, 3 * unit + 2 * world.elapsed_ms) and world.round <= schedule.rounds:
         if world.decision is not None and world.round > world.decision.round + _TURNS_AFTER_DECISION * schedule.nodes:
             break
+    _check_growth(world, schedule)
     world.end()
     return unit
+
+
+def _check_growth(world: ForkWorld, schedule: ForkSchedule) -> None:
+    """Check that a bearable liar alone, on a perfect network, has not kept blocks from becoming final."""
+    committee = world.replicas[0].engine.committee
+    is_perfect = not any(isinstance(step, Delay | Restart) for step in schedule.steps)
+    if not is_perfect or world.decision is not None or committee.weigh(world.liars) > committee.faults:
+        return
+    rounds = schedule.rounds - world.grown_in
+    if rounds >= _TURNS_TO_GROW * schedule.nodes and find_adapter(schedule.protocol).unsettled(world):
+        detail = f"on a perfect network, no block became final in rounds {world.grown_in + 1} to {schedule.rounds}"
+        raise Violation("liveness", detail)
+
+
+def _outlast_timeouts(world: ForkWorld, adapter: Adapter) -> None:
+    """Wait for progress through two rounds whose timeouts have doubled throughout the run."""
+    world.submit(LAST)
+    world.run_until(lambda: not adapter.unsettled(world), 6 * world.elapsed_ms)
 
 
 def _run_round(world: ForkWorld, ms: int) -> bool:

@@ -12,7 +12,7 @@ from raclette.primitives.errors import ConfigError
 from raclette.primitives.spelling import accepted_are
 from raclette.protocols import find_protocol
 from raclette.protocols.committee import Committee
-from raclette.protocols.kit import Parameters
+from raclette.protocols.kit import Parameters, Word
 from raclette.protocols.kit.words import told
 from raclette.protocols.parameters import parse_parameters
 from raclette.sim.harness.adapter import find_adapter
@@ -47,7 +47,8 @@ def committee_of(protocol: str, nodes: int, weights: Sequence[int]) -> Committee
 class Delay:
     """One phase of a round, and all that carries its words, reaches the `places` only `ms` into the round `until`.
 
-    With `senders`, that holds only for what these replicas send.
+    With `senders`, that holds only for what these replicas send. With `timer`, the delay ends just after a timer
+    of that name, which one of the places has set in the round, is due.
     """
 
     round: int
@@ -56,9 +57,11 @@ class Delay:
     until: int = FOREVER
     ms: int = 0
     senders: tuple[int, ...] = ()
+    timer: str = ""
 
     def __str__(self) -> str:
         when = {FOREVER: "", DECISION: " until the decision"}.get(self.until, f" until round {self.until}")
+        when = f" until just after the timer {self.timer}" if self.timer else when
         whose = f" from {names(self.senders)}" if self.senders else ""
         return f"round {self.round}: {self.phase}{whose} does not reach {names(self.places)}{when}"
 
@@ -82,24 +85,28 @@ class Restart:
 
 @dataclass(frozen=True, slots=True)
 class Propose:
-    """The liar sends the `places` a proposal if it leads the round, and `also` words of these kinds in any case.
+    """The liar sends the `places` a proposal if it leads the round, and `also` messages of these kinds.
 
     It draws their fields from `choice` during the run. A finding has the resulting steps of `Say` instead.
+    Messages of the kind `false` get one false value, which the seed `falsehood` draws.
     """
 
     round: int
     choice: int
     places: tuple[int, ...]
     also: tuple[str, ...] = ()
+    false: str = ""
+    falsehood: int = 0
 
     def __str__(self) -> str:
         also = f"; it sends them {', '.join(self.also)} in any case" if self.also else ""
+        also += f"; each {self.false} has a false value" if self.false else ""
         return f"round {self.round}: if the liar leads, it proposes to {names(self.places)}{also}"
 
 
 @dataclass(frozen=True, slots=True)
 class Say:
-    """Early in the round, the liar sends the `places` a word with these fields, instead of its copies of that phase."""
+    """Early in the round, the liar sends the `places` a message with these fields, instead of its copies of it."""
 
     round: int
     phase: str
@@ -125,7 +132,8 @@ class ForkSchedule(Schedule):
 
     The *decision* is the first block that becomes final from the round `decides` on. Its replica is cut off, and no
     vote for its branch arrives any more; with `hides`, no quorum or report of such votes either. Delays of later
-    rounds have no effect, unless they name senders.
+    rounds have no effect, unless they name senders. A `brief` run saves time: if it was long, it does not check
+    progress after healing.
     """
 
     protocol: str
@@ -138,6 +146,7 @@ class ForkSchedule(Schedule):
     nodes: int = NODES
     weights: tuple[int, ...] = ()
     about: str = ""
+    brief: bool = False
     parts_field = "steps"
 
     @property
@@ -185,19 +194,20 @@ class ForkSchedule(Schedule):
             self._check_step(step, f"{path}.steps.{number}")
 
     def _check_step(self, step: Step, path: str) -> None:
-        words = profile_of(find_protocol(self.protocol)).words
+        messages = profile_of(find_protocol(self.protocol)).messages
         if not {*step.places, *(step.senders if isinstance(step, Delay) else ())} <= set(range(self.nodes)):
             raise ConfigError(f"{path}: places are 0 to {self.nodes - 1}")
         if isinstance(step, Restart) and step.round == DECISION:
             return
-        phases = list(words) if isinstance(step, Propose | Say) else [*find_adapter(self.protocol).phases]
+        phases = list(messages) if isinstance(step, Propose | Say) else [*find_adapter(self.protocol).phases]
         for phase in phases_of(step):
             if phase not in phases:
                 raise ConfigError(f"{path}.phase: {phase!r} is unknown; {accepted_are(phase, phases)}")
         if isinstance(step, Say):
             if not self.lies:
                 raise ConfigError(f"{path}: only a liar can say this; name its place with the key `liar`")
-            fields = told(words[step.phase])
-            if {"round", *step.fields} != set(fields):
-                given, accepted = (", ".join(keys) or "none" for keys in (step.fields, fields[1:]))
+            optional = {"round"} if issubclass(messages[step.phase], Word) else set()
+            fields = [name for name in told(messages[step.phase]) if name not in optional]
+            if set(step.fields) - optional != set(fields):
+                given, accepted = (", ".join(keys) or "none" for keys in (step.fields, fields))
                 raise ConfigError(f"{path}.fields: {given}; a {step.phase} needs {accepted}")

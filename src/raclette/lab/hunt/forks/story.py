@@ -39,6 +39,10 @@ class Story:
         for name in hashes_of(type(note))[:1]:
             self.tell(round, f"store {note.kind} {self._letter(getattr(note, name))}{self._details(note)}", place)
 
+    def send(self, round: int, place: int, note: Note) -> None:
+        """Add a liar's note."""
+        self.tell(round, note.kind + self._details(note), place)
+
     def lose(self, place: int, word: Word) -> None:
         """Add a message that is kept from a replica."""
         self.tell(word.round - self.rounds_before, f"miss {self._about(word)}", place)

@@ -44,12 +44,13 @@ class _Decision(NamedTuple):
 class ForkWorld(EngineWorld):
     """Engines under a `ForkSchedule`. `round` is the latest of any honest, connected replica.
 
-    `said` has the liar's messages, drawn or written.
+    `said` has the liar's messages, drawn or written. `grown_in` is the last round in which a block became final.
     """
 
     def begin(self, schedule: ForkSchedule) -> None:
         """Start the honest replicas."""
         self.schedule, self.round, self.is_healed = schedule, 0, False
+        self.grown_in = 0
         self.decision: _Decision | None = None
         self.tally: Counter[str] = Counter()
         self._liar: Liar | None = None
@@ -152,15 +153,18 @@ class ForkWorld(EngineWorld):
         self._played(step)
         for lie in draw_lies(liar, step, self._is_decided) if isinstance(step, Propose) else [step]:
             try:
-                word = liar.say(lie)
+                message = liar.say(lie)
             except CannotSay as why:
                 self._unplayed.append((lie, str(why)))
                 continue
             self.said.append(lie)
-            self.tally["false-proposals" if isinstance(word, BlockWord) else "false-words"] += 1
-            self._record(liar.replica, word)
+            self.tally["false-proposals" if isinstance(message, BlockWord) else "false-words"] += 1
+            if isinstance(message, Word):
+                self._record(liar.replica, message)
+            else:
+                self.story.send(self.round, liar.replica.place, message)
             for place in lie.places:
-                self.tell(liar.replica, self[place], word)
+                self.tell(liar.replica, self[place], message)
 
     def fetch(self, replica: Replica, effect: Fetch) -> None:
         """Let the liar serve its own blocks, whichever peer the request names."""
@@ -198,10 +202,14 @@ class ForkWorld(EngineWorld):
         super().deliver(sender, receiver, message)
 
     def timer(self, replica: Replica, name: str, delay: int) -> None:
-        """Let replicas retransmit more seldom the longer a round lasts, for the same reason."""
+        """Let replicas retransmit more seldom the longer a round lasts, for the same reason. End timed delays."""
         if name == REPEAT and not self.is_healed:
             delay = max(delay, (self.now - self._began) // 2)
         super().timer(replica, name, delay)
+        round = replica.engine.round - self.story.rounds_before
+        for step in self._delays:
+            if (step.timer, step.round) == (name, round) and replica.place in step.places:
+                self.at(delay + 1, partial(self._release, step))
 
     # Receiving
 
@@ -255,6 +263,7 @@ class ForkWorld(EngineWorld):
 
     def on_finalize(self, replica: Replica, block: Block, certificate: bytes) -> None:
         is_first = all(other.height < block.number for other in self._honest if other is not replica)
+        self.grown_in = self.round
         self.story.finalise(self.round, replica.place, block.header)
         super().on_finalize(replica, block, certificate)
         if self.decision or self.is_healed or not is_first or not certificate or self.round < self.schedule.decides:
