@@ -237,7 +237,7 @@ def test_head_in_the_future_is_reported_unless_only_this_clock_is_behind() -> No
     days = 2 * 24 * 3600 * SECOND
     assert Life(VOTER).wait(15, head_lead=-200 * days).wait(15, head_lead=20 * SECOND).said == []
     (ahead,) = Life(VOTER).wait(15, head_lead=days).conditions.standing
-    assert ahead.detail.endswith("is dated in the future, by 2 days, 0:00:00")
+    assert ahead.detail.endswith("is dated in the future, by 48 h 0 min")
     assert "restore an earlier backup" in ahead.helps
     (behind,) = Life(VOTER).wait(15, head_lead=days, clock_offset=-days).conditions.standing
     assert "NTP" in behind.helps

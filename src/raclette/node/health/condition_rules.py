@@ -1,7 +1,5 @@
 """Health rules of a node, one per health state, most severe first. `conditions.py` evaluates them."""
 
-from datetime import timedelta
-
 from raclette.node.health.conditions import LEVEL_BLOCKS, MEMORY, FactHistory, Facts, Rule
 from raclette.primitives.errors import StoreDamaged
 from raclette.primitives.units import HOUR, MEBIBYTE, MINUTE, SECOND
@@ -201,7 +199,8 @@ def _help_clock(facts: Facts) -> str | None:
 
 def _clock_off(facts: Facts, past: FactHistory) -> str | None:
     if _is_head_in_future(facts):
-        return f"block {facts.height:,} is dated in the future, by {timedelta(minutes=facts.head_lead // MINUTE)}"
+        hours, minutes = divmod(facts.head_lead // MINUTE, 60)
+        return f"block {facts.height:,} is dated in the future, by {hours:,} h {minutes} min"
     offset = facts.clock_offset or 0
     if abs(offset) < (CLOCK_OFF // 2 if past.stands else CLOCK_OFF):
         return None
