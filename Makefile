@@ -292,12 +292,14 @@ comparison: setup ## Renew the tables of docs/study/compare-protocols.md
 score: $(VENV)/dev.stamp ## Hunt published bugs in the kit's examples, and renew docs/extend/hunt-score.md
 	PYTHONPATH=tools $(BIN)/python -m score docs/extend/hunt-score.md
 
-pictures: $(VENV)/dev.stamp ## Redraw the manual's diagrams and retake its screenshots (needs Chromium)
+pictures: $(VENV)/dev.stamp ## Redraw the manual's diagrams and retake its screenshots (needs Chromium and an emoji font)
 	$(BIN)/python examples/draw_a_crash.py docs/img/pbft-crash.svg
 	RACLETTE_WRITE_PICTURES=1 $(BIN)/python -m pytest -n 0 tests/cli/test_pictures.py tests/cli/test_course.py -k current
 	PYTHONPATH=tests:tests/explorer $(BIN)/python tools/screenshots.py
 	$(BIN)/python tools/explorer_picture.py docs/img/explorer.png
-	PYTHONPATH=tests:tests/explorer:tests/webapp $(BIN)/python tools/wallet_picture.py docs/img/wallet.webp
+	mkdir -p build/screens
+	SCREENSHOTS=$(CURDIR)/build/screens $(BIN)/python -m pytest -n 0 tests/webapp -k 'members_join_pay or from_form_to_result'
+	$(BIN)/python tools/walk_pictures.py build/screens docs/img
 
 protobuf: $(VENV)/dev.stamp ## Regenerate the protobuf code
 	$(INSTALL) --require-hashes -r requirements/protobuf.txt

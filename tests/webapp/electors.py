@@ -3,15 +3,15 @@
 import csv
 from typing import NamedTuple
 
-from members import Member
+from members import SCREENSHOTS, Member
 from waiting import eventually
 
 from raclette.chain.presets import sample_key
 
 NAME, TITLE = "board-election-2027", "Board election 2027"
-MARKUP = "<img src=x onerror=alert(1)>"
+MARKUP = "Sam Okafor" if SCREENSHOTS else "<img src=x onerror=alert(1)>"
 CANDIDATES = ("Zoë Keller", "Ruedi Amstutz", "Fatima Diallo", "Li Wei", MARKUP)
-MOTION = '=1+1, or "raise the fee"?'
+MOTION = "Shall we raise the fee?" if SCREENSHOTS else '=1+1, or "raise the fee"?'
 TRUSTEES = ("Anna Meier", "Bo Lindqvist", "Céline Roy")
 
 

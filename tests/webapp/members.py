@@ -5,6 +5,7 @@ import os
 import subprocess
 import sys
 from contextlib import contextmanager
+from pathlib import Path
 
 import httpx
 from chromium import INSECURE_HOST, Page
@@ -22,6 +23,8 @@ _FOCUSED = """(element => element.tabIndex < 0 ? "" :
 _REPORT_POLICY = "addEventListener('securitypolicyviolation', event => reportError(event.violatedDirective))"
 _TOO_WIDE = "[...document.querySelectorAll('html, dialog')].filter(one => one.scrollWidth > one.clientWidth).length"
 TABS_MAX = 40
+# The folder in which `make pictures` collects screens. The walks then use English and plain texts instead of markup.
+SCREENSHOTS = os.environ.get("SCREENSHOTS")
 
 
 class Network:
@@ -72,7 +75,7 @@ class Member(Page):
     """
 
     def __init__(self, folder, scheme="light", locale="en-US", *, pseudo=False, flags=""):
-        self.pseudo = pseudo
+        self.pseudo = pseudo and not SCREENSHOTS
         self.scheme, self.downloads = scheme, folder / "downloads"
         super().__init__(folder / "profile", width=390, height=800, flags=f"--kiosk --accept-lang=en-US {flags}")
         self.call("Emulation.setLocaleOverride", locale=locale)
@@ -190,6 +193,16 @@ class Member(Page):
 
     def is_too_wide(self):
         return bool(self.ask(_TOO_WIDE))
+
+    def save_screen(self, name, top="html"):
+        """With $SCREENSHOTS, save the screen from the element `top` on, without notices and focus ring."""
+        if SCREENSHOTS:
+            self.ask("""window.plain = new CSSStyleSheet();
+                plain.replaceSync(".toast { visibility: hidden } * { outline: none !important }");
+                document.adoptedStyleSheets = [plain]; 0""")
+            self.ask(f"scrollBy(0, document.querySelector({top!r}).getBoundingClientRect().top - 16)")
+            Path(SCREENSHOTS, f"{name}.png").write_bytes(self.screenshot())
+            self.ask("document.adoptedStyleSheets = []; 0")
 
     def findings(self):
         """Return axe-core's serious findings, script errors, and whether the page or sheet scrolls sideways."""

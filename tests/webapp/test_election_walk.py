@@ -53,6 +53,7 @@ def checker(findings, screens=None):
     def look(member, screen):
         if screen not in findings and (screens is None or screen in screens):
             findings[screen] = member.findings()
+            member.save_screen(f"election-{screen}", "fieldset" if screen == "ballot" else "html")
 
     return look
 
@@ -108,7 +109,7 @@ def short_election(network, browser, folder):
     counts = close_and_decrypt(browser, office, trustees)
     expected = [*zip((*CANDIDATES, "(blank)", "Yes", "No", "Abstain"), "300032203", strict=True)]
     assert [(row["choice"], row["votes"]) for row in counts] == expected
-    assert counts[-1]["question"] == "'" + MOTION
+    assert counts[-1]["question"] == MOTION.replace("=", "'=")
     assert [counts[0][f"{part}_weight"] for part in ("opening", "added", "removed")] == ["6", "24", "0"]
     network.run("election", "tally", NAME, "--csv", folder / "tally.csv", "--rpc", network.page)
     assert read_table(folder / "tally.csv") == counts

@@ -7,7 +7,7 @@ from decimal import Decimal
 import pytest
 from cli.shell import Shell
 from members import Member, network_up
-from treasury_walk import COMMUNITY, OPTIONS, check, confirm, follow, join, sign_in, visit, walk
+from treasury_walk import COMMUNITY, OPTIONS, SYMBOL, check, confirm, follow, join, sign_in, visit, walk
 from waiting import eventually
 
 pytestmark = [pytest.mark.live, pytest.mark.slow]
@@ -31,7 +31,7 @@ def compare_books(browser, network, folder):
     browser.use("Books", "Time zone: Pacific/Auckland")
     check(browser, "period")
     browser.ask("(form => { form.first.value = '2020-01-01'; form.last.value = '2999-12-31'; })(document.forms[0])")
-    browser.use("Continue", "can still change", "190.00 <T>")
+    browser.use("Continue", "can still change", f"190.00 {SYMBOL}")
     check(browser, "books")
     period = "--since=2020-01-01", "--until=2999-12-31", "--zone=Pacific/Auckland"
     network.run("treasury", "books", *period, f"--out={folder}")
@@ -48,8 +48,8 @@ def test_members_join_pay_and_recover(tmp_path):
             compare_books(visitor, network, tmp_path / "books")
             explorer = network.ready["explorer"]
             visit(visitor, f"{explorer}/permissions", "Only administrators may issue")
-            visit(visitor, f"{explorer}/txs", "Withdrawal", "2.50 <T>")
-            changes = (f"{amount}.00 <T>" for amount in ("190", "+80", "−30", "+20"))
+            visit(visitor, f"{explorer}/txs", "Withdrawal", f"2.50 {SYMBOL}")
+            changes = (f"{amount}.00 {SYMBOL}" for amount in ("190", "+80", "−30", "+20"))
             visit(visitor, f"{explorer}/treasury", COMMUNITY, *changes, "took over", "refused a recovery")
             check(visitor, "explorer")
 

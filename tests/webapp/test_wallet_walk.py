@@ -6,14 +6,15 @@ from decimal import Decimal
 from hashlib import sha256
 
 import pytest
-from members import Member, network_up
+from members import SCREENSHOTS, Member, network_up
 
 from raclette.primitives.keystore import decrypt_key
 from raclette.primitives.units import ETHER
 
 pytestmark = pytest.mark.live
 PASSPHRASE = "gruyère à volonté"
-MARKUP = '<img src=x onerror="reportError(1)"><b>x</b>'
+LAKE = "Lake" if SCREENSHOTS else "<i>Lake</i>"
+MARKUP = "Winter feast" if SCREENSHOTS else '<img src=x onerror="reportError(1)"><b>x</b>'
 
 
 @pytest.mark.parametrize(
@@ -29,6 +30,7 @@ def test_two_members_join_pay_write_vote_and_stamp(tmp_path, nodes, schemes):
 
     def check(member, screen):
         findings[member.scheme, screen] = member.findings()
+        member.save_screen(f"wallet-{member.scheme}-{screen}")
 
     with (
         network_up(tmp_path / "network", "--ledger=community", f"-n{nodes}") as network,
@@ -119,8 +121,8 @@ def test_two_members_join_pay_write_vote_and_stamp(tmp_path, nodes, schemes):
         balances = [int(network.call("eth_getBalance", address), 16) for address in addresses.values()]
         assert balances == [2275 * ETHER // 100, 2725 * ETHER // 100]
 
-        network.run("election", "open", "feast", f"Where? {MARKUP}", "-cHut", "-c<i>Lake</i>", "-vmaria,jonas")
-        for member, choice in ((maria, "Hut"), (jonas, "<i>Lake</i>")):
+        network.run("election", "open", "feast", f"Where? {MARKUP}", "-cHut", f"-c{LAKE}", "-vmaria,jonas")
+        for member, choice in ((maria, "Hut"), (jonas, LAKE)):
             member.use("Votes", f"Where? {MARKUP}")
             member.use("Vote", "Preview")
             member.tick("Hut")
@@ -133,7 +135,7 @@ def test_two_members_join_pay_write_vote_and_stamp(tmp_path, nodes, schemes):
         for member in (maria, jonas):
             member.sees("2 of 2 voted")
             check(member, "votes")
-        assert network.call("raclette_query", "tally", ["feast"])["counts"] == {"Hut": 1, "<i>Lake</i>": 1}
+        assert network.call("raclette_query", "tally", ["feast"])["counts"] == {"Hut": 1, LAKE: 1}
 
         photo = tmp_path / "photo <b>.png"
         photo.write_bytes(maria.screenshot() + bytes(2**20))

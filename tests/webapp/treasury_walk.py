@@ -9,16 +9,15 @@ from contextlib import ExitStack
 from decimal import Decimal
 from pathlib import Path
 
-from members import Member, Reader
+from members import SCREENSHOTS, Member, Reader
 
-COMMUNITY, SYMBOL = "Dorfladen <b>&</b> Co", "<T>"
+COMMUNITY, SYMBOL = ("Village shop", "T") if SCREENSHOTS else ("Dorfladen <b>&</b> Co", "<T>")
 OPTIONS = ("--currency=Taler", f"--symbol={SYMBOL}", f"--community={COMMUNITY}", "--ceiling=1000", "--recovery=3s")
 
 
 def check(member, screen):
-    """Require a screen without findings. With $SCREENSHOTS, save its picture in that folder."""
-    if folder := os.environ.get("SCREENSHOTS"):
-        Path(folder, f"{screen}.png").write_bytes(member.screenshot())
+    """Require a screen without findings."""
+    member.save_screen(screen)
     assert member.findings() == [], screen
 
 
@@ -79,7 +78,7 @@ def invite(admin):
     """Return the links of Maria and Jonas, and a withdrawn one."""
     admin.use("Invite members", "Who is invited?")
     check(admin, "invite")
-    admin.enter({"Who is invited?": "Maria\n\nJonas <i>\nZoë", "Starting money for each": "20"}, f"60.00 {SYMBOL}")
+    admin.enter({"Who is invited?": f"Maria\n\nJonas {SYMBOL}\nZoë", "Starting money for each": "20"}, f"60.00 {SYMBOL}")
     admin.use("Create 3 invitations")
     admin.use("Show the invitations", "Valid until")
     check(admin, "invitations")
@@ -144,7 +143,7 @@ def suspend(admin, name):
 def walk(folder, page, keystore, passphrase, **browser):
     """Use the community, whose only account with money may be the administrator with this keystore."""
     with ExitStack() as stack:
-        admin = stack.enter_context(Member(folder / "admin", pseudo=not os.environ.get("SCREENSHOTS"), **browser))
+        admin = stack.enter_context(Member(folder / "admin", pseudo=True, **browser))
         maria = stack.enter_context(Member(folder / "maria", "dark", **browser))
         jonas = stack.enter_context(Reader(folder / "jonas", "de", **browser))
         phone = stack.enter_context(Member(folder / "phone", **browser))
