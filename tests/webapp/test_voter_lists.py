@@ -172,6 +172,19 @@ def test_list_that_is_loaded_again_adds_only_its_new_voter(page, tmp_path):
     page.sees("New voters 1", "Listed already 1")
 
 
+def test_page_names_an_outdated_row_and_checks_a_correction(page, tmp_path):
+    ann = ANN | {"links": [{"secret": "2" * 22}], "former": ['["ann","typo@x.ch"]']}
+    link = f"https://x.ch/elections/a/vote#{'2' * 22}"
+    for rows, *said in (
+        ("Ann,typo@x.ch,1,", "Row 2 is outdated; the voter stays Ann Meier <a@x.ch>", "New voters 0"),
+        (f"Ann Meier,a@x,1,{link}", "not one valid mail address", "To decide 1"),
+        (f"Ann Meier,a@x.ch,1,{link}\nBo,b@x.ch,1,{link}", "has the link of Ann Meier", "To decide 1"),
+    ):
+        (tmp_path / "list").write_text(f"name,email,weight,link\n{rows}")
+        preview(page, tmp_path / "list", [ann])
+        page.sees(*said)
+
+
 def test_page_and_command_ask_for_the_name_and_name_the_rows_that_they_decide(page, tmp_path):
     (path := tmp_path / "list").write_text("Wer;Ort;E-Mail;IBAN\nAnn;Bern;a@x.ch;CH1\nBo;Thun;;CH2\nSumme\n")
     (numbered := tmp_path / "numbered").write_text("Name;Mail;Plot\nAnn;a@x.ch;7\nBo;a@x.ch;7\nCy;;9\n")

@@ -68,5 +68,11 @@ export function detailsForm(key, status, { voter, link, isUsed }, onSaved) {
     demand(name === voter.name && email === voter.email, t("Save the changed name or address first."));
     return voter;
   };
-  return { element, requireSaved };
+  /** @type {import("../lib/components.js").Submit} Replace the link without a correction. */
+  const replace = async (_, say) => {
+    requireSaved();
+    say(t("Replacing…"));
+    await onSaved(voter, await replaceLink(key, status, link.account));
+  };
+  return { element, requireSaved, replace };
 }

@@ -25,7 +25,7 @@ import {
 } from "./parts.js";
 import { poll } from "./polling.js";
 import { pinOf } from "./pins.js";
-import { enrol, enrolledAt, forgetRoster, isWaiting, lastBatch, loadRoster, mailMerge, removeVoter, replaceLink, turnoutTable, validLink } from "./roster.js";
+import { enrol, enrolledAt, forgetRoster, isWaiting, lastBatch, loadRoster, mailMerge, removeVoter, turnoutTable, validLink } from "./roster.js";
 import { votersOf } from "./runoff.js";
 import { signIn } from "./signin.js";
 import { openVoterList } from "./voterlist.js";
@@ -202,11 +202,6 @@ export function manage(name, key) {
         !isUsed && mailForm(() => [{ ...changed, links: [valid] }], opened.close), h("small", t("Files that you saved earlier are outdated.")));
     };
     const details = detailsForm(key, status, { voter, link, isUsed }, showChanged);
-    const replace = async (_, say) => {
-      details.requireSaved();
-      say(t("Replacing…"));
-      await showChanged(voter, await replaceLink(key, status, link.account));
-    };
     const remove = () => {
       opened.close();
       confirm(t("Remove {name}?", { name: nameOf(voter) }), t("Remove voter"), () => removeVoter(key, status, link.account),
@@ -215,7 +210,7 @@ export function manage(name, key) {
     };
     const opened = sheet(nameOf(voter), linkParts("vote", link.secret), details.element, isUsed ? banner("info", t("This link is used, so it cannot be replaced or removed."))
       : [mailForm(() => [details.requireSaved()], () => opened.close()),
-        minorForm(t("Replace this link"), replace, h("small", t("For a link that was lost or misdirected. The public page counts replaced links."))),
+        minorForm(t("Replace this link"), details.replace, h("small", t("For a link that was lost or misdirected. The public page counts replaced links."))),
         mayCorrect ? textButton(t("Remove this voter"), remove) : h("small", NO_CORRECTIONS)]);
   }
 

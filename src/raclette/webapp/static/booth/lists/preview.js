@@ -178,12 +178,21 @@ export class SheetPreview {
         corrects &&
         h("p.text", t("{old} becomes {corrected}.", { old: described(known), corrected: described(entry) })),
     );
+    const outdated = this.entries.map(
+      entry =>
+        entry.isOutdated &&
+        h(
+          "p.text",
+          t("Row {line} is outdated; the voter stays {name}.", { line: entry.row.line, name: described(entry) }),
+        ),
+    );
     const stored = otherColumns(this.titles, this.layout.roles).map(([title]) => `"${title}"`);
     this.replacing.hidden = !this.readdressed().length;
     fill(
       this.summary,
       facts([t("New voters"), number(fresh.length)], [t("Their weight"), number(weightOf(having("in")))], ...counts),
       corrections,
+      outdated,
       stored.length > 0 &&
         h(
           "small.text",

@@ -14,7 +14,7 @@ import { columnsOf, titlesOf } from "./layout.js";
 /**
  * A row is `in` the election, left `out`, `open` until the organiser decides, or `listed` already. With the `secret`
  * of a link of this election, as in a mail-merge file, it brings that link back, or `corrects` the `known` voter.
- * @typedef {Entry & {state: "in" | "out" | "open" | "listed", secret?: string, known?: Voter, corrects?: boolean}} Reviewed
+ * @typedef {Entry & {state: "in" | "out" | "open" | "listed", secret?: string, known?: Voter, corrects?: boolean, isOutdated?: boolean}} Reviewed
  */
 /**
  * By line: null for a row that is left out, else the kinds of doubt despite which it was kept.
@@ -68,7 +68,8 @@ function matchVoters(roster, entries, leftOut) {
     const owner = entry.secret ? owners.get(entry.secret) : undefined;
     const known = owner ?? listed.get(identity(entry)) ?? former.get(identity(entry));
     if (known) {
-      const { name, email } = known.former?.includes(identity(entry)) ? known : entry;
+      entry.isOutdated = known.former?.includes(identity(entry));
+      const { name, email } = entry.isOutdated ? known : entry;
       Object.assign(entry, { known, name: name || known.name, email: email || known.email });
       entry.corrects = owner && described(entry) !== described(owner);
     }
@@ -106,7 +107,7 @@ function compareWithRoster(status, entries, hasWeights) {
         true,
       );
     } else if (entry.secret !== undefined) {
-      entry.doubts = entry.doubts.filter(doubt => doubt.isFault);
+      entry.doubts = entry.doubts.filter(doubt => doubt.isFault || (entry.corrects && doubt.kind === "bad-address"));
       if (!isSecret(entry.secret)) mark("link", t("has an incomplete link"), true);
     } else if (known) {
       entry.state = "listed";
