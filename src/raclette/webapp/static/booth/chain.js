@@ -4,6 +4,7 @@ import { quantity, toHex } from "../lib/bytes.js";
 import { consentAt } from "../lib/consent.js";
 import { send, settle, unsettled } from "../lib/outbox.js";
 import { call, chainInfo } from "../lib/rpc.js";
+import { rest } from "../lib/slices.js";
 import { t } from "../lib/texts.js";
 import { signTransaction } from "../lib/transactions.js";
 import * as actions from "./actions.js";
@@ -11,22 +12,10 @@ import { findCounts, plainPoints, sumOf } from "./belenios/tally.js";
 import { askAbout } from "./held.js";
 
 export const FINAL = "finalized", LATEST = "latest";
-const SLICE_MS = 100;
 const FAILED = t("The chain did not accept this, since the election has changed meanwhile or the account lacks the right. Nothing was changed.");
 export const pause = milliseconds => new Promise(done => setTimeout(done, milliseconds));
 
-let restedAt = 0;
-/** Let the browser draw and handle input during long work. Timers would be throttled in a hidden tab. */
-export async function rest() {
-  if (performance.now() - restedAt < SLICE_MS) return;
-  const { port1, port2 } = new MessageChannel();
-  await new Promise(done => {
-    port1.onmessage = done;
-    port2.postMessage(null);
-  });
-  port1.close();
-  restedAt = performance.now();
-}
+export { rest };
 
 /** Run the query `secret_PATH` in a block. */
 export const ask = (block, path, ...values) => call("raclette_query", `secret_${path}`, values, block);
