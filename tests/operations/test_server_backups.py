@@ -22,8 +22,9 @@ from waiting import eventually
 from raclette.cli.nodes.inspection import backup_warning
 from raclette.deploy.restic import Repository, Snapshot
 from raclette.deploy.server_restore import choose_snapshot
-from raclette.live.server_copies import OVERDUE_SECONDS, Copies, describe_backup, write_copies
+from raclette.live.server_copies import OVERDUE_SECONDS, Copies, describe_backup, read_copies, write_copies
 from raclette.primitives.errors import ConfigError
+from raclette.store.locks import folder_locked
 
 PASSPHRASE, NODE = "the founder's own", Path("shop/shop-1")
 VERA, FINN, THIEF = ("0x" + digits * 20 for digits in ("11", "22", "33"))
@@ -48,6 +49,11 @@ def run(line, code=0, typed="", cwd=None, **variables):
 def fire_timer(code=0):
     unit = dict(re.findall(r"^(\w+)=(.*)", (NODE / "shop-1-backup.service").read_text(), re.M))
     return run(unit["ExecStart"], code, cwd=unit["WorkingDirectory"])
+
+
+def make_thinning_due():
+    copies = read_copies(NODE / "data")
+    write_copies(NODE / "data", copies._replace(thinned=copies.thinned - OVERDUE_SECONDS))
 
 
 @contextmanager
@@ -76,6 +82,7 @@ def test_repository_and_password_replace_a_lost_server(server):
         assert ("on paper" in said, password in said) == (True, False)
         founder(f"permissions grant {VERA} send")
         founder(f"treasury recover {VERA} {THIEF} --yes")
+        make_thinning_due()
         fire_timer()
         founder(f"permissions grant {FINN} send")
         Path("storage").rename("unreachable")
@@ -149,6 +156,26 @@ def test_backups_resume_after_an_earlier_one_is_restored_and_keep_the_abandoned_
     run("raclette db sign-again data --yes", cwd=NODE)
     fire_timer()
     assert [file.read_bytes() for file in NODE.glob("backup/*abandoned*")] == [later]
+
+
+@pytest.mark.slow
+@pytest.mark.live
+def test_first_upload_thins_out_nothing(server):
+    with node_running():
+        Repository("storage", "secret").save(NODE)
+    mock(restic='test "$2" != forget')  # as under the lock of a server that was lost during an upload
+    fire_timer()
+    make_thinning_due()
+    assert "restic forget failed" in fire_timer(3)
+
+
+@pytest.mark.slow
+def test_backup_creates_no_repository_while_another_backup_runs(server):
+    mock(restic="touch created")
+    (NODE / "backup").mkdir()
+    with folder_locked(NODE / "backup", ""):
+        assert "another backup is running" in run("raclette node backup shop/shop-1 --repository storage", 3)
+    assert not Path("created").exists()
 
 
 @pytest.mark.slow

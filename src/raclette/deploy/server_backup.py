@@ -2,7 +2,7 @@
 
 import subprocess
 import time
-from contextlib import closing, suppress
+from contextlib import AbstractContextManager, closing, suppress
 from pathlib import Path
 
 from raclette.chain.archive import HEAD_KEY
@@ -34,35 +34,41 @@ def server_settings(folder: Path) -> NodeConfigFile:
     return settings
 
 
+def backup_lock(folder: Path) -> AbstractContextManager[None]:
+    """Return the lock that excludes other backups of a node. Raises ConfigError, StoreRefused."""
+    server_settings(folder)
+    make_folder(folder / FOLDER / DATA)
+    return folder_locked(folder / FOLDER, "another backup is running; repeat the command when it has ended")
+
+
 def back_up(folder: Path, new_repository: Repository | None = None) -> Copies:
     """Renew the copy of a node, which may run, upload it, and record the result. Raises ConfigError, StoreRefused.
 
-    A `new_repository` replaces the folder's own.
+    The caller holds `backup_lock`. A `new_repository` replaces the folder's own.
     """
-    server_settings(folder)
-    make_folder(folder / FOLDER / DATA)
-    with folder_locked(folder / FOLDER, "another backup is running; repeat the command when it has ended"):
-        copies, now = read_copies(folder / DATA) or Copies(), int(time.time())
-        try:
-            if new_repository is not None:
-                new_repository.save(folder)
-                copies = Copies(copies.local)
-            repository = Repository.of(folder)
-            copies = copies._replace(has_repository=repository is not None, problem="")
-            chain = _copy_chain(folder, now)
-            _copy_files(folder)
-            copies = copies._replace(local=now)
-            if repository is not None:
-                repository.upload(folder / FOLDER, chain)
-                copies = copies._replace(uploaded=now)
-                if abs(now - copies.thinned) >= _THINNING_SECONDS:
-                    repository.thin_out(chain)
-                    copies = copies._replace(thinned=now)
-        except (RacletteError, OSError) as error:
-            with suppress(OSError):  # the disk may be full
-                write_copies(folder / DATA, copies._replace(problem=str(error)))
-            raise
-        write_copies(folder / DATA, copies)
+    copies, now = read_copies(folder / DATA) or Copies(), int(time.time())
+    try:
+        if new_repository is not None:
+            new_repository.save(folder)
+            copies = Copies(copies.local)
+        repository = Repository.of(folder)
+        copies = copies._replace(has_repository=repository is not None, problem="")
+        chain = _copy_chain(folder, now)
+        _copy_files(folder)
+        copies = copies._replace(local=now)
+        if repository is not None:
+            repository.upload(folder / FOLDER, chain)
+            # The first day thins out nothing: after a restore, the lost server's lock may remain, and the operator
+            # may still need another snapshot.
+            copies = copies._replace(uploaded=now, thinned=copies.thinned or now)
+            if abs(now - copies.thinned) >= _THINNING_SECONDS:
+                repository.thin_out(chain)
+                copies = copies._replace(thinned=now)
+    except (RacletteError, OSError) as error:
+        with suppress(OSError):  # the disk may be full
+            write_copies(folder / DATA, copies._replace(problem=str(error)))
+        raise
+    write_copies(folder / DATA, copies)
     return copies
 
 

@@ -16,7 +16,7 @@ from raclette.cli.progress_bars import progress_bar
 from raclette.deploy import restic
 from raclette.deploy.public_page import node_name, publish, renew_scripts
 from raclette.deploy.restic import Repository, full_address
-from raclette.deploy.server_backup import FOLDER, back_up, server_settings
+from raclette.deploy.server_backup import FOLDER, back_up, backup_lock
 from raclette.primitives.errors import ConfigError
 
 PASSWORD = "RESTIC_PASSWORD"
@@ -62,13 +62,15 @@ def backup(folder: NodeFolder, repository: Address = None, env: Variables = None
     and prints its new password, unless RESTIC_PASSWORD has one. See `raclette docs server-backups`.
     Exit code 3 if the copy or its upload fails.
     """
-    server_settings(folder)
     if env and repository is None:
         raise ConfigError("--env has nothing to apply to; accepted: with --repository")
-    new = None if repository is None else _created(folder, address_of(repository), variables_of(env), json=json)
-    with progress_bar(elapsed=True) as progress:
-        progress.add_task("backing up", total=None)
-        copies = back_up(folder, new)
+    address, variables = None if repository is None else address_of(repository), variables_of(env)
+    # A refusal after the repository's creation would lose its new password.
+    with backup_lock(folder):
+        new = None if address is None else _created(folder, address, variables, json=json)
+        with progress_bar(elapsed=True) as progress:
+            progress.add_task("backing up", total=None)
+            copies = back_up(folder, new)
     if new is not None:
         # The timer may be missing, or be an earlier release's, which uploads nothing.
         renew_scripts(folder, folder)
