@@ -5,9 +5,7 @@ validators are a fixed list. Engines do not import each other. Votes, timers, ce
 deliberately not shared, so that each protocol can be read in its own folder.
 """
 
-from collections.abc import Callable
-
-from collections.abc import Container
+from collections.abc import Callable, Container
 
 from raclette.chain.block import Block
 from raclette.chain.header import Header
