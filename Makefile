@@ -296,8 +296,8 @@ pictures: $(VENV)/dev.stamp ## Redraw the manual's diagrams and retake its scree
 	$(BIN)/python examples/draw_a_crash.py docs/img/pbft-crash.svg
 	RACLETTE_WRITE_PICTURES=1 $(BIN)/python -m pytest -n 0 tests/cli/test_pictures.py tests/cli/test_course.py -k current
 	PYTHONPATH=tests:tests/explorer $(BIN)/python tools/screenshots.py
-	$(BIN)/python tools/explorer_picture.py docs/img/explorer.png
 	mkdir -p build/screens
+	$(BIN)/python tools/explorer_picture.py build/screens/block.png
 	SCREENSHOTS=$(CURDIR)/build/screens $(BIN)/python -m pytest -n 0 tests/webapp -k 'members_join_pay or from_form_to_result'
 	$(BIN)/python tools/walk_pictures.py build/screens docs/img
 

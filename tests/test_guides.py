@@ -28,8 +28,8 @@ ENDS_WITH_COMMAND = re.compile(r"^```console\n(?:\$ .*\n)+```\s*\Z", re.M)
 
 
 def words_in(text):
-    """Count the words outside headings and pictures."""
-    return len(re.findall(r"\S*\w\S*", re.sub(r"(?m)^[#!].*", "", text)))
+    """Count the words outside headings, pictures, and the rows of a table that lead to recipes."""
+    return len(re.findall(r"\S*\w\S*", re.sub(r"(?m)^[#!].*|^\|.*\| \[.*#.*", "", text)))
 
 
 def faults_of(page):

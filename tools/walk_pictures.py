@@ -8,8 +8,10 @@ from pathlib import Path
 
 from PIL import Image, ImageDraw
 
-HEIGHT, GAP, CORNER = 800, 24, 24
+HEIGHT, GAP, CORNER = 680, 20, 20
 PICTURES = {
+    "pages": ("block", "wallet-light-home", "election-ballot"),
+    "explorer": ("block",),
     "wallet": ("wallet-light-home", "wallet-light-preview", "wallet-dark-chat", "wallet-dark-votes"),
     "currency": ("treasury", "invitation", "join-maria"),
     "election": ("election-new", "election-ballot", "election-counted", "election-result"),
@@ -27,15 +29,13 @@ def compose(screens: list[Path], file: Path) -> None:
         ImageDraw.Draw(mask).rounded_rectangle((0, 0, *one.size), CORNER, fill=255)
         picture.paste(one, (left, GAP), mask)
         left += one.width + GAP
-    picture.save(file, quality=85, method=6)  # a PNG is too large for the wheel, and a palette spoils the gradients
+    picture.save(file, quality=72, method=6)  # a PNG is too large for the wheel, and a palette spoils the gradients
 
 
 def main(screens: Path, pictures: Path) -> None:
     """Write the pictures of the guides, and that of README."""
     for name, parts in PICTURES.items():
         compose([screens / f"{part}.png" for part in parts], pictures / f"{name}.webp")
-    overview = [pictures / "explorer.png", screens / "wallet-light-home.png", screens / "election-ballot.png"]
-    compose(overview, pictures / "pages.webp")
 
 
 if __name__ == "__main__":

@@ -2,6 +2,20 @@
 
 A file is compressed JSON: a genesis, and for each block the transactions that its proposer was offered, the block, the
 outcome of each transaction, and answers of queries. Blocks have no seals or certificates.
+
+A script that adds a chain:
+
+    from stored_chains import Writer
+
+    from raclette.chain.presets import sample_key
+    from raclette.ledgers.data import sign_entry
+
+    writer = Writer({"config": {"chainId": 7, "protocol": "pbft", "ledger": "data"}})
+    entry = sign_entry(sample_key(0), chain_id=7, data=b"cheese")
+    assert writer.add_block([entry], timestamp=100) == ["succeeded"]
+    assert writer.add_block([entry], timestamp=103) == ["duplicate"]
+    writer.add_query("count")
+    writer.save("data-cheese", written_by="VERSION OR COMMIT")  # the name begins with the ledger's
 """
 
 import json
