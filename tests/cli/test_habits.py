@@ -64,6 +64,8 @@ def test_inbox_takes_the_account_as_its_argument(shell, tmp_path):
         assert "accepted is one of them" in shell.refusal(2, "inbox", "bob", "--from", "alice")
 
 
-@pytest.mark.parametrize(("word", "advice"), {"stop": "Ctrl-C", "down": "Ctrl-C", "logs": "journalctl", "explorer": "/explorer"}.items())
+@pytest.mark.parametrize(
+    ("word", "advice"), {"stop": "Ctrl-C", "down": "Ctrl-C", "logs": "journalctl", "explorer": "/explorer"}.items()
+)
 def test_word_without_a_command_gets_advice(shell, word, advice):
     assert advice in shell.refusal(2, word)

@@ -86,7 +86,10 @@ def test_a_replay_file_is_read_back_or_refused():
 
 
 def test_a_pass_names_a_guard_that_never_refused():
-    guard = "is_next and self.may_prevote(block_hash, 0)", "round != 987654 and is_next and self.may_prevote(block_hash, 0)"
+    guard = (
+        "is_next and self.may_prevote(block_hash, 0)",
+        "round != 987654 and is_next and self.may_prevote(block_hash, 0)",
+    )
     Bug("guarded", "tendermint", edits=(guard,)).write(Path())
     line = Path("guarded.py").read_text().partition("987654")[0].count("\n") + 1
     told = command("hunt guarded --tactic forks --seeds 3 --jobs 1")

@@ -12,6 +12,7 @@ NEED_MORE = {
     *("eth_sendRawTransaction", "eth_sendRawTransactionSync", "raclette_sendRawTransactions"),
     *("raclette_terms", "raclette_borders", "raclette_approve", "raclette_withdraw"),  # tests/cli/test_validators.py
     *("raclette_genesis", "raclette_proveTransaction", "raclette_proveCall"),  # tests/wallet/test_verify.py
+    "raclette_books",  # tests/cli/test_treasury_books.py
     *("eth_subscribe", "eth_unsubscribe"),
     *("raclette_faucet", "eth_getFilterChanges", "eth_getFilterLogs"),
     *("eth_simulateV1", "debug_traceCall", "debug_traceTransaction"),  # contracts

@@ -4,10 +4,8 @@ The chain has the symbol SYMBOL, two decimals, and a recovery after a few second
 """
 
 import csv
-import os
 from contextlib import ExitStack
 from decimal import Decimal
-from pathlib import Path
 
 from members import SCREENSHOTS, Member, Reader
 
@@ -78,7 +76,9 @@ def invite(admin):
     """Return the links of Maria and Jonas, and a withdrawn one."""
     admin.use("Invite members", "Who is invited?")
     check(admin, "invite")
-    admin.enter({"Who is invited?": f"Maria\n\nJonas {SYMBOL}\nZoë", "Starting money for each": "20"}, f"60.00 {SYMBOL}")
+    admin.enter(
+        {"Who is invited?": f"Maria\n\nJonas {SYMBOL}\nZoë", "Starting money for each": "20"}, f"60.00 {SYMBOL}"
+    )
     admin.use("Create 3 invitations")
     admin.use("Show the invitations", "Valid until")
     check(admin, "invitations")

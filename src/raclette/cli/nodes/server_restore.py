@@ -38,6 +38,7 @@ from raclette.primitives.signing import Ed25519Signer
 from raclette.protocols.terms import TermsEngine
 from raclette.store.database import open_existing
 from raclette.store.files import write_file
+from raclette.store.text_files import read_text
 from raclette.wallet.folder import Wallet
 
 # In the data folder: the options of the restore that has made it.
@@ -119,7 +120,7 @@ def _is_restored(folder: Path, origin: str) -> bool:
     if not folder.exists() or not any(folder.iterdir()):
         return False
     note = folder / DATA / SOURCE_FILE
-    if note.is_file() and note.read_text("utf-8") == origin:
+    if note.is_file() and read_text(note) == origin:
         return True
     raise StoreRefused(f"{folder}: exists, and a restore replaces nothing; stop its node and move it away first")
 

@@ -110,9 +110,7 @@ def mark_lost(path: Database, yes: Yes = False, json: bool = Json) -> None:
     if json:
         print_json({"status": "changed"})
     else:
-        say(
-            "The voting record is marked as lost. If this node runs again, `raclette status` names the next step."
-        )
+        say("The voting record is marked as lost. If this node runs again, `raclette status` names the next step.")
 
 
 @contextmanager
