@@ -82,7 +82,11 @@ def calls_in(hashes, answer):
     return [place for place, name in enumerate(hashes) if name in json.dumps(answer)]
 
 
-@pytest.mark.parametrize("name", [name for name, method in METHODS.items() if isinstance(method.reads, Finds)])
+# A development chain has no treasury, and so no books.
+SEARCHES = [name for name, method in METHODS.items() if isinstance(method.reads, Finds) and name != "raclette_books"]
+
+
+@pytest.mark.parametrize("name", SEARCHES)
 def test_every_search_covers_what_the_manual_says(chains, name):
     fork, hashes, made = chains
     both, local = [0, 1, 2, 3, 4], [3, 4]

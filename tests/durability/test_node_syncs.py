@@ -121,7 +121,8 @@ def traced_network(tmp_path, monkeypatch):
     """Return two validators and a tracker, each of which leaves a file `trace` in its folder."""
     start = asyncio.create_subprocess_exec
 
-    def start_traced(python, _option, _module, *arguments, **options):
+    def start_traced(python, *words, **options):
+        arguments = words[words.index("raclette") + 1 :]
         trace = Path(options["stdout"].name).with_name("trace")
         return start(python, system_calls.__file__, trace, python, with_plaintext.__file__, *arguments, **options)
 

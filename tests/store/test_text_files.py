@@ -28,6 +28,7 @@ def test_a_file_that_cannot_be_read_is_named_with_the_line(tmp_path: Path) -> No
 
 # Modules that read only text that ships with Raclette, that it wrote itself, or that the kernel provides.
 _OWN = {
+    "webapp/site.py",
     "cli/app.py",
     "cli/benchmarks/all.py",
     "cli/benchmarks/etcd.py",
