@@ -80,7 +80,10 @@ class _Draw:
         self.honest = tuple(place for place in range(committee.size) if place != self.liar)
 
     def schedule(self) -> ForkSchedule:
-        random, schedule = Random(self.seed, _VARIANT_STREAM), self._search_for_fork()
+        random, schedule = Random(self.seed, _VARIANT_STREAM), replace(self._search_for_fork(), brief=True)
+        # Delays in several rounds seek rival locks. Few runs reach those, and a further fault would mostly spoil them.
+        if len({step.round for step in schedule.steps if isinstance(step, Delay)}) > 1:
+            return schedule
         steps, timers = schedule.steps, [name for name in self.profile.timers if name != REPEAT]
         # A message that arrives just after a timer tests what a replica may still sign then.
         if timers and random.chance(1, 8):
@@ -88,7 +91,7 @@ class _Draw:
             steps = tuple(replace(one, until=FOREVER, timer=timer) if isinstance(one, Delay) else one for one in steps)
         if self.liar != NO_LIAR and random.chance(1, 3):
             steps = tuple(self._with_one_lie(random, steps))
-        return replace(schedule, steps=steps, brief=True)
+        return replace(schedule, steps=steps)
 
     def _with_one_lie(self, random: Random, steps: tuple[Step, ...]) -> Iterator[Step]:
         """Yield the steps with one falsehood in every round. A quarter of these runs have a perfect network."""
