@@ -10,9 +10,9 @@ SITE_VENV := build/site-venv
 NPM := build/javascript
 JAVASCRIPT = PYTHONPATH=tools $(BIN)/python -m javascript $@ $(NPM)/node_modules/.bin
 CORES = $(shell getconf _NPROCESSORS_ONLN)
-# Two processes more than cores, since tests of real processes mostly wait.
-RUN_TESTS = $(BIN)/python -m pytest -n $(shell echo $$(($(CORES) + 2))) --dist worksteal
-RUN_SLOW_TESTS = $(RUN_TESTS) -m 'slow and not long'
+# $(call run_tests,N): with N more workers than cores. These fill the time in which tests wait, but each collects all tests again.
+run_tests = $(BIN)/python -m pytest -n $(shell echo $$(($(CORES) + $(1)))) --dist worksteal
+RUN_SLOW_TESTS = $(call run_tests,2) -m 'slow and not long'
 # The areas of the slow tests. `rest` has all that no other area names, so that every test is in one.
 AREAS := consensus lab cli node rest
 TESTS_consensus := $(addprefix tests/,protocols engine sim)
@@ -98,7 +98,7 @@ demo: setup ## Run five node processes with a crash, a restart and a late joiner
 	$(BIN)/raclette demo
 
 test: $(VENV)/dev.stamp ## Run the quick tests, which cross the whole product
-	$(RUN_TESTS) -m 'not slow and not long'
+	$(call run_tests,1) -m 'not slow and not long'
 
 clean: ## Remove what the other targets made
 	rm -rf $(VENV) build dist src/*.egg-info .pytest_cache .mypy_cache .ruff_cache .hypothesis

@@ -15,7 +15,7 @@ from process_state import restore_process_state  # noqa: F401
 
 from raclette.chain.compiled_functions import enable_compiled_functions
 from raclette.explorer import rendering
-from raclette.primitives.gc_tuning import collect_seldom
+from raclette.primitives.gc_tuning import collect_only_new, collector_paused
 from raclette.store.open_files import raise_limit
 
 # readline exports these to pytest's workers, and a console that finds them at its creation keeps that size for good.
@@ -49,13 +49,19 @@ def pytest_sessionstart() -> None:
         providers.is_local_module_file = lambda path: False
 
 
-def pytest_collection(session: pytest.Session) -> None:
-    """Start each worker's collection at another folder, so that in a fresh clone each file is compiled only once."""
+@pytest.hookimpl(wrapper=True)
+def pytest_collection(session: pytest.Session):
+    """Start each worker's collection at another folder, so that in a fresh clone each file is compiled only once.
+
+    Garbage collection is paused meanwhile, since nearly all that is imported and collected stays until the end.
+    """
     worker = getattr(session.config, "workerinput", None)
     if worker and session.config.args == [HERE.name]:
         rooms = sorted(str(path) for path in HERE.iterdir() if path.is_dir() or path.match("test_*.py"))
         first = int(worker["workerid"].removeprefix("gw")) * len(rooms) // worker["workercount"]
         session.config.args = rooms[first:] + rooms[:first]
+    with collector_paused():
+        return (yield)
 
 
 @pytest.hookimpl(wrapper=True)
@@ -72,7 +78,7 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
 def pytest_collection_finish() -> None:
     """Reduce garbage collection (an eighth of the suite's time otherwise) and enable compiled hashing."""
     os.environ.pop("PYTEST_ADDOPTS", None)  # this run's options are not for the runs that tests start
-    collect_seldom()
+    collect_only_new()
     enable_compiled_functions()
 
 

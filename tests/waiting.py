@@ -57,7 +57,16 @@ class _IdleClock(selectors.DefaultSelector):
         return ready
 
 
-class SteadyLoop(asyncio.SelectorEventLoop):
+class SkippingLoop(asyncio.SelectorEventLoop):
+    """An event loop whose clock a test can advance, with `stand_still` and `elapse`."""
+
+    skipped = 0.0
+
+    def time(self) -> float:
+        return super().time() + self.skipped
+
+
+class SteadyLoop(SkippingLoop):
     """An event loop whose clock advances only while it is idle, so that no timer is ever late.
 
     Load and pauses then do not change the order of its timers and callbacks. Waiting for other threads counts as idle.
@@ -68,7 +77,7 @@ class SteadyLoop(asyncio.SelectorEventLoop):
         super().__init__(self._idle_clock)
 
     def time(self) -> float:
-        return self._idle_clock.now
+        return self._idle_clock.now + self.skipped
 
 
 def run_steadily(work: Coroutine[Any, Any, T]) -> T:
@@ -78,14 +87,14 @@ def run_steadily(work: Coroutine[Any, Any, T]) -> T:
 
 
 def stand_still(seconds: float) -> None:
-    """Advance the clock of the running `SteadyLoop` at once, as if the process had been suspended."""
+    """Advance the clock of the running `SkippingLoop` at once, as if the process had been suspended."""
     loop = asyncio.get_running_loop()
-    assert isinstance(loop, SteadyLoop)
-    loop._idle_clock.now += seconds
+    assert isinstance(loop, SkippingLoop)
+    loop.skipped += seconds
 
 
 async def elapse(seconds: float, *, step: float = 0.01) -> None:
-    """Let `seconds` pass on the running `SteadyLoop` without waiting. Timers fire at most `step` late."""
+    """Let `seconds` pass on the running `SkippingLoop` without waiting. Timers fire at most `step` late."""
     for _ in range(round(seconds / step)):
         stand_still(step)
         await asyncio.sleep(0)

@@ -12,7 +12,7 @@ from dataclasses import dataclass
 from threading import Thread
 from typing import Any, TypeVar
 
-from waiting import SteadyLoop
+from waiting import SkippingLoop, SteadyLoop, elapse
 
 from raclette.chain.block import Block
 from raclette.chain.chain import Chain, ChainCallbacks, no_reward
@@ -338,6 +338,11 @@ class World:
         return asyncio.run_coroutine_threadsafe(self.backend.submit(raw), self.loop).result(20)
 
 
+async def _stop(server: RpcServer) -> None:
+    """Stop the server, and skip the 0.2 s for which uvicorn pauses meanwhile: most tests take less than that."""
+    await asyncio.gather(server.stop(), elapse(0.3))
+
+
 def serve(
     config: RpcConfig | None = None,
     backend: FakeBackend | None = None,
@@ -347,7 +352,7 @@ def serve(
     methods: Any = None,
 ) -> Iterator[World]:
     """Yield a running server and stop it afterwards; for use in fixtures. `steady` runs it on a `SteadyLoop`."""
-    loop = SteadyLoop() if steady else asyncio.new_event_loop()
+    loop = SteadyLoop() if steady else SkippingLoop()
     thread = Thread(target=loop.run_forever, daemon=True)
     thread.start()
     backend = backend or FakeBackend()
@@ -356,7 +361,7 @@ def serve(
     try:
         yield World(backend, server, loop, host, port)
     finally:
-        asyncio.run_coroutine_threadsafe(server.stop(), loop).result(20)
+        asyncio.run_coroutine_threadsafe(_stop(server), loop).result(20)
         loop.call_soon_threadsafe(loop.stop)
         thread.join(20)
         loop.close()
