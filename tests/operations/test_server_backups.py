@@ -21,7 +21,9 @@ from waiting import eventually
 
 from raclette.cli.nodes.inspection import backup_warning
 from raclette.deploy.restic import Repository, Snapshot
+from raclette.deploy.server_backup import KEY
 from raclette.deploy.server_restore import choose_snapshot
+from raclette.live.keyfile import load_or_create_key
 from raclette.live.server_copies import OVERDUE_SECONDS, Copies, describe_backup, read_copies, write_copies
 from raclette.primitives.errors import ConfigError
 from raclette.store.locks import folder_locked
@@ -139,6 +141,19 @@ def test_copy_never_begins_an_empty_chain(server, is_of_0_17):
     with node_running() as founder:
         founder(f"permissions grant {FINN} send")
         assert VERA in founder("permissions --json")
+
+
+@pytest.mark.slow
+@pytest.mark.live
+def test_restore_names_a_key_that_is_no_validators_before_it_asks(server):
+    with node_running() as founder:
+        founder(f"permissions grant {VERA} send")
+    fire_timer()
+    key = Path(shutil.copytree(NODE / "backup", "copy")) / "data" / KEY
+    key.unlink()
+    load_or_create_key(key)
+    said = run("raclette node restore other --copy copy", 1, "no\n")
+    assert ("no validator's key" in said, "its vote back" in said, Path("other").exists()) == (True, False, False)
 
 
 @pytest.mark.slow

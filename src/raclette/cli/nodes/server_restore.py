@@ -48,6 +48,10 @@ NOT_ALONE = (
     "The chain has other validators, from which the node fetches the later blocks. It does not sign yet: "
     "`raclette status` names the command that gives it its vote back."
 )
+NO_VALIDATOR = (
+    f"The backup's {DATA}/{KEY} is no validator's key, so this node only follows the validators. If the lost server "
+    "was a validator, this is another node's key: use another backup."
+)
 
 
 @examples(
@@ -153,9 +157,10 @@ def _sign_again_if_alone(folder: Path, *, yes: bool) -> bool:
     store, identity = open_existing(folder / DATA / "db", read_only=False)
     with closing(store):
         chain, _, engine, _ = open_checked(store, read_genesis(folder / "genesis.json"))
-        is_alone = engine is not None and tuple(engine.validators()) == (node_id,)
+        validators = () if engine is None else tuple(engine.validators())
+        is_alone = validators == (node_id,)
         if not is_alone:
-            say(NOT_ALONE, to=errors)
+            say(NO_VALIDATOR if validators and node_id not in validators else NOT_ALONE, to=errors)
         if not yes:
             prompts.confirm(QUESTION if is_alone else "Continue?")
         if is_alone:
