@@ -208,6 +208,20 @@ def test_mail_stops_at_deferred_recipients_which_do_not_block_the_others(voting,
         assert listed(mail(voting, box, "--yes"), "remaining") == ADDRESSES[:3]
 
 
+@pytest.mark.slow
+def test_mail_retries_the_recipients_behind_lasting_refusals(voting, tmp_path, monkeypatch):
+    monkeypatch.setattr("raclette.wallet.secret_elections.mail.mailing.RECONNECT_PAUSE_S", 0)
+    for count, reply in ((3, "450 Try later"), (4, "450 Busy"), (1, "451 4.3.0 Lookup failed"), (1, "554 5.7.1 No")):
+        JOURNAL.unlink(missing_ok=True)
+        with mail_server(tmp_path) as box:
+            box.refused = dict.fromkeys(ADDRESSES[:5], "450 4.2.0 Greylisted")
+            mail(voting, box, "--yes")
+            box.refused = dict.fromkeys(ADDRESSES[:count], reply)
+            mail(voting, box, "--yes")
+            assert mail(voting, box, "--yes").code == VERDICT_FAILED
+        assert box.recipients == ADDRESSES[count:5], reply
+
+
 def test_long_name_of_a_sender_is_split_into_short_encoded_words():
     name = "Kleingärtnerverein Grüne Höhe Zürich, Wahlausschuss für die Mitgliederversammlung"
     sender = email.message_from_bytes(messages.encode(messages.INVITATION, Member(name, SENDER), SENDER))["From"]

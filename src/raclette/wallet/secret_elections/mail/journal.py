@@ -20,7 +20,7 @@ _ENTRY = re.compile(rf"([0-9]+) (0x[0-9a-fA-F]{{40}}) ({UNCERTAIN}|{SENT}|{REFUS
 
 
 class Journal:
-    """The `states` of one round by account."""
+    """The `states` of one round by account, in the order of their last changes."""
 
     def __init__(self, path: Path, round_: int) -> None:
         """Read the file, and drop a last line that a crash left unfinished. Raises ConfigError, OSError."""
@@ -35,11 +35,13 @@ class Journal:
             if not (entry := _ENTRY.fullmatch(line)):
                 raise ConfigError(f"{path}: line {number} is damaged; remove it, which can repeat its message")
             if int(entry[1]) == round_:
+                self.states.pop(entry[2], None)
                 self.states[entry[2]] = entry[3]
         os.truncate(path, size)
 
     def note(self, account: str, state: str) -> None:
         """Record a state durably. Raises OSError."""
+        self.states.pop(account, None)
         self.states[account] = state
         with self.path.open("a", encoding="ascii") as file:
             file.write(f"{self.round} {account} {state}\n")

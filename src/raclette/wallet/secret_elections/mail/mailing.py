@@ -46,8 +46,9 @@ class Mailing:
         return [key for key, one in self.voters.items() if states.get(key) == state and is_address(one.member.email)]
 
     def remaining(self) -> list[str]:
-        """Return the accounts still to be mailed. Refused ones come last, so that none blocks the untried."""
-        return self.in_state(None) + self.in_state(REFUSED)
+        """Return the accounts still to be mailed. The latest refusal comes last, so that none blocks the others."""
+        refused = set(self.in_state(REFUSED))
+        return self.in_state(None) + [account for account in self.journal.states if account in refused]
 
     def _letter_to(self, voter: Invitation) -> Letter:
         about = {"title": self.status["title"], "end": local_end(self.status["closes_at"])}
