@@ -13,6 +13,7 @@ from waiting import eventually
 from raclette.cli.elections.secret.desk import earlier_election
 from raclette.primitives.errors import ConfigError
 from raclette.store.spreadsheets import to_csv
+from raclette.wallet.secret_elections import link_files, organiser
 from raclette.wallet.secret_elections.details import FORMER_FILE, match_rows
 from raclette.wallet.secret_elections.link_files import COLUMNS, LinkFiles
 from raclette.wallet.secret_elections.links import VOTER, parse_link
@@ -154,6 +155,42 @@ def test_each_member_keeps_one_valid_link_at_the_latest_address(shell, tmp_path,
         page.load(file_of([(moved := Member("Max", "max@x.org"), link)]), replaces=True)
         assert dict(page.save())[moved] != link
         assert browser.errors == []
+
+
+@pytest.mark.slow
+@pytest.mark.live
+def test_failed_replacement_names_the_way_on_and_gives_no_second_vote(shell, tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    send, table = organiser.replace, link_files._table
+
+    async def unsent(*_):
+        raise OSError("no connection")
+
+    async def unconfirmed(*arguments):
+        await send(*arguments)
+        raise OSError("no connection")
+
+    def full_disk(batch):
+        if [one.member.email for one in batch] == ["new@x.org"]:
+            raise OSError("disk full")
+        return table(batch)
+
+    faults = [(link_files, "_table", full_disk), (organiser, "replace", unsent), (organiser, "replace", unconfirmed)]
+    with network_up(tmp_path / "network", "--ledger=poll", "-n1") as network:
+        shell.env |= network.ready["environment"]
+        for number, fault in enumerate(faults):
+            desk = ByCommand(shell, network, f"board{number}")
+            before = dict(desk.save())
+            with monkeypatch.context() as patch:
+                patch.setattr(*fault)
+                failed = shell("election", "replace", desk.name, "ed@x.org", "--email=new@x.org")
+            desk.run("add-voters", *(f"--voter={one}" for one in before))
+            assert len(desk.roll()) == len(PEOPLE)
+            assert failed.code
+            assert "the old link may still vote" in failed.err
+            assert "for Ed <new@x.org>, with --again" in failed.err
+            desk.run("replace", "Ed <new@x.org>", "--email=new@x.org", "--again")
+            assert dict(desk.save())[Member("Ed", "new@x.org")] not in before.values()
 
 
 @pytest.mark.slow

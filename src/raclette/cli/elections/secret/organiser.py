@@ -346,14 +346,21 @@ def replace(
                 raise Refused("replaced-already", f"{said}; to cancel that one too, add --again")
             # A last link that the chain has never had is from an interrupted run.
             if correction.is_change or current == history[-1] or await session.ask("voter", account_of(history[-1])):
-                lacking.append(current)
-        if lacking:
-            files.add([one.member for one in lacking], lacking[0].page)
+                lacking.append(correction)
+        # First the correction: a new link under the old details could go to the wrong address, or become another voter.
         save_corrections(files, corrections, status["title"])
-        saved = files.by_person()
-        new = [saved[one.member.identity][-1] for one in corrections]
-        pairs = [(one.saved.link, other.link) for one, other in zip(corrections, new, strict=True)]
-        await organiser.replace(session, key, pairs)
+        try:
+            if lacking:
+                files.add([one.member for one in lacking], lacking[0].saved.page)
+            saved = files.by_person()
+            new = [saved[one.member.identity][-1] for one in corrections]
+            pairs = [(one.saved.link, other.link) for one, other in zip(corrections, new, strict=True)]
+            await organiser.replace(session, key, pairs)
+        except BaseException:  # also Ctrl-C
+            if is_correction:
+                said = f"{files.folder} is corrected, but the old link may still vote"
+                warn(f"{said}; repeat the command for {Member(*corrections[0].member[:2])}, with --again")
+            raise
         return await session.status(), new, await _files_to_send(session, files, new)
 
     status, new, paths = desk.run(work)
