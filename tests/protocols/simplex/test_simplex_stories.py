@@ -131,6 +131,21 @@ def test_a_notarized_block_that_was_not_finalized_becomes_final_with_a_block_abo
     assert all(world.signatures.holds(claim) for claim in claims)
 
 
+def test_simplex_request_for_an_abandoned_block_ends_when_its_iteration_is_final() -> None:
+    """SIM-46. A request stays if a later iteration or an announcement also names its block."""
+    world = World(4, seed=2)
+    core = core_of(world, 0)
+    abandoned, later, announced = (bytes([number]) * 32 for number in (1, 2, 3))
+    core.want(announced, world.ids[1])
+    for iteration, block_hash in ((1, abandoned), (2, later), (1, later), (1, announced)):
+        core.want_from(Certificate(Phase.NOTARIZED, iteration, block_hash, ((1, b""),)))
+    assert set(core.wanted) == {abandoned, later, announced}
+    for iteration, left in ((1, {later, announced}), (2, {announced})):
+        world.submit(b"request %d" % iteration)
+        world.run_for(60)
+        assert (core.final_iteration, set(core.wanted)) == (iteration, left)
+
+
 @pytest.mark.slow
 def test_simplex_idle_replicas_send_only_status() -> None:
     world = World(4, seed=6)
