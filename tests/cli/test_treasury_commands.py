@@ -249,6 +249,16 @@ def test_member_needs_only_the_port_of_the_wallet_page(shell, people, monkeypatc
         assert (erin["name"], erin["balance"], erin["recovery"]) == ("erin", str(4 * ETHER), None)
 
 
+def test_names_resolve_at_the_port_of_the_wallet_page(shell, people):
+    with founded(shell, is_page=True) as town:
+        assert shell("register", "bakery", "--from", "bob").code == 0
+        assert shell("send", "bakery", "1").code == 0
+        assert shell("wallet", "history", "bakery", "--json").json[-1]["to"] == BOB
+        assert town.ask("members bakery")[0]["balance"] == str(51 * ETHER)
+        assert 'did you mean "bakery"' in shell.refusal(USAGE, "wallet", "history", "bakeyr")
+        assert "unknown recipient" in shell.refusal(USAGE, "wallet", "history", "no name!")
+
+
 def test_only_a_link_of_the_sample_network_gets_its_wallet(monkeypatch):
     network = sample_network.RunningNetwork("", ["http://127.0.0.1:8545"], "", [8645])
     monkeypatch.delenv(sample_network.SECRET, raising=False)

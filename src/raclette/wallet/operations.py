@@ -193,7 +193,7 @@ async def _by_name(client: RpcClient, wallet: Wallet, who: str, mistyped: Decode
     name, is_address = same_text(who), is_like_address(who)
     found = None
     if not is_address or len(name) <= NAME_MAX:
-        found = await client.call("raclette_resolve", name)
+        found = await _look_up(client, name)
     if found is None and is_address:
         raise ConfigError(str(mistyped))
     if found is None:
@@ -204,6 +204,17 @@ async def _by_name(client: RpcClient, wallet: Wallet, who: str, mistyped: Decode
     address = parse_address(found["address"])
     own = next((account.name for account in wallet.accounts() if account.address == address), None)
     return Recipient(address, _key(found["publicKey"]), who if own is None else f"{own} ({bare(who)})")
+
+
+async def _look_up(client: RpcClient, name: str) -> Any:
+    """Call `raclette_resolve`. A page's port lacks it, as it also names peers, so ask only the directory there."""
+    try:
+        return await client.call("raclette_resolve", name)
+    except RpcError as error:
+        if not error.is_unknown_method:
+            raise
+    known = await client.call("raclette_query", "whois", [name])
+    return None if known is None else {"address": known["address"], "publicKey": known["public_key"]}
 
 
 async def _near(client: RpcClient, wallet: Wallet, name: str) -> str:

@@ -40,7 +40,7 @@ ALLOWED = (
 )
 # Needed by commands that take the link of an election or invitation, and so this port as their node.
 FOR_LINKS = ("eth_chainId", "eth_getRawTransactionByHash")
-# Needed by pages of earlier releases that are still open.
+# Needed by pages of earlier releases that are still open, and by `wallet history` at this port.
 FOR_OLDER_PAGES = ("raclette_history",)
 _PROOF_FIELDS = ("genesis", "genesisHeader", "head", "recentHeader", "recentCertificate")
 _ADDRESSES = Kind("addresses", f"At most {PAGE} addresses.", read_list(ADDRESS.read, PAGE), [ADDRESS.example])
