@@ -56,6 +56,15 @@ def test_remembered_address_is_not_a_pin_and_yields_only_to_the_user(tmp_path):
     assert (pins.chain_at(URL), pins.trusts(OTHER)) == (None, True)
 
 
+@pytest.mark.parametrize("spelling", ["https://pay.example.org/#/treasury", "HTTPS://Pay.Example.org/"])
+def test_wallet_knows_an_address_with_a_fragment_or_capitals(tmp_path, spelling):
+    pins, plain = Pins(tmp_path), "https://pay.example.org"
+    pins.add(KNOWN, urls=[plain])
+    assert pins.chain_at(spelling) == KNOWN
+    pins.save(Pin(KNOWN, nodes=(spelling,)))  # as 0.17 has stored it
+    assert pins.chain_at(spelling) == pins.chain_at(plain) == KNOWN
+
+
 def test_receipts_of_a_sample_chain_count_until_the_first_pin(tmp_path):
     pins = Pins(tmp_path)
     pins.remember_sample(OTHER)

@@ -55,8 +55,10 @@ def parse_fingerprint(text: str) -> bytes:
 
 
 def node_of(url: str) -> str:
-    """Return an RPC address as pins store it: normalised, and without login."""
-    return re.sub("//[^/]*@", "//", as_url(url), count=1).rstrip("/").replace("//localhost:", "//127.0.0.1:")
+    """Return an RPC address as pins store it: normalised, and without login and fragment."""
+    node = re.sub("//[^/]*@", "//", as_url(url), count=1).partition("#")[0]
+    node = re.sub("^[^/]*//[^/?]*", lambda origin: origin[0].lower(), node)
+    return node.rstrip("/").replace("//localhost:", "//127.0.0.1:")
 
 
 class Pins:
@@ -235,7 +237,7 @@ class Pins:
             if (known := content["format"]) == FORMAT:
                 rules = None if content["rules"] is None else Genesis.from_json(content["rules"])
                 borders, resets = (tuple(map(bytes.fromhex, content[key])) for key in ("borders", "resets"))
-                return Pin(bytes.fromhex(file.stem), rules, tuple(map(str, content["nodes"])), borders, resets)
+                return Pin(bytes.fromhex(file.stem), rules, tuple(map(node_of, content["nodes"])), borders, resets)
         except (RacletteError, LookupError, TypeError, ValueError, AttributeError):
             raise ConfigError(f"{file} is damaged: delete it, then `raclette wallet pin 0x{file.stem}`") from None
         raise ConfigError(f"{file} has format {known!r:.20}, this release reads {FORMAT}: upgrade Raclette")
