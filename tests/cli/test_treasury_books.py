@@ -1,6 +1,7 @@
 """Tests of `raclette treasury books` and of histories across recoveries, on drawn chains with one block a day."""
 
 import csv
+import time
 from collections import Counter
 from contextlib import contextmanager, suppress
 from datetime import date, timedelta
@@ -8,6 +9,7 @@ from random import Random
 
 import pytest
 from rpc_world import CHAIN_ID, FakeBackend, serve
+from wallet.test_false_answers import falsify, having
 
 from raclette.chain.genesis import Genesis
 from raclette.chain.presets import sample_key
@@ -149,6 +151,33 @@ def test_pruned_node_refuses_only_the_periods_that_it_lacks(shell, tmp_path, mon
         admin, *_ = csv.DictReader((tmp_path / "balances.csv").read_text("utf-8-sig").splitlines(), delimiter=";")
         balance = f"{town.ask('balance', ADMIN.address) / ETHER:.2f}".replace(".", ",")
         assert (admin["name"], admin["closing"], admin["time zone"]) == ("'000", balance, "UTC")
+
+
+@pytest.mark.slow
+def test_malformed_books_are_refused_and_write_no_file(shell, tmp_path, monkeypatch):
+    def with_movements(**fields):
+        return lambda page: page | {"movements": [one | fields for one in page["movements"]]}
+
+    lies = with_movements(time=10**18), with_movements(amount="x"), having(members=None), lambda _: None
+    with served(shell, 0) as town:
+        town.pass_days(3)
+        for lie in lies:
+            with monkeypatch.context() as patch:
+                falsify(patch, "raclette_books", lie)
+                assert "it is malformed" in shell("treasury", "books", f"--out={tmp_path / 'books'}").err
+            assert not (tmp_path / "books").exists()
+
+
+def test_default_zone_is_the_machines_or_is_refused(monkeypatch):
+    monkeypatch.setenv("TZ", "/absent/zoneinfo.default/Europe/Zurich")  # as on macOS
+    assert str(period_of(2026, None, None, None).zone) == "Europe/Zurich"
+    monkeypatch.setenv("TZ", "/absent/localtime")  # a copy, whose path has no name
+    monkeypatch.setattr(time, "timezone", 0)
+    monkeypatch.setattr(time, "altzone", 0)
+    assert str(period_of(2026, None, None, None).zone) == "UTC"
+    monkeypatch.setattr(time, "altzone", -3_600)
+    with pytest.raises(ConfigError, match="--zone"):
+        period_of(2026, None, None, None)
 
 
 def test_period_has_the_days_of_its_zone():

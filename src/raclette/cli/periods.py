@@ -1,7 +1,9 @@
 """The options that name a period of whole days in a time zone."""
 
 import os
-from datetime import UTC, date, datetime, time, timedelta, tzinfo
+import re
+import time
+from datetime import UTC, date, datetime, timedelta, tzinfo
 from typing import Annotated, NamedTuple
 from zoneinfo import ZoneInfo, ZoneInfoNotFoundError
 
@@ -35,7 +37,7 @@ class Period(NamedTuple):
         return range(start, _NEVER if self.last is None else self._midnight(self.last + timedelta(days=1)))
 
     def _midnight(self, day: date) -> int:
-        return int(datetime.combine(day, time(), self.zone).timestamp())
+        return int(datetime(day.year, day.month, day.day, tzinfo=self.zone).timestamp())
 
     def local(self, seconds: int) -> str:
         """Format a block's time in the period's zone."""
@@ -68,10 +70,21 @@ def _day(option: str, text: str | None) -> date | None:
     raise ConfigError(f"{option} {text!r}: accepted: year, month and day, such as 2026-12-31")
 
 
-def _zone(name: str | None) -> tzinfo:
+def _own_zone() -> str:
+    """Return the name of this machine's time zone. Raises ConfigError if its file is a copy, as in a container."""
     own = os.environ.get("TZ", "").removeprefix(":") or "/etc/localtime"
-    name = name or (os.path.realpath(own).partition("zoneinfo/")[2] if own.startswith("/") else own)
+    if not own.startswith("/"):
+        return own
+    if found := re.search("/zoneinfo[^/]*/(.+)", os.path.realpath(own)):
+        return found[1]
+    if time.timezone or time.altzone:
+        raise ConfigError(f"the time zone in {own} has no name; add --zone, such as --zone Europe/Zurich")
+    return "UTC"
+
+
+def _zone(name: str | None) -> tzinfo:
+    name = name or _own_zone()
     try:
-        return UTC if name in ("", "UTC", "Etc/UTC") else ZoneInfo(name)
+        return UTC if name in ("UTC", "Etc/UTC") else ZoneInfo(name)
     except (ZoneInfoNotFoundError, ValueError, OSError):
         raise ConfigError(f"time zone {name!r} is unknown here; accepted for --zone: UTC, Europe/Zurich, …") from None

@@ -1,6 +1,7 @@
 """Command `raclette treasury books`."""
 
 from collections.abc import Callable, Iterator, Sequence
+from contextlib import contextmanager
 from pathlib import Path
 from typing import Annotated, Any
 
@@ -15,6 +16,7 @@ from raclette.cli.progress_bars import progress_bar
 from raclette.cli.shared_options import DEFAULT_RPC, Rpc
 from raclette.cli.summaries import tell_summary
 from raclette.primitives.currency import Currency
+from raclette.primitives.errors import RacletteError
 from raclette.store.files import make_folder, write_file
 from raclette.store.spreadsheets import as_text, to_csv
 from raclette.wallet.client import RpcClient
@@ -51,19 +53,34 @@ def books(
     period = period_of(year, since, until, zone)
 
     async def work(client: RpcClient) -> tuple[Currency, dict[str, Any]]:
-        return (await read_treasury(client)).currency, await _read(client, period.seconds)
+        currency = (await read_treasury(client)).currency
+        with _refusing_malformed():
+            return currency, await _read(client, period.seconds)
 
     currency, found = at_node(rpc, work)
-    tell_summary([f"{period}: {found['count']:,} movements", *([] if found["closed"] else [OPEN])])
+    with _refusing_malformed():
+        summary = [f"{period}: {found['count']:,} movements", *([] if found["closed"] else [OPEN])]
+        rows = [(one["name"] or one["address"], *(int(one[name]) for name in _SUMS)) for one in found["members"]]
+    tell_summary(summary)
     if out is not None:
         _write(out, found, period, currency, "," if decimal_comma else ".")
     if json:
         days = {"since": period.first and str(period.first), "until": period.last and str(period.last)}
         print_json(days | {"zone": str(period.zone)} | found)
     elif out is None:
-        rows = [(one["name"] or one["address"], *(int(one[name]) for name in _SUMS)) for one in found["members"]]
         rows.append(("all members", *(sum(int(one[name]) for one in found["members"]) for name in _SUMS)))
         print_rows(("member", *_SUMS), [(who, *map(currency.number, sums)) for who, *sums in rows], numbers=_SUMS)
+
+
+@contextmanager
+def _refusing_malformed() -> Iterator[None]:
+    """Turn the errors of reading a malformed answer into FalseAnswer. A time beyond the calendar gives OSError."""
+    try:
+        yield
+    except RacletteError:
+        raise
+    except (ArithmeticError, LookupError, OSError, TypeError, ValueError) as error:
+        raise FalseAnswer(_METHOD, f"it is malformed ({type(error).__name__})") from error
 
 
 async def _read(client: RpcClient, seconds: range) -> dict[str, Any]:
@@ -88,9 +105,14 @@ def _write(folder: Path, found: dict[str, Any], period: Period, currency: Curren
     def number(wei: str) -> str:
         return currency.number(int(wei)).replace(".", mark)
 
+    with _refusing_malformed():
+        files = {
+            name: to_csv(table(found, period, number, currency.symbol), ";" if mark == "," else ",")
+            for name, table in (("balances.csv", _balances), ("movements.csv", _movements))
+        }
     make_folder(folder, is_private=False)
-    for name, table in (("balances.csv", _balances), ("movements.csv", _movements)):
-        write_file(folder / name, to_csv(table(found, period, number, currency.symbol), ";" if mark == "," else ","))
+    for name, content in files.items():
+        write_file(folder / name, content)
         tell_summary([f"wrote {folder / name}"])
 
 
