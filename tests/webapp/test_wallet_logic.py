@@ -135,6 +135,14 @@ def test_statement_adds_up_and_keeps_text(run, locale, separator):
     assert [(row["name"], row["message"]) for row in rows] == [("'007", guarded), ("'007", "'=1+1")]
 
 
+def test_statement_of_a_period_says_that_its_history_is_pruned(run):
+    period = {"first": "2026-01-01", "last": "2026-12-31", "zone": "UTC", "start": 1, "end": 2}
+    script = "(m, note, period) => m.statementOf({ balance: m.COIN, items: [], note }, () => null, 'en', { period })"
+    pruned, whole = run(script, ("It begins with block 7.", period), ("", period))
+    assert 'time zone UTC. It begins with block 7."' in pruned
+    assert 'time zone UTC"' in whole
+
+
 def test_backup_words_of_format_1_open_their_key(run):
     vectors = json.loads((Path(__file__).parents[1] / "primitives/backup_words.json").read_text())
     script = """async (m, secret, words) => m.wordsOf(m.accountKey(m.fromHex(secret))).join(" ") === words

@@ -28,7 +28,7 @@ async function publicHistory(address, tell) {
     for (const row of page.rows) items.push(new Item(row, { address }, 0).executed(row, newest));
     tell(reading(items.length));
   }
-  return { items, balance: BigInt(newest.balance) };
+  return { items, balance: BigInt(newest.balance), note: newest.note };
 }
 
 /** @param {Tell} tell */
@@ -40,8 +40,8 @@ async function ownHistory(tell) {
   await refresh(false);
   const problem = session.outage || session.historyProblem;
   if (problem || !session.history) throw new Error(problem);
-  const { items, balance, isCut } = session.history;
-  if (!isCut) return { items, balance };
+  const { items, balance, note, isCut } = session.history;
+  if (!isCut) return { items, balance, note };
   const whole = await publicHistory(session.key.address, tell);
   const withMessages = new Map(items.map(item => [item.hash, item]));
   return { ...whole, items: whole.items.map(item => withMessages.get(item.hash) ?? item) };
@@ -77,7 +77,7 @@ async function save(address, period, progress) {
   const nameOf = peer => (isFaucet(peer) ? labelOf(peer) : knownName(peer));
   /** @type {(done: number, count: number) => void} */
   const onProgress = (done, count) => tell(t("Writing row {done} of {count}…", { done, count }));
-  const text = await statementOf({ items, balance: history.balance }, nameOf, undefined, { period, onProgress });
+  const text = await statementOf({ ...history, items }, nameOf, undefined, { period, onProgress });
   download(fileName(`statement-${knownName(address) ?? address.slice(0, 10)}`, period), text, "text/csv");
 }
 

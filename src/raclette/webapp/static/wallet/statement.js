@@ -69,18 +69,19 @@ class Table {
 
 /**
  * Return the statement, oldest first. Each row's balance is the one before it, plus amount, minus fee.
- * @param {{items: Item[], balance: bigint}} history
+ * @param {{items: Item[], balance: bigint, note?: string}} history The note says why older items are missing.
  * @param {NameOf} nameOf
  * @param {string} [locale]
  * @param {{period?: import("./periods.js").Period, onProgress?: (done: number, count: number) => void}} options
  */
-export async function statementOf({ items, balance }, nameOf, locale, { period = ALWAYS, onProgress } = {}) {
+export async function statementOf({ items, balance, note }, nameOf, locale, { period = ALWAYS, onProgress } = {}) {
   const since = items.filter(({ amount, fee, time = 0 }) => (amount || fee) && time >= period.start).reverse();
   const moves = since.filter(({ time = 0 }) => time < period.end);
   let running = since.reduce((left, item) => left - item.amount + item.fee, balance);
   const table = new Table(COLUMNS, locale);
   const about = (period.first || period.last) && `Period ${period.first} to ${period.last}, time zone ${period.zone}`;
-  if (running || about) table.add(["", "opening", "", "", about || UNLISTED, running, 0n, running, "", ""]);
+  const remark = [about || UNLISTED, note].filter(Boolean).join(". ");
+  if (running || about || note) table.add(["", "opening", "", "", remark, running, 0n, running, "", ""]);
   for (const [place, item] of moves.entries()) {
     if (place % ROWS_BETWEEN_REPORTS === 0) onProgress?.(place + 1, moves.length);
     await rest();
