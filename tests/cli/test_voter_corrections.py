@@ -194,6 +194,26 @@ def test_failed_replacement_names_the_way_on_and_gives_no_second_vote(shell, tmp
 
 
 @pytest.mark.slow
+@pytest.mark.live
+def test_page_warns_of_the_old_link_after_a_failed_replacement(shell, tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    with network_up(tmp_path / "network", "--ledger=poll", "-n1") as network, Elector(tmp_path) as browser:
+        shell.env |= network.ready["environment"]
+        page = ByPage(shell, network, "board", browser)
+        before = dict(page.save())
+        browser.link_of("Ed")
+        browser.type({"Mail address": "new@x.org"})
+        browser.call("Network.enable")
+        browser.call("Network.setBlockedURLs", urls=["*"])
+        browser.use("Save name and address", "the old link may still vote")
+        browser.call("Network.setBlockedURLs", urls=[])
+        browser.use("Save name and address", "the new link")
+        browser.press("Escape")
+        assert dict(page.save())[Member("Ed", "new@x.org")] not in before.values()
+        assert len(page.roll()) == len(PEOPLE)
+
+
+@pytest.mark.slow
 def test_page_merges_a_voter_that_an_earlier_release_stored_twice(tmp_path):
     old, new = {"secret": "1", "account": "0x1"}, {"secret": "2", "account": "0x2"}
     stored = [

@@ -31,6 +31,15 @@ function correct(status, link, details) {
 }
 
 /**
+ * Throw the error of a replacement again, with its consequence.
+ * @param {Error} error
+ * @returns {never}
+ */
+function warnOfOldLink(error) {
+  throw new Error(`${t("The address is saved, but the old link may still vote. Replace it.")} ${error.message}`);
+}
+
+/**
  * Return the form, in which a changed address offers to replace an unused link. `requireSaved()` returns the voter,
  * and throws if the fields were edited: mail would go to the old address.
  * @param {unknown} key
@@ -56,7 +65,8 @@ export function detailsForm(key, status, { voter, link, isUsed }, onSaved) {
       const details = { name: values.name.replace(/\s+/g, " ").trim(), email: mailbox(values.email.trim())[1] };
       correct(status, link, details);
       say(t("Working…"));
-      const valid = values.replace && !offer.hidden ? await replaceLink(key, status, link.account) : link;
+      const replaces = values.replace && !offer.hidden;
+      const valid = replaces ? await replaceLink(key, status, link.account).catch(warnOfOldLink) : link;
       await onSaved({ ...voter, ...details, links: [valid] }, valid);
     },
     field(t("Name"), { name: "name", value: voter.name }),
