@@ -4,15 +4,17 @@ import json
 
 import pytest
 from crowd.__main__ import main
-from programs import program
+from programs import output_of, program
 
 
-@pytest.mark.long
+@pytest.mark.slow
 @pytest.mark.live
 @pytest.mark.parametrize("scene", ["voters", "wallets"])
 def test_crowd_completes_every_ballot_or_payment(scene, tmp_path):
     for name in ("caddy", "chromium", "node", "openssl"):
         program(name)
+    if int(output_of("node", "--print", "parseInt(process.versions.node).toString()")) < 20:
+        pytest.skip("needs Node.js 20")
     figures = tmp_path / "figures.json"
     assert main([scene, "3", "--within=1", "--stay=3", "--rate=1", f"--json={figures}"]) == 0
     (run,) = json.loads(figures.read_text())["runs"]

@@ -57,6 +57,9 @@ export class Element {
   get dataset() {
     return new Proxy(this.attributes, { get: (all, name) => all[`data-${name}`] });
   }
+  get elements() {
+    return Object.fromEntries(this.querySelectorAll("input").map(input => [input.attributes.name, input]));
+  }
   get classList() {
     return { add() {}, remove() {}, toggle() {} };
   }

@@ -31,7 +31,7 @@ export function createWindow(url, visitor) {
         location.href = new URL(address ?? location, location);
       },
     },
-    navigator: { languages: ["en-US"], language: "en-US", onLine: true },
+    navigator: { languages: ["en-US"], language: "en-US", onLine: true, vendor: "Google Inc." },
     localStorage: visitor.localStorage,
     sessionStorage: visitor.sessionStorage,
     isSecureContext: true,
