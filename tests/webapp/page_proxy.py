@@ -24,6 +24,7 @@ class Proxy(ThreadingHTTPServer):
     def reset(self, target):
         self.target, self.changes, self.lost, self.blocked, self.sent = target, {}, set(), set(), []
         self.asked, self.queries, self.busy, self.headers = [], [], [], {}
+        self.busy_status = 503
 
     def handle_error(self, *_):
         """Ignore a browser that has left, and a node that has stopped."""
@@ -53,7 +54,7 @@ class _Forward(BaseHTTPRequestHandler):
     def refuses(self, name):
         if entry := next(filter(name.endswith, self.server.busy), None):
             self.server.busy.remove(entry)
-            self.reply(b"limit exceeded\n", {"content-type": "text/plain", "retry-after": "1"}, 503)
+            self.reply(b"limit exceeded\n", {"content-type": "text/plain", "retry-after": "1"}, self.server.busy_status)
         return bool(entry)
 
     def reply(self, body, headers, status=200):

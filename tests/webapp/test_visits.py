@@ -134,6 +134,18 @@ def test_page_repeats_refused_calls_and_offers_a_new_version(network, proxy, bro
     eventually(lambda: "new version" not in browser.text(), "the reload")
 
 
+def test_page_repeats_a_read_once_if_the_proxy_has_lost_its_connection(network, proxy, browser):
+    def call(method, failures):
+        proxy.busy += [method] * failures
+        return browser.ask(f"import('/lib/rpc.js').then(rpc => rpc.call('{method}')).catch(error => error.message)")
+
+    proxy.busy_status = 502
+    browser.visit(f"{proxy.url}/elections", "Secret elections")
+    assert call("eth_chainId", 1) == network.call("eth_chainId")
+    assert "No connection" in call("eth_chainId", 2)
+    assert "No connection" in call("eth_sendRawTransaction", 1)
+
+
 def test_old_browser_is_told_so_in_its_language(network, browser):
     old = "delete AbortSignal.timeout; Object.defineProperty(navigator, 'languages', { value: ['rm', 'de-CH'] })"
     browser.call("Page.addScriptToEvaluateOnNewDocument", source=old)

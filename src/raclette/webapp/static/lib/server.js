@@ -5,6 +5,8 @@ import { t } from "./texts.js";
 
 const TIMEOUT_MS = 20_000;
 const BUSY = [429, 503];
+// A proxy's answer if the node is down, or has closed one of too many connections. Only the first lasts.
+const BAD_GATEWAY = 502;
 // Each pause before a repetition is between once and twice as long.
 const PAUSES_MS = [1000, 2000, 4000, 8000];
 const OWN_DIGEST = /\/v\/(\w+)\//.exec(import.meta.url)?.[1];
@@ -13,6 +15,9 @@ const notices = h(".server-notices", { role: "status" });
 document.body.prepend(notices);
 let waiting = 0;
 let isOutdated = false;
+
+/** @param {number} pause */
+const wait = pause => new Promise(done => setTimeout(done, pause * (1 + Math.random())));
 
 function drawNotices() {
   const reload = h("button.link", { type: "button", onclick: () => location.reload() }, t("Reload"));
@@ -44,12 +49,16 @@ export async function postOnce(body) {
  */
 export async function post(body) {
   let response = await postOnce(body);
+  if (response.status === BAD_GATEWAY) {
+    await wait(PAUSES_MS[0]);
+    response = await postOnce(body);
+  }
   if (!BUSY.includes(response.status)) return response;
   waiting += 1;
   drawNotices();
   try {
     for (const pause of PAUSES_MS) {
-      await new Promise(done => setTimeout(done, pause * (1 + Math.random())));
+      await wait(pause);
       response = await postOnce(body);
       if (!BUSY.includes(response.status)) return response;
     }
