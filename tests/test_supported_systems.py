@@ -236,8 +236,8 @@ def test_make_runs_quick_then_slow_tests_on_all_cores(checkout: Checkout) -> Non
     checkout.add_python("python3", THIS)
     assert checkout.make(".venv/dev.stamp").returncode == 0
     runs = re.findall(r"pytest -n (\d+) .* -m '(.*)'", checkout.make("-n", "-j", "check").stdout)
-    workers = str(os.sysconf("SC_NPROCESSORS_ONLN") + 2)
-    assert runs == [(workers, "not slow and not long"), (workers, "slow and not long")]
+    cores = os.sysconf("SC_NPROCESSORS_ONLN")
+    assert runs == [(str(cores + 1), "not slow and not long"), (str(cores + 2), "slow and not long")]
 
 
 def test_make_help_lists_the_targets_under_headings(checkout: Checkout) -> None:
