@@ -17,6 +17,7 @@ from programs import ROOT, output_of, program, replaced, running
 from waiting import eventually
 
 from raclette.deploy.ports import free_port
+from raclette.store.text_files import read_toml
 
 
 def typed_in(guide, start):
@@ -56,6 +57,11 @@ def listens(port):
         return probe.connect_ex(("127.0.0.1", port)) == 0
 
 
+def node_listens(config):
+    """Return whether the node with this settings' file has opened its RPC port, which it does after the pages'."""
+    return listens(int(read_toml(config)["rpc"]["listen"].rpartition(":")[2]))
+
+
 def on_free_ports():
     """Move the first node to free ports; return that of its pages, and its settings' file."""
     page, config = free_port(), next(Path().glob("*/*-1/node.toml"))
@@ -82,5 +88,5 @@ def served(sites):
         local_caddy(sites, port, page),
         running(sys.executable, "-m", "raclette", "node", "--config", config),
     ):
-        eventually(lambda: listens(port) and listens(page), "the proxy and the node")
+        eventually(lambda: listens(port) and node_listens(config), "the proxy and the node")
         yield f"https://{HOST}:{port}"

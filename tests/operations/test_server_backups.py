@@ -16,7 +16,7 @@ import pytest
 from cli.shell import Shell
 from programs import running
 from required_programs import report_missing
-from server_recipes import listens, mock, mocked, on_free_ports, publish, typed_in
+from server_recipes import mock, mocked, node_listens, on_free_ports, publish, typed_in
 from waiting import eventually
 
 from raclette.cli.nodes.inspection import backup_warning
@@ -69,7 +69,7 @@ def node_running():
         return done.out + done.err
 
     with running(sys.executable, "-m", "raclette", "node", "--config", NODE / "node.toml"):
-        eventually(lambda: listens(int(rpc.partition(":")[2])), "the node")
+        eventually(lambda: node_listens(NODE / "node.toml"), "the node")
         yield founder
 
 

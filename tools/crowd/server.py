@@ -12,7 +12,7 @@ from typing import NamedTuple
 import psutil
 from chromium import INSECURE_HOST
 from programs import ROOT, output_of, running
-from server_recipes import listens, local_caddy, on_free_ports, typed_in
+from server_recipes import listens, local_caddy, node_listens, on_free_ports, typed_in
 from waiting import eventually
 
 from raclette.deploy.ports import free_port
@@ -70,7 +70,7 @@ def serve(source: Path, guide: str, folder: Path) -> Iterator[Server]:
             def is_listening() -> bool:
                 if node.poll() is not None or caddy.poll() is not None:
                     raise RuntimeError(f"the node or Caddy has ended:\n{Path('log').read_text()[-2000:]}")
-                return listens(port) and listens(page)
+                return listens(port) and node_listens(config)
 
             eventually(is_listening, "the node and Caddy", seconds=SETUP_S, every=0.1)
             processes = psutil.Process(node.pid), psutil.Process(caddy.pid)
