@@ -1,5 +1,7 @@
 """Errors of RPC calls, separate from the client so that commands can import them cheaply."""
 
+from collections.abc import Iterator
+from contextlib import contextmanager
 from typing import Any
 
 from raclette.primitives.errors import RacletteError, UnknownQuery
@@ -37,3 +39,15 @@ class FalseAnswer(RacletteError):
 
     def __init__(self, method: str, cause: str) -> None:
         super().__init__(f"the node's answer to {method} is false: {cause}; use another node (--rpc)")
+
+
+@contextmanager
+def refusing_malformed(method: str, *further: type[Exception]) -> Iterator[None]:
+    """Turn the errors of reading a malformed answer, and `further` ones, into FalseAnswer. Raclette's own pass."""
+    malformed: tuple[type[Exception], ...] = (ArithmeticError, LookupError, TypeError, ValueError, *further)
+    try:
+        yield
+    except RacletteError:
+        raise
+    except malformed as error:
+        raise FalseAnswer(method, f"it is malformed ({type(error).__name__})") from error

@@ -15,7 +15,7 @@ from raclette.cli.progress_bars import progress_bar
 from raclette.cli.shared_options import DEFAULT_RPC, Csv, Folder, Rpc
 from raclette.cli.summaries import tell_summary
 from raclette.primitives.currency import Currency, show_money
-from raclette.primitives.errors import RacletteError, Refused
+from raclette.primitives.errors import Refused
 from raclette.primitives.keys import checksum_address
 from raclette.store.files import write_file
 from raclette.store.spreadsheets import history_csv
@@ -23,7 +23,7 @@ from raclette.wallet import operations
 from raclette.wallet.client import RpcClient
 from raclette.wallet.currency import currency_of
 from raclette.wallet.folder import Wallet
-from raclette.wallet.rpc_errors import FalseAnswer
+from raclette.wallet.rpc_errors import FalseAnswer, refusing_malformed
 
 _METHOD, _PAGE = "raclette_history", 100
 # About the rows of a spreadsheet; it also ends the pages of a node that lies.
@@ -60,14 +60,10 @@ def history(
         seconds = period.seconds
         return [entry for entry in entries if seconds.start <= entry["time"] < seconds.stop or "note" in entry]
 
-    try:
+    with refusing_malformed(_METHOD):
         entries = at_node(rpc, work, Wallet(wallet).folder)
         currency = at_node(rpc, currency_of)
         content = history_csv(entries, currency)
-    except RacletteError:
-        raise
-    except (ArithmeticError, LookupError, TypeError, ValueError) as error:
-        raise FalseAnswer(_METHOD, f"it is malformed ({type(error).__name__})") from error
     if csv is not None:
         write_file(csv, content)
     for note in filter(None, (entry.get("note") for entry in entries)):

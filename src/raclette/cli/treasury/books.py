@@ -1,7 +1,7 @@
 """Command `raclette treasury books`."""
 
 from collections.abc import Callable, Iterator, Sequence
-from contextlib import contextmanager
+from contextlib import AbstractContextManager
 from pathlib import Path
 from typing import Annotated, Any
 
@@ -16,11 +16,10 @@ from raclette.cli.progress_bars import progress_bar
 from raclette.cli.shared_options import DEFAULT_RPC, Rpc
 from raclette.cli.summaries import tell_summary
 from raclette.primitives.currency import Currency
-from raclette.primitives.errors import RacletteError
 from raclette.store.files import make_folder, write_file
 from raclette.store.spreadsheets import as_text, to_csv
 from raclette.wallet.client import RpcClient
-from raclette.wallet.rpc_errors import FalseAnswer
+from raclette.wallet.rpc_errors import FalseAnswer, refusing_malformed
 from raclette.wallet.treasury import read_treasury
 
 _METHOD = "raclette_books"
@@ -72,15 +71,8 @@ def books(
         print_rows(("member", *_SUMS), [(who, *map(currency.number, sums)) for who, *sums in rows], numbers=_SUMS)
 
 
-@contextmanager
-def _refusing_malformed() -> Iterator[None]:
-    """Turn the errors of reading a malformed answer into FalseAnswer. A time beyond the calendar gives OSError."""
-    try:
-        yield
-    except RacletteError:
-        raise
-    except (ArithmeticError, LookupError, OSError, TypeError, ValueError) as error:
-        raise FalseAnswer(_METHOD, f"it is malformed ({type(error).__name__})") from error
+def _refusing_malformed() -> AbstractContextManager[None]:
+    return refusing_malformed(_METHOD, OSError)  # a time beyond the calendar gives OSError
 
 
 async def _read(client: RpcClient, seconds: range) -> dict[str, Any]:
