@@ -37,6 +37,7 @@ class Outcome:
     @property
     def json(self) -> Any:
         """The last line of standard output."""
+        assert self.out, f"no output, exit code {self.code}: {self.err}"
         return json.loads(self.out.splitlines()[-1])
 
 

@@ -12,6 +12,7 @@ from waiting import eventually
 from cli.consortium import Consortium, founded
 from raclette.live.database_stamp import read_stamp
 from raclette.live.folder_metadata import read_past
+from raclette.live.health_monitor import HealthMonitor
 from raclette.live.transport import tls_transport
 from raclette.node.consensus.lost_record import SHOWN_KEY
 from raclette.protocols.terms.renewals import Code
@@ -215,6 +216,7 @@ def signs_after_start(net, index):
 def test_old_copy_does_not_sign_and_neither_does_the_database_that_it_has_displaced(tmp_path, shell):
     with founded(tmp_path, shell, 1) as net:
         data = data_of(net, 0)
+        net.pay()  # `sign-again` refuses a copy without blocks
         net.stop(0)
         old = shutil.copytree(data / "db", tmp_path / "old")
         net.start(0)
@@ -228,6 +230,27 @@ def test_old_copy_does_not_sign_and_neither_does_the_database_that_it_has_displa
         assert [signs_after_start(net, 0) for _ in range(2)] == [True, True]
         put_back(net, 0, newer)
         assert not signs_after_start(net, 0)
+
+
+@pytest.mark.parametrize("was_checked", [False, True])
+def test_stop_notes_the_blocks_and_syncs_that_no_health_check_has_seen(tmp_path, shell, monkeypatch, was_checked):
+    with founded(tmp_path, shell, 1) as net:
+        data, genesis_hash = data_of(net, 0), net.running[0].genesis_hash
+        net.stop(0)
+        empty = shutil.copytree(data / "db", tmp_path / "empty")
+        if was_checked:
+            net.start(0)
+            eventually(lambda: net.running[0].host.watch.facts.now, "the first health check")
+        monkeypatch.setattr(HealthMonitor, "look", lambda _: None)
+        if not was_checked:
+            net.start(0)
+        net.pay()
+        net.stop(0)
+        past = read_past(data, genesis_hash)
+        with closing(RocksStore(data / "db")) as store:
+            assert (past.final, past.stamp) == (1, read_stamp(store)[1])
+        put_back(net, 0, empty)
+        assert "empty chain" in shell.refusal(3, "db", "sign-again", str(data), "--yes")
 
 
 def test_folder_notes_a_stamp_only_after_the_database_has_synced_it(tmp_path, shell, monkeypatch):

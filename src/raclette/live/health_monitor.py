@@ -139,13 +139,16 @@ class HealthMonitor:
                 _log.warning("condition-began", name=condition.name, detail=condition.detail, advice=condition.helps)
 
     def note(self) -> None:
-        """Update the data folder's metadata for the next start."""
-        folder, facts, past = self._host.settings.data_dir, self.facts, self._past
-        if folder is None or past is None:
+        """Update the data folder's metadata for the next start. At a stop, the facts are old or absent."""
+        folder, facts, view = self._host.settings.data_dir, self.facts, self._view
+        if folder is None or view is None:
             return
-        former = past.former_id if past.former_id in facts.voters else b""
+        past = self._past or read_past(folder, view.genesis.hash)
+        if past is None:
+            return
+        former = past.former_id if past.former_id in facts.voters or not facts.now else b""
         stamp = past.stamp if self._stamper is None else self._stamper.after(self._host.effects.syncs)
-        now = past._replace(final=max(past.final, facts.final), former_id=former, stamp=stamp)
+        now = past._replace(final=max(past.final, view.finalized.number), former_id=former, stamp=stamp)
         if now != self._noted:
             write_past(folder, now)
             self._noted = now
