@@ -259,6 +259,15 @@ def test_names_resolve_at_the_port_of_the_wallet_page(shell, people):
         assert "unknown recipient" in shell.refusal(USAGE, "wallet", "history", "no name!")
 
 
+@pytest.mark.parametrize("lie", [7, "bob", {}, {"address": 7, "public_key": None}, {"address": "0x", "public_key": 1}])
+def test_malformed_name_at_the_port_of_the_wallet_page_is_named_and_not_paid(shell, people, monkeypatch, lie):
+    with founded(shell, is_page=True) as town:
+        query = town.backend.ledger.query
+        monkeypatch.setattr(town.backend.ledger, "query", lambda *asked: lie if asked[0] == "whois" else query(*asked))
+        assert "is false: it is malformed" in shell("send", "bakery", "1").err
+        assert town.backend.head.number == 0
+
+
 def test_only_a_link_of_the_sample_network_gets_its_wallet(monkeypatch):
     network = sample_network.RunningNetwork("", ["http://127.0.0.1:8545"], "", [8645])
     monkeypatch.delenv(sample_network.SECRET, raising=False)

@@ -32,9 +32,9 @@ from raclette.wallet.pending_transactions import (
     equal_waiting,
 )
 from raclette.wallet.pruned_nodes import first_block
-from raclette.wallet.rpc_errors import FalseAnswer
+from raclette.wallet.rpc_errors import FalseAnswer, refusing_malformed
 from raclette.wallet.rpc_retries import SEND, is_refusal
-from raclette.wallet.verification import is_impersonated, is_public_key, read_bytes
+from raclette.wallet.verification import is_impersonated, is_public_key, read_bytes, verify
 
 # Signing attempts when other programs use the same account, and the refusals that call for another.
 NONCE_TRIES = 20
@@ -214,7 +214,10 @@ async def _look_up(client: RpcClient, name: str) -> Any:
         if not error.is_unknown_method:
             raise
     known = await client.call("raclette_query", "whois", [name])
-    return None if known is None else {"address": known["address"], "publicKey": known["public_key"]}
+    with refusing_malformed("the query whois"):
+        found = None if known is None else {"address": known["address"], "publicKey": known["public_key"]}
+    verify("raclette_resolve", [name], found)
+    return found
 
 
 async def _near(client: RpcClient, wallet: Wallet, name: str) -> str:

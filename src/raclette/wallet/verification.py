@@ -56,7 +56,8 @@ class _Mismatch(Exception):
 
 
 def _check_key(address: str, key: str | None) -> None:
-    if key is not None and (owner := address_of(read_bytes(key))) != (asked := parse_address(address)):
+    asked = parse_address(address)
+    if key is not None and (owner := address_of(read_bytes(key))) != asked:
         raise _Mismatch(f"the public key for {checksum_address(asked)} is that of {checksum_address(owner)}")
 
 
