@@ -24,7 +24,7 @@ class Proxy(ThreadingHTTPServer):
     def reset(self, target):
         self.target, self.changes, self.lost, self.blocked, self.sent = target, {}, set(), set(), []
         self.asked, self.queries, self.busy, self.headers = [], [], [], {}
-        self.busy_status = 503
+        self.statuses = []  # of the next refusals; further ones have 503
 
     def handle_error(self, *_):
         """Ignore a browser that has left, and a node that has stopped."""
@@ -54,7 +54,8 @@ class _Forward(BaseHTTPRequestHandler):
     def refuses(self, name):
         if entry := next(filter(name.endswith, self.server.busy), None):
             self.server.busy.remove(entry)
-            self.reply(b"limit exceeded\n", {"content-type": "text/plain", "retry-after": "1"}, self.server.busy_status)
+            status = self.server.statuses.pop(0) if self.server.statuses else 503
+            self.reply(b"limit exceeded\n", {"content-type": "text/plain", "retry-after": "1"}, status)
         return bool(entry)
 
     def reply(self, body, headers, status=200):

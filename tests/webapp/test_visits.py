@@ -135,15 +135,16 @@ def test_page_repeats_refused_calls_and_offers_a_new_version(network, proxy, bro
 
 
 def test_page_repeats_a_read_once_if_the_proxy_has_lost_its_connection(network, proxy, browser):
-    def call(method, failures):
-        proxy.busy += [method] * failures
+    def call(method, *statuses):
+        proxy.statuses += statuses
+        proxy.busy += [method] * len(statuses)
         return browser.ask(f"import('/lib/rpc.js').then(rpc => rpc.call('{method}')).catch(error => error.message)")
 
-    proxy.busy_status = 502
     browser.visit(f"{proxy.url}/elections", "Secret elections")
-    assert call("eth_chainId", 1) == network.call("eth_chainId")
-    assert "No connection" in call("eth_chainId", 2)
-    assert "No connection" in call("eth_sendRawTransaction", 1)
+    for statuses in ([502], [503, 502], [502, 429, 502]):
+        assert call("eth_chainId", *statuses) == network.call("eth_chainId")
+    assert "No connection" in call("eth_chainId", 502, 502)
+    assert "No connection" in call("eth_sendRawTransaction", 502)
 
 
 def test_old_browser_is_told_so_in_its_language(network, browser):

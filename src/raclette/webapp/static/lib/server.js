@@ -44,22 +44,29 @@ export async function postOnce(body) {
 }
 
 /**
+ * Post a JSON text, and repeat it once if a proxy has not reached the node.
+ * @param {string} body
+ */
+async function postThroughProxy(body) {
+  const response = await postOnce(body);
+  if (response.status !== BAD_GATEWAY) return response;
+  await wait(PAUSES_MS[0]);
+  return postOnce(body);
+}
+
+/**
  * Post a JSON text, and repeat it while the server is busy. Throws if it stays so, and without a connection.
  * @param {string} body
  */
 export async function post(body) {
-  let response = await postOnce(body);
-  if (response.status === BAD_GATEWAY) {
-    await wait(PAUSES_MS[0]);
-    response = await postOnce(body);
-  }
+  let response = await postThroughProxy(body);
   if (!BUSY.includes(response.status)) return response;
   waiting += 1;
   drawNotices();
   try {
     for (const pause of PAUSES_MS) {
       await wait(pause);
-      response = await postOnce(body);
+      response = await postThroughProxy(body);
       if (!BUSY.includes(response.status)) return response;
     }
     throw new Error(`the server still answers with status ${response.status}`);
