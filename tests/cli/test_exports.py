@@ -117,7 +117,15 @@ def test_history_has_transfers_by_contracts_and_tokens_and_is_never_cut(
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("page", [{"entries": [], "next": "0x01"}, {"entries": [{}], "next": None}, None])
+@pytest.mark.parametrize(
+    "page",
+    [
+        {"entries": [], "next": "0x01"},
+        {"entries": [{}], "next": None},
+        {"entries": [{"time": -(2**60), "amount": "1", "token": None}], "next": None},
+        None,
+    ],
+)
 def test_history_writes_nothing_after_a_false_page(
     page: object, shell: Shell, node: object, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -63,6 +63,7 @@ def history(
     with refusing_malformed(_METHOD):
         entries = at_node(rpc, work, Wallet(wallet).folder)
         currency = at_node(rpc, currency_of)
+    with refusing_malformed(_METHOD, OSError):  # of a time before the calendar; above, it is of the wallet's files
         content = history_csv(entries, currency)
     if csv is not None:
         write_file(csv, content)
