@@ -54,6 +54,7 @@ sys.exit(subprocess.run(["sh", "-c", " ".join(words[1:])], cwd=home, env=os.envi
 """
 # `enable --now UNIT` and `restart NAME` of a unit in the home directory.
 SYSTEMCTL = """#!/bin/sh
+test "$2" != is-active || exit 3
 for name; do :; done
 name=$(basename "$name" .service)
 said() {{ sed -n "s|^$1=||p" "$HOME/$name/$name.service" | sed "s|%h|$HOME|g"; }}

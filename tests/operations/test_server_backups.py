@@ -1,22 +1,14 @@
 """Tests of server-backups.md with a real node and restic, and of the failures of `start` and `publish`."""
 
 import json
-import re
-import shlex
 import shutil
-import subprocess
-import sys
 import time
-import tomllib
-from contextlib import contextmanager
-from functools import partial
 from pathlib import Path
 
 import pytest
-from cli.shell import Shell
-from programs import running
+from community_server import FINN, NODE, THIEF, VERA, fire_timer, make_thinning_due, node_running, run, server
 from required_programs import report_missing
-from server_recipes import mock, mocked, node_listens, on_free_ports, publish, typed_in
+from server_recipes import mock
 from waiting import eventually
 
 from raclette.cli.nodes.inspection import backup_warning
@@ -24,53 +16,11 @@ from raclette.deploy.restic import Repository, Snapshot
 from raclette.deploy.server_backup import KEY
 from raclette.deploy.server_restore import choose_snapshot
 from raclette.live.keyfile import load_or_create_key
-from raclette.live.server_copies import OVERDUE_SECONDS, Copies, describe_backup, read_copies, write_copies
+from raclette.live.server_copies import OVERDUE_SECONDS, Copies, describe_backup, write_copies
 from raclette.primitives.errors import ConfigError
 from raclette.store.locks import folder_locked
 
-PASSPHRASE, NODE = "the founder's own", Path("shop/shop-1")
-VERA, FINN, THIEF = ("0x" + digits * 20 for digits in ("11", "22", "33"))
-
-
-@pytest.fixture
-def server(tmp_path, monkeypatch):
-    monkeypatch.chdir(tmp_path)
-    publish(partial(typed_in, "own-currency.md"), PASSPHRASE)
-    on_free_ports()
-    shutil.copytree("shop/wallet", "founder")
-
-
-def run(line, code=0, typed="", cwd=None, **variables):
-    """Run a command as the server's user; return its output and errors."""
-    environment = mocked() | {"RACLETTE_PASSPHRASE": PASSPHRASE} | variables
-    done = subprocess.run(shlex.split(line), input=typed, cwd=cwd, env=environment, capture_output=True, text=True)
-    assert done.returncode == code, done.stdout + done.stderr
-    return done.stdout + done.stderr
-
-
-def fire_timer(code=0):
-    unit = dict(re.findall(r"^(\w+)=(.*)", (NODE / "shop-1-backup.service").read_text(), re.M))
-    return run(unit["ExecStart"], code, cwd=unit["WorkingDirectory"])
-
-
-def make_thinning_due():
-    copies = read_copies(NODE / "data")
-    write_copies(NODE / "data", copies._replace(thinned=copies.thinned - OVERDUE_SECONDS))
-
-
-@contextmanager
-def node_running():
-    """Yield a function that runs a command as the founder, and returns its output."""
-    rpc = tomllib.loads((NODE / "node.toml").read_text())["rpc"]["listen"]
-
-    def founder(line, code=0):
-        done = Shell(Path("founder").resolve())(*line.split(), f"--rpc={rpc}", RACLETTE_PASSPHRASE=PASSPHRASE)
-        assert done.code == code, done.err
-        return done.out + done.err
-
-    with running(sys.executable, "-m", "raclette", "node", "--config", NODE / "node.toml"):
-        eventually(lambda: node_listens(NODE / "node.toml"), "the node")
-        yield founder
+__all__ = ["server"]
 
 
 @pytest.mark.slow

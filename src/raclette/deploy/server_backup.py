@@ -1,5 +1,6 @@
 """A server's backup: one folder with all that its node needs on another machine, and its upload to a repository."""
 
+import socket
 import subprocess
 import time
 from contextlib import AbstractContextManager, closing, suppress
@@ -8,6 +9,7 @@ from pathlib import Path
 from raclette.chain.archive import HEAD_KEY
 from raclette.deploy.backup_service import COPY_SETTINGS
 from raclette.deploy.restic import Repository
+from raclette.live.addresses import parse_host_port
 from raclette.live.backup import write_backup
 from raclette.live.config import NodeConfigFile, load_config
 from raclette.live.folder_metadata import CHAIN_FILE, last_backup
@@ -18,10 +20,11 @@ from raclette.primitives.errors import ConfigError, RacletteError, StoreRefused
 from raclette.store.contract import Table
 from raclette.store.database import open_existing
 from raclette.store.files import make_folder, move_file
-from raclette.store.locks import folder_locked
+from raclette.store.locks import folder_locked, lock_holder
 
 FOLDER, DATA, KEY = "backup", "data", "node.key"
 _THINNING_SECONDS = 24 * 60 * 60
+_CONNECT_SECONDS = 5
 
 
 def server_settings(folder: Path) -> NodeConfigFile:
@@ -32,6 +35,31 @@ def server_settings(folder: Path) -> NodeConfigFile:
         if path.resolve() != (folder / usual).resolve():
             raise ConfigError(f"{path}: expected at {folder / usual}; for other places, use `raclette db backup`")
     return settings
+
+
+def refuse_other_node(folder: Path) -> None:
+    """Raise StoreRefused if a process answers this node's clients, while none has its database open."""
+    settings, database = server_settings(folder), folder / DATA / "db"
+    if lock_holder(database) is not None:
+        return
+    # The pages' ports decide where there are any, since a trial of another chain may have the usual RPC port.
+    rpc = [settings.rpc.listen] if settings.rpc.enabled else []
+    for address in settings.wallet_page.listen or rpc:
+        if _answers(address) and lock_holder(database) is None:  # the node may have started meanwhile
+            raise StoreRefused(
+                f"a node that does not use this folder's database is running at {address}. Stop it, and repeat the "
+                f"command: systemctl --user stop {settings.node.name}"
+            )
+
+
+def _answers(address: str) -> bool:
+    """Return whether a process of this machine listens there. A copy's settings may name another machine."""
+    host, port = parse_host_port(address)
+    try:
+        socket.create_connection((host, port), _CONNECT_SECONDS, source_address=(host, 0)).close()
+    except OSError:
+        return False
+    return True
 
 
 def backup_lock(folder: Path) -> AbstractContextManager[None]:
@@ -53,6 +81,7 @@ def back_up(folder: Path, new_repository: Repository | None = None) -> Copies:
             copies = Copies(copies.local)
         repository = Repository.of(folder)
         copies = copies._replace(has_repository=repository is not None, problem="")
+        refuse_other_node(folder)
         chain = _copy_chain(folder, now)
         _copy_files(folder)
         copies = copies._replace(local=now)

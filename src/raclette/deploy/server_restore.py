@@ -2,6 +2,7 @@
 
 import asyncio
 import shutil
+import subprocess
 import time
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager, suppress
@@ -9,8 +10,9 @@ from datetime import UTC, datetime
 from pathlib import Path
 
 from raclette.chain.transaction import intrinsic_gas, sign_transaction
+from raclette.deploy.public_page import node_name
 from raclette.deploy.restic import Snapshot
-from raclette.deploy.server_backup import DATA, KEY, server_settings
+from raclette.deploy.server_backup import DATA, KEY, refuse_other_node, server_settings
 from raclette.ledgers.community.treasury.actions import RESERVE, Cancel, encode_action, words_of
 from raclette.ledgers.community.treasury.records import nonce_of, recovery_of
 from raclette.live.folder_metadata import CHAIN_FILE
@@ -73,6 +75,19 @@ def check_complete(copy: Path) -> None:
     """Raise StoreRefused unless the folder has the files of a server's backup."""
     if missing := [name for name in _NEEDED if not (copy / name).is_file() or not (copy / name).stat().st_size]:
         raise StoreRefused(f"the copy lacks {', '.join(missing)}: it is cut off, or no folder `backup`; use another")
+
+
+def refuse_former_node(folder: Path) -> None:
+    """Raise StoreRefused while the node that this restored folder replaces still runs on this machine."""
+    name = node_name(folder)
+    if systemctl := shutil.which("systemctl"):
+        asked = subprocess.run([systemctl, "--user", "is-active", name], capture_output=True, text=True, check=False)
+        if asked.stdout.strip() in ("active", "activating"):
+            raise StoreRefused(
+                f"the former node {name} is still running, so nothing was restored. Stop it, and repeat the command: "
+                f"systemctl --user stop {name} {name}-backup.timer"
+            )
+    refuse_other_node(folder)
 
 
 async def cancel_recoveries(folder: Path, key: AccountKey, accounts: Sequence[bytes]) -> None:

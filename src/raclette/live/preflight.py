@@ -108,6 +108,6 @@ async def _describe(settings: NodeConfigFile, prepare: Preparation) -> dict[str,
             "fingerprint": f"0x{process.genesis_hash.hex()}",
             "node": process.node.node_id.hex() if settings.key_path.exists() else new_key,
         }
-    if disk.holder:
+    if disk.holder:  # the script `start` looks for the words "as process"
         return found | {"runs": f"as process {disk.holder}; ports in use are taken to be its own"}
     return found | {key: host_and_port(*place) for key, place in addresses_of(settings, serves_clients=True).items()}

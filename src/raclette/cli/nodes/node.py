@@ -10,7 +10,7 @@ import typer
 
 from raclette.cli.commands import examples
 from raclette.cli.nodes.restarts import restartable
-from raclette.cli.output import console, one_line_errors, print_pairs
+from raclette.cli.output import STORE, console, one_line_errors, print_pairs
 from raclette.cli.results import file_for
 from raclette.primitives.errors import ConfigError
 
@@ -147,15 +147,17 @@ async def run_node(
 ) -> None:
     """Run a node with its RPC until SIGINT, SIGTERM or the end of standard input. Re-raises the node's failure.
 
-    `beside` runs as a task meanwhile.
+    `beside` runs as a task meanwhile. The process exits at once if its database is deleted or exchanged.
     """
     import asyncio
 
     from raclette.live.disk import DISK
+    from raclette.live.folder_watch import exiting_without
     from raclette.live.shutdown import end_when_told
     from raclette.live.systemd import report_ready
 
     async with prepare_node(settings, DISK) as (process, start), AsyncExitStack() as ending:
+        ending.enter_context(exiting_without(settings.node.data_dir / "db", STORE))
         await start()
         if beside is not None:
             ending.callback(asyncio.create_task(beside(process.node.view)).cancel)

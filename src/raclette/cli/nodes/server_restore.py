@@ -26,7 +26,14 @@ from raclette.deploy.network_folders import OWNER
 from raclette.deploy.public_page import publish, renew_scripts
 from raclette.deploy.restic import Repository
 from raclette.deploy.server_backup import DATA, KEY, server_settings
-from raclette.deploy.server_restore import cancel_recoveries, check_complete, choose_snapshot, listed, staged
+from raclette.deploy.server_restore import (
+    cancel_recoveries,
+    check_complete,
+    choose_snapshot,
+    listed,
+    refuse_former_node,
+    staged,
+)
 from raclette.live.folder_metadata import CHAIN_FILE, OWNER_FILE, accept_database
 from raclette.live.keyfile import load_or_create_key
 from raclette.live.open_database import read_genesis
@@ -80,7 +87,8 @@ def restore(
 
     Nothing is public before you agree, and the command can be repeated after any failure. It asks for the repository's
     password, unless RESTIC_PASSWORD has it. See `raclette docs server-backups`.
-    Exit code 1 if you decline, 3 if the backup cannot be fetched or is damaged, or if the folder is in use.
+    Exit code 1 if you decline, 3 if the backup cannot be fetched or is damaged, if the folder is in use, or if the
+    former node still runs.
     """
     if (repository is None) == (copy is None) or (copy and (snapshot or only_list or env)):
         raise ConfigError("accepted: either --copy, or --repository with its options --snapshot, --list and --env")
@@ -92,12 +100,14 @@ def restore(
     origin = str(source) if isinstance(source, Path) else f"{source.name} {snapshot or 'newest'}"
     if _is_restored(folder, origin):
         found: dict[str, Any] = {"status": "already"}
-        say(f"{folder} is restored already, and keeps its chain. To restore again, move it away.", to=errors)
+        advice = "To restore again, stop its node and move it away."
+        say(f"{folder} is restored already, and keeps its chain. {advice}", to=errors)
     else:
         with staged(folder) as staging:
             found = _fetch_and_verify(source, snapshot, staging)
             renew_scripts(staging, folder)
             found["signs"] = _sign_again_if_alone(staging, yes=yes)
+            refuse_former_node(staging)  # after the question, so that a rehearsal works beside it
             found["cancelled"] = found["signs"] and _decide_recoveries(staging, found, cancel, administrator, yes=yes)
             write_file(staging / DATA / SOURCE_FILE, origin)
     publish(folder)

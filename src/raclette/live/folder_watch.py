@@ -1,0 +1,56 @@
+"""The end of a node's process whose database was deleted, moved or exchanged.
+
+Such a node would go on in its open files, and all its later blocks would vanish at the next start.
+"""
+
+import asyncio
+import os
+from collections.abc import Iterator
+from contextlib import contextmanager
+from pathlib import Path
+
+from raclette.live.logs import Logger
+
+_log = Logger("process")
+_INTERVAL_SECONDS = 0.25
+
+
+@contextmanager
+def exiting_without(database: Path, exit_code: int) -> Iterator[None]:
+    """Exit the process as soon as this open database has left its path. Needs a running event loop.
+
+    The process ends as by a kill: closing the database would write into the one that has taken its place.
+    """
+    lock = database.absolute() / "LOCK"  # RocksDB keeps it open, so no other file gets its inode
+    opened = lock.stat()
+
+    def check() -> None:
+        if _has_left(lock, opened):
+            _log.critical(
+                "node-failed",
+                error=f"{lock.parent}: was deleted, moved or exchanged while the node ran. "
+                "Put it back or restore a backup, then start the node",
+                kind="StoreRefused",
+            )
+            os._exit(exit_code)
+
+    async def watch() -> None:
+        while True:
+            await asyncio.sleep(_INTERVAL_SECONDS)
+            check()
+
+    task = asyncio.create_task(watch())
+    try:
+        yield
+    finally:
+        task.cancel()
+        check()
+
+
+def _has_left(path: Path, opened: os.stat_result) -> bool:
+    try:
+        return not os.path.samestat(path.stat(), opened)
+    except (FileNotFoundError, NotADirectoryError):
+        return True
+    except OSError:  # a failing disk, which the database reports itself
+        return False
