@@ -123,6 +123,14 @@ def test_trustee_decrypts_one_total_only(page):
     assert not has_sent
 
 
+def test_trustee_records_a_total_that_was_counted_meanwhile(page):
+    counted = VECTORS["two_of_three"]["queries"]["secret_election"]
+    _, has_sent = _decrypt(page, lambda queries: queries["secret_election"].update(counted))
+    assert not has_sent
+    (slot,) = page.ask("Object.keys(localStorage)")
+    assert "/decrypted/" in slot
+
+
 def test_links_of_a_rehearsal_are_not_brought_back(page):
     page.node.queries |= VECTORS["two_of_three"]["queries"]
     page.node.queries |= {"secret_voter": None, "secret_voters": {"entries": [], "next": None}}

@@ -6,7 +6,7 @@ from contextlib import ExitStack
 
 import pytest
 from electors import Elector, read_table
-from members import Member, network_up
+from members import Member, Network, network_up
 from page_proxy import proxy_to
 from treasury_walk import OPTIONS, check, join, visit
 from waiting import eventually
@@ -192,3 +192,44 @@ def test_voter_is_told_of_a_lost_ballot(server, tmp_path):
         voter.use("Keep the earlier one", lost, "Your earlier vote is recorded")
         server.restore("empty")
         voter.sees(lost, "Unknown election")
+
+
+def test_page_and_command_decrypt_one_ballot_box(server, tmp_path):
+    server.start("-n1", "--ledger=poll")
+    links, secret = tmp_path / "links", tmp_path / "secret"
+    options = ("-vAnn", "-vBo", "--minimum=1", f"--links={links}", f"--page={server.page}")
+    server.run("election", "open", "fee", "Raise the fee?", "--lasting=1days", "--trustee=Dora", *options)
+    link = read_table(links / "trustees-1.csv")[0]["link"]
+    server.run("election", "ceremony", link, f"--secret={secret}")
+    ann, bo = (row["link"] for row in read_table(links / "voters-1.csv"))
+    server.run("election", "vote", ann, "no")
+    server.back_up("one-ballot")
+    server.run("election", "vote", bo, "yes")
+    server.run("election", "close", "fee")
+    server.back_up("closed")
+
+    def by_command():
+        """Decrypt with the trustee's own wallet, which no restore touches."""
+        own = Network(server.network.ready | {"environment": {"RACLETTE_WALLET": str(tmp_path / "wallet")}})
+        return own.attempt("election", "decrypt", "fee", f"--secret={secret}", f"--rpc={server.network.page}")
+
+    with Elector(tmp_path / "trustee") as dora:
+
+        def by_page(outcome):
+            dora.visit(link, "Enter your secret")
+            dora.enter({"Your secret": secret.read_text().split()[-1]}, "a second count reveals votes")
+            dora.use("Check ballots and decrypt", outcome)
+
+        by_page("The result is published")
+        assert json.loads(by_command().stdout)["result"] == [[1, 1, 0]]
+        server.restore("closed")
+        by_page("The result is published")
+
+        server.restore("one-ballot")
+        server.run("election", "close", "fee")
+        by_page("has decrypted another total")
+        check(dora, "other-total")
+        assert server.proxy.sent == []
+        refused = by_command()
+        assert "already decrypted another sum" in refused.stdout + refused.stderr
+        assert server.run("election", "cancel", "fee")["phase"] == "cancelled"

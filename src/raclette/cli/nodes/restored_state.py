@@ -42,7 +42,8 @@ def restored_state(chain: Chain) -> dict[str, Any]:
         found["invitations"] = sum(one["status"] == "open" and one["until"] >= time.time() for one in invitations)
     if ELECTIONS in capabilities:
         found["elections"] = [
-            {"name": one["id"], "phase": one["phase"], "closes_at": one.get("closes_at")} for one in _running(ask)
+            {"name": one["id"], "phase": one["phase"], "closes_at": one.get("closes_at"), "secret": "trustees" in one}
+            for one in _running(ask)
         ]
     return found
 
@@ -74,6 +75,17 @@ def restored_lines(found: Mapping[str, Any]) -> Iterator[str]:
     for one in found.get("elections", ()):
         deadline = f", deadline {moment(one['closes_at'])}" if one["closes_at"] else ""
         yield f"  Election {one['name']} ({one['phase']}{deadline}): it lacks the ballots and changes after the backup."
+        # An election that was closed in the backup has its last ballots and links, so counting it again is safe.
+        if one["secret"] and one["phase"] != "closed":
+            yield (
+                "    If a trustee has already decrypted it, a second count reveals votes. In that case, tell all "
+                f"trustees not to decrypt, and have its organiser run: raclette election cancel {one['name']}"
+            )
+            yield (
+                "    Links that were replaced or removed after the backup can vote again, and newer links cannot. Its "
+                "organiser must repeat replacements, removals, added voters and extensions at once: "
+                "raclette docs election-rules"
+            )
 
 
 def _named(name: str | None, address: str) -> str:

@@ -3,6 +3,7 @@
 import asyncio
 import os
 from collections.abc import Callable
+from pathlib import Path
 from typing import Any
 
 from raclette.ledgers.poll.belenios import ceremony as keys
@@ -15,6 +16,7 @@ from raclette.primitives.errors import Refused
 from raclette.primitives.keys import AccountKey, checksum_address
 from raclette.wallet.rpc_errors import RpcError
 from raclette.wallet.secret_elections.board import mismatch, read_setup, read_tally, refuse_cancelled
+from raclette.wallet.secret_elections.decrypted_sums import claim_sum
 from raclette.wallet.secret_elections.links import Link, key_from, read_secret
 from raclette.wallet.secret_elections.session import FINAL, Session
 from raclette.wallet.secret_elections.verification import Audit, verify
@@ -78,8 +80,14 @@ async def review(session: Session, progress: Callable[[int, int], None] = lambda
     return await verify(session, progress)
 
 
-async def decrypt(session: Session, secret: str, audit: Audit | None = None) -> dict[str, Any]:
-    """Decrypt the sum that `review` has checked, publish the result if enough trustees have, and return the status."""
+async def decrypt(
+    session: Session, secret: str, audit: Audit | None = None, *, wallet: Path | None = None
+) -> dict[str, Any]:
+    """Decrypt the sum that `review` has checked, publish the result if enough trustees have, and return the status.
+
+    The folder `wallet` records the sum before anything is sent; another sum of this election then raises Refused.
+    Without it, the caller must ensure that the secret decrypts only one sum (SEC-24).
+    """
     secret = read_secret(secret, "the trustee's secret")
     board = (audit or await review(session)).board
     if board.status["phase"] not in (CLOSED, COUNTED):
@@ -89,6 +97,8 @@ async def decrypt(session: Session, secret: str, audit: Audit | None = None) -> 
         raise Refused("no-trustee", f"this secret belongs to no trustee of {session.name}")
     own, status = account_key(secret), await session.status()
     refuse_cancelled(status)
+    if wallet is not None:
+        claim_sum(wallet, own.address, board)
     if status["phase"] != COUNTED and not status["trustees"][trustee - 1]["decrypted"]:
         share = keys.decryption_key(board.ceremony, trustee, secret)
         made = tally.decrypt(parameters_of(board.status["election"]), board.sum, share, os.urandom)

@@ -27,12 +27,18 @@ from raclette.primitives.errors import ConfigError, Refused
 from raclette.primitives.keys import checksum_address
 from raclette.store.files import create_file
 from raclette.store.text_files import read_text
+from raclette.wallet.folder import Wallet
 from raclette.wallet.pins import parse_fingerprint
 from raclette.wallet.secret_elections import trustee
 from raclette.wallet.secret_elections.board import refuse_cancelled
 from raclette.wallet.secret_elections.exposure import exposure_of, read_weights
 from raclette.wallet.secret_elections.links import TRUSTEE, new_secret, pin_in
 from raclette.wallet.secret_elections.session import Session
+
+_AFTER_A_RESTORE = (
+    "If the server was restored from a backup, ask the other trustees first. If any of you has already decrypted this "
+    "election with other ballots, do not decrypt: a second count reveals votes."
+)
 
 
 def _say(*lines: str) -> None:
@@ -115,7 +121,7 @@ def decrypt(
     """As a trustee, verify all ballots of a closed election, and decrypt their sum.
 
     On a terminal, it first shows the turnout and the organiser's changes, and asks. The last trustee that is needed
-    publishes the result.
+    publishes the result. Your wallet's folder records the sum, and the command refuses another sum of this election.
     """
     own = secret_in(secret, "trustee's secret")
     pin = "" if str(secret) == "-" else pin_in(read_text(secret))
@@ -128,9 +134,11 @@ def decrypt(
         warn_unless_proven(pin, "your secret", "add --fingerprint, or use a node that you trust")
         _say(turnout_of(status), *(f"{name}: {readable(value)}" for name, value in changes_of(status).items()))
         _say(exposure_of([voter["weight"] for voter in audit.board.voters if voter["ballots"]]))
-        if status["result"] is None and prompts.is_terminal():
-            typer.confirm("Decrypt the sum of these ballots?", err=True, abort=True)
-        return await trustee.decrypt(session, own, audit) | {"electorate": audit.electorate}
+        if status["result"] is None:
+            _say(_AFTER_A_RESTORE)
+            if prompts.is_terminal():
+                typer.confirm("Decrypt the sum of these ballots?", err=True, abort=True)
+        return await trustee.decrypt(session, own, audit, wallet=Wallet().folder) | {"electorate": audit.electorate}
 
     status = in_session(rpc, election, pin, work)
     if not json:

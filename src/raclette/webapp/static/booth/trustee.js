@@ -20,7 +20,7 @@ import { button, card, caution, frame, heading, isOpen, isUncounted, outcome, pa
 import { poll } from "./polling.js";
 import { linkedPin, linkedSecret } from "./pins.js";
 
-const OTHER_SUM = t("This browser has decrypted another total of this election. Two totals would reveal the ballots in which they differ, so nothing was decrypted. Tell the other trustees.");
+const OTHER_SUM = t("This browser has decrypted another total of this election. Two totals would reveal the ballots in which they differ, so nothing was decrypted. Tell the other trustees not to decrypt, and ask the organiser to cancel the election.");
 
 /** Check the election in the last final block, and send the partial decryption of the sum that was computed here. */
 export async function decryptTotal(name, seed, say) {
@@ -28,11 +28,12 @@ export async function decryptTotal(name, seed, say) {
   if (!["closed", "counted"].includes(status.phase)) throw new Error(t("The election is not closed in a final block, so nothing was decrypted."));
   const { ceremony, ciphertexts } = await audit(status, say), trustee = trusteeWith(ceremony, seed);
   if (!trustee) throw new Error(t("This secret belongs to no trustee of this election."));
+  if ((await ask(LATEST, "election", name)).phase === "cancelled") throw new Error(t("The election was cancelled, so nothing was decrypted."));
+  // No `await` between reading and writing the record: another tab could decrypt meanwhile.
   const slot = `decrypted/${key.address}`, total = fingerprint(ciphertexts.flat().map(textOf).join());
   if ((storage.load(slot) ?? total) !== total) throw new Error(OTHER_SUM);
-  if (status.result || status.trustees[trustee - 1].decrypted) return;
-  if ((await ask(LATEST, "election", name)).phase === "cancelled") throw new Error(t("The election was cancelled, so nothing was decrypted."));
   storage.save(slot, total);
+  if (status.result || status.trustees[trustee - 1].decrypted) return;
   say(t("Decrypting the total…"));
   await submitUnlessCounted(key, name, actions.decrypt(name, trustee, decrypt(parametersOf(status.election), ciphertexts, decryptionKey(ceremony, trustee, seed))));
 }
@@ -132,6 +133,7 @@ export function start(name) {
       await refresh();
     };
     return [card(t("Voting has ended"), h("p.muted", t("Decrypt only if these figures are what you expect. Few ballots, many late or removed voters, replaced links, or early closing can expose single votes.")), figures,
+      h("p.muted", t("If the server was restored from a backup, ask the other trustees first. If any of you has already decrypted this election with other ballots, do not decrypt: a second count reveals votes.")),
       form(t("Check ballots and decrypt"), run), h("small", t("This page checks every ballot, adds them up, and decrypts only that total. For thousands of ballots, the command is faster: raclette docs secret-elections."))),
     card(t("Trustees"), others)];
   }

@@ -1,0 +1,43 @@
+"""A wallet's record of the one sum that a trustee decrypts in an election (SEC-24).
+
+The chain cannot keep it: a restore from a backup removes decryptions that others have seen.
+"""
+
+from hashlib import sha256
+from pathlib import Path
+
+from raclette.primitives.errors import Refused
+from raclette.store.files import create_file, make_folder
+from raclette.wallet.secret_elections.board import Board
+
+
+def claim_sum(wallet: Path, account: bytes, board: Board) -> None:
+    """Record the board's sum durably for a trustee's account. Raises Refused if it cannot, or has recorded another."""
+    # The uuid comes from the node, so only its hash may be part of a path.
+    path = wallet / "decrypted" / sha256(account + board.status["uuid"].encode()).hexdigest()
+    record = f"format 1: {sha256(board.sum).hexdigest()}".encode()
+    try:
+        recorded = _first_content(path, record)
+    except OSError as error:
+        raise Refused(
+            "sum-not-recorded",
+            f"nothing was decrypted, since the sum cannot be recorded in {path.parent} ({error.strerror}); "
+            "make that folder writable, and repeat the command",
+        ) from error
+    if recorded != record:
+        raise Refused(
+            "other-sum",
+            f"you have already decrypted another sum of {board.status['id']}, as recorded in {path.parent}. Two sums "
+            "would reveal the ballots in which they differ, so nothing was decrypted. Tell the other trustees not to "
+            "decrypt, and ask the organiser to cancel the election",
+        )
+
+
+def _first_content(path: Path, content: bytes) -> bytes:
+    """Create a file unless it exists, and return what it holds. Of two processes, only one creates it."""
+    make_folder(path.parent)
+    try:
+        create_file(path, content)
+    except FileExistsError:
+        return path.read_bytes()
+    return content
