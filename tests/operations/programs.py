@@ -6,14 +6,14 @@ import subprocess
 from contextlib import contextmanager
 from pathlib import Path
 
-import pytest
+from required_programs import report_missing
 
 ROOT = Path(__file__).parents[2]
 
 
 def program(name):
-    """Return the program's path, or skip the test."""
-    return shutil.which(name) or pytest.skip(f"needs {name} on the PATH; see `make operations`")
+    """Return the program's path, or report it as missing."""
+    return shutil.which(name) or report_missing(f"{name} on the PATH (see `make operations`)")
 
 
 def output_of(*words, **options):

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 from community_server import FINN, NODE, THIEF, VERA, fire_timer, make_thinning_due, node_running, run, server
-from required_programs import report_missing
+from programs import program
 from server_recipes import mock
 from waiting import eventually
 
@@ -27,7 +27,7 @@ __all__ = ["server"]
 @pytest.mark.live
 @pytest.mark.timeout(600)
 def test_repository_and_password_replace_a_lost_server(server):
-    shutil.which("restic") or report_missing("restic")
+    program("restic")
     with node_running() as founder:
         said = run("raclette node backup shop/shop-1 --repository storage")
         password = Repository.of(NODE).password
@@ -126,10 +126,10 @@ def test_backups_resume_after_an_earlier_one_is_restored_and_keep_the_abandoned_
 @pytest.mark.slow
 @pytest.mark.live
 def test_first_upload_thins_out_nothing(server):
+    # As under the lock of a server that was lost during an upload.
+    mock(restic=f'test "$2" != forget && exec {program("restic")} "$@"')
     with node_running():
-        Repository("storage", "secret").save(NODE)
-    mock(restic='test "$2" != forget')  # as under the lock of a server that was lost during an upload
-    fire_timer()
+        run("raclette node backup shop/shop-1 --repository storage")
     make_thinning_due()
     assert "restic forget failed" in fire_timer(3)
 
@@ -179,3 +179,17 @@ def test_restore_does_not_guess_a_snapshot(last, doubt):
 def test_repository_shows_no_password():
     repository = Repository("rest:https://alice:se@cret@storage.example.org/shop", "secret", {"KEY": "secret"})
     assert "cret" not in repository.name + repr(repository)
+
+
+@pytest.mark.slow
+@pytest.mark.live
+def test_restore_ignores_the_hidden_files_of_a_mac(server):
+    with node_running() as founder:
+        founder(f"permissions grant {VERA} send")
+    fire_timer()
+    for path in list(Path(shutil.copytree(NODE / "backup", "copy")).rglob("*")):
+        path.with_name(f"._{path.name}").write_bytes(b"\0\5\x16\7")
+    Path("new").mkdir()
+    Path("new/.DS_Store").write_text("icons")
+    assert "Verified" in run("raclette node restore new --copy copy --yes")
+    assert Path("new/.DS_Store").read_text() == "icons"

@@ -11,7 +11,7 @@ from pathlib import Path
 
 from raclette.deploy.network_folders import CreatedNetwork, Machine, is_loopback
 from raclette.primitives.errors import ConfigError
-from raclette.store.files import make_folder, write_file
+from raclette.store.files import make_folder, visible, write_file
 from raclette.version import MANUAL_FOLDER, software
 
 # Containers of a network on one machine: the fewest that tolerate a fault under a committee protocol.
@@ -94,7 +94,7 @@ def _hand_over(folder: Path, user: tuple[int, int]) -> None:
 def _write_project(folder: Path, name: str, services: Sequence[str], manual: Path) -> None:
     context = folder / "image"
     copies = {context / file: manual / file for file in BUILD_FILES}
-    for source in _PACKAGE.rglob("*"):  # `copytree` would go on after an error, and report it once for each file
+    for source in visible(_PACKAGE, "**/*"):  # `copytree` would go on after an error, and report it for each file
         inside = source.relative_to(_PACKAGE)
         if source.is_file() and {"__pycache__", MANUAL_FOLDER}.isdisjoint(inside.parts):
             copies[context / "src" / "raclette" / inside] = source

@@ -6,7 +6,7 @@ from pathlib import Path
 from raclette.ledgers import LEDGERS
 from raclette.protocols import PROTOCOLS
 from raclette.store import extensions
-from raclette.store.files import make_folder, write_file
+from raclette.store.files import make_folder, visible, write_file
 
 
 def own_code(protocol: str, ledger: str) -> list[Path]:
@@ -35,5 +35,5 @@ def copy_into(folder: Path, path: Path) -> None:
         write_file(target, path.read_bytes())
     elif path.name != "__pycache__":
         make_folder(target, is_private=False)
-        for child in path.iterdir():
+        for child in visible(path):
             copy_into(target, child)

@@ -39,7 +39,7 @@ from raclette.protocols import find_protocol
 from raclette.protocols.terms import Border, has_terms
 from raclette.rpc.methods.terms import reset_id
 from raclette.store.database import open_existing
-from raclette.store.files import create_file, make_folder, sync_file, sync_folder
+from raclette.store.files import create_file, make_folder, sync_file, sync_folder, visible
 from raclette.store.interpreters import python_program
 from raclette.store.text_files import read_toml
 from raclette.wallet.folder import Account, Wallet
@@ -227,10 +227,10 @@ def _drafting(place: Path) -> Iterator[Path]:
 
 
 def _is_vacant(folder: Path) -> bool:
-    """Return whether the folder is missing or empty, apart from a volume's `lost+found` and a killed join's drafts."""
+    """Return whether the folder is missing or empty, apart from a volume's `lost+found` and hidden files."""
     if not folder.is_dir():
         return not folder.exists()
-    return all(path.name == "lost+found" or path.name.startswith(_DRAFT) for path in folder.iterdir())
+    return all(path.name == "lost+found" for path in visible(folder))
 
 
 def _check_unchanged(
@@ -255,7 +255,7 @@ def _check_unchanged(
 
 def _configured_ports(wallet: Wallet, place: Path) -> set[int]:
     """Return the ports of nodes that may be stopped now: those beside `place`, and those joined with this wallet."""
-    files, ports = set(place.parent.glob(f"*/{CONFIG}")), set()
+    files, ports = set(visible(place.parent, f"*/{CONFIG}")), set()
     with suppress(OSError):
         files |= {Path(os.fsdecode(line), CONFIG) for line in (wallet.folder / JOINED).read_bytes().splitlines()}
     for file in files:

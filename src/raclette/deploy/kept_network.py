@@ -30,7 +30,7 @@ from raclette.primitives.signing import Ed25519Signer
 from raclette.protocols import find_protocol
 from raclette.protocols.outage import Tolerance, tolerance_of
 from raclette.protocols.terms import Term, has_terms
-from raclette.store.files import create_file, make_folder
+from raclette.store.files import create_file, make_folder, visible
 from raclette.store.locks import folder_locked, lock_holder
 from raclette.store.text_files import read_toml
 
@@ -49,7 +49,7 @@ _PAGE_MOVED = "; browsers show its accounts only at their own port"
 def claimed(folder: Path) -> Iterator[None]:
     """Lock `folder` against other networks. Raises StoreRefused if one runs there."""
     make_folder(folder, is_private=False)
-    for database in sorted(folder.glob("*/db")):
+    for database in visible(folder, "*/db"):
         if holder := lock_holder(database):
             raise StoreRefused(
                 f"{folder}: {database.parent.name} runs already, as process {holder}; stop it, or name another --folder"

@@ -12,7 +12,7 @@ from raclette.deploy.local_network import write_toml
 from raclette.deploy.network_folders import CreatedNetwork, Plan, is_loopback, move_service, write_service
 from raclette.ledgers import traits_of
 from raclette.primitives.errors import ConfigError, MachineRefuses
-from raclette.store.files import write_file
+from raclette.store.files import visible, write_file
 from raclette.store.text_files import read_text, read_toml
 
 SCRIPT = "publish"
@@ -47,7 +47,7 @@ def write_page(found: CreatedNetwork, plan: Plan, host: str, home: Path) -> None
 
 def node_name(folder: Path) -> str:
     """Return the name of the service in a folder of `write_page`. Raises ConfigError."""
-    names = [unit.stem for unit in folder.glob("*.service") if not unit.stem.endswith("-backup")]
+    names = [unit.stem for unit in visible(folder, "*.service") if not unit.stem.endswith("-backup")]
     if len(names) != 1 or not (folder / "Caddyfile").is_file():
         raise ConfigError(f"{folder}: expected: a folder of `new network --page`, with its Caddyfile and one service")
     return names[0]

@@ -8,20 +8,25 @@ import os
 import re
 import shutil
 import subprocess
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from datetime import datetime
+from operator import itemgetter
 from pathlib import Path
 from typing import NamedTuple, Self
 
 from raclette.deploy.local_network import write_toml
+from raclette.live.server_copies import FIRST_SERIES, series_start
 from raclette.primitives.errors import ConfigError, StoreRefused
 from raclette.store.text_files import read_toml
 
 FILE, FORMAT = "repository.toml", 1
 # Counts, not ages: one run with a wrong clock then forgets no more than any other.
 KEPT = ("--keep-last=12", "--keep-hourly=48", "--keep-daily=60", "--keep-monthly=36")
-_TAG = "raclette-"
+# Prefixes of a snapshot's tags. Release 0.18 takes every tag with the first for a chain. It thins out only among
+# snapshots with equal tags, so a server that returns with it cannot displace those of another series.
+_TAG, _SERIES, _HEIGHT = "raclette-", "series-", "height-"
+_SHORT_ID = 8
 # All that a service's restic inherits. A login's other variables, such as its SSH agent, would hide a failure.
 _INHERITED = ("PATH", "HOME", "TMPDIR")
 _URL_PASSWORD = re.compile(r"(://[^/:@\s]*:)[^/\s]*@")
@@ -29,11 +34,24 @@ _REASON_LINES = 4
 
 
 class Snapshot(NamedTuple):
-    """A complete copy in a repository: its `time` in seconds since 1970, its short id, and its chain's fingerprint."""
+    """A complete copy in a repository: its `time` in seconds since 1970, its short id, and its chain's fingerprint.
+
+    Each restore begins a new `series`. Release 0.18 noted no `height`.
+    """
 
     time: int
     id: str
     chain: str
+    series: str = FIRST_SERIES
+    height: int | None = None
+
+
+def rivals(snapshots: Sequence[Snapshot], own: Snapshot) -> list[Snapshot]:
+    """Return the snapshots that other series of its chain have got since the series of `own` began."""
+    same_chain = [one for one in snapshots if one.chain == own.chain]
+    # Thinning removes a series' first snapshots, and the clock may have been ahead at its restore.
+    start = min(series_start(own.series), *(one.time for one in same_chain if one.series == own.series))
+    return [one for one in same_chain if one.series != own.series and one.time > start]
 
 
 def full_address(text: str) -> str:
@@ -85,31 +103,38 @@ class Repository:
                 raise StoreRefused(f"{unopened}; it exists, so set RESTIC_PASSWORD or name a new one") from None
             self._run("init")
 
-    def upload(self, folder: Path, chain: str) -> None:
+    def upload(self, folder: Path, chain: str, series: str = FIRST_SERIES, height: int | None = None) -> None:
         """Store the files of `folder` as a snapshot of this chain."""
+        tags = [_TAG + chain, _SERIES + series, *([] if height is None else [f"{_HEIGHT}{height}"])]
         self._run("unlock")  # only stale locks
-        self._run("backup", f"--tag={_TAG}{chain}", ".", cwd=folder)
+        self._run("backup", *(f"--tag={tag}" for tag in tags), ".", cwd=folder)
 
-    def thin_out(self, chain: str) -> None:
-        """Forget this chain's snapshots beyond `KEPT`, and free their space. Other snapshots stay."""
-        self._run("forget", f"--tag={_TAG}{chain}", "--group-by=tags", *KEPT, "--prune")
+    def thin_out(self, chain: str, series: str = FIRST_SERIES) -> None:
+        """Forget the snapshots with this series' tag beyond `KEPT`, and free their space. Other snapshots stay."""
+        self._run("forget", f"--tag={_TAG}{chain},{_SERIES}{series}", "--group-by=", *KEPT, "--prune")
 
     def snapshots(self) -> list[Snapshot]:
         """Return the snapshots of all chains, oldest first. Reading takes no lock, which a lost server may hold."""
         listed = json.loads(self._run("snapshots", "--json", "--no-lock")) or []
-        dated = sorted(((datetime.fromisoformat(one["time"]), one) for one in listed), key=lambda pair: pair[0])
-        return [
-            Snapshot(int(time.timestamp()), one["short_id"], tag.removeprefix(_TAG))
-            for time, one in dated
-            for tag in one.get("tags") or ()
-            if tag.startswith(_TAG)
-        ]
+        found = []
+        for time, one in sorted(((datetime.fromisoformat(one["time"]), one) for one in listed), key=itemgetter(0)):
+            chain, series, height = (_tagged(one.get("tags") or (), prefix) for prefix in (_TAG, _SERIES, _HEIGHT))
+            if chain:
+                number = int(height) if height.isdecimal() else None
+                found.append(
+                    Snapshot(int(time.timestamp()), one["id"][:_SHORT_ID], chain, series or FIRST_SERIES, number)
+                )
+        return found
+
+    def read_back(self, snapshot: Snapshot) -> None:
+        """Fetch and verify every byte of a snapshot as a new machine would, without storing it."""
+        self._run("dump", "--no-cache", "--no-lock", snapshot.id, "/", output=subprocess.DEVNULL)
 
     def download(self, snapshot: Snapshot, folder: Path) -> None:
         """Write a snapshot's files into `folder`, and verify them."""
         self._run("restore", snapshot.id, "--no-lock", "--verify", f"--target={folder.resolve()}")
 
-    def _run(self, *arguments: str, cwd: Path | None = None) -> str:
+    def _run(self, *arguments: str, cwd: Path | None = None, output: int = subprocess.PIPE) -> str:
         if (program := shutil.which("restic")) is None:
             raise ConfigError("the program restic is missing; install it: sudo apt install restic")
         inherited = {name: os.environ[name] for name in _INHERITED if name in os.environ}
@@ -118,7 +143,8 @@ class Repository:
             cwd=cwd,
             env={**inherited, **self.variables, "RESTIC_REPOSITORY": self.address, "RESTIC_PASSWORD": self.password},
             stdin=subprocess.DEVNULL,
-            capture_output=True,
+            stdout=output,
+            stderr=subprocess.PIPE,
             text=True,
             errors="replace",
             check=False,
@@ -126,8 +152,26 @@ class Repository:
             start_new_session=True,
         )
         if done.returncode:
-            # Go's stack traces follow some errors: their lines have no space, or begin with a tab.
-            lines = dict.fromkeys(line for line in done.stderr.splitlines() if " " in line and line[0] != "\t")
-            reason = _URL_PASSWORD.sub(r"\1***@", "; ".join([*lines][-_REASON_LINES:]))
-            raise StoreRefused(f"repository {self.name}: restic {arguments[0]} failed: {reason or done.returncode}")
-        return done.stdout
+            reason = _reason(done.stderr) or done.returncode
+            raise StoreRefused(f"repository {self.name}: restic {arguments[0]} failed: {reason}")
+        return done.stdout or ""
+
+
+def _tagged(tags: Sequence[str], prefix: str) -> str:
+    return next((tag.removeprefix(prefix) for tag in tags if tag.startswith(prefix)), "")
+
+
+def _reason(errors: str) -> str:
+    """Return the end of restic's error output in one line, without a password."""
+    text = "\n".join(map(_message_in, errors.splitlines()))
+    # Go's stack traces follow some errors: their lines have no space, or begin with a tab.
+    lines = dict.fromkeys(line for line in text.splitlines() if " " in line and line[0] != "\t")
+    return _URL_PASSWORD.sub(r"\1***@", "; ".join([*lines][-_REASON_LINES:]))
+
+
+def _message_in(line: str) -> str:
+    """Return the text of a line, which restic 0.18 wraps in JSON if the command has --json."""
+    try:
+        return str(json.loads(line)["message"])
+    except (ValueError, TypeError, KeyError):
+        return line

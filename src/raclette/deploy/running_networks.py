@@ -12,7 +12,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 from raclette.primitives.errors import ConfigError
-from raclette.store.files import claim_folder, make_folder
+from raclette.store.files import claim_folder, make_folder, visible
 from raclette.store.paths import parse_path
 from raclette.store.text_files import read_json
 
@@ -61,7 +61,7 @@ def running_networks() -> list[RunningNetwork]:
     """Return the networks that run, by folder, and delete the files of those that were killed."""
     try:
         folder = parse_path(FOLDER)
-        if files := list(folder.glob("*.json")):
+        if files := visible(folder, "*.json"):
             claim_folder(folder)
     except (OSError, ConfigError):
         return []

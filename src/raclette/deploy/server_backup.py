@@ -8,13 +8,13 @@ from pathlib import Path
 
 from raclette.chain.archive import HEAD_KEY
 from raclette.deploy.backup_service import COPY_SETTINGS
-from raclette.deploy.restic import Repository
+from raclette.deploy.restic import Repository, Snapshot, rivals
 from raclette.live.addresses import parse_host_port
 from raclette.live.backup import write_backup
 from raclette.live.config import NodeConfigFile, load_config
 from raclette.live.folder_metadata import CHAIN_FILE, last_backup
 from raclette.live.replaced_backups import NotContinued, refuse_empty_chain
-from raclette.live.server_copies import Copies, read_copies, write_copies
+from raclette.live.server_copies import Copies, read_copies, series_of, write_copies
 from raclette.node.consensus.lost_record import WAIVED_KEY
 from raclette.primitives.errors import ConfigError, RacletteError, StoreRefused
 from raclette.store.contract import Table
@@ -23,7 +23,7 @@ from raclette.store.files import make_folder, move_file
 from raclette.store.locks import folder_locked, lock_holder
 
 FOLDER, DATA, KEY = "backup", "data", "node.key"
-_THINNING_SECONDS = 24 * 60 * 60
+_DAY_SECONDS = 24 * 60 * 60
 _CONNECT_SECONDS = 5
 
 
@@ -82,16 +82,21 @@ def back_up(folder: Path, new_repository: Repository | None = None) -> Copies:
         repository = Repository.of(folder)
         copies = copies._replace(has_repository=repository is not None, problem="")
         refuse_other_node(folder)
-        chain = _copy_chain(folder, now)
+        chain, height = _copy_chain(folder, now)
         _copy_files(folder)
         copies = copies._replace(local=now)
         if repository is not None:
-            repository.upload(folder / FOLDER, chain)
-            # The first day thins out nothing: after a restore, the lost server's lock may remain, and the operator
-            # may still need another snapshot.
+            series = series_of(folder / DATA / "db")
+            made, rival = _upload(repository, folder / FOLDER, chain, series, height)
+            copies = copies._replace(rival=rival)
+            # After a failure, every backup tries again: nothing counts or is thinned out until one can be read.
+            if abs(now - copies.read_back) >= _DAY_SECONDS:
+                _read_back(repository, made)
+                copies = copies._replace(read_back=now)
+            # The first day thins out nothing: after a restore, the lost server's lock may remain.
             copies = copies._replace(uploaded=now, thinned=copies.thinned or now)
-            if abs(now - copies.thinned) >= _THINNING_SECONDS:
-                repository.thin_out(chain)
+            if abs(now - copies.thinned) >= _DAY_SECONDS:
+                repository.thin_out(chain, series)
                 copies = copies._replace(thinned=now)
     except (RacletteError, OSError) as error:
         with suppress(OSError):  # the disk may be full
@@ -101,8 +106,28 @@ def back_up(folder: Path, new_repository: Repository | None = None) -> Copies:
     return copies
 
 
-def _copy_chain(folder: Path, now: int) -> str:
-    """Write the chain's file, and return the chain's fingerprint."""
+def _upload(repository: Repository, copy: Path, chain: str, series: str, height: int) -> tuple[Snapshot, int]:
+    """Upload a copy. Return its snapshot, and the time of the last one of an overlapping series, or 0."""
+    repository.upload(copy, chain, series, height)
+    snapshots = repository.snapshots()
+    own = [one for one in snapshots if (one.chain, one.series, one.height) == (chain, series, height)]
+    if not own:
+        raise StoreRefused(f"repository {repository.name}: does not list the backup that it has just accepted")
+    return own[-1], max((one.time for one in rivals(snapshots, own[-1])), default=0)
+
+
+def _read_back(repository: Repository, snapshot: Snapshot) -> None:
+    try:
+        repository.read_back(snapshot)
+    except StoreRefused as error:
+        raise StoreRefused(
+            f"backup {snapshot.id} cannot be read back: {error}. If that persists, the repository is damaged, and "
+            "later backups share the damage; name a new one: raclette node backup FOLDER --repository ADDRESS"
+        ) from error
+
+
+def _copy_chain(folder: Path, now: int) -> tuple[str, int]:
+    """Write the chain's file, and return the chain's fingerprint and height."""
     database, file = folder / DATA / "db", folder / FOLDER / CHAIN_FILE
     store, identity = open_existing(database)
     with closing(store):
@@ -110,14 +135,14 @@ def _copy_chain(folder: Path, now: int) -> str:
             refuse_empty_chain(folder / DATA, identity.genesis_hash)
         is_rolled_back = store.get(Table.META, WAIVED_KEY) is not None and not last_backup(database)
     try:
-        write_backup(database, file, lambda done, total: None)
+        manifest = write_backup(database, file, lambda done, total: None)
     except NotContinued:
         if not is_rolled_back:
             raise
         # The operator has given up that file's later blocks with `db sign-again`. It stays as their record.
         move_file(file, file.with_name(f"{CHAIN_FILE}.abandoned-{now}"), replaces=False)
-        write_backup(database, file, lambda done, total: None)
-    return identity.genesis_hash.hex()
+        manifest = write_backup(database, file, lambda done, total: None)
+    return identity.genesis_hash.hex(), manifest["head"]
 
 
 def _copy_files(folder: Path) -> None:

@@ -11,7 +11,7 @@ from pathlib import Path
 
 from raclette.chain.transaction import intrinsic_gas, sign_transaction
 from raclette.deploy.public_page import node_name
-from raclette.deploy.restic import Snapshot
+from raclette.deploy.restic import Snapshot, rivals
 from raclette.deploy.server_backup import DATA, KEY, refuse_other_node, server_settings
 from raclette.ledgers.community.treasury.actions import RESERVE, Cancel, encode_action, words_of
 from raclette.ledgers.community.treasury.records import nonce_of, recovery_of
@@ -19,7 +19,7 @@ from raclette.live.folder_metadata import CHAIN_FILE
 from raclette.live.process import open_process
 from raclette.primitives.errors import ConfigError, Refused, StoreRefused
 from raclette.primitives.keys import AccountKey, checksum_address
-from raclette.store.files import make_folder, sync_folder
+from raclette.store.files import make_folder, move_folder
 from raclette.store.locks import folder_locked
 
 _NEEDED = (CHAIN_FILE, "node.toml", "genesis.json", "Caddyfile", f"{DATA}/{KEY}")
@@ -32,6 +32,7 @@ def listed(snapshots: Sequence[Snapshot]) -> list[str]:
     """Return a line for each snapshot."""
     return [
         f"  {one.id}  {datetime.fromtimestamp(one.time, UTC):%Y-%m-%d %H:%M:%S} UTC  chain 0x{one.chain[:12]}"
+        f"  series {one.series}  height {'unknown' if one.height is None else f'{one.height:,}'}"
         for one in snapshots
     ]
 
@@ -48,9 +49,19 @@ def choose_snapshot(snapshots: Sequence[Snapshot], wanted: str | None) -> Snapsh
         doubt = "backups of several chains"
     elif snapshots[-1].time > time.time() + _AHEAD_SECONDS:
         doubt = "a backup that is dated in the future"
+    elif others := rivals(snapshots, snapshots[-1]):
+        doubt = f"series that overlap ({others[-1].series} and {snapshots[-1].series}), so two servers have run"
+    elif _has_lost_blocks(snapshots):
+        doubt = "a backup with more blocks than the newest of its series"
     else:
         return snapshots[-1]
     raise ConfigError(f"the repository has {doubt}; show them with --list, and choose one with --snapshot")
+
+
+def _has_lost_blocks(snapshots: Sequence[Snapshot]) -> bool:
+    """Return whether the newest snapshot is not its series' highest, as after a clock or a disk was set back."""
+    newest = snapshots[-1]
+    return any((one.height or 0) > (newest.height or 0) for one in snapshots if one.series == newest.series)
 
 
 @contextmanager
@@ -65,8 +76,7 @@ def staged(folder: Path) -> Iterator[Path]:
             make_folder(staging)
             yield staging
             staging.chmod(0o700)
-            staging.rename(folder)
-            sync_folder(folder.parent)
+            move_folder(staging, folder)
         finally:
             shutil.rmtree(staging, ignore_errors=True)
 

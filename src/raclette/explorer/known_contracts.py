@@ -135,9 +135,9 @@ class ArtifactIndex:
         left = FILES_MAX
         for folder in self._folders:
             for place, folders, files in os.walk(folder):
-                folders.sort()
+                folders[:] = sorted(name for name in folders if not name.startswith("."))
                 for file in sorted(files):
-                    if left and file.endswith((".json", ".sol", ".vy")):
+                    if left and not file.startswith(".") and file.endswith((".json", ".sol", ".vy")):
                         left -= 1
                         yield os.path.join(place, file)
 

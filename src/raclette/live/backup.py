@@ -24,6 +24,7 @@ from raclette.live.database_swap import finish_swap
 from raclette.live.folder_metadata import note_backup
 from raclette.live.open_database import FILE_KEY
 from raclette.live.replaced_backups import check_replaced
+from raclette.live.server_copies import begin_series
 from raclette.node.backup_rows import belongs
 from raclette.node.consensus.lost_record import RANDOM_BYTES, mark_lost
 from raclette.node.sync_handler import WEIGHT_KEY
@@ -32,7 +33,16 @@ from raclette.primitives.hashing import HASH_BYTES
 from raclette.store.contract import Batch, Table
 from raclette.store.database import open_existing
 from raclette.store.failures import refusal_in
-from raclette.store.files import follow_link, make_folder, move_file, private, sync_file, sync_folder, temporary_in
+from raclette.store.files import (
+    follow_link,
+    make_folder,
+    move_file,
+    move_folder,
+    private,
+    sync_file,
+    temporary_in,
+    visible,
+)
 from raclette.store.locks import folder_locked, lock_holder
 from raclette.store.rocks import RocksStore
 from raclette.store.row_file import FRAME_BYTES, Row, RowReader, write_rows
@@ -127,9 +137,9 @@ def restoring(data_dir: Path, options: StoreOptions) -> Iterator[RocksStore]:
                     yield store
                     mark_lost(store, os.urandom(RANDOM_BYTES))
                     store.sync()
+                begin_series(staging)
                 _check_free(database)
-                staging.rename(database)  # fails if a node has just put files there
-                sync_folder(data_dir)
+                move_folder(staging, database)  # fails if a node has just put files there
             finally:
                 shutil.rmtree(staging, ignore_errors=True)
 
@@ -140,7 +150,7 @@ def _check_free(database: Path) -> None:
         raise StoreRefused(f"{database}: in use by a running node, process {holder}; nothing was changed")
     if (database.parent / "CURRENT").exists():
         raise StoreRefused(f"{database.parent}: is a database; expected a node's data_dir that has none")
-    if database.is_symlink() or (database.exists() and any(database.iterdir())):
+    if database.is_symlink() or (database.exists() and visible(database)):
         raise StoreRefused(
             f"{database}: exists, and a restore never replaces a database, which has the node's voting record. "
             "If `raclette db check` finds it damaged, move it away first"

@@ -14,6 +14,8 @@ from raclette.store.files import write_file
 FILE = "past.json"
 # An empty file in the database's folder, so that a new database has no backup yet.
 BACKUP_FILE = "raclette-backed-up"
+# In the folder of a restored database: the name of the series that its backups form.
+SERIES_FILE = "raclette-series"
 # The chain and the founder's keystore in a server's copy, beside its data folder.
 CHAIN_FILE, OWNER_FILE = "chain.backup", "owner.json"
 

@@ -13,10 +13,12 @@ from raclette.live.logs import Logger
 
 _log = Logger("process")
 _INTERVAL_SECONDS = 0.25
+# That of a refused database, after which a service does not start the node again.
+_EXIT_CODE = 3
 
 
 @contextmanager
-def exiting_without(database: Path, exit_code: int) -> Iterator[None]:
+def exiting_without(database: Path) -> Iterator[None]:
     """Exit the process as soon as this open database has left its path. Needs a running event loop.
 
     The process ends as by a kill: closing the database would write into the one that has taken its place.
@@ -32,7 +34,7 @@ def exiting_without(database: Path, exit_code: int) -> Iterator[None]:
                 "Put it back or restore a backup, then start the node",
                 kind="StoreRefused",
             )
-            os._exit(exit_code)
+            os._exit(_EXIT_CODE)
 
     async def watch() -> None:
         while True:

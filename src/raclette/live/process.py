@@ -25,6 +25,7 @@ from raclette.live.database_stamp import Stamper, await_renewal, read_stamp, why
 from raclette.live.disk import DISK, Disk
 from raclette.live.faucet import Faucet, GrantBook, load_account_key
 from raclette.live.folder_metadata import FolderMetadata, has_run, read_past
+from raclette.live.folder_watch import exiting_without
 from raclette.live.host import HostSettings, LiveHost, stop_and_flush
 from raclette.live.indexing import Indexing
 from raclette.live.keyfile import load_or_create_key
@@ -414,11 +415,12 @@ async def open_tracker(config: TrackerConfigFile) -> AsyncIterator[TrackerHost]:
 
 
 async def run_node(config: NodeConfigFile) -> None:
-    """Run a node until SIGINT or SIGTERM. Raises the error that made it fail."""
+    """Run a node until SIGINT or SIGTERM. Raises the error that made it fail; exits if its database is deleted."""
     async with open_process(config) as process:
         end_when_told(process.host.end)
-        report_ready()
-        await process.host.wait()
+        with exiting_without(config.node.data_dir / "db"):
+            report_ready()
+            await process.host.wait()
     if process.host.failure is not None:
         raise process.host.failure
 

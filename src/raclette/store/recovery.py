@@ -16,6 +16,7 @@ from rocksdict import AccessType, DBRecoveryMode, Rdict
 
 from raclette.primitives.errors import RacletteError, StoreDamaged, StoreRefused
 from raclette.store.failures import refusal_in, store_failure
+from raclette.store.files import visible
 from raclette.store.manifest import manifest_of, wrong_length
 from raclette.store.synced import Synced, is_open_here, read_note
 from raclette.store.tables import BUILT_IN, StoreOptions, column_families, database_options
@@ -72,7 +73,7 @@ def open_to_read(path: Path) -> tuple[Rdict, View]:
 def check_current(path: Path) -> None:
     """Raise StoreDamaged if data exists without CURRENT, since RocksDB would start a new database."""
     if not (path / "CURRENT").exists():
-        kept = next((file for file in (*path.glob("*.sst"), *path.glob("*.log")) if file.stat().st_size), None)
+        kept = next((file for file in (*visible(path, "*.sst"), *visible(path, "*.log")) if file.stat().st_size), None)
         if kept is not None:
             raise StoreDamaged(f"{path}: the file CURRENT is missing, and {kept.name} is there")
 

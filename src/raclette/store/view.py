@@ -16,6 +16,7 @@ from pathlib import Path
 
 from raclette.primitives.errors import StoreRefused
 from raclette.store.failures import refusal_in
+from raclette.store.files import visible
 from raclette.store.manifest import manifest_of
 from raclette.store.open_files import raise_limit
 from raclette.store.synced import Synced, read_note
@@ -73,7 +74,7 @@ class View:
         manifest = manifest_of(self._source, current)
         described = manifest.read_bytes() if manifest.is_file() else b""
         self.note = read_note(self._source)
-        for file in (*self._source.glob("*.sst"), *log_files(self._source)):
+        for file in (*visible(self._source, "*.sst"), *log_files(self._source)):
             # A file may be deleted since the listing; if it is still needed, the manifest has changed as well.
             with suppress(FileNotFoundError):
                 self._keep(file.resolve(), self.folder / file.name)

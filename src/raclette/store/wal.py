@@ -12,7 +12,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
-from raclette.store.files import sync_file
+from raclette.store.files import sync_file, visible
 
 BLOCK_BYTES = 32_768
 # A piece of a record: checksum, length, kind. A record that crosses blocks has several.
@@ -34,7 +34,7 @@ class LogEnd:
 
 def log_files(folder: Path, first: int = 0) -> list[Path]:
     """Return the logs in `folder` from number `first` on, oldest first."""
-    found = [file for file in folder.glob("*.log") if file.stem.isdigit() and number_of(file) >= first]
+    found = [file for file in visible(folder, "*.log") if file.stem.isdigit() and number_of(file) >= first]
     return sorted(found, key=number_of)
 
 

@@ -6,6 +6,7 @@ from pathlib import Path
 from typing import Any
 
 from raclette.primitives.errors import ConfigError
+from raclette.store.files import visible
 from raclette.store.text_files import read_toml
 
 _FOUNDRY = "foundry.toml"
@@ -25,7 +26,7 @@ def artifact_of(name: str) -> Path | None:
     found = sorted(
         path
         for folder in outputs
-        for path in folder.glob(f"**/{name}.*")
+        for path in visible(folder, f"**/{name}.*")
         if path.suffix == ".json" and not path.name.endswith((".dbg.json", ".abi.json", ".metadata.json"))
     )
     if len(found) > 1:
@@ -63,6 +64,6 @@ def _foundry_folders(root: Path) -> dict[str, str]:
 def _source_of(name: str, folder: Path) -> Path | None:
     """Return a Solidity or Vyper file in `folder` that defines the contract."""
     definition = re.compile(rf"(?m)^\s*(?:abstract\s+)?contract\s+{name}\b".encode())
-    solidity = (path for path in sorted(folder.glob("**/*.sol")) if path.is_file())
+    solidity = (path for path in visible(folder, "**/*.sol") if path.is_file())
     defining = (path for path in solidity if definition.search(path.read_bytes()))
-    return next(defining, None) or next(folder.glob(f"**/{name}.vy"), None)
+    return next(defining, None) or next(iter(visible(folder, f"**/{name}.vy")), None)

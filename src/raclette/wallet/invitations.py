@@ -16,7 +16,7 @@ from typing import Any, NamedTuple
 from raclette.ledgers.community.treasury.actions import TICKETS_MAX
 from raclette.primitives.errors import ConfigError, Misuse
 from raclette.primitives.keys import AccountKey, checksum_address
-from raclette.store.files import create_file, make_folder
+from raclette.store.files import create_file, make_folder, visible
 from raclette.wallet.chain_facts import genesis_of
 from raclette.wallet.client import RpcClient
 from raclette.wallet.rpc_errors import FalseAnswer
@@ -85,7 +85,7 @@ def read_batch(path: Path) -> list[Ticket]:
 
 def read_tickets(folder: Path) -> list[Ticket]:
     """Return the tickets of all batches, oldest first. Raises as `read_batch`."""
-    paths = sorted(folder.glob("[!.]*.json"), key=lambda path: (path.stat().st_mtime_ns, path))
+    paths = sorted(visible(folder, "*.json"), key=lambda path: (path.stat().st_mtime_ns, path))
     return [ticket for path in paths for ticket in read_batch(path)]
 
 

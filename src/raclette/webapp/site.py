@@ -16,6 +16,7 @@ from pathlib import Path
 
 from raclette.primitives.hashing import sha256
 from raclette.rpc.http.site import HTML, Page, PageRequest
+from raclette.store.files import visible
 from raclette.webapp.catalogues import page_catalogues
 
 STATIC = Path(__file__).parent / "static"
@@ -71,7 +72,7 @@ class StaticSite:
         """Serve the page `home` at `/`."""
         self._home = f"{home}.html"
         self._pages: dict[tuple[str, bool, bool], Page] = {}
-        files = sorted(file for file in STATIC.rglob("*") if file.is_file())
+        files = [file for file in visible(STATIC, "**/*") if file.is_file()]
         self._files = {file.relative_to(STATIC).as_posix(): file.read_bytes() for file in files}
         self.digest = sha256(b"".join(self._files.values()))[:6].hex()
         self._files |= page_catalogues(self._files)

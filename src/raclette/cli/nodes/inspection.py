@@ -128,8 +128,13 @@ def _backup_age(backup: dict[str, Any]) -> str:
 
 def backup_warning(backup: dict[str, Any] | None) -> str:
     """Return what is wrong with a node's backups, and the remedy; empty if nothing is, or it makes none."""
-    if not backup or not (backup["failed"] or backup["overdue"]):
+    if not backup:
         return ""
+    if not (backup["failed"] or backup["overdue"]):
+        rival = (
+            "another server backs up this chain too. Stop the one that was replaced: `raclette docs server-backups`."
+        )
+        return rival if backup.get("rival") else ""
     problem = "the last attempt has failed" if backup["failed"] else "none was completed within a day"
     command = "db backup data FILE" if backup["repository"] is None else "node backup ."
     return f"{problem}. Run `raclette {command}` in the node's folder; it names the cause if it fails."

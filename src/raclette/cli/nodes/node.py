@@ -10,7 +10,7 @@ import typer
 
 from raclette.cli.commands import examples
 from raclette.cli.nodes.restarts import restartable
-from raclette.cli.output import STORE, console, one_line_errors, print_pairs
+from raclette.cli.output import console, one_line_errors, print_pairs
 from raclette.cli.results import file_for
 from raclette.primitives.errors import ConfigError
 
@@ -157,7 +157,7 @@ async def run_node(
     from raclette.live.systemd import report_ready
 
     async with prepare_node(settings, DISK) as (process, start), AsyncExitStack() as ending:
-        ending.enter_context(exiting_without(settings.node.data_dir / "db", STORE))
+        ending.enter_context(exiting_without(settings.node.data_dir / "db"))
         await start()
         if beside is not None:
             ending.callback(asyncio.create_task(beside(process.node.view)).cancel)

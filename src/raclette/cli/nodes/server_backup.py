@@ -10,6 +10,7 @@ import typer
 
 from raclette.cli import prompts
 from raclette.cli.commands import examples
+from raclette.cli.formatting import moment
 from raclette.cli.nodes.validators.display import say
 from raclette.cli.output import Json, console, errors, one_line_errors, print_json
 from raclette.cli.progress_bars import progress_bar
@@ -60,7 +61,7 @@ def backup(folder: NodeFolder, repository: Address = None, env: Variables = None
 
     The timer that `publish` installs runs this every ten minutes. Name the repository once: the command creates it,
     and prints its new password, unless RESTIC_PASSWORD has one. See `raclette docs server-backups`.
-    Exit code 3 if the copy or its upload fails.
+    Exit code 3 if the copy, its upload or its daily reading back fails.
     """
     if env and repository is None:
         raise ConfigError("--env has nothing to apply to; accepted: with --repository")
@@ -76,8 +77,22 @@ def backup(folder: NodeFolder, repository: Address = None, env: Variables = None
         renew_scripts(folder, folder)
         publish(folder)
     used = Repository.of(folder)
+    if copies.rival:
+        say(
+            f"warning: another server has backed up this chain there, last on {moment(copies.rival)}. Stop the one "
+            "that was replaced, and revoke its login to the storage. Their series overlap, so a restore needs "
+            "--snapshot: see `raclette docs server-backups`.",
+            to=errors,
+        )
     if json:
-        print_json({"folder": str(folder / FOLDER), "time": copies.local, "repository": used and used.name})
+        print_json(
+            {
+                "folder": str(folder / FOLDER),
+                "time": copies.local,
+                "repository": used and used.name,
+                "rival": copies.rival or None,
+            }
+        )
     elif used is None:
         say(f"Renewed {folder / FOLDER}. No copy has left this server: name a repository with --repository.")
     else:

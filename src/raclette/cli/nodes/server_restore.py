@@ -44,13 +44,14 @@ from raclette.primitives.keys import checksum_address, parse_address
 from raclette.primitives.signing import Ed25519Signer
 from raclette.protocols.terms import TermsEngine
 from raclette.store.database import open_existing
-from raclette.store.files import write_file
+from raclette.store.files import visible, write_file
 from raclette.store.text_files import read_text
 from raclette.wallet.folder import Wallet
 
 # In the data folder: the options of the restore that has made it.
 SOURCE_FILE = "restored-from"
 QUESTION = "Everything after this backup is lost, and the old server must never run again. Continue?"
+REVOKE = "If the old server may start again, revoke its login to the storage, and have its provider delete it."
 NOT_ALONE = (
     "The chain has other validators, from which the node fetches the later blocks. It does not sign yet: "
     "`raclette status` names the command that gives it its vote back."
@@ -71,7 +72,7 @@ def restore(
     repository: Address = None,
     env: Variables = None,
     snapshot: Annotated[str | None, typer.Option(help="The id of a backup, instead of the newest.")] = None,
-    only_list: Annotated[bool, typer.Option("--list", help="Only list the repository's backups.")] = False,
+    only_list: Annotated[bool, typer.Option("--list", help="Only list the backups, with series and height.")] = False,
     copy: Annotated[Path | None, typer.Option(help="A copy of the folder `backup`, instead of a repository.")] = None,
     cancel: Annotated[
         bool | None,
@@ -110,6 +111,8 @@ def restore(
             refuse_former_node(staging)  # after the question, so that a rehearsal works beside it
             found["cancelled"] = found["signs"] and _decide_recoveries(staging, found, cancel, administrator, yes=yes)
             write_file(staging / DATA / SOURCE_FILE, origin)
+        if isinstance(source, Repository):
+            say(REVOKE, to=errors)
     publish(folder)
     if json:
         print_json({"status": "restored", "folder": str(folder)} | found)
@@ -131,7 +134,7 @@ def _print_list(repository: Repository, *, json: bool) -> None:
 
 def _is_restored(folder: Path, origin: str) -> bool:
     """Return whether the same command has made the folder. Raises StoreRefused if it has other files."""
-    if not folder.exists() or not any(folder.iterdir()):
+    if not folder.is_file() and not visible(folder):
         return False
     note = folder / DATA / SOURCE_FILE
     if note.is_file() and read_text(note) == origin:
@@ -151,7 +154,7 @@ def _fetch_and_verify(source: Repository | Path, wanted: str | None, staging: Pa
             source.download(chosen, staging)
         check_complete(staging)
         source.save(staging)
-        say(f"Backup {chosen.id} was made on {moment(chosen.time)}.", to=errors)
+        say(f"Backup {chosen.id} of the series {chosen.series} was made on {moment(chosen.time)}.", to=errors)
     (staging / DATA / KEY).chmod(0o600)  # a copy may have passed a file system without modes
     found = restore_database(staging / CHAIN_FILE, staging / DATA, server_settings(staging).node.genesis)
     del found["warnings"]  # they concern the files of other operators

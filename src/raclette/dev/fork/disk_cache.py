@@ -11,7 +11,7 @@ from threading import RLock
 from zlib import crc32
 
 from raclette.primitives.units import MEBIBYTE
-from raclette.store.files import default_cache
+from raclette.store.files import default_cache, visible
 
 # Size limits of one file and of the folder; the least recently used files are deleted first.
 FILE_BYTES_MAX = 256 * MEBIBYTE
@@ -90,7 +90,7 @@ def shared_file(chain_id: int, number: int, block_hash: bytes) -> Path | None:
 
 def _make_room(folder: Path) -> None:
     with suppress(OSError):
-        files = sorted(((file.stat(), file) for file in folder.glob("*.db")), key=lambda each: -each[0].st_mtime)
+        files = sorted(((file.stat(), file) for file in visible(folder, "*.db")), key=lambda each: -each[0].st_mtime)
         used = 0
         for about, file in files:
             used += about.st_size

@@ -15,6 +15,7 @@ from raclette.ledgers.evm.machines import MACHINES
 from raclette.ledgers.evm.native.machine import kernels
 from raclette.live.process_usage import usable_cores
 from raclette.primitives.errors import CodeUnavailable
+from raclette.store.files import visible
 
 # Most failures printed.
 _SHOWN = 20
@@ -47,7 +48,7 @@ def _work_off(tasks: list[Task], jobs: int) -> Iterator[tuple[Path, Report]]:
 
 
 def _files_in(folder: Path) -> set[Path]:
-    return {folder} if folder.is_file() else {path for path in folder.rglob("*.json*") if path.is_file()}
+    return {folder} if folder.is_file() else {path for path in visible(folder, "**/*.json*") if path.is_file()}
 
 
 def main(arguments: Sequence[str] | None = None) -> int:

@@ -31,6 +31,7 @@ from raclette.primitives.spelling import accepted_are, did_you_mean
 from raclette.primitives.text import TextError
 from raclette.protocols.parameters import accepts
 from raclette.sim.topology_files import read_edges
+from raclette.store.files import visible
 from raclette.store.paths import parse_path
 from raclette.store.text_files import read_text
 
@@ -74,9 +75,9 @@ def open_scenario(source: str | Path) -> ScenarioFile:
     if name in scenario_names():
         return ScenarioFile(name, f"{name}.toml", library_text(name), Path())
     if path.is_dir():
-        inside = ", ".join(f'"{each}"' for each in sorted(path.glob("*.toml"))[:SHOWN_MAX])
+        inside = ", ".join(f'"{each}"' for each in visible(path, "*.toml")[:SHOWN_MAX])
         raise ScenarioError("", f"is a folder; {f'did you mean {inside}?' if inside else 'accepted is a file'}", name)
-    beside = [str(each) for each in path.parent.glob("*.toml")]
+    beside = [str(each) for each in visible(path.parent, "*.toml")]
     suffixed = f"{path}.toml"
     question = (
         f'did you mean "{suffixed}"? ' if suffixed in beside else did_you_mean(name, [*scenario_names(), *beside])

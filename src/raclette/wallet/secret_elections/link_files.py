@@ -13,7 +13,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 from raclette.primitives.errors import ConfigError
-from raclette.store.files import create_file, make_folder, write_file
+from raclette.store.files import create_file, make_folder, visible, write_file
 from raclette.store.spreadsheets import from_cell, to_csv
 from raclette.store.text_files import read_text
 from raclette.wallet.secret_elections.links import TRUSTEE, VOTER, Link, parse_link
@@ -86,7 +86,7 @@ class LinkFiles:
     def __init__(self, folder: Path, name: str, role: str) -> None:
         """Read the folder, which need not exist. Raises ConfigError, OSError."""
         self.folder, self.name, self.role = folder, name, role
-        found = (re.fullmatch(rf"{_STEMS[role]}-([1-9][0-9]*)\.csv", path.name) for path in folder.glob("*.csv"))
+        found = (re.fullmatch(rf"{_STEMS[role]}-([1-9][0-9]*)\.csv", path.name) for path in visible(folder, "*.csv"))
         self.batches = {number: self._read(number) for number in sorted(int(one[1]) for one in found if one)}
 
     def path(self, number: int) -> Path:

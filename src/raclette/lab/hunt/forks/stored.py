@@ -8,6 +8,7 @@ from raclette.lab.hunt.forks.schedule import ForkSchedule
 from raclette.primitives.errors import ConfigError
 from raclette.protocols import Protocol, find_protocol
 from raclette.protocols.kit import examples
+from raclette.store.files import visible
 from raclette.store.text_files import read_json
 
 # A folder of replay files for each example that has any.
@@ -25,7 +26,7 @@ def _read(protocol: Protocol) -> tuple[ForkSchedule, ...]:
     modules = (base.__module__.rpartition(".") for base in (engine.__mro__ if isinstance(engine, type) else ()))
     folders = [ATTACKS / name for package, _, name in modules if package == examples.__name__]
     attacks: list[ForkSchedule] = []
-    for file in sorted(file for folder in folders for file in folder.glob("*.json")):
+    for file in sorted(file for folder in folders for file in visible(folder, "*.json")):
         # A subclass may have replaced the messages that an attack needs.
         with suppress(ConfigError):
             values = read_json(file)["schedule"] | {"seed": len(attacks)}

@@ -11,6 +11,7 @@ from typing import NamedTuple
 
 from raclette.primitives.errors import ConfigError
 from raclette.primitives.text import STEERING
+from raclette.store.files import visible
 from raclette.store.text_files import read_text
 from raclette.wallet.secret_elections.members import Member
 
@@ -52,7 +53,7 @@ def translated(letter: Letter, language: str, catalogues: Path) -> Letter:
     """Look a letter up in the folder of the pages' catalogues. Raises ConfigError."""
     if language == "en":
         return letter
-    files = {path.stem: path for path in catalogues.glob("*.json")}
+    files = {path.stem: path for path in visible(catalogues, "*.json")}
     if language not in files:
         raise ConfigError(f"unknown language {language!r}; accepted: {', '.join(sorted(['en', *files]))}")
     texts = json.loads(files[language].read_bytes())
