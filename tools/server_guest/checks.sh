@@ -47,9 +47,14 @@ replace() {
     as alice 'journalctl --user -u shop-1 -t raclette -p warning' | grep unsafe-genesis
 
     sed -n 's/^password = "\(.*\)"/\1/p' ~alice/shop/shop-1/repository.toml > /run/paper
-    as alice 'systemctl --user stop shop-1 shop-1-backup.timer shop-1-backup; rm -r shop .config/systemd'
-    as alice 'systemctl --user daemon-reload'
-    as alice "raclette node restore shop/shop-1 --repository $repository --yes < /run/paper"
+    restore="raclette node restore shop/shop-1 --repository $repository --yes < /run/paper"
+    as alice 'systemctl --user stop shop-1-backup.timer shop-1-backup; sh shop/shop-1/start'
+    # A paused node stays active without its folder, as one of release 0.18 does.
+    as alice 'systemctl --user kill --signal STOP shop-1; rm -r shop'
+    as alice "$restore" 2>&1 | grep 'the former node shop-1 is still running'
+    as alice 'test ! -e shop/shop-1; systemctl --user kill --signal CONT shop-1'
+    wait_for as alice 'systemctl --user is-failed shop-1'
+    as alice "$restore"
     wait_for page_answers
     as alice 'raclette permissions --json' | grep $member
     as alice 'systemctl --user disable shop-1 shop-1-backup.timer'

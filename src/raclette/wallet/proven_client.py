@@ -108,7 +108,11 @@ class ProvenClient(RpcClient):
         with _reading("raclette_borders"):
             if said["term"] < (known := chain.terms.current.number):
                 behind = f"the node at {self.url} is in term {said['term']}, and the wallet knows term {known}"
-                raise Refused("node-behind", f"{behind}: let the node catch up, or use another (--rpc)")
+                raise Refused(
+                    "node-behind",
+                    f"{behind}: let the node catch up, or use another (--rpc). If the operators have restored an "
+                    f"earlier backup, delete {self._pins.file(first.hash)}, and pin the chain again",
+                )
             while (known := chain.terms.current.number) < said["term"]:
                 page = (await self.unverified("raclette_borders", known))["borders"]
                 chain.follow(Border.decode(read_hex(one)) for one in page)
