@@ -8,6 +8,7 @@ import re
 import shlex
 import socket
 import sys
+from collections import defaultdict
 from contextlib import contextmanager
 from pathlib import Path
 
@@ -38,17 +39,22 @@ def mocked():
     return os.environ | {"PATH": path, "CADDYFILE": str(Path("sites").resolve())}
 
 
+def mock_server():
+    """Make the mocks and Caddy's configuration in the current folder; return that file."""
+    Path("mocks").mkdir()
+    mock(sudo='"$@"', systemctl='echo "$@"', loginctl="", journalctl="echo the journal", sync="")
+    (sites := Path("sites").resolve()).write_text("# other sites\n")
+    return sites
+
+
 def publish(typed, passphrase, *options):
     """Run the recipe's own commands in the current folder; return the sites of Caddy."""
     created = Shell(Path.cwd())(*typed("new network"), *options, RACLETTE_PASSPHRASE=passphrase)
     assert shlex.join(typed("sh")) in created.out, created.err
-    Path("mocks").mkdir()
-    mock(sudo='"$@"', systemctl='echo "$@"', loginctl="", journalctl="echo the journal")
-    (sites := Path("sites").resolve()).write_text("# other sites\n")
-    for _ in range(2):
-        said = output_of(*typed("sh"), env=mocked())
-        assert Path(re.search("enable --now (.*)", said)[1]).is_file()
-        assert "reload caddy" in said
+    sites = mock_server()
+    said = output_of(*typed("sh"), env=mocked())
+    assert Path(re.search("enable --now (.*)", said)[1]).is_file()
+    assert "reload caddy" in said
     return sites.read_text()
 
 
@@ -64,10 +70,10 @@ def node_listens(config):
 
 def on_free_ports():
     """Move the first node to free ports; return that of its pages, and its settings' file."""
-    page, config = free_port(), next(Path().glob("*/*-1/node.toml"))
-    ports = {":8645": f":{page}", ":8545": f":{free_port()}", ":7045": f":{free_port()}"}
-    config.write_text(replaced(config.read_text(), ports))
-    return page, config
+    config = next(Path().glob("*/*-1/node.toml"))
+    ports = defaultdict(free_port)
+    config.write_text(re.sub(r':(\d+)"', lambda port: f':{ports[port[1]]}"', config.read_text()))
+    return int(read_toml(config)["wallet_page"]["listen"][0].rpartition(":")[2]), config
 
 
 def local_caddy(sites, port, page, **options):

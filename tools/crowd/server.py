@@ -12,7 +12,7 @@ from typing import NamedTuple
 import psutil
 from chromium import INSECURE_HOST
 from programs import ROOT, output_of, running
-from server_recipes import listens, local_caddy, node_listens, on_free_ports, typed_in
+from server_recipes import listens, local_caddy, mock_server, mocked, node_listens, on_free_ports, typed_in
 from waiting import eventually
 
 from raclette.deploy.ports import free_port
@@ -58,12 +58,14 @@ def serve(source: Path, guide: str, folder: Path) -> Iterator[Server]:
     with chdir(folder), Path("log").open("w") as log:
         output_of(*raclette, *typed_in(guide, "new network"), env=environment)
         page, config = on_free_ports()
+        sites = mock_server()
+        output_of("sh", config.with_name("publish"), env=mocked() | {"PYTHONPATH": str(source)})
         port = free_port()
         owner = decrypt_key(json.loads((config.parents[1] / "wallet/owner.json").read_text()), PASSPHRASE)
         rpc = f"http://{read_toml(config)['rpc']['listen']}"
         logged = {"stdout": log, "stderr": subprocess.STDOUT}
         with (
-            local_caddy(config.with_name("Caddyfile").read_text(), port, page, **logged) as caddy,
+            local_caddy(sites.read_text(), port, page, **logged) as caddy,
             running(*raclette, "node", "--config", config, env=environment, **logged) as node,
         ):
 

@@ -23,6 +23,13 @@ page_answers() { curl --silent --fail --insecure --output /dev/null https://pay.
 is_logged_out() { ! loginctl list-sessions --no-legend | grep -q alice; }
 has_uploaded_since() { test "$(sed -n 's/.*"uploaded": \([0-9]*\).*/\1/p' ~alice/shop/shop-1/data/copies.json)" -gt "$1"; }
 
+# Only the node's answers have the header raclette-pages.
+caddy_serves_files() {
+    style=$(curl --silent --insecure https://pay.example.org/ | grep -o '/v/[0-9a-f]*/style.css') &&
+        curl --silent --fail --insecure --head "https://pay.example.org$style" > /run/headers &&
+        ! grep -qi raclette-pages /run/headers
+}
+
 publish() {
     as alice 'raclette new network shop --hosts 127.0.0.1 --page https://pay.example.org --currency Taler'
     cp /etc/caddy/Caddyfile /run/plain
@@ -36,7 +43,7 @@ publish() {
     as alice "raclette node backup shop/shop-1 --repository $repository"
     wait_for is_logged_out
     test "$(loginctl show-user alice --property State --value)" = lingering
-    wait_for page_answers
+    wait_for caddy_serves_files
 }
 
 replace() {
@@ -62,6 +69,9 @@ replace() {
 
 upgrade() {
     loginctl enable-linger bob
+    as bob 'raclette new network vote --hosts 127.0.0.1 --page https://pay.example.org --ledger poll > /dev/null'
+    printf '{\n\tlocal_certs\n}\n' > /etc/caddy/Caddyfile
+    sed '/^pay.example.org/a header X-Club cheese' ~bob/vote/vote-1/Caddyfile >> /etc/caddy/Caddyfile
     as bob 'raclette new network cheese --hosts 127.0.0.1 --ledger evm > /dev/null; cp -a cheese/cheese-1 .'
     as bob "sh cheese-1/start; raclette send $member 1 --wallet cheese/wallet --no-wait"
     # Between releases both wheels have one version, which pip would not install again.
@@ -70,6 +80,9 @@ upgrade() {
     version=$(as alice 'raclette --version')
     as bob 'raclette status' | grep -F "${version#raclette }"
     as bob "raclette balance $member --json" | grep 3000000000000000000
+    as bob 'systemctl --user stop cheese-1; raclette node publish vote/vote-1'
+    wait_for caddy_serves_files
+    grep -i 'x-club: cheese' /run/headers
 }
 
 "$1"

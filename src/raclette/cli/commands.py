@@ -130,6 +130,7 @@ SECTIONS: Mapping[str, Sequence[Entry]] = {
         Entry("node", "Run a node or a tracker; enroll, back up or restore a node", "nodes.node:node"),
         Entry("node enroll", "Let a node vote with an account's stake", "nodes.enroll:enroll", "enroll"),
         Entry("node backup", "Back up a server with its key, to another machine", "nodes.server_backup:backup"),
+        Entry("node publish", "Start a server and let Caddy serve its pages", "nodes.server_publish:publish"),
         Entry("node restore", "Replace a lost server from its backup", "nodes.server_restore:restore"),
         Entry("node tracker", "Run a tracker for peer discovery", "nodes.node:tracker", "tracker"),
         Entry("join", "Join a network and start a node", "nodes.join:join", "node join"),

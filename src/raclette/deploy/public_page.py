@@ -5,17 +5,25 @@ import subprocess
 from pathlib import Path
 from shlex import quote
 
-from raclette.deploy import restic
-from raclette.deploy.backup_service import INTERVAL_MINUTES, write_backup_service
+from raclette.deploy.backup_service import write_backup_service
+from raclette.deploy.caddy_site import new_site
 from raclette.deploy.kept_network import PAGE_PORT_OFFSET
 from raclette.deploy.local_network import write_toml
-from raclette.deploy.network_folders import CreatedNetwork, Plan, is_loopback, move_service, write_service
+from raclette.deploy.network_folders import (
+    CreatedNetwork,
+    Plan,
+    is_loopback,
+    move_service,
+    program_in_shell,
+    write_service,
+)
 from raclette.ledgers import traits_of
 from raclette.primitives.errors import ConfigError, MachineRefuses
 from raclette.store.files import visible, write_file
 from raclette.store.text_files import read_text, read_toml
 
 SCRIPT = "publish"
+_COMMAND = "node publish"
 _STANDARD_ERROR = 2
 
 
@@ -38,11 +46,11 @@ def write_page(found: CreatedNetwork, plan: Plan, host: str, home: Path) -> None
     settings = read_toml(folder / "node.toml")
     settings["rpc"] |= {"vhosts": [host], "trusted_proxies": ["127.0.0.1"]}
     write_toml(folder / "node.toml", settings | {"wallet_page": {"listen": [listen]}})
-    write_file(folder / "Caddyfile", _caddy_site(host, listen))
+    write_file(folder / "Caddyfile", new_site(host, listen))
     place = home.resolve() / name if is_loopback(machine.host) else None  # else it is copied to another machine
     write_service(folder, name, machine.program, place)
     write_backup_service(folder, name)
-    write_file(folder / SCRIPT, _script(name, host), 0o600)
+    write_file(folder / SCRIPT, _script(folder, name), 0o600)
 
 
 def node_name(folder: Path) -> str:
@@ -53,14 +61,25 @@ def node_name(folder: Path) -> str:
     return names[0]
 
 
-def renew_scripts(folder: Path, place: Path) -> None:
-    """Give a server's folder the scripts and the timer of this release, for its final `place`. Raises ConfigError."""
-    name, site = node_name(folder), re.search(r"^([a-z0-9.-]+)[ ,]", read_text(folder / "Caddyfile"), re.MULTILINE)
+def site_host(folder: Path) -> str:
+    """Return the host name of the pages in a folder of `write_page`. Raises ConfigError."""
+    site = re.search(r"^([a-z0-9.-]+)[ ,]", read_text(folder / "Caddyfile"), re.MULTILINE)
     if site is None:
         raise ConfigError(f"{folder / 'Caddyfile'}: expected: a line that begins with the host name of the pages")
+    return site[1]
+
+
+def has_current_scripts(folder: Path) -> bool:
+    """Return whether release 0.19 or a later one has written the folder's scripts."""
+    return (folder / SCRIPT).is_file() and _COMMAND in read_text(folder / SCRIPT)
+
+
+def renew_scripts(folder: Path, place: Path) -> None:
+    """Give a server's folder the scripts and the timer of this release, for its final `place`. Raises ConfigError."""
+    name = node_name(folder)
     move_service(folder, name, place.resolve())
     write_backup_service(folder, name)
-    write_file(folder / SCRIPT, _script(name, site[1]), 0o600)
+    write_file(folder / SCRIPT, _script(folder, name), 0o600)
 
 
 def publish(folder: Path) -> None:
@@ -70,81 +89,10 @@ def publish(folder: Path) -> None:
         raise MachineRefuses(f"{SCRIPT} has failed; mend the cause above, and run: sh {quote(script)}")
 
 
-def _caddy_site(host: str, listen: str) -> str:
-    """Return the site's block for Caddy 2.6 and later.
-
-    The node compresses its files, and Caddy the long answers. Caddy's default of 32 idle connections is less than one
-    visit opens. They end before the node's own idle timeout, since a request that crosses the node's close is lost.
-    """
-    return f"""
-{host} {{
-    encode gzip {{
-        minimum_length 4096
-    }}
-    reverse_proxy {listen} {{
-        transport http {{
-            keepalive 90s
-            keepalive_idle_conns_per_host 256
-        }}
-    }}
-}}
-"""
-
-
-def _script(name: str, host: str) -> str:
+def _script(folder: Path, name: str) -> str:
+    """Return the script `publish`. It leaves its steps to the installed release."""
+    program = program_in_shell(read_text(folder / f"{name}.service")) or "raclette"
     return f"""\
 # Starts this node and its backups, and adds its pages to the sites of Caddy, which obtains their certificate.
-set -e
-cd "$(dirname "$0")"
-sites=${{CADDYFILE:-/etc/caddy/Caddyfile}}
-if ! test -f "$sites"; then
-    echo "$sites does not exist: install Caddy, or name its file in CADDYFILE" >&2
-    exit 1
-fi
-if ! test -d data/db && {{ test -e data/past.json || test -e chain.backup; }}; then
-    echo "$PWD has no database, although its node has run. Restore it first: raclette docs server-backups" >&2
-    exit 1
-fi
-sh start
-
-systemctl --user --quiet link "$PWD/{name}-backup.service"
-systemctl --user --quiet enable "$PWD/{name}-backup.timer"
-systemctl --user restart {name}-backup.timer
-if ! systemctl --user start {name}-backup.service; then
-    journalctl --user -u {name}-backup -n 10 --no-pager -o cat >&2 || true
-    echo "The backup has failed, so Caddy was not changed: see the end of its log above" >&2
-    test ! -f {restic.FILE} || echo "To publish without the repository, move $PWD/{restic.FILE} away" >&2
-    exit 1
-fi
-
-put_back() {{
-    sudo tee "$sites" < "$before" > /dev/null
-    rm "$before"
-    echo "$sites is as it was. Mend the cause above, so that it can take the block in $PWD/Caddyfile" >&2
-}}
-if grep -qxF '{host} {{' "$sites"; then
-    echo "$sites has {host} already; it must match $PWD/Caddyfile"
-    sudo systemctl reload caddy
-else
-    before=$(mktemp)
-    sudo cat "$sites" > "$before"
-    trap put_back EXIT
-    trap 'exit 1' HUP INT TERM
-    sudo tee -a "$sites" < Caddyfile > /dev/null
-    if ! sudo systemctl reload caddy; then
-        sudo journalctl -u caddy -n 10 --no-pager -o cat >&2
-        exit 1
-    fi
-    trap - EXIT
-    rm "$before"
-fi
-
-echo "The pages are at https://{host}"
-if test -f {restic.FILE}; then
-    echo "A backup leaves this server every {INTERVAL_MINUTES} minutes."
-else
-    echo "No backup leaves this server. If it is lost, so is everything since your last copy of $PWD/backup."
-    echo "To send one every {INTERVAL_MINUTES} minutes: raclette node backup '$PWD' --repository REPOSITORY"
-    echo "More, and how to copy by hand: raclette docs server-backups"
-fi
+cd "$(dirname "$0")" && {program} {_COMMAND} .
 """

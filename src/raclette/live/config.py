@@ -140,6 +140,9 @@ Policy = Annotated[str, AfterValidator(_valid_policy)]
 Amount = Annotated[str, AfterValidator(_valid_amount)]
 History = Annotated[str, AfterValidator(_valid_history)]
 
+# Calls that may wait at the pages' port behind a proxy: several for each of 3,000 phones.
+CROWD_REQUESTS = 16_384
+
 
 class NodeSection(Section):
     """Identity and role of the node."""
@@ -386,7 +389,10 @@ class FaucetSection(Section):
 
 
 class WalletPageSection(Section):
-    """The [wallet page](../use/wallet-page.md). Host names, proxies and limits are those of `[rpc]`."""
+    """The [wallet page](../use/wallet-page.md). Host names, proxies and limits are those of `[rpc]`.
+
+    With `trusted_proxies`, 16,384 connections and queued requests are the default here, if so many files may be open.
+    """
 
     listen: tuple[HostPort, ...] = Field(
         default=(),
@@ -533,6 +539,11 @@ class NodeConfigFile(_File):
     metrics: MetricsSection = MetricsSection()
     storage: StorageSection = StorageSection()
     limits: LimitsSection = LimitsSection()
+
+    def page_limit(self, key: str) -> int:
+        """Return a limit of `[rpc]` for the pages. A proxy opens a connection for each waiting call of a crowd."""
+        is_default = not {key, "max_connections"} & self.rpc.model_fields_set
+        return CROWD_REQUESTS if is_default and self.rpc.trusted_proxies else int(getattr(self.rpc, key))
 
     @property
     def key_path(self) -> Path:

@@ -49,12 +49,17 @@ def fitted(config: F, files: int) -> F:
         sections["network"] = {"max_peers": config.network.max_peers}
         if config.rpc.files:
             sections["rpc"]["max_downloads"] = config.rpc.max_downloads
+    free = max(1, files - OWN_FILES - open_files_max())
     wanted = sum(sum(values.values()) for values in sections.values())
     # Each download has its file open, and up to twice `max_downloads` run while a client gives way.
     wanted += sections.get("rpc", {}).get("max_downloads", 0)
     if isinstance(config, NodeConfigFile):  # each address of the page has `max_connections` of its own
-        wanted += len(config.wallet_page.listen) * config.rpc.max_connections
-    free = max(1, files - OWN_FILES - open_files_max())
+        pages, crowd = len(config.wallet_page.listen), config.page_limit("max_connections")
+        if crowd > config.rpc.max_connections and pages and wanted + pages * crowd > free:
+            # Peers give up no file for a crowd: once this limit is set, it holds for the pages too.
+            rpc = config.rpc.model_copy(update={"max_connections": config.rpc.max_connections})
+            config = config.model_copy(update={"rpc": rpc})
+        wanted += pages * config.rpc.max_connections
     if wanted <= free:
         return config
     less = {

@@ -15,13 +15,15 @@ from raclette.webapp.site import DIGEST_HEADER, StaticSite
 def wallet_page_servers(process: NodeProcess, rpc: RpcConfig) -> list[RpcServer]:
     """Return an unstarted server of the page for each address of `wallet_page.listen`. Raises ConfigError.
 
-    Host names, proxies and limits are those of `rpc`.
+    Host names, proxies and limits are those of `rpc`, but for `NodeConfigFile.page_limit`.
     """
     genesis, addresses = process.node.config.genesis, process.config.wallet_page.listen
     if not (traits := traits_of(genesis.ledger)).has_pages:
         raise ConfigError(f"wallet_page.listen: {genesis.ledger} has neither payments and names nor elections")
     site, methods = StaticSite("index" if traits.has_wallet_page else "elections"), page_methods(process.genesis_hash)
-    config = replace(rpc, origins=(), files=None, key="wallet_page.listen")
+    connections, waiting = map(process.config.page_limit, ("max_connections", "max_queued_requests"))
+    limits = replace(rpc.limits, connections_max=connections, waiting_max=waiting)
+    config = replace(rpc, origins=(), files=None, limits=limits, key="wallet_page.listen")
     return [
         RpcServer(process.host, replace(config, host=host, port=port), methods, site, [(DIGEST_HEADER, site.digest)])
         for host, port in map(parse_host_port, addresses)

@@ -60,6 +60,8 @@ _ELECTION = re.compile(r"elections/[a-z0-9-]+(/vote|/trustee|/organiser)?")
 # Some mail programs encode the `#` of a link.
 _ENCODED_LINK = re.compile(r"elections/[a-z0-9-]+/(vote|trustee)#.*")
 _VERSIONED = re.compile(r"(?:v/([0-9a-f]+)/)?(.*)", re.DOTALL)
+# Only documents and workers take their policy from their own response. The others get a short, stricter one.
+_WITH_POLICY = (".html", "-worker.js")
 _TEXT = "text/plain; charset=utf-8"
 
 
@@ -93,16 +95,26 @@ class StaticSite:
             name = f"{name}.html" if name else self._home
         if name not in self._files:
             return Page(b"not found: the wallet page is at /\n", 404, _TEXT)
-        is_release = name.startswith("vendor/") and name.count("/") > 1  # its path has the version
-        is_fixed = is_release or digest == self.digest
+        is_fixed = _is_release(name) or digest == self.digest
         key = name, is_fixed, visit.accepts_gzip
         if key not in self._pages:
             self._pages[key] = self._page(name, is_fixed=is_fixed, accepts_gzip=visit.accepts_gzip)
         return self._pages[key]
 
+    def fixed_files(self) -> dict[str, bytes]:
+        """Return the files that a proxy may serve by itself, by their paths. Texts also have a compressed `PATH.gz`."""
+        files = {
+            name if _is_release(name) else f"v/{self.digest}/{name}": body
+            for name, body in self._files.items()
+            if Path(name).suffix in _KINDS and not name.endswith(_WITH_POLICY)
+        }
+        packed = {
+            f"{path}.gz": gzip.compress(body, mtime=0) for path, body in files.items() if not path.endswith(".woff2")
+        }
+        return files | packed
+
     def _page(self, name: str, *, is_fixed: bool, accepts_gzip: bool) -> Page:
-        # Only documents and workers take their policy from their own response. The others get a short, stricter one.
-        policy = POLICY if name.endswith((".html", "-worker.js")) else "default-src 'none'"
+        policy = POLICY if name.endswith(_WITH_POLICY) else "default-src 'none'"
         headers = [
             (b"content-security-policy", policy.encode()),
             (b"cache-control", b"max-age=31536000, immutable" if is_fixed else b"no-cache"),
@@ -114,3 +126,8 @@ class StaticSite:
             body = gzip.compress(body, mtime=0)
             headers.append((b"content-encoding", b"gzip"))
         return Page(body, kind=_KINDS.get(Path(name).suffix, _TEXT), headers=tuple(headers))
+
+
+def _is_release(name: str) -> bool:
+    """Return whether a file belongs to a library, whose path has its version."""
+    return name.startswith("vendor/") and name.count("/") > 1

@@ -1,0 +1,58 @@
+"""Command `raclette node publish`, which a server's script `publish` runs."""
+
+from shlex import quote
+
+import typer
+
+from raclette.cli.commands import examples
+from raclette.cli.nodes.server_backup import NodeFolder
+from raclette.cli.nodes.validators.display import say
+from raclette.cli.output import Json, errors, one_line_errors, print_json
+from raclette.deploy import restic
+from raclette.deploy.backup_service import INTERVAL_MINUTES
+from raclette.deploy.caddy_site import export_folder
+from raclette.deploy.public_page import has_current_scripts, node_name, renew_scripts, site_host
+from raclette.deploy.publishing import export_files, install_site, sites_file, start_services
+from raclette.deploy.server_backup import FOLDER
+from raclette.primitives.errors import MachineRefuses
+from raclette.webapp.site import StaticSite
+
+
+@examples("raclette node publish shop/shop-1", "raclette node publish shop/shop-1 --json")
+@one_line_errors
+def publish(folder: NodeFolder, json: bool = Json) -> None:
+    """Start a server's node and its backups, and let Caddy serve its pages. Repeat it after each upgrade.
+
+    It gives Caddy the pages' fixed files, and adds or renews their block in /etc/caddy/Caddyfile, or in the file that
+    CADDYFILE names. Your own lines there stay. It needs sudo. See `raclette docs server-backups`.
+    Exit code 1 if a step fails; Caddy's configuration is then as it was.
+    """
+    folder = folder.resolve()
+    name, host = node_name(folder), site_host(folder)
+    if not has_current_scripts(folder):
+        renew_scripts(folder, folder)
+    try:
+        sites = sites_file()
+        start_services(folder, name)
+        install_site(folder, host, sites)
+    except MachineRefuses as error:
+        say(*f"error: {error}".splitlines(), to=errors)
+        raise typer.Exit(1) from None
+    export = export_folder(sites, host)
+    is_exported = export_files(StaticSite().fixed_files(), export)
+    if not is_exported:
+        say(f"warning: {export} was not written, so the node serves those files, and a crowd waits longer.", to=errors)
+    has_repository = (folder / restic.FILE).exists()
+    if json:
+        print_json({"url": f"https://{host}", "exported": is_exported, "repository": has_repository})
+        return
+    say(f"The pages are at https://{host}")
+    if has_repository:
+        say(f"A backup leaves this server every {INTERVAL_MINUTES} minutes.")
+    else:
+        command = f"raclette node backup {quote(str(folder))} --repository REPOSITORY"
+        say(
+            f"No backup leaves this server. If it is lost, so is everything since your last copy of {folder / FOLDER}.",
+            f"To send one every {INTERVAL_MINUTES} minutes: {command}",
+            "More, and how to copy by hand: raclette docs server-backups",
+        )
