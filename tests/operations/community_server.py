@@ -25,7 +25,7 @@ VERA, FINN, THIEF = ("0x" + digits * 20 for digits in ("11", "22", "33"))
 @pytest.fixture
 def server(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
-    publish(partial(typed_in, "own-currency.md"), PASSPHRASE)
+    publish(partial(typed_in, "shop"), PASSPHRASE)
     on_free_ports()
     shutil.copytree("shop/wallet", "founder")
 

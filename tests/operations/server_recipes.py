@@ -20,10 +20,12 @@ from waiting import eventually
 from raclette.deploy.ports import free_port
 from raclette.store.text_files import read_toml
 
+GUIDE = ROOT / "docs/use/server-backups.md"
 
-def typed_in(guide, start):
-    """Return the words of the guide's first command that has `start`, from there on."""
-    line = re.search(rf"^\$ .*?\b({start} .*)", (ROOT / "docs/use" / guide).read_text("utf-8"), re.M)[1]
+
+def typed_in(network, start):
+    """Return the words of the guide's first command that has `start` before the network's name, from there on."""
+    line = re.search(rf"^\$ .*?\b({start} \S*{network}.*)", GUIDE.read_text("utf-8"), re.M)[1]
     return shlex.split(re.sub(r"\w+\.example\.org", HOST, line), comments=True)
 
 

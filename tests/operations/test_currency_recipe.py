@@ -15,7 +15,7 @@ from raclette.ledgers.community.treasury.actions import RESERVE
 pytestmark = pytest.mark.slow
 PASSPHRASE = "the founder's own"
 NODE = Path("shop/shop-1")
-typed = partial(typed_in, "own-currency.md")
+typed = partial(typed_in, "shop")
 
 
 @pytest.fixture(autouse=True)

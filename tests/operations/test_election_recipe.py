@@ -13,7 +13,7 @@ from expected_voters import FOLDER
 from server_recipes import publish, served, typed_in
 
 PASSPHRASE = "the secretary's own"
-typed = partial(typed_in, "secret-elections.md")
+typed = partial(typed_in, "club")
 
 
 class Secretary(Elector):

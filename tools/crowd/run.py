@@ -16,7 +16,7 @@ from crowd.browser import Browser
 from crowd.chain import count_lost, invite_members, invite_voters
 from crowd.server import Server, cpu_seconds, serve, source_of
 
-SCENES = {"voters": ("secret-elections.md", invite_voters), "wallets": ("own-currency.md", invite_members)}
+SCENES = {"voters": ("club", invite_voters), "wallets": ("shop", invite_members)}
 NODE_OPTIONS = ("--experimental-vm-modules", "--no-warnings", "--max-old-space-size=8192", "--max-semi-space-size=64")
 GENERATOR = Path(__file__).with_name("visitors") / "main.mjs"
 
@@ -33,11 +33,11 @@ class Scene(NamedTuple):
 
 def measure(scene: Scene, commit: str | None, progress: Callable[[str], None]) -> dict[str, Any]:
     """Play the scene on a new server of a commit, or of the working tree, and return its figures."""
-    guide, invite = SCENES[scene.name]
+    network, invite = SCENES[scene.name]
     with tempfile.TemporaryDirectory(prefix="raclette-crowd-", ignore_cleanup_errors=True) as temporary:
         folder = Path(temporary)
         progress("starting the server")
-        with serve(source_of(commit, folder), guide, folder) as server:
+        with serve(source_of(commit, folder), network, folder) as server:
             progress(f"preparing {scene.size} {scene.name}")
             model, real, *people = asyncio.run(invite(server, scene.size + 2))
             progress("recording a visit in Chromium")

@@ -50,13 +50,13 @@ def source_of(commit: str | None, folder: Path) -> Path:
 
 
 @contextmanager
-def serve(source: Path, guide: str, folder: Path) -> Iterator[Server]:
-    """Found the network of a guide's recipe in `folder`, and run it with the code in `source`."""
+def serve(source: Path, network: str, folder: Path) -> Iterator[Server]:
+    """Found a network of the manual's recipes in `folder`, and run it with the code in `source`."""
     environment = {name: value for name, value in os.environ.items() if not name.startswith("RACLETTE_")}
     environment |= {"PYTHONPATH": str(source), "RACLETTE_PASSPHRASE": PASSPHRASE}
     raclette = (sys.executable, "-m", "raclette")
     with chdir(folder), Path("log").open("w") as log:
-        output_of(*raclette, *typed_in(guide, "new network"), env=environment)
+        output_of(*raclette, *typed_in(network, "new network"), env=environment)
         page, config = on_free_ports()
         sites = mock_server()
         output_of("sh", config.with_name("publish"), env=mocked() | {"PYTHONPATH": str(source)})

@@ -29,11 +29,12 @@ _LINK = re.compile(
 )
 _ENTRY = re.compile(r"- \[.+?\]\((\S+)\): (.+)")
 _EXCERPT_CHARACTERS = 160
-# Former topics that keep working, and their pages.
+# Former topics and other names that work, and their pages.
 _RENAMED = {
     "ballots": "belenios",
     "election-pages": "secret-elections",
     "evm-tests": "testing",
+    "keep-a-server": "server-backups",
     "slow-networks-and-outages": "compare-protocols",
     "systems": "five-designs",
 }

@@ -55,12 +55,16 @@ def ask(rpc: str, method: str, *parameters: Any) -> Any:
     return at_node(rpc, lambda client: client.call(method, *parameters))
 
 
-@examples("raclette status", "raclette status --all")
+@examples("raclette status", "raclette status --all", "raclette status --check")
 @one_line_errors
 def status(
     rpc: Rpc = DEFAULT_RPC,
     everything: Annotated[bool, typer.Option("--all", help="Show all status fields.")] = False,
     json: bool = Json,
+    check: Annotated[
+        bool,
+        typer.Option("--check", help="For monitors: print only problems, also of backups, and exit with 1 if any."),
+    ] = False,
 ) -> None:
     """Show a node's health, then its version, head, finality, peers, mempool and transaction rate.
 
@@ -69,12 +73,18 @@ def status(
     found = ask(rpc, "raclette_status")
     found["consensus"] = ask(rpc, "raclette_consensusState")
     found.setdefault("version", UNIDENTIFIED)
+    warning = backup_warning(found["host"].get("backup"))
+    has_problem = bool(warning or found.get("conditions"))
     if json:
         print_json(found)
+    elif has_problem or not check:
+        _print_condition(found, found.pop("condition", None), found.pop("conditions", []))
+        if warning:
+            console.print(Text("backup", style="bold red"), Text(warning), sep="  ")
+    if check and has_problem:
+        raise typer.Exit(1)
+    if json or check:
         return
-    _print_condition(found, found.pop("condition", None), found.pop("conditions", []))
-    if warning := backup_warning(found["host"].get("backup")):
-        console.print(Text("backup", style="bold red"), Text(warning), sep="  ")
     for caution in at_node(rpc, _cautions):
         console.print(Text("note", style="bold yellow"), Text(readable(caution)), sep="  ")
     if everything:
