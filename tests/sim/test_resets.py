@@ -9,6 +9,7 @@ from violations import found
 
 from raclette.lab.hunt.nodes.schedule import NodeSchedule
 from raclette.lab.scenario import ScenarioFile, read_scenario, run_seed
+from raclette.node.node import Node
 from raclette.primitives.errors import ConfigError
 from raclette.primitives.units import MILLISECOND, SECOND
 from raclette.protocols.terms import TermsEngine
@@ -76,6 +77,8 @@ def test_operators_make_no_reset_below_a_block_that_only_lost_nodes_have():
 @pytest.mark.slow
 def test_terms_checker_reports_a_reset_below_the_last_final_block(monkeypatch):
     monkeypatch.setattr(TermsEngine, "check_reset", lambda *_: None)
+    # Otherwise the node would rebuild its engine on the wrong reset, and fail before the checker looks.
+    monkeypatch.setattr(Node, "_reset_beyond", lambda *_: None)
     violations = found(Simulation(replace(SMALL, settle=0, checkers=("terms",))))
     assert "a reset below the last final block is accepted" in violations["terms"]
 

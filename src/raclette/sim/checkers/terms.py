@@ -34,8 +34,11 @@ class TermsKept(Base):
 
     def look(self, world: World) -> None:
         ids = [host.node_id for host in world.hosts]
-        for host, _ in running_nodes(world):
+        for host, node in running_nodes(world):
             view = self.view_of(host)
+            # A node gets its files before it starts, so all votes of its process came after them.
+            if node.votes_cast and self._is_below_reset(host, view):
+                self._note(world, host.index, "it has voted in a term that its reset ends (TERM-43)")
             state = view.terms(), view.finalized.number
             if self._checked.get(host.index) != state:
                 self._checked[host.index] = state
@@ -44,8 +47,8 @@ class TermsKept(Base):
                     self._note(world, host.index, fault)
         for fault in self._archive.faults:
             self._note(world, -1, fault)
-        for node, mistake in self._resets.mistakes:
-            self._note(world, node, mistake)
+        for index, mistake in self._resets.mistakes:
+            self._note(world, index, mistake)
 
     def finish(self, world: World) -> None:
         self.look(world)
@@ -58,6 +61,9 @@ class TermsKept(Base):
         if (node, detail) not in self._known:
             self._known.add((node, detail))
             self.report(world, node, detail)
+
+    def _is_below_reset(self, host: Host, view: NodeView) -> bool:
+        return any(view.finalized.number < reset.header.number for reset in self._resets.files(host.index))
 
     def _wrong_terms(self, view: NodeView) -> Iterator[str]:
         """Check the node's terms. That of a reset may begin an event after its block is final (TERM-42)."""

@@ -148,7 +148,7 @@ def _has_trusted(node: Node) -> bool:
 def _wrong_role(node: Node) -> str:
     """Describe a node that may vote without its trusted block, or does not though it has it."""
     is_active = cast(TermsEngine, node.engine)._setup.active
-    if is_active == (node.config.active and _has_trusted(node)):
+    if is_active == (node.config.active and _has_trusted(node) and node.reset_ahead is None):
         return ""
     return f"is {'active' if is_active else 'passive'} at block {node.chain.finalized.number}"
 

@@ -12,6 +12,7 @@ from raclette.engine.nesting import Mark
 from raclette.lab.mutants.contract import Mutant
 from raclette.lab.mutants.planting import PROGRESS, SAFETY, Swap, mutant
 from raclette.node.consensus.idle import IdleHandler
+from raclette.node.node import Node
 from raclette.node.sync.header_download import HeaderCheck
 from raclette.primitives import rlp
 from raclette.primitives.errors import DecodeError, NotYet
@@ -287,6 +288,8 @@ MUTANTS: tuple[Mutant, ...] = (
          Swap(history, "_is_final", _is_below_final)),
     _bug("V44", "pbft", "TERM-1", "a new term's idle interval has no effect until a restart",
          Swap(IdleHandler, "set_interval", _nothing)),
+    _bug("V45", "pbft", "TERM-43", "a validator signs below the block of its reset",
+         Swap(Node, "_reset_beyond", _nothing)),
     _bug("V61", "pbft", "TERM-12", "an approval that is dated ahead is kept, and later outranks a withdrawal",
          Swap(ApprovalBook, "add", ApprovalBook.keep)),
     _bug("T7", "pbft", "TERM-13", "a change to parameters that the protocol refuses takes effect",
