@@ -6,7 +6,7 @@ import pytest
 from term_cluster import TermCluster
 
 from raclette.node.health.condition_rules import RULES
-from raclette.node.health.conditions import Conditions, Facts
+from raclette.node.health.conditions import Conditions, Facts, OpenReset
 from raclette.primitives.units import SECOND
 from raclette.protocols.terms import Border
 
@@ -117,3 +117,48 @@ def test_node_without_the_reset_says_so_until_it_has_it(seats):
     cluster.reset(1, reset)
     cluster.run_until(cluster.is_settled, 5_000)
     assert "reset-missing" not in conditions_after(45, cluster.node(1).view.facts())
+
+
+@pytest.mark.slow
+def test_validator_that_alone_has_a_reset_names_it():
+    cluster = TermCluster("pbft", 4, 4).start().run(100)
+    cluster.settle()
+    cluster.reset(3, Border(cluster.node(3).view.finalized, cluster.record(range(4))))
+    assert conditions_after(45, cluster.run(100).node(3).view.facts()) == {}
+    # Its gate refuses the old term's headers, which the cluster would raise.
+    cluster.keep = lambda sender, receiver, sent: (receiver, sent.kind) != (3, "headers")
+    cluster.pay()
+    facts = cluster.run(15_000).node(3).view.facts()
+    assert conditions_after(20, facts) == {}
+    found = conditions_after(45, facts)
+    assert list(found) == ["no-quorum", "behind"]
+    assert all("Term 1 began with a reset" in condition.helps for condition in found.values())
+
+
+@pytest.mark.slow
+def test_validator_below_its_reset_names_it_until_the_term_has_a_block():
+    cluster = TermCluster("pbft", 4, 4).start(0, 1, 2).run(100)
+    cluster.settle()
+    reset = Border(cluster.node(0).view.finalized, cluster.record(range(4)))
+    for index in range(3):
+        cluster.crash(index, keep=1 << 30)
+    (condition,) = conditions_after(45, cluster.start(3, resets=(reset,)).node(3).view.facts()).values()
+    assert condition.detail == "it lacks block 1 of its reset"
+    assert "It signs nothing" in condition.helps
+    cluster.start(0, 1, 2, resets=(reset,)).settle()
+    assert cluster.node(3).view.facts().reset is None
+
+
+@pytest.mark.parametrize(
+    ("changes", "names_reset"),
+    [
+        ({}, True),
+        ({"can_renew": True}, False),
+        ({"term": None}, False),
+        ({"voters": IDS[:1]}, False),
+        ({"reset": OpenReset(1, 0, is_reached=True)}, False),
+    ],
+)
+def test_lost_record_advises_a_reset_if_the_chain_needs_one(changes, names_reset):
+    advice = conditions_after(1, replace(VALIDATOR, code="r00", **changes))["lost-record"].helps
+    assert ("validators reset" in advice) == names_reset

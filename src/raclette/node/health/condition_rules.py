@@ -33,6 +33,11 @@ ID_DIGITS = 16
 _OTHER_CHAIN = ("wrong-genesis", "wrong-chain")
 _OTHER_VERSION = ("wrong-version",)
 _FORK_MANUAL = "`raclette docs troubleshooting#nodes-have-different-final-blocks`"
+_RESET_MANUAL = "`raclette docs troubleshooting#a-reset-is-half-done`"
+_START_VALIDATORS = (
+    "Start the validators (or miners, where these elect) that are down, and see that they reach each other."
+)
+_MOVED = "If the node has moved to another folder or machine, stop this copy and disable its service instead."
 # Reasons for which a reachable tracker refuses a node.
 TRACKER_REFUSALS = ("name-taken", "tracker-full", "stale")
 
@@ -84,6 +89,21 @@ def _reset_missing(facts: Facts, past: FactHistory) -> str | None:
         return None
     ahead = _count(len(facts.peers_ahead), "peer")
     return f"{ahead} appear to be past term {facts.term}, and have shown no border: the validators were probably reset"
+
+
+def _help_reset(facts: Facts) -> str | None:
+    """Return the advice for a node whose reset has not led to a block: the other nodes may lack it, or its block."""
+    if (reset := facts.reset) is None:
+        return None
+    if reset.is_reached:
+        return (
+            f"Term {reset.term} began with a reset, and has no block here yet. If that lasts, compare the term on all "
+            f"nodes, since each needs the reset's file: {_RESET_MANUAL}."
+        )
+    return (
+        f"It signs nothing until it has fetched block {reset.block:,} of its reset to term {reset.term}. See that a "
+        f"node with that block runs; if none has it, see {_RESET_MANUAL}."
+    )
 
 
 def _needs_peers(facts: Facts) -> bool:
@@ -140,14 +160,20 @@ def _lost_record(facts: Facts, past: FactHistory) -> str | None:
 
 
 def _help_renew(facts: Facts) -> str | None:
-    """Return the advice for a lost voting record where the other validators can renew the seat."""
+    """Return the advice for a lost voting record where the seat needs a renewal or a reset."""
     if facts.role == "newcomer":
         return "If its key has never been a validator's, stop it and run `raclette db sign-again data`."
-    if not facts.can_renew:
+    if facts.can_renew:
+        return (
+            f"A quorum of the validators runs `raclette validators renew {facts.code} --config node.toml`. "
+            "If no quorum has kept its database, see `raclette docs backup-and-upgrade#restore-all-nodes`."
+        )
+    if facts.term is None or len(facts.voters) == 1 or facts.reset is not None:
         return None
     return (
-        f"A quorum of the validators runs `raclette validators renew {facts.code} --config node.toml`. "
-        "If no quorum has kept its database, see `raclette docs backup-and-upgrade#restore-all-nodes`."
+        "Too few validators sign for a renewal. Let it catch up, stop all nodes, give them one reset (`raclette "
+        "validators reset`), and run `raclette db sign-again data` here: "
+        f"`raclette docs backup-and-upgrade#give-a-validator-its-vote-back`. {_MOVED}"
     )
 
 
@@ -213,7 +239,12 @@ def _lost_blocks(facts: Facts, past: FactHistory) -> str | None:
     return f"its database ends at block {facts.height:,}, and had block {facts.height_before:,} before"
 
 
-def _help_quorum(facts: Facts) -> str | None:
+def _help_quorum(facts: Facts) -> str:
+    usual, reset = _help_stall(facts) or _START_VALIDATORS, _help_reset(facts)
+    return f"{reset} {usual}" if reset else usual
+
+
+def _help_stall(facts: Facts) -> str | None:
     """Return the advice where starting validators does not help: some do not sign, all run, or mining is slow."""
     if facts.is_mined:
         return "Start the miners (and voters, where these elect) that are down, or give them more processor time."
@@ -263,8 +294,19 @@ def _gap(facts: Facts, past: FactHistory) -> str | None:
     if _too_far_behind(facts, past):  # waiting would not help
         return None
     if _lacks(facts) <= (LEVEL_BLOCKS if past.stands else BEHIND_BLOCKS - 1):
-        return None
+        return _gap_at_reset(facts, past)
     return f"{_lacks(facts):,} blocks behind: at {facts.height:,} of {facts.highest:,}"
+
+
+def _gap_at_reset(facts: Facts, past: FactHistory) -> str | None:
+    """Report a lag that is too small to count otherwise, since a half-done reset never lets it end."""
+    if (reset := facts.reset) is None:
+        return None
+    if not reset.is_reached:
+        return f"it lacks block {reset.block:,} of its reset"
+    if past.is_long and past.then.reset == reset and _lacks(past.then) > 0 and _lacks(facts) > 0:
+        return f"it stays at block {reset.block:,} of its reset, and its peers have block {facts.highest:,}"
+    return None
 
 
 def _is_newcomer(past: FactHistory) -> bool:
@@ -429,14 +471,13 @@ RULES = (
     Rule(
         "lost-record",
         _lost_record,
-        "Let it catch up, stop it, and run `raclette db sign-again data`, which shows the risk and asks. "
-        "If the node has moved to another folder or machine, stop this copy and disable its service instead.",
+        f"Let it catch up, stop it, and run `raclette db sign-again data`, which shows the risk and asks. {_MOVED}",
         advise=_help_renew,
     ),
     Rule(
         "no-quorum",
         _no_quorum,
-        "Start the validators (or miners, where these elect) that are down, and see that they reach each other.",
+        _START_VALIDATORS,
         begins_after=RESTART // 2,
         advise=_help_quorum,
     ),
@@ -477,8 +518,9 @@ RULES = (
         begins_after=2 * SECOND,
         ends_after=2 * SECOND,
         at_first=True,
+        advise=_help_reset,
     ),
-    Rule("joining", _joining, "Wait: it is fetching the chain from its peers.", is_ready=False),
+    Rule("joining", _joining, "Wait: it is fetching the chain from its peers.", is_ready=False, advise=_help_reset),
     Rule(
         "new-key", _new_key, "Restore the old node.key; if that is lost, so is the node's vote.", advise=_help_replace
     ),

@@ -44,6 +44,14 @@ class Fork(NamedTuple):
     prevails: bool
 
 
+class OpenReset(NamedTuple):
+    """A reset whose `term` has no final block here. It begins above `block`, and `is_reached` once it has begun."""
+
+    term: int
+    block: int
+    is_reached: bool
+
+
 class LeaderChanges(NamedTuple):
     """Number of leaders `given_up` for lack of progress, counted from 0 in each `term`."""
 
@@ -143,6 +151,8 @@ class Facts:
     head_lead: int = 0
     # Total time for which the event loop was stalled.
     stood_still: int = 0
+    # This node's reset, until its term has a final block.
+    reset: OpenReset | None = None
 
 
 class FactHistory(NamedTuple):

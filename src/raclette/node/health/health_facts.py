@@ -4,11 +4,11 @@ from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any
 
 from raclette.engine.contract import Engine, HealthReport, optional_members, time_of_day
-from raclette.node.health.conditions import Facts, LeaderChanges
+from raclette.node.health.conditions import Facts, LeaderChanges, OpenReset
 from raclette.node.health.fork_facts import fork_of
 from raclette.primitives.units import SECOND
 from raclette.protocols import find_protocol
-from raclette.protocols.terms import TermsEngine
+from raclette.protocols.terms import Term, TermsEngine
 from raclette.protocols.terms.renewals import Code
 
 if TYPE_CHECKING:
@@ -22,7 +22,8 @@ def facts_of(node: "Node") -> Facts:
     """Collect the node's facts. The host adds time, disk, failed connections and names."""
     engine, links, me = node.engine, node.links, node.node_id
     voters = engine.validators() if engine.needs_certificate else ()
-    has_vote = me in voters and node.config.active and not any(node.record.silence)
+    is_silenced = any(node.record.silence) or node.reset_ahead is not None
+    has_vote = me in voters and node.config.active and not is_silenced
     handler = node.terms
     term = None if handler is None else handler.engine.terms.current
     base = 0 if term is None else term.base.number
@@ -34,7 +35,7 @@ def facts_of(node: "Node") -> Facts:
     seals = find_protocol(node.config.genesis.protocol).seals
     would_sign = node.config.active and (me in voters or role == "newcomer" or seals or not voters)
     salt = node.record.salt if would_sign else ""
-    may_vote = bool(voters) and not is_excused and not any(node.record.silence)
+    may_vote = bool(voters) and not is_excused and not is_silenced
     silent = tuple(filter(links.is_silent, voters))
     signing_peers = sum(weight for voter, weight in seats.items() if voter != me and voter not in silent)
     reached = {me, *node.vote_relay.reach()}.difference(silent) if has_vote else ()
@@ -84,7 +85,17 @@ def facts_of(node: "Node") -> Facts:
         can_renew=term is not None and signing_peers >= term.committee.quorum,
         stopped="" if term is None else term.problem,
         peers_ahead=frozenset() if handler is None else handler.peers_ahead(node.chain.finalized.number),
+        reset=None if term is None else _open_reset(node, term),
     )
+
+
+def _open_reset(node: "Node", term: Term) -> OpenReset | None:
+    """Return the reset that the node has not reached, or else that of its `term` while this has no final block."""
+    if (ahead := node.reset_ahead) is not None:
+        return OpenReset(ahead.record.number, ahead.header.number, is_reached=False)
+    if term.border is not None and term.border.is_reset and node.chain.finalized.number == term.base.number:
+        return OpenReset(term.number, term.base.number, is_reached=True)
+    return None
 
 
 def _role(engine: TermsEngine, me: bytes, now: int) -> str:
