@@ -373,7 +373,10 @@ def test_reset_gives_all_nodes_the_same_term(tmp_path, shell):
             for at, ids in [(0, wanted), (0, wanted), (1, wanted[::-1])]
         )
         assert (made["status"], again["status"], again["id"], same["id"]) == ("changed", "already", *[made["id"]] * 2)
-        net.agree([laggard], "reset", "--file", made["file"])
+        (taken,) = net.agree([laggard], "reset", "--file", made["file"])
+        assert "signs nothing until it has fetched block 1" in taken.out
+        assert "those of the backup" in net.run(2, "reset", "--same", typed="n\n").out
+        assert "backup" not in declined.out + taken.out
         assert "has not reached block 1 of its reset" in refusal(net, laggard, 5, "reset", *wanted, "--yes")
         assert "no reset file" in refusal(net, 2, 2, "reset", "--file", str(net.settings(0).node.genesis))
         net.start(0, 1, laggard)

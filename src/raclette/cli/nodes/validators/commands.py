@@ -216,7 +216,9 @@ def reset(
     config: Config = None,
     yes: Yes = False,
     json: bool = Json,
-    same: Annotated[bool, typer.Option("--same", help="Keep the present validators, as after a restore.")] = False,
+    same: Annotated[
+        bool, typer.Option("--same", help="Keep this database's validators: after a restore, the backup's.")
+    ] = False,
 ) -> None:
     """Replace the validators without approvals, after a quorum is lost for good. The node must be stopped.
 

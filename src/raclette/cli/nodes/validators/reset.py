@@ -29,6 +29,11 @@ SAME_AGAIN = (
     "reset {id} named the same validators at block {number}, and the chain has grown since; "
     "a second reset needs its file on every node again"
 )
+SAME_AS_STORED = (
+    "--same keeps the validators that this database has at block {number}: after a restore, those of the backup. "
+    "A key that was removed or replaced since then gets its seat back; in that case, name today's validators by id"
+)
+AHEAD = "This node has block {final}. It signs nothing until it has fetched block {number} from another node."
 _REFETCH = "delete its database and any reset file that it has made itself, and repeat the command"
 REMEDIES = {
     "reset-block": f"; make the reset on this node if no node has started with the other, or else {_REFETCH}",
@@ -58,7 +63,10 @@ def reset_node(
             raise Refused(refused.reason, refused.detail + REMEDIES.get(refused.reason, "")) from None
         is_new, header, term = reset not in terms.borders, reset.header, terms.current
         warnings = _check_second(node, term, reset, yes=yes) if is_new and file is None else []
+        if is_new and file is None and not seats:
+            warnings.append(SAME_AS_STORED.format(number=header.number))
         warnings += [INACTIVE] * is_inactive_member(settings, reset.record)
+        final = node.chain.finalized.number
         described = describe_record(term, reset.record)
         say(
             f"Reset {reset_id(reset)}: term {reset.record.number} begins above block {header.number}.",
@@ -66,6 +74,7 @@ def reset_node(
             *(line.format(number=header.number) for line in RISK if is_new),
             *(f"warning: {warning}" for warning in warnings),
             *[ONE_FILE] * (is_new and file is None),
+            *[AHEAD.format(final=final, number=header.number)] * (final < header.number),
             to=errors if json else console,
         )
         if is_new and not yes:
@@ -79,7 +88,7 @@ def reset_node(
     say(
         f"{'Stored in' if is_new else 'This reset is already in effect; its file is'} {stored}.",
         f"On every other node, after stopping it: raclette validators reset --file {stored.name} --config node.toml",
-        "Then start the nodes.",
+        f"Then start the nodes, and check that `raclette status` shows term {reset.record.number} on each.",
     )
 
 
