@@ -20,6 +20,17 @@ TESTS_lab := tests/lab
 TESTS_cli := $(addprefix tests/,cli wallet)
 TESTS_node := $(addprefix tests/,node live chain store gossip deploy rpc ledgers)
 TESTS_rest := tests/ $(addprefix --ignore=,$(foreach area,$(filter-out rest,$(AREAS)),$(TESTS_$(area))))
+# The outside programs of the slow tests, and those that the long tests of each area add; `.ci/programs` gets them.
+PROGRAMS := chromium restic caddy openssl
+SERVER_PROGRAMS := prometheus promtool nginx docker-compose systemd-analyze
+PROGRAMS_cli := etcd
+PROGRAMS_node := belenios-tool
+PROGRAMS_rest := $(SERVER_PROGRAMS) belenios-tool firefox-esr WebKitWebDriver xvfb-run xauth soffice ip
+export PATH := $(PATH):/usr/sbin:$(CURDIR)/build/programs/usr/bin:$(CURDIR)/build/programs/conda/bin:$(CURDIR)/build/belenios/sid/bin
+tests_of = $(or $(TESTS_$(1)),$(error unknown AREA '$(1)': set it to one of $(AREAS)))
+# The targets that `make release` runs, each within ten minutes on two cores.
+PARTS := static test $(AREAS:%=slow-%) $(AREAS:%=long-%) matrix pages web3-tests upgrade-previous clients newest lowest site arm some-mutants
+RESULTS := build/release
 SEEDS ?= 1000
 PROTOCOL ?= pbft
 # The oldest commit whose nodes and data folders the current code is compatible with.
@@ -48,8 +59,8 @@ endef
 
 .PHONY: help setup demo test test-slow test-all long check lint types imports pages ci format hunt mutants experiments matrix kill soak upgrade
 .PHONY: evm-tests rpc-tests evm-fuzz web3-tests contracts clients browser operations belenios newest speed bench nightly protobuf docs site pictures score comparison
-.PHONY: requirements clean nightly-clients nightly-evm nightly-hunts nightly-soak nightly-speed lowest unusable-venv setup-javascript nodejs
-.PHONY: findings nightly-findings hunt-coverage gate test-gate test-area release server crowd
+.PHONY: requirements clean nightly-evm nightly-hunts nightly-soak nightly-speed lowest unusable-venv setup-javascript nodejs
+.PHONY: findings nightly-findings hunt-coverage gate test-gate test-area release server crowd arm static upgrade-previous some-mutants
 
 # A stamp exists only while its step is complete.
 $(VENV)/run.stamp: $(shell .ci/venv check $(VENV) $(PYTHON) 2> /dev/null || echo unusable-venv)
@@ -113,12 +124,36 @@ test-gate: $(VENV)/dev.stamp
 	$(RUN_SLOW_TESTS) @tests/gate.txt
 
 test-area: $(VENV)/dev.stamp ## Run the slow tests of one AREA: consensus, lab, cli, node or rest
-	$(RUN_SLOW_TESTS) $(or $(TESTS_$(AREA)),$(error unknown AREA '$(AREA)': set it to one of $(AREAS)))
+	$(RUN_SLOW_TESTS) $(call tests_of,$(AREA))
 
-check: lint types imports test-all ## Run lint, types, import rules, the quick tests and all areas
+static: lint types imports
 
-release: $(VENV)/dev.stamp ## Check a release: `make check`, then `make upgrade` from the release before
-	$(MAKE) check
+check: static test-all ## Run lint, types, import rules, the quick tests and all areas
+
+release: $(VENV)/dev.stamp ## Run every check of a release in parts, and list their results; PART="long-cli site" repeats some
+	$(if $(filter-out $(PARTS),$(PART)),$(error unknown PART '$(PART)': choose among $(PARTS)))
+	$(if $(PART),,rm -rf $(RESULTS))
+	@mkdir -p $(RESULTS)
+	@$(MAKE) --jobs 1 $(addprefix part-,$(or $(PART),$(PARTS)))
+	@printf '\n%-17s %-8s %7s  %s\n' part result minutes commit
+	@for part in $(PARTS); do printf '%-17s ' $$part; cat $(RESULTS)/$$part 2> /dev/null || echo "not run"; done
+	@for part in $(or $(PART),$(PARTS)); do grep -q ^passed $(RESULTS)/$$part || { echo "See $(RESULTS)/$$part.log"; exit 1; }; done
+
+# Runs one part and notes its result. It succeeds either way, so that the next part runs.
+part-%:
+	@rm -f $(RESULTS)/$*
+	@set -o pipefail; commit=$$(git describe --always --dirty); result=passed; \
+		REQUIRE_PROGRAMS=1 $(MAKE) $* 2>&1 | tee $(RESULTS)/$*.log || result=FAILED; \
+		printf '%-8s %5d.%d  %s\n' $$result $$((SECONDS / 60)) $$((SECONDS % 60 / 6)) $$commit > $(RESULTS)/$*
+
+slow-%: setup-javascript
+	.ci/programs $(PROGRAMS)
+	$(MAKE) test-area AREA=$*
+
+long-%:
+	$(MAKE) long AREA=$*
+
+upgrade-previous:
 	$(MAKE) upgrade FROM=$(or $(PREVIOUS_RELEASE),$(error this clone has no earlier release: fetch its history))
 
 ci: check ## Run the checks that .ci/run makes of a release
@@ -151,17 +186,19 @@ test-all: $(VENV)/dev.stamp ## Run the quick tests, then the slow ones
 
 ##@ Longer tests
 
-long: $(VENV)/dev.stamp ## Run the tests that take too long for `make test-all`
-	$(BIN)/python -m pytest -m long -n $(CORES)
+long: $(VENV)/dev.stamp ## Run the tests marked `long`, of one AREA or of all, with their outside programs; MORE_SEEDS=1 adds further seeds
+	.ci/programs $(PROGRAMS) $(foreach area,$(or $(AREA),$(AREAS)),$(PROGRAMS_$(area)))
+	$(call run_tests,1) -m long $(if $(AREA),$(call tests_of,$(AREA)))
 
 pages: $(VENV)/dev.stamp ## Run the commands of README and docs/ on real networks (PAGE selects one page; ALL=1 includes slow commands)
 	RACLETTE_PAGES=$(if $(ALL),all,quick) $(BIN)/python -m pytest -s tests/cli/test_pages_run.py -k "$(PAGE)"
 
 browser: $(VENV)/dev.stamp ## Run the explorer's tests in Chromium (installs it if run as root on Debian)
-	.ci/browser
+	.ci/programs chromium
+	$(RUN_SLOW_TESTS) tests/explorer/test_{explorer_layout,film,pages}.py
 
 matrix: $(VENV)/dev.stamp ## Test every protocol with every ledger, simulated and as real processes
-	RACLETTE_MATRIX=1 $(BIN)/python -m pytest -q tests/test_matrix.py
+	RACLETTE_MATRIX=1 $(call run_tests,0) tests/test_matrix.py
 
 kill: $(VENV)/dev.stamp ## Kill a node KILLS (60) times under load and check durability (SEED selects node and times)
 	RACLETTE_KILLS=$(or $(KILLS),60) RACLETTE_SEED=$(or $(SEED),10) $(BIN)/python -m pytest -q -s tests/live/test_kill_node.py
@@ -174,7 +211,8 @@ upgrade: $(VENV)/dev.stamp ## Upgrade a running network of commit FROM node by n
 	RACLETTE_FROM="$(CURDIR)/build/from" RACLETTE_RATE=$(RATE) $(BIN)/python -m pytest -q -s tests/live/test_rolling_upgrade.py -k "$(ONLY)"
 
 operations: $(VENV)/dev.stamp ## Test the deployment files with Prometheus, nginx, Caddy and Compose (installs them with micromamba or apt)
-	.ci/operations
+	.ci/programs $(PROGRAMS) $(SERVER_PROGRAMS)
+	$(call run_tests,1) -m '' tests/operations
 
 # Both wheels are built from commits, so that neither has stray files.
 server: setup ## Run the server's recipe of HEAD under a real systemd, in an emulated guest (as root on Debian 12; needs mmdebstrap and QEMU)
@@ -189,21 +227,21 @@ server: setup ## Run the server's recipe of HEAD under a real systemd, in an emu
 belenios: $(VENV)/dev.stamp ## Check secret elections with belenios-tool (unpacks it from Debian with apt)
 	.ci/belenios
 
+arm: $(VENV)/dev.stamp ## Run stored chains, kernels and a sample of Ethereum's cases on emulated 64-bit Arm (needs Debian 12)
+	.ci/arm
+
 newest: ## Install into a separate environment with the newest supported Python, and run the demo
 	.ci/newest
 
 lowest: ## Install the lower bounds of all requirements with the oldest supported Python; run the demo and tests
 	.ci/lowest
 
-nightly: setup ## Run the checks that take hours, on an idle machine: hostile load, speed, long tests, matrix, upgrades, clients, hunts, soaks
+nightly: setup ## Run the checks that take hours, on an idle machine: hostile load, speed, a release with further seeds, kills, hunts, soaks
 	$(BIN)/raclette lab bench hostile --seconds 10
-	$(MAKE) --keep-going nightly-speed site long kill matrix upgrade browser operations belenios newest lowest nightly-clients nightly-evm nightly-findings mutants nightly-hunts hunt-coverage nightly-soak
+	$(MAKE) --keep-going MORE_SEEDS=1 nightly-speed release kill upgrade nightly-evm nightly-findings mutants nightly-hunts hunt-coverage nightly-soak
 
 nightly-speed:
 	$(MAKE) speed FROM=$(or $(COMPARED),$(PREVIOUS_RELEASE),$(error this clone has no earlier release: fetch its history, or set FROM=COMMIT))
-
-nightly-clients:
-	@if command -v npm > /dev/null; then $(MAKE) clients; else echo "SKIPPED clients: needs Node.js 22 and npm"; fi
 
 nightly-evm: $(VENV)/dev.stamp
 	.ci/ethereum
@@ -235,7 +273,7 @@ web3-tests: $(VENV)/dev.stamp ## Run web3.py's node tests on a development chain
 	RACLETTE_WEB3=all $(BIN)/python -m pytest tests/web3_modules
 
 clients: setup ## Test the tools of docs/contracts/ethereum-tools.md against Raclette (needs Node.js 22; ONLY="anvil viem" selects)
-	$(BIN)/python tests/clients/run.py $(ONLY)
+	if command -v npm > /dev/null; then $(BIN)/python tests/clients/run.py $(ONLY); else .ci/missing "Node.js and npm"; fi
 
 ##@ Laboratory and benchmarks
 
@@ -247,6 +285,10 @@ hunt-coverage: $(VENV)/dev.stamp ## Report the branches of node, chain and terms
 
 mutants: setup ## Plant every known bug in turn: the hunt must find each
 	$(BIN)/raclette lab mutants
+
+# Every tenth planted bug; the minor version chooses which, unless TENTH does.
+some-mutants: setup
+	set -o pipefail && $(BIN)/python tools/tenth_of_mutants.py $(TENTH) | xargs -L 1 $(BIN)/raclette lab mutants
 
 findings: $(VENV)/dev.stamp ## Rewrite the replay files of findings and marks that are missing or no longer pass
 	PYTEST_TIMEOUT=0 $(BIN)/python -m pytest -m '' -n 0 --findings renew

@@ -5,6 +5,7 @@ from pathlib import Path
 from types import SimpleNamespace
 
 import pytest
+from further_seeds import further
 
 from raclette.lab.scenario import open_scenario, read_scenario, run_seed
 from raclette.lab.scenario.library import scenario_names
@@ -58,14 +59,10 @@ def test_every_scenario_that_the_pages_show_has_a_claim():
     assert shown & set(scenario_names()) == set(CLAIMS)
 
 
+@pytest.mark.slow
+@pytest.mark.parametrize("later", [0, *further(1, 2, 3)])
 @pytest.mark.parametrize(
-    ("name", "later"),
-    [
-        pytest.param(name, later, marks=pytest.mark.long if later else pytest.mark.slow)
-        for name in CLAIMS
-        for later in range(4)
-        if later or name not in IN_TERMINAL
-    ],
+    "name", [pytest.param(name, marks=[pytest.mark.long] * (name in IN_TERMINAL)) for name in CLAIMS]
 )
 def test_scenario_shows_its_claim(name, later):
     scenario, nodes = read_scenario(open_scenario(name)), []

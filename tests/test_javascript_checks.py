@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 from javascript.files import EXEMPT, all_scripts, exempt_scripts
-from required_programs import report_missing
+from required_programs import needs, report_missing
 
 ROOT = Path(__file__).parents[1]
 NPM = ROOT / "build/javascript"
@@ -159,7 +159,7 @@ def test_format_changes_only_new_files(copy: Path) -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.skipif(shutil.which("git") is None, reason="needs git")
+@needs("git")
 def test_selection_in_a_checkout_has_tracked_and_untracked_files(tmp_path: Path) -> None:
     plant(tmp_path, dict.fromkeys(["a/tracked.js", "deleted.js", "a/new.mjs", "build/out.js", "a/data.json"], ""))
     shutil.copy(ROOT / ".gitignore", tmp_path)

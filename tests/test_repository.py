@@ -6,6 +6,7 @@ import subprocess
 from pathlib import Path
 
 import pytest
+from required_programs import needs
 
 ROOT = Path(__file__).parents[1]
 FOLDERS = {".ci", "docs", "examples", "requirements", "spec", "src", "tests", "tools"}
@@ -14,7 +15,7 @@ BUILD_FILES = {".dockerignore", ".gitignore", "Dockerfile", "MANIFEST.in", "Make
 # A relative path without a suffix that stands in for an option or a setting.
 DEFAULT_FOLDER = re.compile(r'(?:\bor |\belse |\breturn |\bdefault=)Path\(f?"((?:[\w-]|\{.*?\})+)"\)')
 
-pytestmark = pytest.mark.skipif(shutil.which("git") is None, reason="needs git")
+pytestmark = needs("git")
 
 
 @pytest.mark.skipif(not (ROOT / ".git").exists(), reason="not a git checkout, so no file is tracked")

@@ -4,6 +4,7 @@ import random
 
 import pytest
 from chain_kit import EACH, LEDGER, MINER, NAMES, Maker, account, open_chain, pay
+from further_seeds import further
 
 from raclette.chain.block import Block
 from raclette.chain.chain import Chain, Reorganisation
@@ -164,7 +165,7 @@ def claim_moved(world: World, before: Header, moved: Reorganisation) -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("seed", [0, 1, *(pytest.param(seed, marks=pytest.mark.long) for seed in (2, 3))])
+@pytest.mark.parametrize("seed", [0, 1, *further(2, 3)])
 def test_every_state_within_reach_can_be_read_and_proven(seed: int) -> None:
     """Above the base from layers, below it from undo records, beside the head's branch by executing again."""
     world = World(100 + seed)

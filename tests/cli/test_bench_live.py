@@ -1,6 +1,5 @@
 """Tests of `raclette lab bench live` beside etcd, and of `raclette lab bench pause`."""
 
-import shutil
 import sys
 import tempfile
 from collections.abc import Iterator
@@ -9,6 +8,7 @@ from typing import Any
 
 import psutil
 import pytest
+from required_programs import needs
 
 from cli.shell import Shell
 from raclette.cli.benchmarks import commands, etcd
@@ -82,7 +82,7 @@ def test_bench_live_ends_etcd_after_ctrl_c(shell: Shell, monkeypatch: pytest.Mon
 
 @pytest.mark.long
 @pytest.mark.live
-@pytest.mark.skipif(shutil.which("etcd") is None, reason="needs etcd on the PATH")
+@needs("etcd")
 def test_bench_live_client_takes_little_of_the_cpu_time_of_real_etcd(shell: Shell) -> None:
     found = shell("bench", "live", "--seconds", "1", "--json").json
     assert found["etcd"]["client_cpu_us_per_transaction"] < found["etcd"]["cpu_us_per_transaction"] / 5

@@ -8,6 +8,7 @@ from datetime import date, timedelta
 from random import Random
 
 import pytest
+from further_seeds import further
 from rpc_world import CHAIN_ID, FakeBackend, serve
 from wallet.test_false_answers import falsify, having
 
@@ -100,7 +101,7 @@ def amounts(members, column):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("seed", [0, 1, *(pytest.param(seed, marks=pytest.mark.long) for seed in range(2, 30))])
+@pytest.mark.parametrize("seed", [0, 1, *further(*range(2, 30))])
 def test_books_close_with_the_ledgers_balances_and_never_change(shell, seed, monkeypatch):
     monkeypatch.setattr(books, "PAGE", 7)
     with served(shell, seed) as town:

@@ -7,6 +7,7 @@ from random import Random
 import pytest
 from booth_scripts import booth_scripts
 from electors import Elector
+from further_seeds import further
 from members import network_up
 from waiting import eventually
 
@@ -144,7 +145,7 @@ def follow_sequence(desk, seed):
 
 @pytest.mark.slow
 @pytest.mark.live
-@pytest.mark.parametrize("seed", [0, *(pytest.param(seed, marks=pytest.mark.long) for seed in range(1, 4))])
+@pytest.mark.parametrize("seed", [0, *further(*range(1, 4))])
 def test_each_member_keeps_one_valid_link_at_the_latest_address(shell, tmp_path, monkeypatch, seed):
     monkeypatch.chdir(tmp_path)
     with network_up(tmp_path / "network", "--ledger=poll", "-n1") as network, Elector(tmp_path) as browser:

@@ -49,7 +49,9 @@ def test_ci_needs_chromium_and_forbids_skipping(programs):
     add_script(programs / "make", 'echo "$* required=$REQUIRE_PROGRAMS"')
     without = run_ci()
     assert without.returncode != 0
-    assert "Chromium is missing" in without.stderr
-    add_script(programs / "chromium", "")
+    assert "needs chromium" in without.stderr
+    for name in ("chromium", "restic", "caddy", "openssl"):
+        add_script(programs / name, "")
+    assert run_ci().returncode == 0
     test_runs = [line for line in run_ci().stdout.splitlines() if "test" in line]
     assert {line.rpartition(" ")[2] for line in test_runs} == {"required=1"}

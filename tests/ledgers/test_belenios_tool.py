@@ -1,7 +1,6 @@
 """Checks of exported elections by `belenios-tool`, with forged elections as controls. `.ci/belenios` runs them."""
 
 import json
-import shutil
 import subprocess
 import sys
 import tarfile
@@ -9,6 +8,7 @@ from collections.abc import Callable
 from pathlib import Path
 
 import pytest
+from required_programs import needs
 from secret_client import archive_of, run
 from secret_world import LEDGERS, NAME, QUESTIONS, SAMPLE_RESULT, Hall, credential, sample_election, seeded, voter_link
 
@@ -21,7 +21,7 @@ from raclette.wallet.secret_elections.verification import Audit, verify
 
 pytestmark = [
     pytest.mark.long,
-    pytest.mark.skipif(shutil.which("belenios-tool") is None, reason="needs belenios-tool: run .ci/belenios"),
+    needs("belenios-tool"),
 ]
 
 

@@ -11,6 +11,7 @@ from pathlib import Path
 import pytest
 import rlp
 from eth_utils import keccak
+from further_seeds import further
 from py_evm_chain import PyEvmChain
 from state_workload import ADDRESSES, CELLS, CHAIN_ID, CONTRACTS, DELEGATING, FUNDS, SLOTS, draw_transactions
 from trie import HexaryTrie
@@ -138,7 +139,7 @@ def disable_compiled_code(monkeypatch):
     monkeypatch.setattr(transaction, "_read_transfer", transaction._read_no_transfer)
 
 
-@pytest.mark.parametrize("seed", [0, *(pytest.param(seed, marks=pytest.mark.long) for seed in range(1, 10))])
+@pytest.mark.parametrize("seed", [0, *further(*range(1, 10))])
 @pytest.mark.parametrize("code", ["compiled", "python"])
 @pytest.mark.parametrize("rules", GENESES)
 def test_chain_has_py_evms_state_through_reorganisations_and_restarts(rules, code, seed, tmp_path, monkeypatch):

@@ -10,6 +10,7 @@ from types import SimpleNamespace
 
 import llvmlite.binding as llvm
 import pytest
+from required_programs import report_missing
 from waiting import eventually
 
 from raclette.chain.header import Header
@@ -41,7 +42,7 @@ def cache(tmp_path_factory: pytest.TempPathFactory) -> Path:
 def supported(lanes: int, cache: Path) -> Kernel:
     found = make_kernel(lanes, cache)
     if found.lanes != lanes:
-        pytest.skip("llvmlite cannot compile here")
+        report_missing("an llvmlite that can compile here")
     return found
 
 

@@ -1,4 +1,4 @@
-"""Test that a validator catches up under load on slow CPUs, with no bans. Takes minutes; enabled by RACLETTE_SLOW."""
+"""Test that a validator catches up under load on slow CPUs, with no bans. It takes minutes."""
 
 import asyncio
 import os
@@ -17,7 +17,7 @@ from raclette.chain.transaction import sign_transfer
 from raclette.deploy.local_network import LocalNetwork, LocalNode, NetworkPlan
 
 # How many times slower the processors are.
-SLOW = float(os.environ.get("RACLETTE_SLOW", "0"))
+SLOW = float(os.environ.get("RACLETTE_SLOW", "3"))
 # Blocks that the others make meanwhile, and transfers a second.
 BLOCKS = int(os.environ.get("RACLETTE_BLOCKS", "700"))
 RATE = 15
@@ -81,7 +81,7 @@ async def until_level(late: LocalNode, steady: LocalNode) -> float:
 
 @pytest.mark.live
 @pytest.mark.timeout(900)
-@pytest.mark.skipif(not SLOW, reason="RACLETTE_SLOW says how many times slower")
+@pytest.mark.long
 @pytest.mark.parametrize("absence", ["killed", "asleep"])
 def test_returning_validator_catches_up_under_load_on_slow_processors(tmp_path: Path, absence: str) -> None:
     async def story() -> None:

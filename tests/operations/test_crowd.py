@@ -5,6 +5,7 @@ import json
 import pytest
 from crowd.__main__ import main
 from programs import output_of, program
+from required_programs import report_missing
 
 
 @pytest.mark.slow
@@ -14,7 +15,7 @@ def test_crowd_completes_every_ballot_or_payment(scene, tmp_path):
     for name in ("caddy", "chromium", "node", "openssl"):
         program(name)
     if int(output_of("node", "--print", "parseInt(process.versions.node).toString()")) < 20:
-        pytest.skip("needs Node.js 20")
+        report_missing("Node.js 20")
     figures = tmp_path / "figures.json"
     assert main([scene, "3", "--within=1", "--stay=3", "--rate=1", f"--json={figures}"]) == 0
     (run,) = json.loads(figures.read_text())["runs"]

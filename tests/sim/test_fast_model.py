@@ -9,6 +9,8 @@ import pytest
 
 pytest.importorskip("numpy")
 
+from further_seeds import further
+
 from raclette.cli.benchmarks.simulator import measure
 from raclette.primitives.errors import ConfigError
 from raclette.primitives.randomness import draw64, mix64
@@ -58,7 +60,7 @@ WORLDS: dict[str, dict[str, Any]] = {
 
 @pytest.mark.slow
 @pytest.mark.parametrize("world", WORLDS)
-@pytest.mark.parametrize("seed", [2, pytest.param(1, marks=pytest.mark.long)])
+@pytest.mark.parametrize("seed", [2, *further(1)])
 def test_the_model_makes_the_run_of_the_engines(world: str, seed: int) -> None:
     model, engine = (run_pow(**WORLDS[world], seed=seed, fidelity=kind) for kind in ("model", "engine"))
     assert facts(model) == facts(engine)

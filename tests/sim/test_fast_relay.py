@@ -6,6 +6,8 @@ import pytest
 
 pytest.importorskip("numpy")
 
+from further_seeds import further
+
 from raclette.primitives.units import MILLISECOND, SECOND
 from raclette.sim.block_relay import ReferenceRelay
 from raclette.sim.fast.relay import FastRelay
@@ -75,7 +77,7 @@ WORLDS: dict[str, dict[str, Any]] = {
 
 @pytest.mark.parametrize("topology", ["regular", "bitcoin", "full"])
 @pytest.mark.parametrize("world", WORLDS)
-@pytest.mark.parametrize("seed", [1, pytest.param(2, marks=pytest.mark.long)])
+@pytest.mark.parametrize("seed", [1, *further(2)])
 def test_the_kernels_agree(topology: str, world: str, seed: int) -> None:
     wiring = wiring_of(topology, seed, **WORLDS[world])
     reference, fast = run(wiring, "reference"), run(wiring, "fast")

@@ -7,6 +7,8 @@ import pytest
 
 pytest.importorskip("numpy")
 
+from further_seeds import further
+
 from raclette.engine.effects import Effect
 from raclette.engine.events import BlockReceived, Event
 from raclette.primitives.errors import InvariantBroken
@@ -63,7 +65,7 @@ WORLDS: dict[str, tuple[int, dict[str, Any], dict[str, Any]]] = {
 
 @pytest.mark.slow
 @pytest.mark.parametrize("world", WORLDS)
-@pytest.mark.parametrize("seed", [1, pytest.param(2, marks=pytest.mark.long)])
+@pytest.mark.parametrize("seed", [1, *further(2)])
 def test_shared_relay_gives_the_same_run_as_separate_engines(world: str, seed: int) -> None:
     interval_ms, parameters, network = WORLDS[world]
     few, all_ = (make(interval_ms, seed, parameters, **network) for make in (shared, one_by_one))

@@ -7,6 +7,7 @@ from typing import Any
 
 import pytest
 from elsewhere import elsewhere
+from further_seeds import further
 
 from raclette.primitives.errors import ConfigError
 from raclette.primitives.units import MILLISECOND, SECOND
@@ -105,7 +106,7 @@ def test_two_lying_replicas_of_four_are_found_out_by_the_checkers() -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("seed", [pytest.param(seed, marks=[pytest.mark.long] * (seed >= 3)) for seed in range(1, 6)])
+@pytest.mark.parametrize("seed", [1, 2, *further(3, 4, 5)])
 def test_an_equivocating_primary_changes_nothing(seed: int) -> None:
     report = run(seed=seed, liars={0: LiarSpec("twins")}, parameters={"view_timeout_ms": 300})
     assert report.agreed, (seed, report.violations)

@@ -9,7 +9,7 @@ import subprocess
 from contextlib import contextmanager, suppress
 
 import httpx
-import pytest
+from required_programs import report_missing
 from waiting import eventually
 from websockets.sync.client import connect
 
@@ -79,7 +79,7 @@ def _listening(home, command, port_option):
 
 def _require(*programs):
     if not all(map(shutil.which, programs)):
-        pytest.skip(f"needs {', '.join(programs)}")
+        report_missing(", ".join(programs))
 
 
 @contextmanager

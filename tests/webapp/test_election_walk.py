@@ -25,6 +25,7 @@ from electors import (
     read_table,
 )
 from members import network_up
+from required_programs import needs
 
 from raclette.wallet.client import RpcClient
 from raclette.wallet.secret_elections import voter
@@ -243,7 +244,7 @@ def vote_again(browser, other, link, candidates, motion):
 
 @pytest.mark.long
 @pytest.mark.timeout(1_200)
-@pytest.mark.skipif(shutil.which("belenios-tool") is None, reason="needs belenios-tool: run .ci/belenios")
+@needs("belenios-tool")
 def test_board_election_of_200_survives_a_missing_trustee_and_a_killed_validator(tmp_path, monkeypatch):
     monkeypatch.syspath_prepend(Path(__file__).parents[1] / "ledgers")
     from test_belenios_tool import failed_checks, tool

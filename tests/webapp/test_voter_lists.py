@@ -9,6 +9,7 @@ import zipfile
 import pytest
 from booth_scripts import booth_scripts
 from expected_voters import EXPECTED, FOLDER, LISTS, TEXTS, generated_workbook
+from required_programs import report_missing
 
 from raclette.cli.elections.secret.voter_list import read_members
 from raclette.primitives.errors import ConfigError
@@ -95,7 +96,7 @@ def test_generated_workbooks_give_their_voters_and_mark_all_other_rows(page, tmp
     folder = tmp_path / "saved" if program else tmp_path
     if program:
         if not shutil.which(program):
-            pytest.skip("needs LibreOffice")
+            report_missing("LibreOffice")
         profile = f"-env:UserInstallation={(tmp_path / 'profile').as_uri()}"
         command = [program, profile, "--headless", "--convert-to", "xlsx", "--outdir", folder, *truths]
         subprocess.run(command, cwd=tmp_path, check=True, capture_output=True, timeout=240)

@@ -6,6 +6,7 @@ Each test is reproducible from the seed in its config.
 from typing import Any, NamedTuple
 
 import pytest
+from further_seeds import further
 
 from raclette.node.node import Node
 from raclette.primitives.units import SECOND
@@ -128,7 +129,7 @@ def test_when_a_whole_committee_vanishes_the_next_one_goes_on_behind_what_is_rec
     assert checkers <= {"liveness"}  # permanently crashed nodes do not catch up
 
 
-@pytest.mark.parametrize("seed", [3, pytest.param(5, marks=pytest.mark.long)])
+@pytest.mark.parametrize("seed", [3, *further(5)])
 def test_hybrid_returning_committee_signs_nothing_for_its_expired_day(seed: int) -> None:
     """Regression: three of four returned together, still a quorum of day 1, on a stale snail chain."""
     away = tuple(Crash(3 * SECOND, node, "clean", 60 * SECOND) for node in range(3))

@@ -6,6 +6,7 @@ from zlib import crc32
 
 import pytest
 from drill_network import Drill
+from further_seeds import further
 
 from raclette.protocols import PROTOCOLS
 
@@ -226,7 +227,7 @@ def test_each_section_of_the_guides_has_a_drill():
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("turn", [0, *(pytest.param(turn, marks=pytest.mark.long) for turn in range(1, 9))])
+@pytest.mark.parametrize("turn", [0, *further(*range(1, 9))])
 @pytest.mark.parametrize(("recipe", "size", "protocol"), CASES)
 def test_recipe_ends_with_a_payment_that_is_final_everywhere(recipe, size, protocol, turn):
     drill = Drill(protocol, size, crc32(f"{recipe.__name__} {size} {protocol}".encode()) + turn)
