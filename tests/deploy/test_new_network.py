@@ -222,7 +222,7 @@ class Follower:
             name, _, value = line.removeprefix("export ").partition("=")
             self.shell.env[name] = value
             return ""
-        if line.startswith("pipx "):  # it would change the installation under test
+        if "pipx " in line:  # it would change the installation under test
             return ""
         if not line.startswith("raclette "):
             line = line.replace("8545:127.0.0.1:8545", f"{self.tunnel}:127.0.0.1:{self.clients[0]}")

@@ -1,7 +1,11 @@
 """Test fixture: a simulated network, and the commands that its operator runs at a drawn pace."""
 
+from dataclasses import replace
+
 from raclette.ledgers.samples import Demand, sample_transactions
 from raclette.node.consensus.lost_record import mark_lost
+from raclette.node.health.condition_rules import RULES
+from raclette.node.health.conditions import Conditions
 from raclette.node.host import Noted
 from raclette.node.node import Node
 from raclette.primitives.randomness import Random
@@ -124,6 +128,21 @@ class Drill:
     def term(self, index):
         return self.node(index).view.terms().current
 
+    def states(self):
+        """Watch the running nodes for two minutes while a payment waits; return their health states and advice."""
+        self.pay()
+        watched = {index: Conditions(RULES) for index in self.running}
+        for _ in range(120):
+            self._send_missing()
+            self.pause(SECOND)
+            for index, conditions in watched.items():
+                facts = self.node(index).view.facts()
+                wants_vote = facts.wants_vote and index in self.validators  # a follower has `joined = true`
+                conditions.look(
+                    replace(facts, now=self.now, peers_expected=len(self.machines) - 1, wants_vote=wants_vote)
+                )
+        return {index: {one.name: one.helps for one in conditions.standing} for index, conditions in watched.items()}
+
     # Clients
 
     def pay(self):
@@ -233,3 +252,6 @@ class Drill:
 
     def copy_reset(self, index):
         self._resets[index].append(self._reset)
+
+    def delete_resets(self, index):
+        self._resets[index].clear()

@@ -103,6 +103,25 @@ def restore_all_with_a_reset(drill, node):
     restore_all(drill, node, with_reset=True)
 
 
+def restore_all_from_before_a_new_key(drill, node):
+    replace_a_key(drill, node)
+    drill.settle()
+    restore_all_with_a_reset(drill, node)
+
+
+def restore_all_from_before_a_reset(drill, node):
+    recover_a_quorum(drill, node)
+    drill.settle()
+    drill.play(*drill.each(drill.stop, drill.machines), *drill.each(drill.delete_resets, drill.machines))
+    restore_all_with_a_reset(drill, node)
+
+
+def restore_all_twice(drill, node):
+    restore_all_with_a_reset(drill, node)
+    drill.play((drill.settle,), (drill.back_up, node), (drill.settle,))
+    restore_all_with_a_reset(drill, node)
+
+
 def free_a_full_disk(drill, node):
     drill.world.fill_disk(node)
     drill.play((drill.pay,))
@@ -199,6 +218,9 @@ DRILLS = (
     ("Restore all nodes", restore_all, 1, PROTOCOLS),
     ("Restore all nodes", restore_all, 4, PROTOCOLS),
     ("Restore all nodes", restore_all_with_a_reset, 2, WITH_TERMS),
+    ("Restore all nodes", restore_all_from_before_a_new_key, 4, WITH_TERMS),
+    ("Restore all nodes", restore_all_from_before_a_reset, 4, WITH_TERMS),
+    ("Restore all nodes", restore_all_twice, 4, WITH_TERMS),
     ("Power cut", cut_all_power, 4, PROTOCOLS),
     ("Full disk", free_a_full_disk, 4, PROTOCOLS),
     ("Move a node", move, 4, PROTOCOLS),
