@@ -11,7 +11,8 @@ const cast = (...words) => run("cast", words);
 const signed = ["--private-key", key];
 const receiptOf = async (...words) => JSON.parse(await cast("send", "--json", ...signed, ...words));
 const me = await cast("wallet", "address", key);
-const other = "0x00000000000000000000000000000000000c4ee5";
+// No other script uses this address: they share the chain, and leave code and the coinbase at theirs.
+const other = "0x00000000000000000000000000000000000ca570";
 let trial, noted;
 
 await check("cast client, gas-price, age", async () => {
