@@ -32,7 +32,7 @@ DEFAULT_PAGE = "http://127.0.0.1:8645"
 # Queries whose result follows an earlier command after a moment. They are repeated until they print what is shown.
 QUERIES = ("raclette status", "raclette balance", "raclette inbox", "raclette chain peers", "raclette chain tx")
 # A prompt, and the answer that the page shows after it. Passphrases are not shown.
-PROMPT = re.compile(r"(?:(?:To|Amount|Message) \(.*\): (.*)|Passphrase:|Repeat for confirmation:)")
+PROMPT = re.compile(r"(?:(?:To|Amount|Message) \(.*\): (.*)|Passphrase(?: of .+)?:|Repeat for confirmation:)")
 
 
 class Reader:

@@ -20,9 +20,8 @@ ASKED = os.environ.get("RACLETTE_PAGES", "")
 SECONDS_MAX = {"": 0, "quick": 59, "all": math.inf}[ASKED]
 # These pages kill nodes, check certificates or wait for a time, so they always need processes.
 REAL = {"first-network", "verify", "community", "treasury-commands"}
-# test_new_module.py also tests the modules that these pages create, and test_verify.py and
-# test_community_commands.py the commands. test_five_designs.py runs the recipe of join-and-tracker.
-LONG = {"write-a-protocol", "write-a-ledger", "verify", "community", "join-and-tracker"}
+# test_new_module.py also tests the modules that these pages create, and test_community_commands.py the commands.
+LONG = {"write-a-protocol", "write-a-ledger", "community"}
 
 
 def marks_of(page: Path) -> list[pytest.MarkDecorator]:
