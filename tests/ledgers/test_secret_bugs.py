@@ -37,7 +37,7 @@ ONE_TALLY = partial(chain.test_election_has_one_tally, "poll")
 MINIMUM = partial(chain.test_election_below_its_minimum_is_never_decrypted, "poll")
 PERMITTED = partial(chain.test_links_need_no_permission_and_can_do_nothing_else, "community", {})
 REORGANISATION = clients.test_trustee_decrypts_only_the_final_sum_after_a_reorganisation_at_closing
-CENSOR = partial(network.test_ballot_that_a_leader_leaves_out_is_counted_or_has_no_receipt, "simplex", 3)
+CENSOR = partial(network.test_ballot_that_a_leader_leaves_out_is_counted_or_has_no_receipt, "simplex", (0, 1, 2), False)
 
 # Title: (function, its true text, the false text, the test).
 BUGS: dict[str, tuple[Any, str, str, Callable[[], None]]] = {
@@ -211,6 +211,11 @@ def planted(function: Any, code: CodeType) -> Iterator[None]:
     finally:
         function.__code__ = honest
         claims.VERDICTS.clear()
+
+
+def test_every_bug_gives_its_test_the_arguments_that_it_takes() -> None:
+    for *_, test in BUGS.values():
+        inspect.signature(test).bind()
 
 
 @pytest.mark.slow
