@@ -1,6 +1,7 @@
 """Tests of the recipes in public-rpc.md: real nginx and Caddy in front of a real node, on loopback."""
 
 import asyncio
+import grp
 import json
 import os
 import socket
@@ -28,6 +29,9 @@ def nginx(folder, port, node):
     kinds = ("client_body", "proxy", "fastcgi", "uwsgi", "scgi")
     paths = "".join(f"{kind}_temp_path {folder}/{kind};" for kind in kinds)
     main = f"daemon off; master_process off; pid {folder}/pid; events {{}}"
+    if os.geteuid() == 0:
+        # Under root, nginx looks up its workers' group, also without workers. Debian lacks the default, `nobody`.
+        main += f" user root {grp.getgrgid(0).gr_name};"
     (folder / "nginx.conf").write_text(f"{main} http {{ access_log off; {paths}\n{recipe} }}")
     return "-e", "stderr", "-p", folder, "-c", folder / "nginx.conf"
 
