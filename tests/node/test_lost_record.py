@@ -190,7 +190,10 @@ def test_code_without_a_seat_renews_and_shuts_out_no_database(protocol):
     former = renew(cluster, 3, digits=33)
     assert votes(cluster, 3)
     switch_to(cluster, 3, former)
-    assert cluster.node(3).signs == (not cluster.notes("own-signature-found"))
+    assert not cluster.node(3).view.facts().is_replaced
+    # Only a vote of its successor stops it (TERM-58). In this run, the peers of `hotstuff` send it none.
+    stops = {"pbft": True, "simplex": True, "hotstuff": False, "mysticeti": True}[protocol]
+    assert (bool(cluster.notes("own-signature-found")), votes(cluster, 3)) == (stops, not stops)
 
 
 def test_replaced_database_is_not_revived_by_its_code_without_the_seat(protocol):
