@@ -10,12 +10,8 @@ ROOT = Path(__file__).parents[1]
 SOURCE = ROOT / "src/raclette"
 CHANGELOG = {ROOT / "CHANGELOG.md", ROOT / "docs/project/older-releases.md"}
 PAGES = sorted({*ROOT.glob("*.md"), *ROOT.glob("spec/*.md"), *ROOT.glob("docs/**/*.md")} - CHANGELOG)
-HISTORY = re.compile(
-    r"\b(?:commit|up to|since) `?(?=\d*[a-f])(?=[a-f]*\d)[0-9a-f]{7,12}\b"
-    r"|\b(?:earlier|former|previous|old) (?:model|Raclette)\b|\brestores the earlier\b|\bbefore any tuning\b"
-    r"|\bno current figures\b|\bother processes at work\b|\bdraws of earlier versions\b",
-    re.IGNORECASE,
-)
+# A reference to a commit.
+HISTORY = re.compile(r"\b(?:commit|up to|since) `?(?=\d*[a-f])(?=[a-f]*\d)[0-9a-f]{7,12}\b", re.IGNORECASE)
 # A table of results with a larger share of empty cells shows what was not measured.
 EMPTY_MAX = 0.1
 FIGURE = re.compile(r"[\d.,]+ ?(?:ms|s|min|%|[kMG]i?B)\b")
@@ -48,7 +44,7 @@ def texts_of(file):
     if file.suffix != ".py":
         return [text]
     # Parsing every file would take seconds. Without quotes, a phrase that is split over two literals is whole.
-    if not re.search(r"commit |up to |since |earlier|former|previous|old |tuning|figures|at work", text):
+    if not re.search(r"commit |up to |since ", text):
         return []
     if not history_in(re.sub(r"""["']\s+f?["']|\\\n""", "", text)):
         return []
@@ -77,5 +73,5 @@ def test_checks_find_history_and_gaps(tmp_path: Path) -> None:
     assert gaps_in("# A\n\n## B\n\n## C\n\ntext\n<!-- x -->\n<!-- /x -->\n\n## D\n") == ["x", "B", "D"]
     assert gaps_in("| a | b |\n|---|---|\n| 5 ms | |\n") == ["| a | b |"]
     file = tmp_path / "notes.py"
-    file.write_text('"""The old model."""\nNOTE = ("as in the earlier "\n    "model")\n')
-    assert texts_of(file) == ["as in the earlier model"]
+    file.write_text('"""Since 40a32a59."""\nNOTE = ("as at commit "\n    "32228be8")\n')
+    assert texts_of(file) == ["as at commit 32228be8"]

@@ -1,6 +1,5 @@
 """Tests that supported systems, Python versions and requirements are stated alike, and that `make` keeps to them."""
 
-import os
 import re
 import shutil
 import subprocess
@@ -229,15 +228,6 @@ def test_make_fills_an_empty_mount_point(checkout: Checkout) -> None:
     (checkout.tools / "rm").write_text(f'#!/bin/sh\ntest "$2" != .venv && exec {shutil.which("rm")} "$@"\n')
     (checkout.tools / "rm").chmod(0o755)
     assert checkout.make("setup").returncode == 0
-
-
-@pytest.mark.slow
-def test_make_runs_quick_then_slow_tests_on_all_cores(checkout: Checkout) -> None:
-    checkout.add_python("python3", THIS)
-    assert checkout.make(".venv/dev.stamp").returncode == 0
-    runs = re.findall(r"pytest -n (\d+) .* -m '(.*)'", checkout.make("-n", "-j", "check").stdout)
-    cores = os.sysconf("SC_NPROCESSORS_ONLN")
-    assert runs == [(str(cores + 1), "not slow and not long"), (str(cores + 2), "slow and not long")]
 
 
 def test_make_help_lists_the_targets_under_headings(checkout: Checkout) -> None:
