@@ -15,6 +15,7 @@ from raclette.chain.transaction import sign_transaction
 from raclette.dev.chain import DevChain
 from raclette.dev.rpc_table import Plan, make_genesis
 from raclette.explorer import Explorer
+from raclette.ledgers.community.treasury.actions import RESERVE, encode_action
 from raclette.ledgers.permissions import PERMISSIONS_ADDRESS, Change, format_subject
 from raclette.primitives.units import SECOND
 from raclette.rpc.config import RpcLimits
@@ -118,6 +119,25 @@ def with_permissions():
 
 
 @contextmanager
+def _with_treasury():
+    """Serve a community whose administrator has issued money, invited a member and begun a recovery; yield the URL."""
+    admin, member, ticket, successor = map(sample_key, range(4))
+    parameters = {
+        "treasury": {"name": "Alpine Valley", "currency": "Taler", "symbol": "T", "decimals": 2, "recoverySeconds": 60},
+        "permissions": {"admin": [format_subject(admin.address)], "send": "alloc", "issue": []},
+    }
+    alloc = {**even_alloc(2, 10**18), format_subject(RESERVE): {"balance": str(10**27)}}
+    backend = FakeBackend(Genesis("pbft", "community", CHAIN_ID, ledger_parameters=parameters, alloc=alloc))
+    actions = ("issue", 10**26), ("invite", 10**18, 600, ticket.address), ("recover", member.address, successor.address)
+    for nonce, action in enumerate(actions):
+        fields = {"to": RESERVE, "data": encode_action(*action)}
+        asyncio.run(backend.submit(sign_transaction(admin, chain_id=CHAIN_ID, nonce=nonce, **fields)))
+        backend.mine()
+    with contextmanager(serve)(backend=backend, site=Explorer()) as world:
+        yield f"{world.url.rstrip('/')}/explorer"
+
+
+@contextmanager
 def sample_pages(*, extreme=False):
     """Yield URLs by kind of page. With `extreme`, one token has the longest name and the largest supply."""
     with ExitStack() as stack:
@@ -135,5 +155,6 @@ def sample_pages(*, extreme=False):
         pages |= {"block-mined": f"{url}/block/{block.number}", "tx-coins": f"{url}/tx/0x{spent.hash.hex()}"}
         pages["address-coins"] = f"{url}/address/0x{spent.sender.hex()}"
         pages["permissions"] = stack.enter_context(with_permissions()) + "/permissions"
+        pages["treasury"] = stack.enter_context(_with_treasury()) + "/treasury"
         url, _ = stack.enter_context(_simulated("ballot", "data", blocks=4, duration=SECOND))
         yield pages | {"block-elected": f"{url}/block/2", "entries": f"{url}/entries"}

@@ -38,13 +38,19 @@ def test_main_pages_fit_a_phone_and_a_failure_passes_axe(world, browser):
     assert findings(browser, main, [(390, "light")], with_axe=lambda name, _: name == "tx-failed") == {}
 
 
+@pytest.mark.slow
+def test_samples_have_every_kind_of_page():
+    with sample_pages() as pages:
+        kinds = {url.partition("/explorer/")[2].partition("/")[0] for url in pages.values()}
+    # A search redirects, and the browser saves a CSV file: neither has a layout.
+    assert kinds == {first for first, _ in routes._PAGES if first != "search" and not first.endswith(".csv")}
+
+
 @pytest.mark.long
 @pytest.mark.timeout(900)
 def test_every_page_fits_and_passes_axe_at_both_widths_in_both_schemes(browser):
     screens = [(width, scheme) for width in (390, 1100) for scheme in ("light", "dark")]
     with sample_pages(extreme=True) as pages:
-        kinds = {url.partition("/explorer/")[2].partition("/")[0] for url in pages.values()}
-        assert kinds == {first for first, _ in routes._PAGES} - {"search"}
         assert findings(browser, pages, screens, with_axe=lambda *where: True) == {}
 
 
