@@ -57,7 +57,7 @@ def pytest_collection(session: pytest.Session):
     """
     worker = getattr(session.config, "workerinput", None)
     if worker and session.config.args == [HERE.name]:
-        rooms = sorted(str(path) for path in HERE.iterdir() if path.is_dir() or path.match("test_*.py"))
+        rooms = sorted({str(HERE / file.relative_to(HERE).parts[0]) for file in HERE.rglob("test_*.py")})
         first = int(worker["workerid"].removeprefix("gw")) * len(rooms) // worker["workercount"]
         session.config.args = rooms[first:] + rooms[:first]
     with collector_paused():

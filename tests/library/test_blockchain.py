@@ -228,6 +228,7 @@ def test_load_json_rejects_a_tampered_chain(twist: Twist) -> None:
         for old, new in (('"blocks": [', '"blocks": [5, '), ('"header": "', '"header": "zz'))
     ]
     + [grown(1).to_json().replace('"transactions": [', '"transactions": [7, ')],
+    ids=lambda text: text[:32],  # the blocks differ between pytest's workers, whose ids must agree
 )
 def test_load_json_raises_decode_error_on_malformed_input(text: str) -> None:
     with pytest.raises(DecodeError):

@@ -85,7 +85,7 @@ def test_a_recovery_phrase_gives_its_first_account() -> None:
         ("xprv" + "9" * 107, "an extended key"),
         ("```\n{}\n```", "line 1: not JSON: remove the Markdown fence"),
         ('["a"]', "JSON, but no keystore"),
-        (pem(ed25519.Ed25519PrivateKey.generate(), NoEncryption()), "accepted: secp256k1"),
+        pytest.param(pem(ed25519.Ed25519PrivateKey.generate(), NoEncryption()), "accepted: secp256k1", id="ed25519"),
         ("-----BEGIN PRIVATE KEY-----", "not a private key in PEM form"),
         ('{"encseed": 5}', "not a usable presale wallet"),
         ("{", "not JSON"),
