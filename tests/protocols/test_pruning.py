@@ -36,13 +36,19 @@ LATE, TOO_LATE = 2, 3
 
 
 def rows_of(node: Node) -> Counter[str]:
-    """Count the rows by table, without the days of `hybrid`, which stay."""
-    stays = (b"~archive/snail/day/", b"~archive/snail/end/")
-    return Counter(table.value for table in Table for key, _ in node.store.scan(table) if not key.startswith(stays))
+    """Count the rows by table, without the days of `hybrid`, which stay, and the kept transactions' index rows.
+
+    Blocks get fuller once the stranded node runs: clients repeat elsewhere what they have sent to it.
+    """
+    chain, stays = node.chain, (b"~archive/snail/day/", b"~archive/snail/end/")
+    rows = Counter(table.value for table in Table for key, _ in node.store.scan(table) if not key.startswith(stays))
+    kept = (chain.block(chain.canonical(number).hash) for number in range(chain.first, chain.head.number + 1))
+    rows[Table.INDEX.value] -= sum(len(block.transactions) for block in kept)
+    return rows
 
 
 def run(protocol: str, parameters: dict[str, Any], keep: int, span: int) -> None:
-    """Run until `span` headers are pruned, restart both voters, and run for `span` more."""
+    """Run until `span` headers are pruned, restart both voters, and run for twice `span` blocks more."""
     seconds = 4 * keep + 12 * span
     workload = Workload(count=seconds, interval=SECOND)
     config = SimConfig(
@@ -63,6 +69,8 @@ def run(protocol: str, parameters: dict[str, Any], keep: int, span: int) -> None
         world.crash(index)
     run_until(lambda node: node.chain.head.number >= keep // 2)
     world.restart(LATE)
+    if protocol == "hybrid":  # the snail chain keeps RECENT_BLOCKS more than the log, and so grows for longer
+        run_until(lambda node: node.engine.snail.chain.lowest_parent > 0)
     young = rows_of(run_until(lambda node: node.chain.kept.header >= span))
     began = hosts[0].node.chain.head.number
     # All have pruned when the voters and the late node restart.
