@@ -291,7 +291,8 @@ def test_engines_take_only_transitions_of_the_model(name: str, gamma: float, dep
 @pytest.mark.parametrize(("name", "gamma", "depth"), RULES)
 def test_policy_earns_its_revenue_among_the_engines_of_its_rule(name: str, gamma: float, depth: int) -> None:
     best = Search(name, gamma).attack(0.45, depth, threshold=False)
-    share, error = engines_revenue(Following(name, best.policy), name, {}, 0.45, gamma, 40_000, 1)
+    blocks = 60_000 if name == "uniform-tie-breaking" else 40_000  # its revenue scatters most
+    share, error = engines_revenue(Following(name, best.policy), name, {}, 0.45, gamma, blocks, 1)
     assert abs(share - best.revenue) < allowed(error) < 0.03
 
 
