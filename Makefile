@@ -60,7 +60,7 @@ endef
 .PHONY: help setup demo test test-slow test-all long check lint types imports pages ci format hunt mutants experiments matrix kill soak upgrade
 .PHONY: evm-tests rpc-tests evm-fuzz web3-tests contracts clients browser operations belenios newest speed bench nightly protobuf docs site pictures score comparison
 .PHONY: requirements clean nightly-evm nightly-hunts nightly-soak nightly-speed lowest unusable-venv setup-javascript nodejs
-.PHONY: findings nightly-findings hunt-coverage gate test-gate test-area release server crowd arm static upgrade-previous some-mutants
+.PHONY: findings nightly-findings hunt-coverage gate test-gate test-area release server crowd arm released-names static upgrade-previous some-mutants
 
 # A stamp exists only while its step is complete.
 $(VENV)/run.stamp: $(shell .ci/venv check $(VENV) $(PYTHON) 2> /dev/null || echo unusable-venv)
@@ -319,6 +319,9 @@ crowd: $(VENV)/dev.stamp ## Play a crowd of voters or wallets behind Caddy (need
 
 docs: $(VENV)/dev.stamp ## Regenerate the reference pages
 	PYTHONPATH=tools $(BIN)/python -m references
+
+released-names: setup ## For a release, add its commands, options, RPC methods and settings to the list that the gate checks
+	$(BIN)/python tools/released_names.py
 
 site: $(SITE_VENV)/site.stamp ## Build the manual as a static site in build/site; a broken link or anchor fails it
 	rm -rf build/site build/site-cache

@@ -1,17 +1,12 @@
 """Tests of the table of commands: visible names, old spellings, `help` and usage errors."""
 
-import json
-from pathlib import Path
-
 import pytest
+from released_names import spellings
 from typer.testing import CliRunner
 
 from cli.shell import Shell
-from raclette.cli.app import app, load
+from raclette.cli.app import app
 from raclette.cli.commands import ENTRIES, OLD, below, find
-
-# Every command of release 0.4.0, with its arguments in order and its options.
-RELEASED = json.loads(Path(__file__).with_name("commands_of_release.json").read_text())
 
 
 def test_help_lists_at_most_31_names_and_no_old_spelling(shell: Shell) -> None:
@@ -26,14 +21,10 @@ def test_help_lists_at_most_31_names_and_no_old_spelling(shell: Shell) -> None:
 
 
 @pytest.mark.slow
-def test_every_released_command_keeps_its_arguments_and_options(shell: Shell) -> None:
-    for name, released in RELEASED.items():
-        path, rest = find(name.split())
-        assert (bool(path), rest) == (True, []), name
-        today = [word for parameter in load(path).params for word in (*parameter.opts, *parameter.secondary_opts)]
-        assert set(released) <= set(today), name
-        arguments = [word for word in released if not word.startswith("-")]
-        assert [word for word in today if not word.startswith("-")][: len(arguments)] == arguments, name
+def test_every_spelling_of_a_command_leads_to_its_help(shell: Shell) -> None:
+    for spelling, path in spellings():
+        name = " ".join(spelling)
+        assert find(name.split()) == (path, []), name
         old = shell(*name.split(), "--help")
         assert (old.code, old.out) == (0, shell("help", *path).out), name
         assert f"Usage: raclette {' '.join(path)} " in old.out

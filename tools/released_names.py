@@ -1,0 +1,71 @@
+"""The commands, options, RPC methods and settings of all releases. Running this adds those of the installed code.
+
+`released_names.txt` has the last release in its first line, and then a line for each name. Lines are never deleted.
+"""
+
+from collections.abc import Iterator
+from pathlib import Path
+
+from pydantic import BaseModel
+
+from raclette import __version__
+from raclette.cli.app import load
+from raclette.cli.commands import ENTRIES, OLD, Words
+from raclette.dev.backend import DevBackend
+from raclette.dev.chain import DevChain
+from raclette.dev.rpc_table import Plan, make_genesis, methods_of
+from raclette.live.config import NodeConfigFile, TrackerConfigFile
+from raclette.rpc.methods import method_table
+from raclette.webapp.methods import page_methods
+
+FILE = Path(__file__).parents[1] / "tests/compatibility/released_names.txt"
+
+
+def offered() -> set[str]:
+    """Return the names that the installed code offers."""
+    return {
+        *_commands(),
+        *_methods(),
+        *_settings("node.toml", NodeConfigFile),
+        *_settings("tracker.toml", TrackerConfigFile),
+    }
+
+
+def released() -> tuple[str, set[str]]:
+    """Return the last listed release, and the names of all."""
+    version, *names = FILE.read_text("utf-8").splitlines()
+    return version, set(names)
+
+
+def spellings() -> Iterator[tuple[Words, Words]]:
+    """Yield each way to type a command, with its path. A group's old name also works for its commands."""
+    for path in ENTRIES:
+        yield path, path
+        yield from ((old + path[len(new) :], path) for old, new in OLD.items() if path[: len(new)] == new)
+
+
+def _commands() -> Iterator[str]:
+    for spelling, path in spellings():
+        command = " ".join(("raclette", *spelling))
+        words = [word for parameter in load(path).params for word in (*parameter.opts, *parameter.secondary_opts)]
+        arguments = [word for word in words if not word.startswith("-")]
+        yield command
+        yield from (f"{command} {word}" for word in words if word not in arguments)
+        yield from (f"{command} <{place}: {word}>" for place, word in enumerate(arguments, 1))
+
+
+def _methods() -> Iterator[str]:
+    dev = methods_of(DevBackend(DevChain(make_genesis(Plan()))))
+    for server, table in {"node": method_table(), "pages": page_methods(bytes(32)), "dev": dev}.items():
+        yield from (f"rpc {server} {name}" for name in table.methods)
+
+
+def _settings(prefix: str, model: type[BaseModel]) -> Iterator[str]:
+    for key, field in model.model_fields.items():
+        yield f"{prefix} {key}"
+        if isinstance(field.annotation, type) and issubclass(field.annotation, BaseModel):
+            yield from _settings(f"{prefix} {key}", field.annotation)
+
+
+if __name__ == "__main__":
+    FILE.write_text("".join(f"{line}\n" for line in (__version__, *sorted(released()[1] | offered()))), "utf-8")
