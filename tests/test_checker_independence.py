@@ -30,6 +30,8 @@ IMPORTED = {
     "Speaker": "tells whether an engine declares its messages",
     "TermsEngine": "finds the protocol's own engine inside it",
     "entry_digest": SIGNS,
+    "History": "is the abstract interface that lemmas see",
+    "told": "lists the fields of a word for the text of a violation",
 }
 # Methods that checkers call on an engine or its parts, with the reasons.
 CALLED = {

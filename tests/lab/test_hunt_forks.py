@@ -11,6 +11,7 @@ from raclette.cli.app import app
 from raclette.lab.hunt.forks.schedule import DECISION, Delay, ForkSchedule, Propose, Restart
 from raclette.lab.hunt.tactics import TACTICS
 from raclette.primitives.errors import ConfigError
+from raclette.sim.harness.checker import omitting
 
 pytestmark = pytest.mark.slow
 FORKS = TACTICS["forks"]
@@ -34,7 +35,8 @@ def test_a_schedule_that_breaks_a_planted_bug_leaves_the_example_whole(bug):
     bug.write(Path())
     Bug("correct", bug.example).write(Path())
     checker = "liveness" if bug.name == "lock_kept" else "agreement"
-    seed = next(seed for seed in range(1000) if checker in FORKS.run(FORKS.draw(bug.name, seed)).checkers)
+    with omitting(["lemmas"]):  # a broken lemma would end the run before the fork
+        seed = next(seed for seed in range(1000) if checker in FORKS.run(FORKS.draw(bug.name, seed)).checkers)
     assert FORKS.run(FORKS.draw("correct", seed)).breaches == ()
 
 

@@ -41,6 +41,7 @@ from raclette.sim.checkers import (
     make_checkers,
     watch,
 )
+from raclette.sim.checkers.lemmas import LemmasOnNodes
 from raclette.sim.config import EPOCH_S, SimConfig, demand_of, hash_rates, make_genesis, planned_terms
 from raclette.sim.config import make_signers as make_signers
 from raclette.sim.core import unfinished_work
@@ -153,10 +154,11 @@ class Simulation:
         *,
         record: bool = False,
         warm_up: WarmUp = NO_WARM_UP,
+        lemmas: bool = False,
     ) -> None:
         """Build the world. `log` gets every entry of the event log; `warm_up` goes into the record.
 
-        Raises ConfigError.
+        With `lemmas`, the default checkers include the protocol's lemmas. Raises ConfigError.
         """
         config.validate()
         _hash_quickly()
@@ -216,7 +218,7 @@ class Simulation:
             config, self.genesis, archive.view_of, replayer, self._sent, self.missing, archive, self.resets, self.upkeep
         )
         self.usage = UsageClients(self.world, subject, decode)
-        self.checkers = choose_checkers(make_checkers(subject), config.checkers)
+        self.checkers = choose_checkers(make_checkers(subject), config.checkers, lemmas=lemmas)
         watch(self.world, self.checkers)
         self._revenue = (
             Revenue(subject, self._shared_states) if config.liars and find_protocol(config.protocol).seals else None
@@ -229,6 +231,11 @@ class Simulation:
     def record(self) -> RunRecord | None:
         """The record so far; None unless recording was requested."""
         return self._recorder.record if self._recorder is not None else None
+
+    @property
+    def excuses(self) -> list[str]:
+        """The reasons for which lemmas were skipped so far."""
+        return sorted(reason for one in self.checkers if isinstance(one, LemmasOnNodes) for reason in one.excuses)
 
     def run(self) -> SimReport:
         """Run until the network has settled or the config's time limits are reached."""
@@ -477,16 +484,18 @@ class Simulation:
         )
 
 
-def choose_checkers(found: list[RunChecker], names: Sequence[str]) -> list[RunChecker]:
-    """Return the checkers with these names; without names, all but `invariants`, which costs more CPU.
+def choose_checkers(found: list[RunChecker], names: Sequence[str], *, lemmas: bool = False) -> list[RunChecker]:
+    """Return the checkers with these names; without names, all but the costly `invariants` and `lemmas`.
 
-    `no-engine-error` is always among them. Raises ConfigError that lists the names there are.
+    The argument `lemmas` adds the latter to that default. `no-engine-error` is always among them. Raises ConfigError
+    that lists the names there are.
     """
     known = list(dict.fromkeys(checker.name for checker in found))
     for index, name in enumerate(names):
         if name not in known:
             raise ConfigError(f"checkers[{index}]: {name!r} does not apply here; {accepted_are(name, known)}")
-    chosen = names or [name for name in known if name != EngineInvariants.name]
+    costly = {EngineInvariants.name} if lemmas else {EngineInvariants.name, LemmasOnNodes.name}
+    chosen = names or [name for name in known if name not in costly]
     return [checker for checker in found if checker.name in chosen or isinstance(checker, NoEngineError)]
 
 

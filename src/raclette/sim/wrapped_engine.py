@@ -117,6 +117,11 @@ class NodeWorld:
         self.liars = {self.numbers[nodes[index]] for index in liars}
         self.signatures = signatures
         self.running: dict[int, NodeReplica] = {}
+        self.excuses: set[str] = set()
+
+    def excuse(self, reason: str) -> None:
+        """Record why a check is skipped in this run."""
+        self.excuses.add(reason)
 
     def find_header(self, asking: "NodeReplica", block_hash: bytes) -> Header | None:
         """Return the header from the chain of `asking` or of another wrapped node; None if none has it."""

@@ -140,7 +140,7 @@ def _parts(name: str, chosen: Mapping[str, Any], seed: int, without: Sequence[st
     if without:
         from raclette.lab.hunt.invariant_names import check_invariants, invariant_names
 
-        check_invariants(without, invariant_names())
+        check_invariants(without, invariant_names(name))
     if is_protocol:
         from raclette.exams.protocols import exam_runs
 

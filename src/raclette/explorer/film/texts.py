@@ -158,6 +158,7 @@ PROPERTIES: Mapping[str, str] = {
     "certificates": "Something was decided by too few votes",
     "view-quorum": "A leader took over although too few had asked for one",
     "invariants": "An honest node broke a rule of its protocol",
+    "lemmas": "An honest node broke a lemma of its protocol",
     "new-views": "A leader took over although too few had asked for one",
     "leaders": "A node led out of turn",
     "patience": "A node's leader timeout is too long or too short",

@@ -22,6 +22,7 @@ from raclette.lab.explore.fingerprints import Fingerprints, Signatures
 from raclette.lab.hunt.parameters import WithDefaults
 from raclette.primitives.signing import Claim, IdealSigner
 from raclette.primitives.units import MILLISECOND, SECOND
+from raclette.protocols.kit.lab.lemmas import Lemmas
 from raclette.sim.harness.adapter import Adapter
 from raclette.sim.harness.replica import CHAIN_ID, Disk, Replica
 from raclette.sim.harness.slots import slots_of
@@ -240,7 +241,9 @@ class ReplicaHost(EngineWorld):
 
     def boot(self, place: int, number: int) -> ExploredReplica:
         """Create and start a replica."""
-        replica = ExploredReplica(self, place, number, self.adapter.checkers())
+        # Lemmas need the history of a whole run, and a replica's state here belongs to many runs.
+        checkers = [checker for checker in self.adapter.checkers() if not isinstance(checker, Lemmas)]
+        replica = ExploredReplica(self, place, number, checkers)
         self.instances[place] = replica
         self._begin(replica)
         replica.start()

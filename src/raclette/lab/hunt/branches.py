@@ -117,7 +117,10 @@ class _Marker(ast.NodeTransformer):
         return self._inside(node)
 
     def visit_FunctionDef(self, node: ast.FunctionDef) -> ast.AST:
-        return self._inside(node)
+        # A lemma is no guard: in a correct protocol, its conditions need not go both ways.
+        decorators = (ast.unparse(one.func) for one in node.decorator_list if isinstance(one, ast.Call))
+        is_lemma = any(name.rpartition(".")[2] == "lemma" for name in decorators)
+        return node if is_lemma else self._inside(node)
 
     def _inside(self, node: ast.ClassDef | ast.FunctionDef) -> ast.AST:
         self._path.append(node.name)

@@ -70,7 +70,7 @@ def read_replay(path: Path, protocol: str) -> Replay:
     if not isinstance(mutant, str) or not isinstance(checkers, list):
         raise ConfigError(f"{path}: mutant is a word and checkers a list")
     without, tactics = _read_names(values, "without", path), _read_names(values, "tactics", path)
-    check_invariants(without, invariant_names(), f"{path}: without")
+    check_invariants(without, invariant_names(protocol), f"{path}: without")
     return Replay(tactic, schedule, mutant, tuple(str(name) for name in checkers), without, tactics)
 
 

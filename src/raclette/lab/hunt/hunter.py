@@ -71,7 +71,7 @@ class HuntConfig:
             find_mutant(self.protocol, self.mutant)
         check_tactics(self.protocol, self.tactics)
         if self.without:  # listing the names imports every protocol
-            check_invariants(self.without, invariant_names())
+            check_invariants(self.without, invariant_names(self.protocol))
         if self.seeds < 0 or self.seconds < 0 or not (self.seeds or self.seconds):
             raise ConfigError("seeds, minutes: one of them must be above 0")
         if self.first < 0:

@@ -8,6 +8,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from raclette.primitives.errors import ConfigError
 from raclette.primitives.spelling import accepted_are
 from raclette.protocols import PROTOCOLS
+from raclette.protocols.kit.lab.lemmas import lemmas_of
 from raclette.sim.checkers.contract import Base, on_nodes
 
 # Checked in worlds of engines, and so in explorations.
@@ -28,12 +29,13 @@ _OF_TACTICS = (
 )
 
 
-def invariant_names() -> list[str]:
-    """Return the names of all invariants of the hunt, sorted."""
+def invariant_names(hunted: str = "") -> list[str]:
+    """Return the names of all invariants of the hunt, with the lemmas of the protocol `hunted`, sorted."""
     for protocol in PROTOCOLS.values():
         protocol.lab("backbone")  # defines subclasses of Base
     watched = (name for protocol in PROTOCOLS for name in on_nodes(protocol).watched)
-    return sorted({*OF_ENGINES, *_OF_TACTICS, *watched, *_names_below(Base)} - {""})
+    lemmas = [lemma.name for lemma in lemmas_of(hunted)] if hunted else []
+    return sorted({*OF_ENGINES, *_OF_TACTICS, *watched, *lemmas, *_names_below(Base)} - {""})
 
 
 def _names_below(checker: type[Base]) -> Iterator[str]:

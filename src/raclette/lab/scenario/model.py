@@ -477,7 +477,7 @@ class Scenario(Section):
     seeds: Seeds = Field(default=(1,), description="One, a list, or `{ first = 1, count = 20 }`.")
     checkers: Annotated[tuple[str, ...], Tuple] = Field(
         default=(),
-        description="Properties to check. Default: all but `invariants` (the hunt's rules for engines).",
+        description="Properties to check. Default: all but `invariants` (the hunt's rules for engines) and `lemmas`.",
     )
     metrics: Annotated[tuple[str, ...], Tuple] = Field(default=(), description="Metrics to report. Default: all.")
     beyond: bool = Field(default=False, description="Allow more liars than the protocol tolerates.")

@@ -4,6 +4,8 @@
 """
 
 from raclette.primitives.errors import InvalidCertificate
+from raclette.protocols.kit.history import History
+from raclette.protocols.kit.lemmas import lemma
 from raclette.protocols.kit.replica import Parameters, Replica
 from raclette.protocols.kit.words import BlockWord, Hash, Note, Quorum, Word, message
 from raclette.protocols.parameters import parse_parameters
@@ -11,12 +13,14 @@ from raclette.protocols.parameters import parse_parameters
 __all__ = [
     "BlockWord",
     "Hash",
+    "History",
     "InvalidCertificate",
     "Note",
     "Parameters",
     "Quorum",
     "Replica",
     "Word",
+    "lemma",
     "message",
     "parse_parameters",
 ]

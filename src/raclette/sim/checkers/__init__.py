@@ -5,6 +5,7 @@ from collections.abc import Sequence
 from raclette.ledgers import traits_of
 from raclette.ledgers.traits import ELECTIONS
 from raclette.protocols import find_protocol
+from raclette.protocols.kit.lab.lemmas import lemmas_of
 from raclette.sim.checkers.accountability import Accountability
 from raclette.sim.checkers.agreement import Agreement
 from raclette.sim.checkers.audit import Audit, ExactlyOnce, Supply, Validity
@@ -22,6 +23,7 @@ from raclette.sim.checkers.finality import FinalityKept
 from raclette.sim.checkers.forensics import Attending, Forensics, judge_of
 from raclette.sim.checkers.idle_blocks import IdleBlocks
 from raclette.sim.checkers.left_behind import LeftBehind
+from raclette.sim.checkers.lemmas import LemmasOnNodes
 from raclette.sim.checkers.link_reports import LinkReports
 from raclette.sim.checkers.liveness import Liveness
 from raclette.sim.checkers.market import Market
@@ -51,10 +53,11 @@ def make_checkers(subject: Subject) -> list[RunChecker]:
     """Return the checkers for a run of whole nodes: the general ones and the protocol's own."""
     audit, view_of = Audit(subject), subject.view_of
     lies = {spec.name for spec in subject.config.liars.values()}
-    judge = judge_of(subject.genesis)
+    judge, lemmas = judge_of(subject.genesis), lemmas_of(subject.config.protocol)
     parameters = [subject.genesis.protocol_parameters, *(change.parameters for change in subject.config.changes)]
     return [
         NoEngineError(view_of),
+        *([LemmasOnNodes(subject, lemmas)] if lemmas else []),
         Agreement(view_of),
         FinalityKept(view_of),
         Validity(audit),

@@ -14,6 +14,7 @@ from raclette.engine.events import Event
 from raclette.node.node import Node
 from raclette.primitives.errors import ConfigError
 from raclette.primitives.units import SECOND
+from raclette.protocols.kit.lab.lemmas import Lemmas
 from raclette.protocols.terms import Term, TermsEngine
 from raclette.sim.checkers.contract import Base, Subject
 from raclette.sim.harness.checker import Checker, Violation
@@ -24,8 +25,8 @@ from raclette.sim.world import World
 from raclette.sim.wrapped_engine import BareEngine, NodeReplica, NodeWorld, follow_engines, genesis_of
 from raclette.store.contract import Table
 
-# The simulator checks these on the node's real chain and ledger, under the same names.
-_CHECKED_ON_NODES = (Agreement, FinalityKept, Validity)
+# The simulator checks these on whole nodes with checkers of its own, under the same names.
+_CHECKED_ON_NODES = (Agreement, FinalityKept, Validity, Lemmas)
 
 
 @dataclass
@@ -205,9 +206,7 @@ class EngineInvariants(_AroundEngines):
             kept = self._make_invariants(replica.world)
         self._invariants[host.index], self._last[key] = kept, (disk, kept)
         after, said, finalized = (_hooks(self._invariants[host.index], name) for name in ("after", "said", "finalized"))
-        records = dict(node.store.scan(Table.CONSENSUS))
-        instance = node.engine.instance if isinstance(node.engine, TermsEngine) else None
-        disk.records.update(records if instance is None else instance._own(records))
+        disk.records.update(records_of(node))
 
         def watch(event: Event, effects: tuple[Effect, ...]) -> tuple[Effect, ...]:
             self.events += 1
@@ -225,6 +224,13 @@ class EngineInvariants(_AroundEngines):
             return effects
 
         replica.bare.wrap(watch)
+
+
+def records_of(node: Node) -> dict[bytes, bytes]:
+    """Return the stored records of the node's bare engine, under that engine's keys."""
+    records = dict(node.store.scan(Table.CONSENSUS))
+    instance = node.engine.instance if isinstance(node.engine, TermsEngine) else None
+    return records if instance is None else instance._own(records)
 
 
 def _hooks(invariants: Sequence[Checker], name: str) -> list[Callable[..., None]]:

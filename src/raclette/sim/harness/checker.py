@@ -1,6 +1,6 @@
 """Base class of the invariants around an engine, and their exception."""
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Mapping
 from contextlib import contextmanager
 from contextvars import ContextVar
 from typing import TYPE_CHECKING, ClassVar
@@ -59,6 +59,12 @@ class Checker:
 
     def after(self, replica: "Replica", event: Event, effects: tuple[Effect, ...]) -> None:
         """Check an event of any instance, Byzantine ones included, and its effects."""
+
+    def booted(self, replica: "Replica", records: Mapping[bytes, bytes]) -> None:
+        """Note the records from which an instance's engine was created. Only worlds of engines call this."""
+
+    def interrupted(self, replica: "Replica", event: Event, effects: tuple[Effect, ...]) -> None:
+        """Check an event that a crash cuts short, in place of `after`. Only worlds of engines call this."""
 
     def said(self, replica: "Replica", message: Message) -> None:
         """Check a message that an honest instance sends, before any loss."""

@@ -185,6 +185,8 @@ class Replica:
         self.up = True
         self.chain = chain
         self.engine = self.world.new_engine(self.node_id, chain, records, self.place)
+        for checker in self.world.checkers:
+            checker.booted(self, records)
 
     def start(self) -> None:
         """Start the engine from the contents of the disk."""
@@ -222,15 +224,13 @@ class Replica:
         for place, effect in enumerate(effects):
             if self.dies_after >= 0:
                 if not self.dies_after:
-                    world.crashed_mid_event += 1
-                    self.on_death(self)
+                    self._die_during(event, effects[:place])
                     return effects
                 self.dies_after -= 1
             adopted = adopted or isinstance(effect, Adopt)
             self.carry_out(effect)
             if self.dies_when and is_boundary(self.dies_when, effects, place):
-                world.crashed_mid_event += 1
-                self.on_death(self)
+                self._die_during(event, effects[: place + 1])
                 return effects
         for checker in world.checkers:
             try:
@@ -240,6 +240,16 @@ class Replica:
         if adopted and self.chain.pool:
             world.at(0, lambda: self.handle(Pending(self.clock)))
         return effects
+
+    def _die_during(self, event: Event, done: tuple[Effect, ...]) -> None:
+        """Crash after these effects of the event."""
+        for checker in self.world.checkers:
+            try:
+                checker.interrupted(self, event, done)
+            except Violation as violation:
+                violation.report()
+        self.world.crashed_mid_event += 1
+        self.on_death(self)
 
     def carry_out(self, effect: Effect) -> None:
         """Execute one effect."""

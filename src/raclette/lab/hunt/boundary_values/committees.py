@@ -17,6 +17,7 @@ from raclette.primitives.errors import InvalidCertificate
 from raclette.primitives.randomness import Random
 from raclette.primitives.signing import SIGNATURE_BYTES, Claim
 from raclette.primitives.units import SECOND
+from raclette.protocols.kit.lab.lemmas import lemma_checkers
 from raclette.sim.harness.adapter import find_adapter
 from raclette.sim.harness.quorum_rules import Patience, faults_of, quorum_of, turns_of
 from raclette.sim.harness.seats import faults_under, quorum_under
@@ -295,7 +296,7 @@ def _ask_decisions(case: Case, timing: Mapping[str, Any], weights: Sequence[int]
 def _decides(case: Case, timing: Mapping[str, Any], alive: Sequence[int], ms: int) -> bool:
     """Return whether a block becomes final within `ms` with only the replicas in `alive` running."""
     parameters = {**case.complete, **timing}
-    world = EngineWorld(case.factory(), parameters, case.ids, seed=case.seed)
+    world = EngineWorld(case.factory(), parameters, case.ids, seed=case.seed, checkers=lemma_checkers(case.protocol))
     world.wire = False
     world.start()
     for place in range(case.nodes):

@@ -27,7 +27,7 @@ class LateNetwork:
     """Stepwise driver of a schedule's simulation."""
 
     def __init__(self, schedule: LateSchedule, sink: Sink | None) -> None:
-        self.simulation = Simulation(schedule.config(), sink)
+        self.simulation = Simulation(schedule.config(), sink, lemmas=True)
         self.world = self.simulation.world
         # A peer whose frames are corrupted may be banned although it is honest, and a partition may exceed the
         # reorganisation limit.

@@ -15,7 +15,7 @@ from raclette.lab.hunt.catching_up.meetings.run import MeetingRun
 from raclette.lab.hunt.catching_up.meetings.serving import probe_limits
 from raclette.lab.hunt.catching_up.network import OTHERS, SETTLED_NS, LateNetwork
 from raclette.lab.hunt.catching_up.schedule import ALONE, LATE, LateSchedule, Return
-from raclette.lab.hunt.outcome import Breach, Outcome
+from raclette.lab.hunt.outcome import EXCUSED, Breach, Outcome
 from raclette.lab.hunt.tactic import Sink
 from raclette.primitives.errors import PeerFault
 from raclette.primitives.randomness import Random
@@ -197,5 +197,6 @@ def play(schedule: LateSchedule, tactic: str, sink: Sink | None = None) -> Outco
         # The run ended early, so transactions remain unsent.
         found = [breach for breach in found if breach.checker != "liveness"]
     run.happened["blocks"] = report.height
+    run.happened.update(EXCUSED + reason for reason in run.network.simulation.excuses)
     happened = {key: count for key, count in sorted(run.happened.items()) if count}
     return Outcome(schedule.seed, tactic, (*run.breaches, *found), happened, report.digest)

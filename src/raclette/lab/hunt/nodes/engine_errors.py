@@ -100,7 +100,7 @@ class FailingEngines(Simulation):
         # The fitting events of each transient error so far.
         self._fitting = [0] * len(errors)
         self._decided: set[tuple[int, bytes]] = set()
-        super().__init__(config, log)
+        super().__init__(config, log, lemmas=True)
         if errors:
             # A restarted engine has forgotten the first of two conflicting votes, and gets none of a muted author.
             self.checkers = [checker for checker in self.checkers if not isinstance(checker, EvidenceKept)]

@@ -5,7 +5,7 @@ from collections import Counter
 from raclette.lab.hunt.nodes.engine_errors import FailingEngines
 from raclette.lab.hunt.nodes.penalties import PenaltyWatch
 from raclette.lab.hunt.nodes.schedule import NodeSchedule
-from raclette.lab.hunt.outcome import Breach, Outcome
+from raclette.lab.hunt.outcome import EXCUSED, Breach, Outcome
 from raclette.lab.hunt.tactic import Sink
 from raclette.node.host import NewFinal, NewHead, Notice
 from raclette.primitives.units import MILLISECOND
@@ -52,6 +52,7 @@ def play(schedule: NodeSchedule, tactic: str, sink: Sink | None = None) -> Outco
     seen.counts["engine-errors"] = simulation.raised.total()
     seen.counts["resets"] = len(simulation.resets.made)
     seen.counts.update(simulation.usage.counts)
+    seen.counts.update(EXCUSED + reason for reason in simulation.excuses)
     breaches = tuple(
         Breach(found["checker"], found["detail"], found["time_ms"] * MILLISECOND, found["node"])
         for found in report.violations

@@ -17,7 +17,18 @@ from pydantic import Field
 
 from raclette.engine.contract import EngineSetup
 from raclette.protocols import kit
-from raclette.protocols.kit import BlockWord, Hash, Note, Quorum, Replica, Word, message, parse_parameters
+from raclette.protocols.kit import (
+    BlockWord,
+    Hash,
+    History,
+    Note,
+    Quorum,
+    Replica,
+    Word,
+    lemma,
+    message,
+    parse_parameters,
+)
 
 
 class Parameters(kit.Parameters):
@@ -171,6 +182,49 @@ class FastHotstuff(Replica):
         if not is_direct(proof.word):
             raise kit.InvalidCertificate("certificate-rounds", "the block and its child are not consecutive")
         return proof.word.parent_hash
+
+
+# The steps of the safety proof, which the exam and the hunt check.
+
+
+@lemma(Vote)
+def no_vote_after_timeout(vote: Vote, history: History) -> bool:
+    """A replica does not vote in a round after its timeout of that round or a later one."""
+    return not history.words(Timeout, sender=vote.sender, where=lambda timeout: timeout.round >= vote.round)
+
+
+@lemma(Vote)
+def parent_is_certified(vote: Vote, history: History) -> bool:
+    """A replica votes only for a child of the starting block, or of a block that could have a certificate."""
+    if vote.parent_round == 0:
+        parent = history.header_of(vote.parent_hash)
+        return parent is not None and history.round_of(parent) == 0
+    return history.could_form_quorum(history.words(Vote, round=vote.parent_round, block_hash=vote.parent_hash))
+
+
+@lemma(Timeout)
+def timeout_reports_parents(timeout: Timeout, history: History) -> bool:
+    """A timeout reports a certificate at least as high as the parent of each earlier vote of its sender."""
+    return not history.words(Vote, sender=timeout.sender, where=lambda vote: vote.parent_round > round_in(timeout.high))
+
+
+@lemma(Vote)
+def skip_is_justified(vote: Vote, history: History) -> bool:
+    """A vote skips rounds only if a quorum could have ended the last one without reporting a higher parent."""
+    if vote.parent_round == vote.round - 1:
+        return True
+    timeouts = history.words(Timeout, round=vote.round - 1)
+    return history.could_form_quorum(timeout for timeout in timeouts if round_in(timeout.high) <= vote.parent_round)
+
+
+@lemma(Vote)
+def vote_extends_final_block(vote: Vote, history: History) -> bool:
+    """A vote extends the latest block that the votes of an earlier round could make final."""
+    for round in range(vote.round - 1, 0, -1):
+        for child in history.words(Vote, round=round, parent_round=round - 1):
+            if history.could_form_quorum(history.words(Vote, round=round, block_hash=child.block_hash)):
+                return history.extends(vote.block_hash, child.parent_hash)
+    return True
 
 
 make_engine = FastHotstuff

@@ -2,6 +2,7 @@
 
 from raclette.protocols.kit.lab.adversary import KitAdversary
 from raclette.protocols.kit.lab.invariants import Evidence, Quorums
+from raclette.protocols.kit.lab.lemmas import lemma_checkers
 from raclette.sim.harness.fallback_adapter import OneWord, Plain
 from raclette.sim.harness.invariants import Agreement, FinalityKept, Validity
 from raclette.sim.harness.slots import IDLE_UNITS as CLOCKED_IDLE_UNITS
@@ -22,7 +23,8 @@ class Kit(Plain):
     recovery_outages = 2
 
     def checkers(self) -> list[Checker]:
-        return [Agreement(), FinalityKept(), Validity(), OneWord(), self.quorums(), Evidence()]
+        general = [Agreement(), FinalityKept(), Validity(), OneWord(), self.quorums(), Evidence()]
+        return [*general, *lemma_checkers(self.protocol)]
 
     def finish(self, world: EngineWorld) -> None:
         """Check for a livelock: replicas keep signing messages in new rounds though no transaction waits."""

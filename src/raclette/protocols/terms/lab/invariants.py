@@ -115,6 +115,7 @@ class Changes(Checker):
                 detail = f"{replica.name} runs a term above block {base.number}, which is no final border"
                 raise Violation(BORDERS, detail, replica.number)
             member = self._members[replica.place] = _Member(cast(TermReplica, replica), found)
+            self._in_term(replica, "booted", running.setup.records)
         scope = member.world
         for checker in scope.checkers:
             try:
@@ -199,6 +200,11 @@ class Changes(Checker):
                 _check_evidence(replica, effect)
             elif isinstance(effect, Finalize):
                 self._check_below(replica, effect)
+
+    def interrupted(self, replica: Replica, event: Event, effects: tuple[Effect, ...]) -> None:
+        if replica.honest:
+            for inner in cast(TermReplica, replica).running.handled:
+                self._in_term(replica, "interrupted", *inner)
 
     def _check_below(self, replica: Replica, effect: Finalize) -> None:
         """Check that the certificate of a border has also certified the term's block below it (TERM-28)."""

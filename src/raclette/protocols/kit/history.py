@@ -1,0 +1,43 @@
+"""The questions that a lemma can ask about a run. `lab/history.py` answers them."""
+
+from abc import ABC, abstractmethod
+from collections.abc import Callable, Iterable
+from typing import TypeVar
+
+from raclette.chain.header import Header
+from raclette.protocols.committee import Committee
+from raclette.protocols.kit.words import Word
+
+WordT = TypeVar("WordT", bound=Word)
+
+
+class History(ABC):
+    """All that honest replicas have signed before the word under check, delivered or not, and across restarts.
+
+    It has no word of a liar, since a liar may sign anything. `committee` has `seats`, `faults` and `quorum`.
+    """
+
+    committee: Committee
+
+    @abstractmethod
+    def words(self, *kinds: type[WordT], where: Callable[[WordT], bool] | None = None, **fields: object) -> list[WordT]:
+        """Return the honest words of these kinds that have these values and satisfy `where`, oldest first.
+
+        `Word` stands for all kinds. For example: `words(Timeout, sender=vote.sender, round=vote.round)`.
+        """
+
+    @abstractmethod
+    def could_form_quorum(self, words: Iterable[Word], seats: int | None = None) -> bool:
+        """Return whether the words' senders and all liars together have a quorum, or `seats`. Each counts once."""
+
+    @abstractmethod
+    def extends(self, block_hash: bytes, ancestor_hash: bytes) -> bool:
+        """Return whether the first block is the second or its descendant, by the headers that `header_of` knows."""
+
+    @abstractmethod
+    def header_of(self, block_hash: bytes) -> Header | None:
+        """Return a block's header, also of a liar's or abandoned block; None if no honest replica has seen it."""
+
+    @abstractmethod
+    def round_of(self, header: Header) -> int:
+        """Return the round in which a block was proposed; 0 for the starting block."""

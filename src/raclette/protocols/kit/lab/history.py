@@ -1,0 +1,153 @@
+"""The record of a run's honest words and blocks, which answers the questions of lemmas and can explain its answers."""
+
+from collections.abc import Callable, Iterable, Sequence
+from typing import Any
+
+from raclette.chain.header import Header
+from raclette.primitives.errors import Misuse
+from raclette.primitives.signing import Claim
+from raclette.primitives.spelling import accepted_are
+from raclette.protocols.kit.history import History, WordT
+from raclette.protocols.kit.replica import Replica
+from raclette.protocols.kit.words import Note, Quorum, Word, told
+
+# Words of one answer that an explanation shows: the latest.
+_SHOWN_MAX = 6
+
+
+class RecordedHistory(History):
+    """The history of one committee.
+
+    `faulty` holds the node ids that count as liars, and `names` the replicas' names by node id. While `answers` is a
+    list, each question adds a line to it.
+    """
+
+    def __init__(self, engine: Replica) -> None:
+        self.committee = engine.committee
+        self.faulty: set[bytes] = set()
+        self.names: dict[bytes, str] = {}
+        self.answers: list[str] | None = None
+        self._kinds = [kind for kind in engine.messages if issubclass(kind, Word)]
+        self._round_of = engine.round_of
+        self._headers = {engine.chain.genesis.hash: engine.chain.genesis}
+        self._order: dict[Claim, int] = {}
+        # Each word under its kind and each of: None, its round, its sender.
+        self._index: dict[tuple[type, object], list[Any]] = {}
+
+    # Recording
+
+    def __contains__(self, word: Word) -> bool:
+        return word.claim in self._order
+
+    def add(self, word: Word) -> None:
+        """Append a new word."""
+        self._order[word.claim] = len(self._order)
+        for key in (None, word.round, word.sender):
+            self._index.setdefault((type(word), key), []).append(word)
+
+    def add_header(self, header: Header) -> None:
+        """Record a block that an honest replica has made or received."""
+        self._headers[header.hash] = header
+
+    def weigh(self, node_ids: set[bytes]) -> int:
+        """Return the seats of these nodes."""
+        numbers = self.committee.numbers
+        return self.committee.weigh([numbers[node_id] for node_id in node_ids if node_id in numbers])
+
+    def declared(self, kinds: Sequence[type]) -> Sequence[type]:
+        """Return the classes that `kinds` stands for. Raises Misuse for any that is not a word of the protocol."""
+        for kind in kinds:
+            if kind is not Word and kind not in self._kinds:
+                accepted = ", ".join(one.__name__ for one in self._kinds)
+                given = kind.__name__ if isinstance(kind, type) else self.describe(kind)
+                raise Misuse(f"{given} is not a class of signed words in `messages`; accepted are {accepted} and Word")
+        return self._kinds if not kinds or Word in kinds else kinds
+
+    # Questions
+
+    def words(self, *kinds: type[WordT], where: Callable[[WordT], bool] | None = None, **fields: object) -> list[WordT]:
+        chosen = self.declared(kinds)
+        key = fields.get("round", fields.get("sender"))
+        found = [word for kind in chosen for word in self._index.get((kind, key), ()) if word.sender not in self.faulty]
+        for name, value in fields.items():
+            _check_field(chosen, name, value)
+            found = [word for word in found if getattr(word, name) == value]
+        if where is not None:
+            found = list(filter(where, found))
+        if len(chosen) > 1:
+            found.sort(key=lambda word: self._order[word.claim])
+        if self.answers is not None:
+            asked = [kind.__name__ for kind in kinds]
+            asked += [f"{name}={self.describe(value)}" for name, value in fields.items()]
+            asked += ["where=..."] if where else []
+            self.answers.append(f"words({', '.join(asked)}): {self._list(found)}")
+        return found
+
+    def could_form_quorum(self, words: Iterable[Word], seats: int | None = None) -> bool:
+        senders = {word.sender for word in words} - self.faulty
+        honest, lying = self.weigh(senders), self.weigh(self.faulty)
+        needed = self.committee.quorum if seats is None else seats
+        if self.answers is not None:
+            self.answers.append(f"could_form_quorum: {honest} honest and {lying} faulty seats, {needed} needed")
+        return honest + lying >= needed
+
+    def extends(self, block_hash: bytes, ancestor_hash: bytes) -> bool:
+        _check_hash(block_hash)
+        _check_hash(ancestor_hash)
+        reached = block_hash
+        while reached != ancestor_hash and reached in self._headers:
+            reached = self._headers[reached].parent_hash
+        if self.answers is not None:
+            asked = f"{self.describe(block_hash)}, {self.describe(ancestor_hash)}"
+            self.answers.append(f"extends({asked}): {reached == ancestor_hash}")
+        return reached == ancestor_hash
+
+    def header_of(self, block_hash: bytes) -> Header | None:
+        _check_hash(block_hash)
+        header = self._headers.get(block_hash)
+        if self.answers is not None:
+            self.answers.append(f"header_of({self.describe(block_hash)}): {self.describe(header)}")
+        return header
+
+    def round_of(self, header: Header) -> int:
+        return self._round_of(header)
+
+    # Explanations
+
+    def describe(self, value: object) -> str:
+        """Format a word or a field's value, with names for replicas and the first digits of hashes."""
+        match value:
+            case Word() | Note():
+                fields = ", ".join(f"{name}={self.describe(getattr(value, name))}" for name in told(type(value)))
+                author = f"{self.describe(value.sender)}'s " if isinstance(value, Word) and value.sender else ""
+                return f"{author}{type(value).__name__}({fields})"
+            case Quorum():
+                return f"quorum of {self.describe(value.word)}"
+            case Header():
+                block, parent = self.describe(value.hash), self.describe(value.parent_hash)
+                return f"{block} of round {self.round_of(value)} on {parent}"
+            case bytes():
+                return self.names.get(value, value.hex()[:8])
+            case tuple():
+                return f"({self._list(value)})"
+        return repr(value)
+
+    def _list(self, items: Sequence[object]) -> str:
+        earlier = f"{len(items) - _SHOWN_MAX} earlier, " if len(items) > _SHOWN_MAX else ""
+        return earlier + ", ".join(map(self.describe, items[-_SHOWN_MAX:])) or "none"
+
+
+def _check_field(kinds: Sequence[type], name: str, value: object) -> None:
+    """Raise Misuse for a condition that no word can meet, with which a lemma might hold in every run."""
+    for kind in kinds:
+        if not hasattr(kind, name):
+            raise Misuse(f"{kind.__name__} has no field {name!r}; {accepted_are(name, ['sender', *told(kind)])}")
+    if callable(value) or isinstance(value, range | list | set):
+        raise Misuse(f"{name} got a {type(value).__name__}; expected one value. Put other conditions into `where`")
+    if name == "sender" and not isinstance(value, bytes):
+        raise Misuse(f"sender got {value!r}; expected a node id, such as `word.sender`")
+
+
+def _check_hash(value: object) -> None:
+    if not isinstance(value, bytes):
+        raise Misuse(f"got a {type(value).__name__}; expected a block's hash, such as `header.hash`")

@@ -1,0 +1,140 @@
+"""Lookup of a protocol's lemmas, and the invariant that checks them."""
+
+import inspect
+from collections.abc import Iterator, Mapping, Sequence
+from pathlib import Path
+from traceback import extract_tb
+
+from raclette.engine.effects import Effect, Persist
+from raclette.engine.events import BlockReceived, Event, Received
+from raclette.primitives.errors import Misuse
+from raclette.protocols import find_protocol
+from raclette.protocols.certified import Decided
+from raclette.protocols.kit.lab.history import RecordedHistory
+from raclette.protocols.kit.lemmas import Lemma
+from raclette.protocols.kit.messaging import SAID
+from raclette.protocols.kit.words import BlockWord, Word
+from raclette.sim.harness.checker import Checker, Violation, is_omitted
+from raclette.sim.harness.replica import Replica
+
+# The name with which `--without` leaves out all lemmas.
+LEMMAS = "lemmas"
+# Answers of the history that a violation shows: the first and the last so many.
+_ANSWERS_SHOWN = 4
+
+
+def lemmas_of(protocol: str) -> list[Lemma]:
+    """Return the lemmas in the protocol's module, and in those of its replica's class and base classes.
+
+    A lemma replaces an inherited one of the same name. Raises ConfigError for an unknown protocol.
+    """
+    module = find_protocol(protocol).module
+    makers = inspect.getmro(module.make_engine) if inspect.isclass(module.make_engine) else (module.make_engine,)
+    homes = filter(None, (*map(inspect.getmodule, reversed(makers)), module))
+    found = {value.name: value for home in homes for value in vars(home).values() if isinstance(value, Lemma)}
+    return list(found.values())
+
+
+def lemma_checkers(protocol: str) -> list[Checker]:
+    """Create the invariant of the protocol's lemmas for one world; none if it has no lemma."""
+    lemmas = lemmas_of(protocol)
+    return [Lemmas(lemmas)] if lemmas else []
+
+
+class Lemmas(Checker):
+    """Invariant: the lemmas hold for each new word of an honest replica. One instance must see all such replicas.
+
+    Words are read from the records that `say` writes, since a word for the replica itself is never sent. A replica that
+    restarts without one of these records is not bound by the word, and counts as a liar from then on. A proof assumes a
+    bound on the liars, so the checks end if they exceed it.
+    """
+
+    def __init__(self, lemmas: Sequence[Lemma]) -> None:
+        self._lemmas = lemmas
+        self._history: RecordedHistory | None = None
+        # By node id: the record of its last word of each kind.
+        self._records: dict[bytes, dict[bytes, bytes]] = {}
+
+    def booted(self, replica: Replica, records: Mapping[bytes, bytes]) -> None:
+        history, node_id = self._history_of(replica), replica.engine.node_id
+        history.names.setdefault(node_id, replica.name)
+        if not self._records.get(node_id, {}).items() <= records.items():
+            history.faulty.add(node_id)
+
+    def interrupted(self, replica: Replica, event: Event, effects: tuple[Effect, ...]) -> None:
+        self.after(replica, event, effects)
+
+    def after(self, replica: Replica, event: Event, effects: tuple[Effect, ...]) -> None:
+        for violation in self.violations(replica, event, effects):
+            violation.report()
+
+    def violations(self, replica: Replica, event: Event, effects: tuple[Effect, ...]) -> list[Violation]:
+        """Record the blocks and words of an event, and return a violation for each lemma that a word breaks."""
+        if not replica.honest or is_omitted(LEMMAS):
+            return []
+        history = self._history_of(replica)
+        if isinstance(event, BlockReceived):
+            history.add_header(event.block.header)
+        elif isinstance(event, Received) and isinstance(event.message, BlockWord | Decided):
+            history.add_header(event.message.header)
+        found: list[Violation] = []
+        for effect in effects:
+            if isinstance(effect, Persist) and effect.key.startswith(SAID) and effect.value is not None:
+                word = replica.engine.codec.decode(effect.value)
+                self._records.setdefault(word.sender, {})[effect.key] = effect.value
+                if isinstance(word, BlockWord):
+                    history.add_header(word.header)
+                if word not in history:
+                    found += self._check(replica, word, history)
+                    history.add(word)
+        return found
+
+    def _history_of(self, replica: Replica) -> RecordedHistory:
+        if self._history is None:
+            self._history, world = RecordedHistory(replica.engine), replica.world
+            self._history.faulty.update(node_id for number, node_id in enumerate(world.ids) if number in world.liars)
+        return self._history
+
+    def _check(self, replica: Replica, word: Word, history: RecordedHistory) -> Iterator[Violation]:
+        tolerated = history.committee.faults if replica.engine.parameters.bears_liars else 0
+        if history.weigh(history.faulty) > tolerated:
+            replica.world.excuse(f"{LEMMAS}: not checked once liars and replicas that lost a word exceed the tolerance")
+        elif word.sender not in history.faulty:
+            for lemma in self._lemmas:
+                if not is_omitted(lemma.name) and (detail := _failure(lemma, word, history)):
+                    yield Violation(lemma.name, detail, replica.number)
+
+
+def _failure(lemma: Lemma, word: Word, history: RecordedHistory) -> str:
+    """Describe how the word breaks the lemma, or the mistake in the lemma's code; empty if it holds."""
+    try:
+        if type(word) not in history.declared(lemma.kinds):
+            return ""
+        holds: object = lemma.holds(word, history)
+        if not isinstance(holds, bool):
+            given = "None" if holds is None else f"a {type(holds).__name__}"
+            raise Misuse(f"it returned {given}; expected True if the lemma holds, and False if not")
+        return "" if holds else _explain(lemma, word, history)
+    except Exception as error:
+        what = str(error) if isinstance(error, Misuse) else f"{type(error).__name__}: {error}"
+        return f"mistake in the lemma at {_line_of(lemma, error)}: {what} (checking {history.describe(word)})"
+
+
+def _explain(lemma: Lemma, word: Word, history: RecordedHistory) -> str:
+    """Run a broken lemma again, and return its sentence, the word, and what the history has answered."""
+    answers: list[str] = []
+    history.answers = answers
+    try:
+        lemma.holds(word, history)
+    finally:
+        history.answers = None
+    if len(answers) > 2 * _ANSWERS_SHOWN + 1:
+        answers[_ANSWERS_SHOWN:-_ANSWERS_SHOWN] = [f"({len(answers) - 2 * _ANSWERS_SHOWN} more answers)"]
+    return "; ".join([f'"{lemma.sentence}" Broken by {history.describe(word)}', *answers])
+
+
+def _line_of(lemma: Lemma, error: Exception) -> str:
+    """Return the error's innermost line in the lemma's file, or else the lemma's first line."""
+    code = lemma.holds.__code__
+    lines = [frame.lineno for frame in extract_tb(error.__traceback__) if frame.filename == code.co_filename]
+    return f"{Path(code.co_filename).name}:{lines[-1] if lines else code.co_firstlineno}"

@@ -1,0 +1,49 @@
+"""Lemmas: the steps of a protocol's safety proof, as functions that the exam and the hunt check. No node runs them."""
+
+import inspect
+from collections.abc import Callable
+from dataclasses import dataclass
+from typing import Any, TypeAlias
+
+from raclette.primitives.errors import Misuse
+from raclette.protocols.kit.history import History
+from raclette.protocols.kit.words import Word
+
+Check: TypeAlias = Callable[[Any, History], bool]
+
+
+@dataclass(frozen=True)
+class Lemma:
+    """A statement about each honest word of these `kinds`; `holds` is the author's function."""
+
+    kinds: tuple[type[Word], ...]
+    holds: Check
+
+    @property
+    def name(self) -> str:
+        """The invariant's name, in findings and for `--without`."""
+        return "lemma-" + self.holds.__name__.strip("_").replace("_", "-")
+
+    @property
+    def sentence(self) -> str:
+        """The first paragraph of the function's docstring, or else its name."""
+        text = inspect.getdoc(self.holds) or self.holds.__name__.replace("_", " ")
+        return " ".join(text.partition("\n\n")[0].split())
+
+
+def lemma(*kinds: type[Word]) -> Callable[[Check], Lemma]:
+    """Declare a function `(word, history) -> bool` that holds whenever an honest replica signs a word of these kinds.
+
+    `Word` stands for all kinds. The function stands at the top level of the protocol's file, and its docstring states
+    the lemma. Raises Misuse.
+    """
+    if not kinds or not all(isinstance(kind, type) and issubclass(kind, Word) for kind in kinds):
+        given = ", ".join(getattr(kind, "__name__", repr(kind)) for kind in kinds) or "nothing"
+        raise Misuse(f"@lemma got {given}; expected the classes of the signed words to check, as in @lemma(Vote)")
+
+    def declare(holds: Check) -> Lemma:
+        if not holds.__qualname__.isidentifier() or len(inspect.signature(holds).parameters) != 2:
+            raise Misuse(f"lemma {holds.__qualname__}: expected a function of (word, history) at the file's top level")
+        return Lemma(kinds, holds)
+
+    return declare

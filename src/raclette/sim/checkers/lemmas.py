@@ -1,0 +1,42 @@
+"""Checker of a kit protocol's lemmas on whole nodes."""
+
+from collections.abc import Sequence
+from typing import Any
+
+from raclette.engine.effects import Effect
+from raclette.engine.events import Event
+from raclette.node.node import Node
+from raclette.protocols.kit.lab.lemmas import LEMMAS, Lemmas
+from raclette.protocols.kit.lemmas import Lemma
+from raclette.sim.checkers.contract import RunViolation, Subject
+from raclette.sim.checkers.engine_invariants import OnReplicas, records_of
+from raclette.sim.world import World
+from raclette.sim.wrapped_engine import NodeWorld
+
+
+class LemmasOnNodes(OnReplicas):
+    """Checker with one history for each term. It reports each broken lemma once, under the lemma's own name."""
+
+    name = LEMMAS
+
+    def __init__(self, subject: Subject, lemmas: Sequence[Lemma]) -> None:
+        super().__init__(subject)
+        self._lemmas = lemmas
+        self._of_term: dict[NodeWorld, Lemmas] = {}
+
+    @property
+    def excuses(self) -> set[str]:
+        """The reasons for which words were not checked."""
+        return {reason for term in self._of_term for reason in term.excuses}
+
+    def _watch(self, world: World, replica: Any, node: Node) -> None:
+        lemmas = self._of_term.setdefault(replica.world, Lemmas(self._lemmas))
+        lemmas.booted(replica, records_of(node))
+
+        def watch(event: Event, effects: tuple[Effect, ...]) -> tuple[Effect, ...]:
+            for broken in lemmas.violations(replica, event, effects):
+                if all(known.checker != broken.checker for known in self.violations):
+                    self.violations.append(RunViolation(broken.checker, world.kernel.now, replica.place, broken.detail))
+            return effects
+
+        replica.bare.wrap(watch)
