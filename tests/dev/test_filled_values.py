@@ -5,6 +5,7 @@ from dev_world import World
 
 from raclette.dev.typed_data import encode_typed
 from raclette.rpc.errors import RpcError
+from raclette.rpc.parameter_types import read_block
 
 CONTRACT, UNFUNDED = "0x" + "c0" * 20, "0x" + "5b" * 20
 pytestmark = pytest.mark.slow
@@ -29,6 +30,36 @@ def test_estimate_without_fees_suffices_for_a_contract_that_stores_a_fee(world, 
     ]
     assert world.number("eth_estimateGas", call | {"from": UNFUNDED}) > 21_000
     assert world.send(to=CONTRACT, gas=hex(min(estimates)))["status"] == "0x1"
+
+
+def behind_callers(world, code, depth):
+    """Give CONTRACT this code, and return a call that reaches it through callers which ignore a failure."""
+    world.ask("anvil_setCode", callee := CONTRACT, f"0x{code}")
+    for number in range(depth):
+        world.ask("anvil_setCode", caller := f"0x{0xCA1100 + number:040x}", f"0x5f5f5f5f5f73{callee[2:]}5af100")
+        callee = caller
+    return {"from": world.accounts[0], "to": callee}
+
+
+@pytest.mark.parametrize(("slots", "depth", "value"), [(1, 1, "6001"), (3, 4, "6001"), (200, 2, "6001"), (3, 1, "48")])
+def test_estimate_starves_no_inner_call_whose_failure_is_caught(world, slots, depth, value):
+    call = behind_callers(world, "".join(f"{value}60{slot:02x}55" for slot in range(slots)), depth)
+    gas = world.number("eth_estimateGas", call)
+    used = int(world.send(to=call["to"], gas=hex(gas))["gasUsed"], 16)
+    assert world.number("eth_getStorageAt", CONTRACT, "0x0", "latest")
+    assert gas < 1.1 * used
+
+
+def test_estimate_for_a_callee_that_burns_all_gas_is_what_it_burns(world):
+    call = behind_callers(world, "fe", 1) | {"gas": hex(1_000_000)}
+    assert world.ask("eth_estimateGas", call) == world.send(to=call["to"], gas=call["gas"])["gasUsed"]
+
+
+def test_block_number_may_be_a_plain_number():
+    assert read_block(17) == read_block("0x11")
+    for wrong in (True, -1, 0.5):
+        with pytest.raises(ValueError, match="hex quantity"):
+            read_block(wrong)
 
 
 @pytest.mark.parametrize(("shift", "bits"), [(0, 160), (160, 96), (8, 112), (0, 255), (0, 256)])

@@ -140,6 +140,8 @@ def read_count(value: Any) -> int:
 
 def read_block(value: Any) -> BlockRef:
     """Parse a block tag, number, hash or EIP-1898 object."""
+    if type(value) is int and value >= 0:  # as on Anvil and Hardhat
+        value = hex(value)
     if isinstance(value, dict):
         return _read_block_object(value)
     if isinstance(value, str):

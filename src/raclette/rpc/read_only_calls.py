@@ -251,12 +251,14 @@ def words_of(error: str) -> str:
 
 
 async def estimate(question: ReadOnlyCall, high: int) -> int:
-    """Return nearly the least gas, at most `high`, with which the call succeeds. Raises RpcError if none does."""
+    """Return nearly the least gas, at most `high`, with which the call acts as with `high`.
+
+    Raises RpcError if it fails with `high`.
+    """
     message, state, asked = question.message, question.state, high
-    if message.max_fee:
-        high = min(high, max(0, read_account(state, message.sender).balance - message.value) // message.max_fee)
+    high = _affordable(question, high)
     is_transfer = message.to is not None and not message.data and not question.ledger.code(message.to, state)
-    if is_transfer and high > GAS_TRANSACTION and await _suffices(question, GAS_TRANSACTION):
+    if is_transfer and high > GAS_TRANSACTION and _has_succeeded(await question.attempt(GAS_TRANSACTION)):
         return GAS_TRANSACTION
     result = await question.attempt(high)
     if result is None or result.error == "out-of-gas":
@@ -264,28 +266,67 @@ async def estimate(question: ReadOnlyCall, high: int) -> int:
         raise server_error(f"gas required exceeds allowance ({high}){advice}")
     if result.error is not None:
         raise await question.failure(result, gas=high)
-    low = result.gas_used - 1
+    low, ample = result.gas_used - 1, _AmpleRun(question, high, result)
     # Most calls need what they have used, or what they have passed on as well: 63/64 of the gas, and the stipend.
     for guess in (result.gas_used, (result.gas_used + STIPEND) * 64 // 63):
         if guess >= high:
             break
-        if await _suffices(question, guess):
+        if await ample.is_matched_with(guess):
             high = guess
             break
         low = guess
     while low + 1 < high and high - low > high * ESTIMATE_ERROR:
         await asyncio.sleep(0)  # attempts may run on the event loop
         middle = min((low + high) // 2, 2 * low)
-        if await _suffices(question, middle):
+        if await ample.is_matched_with(middle):
             high = middle
         else:
             low = middle
     return high
 
 
-async def _suffices(question: ReadOnlyCall, gas: int) -> bool:
-    result = await question.attempt(gas)
+async def suffices(question: ReadOnlyCall, gas: int, high: int) -> bool:
+    """Return whether the call succeeds with `gas`, and acts as with `high`, or with all that its sender can pay."""
+    high = _affordable(question, high)
+    return await _AmpleRun(question, high, await question.attempt(high)).is_matched_with(gas)
+
+
+def _affordable(question: ReadOnlyCall, gas: int) -> int:
+    message = question.message
+    if not message.max_fee:
+        return gas
+    return min(gas, max(0, read_account(question.state, message.sender).balance - message.value) // message.max_fee)
+
+
+@dataclass(slots=True)
+class _AmpleRun:
+    """A call's `result` with the most `gas`. Success with less proves little: a caller may catch a starved callee."""
+
+    question: ReadOnlyCall
+    gas: int
+    result: Result | None
+    # Whether its work already differs with slightly less gas, as if a callee burns all. Then any success counts.
+    depends_on_gas: bool | None = None
+
+    async def is_matched_with(self, gas: int) -> bool:
+        """Return whether the call succeeds with `gas`, and does the same work."""
+        if not _has_succeeded(result := await self.question.attempt(gas)):
+            return False
+        if _work_of(result) == _work_of(self.result):
+            return True
+        if self.depends_on_gas is None:
+            nearly_all = await self.question.attempt(self.gas - self.gas // 128)
+            self.depends_on_gas = _work_of(nearly_all) != _work_of(self.result)
+        return self.depends_on_gas
+
+
+def _has_succeeded(result: Result | None) -> bool:
     return result is not None and result.succeeded
+
+
+def _work_of(result: Result | None) -> object:
+    """Return what tells two paths through the contracts apart. Data is left out, since it may report the gas."""
+    return result and (result.gas_used, result.gas_most, [log.topics[:1] for log in result.logs], len(result.moves))
 
 
 # Access lists

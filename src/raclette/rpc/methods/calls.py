@@ -18,7 +18,7 @@ from raclette.rpc.methods.fees import bid
 from raclette.rpc.methods.state import ask_ledger
 from raclette.rpc.overrides import ACCOUNTS, BLOCK_FIELDS
 from raclette.rpc.parameter_types import BLOCK, CALL, LATEST, NEXT, BlockRef
-from raclette.rpc.read_only_calls import ReadOnlyCall, estimate, find_accesses, make_question, words_of
+from raclette.rpc.read_only_calls import ReadOnlyCall, estimate, find_accesses, make_question, suffices, words_of
 from raclette.rpc.render import access_list_json, hex_data
 from raclette.rpc.simulation import PLAN, Plan, Simulation
 from raclette.rpc.state_snapshots import StateSnapshot
@@ -44,7 +44,7 @@ async def call(context: Context, fields: Fields, ref: BlockRef, accounts: Accoun
 
 
 async def estimate_gas(context: Context, fields: Fields, ref: BlockRef, accounts: Accounts, block: Fields) -> str:
-    """Return the least gas with which the transaction succeeds, up to 1.5 % more. Fails as `eth_call` does."""
+    """Return the least gas with which the transaction does all its work, up to 1.5 % more. Fails as `eth_call` does."""
     view, ledger = context.view, context.view.ledger
     await _check_permitted(context, fields, ref)
     if not has_contracts(ledger):
@@ -87,8 +87,7 @@ async def _estimate_with_fees(context: Context, fields: Fields, question: ReadOn
     fee = max(fee, question.context.base_fee)
     priced = replace(question, message=message._replace(max_priority_fee=tip, max_fee=fee))
     try:
-        result = await priced.attempt(least)
-        return least if result is not None and result.succeeded else max(least, await estimate(priced, high))
+        return least if await suffices(priced, least, high) else max(least, await estimate(priced, high))
     except RpcError:  # a call without fees needs no funds
         return least
 
@@ -121,10 +120,8 @@ async def _estimate_next(context: Context, fields: Fields, accounts: Accounts, b
     pending = await context.lookup.pending(context.view, context.client)
     later = await make_question(context, fields, pending.block.header, accounts, block, pending.snapshot)
     try:
-        if least:
-            result = await later.attempt(least)
-            if result is not None and result.succeeded:
-                return least
+        if least and await suffices(later, least, high):
+            return least
         return max(least, await _estimate_with_fees(context, fields, later, high))
     except RpcError:
         if not least:
