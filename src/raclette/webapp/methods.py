@@ -17,6 +17,7 @@ from raclette.rpc.render import hex_data
 from raclette.rpc.table import Context, Finds, MethodTable, Parameter, Reads
 from raclette.webapp.activity import PAGE, activity_of, ask, has_treasury, header_at, is_ready, names_of
 from raclette.webapp.acts import acts_of
+from raclette.webapp.batched_sender import BatchedSender
 from raclette.webapp.changes import PageChanges
 from raclette.webapp.election_queries import ElectionQueries
 from raclette.webapp.election_transactions import election_transactions
@@ -112,6 +113,7 @@ def page_methods(genesis_hash: bytes) -> MethodTable:
     election, start = Parameter("election", TEXT), Parameter("start", COUNT, 0)
     table.add("page_electionTransactions", Finds.OWN, election, start, returns="array")(election_transactions)
     table.add("page_electorate", Finds.OWN, election, Parameter("block", BLOCK), returns="object")(electorate)
+    table.methods["eth_sendRawTransaction"] = replace(of_node["eth_sendRawTransaction"], handler=BatchedSender().send)
     shared = ElectionQueries()
     table.methods["raclette_query"] = replace(of_node["raclette_query"], handler=shared.query)
     table.add("page_weights", Reads.NODE, election, returns="array")(shared.weights)
