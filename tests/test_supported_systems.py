@@ -195,6 +195,19 @@ def test_make_finds_a_supported_python_unless_one_is_given(checkout: Checkout) -
 
 
 @pytest.mark.slow
+@pytest.mark.parametrize("installer", ["uv", "micromamba"])
+def test_make_gets_a_supported_python_from_an_installer(checkout: Checkout, installer: str) -> None:
+    checkout.add_python("python3", "3.99")
+    checkout.add_python("fetched", THIS)
+    folder = f"build/python{VERSIONS[-1]}/bin"
+    script = f"#!/bin/sh\nmkdir -p {folder} && {shutil.which('cp')} {checkout.tools}/fetched {folder}/python\n"
+    (checkout.tools / installer).write_text(script)
+    (checkout.tools / installer).chmod(0o755)
+    done = checkout.make("setup")
+    assert done.returncode == 0, done.stderr
+
+
+@pytest.mark.slow
 @pytest.mark.parametrize("change", ["unfinished", "moved", "another Python"])
 def test_make_replaces_an_unusable_environment(checkout: Checkout, change: str) -> None:
     checkout.add_python("python3", THIS)

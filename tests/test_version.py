@@ -39,7 +39,7 @@ def test_changelog_sorts_each_release_under_the_four_headings():
     for version, text in _SECTIONS:
         headings = re.findall(r"^### (.*)\n\n(?!#)", text, re.M)
         assert 0 < len(headings) == text.count("\n### "), version
-        assert headings == [one for one in ("Breaking", "Security", "Added", "Fixed") if one in headings], version
+        assert headings == [one for one in ("Upgrade steps", "Security", "Added", "Fixed") if one in headings], version
 
 
 def test_changelog_dates_each_release():
@@ -58,6 +58,7 @@ def test_source_takes_its_version_from_one_module():
         ("a/code.py", b"x = 2\n", True),
         ("a/new.py", b"", True),
         ("a/scenario.toml", b"", True),
+        ("a/page.js", b"", True),
         ("a/table.json", b"{}", True),
         ("a/compiled.pyc", b"1", True),
         ("a/code.py", b"x = 1\r\n", False),
@@ -124,4 +125,4 @@ def test_extra_locked_has_the_versions_of_the_lock_file():
 def test_guides_for_servers_pin_the_release_and_its_libraries():
     guides = [*ROOT.glob("docs/use/*.md"), *ROOT.glob("docs/operate/*.md")]
     sources = {one for guide in guides for one in re.findall(r"'[^'\n]*git\+.*|git\+.*", guide.read_text("utf-8"))}
-    assert sources == {"'raclette[locked] @ git+ADDRESS@RELEASE'"}
+    assert {source.removesuffix('"') for source in sources} == {"'raclette[locked] @ git+ADDRESS@RELEASE'"}

@@ -13,8 +13,8 @@ from importlib.resources.abc import Traversable
 VERSION = "0.18.1"
 # The only release that does not tell peers, clients and sweep folders its `software()`.
 UNIDENTIFIED = "0.1.0"
-# Code and the data that it computes with. `.pyc` counts only outside `__pycache__`: in an installation without sources.
-_SUFFIXES = (".py", ".pyc", ".json", ".toml")
+# Code, pages and data. `.pyc` counts only outside `__pycache__`: in an installation without sources.
+_SUFFIXES = (".py", ".pyc", ".json", ".toml", ".js", ".html", ".css")
 _FINGERPRINT_DIGITS = 8
 # The folder of the package into which a build copies the manual and the examples. A clone has them at its root.
 MANUAL_FOLDER = "manual_files"

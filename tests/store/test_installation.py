@@ -39,3 +39,13 @@ def test_install_command_fits_the_installer(tmp_path, monkeypatch, marker, packa
         patch.setattr(sys, "executable", "/my env/python")
         command = installation.install_command("lab")
     assert command == expected
+
+
+@pytest.mark.parametrize(
+    ("marker", "record"),
+    [("uv-receipt.toml", 'extras = ["locked"]'), ("pipx_metadata.json", '"package_or_url": "raclette[locked]@ git"')],
+)
+def test_install_command_keeps_the_locked_versions(tmp_path, monkeypatch, marker, record):
+    (tmp_path / marker).write_text(record)
+    monkeypatch.setattr(sys, "prefix", str(tmp_path))
+    assert ",locked] @" in installation.install_command("lab")

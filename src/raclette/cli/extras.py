@@ -1,6 +1,7 @@
 """Checks for the optional dependencies of `raclette[lab]`."""
 
 from importlib.util import find_spec
+from traceback import walk_tb
 
 from raclette.primitives.errors import ConfigError
 from raclette.store.installation import install_command
@@ -19,6 +20,17 @@ def is_of_lab(module: str) -> bool:
 def missing(module: str) -> str:
     """Return the error message for a missing module."""
     return f"{module.partition('.')[0]} is not installed; it comes with: {install_command('lab')}"
+
+
+def why_unusable(error: Exception) -> str:
+    """Return the message for an error from importing a package of the extra; empty for any other error."""
+    if isinstance(error, ModuleNotFoundError) and is_of_lab(error.name or ""):
+        return missing(error.name or "")
+    frames = [frame for frame, _ in walk_tb(error.__traceback__) if frame.f_code.co_name == "<module>"]
+    if not (modules := [name for frame in frames if is_of_lab(name := frame.f_globals.get("__name__", ""))]):
+        return ""
+    cause = " ".join(str(error).split())
+    return f"{modules[-1].partition('.')[0]} cannot be loaded: {cause}; see `raclette docs install#supported-systems`"
 
 
 def need(*modules: str) -> None:

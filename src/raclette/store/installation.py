@@ -1,6 +1,7 @@
 """The command that adds an extra to this installation, for messages about a missing package."""
 
 import json
+import re
 import shlex
 import sys
 from pathlib import Path
@@ -20,6 +21,8 @@ def install_command(extra: str) -> str:
         if Path(sys.prefix, marker).exists():
             # These tools rebuild the environment, and would drop an extra that is not named.
             extras = ",".join(name for name, package in _EXTRAS.items() if name == extra or _origins(package))
+            if re.search(r"\[[^\]]*\blocked\b", Path(sys.prefix, marker).read_text("utf-8")):
+                extras += ",locked"  # it brings no package, so only the tool's own record shows it
             return f"{command} " + shlex.quote(f"raclette[{extras}] @ {source or 'SOURCE'}")
     python = shlex.quote(python_program())
     command = f"{python} -m pip install" if _origins("pip") else f"uv pip install --python {python}"

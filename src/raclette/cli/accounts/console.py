@@ -216,7 +216,8 @@ def _history(file: Path) -> Iterator[None]:
         return
     readline.set_completer_delims(" ")
     readline.set_completer(lambda _, index: completion(readline.get_line_buffer()[: readline.get_endidx()], index))
-    readline.parse_and_bind("tab: complete")
+    is_libedit = "libedit" in (readline.__doc__ or "")  # as in most Pythons for macOS
+    readline.parse_and_bind("bind ^I rl_complete" if is_libedit else "tab: complete")
     readline.set_history_length(HISTORY_LINES_MAX)
     with suppress(OSError):
         readline.read_history_file(file)
