@@ -8,7 +8,7 @@ import pytest
 from raclette.lab.figures import Bars, Heatmap, Line
 from raclette.lab.figures.page import div
 from raclette.lab.figures.picture import draw
-from raclette.lab.report.sweep import estimates, metric_figures, write_sweep_report
+from raclette.lab.report.sweep import estimates, metric_figures, sweep_overview, write_sweep_report
 from raclette.lab.report.sweep_axes import dimensions
 from raclette.lab.sweep import Axis
 from raclette.lab.sweep.results import Row
@@ -52,6 +52,25 @@ def test_an_axis_of_words_becomes_bars() -> None:
     (figure,) = metric_figures(named, [Axis("network", ("lan", "wan"))], "height")
     assert isinstance(figure.layers[0], Bars)
     assert list(figure.layers[0].labels) == ["lan", "wan"]
+
+
+def test_report_draws_durations_as_a_sorted_curve_in_their_finest_unit() -> None:
+    axis = Axis("network.latency", ("0.1s", "2.5ms", 0, "40ms"))
+    runs = [{axis.key: value, "seed": 1, "agreed": True, "height": height} for height, value in enumerate(axis.values)]
+    answer, figures = sweep_overview(runs, [axis])
+    assert "at network latency = 100 ms" in answer[0]
+    for figure in (figures[0], *metric_figures(runs, [axis], "height")):
+        (line,) = figure.layers
+        assert isinstance(line, Line)
+        assert (list(line.x), list(line.y)) == ([0, 2.5, 40, 100], [2, 1, 3, 0])
+        assert figure.x.label == "network latency (ms)"
+
+
+@pytest.mark.parametrize("values", [("1s", "1000ms"), ("1s", "never")])
+def test_report_keeps_bars_unless_all_values_are_different_durations(values: tuple[str, str]) -> None:
+    runs = [{"wait": value, "seed": 1, "height": 1} for value in values]
+    (figure,) = metric_figures(runs, [Axis("wait", values)], "height")
+    assert isinstance(figure.layers[0], Bars)
 
 
 def test_a_quantity_that_no_row_has_is_no_figure() -> None:

@@ -12,7 +12,7 @@ from raclette.lab.report.document import Document
 from raclette.lab.report.names import capital, counted, name_and_unit, split_label
 from raclette.lab.report.race_figures import THEORY, honest_line, theory_curve
 from raclette.lab.report.statistics import Estimate
-from raclette.lab.report.sweep_axes import Place, dimensions, say_place, value_in
+from raclette.lab.report.sweep_axes import Place, dimensions, say_place, value_in, with_numeric_durations
 from raclette.lab.report.sweep_summary import Curve, formula_threshold, payoff, trend
 from raclette.lab.scenario.summary import over_seeds
 from raclette.lab.sweep.axes import Axis as SweepAxis
@@ -111,7 +111,7 @@ def _analyse(
     rows: Sequence[Row], axes: Sequence[SweepAxis], metrics: Sequence[str], labels: Mapping[str, str]
 ) -> "tuple[list[_Results], list[_Results], list[str]]":
     """Return the results of all metrics, those that are shown, and the summary."""
-    good = [row for row in rows if not row.get("error")]
+    good, axes, labels = with_numeric_durations([row for row in rows if not row.get("error")], axes, labels)
     results = [_Results(good, axes, metric, labels) for metric in metrics or usual_metrics(good)]
     shown = [each for each in results if metrics or each.changes]
     lead = next((each for each in shown if each.metric != "agreed" and axes), None)
@@ -123,7 +123,8 @@ def metric_figures(
     rows: Sequence[Row], axes: Sequence[SweepAxis], metric: str, labels: Mapping[str, str] | None = None
 ) -> list[Figure]:
     """Return the metric's curves (bars if no axis is numeric), and a heat map for two axes; none without estimates."""
-    return _figures(_Results(rows, axes, metric, labels or {}))
+    rows, axes, labels = with_numeric_durations(rows, axes, labels or {})
+    return _figures(_Results(rows, axes, metric, labels))
 
 
 def estimates(rows: Iterable[Row], axes: Sequence[SweepAxis], metric: str) -> dict[Place, Estimate]:

@@ -1,13 +1,15 @@
 """Axes of a sweep as its report shows them: their names in words, their order, and which one is x."""
 
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Any, TypeAlias
 
 from raclette.lab.figures import Axis
 from raclette.lab.report.names import key_and_unit, listed, split_label
+from raclette.lab.scenario.values import in_common_unit
 from raclette.lab.sweep.axes import Axis as SweepAxis
 from raclette.lab.sweep.axes import Value
+from raclette.lab.sweep.results import Row
 
 Place: TypeAlias = tuple[Value, ...]
 # A numeric axis is logarithmic if its ends differ by this factor and half of its values lie in its first tenth.
@@ -95,6 +97,29 @@ def _suffix(unit: str) -> str:
     return f" {unit}" if unit and unit != "0 to 1" else ""
 
 
+def with_numeric_durations(
+    rows: Sequence[Row], axes: Sequence[SweepAxis], labels: Mapping[str, str]
+) -> tuple[Sequence[Row], list[SweepAxis], dict[str, str]]:
+    """Return copies in which each axis of durations has numbers, and its label their unit."""
+    converted, named = list(axes), dict(labels)
+    for position, axis in enumerate(axes):
+        try:
+            numbers, unit = in_common_unit(axis.values)
+        except ValueError:
+            continue
+        if len(set(numbers)) < len(numbers):  # "1s" and "1000ms" would count the same seeds twice in one point
+            continue
+        number_of = dict(zip(axis.values, numbers, strict=True))
+        rows = [row | {axis.key: number_of[row[axis.key]]} for row in rows]
+        converted[position] = replace(axis, values=tuple(numbers))
+        named[axis.key] = f"{_name_and_unit(axis.key, labels)[0]} ({unit})"
+    return rows, converted, named
+
+
+def _name_and_unit(key: str, labels: Mapping[str, str]) -> tuple[str, str]:
+    return split_label(labels[key]) if key in labels else key_and_unit(key)
+
+
 def dimensions(axes: Sequence[SweepAxis], labels: Mapping[str, str]) -> list[Dimension]:
     """Return the axes with x first; `labels` replace the default names of keys.
 
@@ -111,7 +136,7 @@ def dimensions(axes: Sequence[SweepAxis], labels: Mapping[str, str]) -> list[Dim
 
 
 def _dimension(axis: SweepAxis, labels: Mapping[str, str]) -> Dimension:
-    names = [split_label(labels[key]) if key in labels else key_and_unit(key) for key in axis.keys]
+    names = [_name_and_unit(key, labels) for key in axis.keys]
     settings = {value_in(axis, dict(pairs)): tuple(value for _, value in pairs) for pairs in axis.settings()}
     if Dimension(axis, names, settings).numeric:
         settings = {value: settings[value] for value in sorted(settings, key=float)}

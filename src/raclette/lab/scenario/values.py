@@ -3,6 +3,7 @@
 Parsing uses decimals, so that "0.3" is 300,000 parts per million on every machine.
 """
 
+from collections.abc import Sequence
 from decimal import Decimal
 from string import ascii_letters
 from typing import Annotated, Any
@@ -51,6 +52,17 @@ def parse_duration(value: Any, *, negative: bool = False) -> int:
     if time is None or abs(time) > DURATION_MAX or (time < 0 and not negative):
         raise ValueError(f"{quoted(value)}; accepted is {DURATION_ACCEPTED}{', of at least 0' if not negative else ''}")
     return time
+
+
+def in_common_unit(durations: Sequence[Any]) -> tuple[list[int | float], str]:
+    """Return durations as numbers in the finest of their units, and that unit. Raises ValueError for other values."""
+    times = [parse_duration(each, negative=True) for each in durations]
+    units = [_measure(each)[1] for each in durations if isinstance(each, str)]
+    if not units:
+        raise ValueError(f"{quoted(durations)}; accepted is {DURATION_ACCEPTED}")
+    unit = min(units, key=_TIMES.__getitem__)
+    size = _TIMES[unit]
+    return [time / size if time % size else time // size for time in times], unit
 
 
 def parse_seconds(value: Any) -> int:
