@@ -35,6 +35,7 @@ ON_USE = (
     "protocols/kit/",
     "rpc/",
     "store/shared_folder.py",
+    "store/sources.py",
     "webapp/",
 )
 # The RPC is Ethereum's, so it shares these formats with the ledger `evm`. None of them executes a contract.

@@ -12,12 +12,12 @@ from raclette.lab.python_values import read_axes, read_overrides, read_seeds, re
 from raclette.lab.scenario import Outcome, Scenario, ScenarioFile, open_scenario, read_scenario
 from raclette.lab.scenario.run import Job, outcome_of, run_job
 from raclette.lab.sweep.axes import Axis
+from raclette.lab.sweep.own_code import OwnCode, own_code
 from raclette.lab.sweep.plan import check_size, combinations
 from raclette.lab.sweep.scenario import check_axes, row_of
 from raclette.lab.workers import Workers
 from raclette.live.process_usage import usable_cores
 from raclette.primitives.errors import ConfigError
-from raclette.store.extensions import LEDGER, PROTOCOL, refuse_changed
 
 # Most runs of a call that keep their records. A run without one is repeated when it is drawn.
 RECORDS_MAX = 5
@@ -133,16 +133,22 @@ class _Point(NamedTuple):
 
 def _run(file: ScenarioFile, axes: Sequence[Axis], points: Sequence[_Point], jobs: int | None, progress: bool) -> Table:
     processes = 0 if jobs is None else whole_number("jobs", jobs)
-    for point in points:  # new processes would load other code than this one runs
-        refuse_changed(PROTOCOL, point.scenario.protocol.name)
-        refuse_changed(LEDGER, point.scenario.ledger)
+    code = own_code({point.scenario.protocol.name for point in points}, {point.scenario.ledger for point in points})
+    _refuse_changed(code)
     cells = [(point, seed) for point in points for seed in point.scenario.seeds]
     folder = file.folder.absolute()
     work = [Job(point.scenario, seed, folder, len(cells) <= RECORDS_MAX) for point, seed in cells]
     finished = _execute(work, processes)
     outcomes = dict(_counted(finished, file.name, len(work)) if progress else finished)
+    _refuse_changed(code)
     title = points[0].scenario.title or file.name
     return Table(title, axes, (Run(title, point.values, work[i], outcomes[i]) for i, (point, _) in enumerate(cells)))
+
+
+def _refuse_changed(code: OwnCode) -> None:
+    """Raise ConfigError after an edit: this process runs the old code, and new workers would load the new."""
+    if difference := code.difference():
+        raise ConfigError(f"{difference} since this process loaded the code; restart Python or the notebook's kernel")
 
 
 def _run_numbered(item: tuple[int, Job]) -> Outcome:

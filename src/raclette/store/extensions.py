@@ -37,8 +37,6 @@ SOURCE_BYTES_MAX = 1 << 20
 LISTED_MAX = 500
 # Prefix of users' modules in `sys.modules`, which avoids clashes such as "token".
 _PREFIX = "raclette_own_"
-# The source of each module file that this process has run.
-_LOADED: dict[Path, bytes] = {}
 
 
 class Kind(NamedTuple):
@@ -127,6 +125,7 @@ def _of_package(entry: "EntryPoint", kind: Kind) -> ModuleType:
         raise ConfigError(f"{entry.value} (an installed {kind.word}): {type(error).__name__}: {error}") from error
     if not hasattr(module, kind.maker):
         raise ConfigError(f"{entry.value} (an installed {kind.word}) has no {kind.maker}()")
+    _record_sources(module)
     return module
 
 
@@ -220,17 +219,15 @@ def _run(file: Path, name: str) -> ModuleType:
     except (Exception, SystemExit) as error:
         del sys.modules[called]
         raise ConfigError(_said(file, error)) from error
-    _LOADED[file] = file.read_bytes()
+    _record_sources(module)
     return module
 
 
-def refuse_changed(kind: Kind, name: str) -> None:
-    """Raise ConfigError if the file of this extension has been edited since it was loaded."""
-    for file in (each.resolve() for each in _files(name)):
-        if file in _LOADED and file.read_bytes() != _LOADED[file]:
-            raise ConfigError(
-                f"{file} has changed since this process loaded the {kind.word}; restart Python or the notebook's kernel"
-            )
+def _record_sources(module: ModuleType) -> None:
+    """Hash the module's files now, before an edit can make them differ from the loaded code."""
+    from raclette.store.sources import sources_of  # not needed by a validator without extensions
+
+    sources_of(module)
 
 
 def _said(file: Path, error: BaseException) -> str:

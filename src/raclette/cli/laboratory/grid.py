@@ -2,7 +2,7 @@
 
 import shlex
 from collections.abc import Callable, Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
@@ -20,6 +20,7 @@ if TYPE_CHECKING:
 
 SHOWN_ERRORS_MAX = 5
 _EARLIER = "measured by another version of Raclette, whose defaults and metric definitions may differ"
+_UNRECORDED = "measured by a version of Raclette that did not record the custom code, which may have changed since"
 
 
 @dataclass(frozen=True)
@@ -82,6 +83,7 @@ def read_grid(
     from raclette.lab.scenario.metrics import METRICS
     from raclette.lab.sweep import make_plan, parse_axis
     from raclette.lab.sweep.axes import parse_labels
+    from raclette.lab.sweep.own_code import own_code
     from raclette.lab.sweep.plan import FORMER_TABLES, MODELS, check_size, combinations, revisions_of
     from raclette.lab.sweep.scenario import check_axes, check_columns
 
@@ -100,16 +102,17 @@ def read_grid(
     def scenario_of(values: Mapping[str, Any]) -> "Scenario":
         return scenario_from(with_values(raw, values), beyond=beyond, folder=opened.folder)
 
-    used = set()
+    protocols, ledgers, fidelities = set(), set(), set()
     for values in combinations(axes):
         scenario = scenario_of(dict(values))
         check_columns(metrics, scenario)
-        used.add(scenario.protocol.name)
+        protocols.add(scenario.protocol.name)
+        ledgers.add(scenario.ledger)
         if where is None:  # simulated: a testbed has no fidelity
-            used.add(scenario.fidelity)
+            fidelities.add(scenario.fidelity)
     check_axes(axes, scenario_of)
-    revisions = revisions_of(used)
-    plan = make_plan(given, axes, seeds, MODELS[-1] + revisions)
+    revisions = revisions_of([*protocols, *fidelities])
+    plan = replace(make_plan(given, axes, seeds, MODELS[-1] + revisions), code=own_code(protocols, ledgers))
     return Grid(file, over, opened, raw, axes, plan, beyond, metrics, named, former, bool(revisions))
 
 
@@ -124,8 +127,8 @@ def run_grid(
     """Let `work` run the cells missing from the journal in `directory`, then write and print the results.
 
     Runs that did not finish count as missing. `command` reproduces the rows. Exits with VERDICT_FAILED if a run failed
-    or broke a property unexpectedly. A folder with other defaults is only reported; if it lacks runs, the exit code is
-    USAGE.
+    or broke a property unexpectedly. A folder with other defaults or unrecorded custom code is only reported; if it
+    lacks runs, the exit code is USAGE. Raises ConfigError for a folder with rows of other custom code.
     """
     from raclette.lab.report.sweep import write_sweep_report
     from raclette.lab.scenario.notes import default_notes
@@ -135,14 +138,16 @@ def run_grid(
 
     directory = report_for(directory, sweep=True) or directory
     plan, is_earlier = _plan_for(directory, grid)
-    if not is_earlier:
+    header = {"plan": plan.name, "command": command, "cells": len(plan.cells)}
+    caveat = _EARLIER if is_earlier else _check_own_code(directory, header, plan)
+    if not caveat:
         _tell_tables(grid, plan)
-    with Journal(directory, {"plan": plan.name, "command": command, "cells": len(plan.cells)}) as journal:
-        if not is_earlier:
+    with Journal(directory, header) as journal:
+        if not caveat:
             journal.forget_failures()
         before = len(journal.rows)
         try:
-            if not is_earlier:
+            if not caveat:
                 work(plan, journal)
         except KeyboardInterrupt:
             kept = f"{len(journal.rows)} of {len(plan.cells)} runs are kept in {directory}"
@@ -152,8 +157,9 @@ def run_grid(
     title = str(grid.raw.get("title") or grid.file.name)
     points = {cell.values: None for cell in plan.cells}
     notes = list(dict.fromkeys(note for values in points for note in default_notes(grid.scenario(dict(values)))))
-    if is_earlier:
-        notes = [f"These {len(rows)} of {len(plan.cells)} runs were {_EARLIER}."]
+    if caveat:
+        notes = [f"These {len(rows)} of {len(plan.cells)} runs were {caveat}."]
+        errors.print(notes[0], markup=False, soft_wrap=True)
 
     if len(journal.software) > 1:
         notes.append(f"These runs were made by different code: Raclette {', '.join(journal.software)}.")
@@ -182,9 +188,9 @@ def run_grid(
         _show(found)
     if unwritten:
         fail(unwritten, USAGE)
-    if missing := len(plan.cells) - len(rows) + (found["failed"] if is_earlier else 0):
+    if missing := len(plan.cells) - len(rows) + (found["failed"] if caveat else 0):
         fail(
-            f"--out {directory}: its runs were {_EARLIER}, so the remaining {missing} of {len(plan.cells)} are not "
+            f"--out {directory}: its runs were {caveat}, so the remaining {missing} of {len(plan.cells)} are not "
             "added; give another --out to repeat all runs, or finish with the version that began them",
             USAGE,
         )
@@ -192,6 +198,30 @@ def run_grid(
         errors.print("The same command repeats the failed runs.")
     if found["failed"] or found["broken"]:
         raise typer.Exit(VERDICT_FAILED)
+
+
+def _check_own_code(directory: Path, header: Mapping[str, Any], plan: "Plan") -> str:
+    """Compare the user's code with that of the folder's finished runs, or record it if there are none.
+
+    Returns why the folder takes no further rows, or "". Raises ConfigError if the code differs.
+    """
+    from raclette.lab.sweep import Journal
+    from raclette.lab.sweep.own_code import changes
+
+    if not plan.code.digests:
+        return ""
+    with Journal(directory, header) as journal:
+        journal.forget_failures()
+        if not journal.rows:
+            journal.set_sources(plan.code.digests)
+    if not journal.sources:
+        return _UNRECORDED
+    if changed := changes(journal.sources, plan.code.digests):
+        raise ConfigError(
+            f"--out {directory}: {changed} since its runs were made; give another --out to measure the new code, or "
+            "undo the edit"
+        )
+    return ""
 
 
 def _tell_tables(grid: Grid, plan: "Plan") -> None:

@@ -1,18 +1,19 @@
 """The cells of a sweep.
 
 A cell's name hashes the scenario, Raclette's version and model, the values and the seed, so finished cells can be
-reused.
+reused. The user's own code is compared apart from the names, so that a refusal can name the edited file.
 """
 
 import json
 from collections.abc import Iterable, Iterator, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field, replace
 from hashlib import sha256
 from importlib.resources import files
 from itertools import product
 from typing import Any
 
 from raclette.lab.sweep.axes import Axis, Value
+from raclette.lab.sweep.own_code import OwnCode
 from raclette.primitives.errors import ConfigError
 
 # Cells of one sweep. Each leaves a row of about a kilobyte, and the plan is kept in memory.
@@ -51,12 +52,13 @@ class Cell:
 
 @dataclass(frozen=True)
 class Plan:
-    """`scenario` is the file as read, before any value was changed."""
+    """`scenario` is the file as read, before any value was changed. Every cell must run with `code`."""
 
     scenario: Mapping[str, Any]
     axes: tuple[Axis, ...]
     seeds: tuple[int, ...]
     cells: tuple[Cell, ...]
+    code: OwnCode = field(default_factory=OwnCode)
 
     @property
     def name(self) -> str:
@@ -110,7 +112,7 @@ def earlier_plan(plan: Plan, former: Sequence[Mapping[str, Any]], name: str) -> 
     given = (plan.scenario, *({**plan.scenario, "scenario": raw} for raw in former))
     models = (*MODELS, *(MODELS[-1] + suffix for suffix in FORMER_REVISIONS))
     plans = (make_plan(each, plan.axes, plan.seeds, model) for each, model in product(given, models))
-    return next((each for each in plans if each.name == name), None)
+    return next((replace(each, code=plan.code) for each in plans if each.name == name), None)
 
 
 def has_current_model(rows: Iterable[Mapping[str, Any]]) -> bool:

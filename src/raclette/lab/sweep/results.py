@@ -50,12 +50,25 @@ class Journal:
         """Keep the row of cell `row["cell"]`; it is on disk when this returns."""
         if software() not in self.software:
             self.software.append(software())
-            plan = json.dumps(self._plan | {"software": self.software}, indent=1) + "\n"
-            write_file(self.directory / PLAN, plan.encode())
+            self._save("software", self.software)
         self._file.write(json.dumps(row).encode() + b"\n")
         self._file.flush()
         sync_file(self._file.fileno())
         self.rows[row["cell"]] = row
+
+    @property
+    def sources(self) -> Mapping[str, str]:
+        """The hashes of the user's source files that made the rows; empty in a folder of release 0.18.1 or earlier."""
+        found = self._plan.get("sources")
+        return found if isinstance(found, dict) else {}
+
+    def set_sources(self, digests: Mapping[str, str]) -> None:
+        """Record the user's source files. Call it only while there are no rows."""
+        self._save("sources", dict(digests))
+
+    def _save(self, key: str, value: object) -> None:
+        self._plan[key] = value
+        write_file(self.directory / PLAN, (json.dumps(self._plan, indent=1) + "\n").encode())
 
     def forget_failures(self) -> None:
         """Leave out the rows of runs that did not finish, so that these are run again.

@@ -2,8 +2,9 @@
 
 Each worker thread has one cell at a time, which bounds the number of futures and the loss from a crash. A cluster's
 threads are counted every second, since a batch system adds and removes them. An exception or a dead worker gives an
-error row and no retry within the call (on dask, set `distributed.scheduler.allowed-failures: 0`). A dask worker with
-other code stops the sweep and leaves no row; each cell checks that, since workers come and go.
+error row and no retry within the call (on dask, set `distributed.scheduler.allowed-failures: 0`). A worker with
+other code, Raclette's or the user's, stops the sweep and leaves no row; each cell checks that, since workers come and
+go, and files are edited.
 """
 
 import logging
@@ -13,11 +14,13 @@ import traceback
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from concurrent.futures import CancelledError
 from contextlib import contextmanager
+from dataclasses import dataclass
 from functools import partial
 from itertools import islice
 from queue import Empty, SimpleQueue
 from typing import Any
 
+from raclette.lab.sweep.own_code import OwnCode
 from raclette.lab.sweep.plan import Cell, Plan
 from raclette.lab.sweep.results import Journal, Row
 from raclette.lab.workers import Died, Workers
@@ -36,6 +39,16 @@ RunCell = Callable[[Mapping[str, Any], tuple[tuple[str, Any], ...], int], Row]
 
 class SchedulerGone(RacletteError):
     """The scheduler stopped, or cannot be reached any more. What has finished is kept."""
+
+
+@dataclass(frozen=True)
+class _OtherCode:
+    """A worker's answer in place of a row, if the user's code there is not the planned one."""
+
+    difference: str
+
+
+_Answer = Row | _OtherCode
 
 
 @contextmanager
@@ -82,7 +95,9 @@ def run_sweep(
     """
     missing = [cell for cell in plan.cells if cell.name not in journal.rows]
 
-    def keep(row: Row) -> None:
+    def keep(row: _Answer) -> None:
+        if isinstance(row, _OtherCode):
+            raise _own_code_refusal(plan.code, row, on_cluster=scheduler is not None)
         journal.add(row)
         if progress is not None:
             progress(row)
@@ -103,8 +118,8 @@ def run_sweep(
         ) from None
 
 
-def _run_here(plan: Plan, cells: Sequence[Cell], run: RunCell, workers: int) -> Iterator[Row]:
-    work = partial(run_cell, run, plan.scenario)
+def _run_here(plan: Plan, cells: Sequence[Cell], run: RunCell, workers: int) -> Iterator[_Answer]:
+    work = partial(_run_with_own_code, plan.code, run, plan.scenario)
     if not workers:
         yield from map(work, cells)
         return
@@ -113,7 +128,7 @@ def _run_here(plan: Plan, cells: Sequence[Cell], run: RunCell, workers: int) -> 
             yield _failed(cell, f"KilledWorker: {row}") if isinstance(row, Died) else row
 
 
-def _run_on(client: Any, plan: Plan, missing: list[Cell], run: RunCell, keep: Callable[[Row], None]) -> None:
+def _run_on(client: Any, plan: Plan, missing: list[Cell], run: RunCell, keep: Callable[[_Answer], None]) -> None:
     from distributed import KilledWorker
 
     scenario = dict(plan.scenario)
@@ -126,7 +141,7 @@ def _run_on(client: Any, plan: Plan, missing: list[Cell], run: RunCell, keep: Ca
             threads, recount_at = _count_threads(client), time.monotonic() + RECOUNT_S
         # One cell waits even without workers, so that an adaptive cluster starts one.
         for cell in islice(waiting, max(0, max(threads, 1) - len(running))):
-            call = _pickled_call(_run_if_same_code, software(), run, scenario, cell)
+            call = _pickled_call(_run_if_same_code, software(), plan.code, run, scenario, cell)
             future = client.submit(pickle.loads, call, key=f"cell-{cell.name}", retries=0, pure=False)
             running[future] = cell
             future.add_done_callback(finished.put)
@@ -172,10 +187,32 @@ def _pickled_call(function: Callable[..., object], *arguments: object) -> bytes:
     return bytes(dumps(Call()))
 
 
-def _run_if_same_code(wanted: str, run: RunCell, scenario: Mapping[str, Any], cell: Cell) -> Row:
+def _run_if_same_code(wanted: str, code: OwnCode, run: RunCell, scenario: Mapping[str, Any], cell: Cell) -> _Answer:
     if software() != wanted:
         raise ConfigError(f"it has Raclette {software()}")
-    return run_cell(run, scenario, cell)
+    return _run_with_own_code(code, run, scenario, cell)
+
+
+def _run_with_own_code(code: OwnCode, run: RunCell, scenario: Mapping[str, Any], cell: Cell) -> _Answer:
+    if difference := code.difference():
+        return _OtherCode(difference)
+    row = run_cell(run, scenario, cell)
+    if difference := code.difference():  # the run may have imported an edited file
+        return _OtherCode(difference)
+    return row
+
+
+def _own_code_refusal(code: OwnCode, answer: _OtherCode, *, on_cluster: bool) -> ConfigError:
+    if on_cluster and not code.difference():
+        return ConfigError(
+            f"--scheduler: a worker has other custom code ({answer.difference}); expected the same files as here, in "
+            "its working directory or $RACLETTE_PATH. Restart the workers with them; the same command then resumes "
+            "the sweep"
+        )
+    return ConfigError(
+        f"the custom code was edited during the sweep ({answer.difference}); undo the edit and repeat the command to "
+        "resume, or give another --out to measure the new code"
+    )
 
 
 def _refusal(client: Any, error: BaseException) -> ConfigError:

@@ -1,0 +1,56 @@
+"""The user's code that the rows of a sweep depend on: custom protocols, mining rules and ledgers."""
+
+from collections.abc import Iterable, Mapping
+from dataclasses import dataclass, field
+
+from raclette.ledgers import LEDGERS
+from raclette.primitives.errors import ConfigError
+from raclette.protocols import MINING_RULES, PROTOCOLS
+from raclette.store.extensions import LEDGER, PROTOCOL, Kind, find
+from raclette.store.sources import Source, sources_of
+
+
+@dataclass(frozen=True)
+class OwnCode:
+    """Custom extensions by kind and name, and the hashes of their source files by name. It travels to the workers."""
+
+    extensions: tuple[tuple[Kind, str], ...] = ()
+    digests: Mapping[str, str] = field(default_factory=dict)
+
+    def difference(self) -> str:
+        """Say how this process's code differs, in memory or on disk; return "" if it is the same.
+
+        The disk counts since an import inside a function reads it later, as does a new process.
+        """
+        try:
+            sources = _load(self.extensions)
+        except ConfigError as error:
+            return str(error)
+        loaded = {source.name: source.digest for source in sources}
+        edited = {source.name: "" for source in sources if source.is_edited()}
+        return changes(self.digests, loaded | edited)
+
+
+def own_code(protocols: Iterable[str], ledgers: Iterable[str]) -> OwnCode:
+    """Return the custom ones among these protocols and ledgers, as this process loaded them. Raises ConfigError."""
+    extensions = (
+        *((PROTOCOL, name) for name in sorted(set(protocols).difference(PROTOCOLS, MINING_RULES))),
+        *((LEDGER, name) for name in sorted(set(ledgers).difference(LEDGERS))),
+    )
+    return OwnCode(extensions, {source.name: source.digest for source in _load(extensions)})
+
+
+def changes(before: Mapping[str, str], after: Mapping[str, str]) -> str:
+    """Name the files whose hashes differ, as in "agora.py has changed"; return "" if there are none."""
+    names = sorted(name for name in {*before, *after} if before.get(name) != after.get(name))
+    return f"{', '.join(names)} {'has' if len(names) == 1 else 'have'} changed" if names else ""
+
+
+def _load(extensions: Iterable[tuple[Kind, str]]) -> list[Source]:
+    sources: list[Source] = []
+    for kind, name in extensions:
+        module = find(kind, name)
+        if module is None:
+            raise ConfigError(f"the {kind.word} {name!r} is missing")
+        sources += sources_of(module)
+    return sources
