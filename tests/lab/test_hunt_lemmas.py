@@ -123,11 +123,11 @@ def test_simulation_checks_lemmas_only_on_request():
         assert any(checker.name == "lemmas" for checker in checkers) == bool(names)
 
 
-def test_untested_conditions_leave_out_lemmas():
+def test_untested_conditions_have_only_the_entry_of_a_lemma():
     write_example()
     names = " ".join(branches_of("own").names)
     assert "has_timed_out" in names
-    assert "skip_is_justified" not in names
+    assert (names.count("skip_is_justified"), "lemma skip_is_justified" in names) == (1, True)
 
 
 @pytest.mark.parametrize(

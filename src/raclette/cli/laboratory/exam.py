@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Annotated, Any, NamedTuple
 import typer
 
 from raclette.cli.commands import examples
+from raclette.cli.laboratory.checked_lemmas import lemmas_in, show_lemmas
 from raclette.cli.laboratory.portability_checks import questions
 from raclette.cli.output import VERDICT_FAILED, Json, console, errors, one_line_errors, print_json, print_table, remark
 from raclette.cli.values import read_values
@@ -86,12 +87,15 @@ def exam(
     passed = passed and all(latency.median_ms is not None for latency in measured)
     if json:
         found = {"name": name, "seed": seed, "passed": passed, "exams": rows}
+        if _is_own_protocol(name):
+            found["lemmas"] = lemmas_in(name, without or ())
         print_json(found | {"progress": [latency.to_json() for latency in measured]} if measured else found)
     elif measured:
         _tell_progress(name, measured)
     if not passed:
         raise typer.Exit(VERDICT_FAILED)
     if not json and _is_own_protocol(name):
+        show_lemmas(name, without or ())
         replicas = find_protocol(name).fewest_nodes
         tried = f"the checks above, in short runs of {replicas} replicas with seed {seed}. That does not show safety"
         remark("passed:", f"{tried}; `raclette hunt {name}` tries more schedules.", "green")
@@ -194,13 +198,17 @@ def _write_transcript(name: str, wrong: Mapping[str, str], events: "Recorded") -
 def _hold(name: str, part: Part, events: "Recorded", *, quiet: bool) -> dict[str, Any]:
     """Run the questions until one fails."""
     asked: list[Question] = []
+    skipped: list[str] = []
     wrong = running = None
     try:
         for question in part.questions:
             events.clear()
             _tell(running, question, quiet)
             running = None if isinstance(question, Skipped) else question
-            asked += [running] if running else []
+            if running:
+                asked.append(running)
+            else:
+                skipped.append(question.asks)
         _tell(running, None, quiet)
     except ConfigError:
         raise
@@ -219,7 +227,7 @@ def _hold(name: str, part: Part, events: "Recorded", *, quiet: bool) -> dict[str
             for word in ("what", "where", "look", "transcript"):
                 if wrong.get(word):
                     console.print(f"      {word}: {wrong[word]}", markup=False, soft_wrap=True)
-    return {"asked": [question.asks for question in asked], "wrong": wrong}
+    return {"asked": [question.asks for question in asked], "skipped": skipped, "wrong": wrong}
 
 
 def _tell(finished: Question | None, following: Question | None, quiet: bool) -> None:

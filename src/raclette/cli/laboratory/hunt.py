@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Annotated, Any
 import typer
 
 from raclette.cli.commands import examples
+from raclette.cli.laboratory.checked_lemmas import lemmas_in, show_lemmas
 from raclette.cli.laboratory.playback import Explore, Page, PlaybackFile, filming, screen_for
 from raclette.cli.options import given, refuse, typed
 from raclette.cli.output import (
@@ -161,7 +162,7 @@ def _hunt(config: "HuntConfig", json: bool) -> None:
 
         report = run_hunt(config, heard)
     if json:
-        print_json(report.to_json())
+        print_json(report.to_json() | {"lemmas": lemmas_in(config.protocol, config.without)})
     elif report.coverage.seeds:
         _show(report)
     if report.interrupted:
@@ -222,6 +223,7 @@ def _show(report: "HuntReport") -> None:
     if not report.caught:
         _show_untested(coverage)
         _show_votes(coverage)
+        show_lemmas(coverage.protocol, report.config.without)
     for finding in report.findings[:SHOWN_FINDINGS_MAX]:
         remark(f"seed {finding.seed}", f"({finding.tactic}) {finding.breach}", "red")
         console.print(f"  replay: {finding.replay}", markup=False, soft_wrap=True)
@@ -249,6 +251,8 @@ def _show_untested(coverage: "Coverage") -> None:
     for branch in untested:
         console.print(f"  {branch}", markup=False, highlight=False, soft_wrap=True)
     console.print(
+        "Other guards may be just as untested: harmless traffic takes a condition both ways, and a forgotten guard "
+        "has no line. "
         'To test a guard, remove it and write the attack that it stops; the manual\'s page "Write an attack" shows how.'
         f" `raclette hunt {coverage.protocol} --replay attack.json` plays it.",
         markup=False,
@@ -315,6 +319,7 @@ def _show_replay(
                 "tactic": outcome.tactic,
                 "tactics": list(content.tactics),
                 "without": list(content.without),
+                "lemmas": lemmas_in(config.protocol, content.without),
                 "caught": outcome.failed,
                 "invariant": first.checker if first else None,
                 "breaches": [breach.to_json() for breach in outcome.breaches],
@@ -341,6 +346,7 @@ def _show_replay(
         if breach.traceback:
             console.print(breach.traceback, markup=False)
     if not outcome.breaches:
+        show_lemmas(config.protocol, content.without)
         _show_pass(outcome, content.without)
     if screen is not None:
         screen.tell()

@@ -6,7 +6,7 @@ from typing import Any, get_args
 
 from raclette.exams.engine.world import ExamWorld
 from raclette.primitives.errors import InvalidCertificate, InvariantBroken, Misuse
-from raclette.primitives.question import Question
+from raclette.primitives.question import Question, Skipped
 from raclette.primitives.spelling import accepted_are
 from raclette.primitives.units import HOUR
 from raclette.protocols.kit.field_encodings import ITEMS_MAX
@@ -28,13 +28,17 @@ def questions(make: Callable[[], ExamWorld]) -> Iterator[Question]:
     engines = [replica.engine for replica in world.instances if isinstance(replica.engine, Replica)]
     for engine in engines[:1]:
         _check_handlers(engine)
+    asks = "a quorum that `proves` accepts also finalises the block"
     yield Question(
-        "a quorum that `proves` accepts also finalises the block",
+        asks,
         "`proves` must check all that replicas check: observers and syncing nodes see only the certificate",
     )
+    tried: list[Quorum[Any]] = []
     for engine in engines:
-        engine.on_quorum = partial(_check_quorum, engine, engine.on_quorum)  # type: ignore[method-assign]
+        engine.on_quorum = partial(_check_quorum, tried, engine, engine.on_quorum)  # type: ignore[method-assign]
     world.run()
+    if not tried:
+        yield Skipped(asks, "no quorum of the run has the type of `proof`, so `proves` needs your own tests")
 
 
 def outage_questions(make: Callable[[], ExamWorld]) -> Iterator[Question]:
@@ -87,11 +91,14 @@ def _check_handlers(engine: Replica) -> None:
             raise InvariantBroken(f"protocol exam: `shows` gives a {type(note).__name__}, and {name} has no {method}")
 
 
-def _check_quorum(engine: Replica, on_quorum: Callable[[Quorum[Any]], None], quorum: Quorum[Any]) -> None:
+def _check_quorum(
+    tried: list[Quorum[Any]], engine: Replica, on_quorum: Callable[[Quorum[Any]], None], quorum: Quorum[Any]
+) -> None:
     """Pass a quorum to the engine, and check that it finalises whatever `proves` accepts."""
     on_quorum(quorum)
     if get_args(engine.proof) != (type(quorum.word),):
         return
+    tried.append(quorum)
     try:
         header = engine.chain.header(engine.proves(quorum))
     except InvalidCertificate:

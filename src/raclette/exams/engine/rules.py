@@ -113,12 +113,22 @@ def check_certificates(exam: ExamWorld) -> None:
         signed = len(_proved_by(exam, block, whole))
         for changed in (whole, *_changed(whole)):
             signers = _proved_by(exam, block, changed)
-            if len(set(signers)) < len(signers):
+            if _repeats(signers) and _is_proved_by_repeating(exam, block, whole):
                 fail("a certificate counts no signature twice")
             if len(signers) == 1 and _counts_alike(exam):
                 fail("a single signature is no certificate if one node may be Byzantine")
             if 0 < len(signers) < signed:
                 left = changed
+
+
+def _repeats(signers: list[bytes]) -> bool:
+    return len(set(signers)) < len(signers)
+
+
+def _is_proved_by_repeating(exam: ExamWorld, block: Block, certificate: bytes) -> bool:
+    """Return whether a repeated signature makes up for a missing one. An engine may also ignore repeats."""
+    refused = (short for short in _changed(certificate) if not _proved_by(exam, block, short))
+    return any(_repeats(_proved_by(exam, block, padded)) for short in refused for padded in _changed(short))
 
 
 def _proved_by(exam: ExamWorld, block: Block, certificate: bytes) -> list[bytes]:

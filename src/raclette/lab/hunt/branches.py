@@ -2,7 +2,7 @@
 
 During measurement the protocol's functions run from code recompiled with a mark at each comparison and condition, which
 slows a run by at most a tenth. Code that no schedule can reach is left to exams and tests: parameters, malformed
-messages, and limits far above what a short run holds.
+messages, and the built-in protocols' limits far above what a short run holds.
 """
 
 import ast
@@ -17,9 +17,10 @@ from types import CodeType, FunctionType, ModuleType
 from typing import Any, NamedTuple
 
 from raclette.protocols import find_protocol
+from raclette.protocols.kit.lemmas import Lemma
 
-# Module global through which marks record themselves.
-_MARK = "__mark_branch__"
+# Module globals through which marks record themselves.
+_MARK, _MARK_VALUE = "__mark_branch__", "__mark_value__"
 # Characters of a condition that its name shows.
 WORDS_MAX = 70
 _LEFT_OUT = ("parameters", "codec", "lab")
@@ -44,6 +45,8 @@ class Branch(NamedTuple):
 class _Marker(ast.NodeTransformer):
     """Transformer that rewrites a condition `x` to `(mark(k) is None) if x else (mark(k + 1) is not None)`."""
 
+    skips_limits = True
+
     def __init__(self, module: str, file: str, branches: list[Branch]) -> None:
         self._path, self._file = [module], file
         self._branches = branches
@@ -55,12 +58,15 @@ class _Marker(ast.NodeTransformer):
     def _mark(self, number: int) -> ast.expr:
         return ast.Call(ast.Name(_MARK, ast.Load()), [ast.Constant(number)], [])
 
-    def _both_ways(self, node: ast.expr) -> ast.expr:
+    def _outcomes(self, node: ast.expr) -> tuple[int, int]:
         words = ast.unparse(node)
-        if _LIMIT in words:
-            return node
         words = words if len(words) <= WORDS_MAX else words[: WORDS_MAX - 3] + "..."
-        yes, no = self._number(f"{words}: yes", node.lineno), self._number(f"{words}: no", node.lineno)
+        return self._number(f"{words}: yes", node.lineno), self._number(f"{words}: no", node.lineno)
+
+    def _both_ways(self, node: ast.expr) -> ast.expr:
+        if self.skips_limits and _LIMIT in ast.unparse(node):
+            return node
+        yes, no = self._outcomes(node)
         is_none = ast.Compare(self._mark(yes), [ast.Is()], [ast.Constant(None)])
         is_some = ast.Compare(self._mark(no), [ast.IsNot()], [ast.Constant(None)])
         inner: Any = self.generic_visit(node) if isinstance(node, ast.Compare) else self.visit(node)
@@ -117,10 +123,11 @@ class _Marker(ast.NodeTransformer):
         return self._inside(node)
 
     def visit_FunctionDef(self, node: ast.FunctionDef) -> ast.AST:
-        # A lemma is no guard: in a correct protocol, its conditions need not go both ways.
+        # A lemma is no guard: in a correct protocol, its conditions need not go both ways. But it must run.
         decorators = (ast.unparse(one.func) for one in node.decorator_list if isinstance(one, ast.Call))
         is_lemma = any(name.rpartition(".")[2] == "lemma" for name in decorators)
-        return node if is_lemma else self._inside(node)
+        marked: ast.AST = self._enter(node, f"lemma {node.name}") if is_lemma else self._inside(node)
+        return marked
 
     def _inside(self, node: ast.ClassDef | ast.FunctionDef) -> ast.AST:
         self._path.append(node.name)
@@ -129,10 +136,40 @@ class _Marker(ast.NodeTransformer):
         return node
 
 
+class _OwnMarker(_Marker):
+    """Marker of a custom protocol, whose author is told of each untested guard: also of limits and of calls."""
+
+    skips_limits = False
+
+    def _number(self, what: str, line: int) -> int:
+        """Keep equal conditions of one function apart."""
+        number = super()._number(what, line)
+        branch = self._branches[number]
+        if any(other.name == branch.name for other in self._branches[:number]):
+            self._branches[number] = branch._replace(name=branch.name.replace(": ", f"#{number}: ", 1))
+        return number
+
+    def visit_UnaryOp(self, node: ast.UnaryOp) -> ast.AST:
+        return self._condition(node) if isinstance(node.op, ast.Not) else self.generic_visit(node)
+
+    def visit_BoolOp(self, node: ast.BoolOp) -> ast.AST:
+        """Mark the calls of an `and` or `or` whose value is used, and keep that value."""
+        for place, value in enumerate(node.values):
+            outcomes = self._outcomes(value) if isinstance(value, ast.Call) else ()
+            node.values[place] = self.visit(value)
+            if outcomes:
+                arguments = [node.values[place], *map(ast.Constant, outcomes)]
+                node.values[place] = ast.copy_location(
+                    ast.Call(ast.Name(_MARK_VALUE, ast.Load()), arguments, []), value
+                )
+        return node
+
+
 class Branches:
     """Instrumented code of some modules. `all` describes each mark; `seen` holds the marks passed."""
 
-    def __init__(self, modules: list[ModuleType]) -> None:
+    def __init__(self, modules: list[ModuleType], *, is_own: bool = False) -> None:
+        self._marker = _OwnMarker if is_own else _Marker
         self.all: list[Branch] = []
         self.seen: set[int] = set()
         self._functions: list[tuple[FunctionType, CodeType, CodeType]] = []
@@ -147,15 +184,21 @@ class Branches:
             return
         first = len(self.all)
         short = module.__name__.removeprefix("raclette.protocols.")
-        marked = ast.fix_missing_locations(_Marker(short, Path(module.__file__ or short).name, self.all).visit(tree))
+        marked = ast.fix_missing_locations(
+            self._marker(short, Path(module.__file__ or short).name, self.all).visit(tree)
+        )
         code = compile(marked, module.__file__ or short, "exec", dont_inherit=True)
         codes = {(one.co_qualname, one.co_firstlineno): one for one in _codes_in(code)}
         found = [function for function in _functions_of(module) if _place(function.__code__) in codes]
         if not found:
             del self.all[first:]
             return
-        module.__dict__[_MARK] = self.seen.add
+        module.__dict__.update({_MARK: self.seen.add, _MARK_VALUE: self._mark_value})
         self._functions += [(function, function.__code__, codes[_place(function.__code__)]) for function in found]
+
+    def _mark_value(self, value: object, yes: int, no: int) -> object:
+        self.seen.add(yes if value else no)
+        return value
 
     @contextmanager
     def watched(self) -> Iterator[None]:
@@ -188,7 +231,7 @@ def _codes_in(code: CodeType) -> Iterator[CodeType]:
 
 def _functions_of(module: ModuleType) -> Iterator[FunctionType]:
     """Yield the functions and methods that the module itself defines."""
-    for value in list(vars(module).values()):
+    for value in [one.holds if isinstance(one, Lemma) else one for one in vars(module).values()]:
         if getattr(value, "__module__", None) != module.__name__:
             continue
         for one in list(vars(value).values()) if isinstance(value, type) else [value]:
@@ -202,7 +245,8 @@ def _functions_of(module: ModuleType) -> Iterator[FunctionType]:
 @lru_cache
 def branches_of(protocol: str) -> Branches:
     """Instrument the protocol's own package. Raises ConfigError for an unknown protocol."""
-    return Branches(list(_modules_of(find_protocol(protocol).module)))
+    found = find_protocol(protocol)
+    return Branches(list(_modules_of(found.module)), is_own=found.own is not None)
 
 
 def _modules_of(package: ModuleType) -> Iterator[ModuleType]:
