@@ -13,7 +13,7 @@ class Proxy(ThreadingHTTPServer):
 
     `blocked` methods do not reach the node either. `sent` lists the transactions that the page has submitted,
     and `asked` all methods. `queries` lists the ledger's queries. Each entry of `busy` refuses one call of that method,
-    or one path with that end. `headers` are added to the answers of calls.
+    or one path with that end. `headers` are added to the answers of calls. `failing` methods return an error.
     """
 
     def __init__(self, target):
@@ -24,6 +24,7 @@ class Proxy(ThreadingHTTPServer):
     def reset(self, target):
         self.target, self.changes, self.lost, self.blocked, self.sent = target, {}, set(), set(), []
         self.asked, self.queries, self.busy, self.headers = [], [], [], {}
+        self.failing = set()
         self.statuses = []  # of the next refusals; further ones have 503
 
     def handle_error(self, *_):
@@ -46,6 +47,8 @@ class _Forward(BaseHTTPRequestHandler):
             proxy.queries.append(asked["params"][0])
         if method not in proxy.blocked and not self.refuses(method):
             answer = proxy.client.post(proxy.target, json=asked).json()
+            if method in proxy.failing:
+                answer = {"error": {"code": -32000, "message": "try again"}}
             if method in proxy.changes and "result" in answer:
                 answer["result"] = proxy.changes[method](answer["result"])
             if method not in proxy.lost:

@@ -2,13 +2,13 @@
 
 import json
 import shutil
-from contextlib import ExitStack
+from contextlib import ExitStack, suppress
 
 import pytest
 from electors import Elector, read_table
 from members import Member, Network, network_up
 from page_proxy import proxy_to
-from treasury_walk import OPTIONS, check, join, visit
+from treasury_walk import OPTIONS, check, follow, join, visit
 from waiting import eventually
 
 pytestmark = [pytest.mark.live, pytest.mark.slow]
@@ -76,6 +76,7 @@ def test_payer_and_payee_keep_lost_payments_until_they_dismiss_them(server, tmp_
         height = int(server.network.call("eth_blockNumber"), 16)
         server.restore("copy")
         maria.sees("has lost 3 transactions", "not a member yet")
+        assert "Your key is unchanged" not in maria.text()
         check(maria, "lost-banner")
         assert [row[:3] for row in saved_losses(maria)] == [
             ("join", "", "20"),
@@ -136,6 +137,160 @@ def test_history_of_format_1_names_only_what_a_current_node_should_have(server, 
         assert "has lost 1 transaction" in text_with(ready=True)
         assert "has lost" not in text_with(rows=[row], first=800)  # the node lagged without knowing it
 
+        store()
+        earlier = json.dumps({"genesisHash": row["hash"], "finalized": {"number": 900, "hash": row["hash"]}})
+        as_older_release = f"storage.remove('first-genesis/1'); storage.save('chain', {earlier})"
+        member.ask(f"import('/lib/storage.js').then(storage => {{ {as_older_release} }})")
+        assert "1 transaction of this account belongs to an earlier chain" in text_with(first=950)
+
+
+def test_payment_is_lost_only_on_its_own_chain(server, tmp_path):
+    server.start("-n1", "--ledger=bank")
+    request = "#/pay/sample-1?amount=3&ref=01"
+    with Member(tmp_path / "member") as member:
+        member.join(server.page, "maria")
+        address = server.network.call("raclette_resolve", "maria")["address"]
+        follow(member, request)
+        member.use("Preview", "first payment")
+        member.use("Pay 3 coins", "Paid")
+        member.use("Done")
+        server.back_up("copy")
+        server.run("send", address, "2")
+        member.sees("+2 ")
+        server.restore("copy")
+        member.sees("has lost 1 transaction")
+
+        server.running.close()
+        server.folder = tmp_path / "anew"
+        server.start("-n1", "--ledger=community")
+        server.run("send", address, "22")
+        expected = "has lost 1 transaction", "3 transactions of this account belong to an earlier chain", "+22"
+        member.sees(*expected)
+        visit(member, server.page, *expected)
+        member.ask("document.querySelector('[data-key=earlier]').click()")
+        member.use("Save as CSV", "may already include")
+        assert "do not count" not in member.text()
+        assert {row["status"] for row in read_table(member.downloaded("*.csv"))} == {"earlier-chain"}
+        check(member, "earlier-chain")
+        follow(member, request)
+        member.use("Preview", "may have paid this request on an earlier chain", "Pay a second time")
+        assert "first payment" not in member.text()
+
+
+def test_wallet_allows_for_a_history_that_fails_or_lags(server, tmp_path):
+    server.start("-n1", "--ledger=bank")
+    with Member(tmp_path / "member") as member:
+        member.join(server.page, "maria")
+        server.back_up("copy")
+        server.proxy.failing = {"page_activity"}
+        server.run("send", "maria", "2")
+        member.sees("27 coins", "The history is not available")
+        server.proxy.failing = set()
+        member.sees("+2 ")
+
+        member.preview("sample-1", "3")
+        member.use("Pay 3 coins", "Paid")
+        member.open("about:blank")
+        server.restore("copy")
+        server.proxy.changes["page_activity"] = lambda page: page and page | {"ready": False}
+        server.proxy.changes["page_chain"] = lambda chain: chain | {"ready": False, "hasBlock": None}
+        visit(member, server.page, "Balances and activity may be old")
+        member.preview("sample-1", "4")
+        member.sees("Pay 4 coins")
+        assert "first payment" not in member.text()
+
+
+class OpenPages:
+    """Tabs that stay open, and one more that loads their addresses anew."""
+
+    def __init__(self, browser):
+        self.browser, self.fresh, self.addresses = browser, browser.tab, {}
+
+    def load(self, address):
+        self.browser.visit(address)
+        if address.endswith("/organiser"):
+            self.browser.sign_in()
+
+    def add(self, address, *texts):
+        tab = self.browser.new_tab()
+        self.addresses[tab] = address
+        self.load(address)
+        self.browser.sees(*texts)
+        return tab
+
+    def text(self, tab):
+        """Start a tab's next poll, and return what it shows meanwhile."""
+        self.browser.tab = tab
+        self.browser.ask("dispatchEvent(new Event('online'))")
+        return self.browser.text()
+
+    def compare(self):
+        for tab, address in self.addresses.items():
+            self.browser.tab = self.fresh
+            self.load(address)
+            with suppress(AssertionError):  # the assertion below shows the difference
+                eventually(lambda tab=tab: self.text(tab) == self.text(self.fresh), "equal pages", every=0.3)
+            assert self.text(tab) == self.text(self.fresh), address
+        self.browser.open("about:blank")
+
+
+def test_open_pages_show_what_reloaded_ones_do(server, tmp_path):
+    server.start("-n1", "--ledger=community")
+    links, secret, public = tmp_path / "links", tmp_path / "secret", f"{server.page}/elections/fee"
+    options = ("-vAnn", "-vBo", "-vCy", "--minimum=1", "--lasting=1days", "--trustee=Dora", f"--page={server.page}")
+    with Elector(tmp_path / "browser") as browser:
+        browser.join(server.page, "shop")
+        browser.open("about:blank")
+        server.back_up("empty")
+        server.run("election", "open", "fee", "Raise the fee?", f"--links={links}", *options)
+        dora = read_table(links / "trustees-1.csv")[0]["link"]
+        ann, bo, cy = (row["link"] for row in read_table(links / "voters-1.csv"))
+        server.run("election", "ceremony", dora, f"--secret={secret}")
+        server.back_up("open")
+        server.run("send", "shop", "2")
+
+        pages = OpenPages(browser)
+        pages.add(ann, "Cast my vote")
+        browser.tick("Yes")
+        browser.use("Cast my vote", "Your vote is recorded")
+        receipt = browser.code()
+        watcher = pages.add(f"{public}#{receipt}", "this receipt is recorded")
+        ballot = pages.add(bo, "Cast my vote")
+        browser.tick("Yes")
+        pages.add(dora, "Enter your secret")
+        browser.enter({"Your secret": secret.read_text().split()[-1]}, "The key is made")
+        office = pages.add(f"{public}/organiser", "1 of 3")
+        pages.add(f"{server.page}/elections", "1 of 3")
+        pages.add(server.page, "+2 ")
+        till = browser.new_tab()
+        browser.visit(server.page, "+2 ")
+        browser.use("Receive", "as they arrive")
+
+        server.run("election", "extend", "fee", "--lasting=3days", "--yes")
+        pages.compare()
+
+        server.restore("open")
+        server.run("election", "vote", cy, "no")
+        server.run("send", "shop", "2")
+        pages.compare()
+        assert "No ballot has this receipt" in pages.text(watcher)
+        browser.tab = till
+        browser.sees("has paid 2")
+        browser.tab = ballot
+        assert browser.ask("document.querySelectorAll('input:checked').length") == 1
+
+        server.run("election", "close", "fee")
+        server.run("election", "decrypt", "fee", f"--secret={secret}")
+        pages.compare()
+
+        server.restore("empty")
+        for tab, address in pages.addresses.items():
+            browser.tab = tab
+            if address.startswith(public):
+                browser.sees('has no secret election "fee"')
+        del pages.addresses[office]  # it has no sign-in now
+        pages.compare()
+
 
 def test_payment_that_the_history_missed_is_named_and_not_sent_again(server, tmp_path):
     server.start("-n1", "--ledger=bank")
@@ -179,6 +334,9 @@ def test_voter_is_told_of_a_lost_ballot(server, tmp_path):
         check(voter, "lost-ballot")
         server.proxy.changes["page_chain"] = lambda chain: chain | {"ready": False}
         voter.visit(link, "Cast my vote")
+        assert lost not in voter.text()
+        server.proxy.changes["page_chain"] = lambda chain: chain | {"genesisHash": "0x" + "11" * 32}
+        voter.visit(link, "This link is for another election")
         assert lost not in voter.text()
         server.proxy.changes.clear()
         voter.sees(lost)

@@ -96,6 +96,34 @@ def test_open_pages_rest_and_read_the_roll_only_on_request_or_at_the_end(network
     browser.sees(first, second)
     assert browser.errors == []
 
+    # A restore between two polls: the page sees only a later block, and no such ballot.
+    browser.visit(f"{proxy.url}/elections/{NAME}#{first[:-1]}", "This link is incomplete")
+    browser.enter({"Your receipt": first}, "this receipt is recorded")
+    proxy.changes["raclette_query"] = lambda answer: None if "counts" in answer else answer
+    proxy.queries.clear()
+    network.run("send", "sample-1", "1")
+    browser.sees("No ballot has this receipt")
+    assert proxy.queries.count("secret_receipt") == 1
+
+
+def test_period_with_an_unreadable_day_is_refused(network, tmp_path):
+    with Elector(tmp_path) as member:
+        member.join(network.page, "maria")
+        for label, digits, problem in [
+            ("Last day", "06", "“Last day” is incomplete or does not exist"),
+            ("First day", "010125", "“First day” needs a date in the years 1971 to 9999"),
+            ("Last day", "123120255", "“Last day” needs a date"),
+        ]:
+            member.use("For a period", "Time zone")
+            member.focus(label)
+            for digit in digits:
+                member.call("Input.dispatchKeyEvent", type="keyDown", key=digit, text=digit)
+            member.use("Save as CSV", problem)
+            member.press("Escape")
+        member.use("For a period", "Time zone")
+        member.ask("document.querySelector('[name=first]').value = ''")
+        member.use("Save as CSV", "“First day” needs a date")
+
 
 def test_page_reloads_after_a_refused_file_but_not_for_ever(proxy, browser):
     proxy.busy += ["booth.css", "secp256k1.js", "overview.js"]

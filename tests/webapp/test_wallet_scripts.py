@@ -296,7 +296,7 @@ def test_restarted_chain_with_the_same_id_gets_no_old_payment(payer, proxy, netw
         assert restarted.ready["chain_id"] == network.ready["chain_id"]
         proxy.reset(restarted.page)
         payer.open(proxy.url)
-        payer.sees("Your key is unchanged", "was not sent again", "0 coins", "lacks the permission to send")
+        payer.sees("to an earlier chain", "was not sent again", "0 coins", "lacks the permission to send")
         assert (payer.ask("document.querySelector('.me').innerText"), proxy.sent) == (account, [])
         assert payer.findings() == []
         payer.reload()

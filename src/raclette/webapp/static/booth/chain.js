@@ -10,6 +10,7 @@ import { signTransaction } from "../lib/transactions.js";
 import * as actions from "./actions.js";
 import { findCounts, plainPoints, sumOf } from "./belenios/tally.js";
 import { askAbout } from "./held.js";
+import { epoch } from "./polling.js";
 
 export const FINAL = "finalized", LATEST = "latest";
 const FAILED = t("The chain did not accept this, since the election has changed meanwhile or the account lacks the right. Nothing was changed.");
@@ -38,7 +39,7 @@ let weighted;
 /** Return all voters, read again only after a change; none if each has one vote. */
 export async function weightedVoters(status) {
   if (status.weight === status.voters) return [];
-  const state = [status.uuid, status.phase, status.voters, status.weight, status.removed].join();
+  const state = [epoch, status.uuid, status.phase, status.voters, status.weight, status.removed].join();
   if (state !== weighted?.state) weighted = { state, voters: await pagesAt(status, "voters") };
   return weighted.voters;
 }

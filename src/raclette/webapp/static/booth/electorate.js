@@ -2,24 +2,23 @@
 import { quantity } from "../lib/bytes.js";
 import { call } from "../lib/rpc.js";
 import { number, t } from "../lib/texts.js";
+import { rereader } from "./polling.js";
 
 /** @typedef {{voters: number, weight: number | null}} Group */
 /** @typedef {{opening: Group, added: Group, removed: Group, corrections: (Group & {place: number})[]}} Electorate */
 /** @typedef {Group & {id: string, height: number, phase: string, fingerprint: string | null, removed?: number}} Status */
 
-/** @type {{state: string, electorate: Electorate | null} | undefined} */
-let last;
+const reread = rereader();
 
 /**
  * Return the status with its `electorate`, which is read again only after a change.
  * @param {Status} status
  */
 export async function withElectorate(status) {
-  const state = [status.fingerprint, status.voters, status.removed].join();
-  if (state !== last?.state) {
-    last = { state, electorate: await call("page_electorate", status.id, quantity(status.height)) };
-  }
-  return { ...status, electorate: last.electorate };
+  const facts = [status.fingerprint, status.voters, status.weight, status.removed];
+  /** @type {Electorate | null} */
+  const electorate = await reread(facts, () => call("page_electorate", status.id, quantity(status.height)));
+  return { ...status, electorate };
 }
 
 /** @param {Group} group */

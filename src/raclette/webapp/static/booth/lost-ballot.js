@@ -2,10 +2,9 @@
 import { chainInfo } from "../lib/rpc.js";
 import * as storage from "../lib/storage.js";
 import { t } from "../lib/texts.js";
-import { checkedStatus } from "./audit.js";
 import { ask, FINAL } from "./chain.js";
 import { isSecret, linkKey } from "./links.js";
-import { linkedSecret } from "./pins.js";
+import { isLinkedChain, linkedSecret } from "./pins.js";
 
 /** @typedef {{ballots: number, receipt: string | null}} Cast Format 1: a link's count of ballots, and the last receipt. */
 
@@ -33,14 +32,16 @@ export function noteBallot(election, address, { ballots, receipt }) {
 export const forgetBallot = (election, address) => storage.remove(keyOf(election, address));
 
 /**
- * Return a warning if the chain has lost the noted ballot; else "". A node that is catching up cannot tell.
+ * Return a warning if the chain has lost the noted ballot; else "". A node that is behind or on another chain cannot tell.
  * @param {string} election
  * @param {string} address
  * @param {Cast | null} voter as last read
  */
 export async function lossOf(election, address, voter) {
   const noted = storage.load(keyOf(election, address));
-  if (!noted || covers(voter, noted) || !(await chainInfo()).ready) return "";
+  if (!noted || covers(voter, noted)) return "";
+  const chain = await chainInfo();
+  if (!chain.ready || !isLinkedChain(chain)) return "";
   // Since `voter` was read, the node may have caught up, or another tab may have voted.
   const current = (await ask(FINAL, "election", election)) && (await ask(FINAL, "voter", election, address));
   if (covers(current, noted)) return "";
@@ -55,16 +56,3 @@ export async function lossOf(election, address, voter) {
  */
 export const lossOfLink = async election =>
   isSecret(linkedSecret()) ? lossOf(election, linkKey(linkedSecret()).address, null) : "";
-
-/**
- * Return `checkedStatus`. If the chain has lost the whole election, reload the page, whose start says so.
- * @param {string} election
- */
-export async function statusOrReload(election) {
-  try {
-    return await checkedStatus(election);
-  } catch (error) {
-    if (!(await ask(FINAL, "election", election))) location.reload();
-    throw error;
-  }
-}

@@ -23,7 +23,7 @@ import {
   button, card, caution, frame, heading, isOpen, isWeighted, minorForm, number, publicLink, record, show, textButton, tick, title,
   trusteeList, turnout, voidNotice, when,
 } from "./parts.js";
-import { poll } from "./polling.js";
+import { epoch, poll, stageOf } from "./polling.js";
 import { pinOf } from "./pins.js";
 import { enrol, enrolledAt, forgetRoster, isWaiting, lastBatch, loadRoster, mailMerge, removeVoter, turnoutTable, validLink } from "./roster.js";
 import { votersOf } from "./runoff.js";
@@ -66,14 +66,15 @@ export function manage(name, key) {
   const earlier = storage.load(`follows/${name}`);
   const reuse = form(t("Reuse the voters of {earlier}", { earlier }), async () => openVoterList(key, status, refresh, enrolled, await votersOf(earlier)));
   let status, roster, enrolled, read, pin, mayCorrect, readAt = 0, isPrinting = false, listed = ROWS;
+  let address; // the field for the links' address in the open sheet
 
   const refresh = poll(async () => {
     const { status: found } = await checkedStatus(name), age = Date.now() - readAt;
-    const hasNewLinks = found.voters !== read?.voters || found.replaced !== read.replaced || found.removed !== read.removed;
+    const isOutdated = epoch !== read?.epoch || found.voters !== read.voters || found.replaced !== read.replaced || found.removed !== read.removed;
     await readServerBackup();
     pin ??= await pinOf(found);
     mayCorrect ??= await query("corrections");
-    if (hasNewLinks || (found.voted !== read.voted && age > REREAD_MS_PER_VOTER * found.voters)) [enrolled, read, readAt] = [await enrolledAt(found), found, Date.now()];
+    if (isOutdated || (found.voted !== read.voted && age > REREAD_MS_PER_VOTER * found.voters)) [enrolled, read, readAt] = [await enrolledAt(found), { ...found, epoch }, Date.now()];
     [status, roster] = [await withElectorate(found), loadRoster(found)];
     draw();
   });
@@ -90,7 +91,7 @@ export function manage(name, key) {
 
   function draw() {
     if (isPrinting) return;
-    show(`${status.phase} ${status.closes_at}`, () => [heading(status), next,
+    show(`${stageOf(status)} ${status.closes_at}`, () => [heading(status), next,
       h(".columns", card(t("Voters"), reuse, invitations, search, people), h(".stack", card(t("Trustees"), trustees), card(t("Turnout"), figures), publicLink(status)))]);
     fill(next, nextStep(), serverBackupBanner(), isOpen(status) ? caution(exposureOf([...enrolled.values()]))
       : h("a.secondary", { href: `/elections?new=${name}` }, t("Run-off or next election")));
@@ -124,12 +125,14 @@ export function manage(name, key) {
       shown.replaceChildren(h(".stack.centre", qrCode(url, t("QR code of the link"))), copyable(url, t("Copy the link")), h("small", t("Give it to this person only.")));
     };
     update();
-    return [shown, addressField(update).element];
+    address = addressField(update);
+    return [shown, address.element];
   }
 
   function openTrustee(trustee) {
     const secret = secretOf(trustee);
     const write = async () => {
+      address.require();
       const link = linkUrl(base(), name, "trustee", secret, pin);
       await openMail(() => status, ["trustee"], () => [{ account: trustee.link, name: trustee.name, email: "", link }]);
       opened.close();
@@ -146,6 +149,7 @@ export function manage(name, key) {
     };
     return minorForm(t("Write mail"), async () => {
       demand(status.election, t("Send them after the key ceremony."));
+      address.require();
       const voters = chosen();
       enrolled = await enrolledAt(status);
       await openMail(() => status, ["invitation", "reminder"], () => voters.flatMap(recipient));
@@ -215,7 +219,8 @@ export function manage(name, key) {
   }
 
   function openInvitations() {
-    const address = addressField(), unused = tick(t("Only voters who have not voted"), {});
+    address = addressField();
+    const unused = tick(t("Only voters who have not voted"), {});
     const latest = roster.filter(voter => voter.batch === lastBatch(roster)), late = tick(t("Only the {count} voter added last|Only the {count} voters added last", { count: latest.length }), {});
     const chosen = () => {
       address.require();

@@ -5,20 +5,26 @@ import { icon } from "../lib/icons.js";
 import { t } from "../lib/texts.js";
 import { FINAL, ask } from "./chain.js";
 import { number, pathOf, phasePill, show, textButton, title } from "./parts.js";
-import { PACE, poll } from "./polling.js";
+import { PACE, epoch, poll } from "./polling.js";
 
 const PAGE = 20;
 
 export function start() {
   const list = h(".stack"), names = [], known = new Map();
-  let wanted = PAGE;
+  let wanted = PAGE, lastPage = 0, readIn = epoch;
   show("list", () => [h(".spread", title(t("Secret elections")), h("a.primary.small", { href: "/elections?new" }, t("New election"))),
     h("p.muted", t("To vote, open the link in your invitation.")), list]);
   const refresh = poll(async () => {
-    for (let more = true; more;) {
-      const page = await ask(FINAL, "elections", names.length);
-      names.push(...page.entries);
-      more = page.next !== null;
+    if (readIn !== epoch) {
+      known.clear();
+      lastPage = 0;
+      readIn = epoch;
+    }
+    for (let next = lastPage; next !== null;) {
+      const page = await ask(FINAL, "elections", next);
+      names.splice(next, Infinity, ...page.entries);
+      lastPage = next;
+      next = page.next;
     }
     const latest = names.slice(-wanted).reverse();
     for (const name of latest) if (!["counted", "void", "cancelled"].includes(known.get(name)?.phase)) known.set(name, await ask(FINAL, "election", name));

@@ -24,10 +24,16 @@ export async function pinOf({ uuid }) {
 }
 
 /**
+ * Return whether this page's link names this chain, or none.
+ * @param {{genesisHash: string}} chain
+ */
+export const isLinkedChain = ({ genesisHash }) => genesisHash.startsWith(`0x${linkedPin().split("-")[1] ?? ""}`);
+
+/**
  * Return whether the node's election and chain are those of this page's link. Older links have no pin.
  * @param {{uuid: string}} status
  */
 export async function fitsLink({ uuid }) {
   const [election, chain] = linkedPin().split("-");
-  return (!election || election === uuid) && (!chain || (await chainInfo()).genesisHash.startsWith(`0x${chain}`));
+  return (!election || election === uuid) && (!chain || isLinkedChain(await chainInfo()));
 }

@@ -9,6 +9,40 @@ export const PACE = { working: 1000, watching: 3000, resting: 10_000, done: 30_0
 const HIDDEN_FACTOR = 4;
 // Pauses are shorter by up to this share, so that pages that were opened together drift apart.
 const JITTER = 0.2;
+// A poll that is this late shows that the device has slept.
+const SLEEP_MS = 30_000;
+
+/**
+ * @typedef {{id: string, uuid: string, phase: string, attempt: number, fingerprint: string | null, result: unknown,
+ *   height: number, ballots: number, voted: number, closes_at: number}} Status
+ */
+
+/** A number that rises whenever the server may have been restored. An answer is kept only within its epoch. */
+export let epoch = 0;
+/** @type {Status | undefined} */
+let previous;
+
+/**
+ * Begin a new epoch if the election has gone back. If it is gone or replaced, throw and reload: the start explains.
+ * @param {Status | null} status
+ */
+export function followElection(status) {
+  if (!status || (status.id === previous?.id && status.uuid !== previous.uuid)) {
+    location.reload();
+    throw new Error(t("Unknown election"));
+  }
+  if (previous && (status.height < previous.height || status.ballots < previous.ballots)) epoch += 1;
+  previous = status;
+}
+
+/**
+ * Return the facts whose change draws a screen anew. An extension is none, since a form would lose its input.
+ * @param {Status} status
+ */
+export function stageOf({ phase, attempt, fingerprint, result, voted, closes_at }) {
+  const ending = ["ceremony", "voting"].includes(phase) ? null : [voted, closes_at];
+  return JSON.stringify([phase, attempt, fingerprint, result, ending]);
+}
 
 /**
  * Return the pace of a voter's page.
@@ -37,19 +71,24 @@ function showTrouble(error) {
 export function poll(step, pace = () => PACE.working) {
   let running = Promise.resolve();
   let timer = 0;
+  let dueAt = Infinity;
 
   async function run() {
     clearTimeout(timer);
+    if (Date.now() > dueAt + SLEEP_MS) epoch += 1;
     let pause;
     try {
       await step();
       fill(trouble);
       pause = pace();
     } catch (error) {
+      epoch += 1;
       showTrouble(/** @type {Error} */ (error));
       pause = Math.min(pace(), PACE.watching);
     }
-    timer = setTimeout(refresh, pause * (document.hidden ? HIDDEN_FACTOR : 1) * (1 - JITTER * Math.random()));
+    pause *= (document.hidden ? HIDDEN_FACTOR : 1) * (1 - JITTER * Math.random());
+    dueAt = Date.now() + pause;
+    timer = setTimeout(refresh, pause);
   }
 
   function refresh() {
@@ -64,14 +103,14 @@ export function poll(step, pace = () => PACE.working) {
 }
 
 /**
- * Return a function that calls `read` only if its `facts` differ from those of the last successful call.
+ * Return a function that calls `read` only if its `facts` or the epoch differ from those of the last successful call.
  * @returns {<T>(facts: unknown, read: () => Promise<T>) => Promise<T>}
  */
 export function rereader() {
   /** @type {{key: string, value: any} | undefined} */
   let last;
   return async (facts, read) => {
-    const key = JSON.stringify(facts);
+    const key = JSON.stringify([epoch, facts]);
     if (key !== last?.key) last = { key, value: await read() };
     return last.value;
   };

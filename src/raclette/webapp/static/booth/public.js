@@ -3,16 +3,15 @@ import { banner, facts, field } from "../lib/components.js";
 import { download, fill, h } from "../lib/dom.js";
 import { rich, t } from "../lib/texts.js";
 import { audit, checkedStatus } from "./audit.js";
-import { FINAL, ask, pagesAt } from "./chain.js";
+import { pagesAt } from "./chain.js";
 import { hasWeights, weightNote, withElectorate } from "./electorate.js";
 import { button, card, frame, heading, isUncounted, isWeighted, minorForm, number, pathOf, record, ruleOf, show, trusteeList, turnout, voidNotice, when } from "./parts.js";
-import { PACE, poll, rereader } from "./polling.js";
+import { PACE, poll, rereader, stageOf } from "./polling.js";
 import { formatTable } from "../lib/csv.js";
-import { receiptList } from "./receipts.js";
+import { Verdict, isReceipt, receiptList } from "./receipts.js";
 import { readRecord } from "./record.js";
 import { standingsOf } from "./standings.js";
 
-const RECEIPT = /^[A-Za-z0-9+/]{43}$/;
 const CHANGES = {
   announce: () => t("Election announced"), invite: count => t("{count} voter invited|{count} voters invited", { count }),
   replace: count => t("{count} link replaced|{count} links replaced", { count }),
@@ -68,20 +67,14 @@ function recordForm(name) {
 
 export function start(name) {
   frame(t("Public page"), true);
-  const figures = h(".stack"), trustees = h(".stack"), changes = h("ul.entries"), verdict = h(".stack", { role: "status" });
-  const linked = RECEIPT.test(location.hash.slice(1)) ? location.hash.slice(1) : "";
-  const receipts = receiptList(linked, () => refresh()), rereadTrace = rereader(), rereadVerdict = rereader();
+  const top = h("div"), figures = h(".stack"), trustees = h(".stack"), changes = h("ul.entries");
+  const fragment = location.hash.slice(1), linked = isReceipt(fragment) ? fragment : "";
+  const receipts = receiptList(linked, () => refresh()), rereadTrace = rereader(), verdict = new Verdict(fragment);
   let status;
 
   async function find({ receipt }) {
-    fill(verdict);
-    if (!RECEIPT.test(receipt.trim())) throw new Error(t("A receipt has 43 letters, digits, + and /. Your voting code is no receipt; keep it secret."));
-    const found = await ask(FINAL, "receipt", name, receipt.trim());
-    fill(verdict, !found ? banner("bad", t("No ballot has this receipt."))
-      : isUncounted(status) ? banner("warn", status.phase === "void" ? t("The ballot with this receipt was recorded, but the election is void.")
-        : t("The ballot with this receipt was recorded, but the election is cancelled."))
-      : found.counts ? banner("good", status.result ? t("The ballot with this receipt is counted.") : t("The ballot with this receipt is recorded."))
-      : banner("warn", t("This ballot was replaced by a later one of the same link.")));
+    verdict.choose(receipt.trim());
+    await refresh();
   }
 
   function layout() {
@@ -91,13 +84,13 @@ export function start(name) {
       await audit({ ...shown, height: status.height }, say); // the result on this page, not a new answer of the node
       fill(checked, banner("good", t("The key, all ballots, their sum and the result are correct.")));
     };
-    return [heading(status), linked && verdict,
+    return [top, fragment && verdict.element,
       status.result && h(".buttons.screen", button(t("Print result"), () => print(), "file"), button(t("Save as CSV"), () => download(`${name}-result.csv`, resultTable(shown), "text/csv"), "save")),
       isUncounted(status) && voidNotice(status),
       status.phase === "ceremony" && banner("info", t("Voting begins when the trustees have made the key.")),
       status.phase === "closed" && banner("info", t("The result appears when {threshold} of the trustees have decrypted the total.", { threshold: status.threshold })),
       h(".columns", h(".stack", status.questions.map((question, i) => questionCard(status, question, i)),
-        h(".screen", card(t("Receipts"), minorForm(t("Find receipt"), find, field(t("Your receipt"), { name: "receipt", value: linked })), !linked && verdict, receipts.element))),
+        h(".screen", card(t("Receipts"), minorForm(t("Find receipt"), find, field(t("Your receipt"), { name: "receipt", value: linked })), !fragment && verdict.element, receipts.element))),
       h(".stack.aside", card(t("Turnout"), figures), card(t("Trustees"), h("small", t("Decryption needs {threshold} of {count}.", { threshold: status.threshold, count: status.trustees.length })), trustees),
         h(".screen", card(t("Changes"), changes)),
         card(t("Verification"), facts([t("Organiser"), h("code", status.organiser)], status.fingerprint && [t("Fingerprint"), h("code", status.fingerprint)]),
@@ -108,11 +101,14 @@ export function start(name) {
   }
 
   const refresh = poll(async () => {
+    // The two questions take turns, so that a receipt adds no request to a poll.
+    if (status && verdict.isOlderThan(status)) return verdict.read(status);
     status = await withElectorate((await checkedStatus(name)).status);
-    show(`${status.phase} ${status.closes_at}`, layout);
+    await verdict.update(status);
+    fill(top, heading(status));
+    show(stageOf(status), layout);
     fill(figures, turnout(status), record(status));
     fill(trustees, trusteeList(status));
-    if (linked) await rereadVerdict(linked, () => find({ receipt: linked }));
     const withoutBallots = { ...status, height: 0, time: 0, ballots: 0, voted: 0, voted_weight: 0 };
     const trace = await rereadTrace(withoutBallots, () => pagesAt(status, "trace"));
     fill(changes, trace.filter(event => CHANGES[event.kind]).map(event => changeRow(status, event)));

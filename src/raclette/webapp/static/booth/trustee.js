@@ -17,7 +17,7 @@ import { exposureOf } from "./exposure.js";
 import { grouped, isSecret, linkKey, newSecret, readSecret, trusteeKey } from "./links.js";
 import { abstentionNote } from "./motions.js";
 import { button, card, caution, frame, heading, isOpen, isUncounted, outcome, pathOf, publicLink, record, ruleOf, show, textButton, trusteeList, turnout, voidNotice, when } from "./parts.js";
-import { poll } from "./polling.js";
+import { poll, stageOf } from "./polling.js";
 import { linkedPin, linkedSecret } from "./pins.js";
 
 const OTHER_SUM = t("This browser has decrypted another total of this election. Two totals would reveal the ballots in which they differ, so nothing was decrypted. Tell the other trustees not to decrypt, and ask the organiser to cancel the election.");
@@ -44,7 +44,8 @@ export function start(name) {
   // `own` is {seed, isSaved}. With a link it is stored, so that a reload continues, until the trustee has decrypted.
   let status, ceremony, own, place, isBusy = false;
   const slot = () => `election/${status.uuid}/trustee/${link.address}`;
-  const screen = (id, build) => show(`${id} ${status.phase}`, () => [heading(status), id !== "over" && exposure, build()]);
+  const top = h("div");
+  const screen = (id, build) => show(`${id} ${stageOf(status)}`, () => [top, id !== "over" && exposure, build()]);
   const keep = value => {
     if (link) storage.save(slot(), value);
     own = value;
@@ -53,6 +54,7 @@ export function start(name) {
   const refresh = poll(async () => {
     if (isBusy) return;
     ({ status, ceremony } = await checkedStatus(name));
+    fill(top, heading(status));
     if (link && !status.trustees[place - 1]?.decrypted) own = storage.load(slot());
     const proven = own ? trusteeWith(ceremony, own.seed) : 0;
     place = link ? status.trustees.findIndex(one => one.link === link.address) + 1 : proven;
@@ -66,7 +68,7 @@ export function start(name) {
       return screen("taken", () => outcome("alert.bad", t("Your place was taken over"), t("Your key was registered with an account that is not yours. Tell the other trustees: the election must not go on.")));
     }
     if (!status.election) return own?.isSaved ? advance() : screen("secret", () => choose());
-    if (status.phase === "voting") return screen("ready", ready);
+    if (status.phase === "voting") return screen(`ready ${status.closes_at}`, ready);
     if (!status.trustees[place - 1].decrypted) return screen("decrypt", decryption);
     if (link) storage.remove(slot());
     screen("waiting", () => [outcome(null, t("You have decrypted your part"), t("The result appears when {threshold} of the trustees have. You can close this page while others are missing. This browser no longer stores your secret.", { threshold: status.threshold })), card(t("Trustees"), others)]);

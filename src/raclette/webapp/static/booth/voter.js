@@ -1,6 +1,6 @@
 // The voter's page: the check of the link, the ballot, and the receipt.
 import { banner, copyable, field, form } from "../lib/components.js";
-import { download, h } from "../lib/dom.js";
+import { download, fill, h } from "../lib/dom.js";
 import { icon } from "../lib/icons.js";
 import { unsettled } from "../lib/outbox.js";
 import * as storage from "../lib/storage.js";
@@ -12,9 +12,9 @@ import { textOf, times } from "./belenios/group.js";
 import { LATEST, ask, askAt, pause, resume, submit } from "./chain.js";
 import { exposureFor } from "./exposure.js";
 import { grouped, isSecret, linkKey, newSecret, readSecret } from "./links.js";
-import { forgetBallot, lossOf, noteBallot, statusOrReload } from "./lost-ballot.js";
+import { forgetBallot, lossOf, noteBallot } from "./lost-ballot.js";
 import { button, card, frame, heading, isUncounted, isWeighted, number, outcome, pathOf, publicLink, readers, ruleOf, show, textButton, tick, title, voidNotice, when } from "./parts.js";
-import { paceOfVoter, poll } from "./polling.js";
+import { paceOfVoter, poll, stageOf } from "./polling.js";
 import { linkedSecret } from "./pins.js";
 
 const BALLOTS_MAX = 10;
@@ -33,11 +33,16 @@ export function start(name) {
   let status, voter, changing, isSending = false, problem, exposure, loss = "";
   const slot = () => `election/${status.uuid}/credential/${key.address}`;
   const fits = credential => textOf(times(credentialSecret(status.uuid, credential))) === voter.credential;
-  const screen = (id, build) => show(`${id} ${status.phase} ${voter?.receipt} ${loss}`, () => [heading(status), loss && banner("bad", h("b", loss)), build()]);
+  // These change beside a form, which must keep its input.
+  const top = h("div"), weight = h("p");
+  const screen = (id, build) => {
+    fill(top, heading(status));
+    show(`${id} ${stageOf(status)} ${voter?.receipt} ${loss}`, () => [top, loss && banner("bad", h("b", loss)), build()]);
+  };
 
   const refresh = poll(async () => {
     if (isSending) return;
-    ({ status } = await statusOrReload(name));
+    ({ status } = await checkedStatus(name));
     if (unsettled(key.address).length) {
       screen("resume", () => outcome(null, t("Your ballot is on its way"), t("It is not recorded yet. Keep this page open.")));
       try {
@@ -67,9 +72,11 @@ export function start(name) {
     const credential = storage.load(slot());
     if (voter.ballots && !(credential && fits(credential))) return screen("used", () => [lost, used()]);
     if (voter.ballots) noteBallot(name, key.address, voter);
-    if (voter.ballots && (changing !== voter.receipt || status.phase !== "voting")) return screen("counted", () => [lost, counted(credential)]);
+    if (voter.ballots && (changing !== voter.receipt || status.phase !== "voting")) return screen(`counted ${status.closes_at}`, () => [lost, counted(credential)]);
     if (status.phase === "ceremony") return notice("lock", t("Voting has not begun"), t("Your link is valid. The trustees are still making the election's key; the ballot appears here when they have finished."));
     if (status.phase !== "voting") return notice("lock", t("Voting has ended"), t("It ended on {time}. No ballot of this link was recorded.", { time: when(status.closes_at) }));
+    weight.hidden = !isWeighted(status);
+    fill(weight, h("b", t("Your vote has the weight {weight}.", { weight: number(voter.weight) })), " ", exposure || t("If few vote with it, the result can reveal your choice."));
     screen("ballot", () => [lost, ballot()]);
   }
 
@@ -141,7 +148,7 @@ export function start(name) {
         h("p", t("The operator of this page, often the organiser, could change it and read your choice.")),
         h("p", t("The encrypted ballot stays public for ever: leaked trustee secrets or future computers could reveal it.")),
         h("p", t("The organiser sees whether you voted, and could use links that their owners leave unused. If yours says “already used”, report it.")),
-        isWeighted(status) && h("p", h("b", t("Your vote has the weight {weight}.", { weight: number(voter.weight) })), " ", exposure || t("If few vote with it, the result can reveal your choice."))),
+        weight),
       form(t("Cast my vote"), cast, parts.map(part => part.element)),
       h("small.footnote", t("Fingerprint of this election, to compare with the one that the trustees announced:"), " ", h("code", election.fingerprint))];
   }

@@ -61,6 +61,10 @@ export function form(label, submit, ...children) {
     button.setAttribute("aria-disabled", "true"); // `disabled` would drop the focus
     fill(problem);
     try {
+      // The browser gives a date such as 31 June the value of an empty field.
+      for (const { validity, labels } of event.target.elements) {
+        if (validity.badInput) throw new Error(t("“{label}” is incomplete or does not exist. Correct it.", { label: labels[0].textContent }));
+      }
       await submit(Object.fromEntries(new FormData(event.target)), progress);
     } catch (error) {
       fill(problem, error.message);

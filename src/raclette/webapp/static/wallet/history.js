@@ -7,13 +7,15 @@ import { hasCipher, isSealed, openSealed } from "../lib/memos.js";
 import { depthOf } from "../lib/outbox.js";
 import { call } from "../lib/rpc.js";
 import { t } from "../lib/texts.js";
-import { idOf, Losses } from "./losses.js";
+import { firstGenesis, idOf, Losses } from "./losses.js";
 
 /**
  * @import {Key} from "../lib/outbox.js"
  * @typedef {{hash: string, from: string, to: string | null, nonce: number, input: string, value?: string}} Signed
- * @typedef {Signed & {amount: string, fee: string, time: number, block: number, succeeded: boolean}} Row
- * @typedef {{rows: Row[], anchor: [number, string] | [], first: number}} Fetched Rows up to the anchor are settled.
+ * @typedef {Signed & {amount: string, fee: string, time: number, block: number, succeeded: boolean,
+ *   isOfEarlierChain?: boolean}} Row
+ * @typedef {{rows: Row[], anchor: [number, string] | [], first: number, genesisHash?: string}} Fetched
+ *   Rows up to the anchor are settled.
  * @typedef {{known: Fetched, seen: Row[], newest: any, page: any, fresh: Row[]}} Reading An unfinished fetch.
  */
 
@@ -115,6 +117,8 @@ export class Item {
 export class History {
   /** @type {Item[]} */
   items = [];
+  /** @type {Item[]} Settled items in blocks that the node has yet to get. */
+  awaited = [];
   // The balance after the newest item, and why older items may be missing.
   balance = 0n;
   note = "";
@@ -123,26 +127,46 @@ export class History {
   /** @type {Fetched | undefined} */
   #fetched;
   /** @type {Item[]} */
-  #lost = [];
+  #absent = [];
   /** @type {Reading | null} */
   #reading = null;
 
   /**
    * @param {Key} key
-   * @param {number} chainId
+   * @param {{chainId: number, genesisHash: string}} chain
    * @param {History | null} earlier The account's history before the chain was restarted.
    */
-  constructor(key, chainId, earlier = null) {
+  constructor(key, { chainId, genesisHash }, earlier = null) {
     this.key = key;
     this.chainId = chainId;
+    this.genesisHash = genesisHash;
+    this.firstGenesis = firstGenesis(genesisHash);
     this.losses = earlier?.losses ?? new Losses(key.address);
     if (earlier) this.#fetched = earlier.#fetched;
   }
 
-  /** The items that the chain has lost, until they are dismissed. */
-  get lost() {
+  /** The items that the chain has lost and those of earlier chains, until they are dismissed. */
+  get absent() {
     const dismissed = this.losses.dismissed();
-    return this.#lost.filter(item => !dismissed.has(idOf(item)));
+    return this.#absent.filter(item => !dismissed.has(idOf(item)));
+  }
+
+  get lost() {
+    return this.absent.filter(item => item.state !== "earlier-chain");
+  }
+
+  get ofEarlierChains() {
+    return this.absent.filter(item => item.state === "earlier-chain");
+  }
+
+  /** Whether the browser has used another chain before this one. */
+  get hasEarlierChain() {
+    return this.firstGenesis !== this.genesisHash;
+  }
+
+  /** @param {{genesisHash?: string}} stored */
+  isOfEarlierChain({ genesisHash = this.firstGenesis }) {
+    return genesisHash !== this.genesisHash;
   }
 
   /** Whether `items` lacks rows that the next calls of `refresh` will bring. */
@@ -186,7 +210,9 @@ export class History {
     /** @type {Fetched} */
     const stored = (await cache.load(cacheKey(address))) ?? NOTHING;
     let known = this.#fetched ?? stored;
-    const seen = [known, stored].flatMap(settledRows);
+    const seen = [known, stored].flatMap(fetched =>
+      settledRows(fetched).map(row => ({ ...row, isOfEarlierChain: this.isOfEarlierChain(fetched) })),
+    );
     let newest = await call("page_activity", address, null, ...known.anchor);
     // The node's chain lacks the anchor, or it has older blocks than at the first fetch.
     if (!newest || newest.first < known.first) {
@@ -206,20 +232,26 @@ export class History {
     // Up to this block, a row may be absent because the node has pruned it or the list is cut.
     const incomplete = Math.max(page.first, rows[ROWS_MAX - 1]?.block ?? 0);
     const present = new Set(rows.map(idOf));
-    const missing = seen.filter(row => row.succeeded && row.block > incomplete && !present.has(idOf(row)));
+    const missing = seen.filter(
+      row => row.succeeded && (row.isOfEarlierChain || row.block > incomplete) && !present.has(idOf(row)),
+    );
     // A node that is catching up may still get those blocks. Until then, the earlier copies stay.
-    const isBehind = !newest.ready && missing.some(row => row.block > newest.safe);
+    const isBehind = !newest.ready && missing.some(row => !row.isOfEarlierChain && row.block > newest.safe);
+    /** @param {Row} row */
+    const itemOf = row => new Item(row, this.key, this.chainId).executed(row, newest);
+    this.awaited = isBehind ? missing.map(itemOf) : [];
     const areLossesStored = await this.losses.update(isBehind ? [] : missing, present);
     if (!isBehind) {
       const first = known === NOTHING ? newest.first : known.first;
-      this.#fetched = { rows, anchor: [newest.safe, newest.safeHash], first };
+      this.#fetched = { rows, anchor: [newest.safe, newest.safeHash], first, genesisHash: this.genesisHash };
       if (areLossesStored && (fresh.length || missing.length)) await cache.save(cacheKey(address), this.#fetched);
     }
 
     const times = new Map(rows.filter(row => row.succeeded).map(row => [row.hash, row.time]));
-    this.#lost = this.losses.rows.map(row => {
+    this.#absent = this.losses.rows.map(row => {
+      const item = itemOf(row);
+      if (row.isOfEarlierChain) return Object.assign(item, { state: "earlier-chain" });
       const repeatedAt = times.get(row.hash);
-      const item = new Item(row, this.key, this.chainId).executed(row, newest);
       return Object.assign(item, { state: repeatedAt ? "repeated" : "lost", repeatedAt });
     });
     this.#reading = null;

@@ -1,4 +1,5 @@
 // Transactions that this browser has seen settled and the chain has lost, as by a restore from a backup.
+// Those with `isOfEarlierChain` are not lost: the server has another genesis now, whose balances may include them.
 //
 // Format 1: IndexedDB has the rows and the peers' names, which may be many. Local storage has the ids of dismissed
 // rows, so that every tab hides them at once and none adds them again.
@@ -9,12 +10,27 @@ import * as storage from "../lib/storage.js";
 
 // The length of "0x" and eight bytes.
 const ID_DIGITS = 18;
+const FIRST_GENESIS = "first-genesis/1";
 
 /**
  * Identify one execution. After a restore, an equal payment gets the nonce of the lost one, and so its hash.
  * @param {{hash: string, time?: number}} row
  */
 export const idOf = ({ hash, time }) => `${hash.slice(0, ID_DIGITS)}/${time}`;
+
+/**
+ * Return the genesis hash of stored histories and paid requests that name none, as those of older releases do.
+ * The first call fixes it to the chain that this browser has seen last, or else to the `current` one.
+ * @param {string} current
+ * @returns {string}
+ */
+export function firstGenesis(current) {
+  const stored = storage.load(FIRST_GENESIS);
+  if (stored) return stored;
+  const first = storage.load("chain")?.genesisHash ?? current;
+  storage.trySave(FIRST_GENESIS, first);
+  return first;
+}
 
 export class Losses {
   /** @type {Row[]} Newest first. */
@@ -56,7 +72,8 @@ export class Losses {
     if (absent.length < dismissed.size) storage.trySave(this.#dismissedKey, absent);
     /** @param {Row[]} stored */
     const merge = (stored = []) => {
-      const byId = new Map([...stored, ...this.rows, ...missing].map(row => [idOf(row), row]));
+      // The stored row wins: a payment that its own chain has lost stays lost on the next.
+      const byId = new Map([...missing, ...this.rows, ...stored].map(row => [idOf(row), row]));
       const open = [...byId.values()].filter(row => !present.has(idOf(row)) && !dismissed.has(idOf(row)));
       return open.sort((a, b) => b.time - a.time);
     };

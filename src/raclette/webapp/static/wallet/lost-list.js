@@ -1,4 +1,4 @@
-// The banner and the sheet that name the transactions which the chain has lost.
+// The banners and sheets that name the transactions which the chain has lost, and those of an earlier chain.
 import { shortAddress } from "../lib/bytes.js";
 import { banner, form, row, sheet } from "../lib/components.js";
 import { download, h } from "../lib/dom.js";
@@ -14,7 +14,26 @@ import { knownName, session } from "./session.js";
 // Each message takes milliseconds to decrypt.
 const ROWS_SHOWN = 200;
 
+const LOST = {
+  file: "lost",
+  title: t("Lost transactions"),
+  paragraphs: [
+    t("These were confirmed, but the chain no longer has them. Its server may have been restored from a backup."),
+    t("They do not count, and the wallet does not send them again. Agree with the other person before you pay again."),
+  ],
+};
+const EARLIER = {
+  file: "earlier-chain",
+  title: t("Transactions of an earlier chain"),
+  paragraphs: [
+    t(
+      "This server now runs another chain. Your balance may already include these transactions, so ask its operator before you pay again.",
+    ),
+  ],
+};
+
 const lostItems = () => session.history?.lost ?? [];
+const earlierItems = () => session.history?.ofEarlierChains ?? [];
 
 /** @type {(address: string) => string | null} */
 const nameOf = address =>
@@ -44,16 +63,22 @@ function lostRow(item) {
   });
 }
 
-/** @param {Item[]} items */
-async function save(items) {
+/**
+ * @param {Item[]} items
+ * @param {string} file
+ */
+async function save(items, file) {
   const module = await import("./statement.js").catch(() => null);
   if (!module) throw new Error(NOT_LOADED);
   const owner = session.name ?? session.key.address.slice(0, 10);
-  download(`raclette-lost-${owner}.csv`, module.lossesOf(items, nameOf), "text/csv");
+  download(`raclette-${file}-${owner}.csv`, module.lossesOf(items, nameOf), "text/csv");
 }
 
-function openList() {
-  const items = lostItems();
+/**
+ * @param {Item[]} items
+ * @param {typeof LOST} wording
+ */
+function openList(items, { file, title, paragraphs }) {
   const dismiss = () => {
     session.history?.losses.dismiss(items.map(idOf));
     opened.close();
@@ -66,21 +91,12 @@ function openList() {
       form(t("Dismiss for good"), dismiss),
     );
   const opened = sheet(
-    t("Lost transactions"),
-    h(
-      "p",
-      t("These were confirmed, but the chain no longer has them. Its server may have been restored from a backup."),
-    ),
-    h(
-      "p",
-      t(
-        "They do not count, and the wallet does not send them again. Agree with the other person before you pay again.",
-      ),
-    ),
+    title,
+    paragraphs.map(text => h("p", text)),
     h(".rows", items.slice(0, ROWS_SHOWN).map(lostRow)),
     items.length > ROWS_SHOWN &&
       banner("info", t("These are the newest {max}. The file has all.", { max: ROWS_SHOWN })),
-    form(t("Save as CSV"), () => save(items)),
+    form(t("Save as CSV"), () => save(items, file)),
     h("button.link", { onclick: confirm }, t("Dismiss")),
   );
 }
@@ -94,6 +110,19 @@ export function lostBanner() {
       "The chain has lost {count} transaction of this account.|The chain has lost {count} transactions of this account.",
       { count },
     ),
-    h("button.link", { onclick: openList, "data-key": "lost" }, t("Show")),
+    h("button.link", { onclick: () => openList(lostItems(), LOST), "data-key": "lost" }, t("Show")),
+  );
+}
+
+export function earlierChainBanner() {
+  const count = earlierItems().length;
+  if (!count) return null;
+  return banner(
+    "info",
+    t(
+      "{count} transaction of this account belongs to an earlier chain.|{count} transactions of this account belong to an earlier chain.",
+      { count },
+    ),
+    h("button.link", { onclick: () => openList(earlierItems(), EARLIER), "data-key": "earlier" }, t("Show")),
   );
 }

@@ -11,7 +11,7 @@ import { announceMessages, chatView, chatsView, openNewChat } from "./chats.js";
 import { enter } from "./entrance.js";
 import { NOT_LOADED, homeView, loadForOffline } from "./home.js";
 import { openedLink } from "./links.js";
-import { lostBanner } from "./lost-list.js";
+import { earlierChainBanner, lostBanner } from "./lost-list.js";
 import { notaryView, openFiles } from "./notary.js";
 import { openPay } from "./pay-form.js";
 import { pendingBanners } from "./pending.js";
@@ -85,13 +85,14 @@ function currentBanners() {
   const button = (label, action) => h("button.link", { "data-key": label, onclick: () => [action(), draw()] }, label);
   return [
     insecureBanner(),
-    outage ? banner("bad", outage) : chain?.ready === false && banner("info", t("The node is not up to date. Balances may be old, and sending may be slow.")),
+    outage ? banner("bad", outage) : chain?.ready === false && banner("info", t("The node is not up to date. Balances and activity may be old, and sending may be slow.")),
     !storedAccount(key.address) && banner("bad", t("This browser's storage was cleared. Your key now exists only in this tab."), button(t("Keep it"), () => {
       session.account = keep(key, account.keystore);
       openBackup();
     })),
     isExposed(key.address) && banner("bad", t("This browser also has your key without its passphrase."), button(t("Set a passphrase"), openPassphrase)),
     lostBanner(),
+    earlierChainBanner(),
     pendingBanners(),
     session.member ? standingBanners(session.member) : !maySend && banner("warn", NOT_PERMITTED),
     notices().map(text => banner("warn", text, button(t("Dismiss"), () => dismiss(text)))),

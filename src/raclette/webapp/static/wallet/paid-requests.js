@@ -21,7 +21,7 @@ function keyOf({ to, value, message, reference }) {
   return `request/${session.key.address}/${toHex(sha256(utf8(identity)))}`;
 }
 
-/** @type {(request: PaymentRequest) => {hash: string, time: number, value?: string}[]} */
+/** @type {(request: PaymentRequest) => {hash: string, time: number, value?: string, genesisHash?: string}[]} */
 const attemptsAt = request => storage.load(keyOf(request)) ?? [];
 
 /**
@@ -29,14 +29,14 @@ const attemptsAt = request => storage.load(keyOf(request)) ?? [];
  * @param {PaymentRequest} request
  * @param {import("../lib/outbox.js").Outgoing} record
  */
-export function noteAttempt(request, { hash, value }) {
+export function noteAttempt(request, { hash, value, genesisHash }) {
   const others = attemptsAt(request).filter(one => one.hash !== hash); // two tabs sign the same bytes
-  const attempts = [{ hash, value, time: session.chain.time }, ...others];
+  const attempts = [{ hash, value, genesisHash, time: session.chain.time }, ...others];
   if (request.value) storage.save(keyOf(request), attempts.slice(0, ATTEMPTS_KEPT));
 }
 
 /**
- * Return a warning if the chain has executed a payment for the request; else "".
+ * Return a warning if the chain has executed a payment for the request, or an earlier chain may have; else "".
  * @param {PaymentRequest} request
  */
 export async function paidWarning(request) {
@@ -44,12 +44,15 @@ export async function paidWarning(request) {
   let sum = 0n;
   let time = "";
   for (const attempt of attemptsAt(request)) {
-    const item = items().find(one => one.hash === attempt.hash && one.block);
+    const item = [...items(), ...(session.history?.awaited ?? [])].find(one => one.hash === attempt.hash && one.block);
     const isPaid = item ? item.amount < 0n : Number((await call("eth_getTransactionReceipt", attempt.hash))?.status);
     if (!isPaid) continue;
     sum += BigInt(attempt.value ?? asked);
     time ||= dateTime(item?.time ?? attempt.time);
     if (sum >= asked) return t("You have already paid this request, on {time}.", { time });
   }
+  const earlier = attemptsAt(request).find(attempt => session.history?.isOfEarlierChain(attempt));
+  if (earlier)
+    return t("You may have paid this request on an earlier chain, on {time}.", { time: dateTime(earlier.time) });
   return sum ? t("You have already paid {amount} of this request.", { amount: coins(sum, showPrice(sum)) }) : "";
 }

@@ -34,7 +34,7 @@ export async function reviewPayment(opened, recipient, value, text, back, reques
   learnName(recipient);
   const label = labelOf(address), similar = lookalikeWarning(recipient);
   const isFirst = value > 0n && !hasPaid(address) && address !== session.key.address;
-  const first = session.historyProblem || session.history.note
+  const first = session.historyProblem || session.history.note || session.history.hasEarlierChain || !session.chain.ready
     ? t("This is your first payment to {name}, as far as the history goes. It cannot be taken back.", { name: label })
     : t("This is your first payment to {name}. It cannot be taken back.", { name: label });
   const isRepeat = value > 0n && recentItems().some(item => item.peer === address && item.amount === -value);

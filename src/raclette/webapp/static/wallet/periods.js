@@ -4,22 +4,32 @@ import { t } from "../lib/texts.js";
 
 /** @typedef {{first: string, last: string, zone: string, start: number, end: number}} Period Seconds until before `end`. */
 
+const YEARS = { min: 1971, max: 9999 };
+
 const zone = () => Intl.DateTimeFormat().resolvedOptions().timeZone;
 
-/** @type {(day: string, later: number) => number} */
-function midnight(day, later) {
+/**
+ * Return the time at which a day begins, or the day so many days `later`. Throws for an empty day or a mistyped year.
+ * @param {string} label
+ * @param {string} day
+ */
+function midnight(label, day, later = 0) {
   const [year, month, date] = day.split("-").map(Number);
-  return Math.max(0, new Date(year, month - 1, date + later).getTime() / 1000);
+  if (!(year >= YEARS.min && year <= YEARS.max))
+    throw new Error(t("“{label}” needs a date in the years {min} to {max}.", { label, ...YEARS }));
+  return new Date(year, month - 1, date + later).getTime() / 1000;
 }
 
 /**
- * Read the values of `periodFields`. An empty day leaves that side open.
- * @param {Record<string, string>} values
+ * Read the values of `periodFields`. Without them, return the period that has no limits.
+ * @param {Record<string, string>} [values]
  * @returns {Period}
  */
-export function periodOf({ first = "", last = "" } = {}) {
-  const start = first ? midnight(first, 0) : 0;
-  const end = last ? midnight(last, 1) : Number.MAX_SAFE_INTEGER;
+export function periodOf(values) {
+  if (!values) return { first: "", last: "", zone: zone(), start: 0, end: Number.MAX_SAFE_INTEGER };
+  const { first, last } = values;
+  const start = midnight(t("First day"), first);
+  const end = midnight(t("Last day"), last, 1);
   if (end <= start) throw new Error(t("The last day lies before the first."));
   return { first, last, zone: zone(), start, end };
 }

@@ -7,6 +7,7 @@ import { qrCode } from "../lib/qr.js";
 import { t } from "../lib/texts.js";
 import { amountField } from "./amount-field.js";
 import { when } from "./home.js";
+import { idOf } from "./losses.js";
 import { requestLink } from "./requests.js";
 import { can, follow, isFaucet, items, labelOf, session } from "./session.js";
 
@@ -36,8 +37,12 @@ function arrivals(opened, asked = 0n) {
   follow(opened, () => {
     const problem = session.outage || session.historyProblem;
     const incoming = items().filter(({ amount, peer }) => amount > 0n && peer && !isFaucet(peer));
-    if (session.balance !== null && !session.historyProblem) earlier ??= new Set(incoming.map(item => item.hash));
-    const fresh = incoming.filter(item => earlier && !earlier.has(item.hash));
+    if (!earlier && session.balance !== null && !session.historyProblem) {
+      // A payment that is not settled may move to another block, and is still the same one.
+      const known = [...incoming, ...(session.history?.awaited ?? [])];
+      earlier = new Set(known.map(item => (item.state === "included" ? item.hash : idOf(item))));
+    }
+    const fresh = incoming.filter(item => earlier && !earlier.has(item.hash) && !earlier.has(idOf(item)));
     const waiting = h("small.centre", t("Payments to you appear here as they arrive."));
     fill(element, problem && banner("warn", problem), fresh.length ? fresh.map(entry) : waiting);
   });

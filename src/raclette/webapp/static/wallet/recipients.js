@@ -14,7 +14,10 @@ const CONTACTS_SHOWN = 5;
 
 /** Return the addresses that the account has paid, the latest first. */
 function payees() {
-  const payments = items().filter(item => item.isOwn && item.block && item.amount < 0n);
+  const { awaited = [], ofEarlierChains = [] } = session.history ?? {};
+  const payments = [...awaited, ...items(), ...ofEarlierChains].filter(
+    item => item.isOwn && item.block && item.amount < 0n,
+  );
   return [...new Set(payments.flatMap(item => item.peer ?? []))];
 }
 

@@ -62,6 +62,9 @@ const retired = new Set();
 const watched = new Set();
 let seen = storage.load("chain");
 let last = { digest: "", readAt: 0 };
+// The history is read again after an error, with pauses that double: a node without an index never has it.
+const NO_RETRY = { at: Infinity, pause: BUSY_POLL_MS };
+let retry = NO_RETRY;
 let running = Promise.resolve("");
 
 /** @type {(capability: string) => boolean} */
@@ -91,7 +94,7 @@ export function items() {
   return [...waiting, ...listed];
 }
 
-const itemsWithLost = () => [...items(), ...(session.history?.lost ?? [])];
+const itemsWithLost = () => [...items(), ...(session.history?.absent ?? [])];
 
 /**
  * Name a record as the subject of a sentence.
@@ -225,13 +228,14 @@ async function poll(isForced) {
   session.readsOn = false;
   const digest = await call("page_digest", address, showsVotes() || showsTreasury());
   const isOld = Math.abs(Date.now() - last.readAt) > FULL_POLL_MS;
-  const hasChanged = isForced || isOld || digest !== last.digest;
+  const hasChanged = isForced || isOld || Date.now() >= retry.at || digest !== last.digest;
   if (hasChanged) followChain(await chainInfo(seen?.finalized));
   for (const record of unsettled(address).filter(record => !watched.has(record.hash))) {
     if (hasChanged || record.state === "waiting" || record.state === "cancelling") await advance(record);
   }
   if (!hasChanged) return;
   await readAccount();
+  if (session.history?.absent.length) session.notices.delete(RESTARTED); // the list has its own banner
   await readNames(isOld);
   await session.history?.losses.keepNames(names);
   if (session.name || itemsWithLost().some(item => item.kind === "message")) await loadCipher();
@@ -263,7 +267,7 @@ function followChain(chain) {
     names.clear();
     retired.clear();
   }
-  if (isRestarted || !session.history) session.history = new History(session.key, chain.chainId, session.history);
+  if (isRestarted || !session.history) session.history = new History(session.key, chain, session.history);
   session.chain = chain;
   useCurrency(chain.treasury);
   if (!seen || isRestarted || chain.finalized.number > seen.finalized.number) {
@@ -288,11 +292,13 @@ async function readAccount() {
 async function readHistory() {
   try {
     await session.history?.refresh();
+    retry = NO_RETRY;
     session.readsOn = Boolean(session.history?.isReading);
     const count = session.history?.items.length;
     session.historyProblem = session.readsOn ? t("Reading your history: {count} transactions so far…", { count }) : "";
   } catch (error) {
     if (!(error instanceof NodeError)) throw error;
+    retry = { at: Date.now() + retry.pause, pause: 2 * retry.pause };
     session.historyProblem = t("The history is not available: {problem}", { problem: error.message });
   }
 }
