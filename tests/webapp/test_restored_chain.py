@@ -2,7 +2,7 @@
 
 import json
 import shutil
-from contextlib import ExitStack, suppress
+from contextlib import ExitStack
 
 import pytest
 from electors import Elector, read_table
@@ -228,9 +228,10 @@ class OpenPages:
         for tab, address in self.addresses.items():
             self.browser.tab = self.fresh
             self.load(address)
-            with suppress(AssertionError):  # the assertion below shows the difference
+            try:
                 eventually(lambda tab=tab: self.text(tab) == self.text(self.fresh), "equal pages", every=0.3)
-            assert self.text(tab) == self.text(self.fresh), address
+            except AssertionError:
+                pytest.fail(f"{address}\nopen: {self.text(tab)}\nreloaded: {self.text(self.fresh)}")
         self.browser.open("about:blank")
 
 
