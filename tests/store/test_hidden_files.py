@@ -26,6 +26,15 @@ def test_move_folder_leaves_a_folder_in_use_whole(tmp_path):
     assert {path.name for path in (tmp_path / "used").iterdir()} == {"old", ".hidden"}
 
 
+def test_move_folder_puts_hidden_files_back_after_a_failure(tmp_path):
+    for name in ("draft/.git/HEAD", "free/.a", "free/.git/HEAD", "free/.z"):
+        (tmp_path / name).parent.mkdir(parents=True, exist_ok=True)
+        (tmp_path / name).touch()
+    with pytest.raises(OSError, match="git"):
+        move_folder(tmp_path / "draft", tmp_path / "free")
+    assert {path.name for path in (tmp_path / "free").iterdir()} == {".a", ".git", ".z"}
+
+
 def test_source_selects_files_by_their_ending_only_through_visible():
     selection = re.compile(r'\.r?glob\(f?"\*[^"]')
     files = Path(raclette.__file__).parent.rglob("*.py")
