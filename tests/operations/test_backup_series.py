@@ -13,8 +13,19 @@ from raclette.cli.nodes.inspection import backup_warning
 from raclette.deploy import restic
 from raclette.deploy.restic import Repository, Snapshot
 from raclette.deploy.server_restore import choose_snapshot
-from raclette.live.server_copies import OVERDUE_SECONDS, Copies, describe_backup, read_copies, write_copies
+from raclette.live.database_swap import replacing
+from raclette.live.server_copies import (
+    OVERDUE_SECONDS,
+    Copies,
+    begin_series,
+    describe_backup,
+    read_copies,
+    series_of,
+    write_copies,
+)
 from raclette.primitives.errors import ConfigError
+from raclette.store.rocks import RocksStore
+from raclette.store.tables import BUILT_IN
 
 __all__ = ["server"]
 RESTORE = "raclette node restore shop/shop-1 --yes --repository"
@@ -131,3 +142,37 @@ def test_damaged_repository_fails_every_backup_until_a_new_one_is_named(server, 
     assert not backup_warning(describe_backup(NODE / "data"))
     shutil.rmtree(NODE)
     assert "Verified" in run(f"{RESTORE} new")
+
+
+@pytest.mark.slow
+def test_series_continues_in_the_database_of_a_state_sync(tmp_path):
+    RocksStore(database := tmp_path / "db").close()
+    begin_series(database)
+    series = series_of(database)
+    with replacing(tmp_path, BUILT_IN):
+        pass
+    assert series_of(database) == series
+
+
+@pytest.mark.slow
+@pytest.mark.live
+@pytest.mark.timeout(600)
+def test_restore_does_not_revive_a_reset_that_was_given_up(server):
+    data = NODE / "data"
+    with node_running() as founder:
+        founder(f"permissions grant {VERA} send")
+        run(f"raclette db backup {data} early")
+        founder(f"permissions grant {FINN} send")
+    run(f"raclette validators reset --same --yes --config {NODE}/node.toml")
+    shutil.rmtree(data / "db")
+    run(f"raclette db restore early {data}")
+    run(f"raclette db sign-again {data} --yes")
+    with node_running():  # it stores the reset in its database
+        fire_timer()
+    (data / "resets/term-1.json").unlink()
+    fire_timer()
+    NODE.rename("old")
+    run(f"raclette node restore {NODE} --yes --copy old/backup")
+    assert not (data / "resets/term-1.json").exists()
+    with node_running() as founder:
+        founder(f"permissions grant {FINN} send")

@@ -47,6 +47,12 @@ done
 for name in node.key past.json resets; do
     copy "data/$name" backup/data
 done
+# A reset that the operator has deleted would halt the restored node. A lost data folder is no such deletion.
+for path in backup/data/resets/term-*.json; do
+    if test -d data/db && ! test -e "${path#backup/}"; then
+        rm -f "$path"
+    fi
+done
 """
 _SERVICE = """\
 [Unit]

@@ -10,8 +10,9 @@ from collections.abc import Iterator
 from contextlib import closing, contextmanager, suppress
 from pathlib import Path
 
+from raclette.live.folder_metadata import SERIES_FILE
 from raclette.primitives.errors import StoreRefused
-from raclette.store.files import sync_folder
+from raclette.store.files import sync_folder, write_file
 from raclette.store.rocks import RocksStore
 from raclette.store.tables import StoreOptions
 
@@ -55,6 +56,8 @@ def replacing(data_dir: Path, options: StoreOptions, keep_as: str = "") -> Itera
             ):
                 yield old, new
                 new.sync()
+            if (series := database / SERIES_FILE).exists():  # the same history goes on
+                write_file(staging / SERIES_FILE, series.read_bytes())
             for source, target in ((staging, complete), (database, database.with_name(keep_as or DISCARDED))):
                 source.rename(target)
                 sync_folder(database.parent)

@@ -99,8 +99,13 @@ def restore(
         errors.print(line, markup=False, soft_wrap=True)
 
 
-def restore_database(file: Path, data_dir: Path, genesis: Path | None, jobs: int | None = None) -> dict[str, Any]:
-    """Do the work of `raclette db restore`, and return its JSON. Raises ConfigError, StoreRefused."""
+def restore_database(
+    file: Path, data_dir: Path, genesis: Path | None, jobs: int | None = None, *, resets_ahead: bool = True
+) -> dict[str, Any]:
+    """Do the work of `raclette db restore`, and return its JSON. Raises ConfigError, StoreRefused.
+
+    Without `resets_ahead`, it writes the files of only those resets whose terms have begun.
+    """
     with file.open("rb") as source, progress_bar() as progress:
         reader = RowReader(source, str(file), KIND)
         if (needed := reader.manifest.get("database_format")) not in range(1, FORMAT_VERSION + 1):
@@ -114,6 +119,8 @@ def restore_database(file: Path, data_dir: Path, genesis: Path | None, jobs: int
             progress.remove_task(bar)
             subject = _verified(file, store, genesis, rows, jobs, progress)
             found, resets = _describe(subject), _new_resets(file, subject, data_dir)
+            if not resets_ahead and isinstance(subject.engine, TermsEngine):
+                resets = [reset for reset in resets if reset in subject.engine.terms.borders]
     for reset in resets:
         written = write_reset(data_dir, subject.chain.genesis.hash, reset)
         found["warnings"].append(f"No certificate proves the validators' reset {written}: compare it with a peer's.")
