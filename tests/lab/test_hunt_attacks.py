@@ -40,6 +40,7 @@ make_engine = Mint
 """
 LATER, SAME, STORES = "lock.round < polka_round", "lock.block_hash == block_hash or ", "if True"
 KEEPS_ITS_ROUND = STORES, "if old is None or old.block_hash != polka.block_hash"
+SEEN_LATER = "(seen := self.latest.polka) and seen.word.height == lock.height and seen.word.round > lock.round"
 FORKING = (
     KEEPS_ITS_ROUND,
     (STORES, "if False"),
@@ -52,6 +53,7 @@ FORKING = (
     (LATER, "lock.round > polka_round > 0"),
     (LATER, "lock.round <= polka_round + 1"),
     (LATER, f"{LATER} or lock.round + 3 < self.round"),
+    (LATER, f"{LATER} or ({SEEN_LATER})"),
 )
 STALLING = (
     (LATER, "False"),
@@ -65,6 +67,7 @@ RIGHT = (
     (LATER, "lock.round <= polka_round"),
     (SAME + LATER, "lock.round <= polka_round"),
     ("lock = self.kept(Lock)", "lock = self.said(Precommit)"),
+    (LATER, f"{LATER} or ({SEEN_LATER} and seen.word.block_hash != lock.block_hash)"),
 )
 
 
@@ -78,12 +81,12 @@ def write_lock(old, new):
     Path("mint.py").write_text(ANSWER.replace(old, new))
 
 
-def graded(edit):
+def graded(edit, without=()):
     """Return the runs of the stored attacks, which are the hunt's first seeds."""
     write_lock(*edit)
     count = len(list(ATTACKS.glob("tendermint/*.json")))
     assert len(stored_attacks("mint")) == count > 0
-    return (run_seed("mint", seed) for seed in range(count))
+    return (run_seed("mint", seed, without=without) for seed in range(count))
 
 
 def hunt(line, code):
@@ -101,7 +104,13 @@ def write_the_manuals_attack(old="", new=""):
 @pytest.mark.parametrize("edit", FORKING + STALLING, ids=" -> ".join)
 def test_a_stored_attack_fails_each_wrong_lock(edit):
     checker = "agreement" if edit in FORKING else "liveness"
-    assert any(checker in run.checkers for run in graded(edit))
+    assert any(checker in run.checkers for run in graded(edit, without=["lemmas"]))
+
+
+@pytest.mark.parametrize("edit", FORKING, ids=" -> ".join)
+def test_each_forking_lock_breaks_the_lemma(edit):
+    breach = next(breach for run in graded(edit) for breach in run.breaches)
+    assert "A replica prevotes against its last precommit" in str(breach)
 
 
 @pytest.mark.parametrize("edit", RIGHT, ids=" -> ".join)
@@ -114,7 +123,8 @@ def test_each_bug_of_qbft_has_a_stored_attack_that_the_example_survives(name):
     Path("attack.json").write_bytes((ATTACKS / f"qbft/{name}.json").read_bytes())
     BUGS[name].write(Path())
     Bug("correct", "qbft").write(Path())
-    assert "broken agreement" in hunt(f"{name} --replay attack.json", 1)
+    assert "broken agreement" in hunt(f"{name} --replay attack.json --without lemmas", 1)
+    assert "Broken by" in hunt(f"{name} --replay attack.json", 1)
     assert hunt("correct --replay attack.json", 0).endswith("everything held")
 
 
@@ -138,7 +148,8 @@ def test_the_manuals_attack_forks_only_the_protocol_with_the_bug():
     write_the_manuals_attack()
     BUGS["author_repeated"].write(Path())
     Bug("correct", "qbft").write(Path())
-    assert "broken agreement" in hunt("author_repeated --replay attack.json", 1)
+    assert "broken lemma-prepare-is-justified" in hunt("author_repeated --replay attack.json", 1)
+    assert "broken agreement" in hunt("author_repeated --replay attack.json --without lemmas", 1)
     assert hunt("correct --replay attack.json", 0).endswith("everything held")
 
 
@@ -206,7 +217,7 @@ def test_the_liar_sends_a_false_certificate_in_a_note():
     write_attack(rounds=3, nodes=6, liar=2, steps=steps)
     BUGS["words_counted"].write(Path())
     Bug("correct", "minimmit").write(Path())
-    assert "broken agreement" in hunt("words_counted --replay attack.json", 1)
+    assert "broken agreement" in hunt("words_counted --replay attack.json --without lemmas", 1)
     assert "r2 nullification, r2's nullify of round 1" in hunt("correct --replay attack.json", 0)
 
 

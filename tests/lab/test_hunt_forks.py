@@ -43,19 +43,20 @@ def test_a_schedule_that_breaks_a_planted_bug_leaves_the_example_whole(bug):
 @pytest.mark.parametrize("example", [name for name in EXAMPLES if name != "minimmit"])  # see test_minimmit.py
 def test_each_example_is_short_and_passes_the_exam(example):
     command(f"new protocol copied --like {example.replace('_', '-')}")
-    assert len(Path("copied.py").read_text().splitlines()) < 250
+    assert len(Path("copied.py").read_text().partition("# The steps of the safety proof")[0].splitlines()) < 250
     assert '"copied"' in Path("test_copied.py").read_text()
     assert "does not show safety" in command("exam copied")
 
 
 def test_the_skeleton_of_the_course_fails_with_its_run():
     command("new protocol mint --like lock-exercise")
-    told = command("hunt mint --tactic forks --seeds 20 --jobs 1 --out found", 1)
+    assert "lemma-lock-holds" in command("hunt mint --tactic forks --seeds 1 --jobs 1 --shrink 0", 1)
+    told = command("hunt mint --tactic forks --seeds 1 --without lemmas --jobs 1 --out found", 1)
     assert told.count("is FINAL at height") >= 2
     assert "Round by round" in Path("found/transcript.txt").read_text()
     assert Path("found/diagram.svg").exists()
     assert "agreement" in command("hunt mint --replay found/replay.json --page run.html", 1)
-    assert "--tactic forks --first" in command("exam mint", 1)
+    assert "--tactic forks --first" in command("exam mint --without lemmas", 1)
 
 
 def test_a_pass_names_tactics_and_rare_situations():

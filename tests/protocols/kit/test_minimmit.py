@@ -17,6 +17,7 @@ from raclette.protocols.kit.examples.minimmit import Minimmit, Notarisation, Nul
 from raclette.protocols.outage import tolerance
 from raclette.protocols.terms.history import Term
 from raclette.protocols.terms.record import TermRecord
+from raclette.sim.harness.checker import omitting
 from raclette.sim.harness.world import EngineWorld
 
 BLOCK, OTHER = bytes(31) + b"\x01", bytes(31) + b"\x02"
@@ -124,7 +125,7 @@ def test_hunt_draws_the_sizes_that_a_protocol_needs(tactic):
 @pytest.mark.slow
 def test_copy_is_short_and_passes_the_exam_with_six_replicas():
     command("new protocol swift --like minimmit")
-    assert len(Path("swift.py").read_text().splitlines()) < 250
+    assert len(Path("swift.py").read_text().partition("# The steps of the safety proof")[0].splitlines()) < 250
     told = command("exam swift")
     assert "ok: 6 engines agree" in told
     assert "ok: the protocol's invariants hold when one replica is Byzantine" in told
@@ -144,7 +145,8 @@ def test_hunt_finds_the_fork_of_a_planted_mistake(name, right, wrong):
     file, forks = Path(f"{name}.py"), TACTICS["forks"]
     file.write_text(file.read_text().replace(right, wrong))
     breaches = (breach for seed in range(200) for breach in forks.run(forks.draw(name, seed)).breaches)
-    assert any(breach.checker == "agreement" for breach in breaches)
+    with omitting(["lemmas"]):  # a broken lemma would end the run before the fork
+        assert any(breach.checker == "agreement" for breach in breaches)
 
 
 def test_request_for_an_abandoned_block_ends_when_its_round_is_final():

@@ -17,7 +17,18 @@ from pydantic import Field
 from raclette.chain.header import Header
 from raclette.engine.contract import EngineSetup
 from raclette.protocols import kit
-from raclette.protocols.kit import BlockWord, Hash, Note, Quorum, Replica, Word, message, parse_parameters
+from raclette.protocols.kit import (
+    BlockWord,
+    Hash,
+    History,
+    Note,
+    Quorum,
+    Replica,
+    Word,
+    lemma,
+    message,
+    parse_parameters,
+)
 
 
 class Parameters(kit.Parameters):
@@ -163,6 +174,45 @@ class Example(Replica):
     def proves(self, proof: Quorum[Confirm]) -> bytes:
         """Return the hash of the block that a quorum of confirmations makes final."""
         return proof.word.block_hash
+
+
+# The steps of the safety proof, which the exam and the hunt check.
+
+
+def parent_of(vote: Vote, history: History) -> Header | None:
+    """Return the parent of the vote's block; None if no honest replica has seen one of the two."""
+    header = history.header_of(vote.block_hash)
+    return None if header is None else history.header_of(header.parent_hash)
+
+
+@lemma(Confirm, GiveUp)
+def confirm_or_give_up(word: Word, history: History) -> bool:
+    """A replica does not both confirm and give up a round."""
+    return not history.words(Confirm, GiveUp, sender=word.sender, round=word.round)
+
+
+@lemma(Confirm)
+def confirm_follows_quorum(confirm: Confirm, history: History) -> bool:
+    """A replica confirms only a block that could have a quorum of votes in that round."""
+    return history.could_form_quorum(history.words(Vote, round=confirm.round, block_hash=confirm.block_hash))
+
+
+@lemma(Vote)
+def parent_has_quorum(vote: Vote, history: History) -> bool:
+    """A replica votes only for a child of the starting block, or of a block that could have a quorum of votes."""
+    parent = parent_of(vote, history)
+    if parent is None:
+        return False
+    round = history.round_of(parent)
+    return round == 0 or history.could_form_quorum(history.words(Vote, round=round, block_hash=parent.hash))
+
+
+@lemma(Vote)
+def skipped_rounds_are_given_up(vote: Vote, history: History) -> bool:
+    """A quorum could have given up each round between a vote's block and its parent."""
+    parent = parent_of(vote, history)
+    skipped = () if parent is None else range(history.round_of(parent) + 1, vote.round)
+    return all(history.could_form_quorum(history.words(GiveUp, round=round)) for round in skipped)
 
 
 make_engine = Example

@@ -12,6 +12,7 @@ Source: Brendan Kobayashi Chou, Andrew Lewis-Pye and Patrick O'Grady, "Minimmit:
 arXiv 2508.10862.
 """
 
+from collections.abc import Iterable
 from typing import Any
 
 from pydantic import Field
@@ -19,7 +20,18 @@ from pydantic import Field
 from raclette.chain.header import Header
 from raclette.engine.contract import EngineSetup
 from raclette.protocols import kit
-from raclette.protocols.kit import BlockWord, Hash, Note, Quorum, Replica, Word, message, parse_parameters
+from raclette.protocols.kit import (
+    BlockWord,
+    Hash,
+    History,
+    Note,
+    Quorum,
+    Replica,
+    Word,
+    lemma,
+    message,
+    parse_parameters,
+)
 
 # Rounds whose certificates a lagging replica gets in one answer.
 HELP_ROUNDS = 64
@@ -209,6 +221,54 @@ class Minimmit(Replica):
     def proves(self, proof: Quorum[Vote]) -> bytes:
         """Return the hash of the block that a quorum of votes makes final."""
         return proof.word.block_hash
+
+
+# The steps of the safety proof, which the exam and the hunt check.
+
+
+def parent_of(vote: Vote, history: History) -> Header | None:
+    """Return the parent of the vote's block; None if no honest replica has seen one of the two."""
+    header = history.header_of(vote.block_hash)
+    return None if header is None else history.header_of(header.parent_hash)
+
+
+def could_certify(words: Iterable[Word], history: History) -> bool:
+    """Return whether the words' senders and the liars have 2f + 1 seats."""
+    return history.could_form_quorum(words, 2 * history.committee.faults + 1)
+
+
+@lemma(Vote)
+def no_vote_after_nullify(vote: Vote, history: History) -> bool:
+    """A replica does not vote in a round that it has nullified."""
+    return not history.words(Nullify, sender=vote.sender, round=vote.round)
+
+
+@lemma(Nullify)
+def voter_needs_dissent(nullify: Nullify, history: History) -> bool:
+    """A replica nullifies after its vote only if 2f + 1 seats could have nullified or voted for other blocks."""
+    own = history.words(Vote, sender=nullify.sender, round=nullify.round)
+    if not own:
+        return True
+    rivals = history.words(Vote, round=nullify.round, where=lambda vote: vote.block_hash != own[0].block_hash)
+    return could_certify([*rivals, *history.words(Nullify, round=nullify.round)], history)
+
+
+@lemma(Vote)
+def parent_is_notarised(vote: Vote, history: History) -> bool:
+    """A replica votes only for a child of the starting block, or of a block that could be notarised."""
+    parent = parent_of(vote, history)
+    if parent is None:
+        return False
+    round = history.round_of(parent)
+    return round == 0 or could_certify(history.words(Vote, round=round, block_hash=parent.hash), history)
+
+
+@lemma(Vote)
+def skipped_rounds_are_nullified(vote: Vote, history: History) -> bool:
+    """Each round between a vote's block and its parent could be nullified."""
+    parent = parent_of(vote, history)
+    skipped = () if parent is None else range(history.round_of(parent) + 1, vote.round)
+    return all(could_certify(history.words(Nullify, round=round), history) for round in skipped)
 
 
 make_engine = Minimmit

@@ -17,7 +17,18 @@ from pydantic import Field
 
 from raclette.engine.contract import EngineSetup
 from raclette.protocols import kit
-from raclette.protocols.kit import BlockWord, Hash, Note, Quorum, Replica, Word, message, parse_parameters
+from raclette.protocols.kit import (
+    BlockWord,
+    Hash,
+    History,
+    Note,
+    Quorum,
+    Replica,
+    Word,
+    lemma,
+    message,
+    parse_parameters,
+)
 
 NO_BLOCK = bytes(32)
 
@@ -226,6 +237,49 @@ class Qbft(Replica):
     def proves(self, proof: Quorum[Commit]) -> bytes:
         """Return the hash of the block that a quorum of commits makes final."""
         return proof.word.block_hash
+
+
+# The steps of the safety proof, which the exam and the hunt check.
+
+
+def could_be_prepared(block_hash: bytes, round: int, history: History) -> bool:
+    """Return whether the block could have a quorum of prepares in the round."""
+    return history.could_form_quorum(history.words(Prepare, round=round, block_hash=block_hash))
+
+
+@lemma(Commit)
+def commit_follows_prepares(commit: Commit, history: History) -> bool:
+    """A replica commits only a block that could have a quorum of prepares in that round."""
+    return could_be_prepared(commit.block_hash, commit.round, history)
+
+
+@lemma(Commit)
+def no_late_commit(commit: Commit, history: History) -> bool:
+    """A replica does not commit in a round after its report for a later one."""
+    return not history.words(RoundChange, sender=commit.sender, where=lambda change: change.round > commit.round)
+
+
+@lemma(RoundChange)
+def report_covers_commits(change: RoundChange, history: History) -> bool:
+    """A report is at least as high as each earlier commit of its sender."""
+    return not history.words(Commit, sender=change.sender, where=lambda commit: commit.round > change.prepared_round)
+
+
+@lemma(Prepare)
+def prepare_is_justified(vote: Prepare, history: History) -> bool:
+    """After a height's first round, a prepare needs a possible quorum of reports that are not above its block."""
+    decision = history.words(Commit, round=vote.round - 1, height=vote.height - 1)
+    if vote.round == 1 or history.could_form_quorum(decision):
+        return True
+    earlier = history.words(Prepare, block_hash=vote.block_hash, where=lambda other: other.round < vote.round)
+    rounds = sorted({other.round for other in earlier})
+    prepared = max((round for round in rounds if could_be_prepared(vote.block_hash, round, history)), default=0)
+
+    def allows(change: RoundChange) -> bool:
+        return change.prepares is None or change.prepares.word.height < vote.height or change.prepared_round <= prepared
+
+    reports = history.words(RoundChange, round=vote.round, where=allows)
+    return history.could_form_quorum(reports)
 
 
 make_engine = Qbft

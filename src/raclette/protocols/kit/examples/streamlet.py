@@ -16,7 +16,18 @@ from pydantic import Field
 from raclette.chain.header import Header
 from raclette.engine.contract import EngineSetup
 from raclette.protocols import kit
-from raclette.protocols.kit import BlockWord, Hash, Note, Quorum, Replica, Word, message, parse_parameters
+from raclette.protocols.kit import (
+    BlockWord,
+    Hash,
+    History,
+    Note,
+    Quorum,
+    Replica,
+    Word,
+    lemma,
+    message,
+    parse_parameters,
+)
 
 FINAL_STREAK = 3
 
@@ -139,6 +150,32 @@ class Streamlet(Replica):
         if proof.word.streak < FINAL_STREAK:
             raise kit.InvalidCertificate("certificate-streak", f"{proof.word.streak} consecutive epochs")
         return proof.word.parent_hash
+
+
+# The steps of the safety proof, which the exam and the hunt check.
+
+
+@lemma(Vote)
+def parent_is_notarised(vote: Vote, history: History) -> bool:
+    """A replica votes only for a child of the starting block, or of a block that could be notarised."""
+    parent = history.header_of(vote.parent_hash)
+    if parent is None:
+        return False
+    epoch = history.round_of(parent)
+    return epoch == 0 or history.could_form_quorum(history.words(Vote, round=epoch, block_hash=parent.hash))
+
+
+@lemma(Vote)
+def height_never_falls(vote: Vote, history: History) -> bool:
+    """A replica does not vote below the height of an earlier vote, whose parent it has seen notarised."""
+    return not history.words(Vote, sender=vote.sender, where=lambda earlier: earlier.height > vote.height)
+
+
+@lemma(Vote)
+def streak_is_consecutive(vote: Vote, history: History) -> bool:
+    """A streak grows by one, and only from a parent that could be notarised in the epoch just before."""
+    votes = history.words(Vote, round=vote.round - 1, block_hash=vote.parent_hash, streak=vote.streak - 1)
+    return vote.streak == 1 or history.could_form_quorum(votes)
 
 
 make_engine = Streamlet

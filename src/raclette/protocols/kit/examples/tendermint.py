@@ -15,7 +15,18 @@ from pydantic import Field
 
 from raclette.engine.contract import EngineSetup
 from raclette.protocols import kit
-from raclette.protocols.kit import BlockWord, Hash, Note, Quorum, Replica, Word, message, parse_parameters
+from raclette.protocols.kit import (
+    BlockWord,
+    Hash,
+    History,
+    Note,
+    Quorum,
+    Replica,
+    Word,
+    lemma,
+    message,
+    parse_parameters,
+)
 
 
 class Parameters(kit.Parameters):
@@ -192,6 +203,41 @@ class Tendermint(Replica):
     def proves(self, proof: Quorum[Precommit]) -> bytes:
         """Return the hash of the block that a quorum of precommits makes final."""
         return proof.word.block_hash
+
+
+# The steps of the safety proof, which the exam and the hunt check.
+
+
+def could_have_polka(vote: Prevote | Precommit, history: History) -> bool:
+    """Return whether the vote's block could have a polka in the vote's round."""
+    return history.could_form_quorum(history.words(Prevote, round=vote.round, block_hash=vote.block_hash))
+
+
+def is_later_rival(vote: Prevote, precommit: Precommit) -> bool:
+    """Return whether the prevote is for another block of the precommit's height, in a later round."""
+    return vote.height == precommit.height and vote.round > precommit.round and vote.block_hash != precommit.block_hash
+
+
+@lemma(Precommit)
+def precommit_follows_polka(precommit: Precommit, history: History) -> bool:
+    """A replica precommits only a block that could have a polka in that round."""
+    return could_have_polka(precommit, history)
+
+
+@lemma(Precommit)
+def no_late_precommit(precommit: Precommit, history: History) -> bool:
+    """A replica does not precommit a block after it has prevoted a rival in a later round."""
+    return not history.words(Prevote, sender=precommit.sender, where=lambda vote: is_later_rival(vote, precommit))
+
+
+@lemma(Prevote)
+def lock_holds(prevote: Prevote, history: History) -> bool:
+    """A replica prevotes against its last precommit only if a rival block could have had a polka since."""
+    precommits = history.words(Precommit, sender=prevote.sender, height=prevote.height)
+    if not precommits or not is_later_rival(prevote, precommits[-1]):
+        return True
+    rivals = history.words(Prevote, where=lambda vote: is_later_rival(vote, precommits[-1]))
+    return any(could_have_polka(vote, history) for vote in rivals)
 
 
 make_engine = Tendermint

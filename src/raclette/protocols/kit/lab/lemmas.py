@@ -8,7 +8,7 @@ from traceback import extract_tb
 from raclette.engine.effects import Effect, Persist
 from raclette.engine.events import BlockReceived, Event, Received
 from raclette.primitives.errors import Misuse
-from raclette.protocols import find_protocol
+from raclette.protocols import find_protocol, kit
 from raclette.protocols.certified import Decided
 from raclette.protocols.kit.lab.history import RecordedHistory
 from raclette.protocols.kit.lemmas import Lemma
@@ -26,13 +26,22 @@ _ANSWERS_SHOWN = 4
 def lemmas_of(protocol: str) -> list[Lemma]:
     """Return the lemmas in the protocol's module, and in those of its replica's class and base classes.
 
-    A lemma replaces an inherited one of the same name. Raises ConfigError for an unknown protocol.
+    A lemma replaces an inherited one of the same name. A class that drops a word of its base class has another proof,
+    and inherits nothing from it. Raises ConfigError for an unknown protocol.
     """
     module = find_protocol(protocol).module
     makers = inspect.getmro(module.make_engine) if inspect.isclass(module.make_engine) else (module.make_engine,)
-    homes = filter(None, (*map(inspect.getmodule, reversed(makers)), module))
+    kept = [maker for maker in reversed(makers) if _words_of(maker) <= _words_of(module.make_engine)]
+    homes = filter(None, (*map(inspect.getmodule, kept), module))
     found = {value.name: value for home in homes for value in vars(home).values() if isinstance(value, Lemma)}
     return list(found.values())
+
+
+def _words_of(maker: object) -> set[type]:
+    """Return the classes of the signed words that a replica's class declares; none for any other engine."""
+    if not (inspect.isclass(maker) and issubclass(maker, kit.Replica)):
+        return set()
+    return {kind for kind in getattr(maker, "messages", ()) if inspect.isclass(kind) and issubclass(kind, Word)}
 
 
 def lemma_checkers(protocol: str) -> list[Checker]:
