@@ -1,8 +1,9 @@
 """Hunt each bug and each correct example, and replace the results in the page that the first argument names."""
 
 import sys
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from contextlib import chdir
+from functools import partial
 from itertools import count
 from multiprocessing import Pool
 from pathlib import Path
@@ -11,35 +12,43 @@ from time import process_time
 from typing import NamedTuple
 
 from raclette import __version__
-from raclette.lab.hunt.outcome import Outcome
 from raclette.lab.hunt.pool import run_seeds
 from score.bugs import EXAMPLES, KNOWN, UNSEEN, Bug
 
 BUG_SECONDS, CORRECT_SECONDS = 60, 120
+CORRECT = tuple(Bug(name, name) for name in EXAMPLES)
 HEADING = "\n## Results\n"
 
 
 class Result(NamedTuple):
-    """The last run of a hunt, and the CPU time until its end."""
+    """What a hunt found first, if anything, and the seeds and CPU time that it took."""
 
-    bug: Bug
-    last: Outcome
+    invariant: str
+    tactic: str
+    seeds: int
     seconds: float
 
     @property
     def cells(self) -> str:
-        found = f"`{self.last.checkers[0]}`, by `{self.last.tactic}`" if self.last.failed else "nothing"
-        return f"{found} | {self.last.seed + 1:,} | {self.seconds:.0f}"
+        found = f"`{self.invariant}`, by `{self.tactic}`" if self.invariant else "nothing"
+        return f"{found} | {self.seeds:,} | {self.seconds:.0f}"
 
 
-def hunt(bug: Bug) -> Result:
-    """Run the seeds of `raclette hunt` until one fails, or the time is over."""
+Results = Mapping[Bug, Result]
+
+
+def hunt(bug: Bug, without: Sequence[str] = ()) -> Result:
+    """Run the seeds of `raclette hunt` until one fails, or the time is over. Raises ValueError if a lemma crashes."""
     with TemporaryDirectory() as folder, chdir(folder):
         bug.write(Path())
         start, limit = process_time(), BUG_SECONDS if bug.edits else CORRECT_SECONDS
-        last = next(run for run in run_seeds(bug.name, "", count(), 1) if run.failed or process_time() - start > limit)
-    result = Result(bug, last, process_time() - start)
+        runs = run_seeds(bug.name, "", count(), 1, without=without)
+        last = next(run for run in runs if run.failed or process_time() - start > limit)
+    result = Result(last.checkers[0] if last.failed else "", last.tactic, last.seed + 1, process_time() - start)
     print(bug.name, result.cells, *last.breaches, file=sys.stderr)
+    for breach in last.breaches:
+        if "mistake in the lemma" in str(breach):
+            raise ValueError(f"{bug.name}: {breach}; this is no finding, so correct the lemma")
     return result
 
 
@@ -51,31 +60,40 @@ def source_of(bug: Bug) -> str:
     return f"[{owner}/{repository} {number}](https://github.com/{bug.source})"
 
 
-def table(title: str, results: Sequence[Result]) -> Iterator[str]:
+def table(title: str, bugs: Sequence[Bug], with_lemmas: Results, without: Results) -> Iterator[str]:
     """Yield the lines for one half of the bugs."""
-    yield f"\n**{title}: {sum(result.last.failed for result in results)} of {len(results)} found.**\n"
-    yield "| example | bug | source | found | seeds | CPU seconds |\n|---|---|---|---|---|---|"
-    for result in results:
-        bug = result.bug
-        yield f"| `{bug.example}` | {bug.what} | {source_of(bug)} | {result.cells} |"
+    found, found_without = (sum(bool(results[bug].invariant) for bug in bugs) for results in (with_lemmas, without))
+    yield f"\n### {title}\n\nOf {len(bugs)} bugs, the hunt finds {found} with lemmas and {found_without} without.\n"
+    yield "| example | bug | source | with lemmas | seeds | CPU s | without lemmas | seeds | CPU s |"
+    yield "|---" * 9 + "|"
+    for bug in bugs:
+        yield f"| `{bug.example}` | {bug.what} | {source_of(bug)} | {with_lemmas[bug].cells} | {without[bug].cells} |"
+
+
+def write_results(page: Path, with_lemmas: Results, without: Results) -> None:
+    """Replace the page's last section."""
+    lines = [
+        f"Measured with Raclette {__version__} by `make score`, which takes about 25 CPU minutes. Each bug gets the",
+        f"ordinary hunt from seed 0 for at most {BUG_SECONDS} CPU seconds, and the same with `--without lemmas`.",
+        *table("Bugs on which the tactic was tuned", KNOWN, with_lemmas, without),
+        *table("Other bugs in the same examples", UNSEEN, with_lemmas, without),
+        "\n### Correct examples\n\n| example | with lemmas | seeds | CPU s |\n|---|---|---|---|",
+        *(f"| `{example.name}` | {with_lemmas[example].cells} |" for example in CORRECT),
+    ]
+    page.write_text("\n".join([page.read_text("utf-8").partition(HEADING)[0] + HEADING, *lines, ""]), "utf-8")
+
+
+def hunt_all(bugs: Sequence[Bug], without: Sequence[str] = ()) -> Results:
+    """Hunt each bug in a process of its own."""
+    with Pool(maxtasksperchild=1) as pool:
+        return dict(zip(bugs, pool.map(partial(hunt, without=without), bugs, 1), strict=True))
 
 
 def main(page: Path) -> int:
     """Return 1 if a correct example fails."""
-    examples = [Bug(name, name) for name in EXAMPLES]
-    with Pool(maxtasksperchild=1) as pool:
-        groups = [pool.map_async(hunt, bugs, 1) for bugs in (examples, KNOWN, UNSEEN)]
-        correct, known, unseen = (group.get() for group in groups)
-    lines = [
-        f"Measured with Raclette {__version__} by `make score`, which takes about 20 CPU minutes. Each bug gets the",
-        f"ordinary hunt from seed 0, for at most {BUG_SECONDS} CPU seconds.",
-        *table("Bugs on which the tactic was tuned", known),
-        *table("Bugs on which it was not tuned", unseen),
-        "\n| correct example | found | seeds | CPU seconds |\n|---|---|---|---|",
-        *(f"| `{result.bug.name}` | {result.cells} |" for result in correct),
-    ]
-    page.write_text("\n".join([page.read_text("utf-8").partition(HEADING)[0] + HEADING, *lines, ""]), "utf-8")
-    return int(any(result.last.failed for result in correct))
+    with_lemmas = hunt_all((*CORRECT, *KNOWN, *UNSEEN))
+    write_results(page, with_lemmas, hunt_all((*KNOWN, *UNSEEN), without=["lemmas"]))
+    return int(any(with_lemmas[example].invariant for example in CORRECT))
 
 
 if __name__ == "__main__":
