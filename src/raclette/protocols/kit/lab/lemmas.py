@@ -8,7 +8,7 @@ from traceback import extract_tb
 from raclette.engine.effects import Effect, Persist
 from raclette.engine.events import BlockReceived, Event, Received
 from raclette.primitives.errors import Misuse
-from raclette.protocols import find_protocol, kit
+from raclette.protocols import find_protocol
 from raclette.protocols.certified import Decided
 from raclette.protocols.kit.lab.history import RecordedHistory
 from raclette.protocols.kit.lemmas import Lemma
@@ -39,9 +39,10 @@ def lemmas_of(protocol: str) -> list[Lemma]:
 
 def _words_of(maker: object) -> set[type]:
     """Return the classes of the signed words that a replica's class declares; none for any other engine."""
-    if not (inspect.isclass(maker) and issubclass(maker, kit.Replica)):
+    messages = getattr(maker, "messages", ())
+    if not isinstance(messages, Sequence):
         return set()
-    return {kind for kind in getattr(maker, "messages", ()) if inspect.isclass(kind) and issubclass(kind, Word)}
+    return {kind for kind in messages if inspect.isclass(kind) and issubclass(kind, Word)}
 
 
 def lemma_checkers(protocol: str) -> list[Checker]:
