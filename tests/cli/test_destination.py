@@ -10,6 +10,7 @@ import pytest
 
 import raclette.cli
 from cli.shell import PASSPHRASE, MiningBackend, Shell, serve, up_here
+from raclette.chain.genesis import Genesis
 from raclette.live.open_database import read_genesis
 from raclette.wallet.chain_facts import SAMPLE_MARK
 from raclette.wallet.pins import Pin, Pins
@@ -90,6 +91,26 @@ def test_prompt_names_account_and_chain_and_the_wallet_remembers_it(shell, peopl
     done = shell("send", "bob", "1", typed=f"{PASSPHRASE}\n", RACLETTE_PASSPHRASE=None)
     chain = Pins(people.folder).chain_at(node.url)
     assert f"Passphrase of alice on chain 0x{chain.hex()[:16]}… at {node.url}:" in done.out + done.err
+
+
+@pytest.mark.slow
+def test_unpinned_chain_gets_an_address_beside_a_pin_only_by_accepting_a_payment(shell, people, node):
+    (pins := Pins(people.folder)).add(KNOWN)
+    failed = shell("send", "bob", str(10**15))
+    assert (failed.code, "not one that the wallet pins" in failed.err, pins.chain_at(node.url)) == (5, True, None)
+    assert shell("send", "bob", "1").code == 0
+    assert pins.chain_at(node.url) not in (None, KNOWN)
+
+
+def test_join_may_take_only_the_address_of_a_sample_chain(tmp_path):
+    pins, rules = Pins(tmp_path), Genesis("pbft", "bank")
+    assert not pins.keeps_for_another(URL, OTHER)
+    pins.remember_address(URL, KNOWN)
+    assert (pins.keeps_for_another(URL, OTHER), pins.keeps_for_another(URL, KNOWN)) == (True, False)
+    pins.add(KNOWN, rules)
+    assert pins.keeps_for_another(URL, OTHER)
+    pins.add(KNOWN, replace(rules, extra_data=SAMPLE_MARK))
+    assert not pins.keeps_for_another(URL, OTHER)
 
 
 @pytest.mark.slow

@@ -24,6 +24,7 @@ def in_use(monkeypatch: pytest.MonkeyPatch) -> set[int]:
     """Stand in for the machine's ports: these pools have their own locks, and other tests use the same range."""
     used: set[int] = set()
     monkeypatch.setattr(ports, "is_free", lambda port: port not in used)
+    monkeypatch.setattr(ports, "can_listen", lambda port: port not in used)
     return used
 
 

@@ -31,19 +31,32 @@ async def check_chain(client: RpcClient, wallet: Path, given: bytes | None = Non
 
 
 async def accept_chain(client: RpcClient, wallet: Path, given: bytes | None = None) -> bytes:
-    """Do `check_chain`, and expect the chain at this address from now on, unless it is a sample or `given`."""
+    """Do `check_chain`, and expect the chain at this address from now on, unless it is a sample or `given`.
+
+    An accidental contact must not outrank a pin: beside pins, an unpinned chain only gets a note here. It gets the
+    address once it has accepted a transaction.
+    """
     pins, shown = Pins(wallet), await check_chain(client, wallet, given)
     if given is not None:
         return shown
     await pin_first_use(client, wallet)
-    if pins.chain_at(client.url) is None:
-        if not await is_sample_chain(client):
-            with suppress(OSError):  # a wallet that is only readable
-                pins.remember_address(client.url, shown)
-        elif not pins.is_empty and pins.find(shown) is None:
-            said = f"{node_of(client.url)} has a sample chain of `raclette up` or `dev`, not one that the wallet pins"
-            errors.print(f"note: {said}", markup=False, soft_wrap=True)
+    if pins.is_empty or pins.find(shown) is not None:
+        await remember_chain(client, wallet)
+    elif pins.chain_at(client.url) is None:
+        is_sample = await is_sample_chain(client)
+        chain = "a sample chain of `raclette up` or `dev`" if is_sample else f"chain {short_chain(shown)}"
+        said = f"{node_of(client.url)} has {chain}, not one that the wallet pins"
+        errors.print(f"note: {said}", markup=False, soft_wrap=True)
     return shown
+
+
+async def remember_chain(client: RpcClient, wallet: Path) -> None:
+    """Expect the node's chain at its address from now on, unless that has one, or the chain is a sample."""
+    pins = Pins(wallet)
+    if pins.chain_at(client.url) is None and not await is_sample_chain(client):
+        shown = await fingerprint_of(client)
+        with suppress(OSError):  # a wallet that is only readable
+            pins.remember_address(client.url, shown)
 
 
 async def warn_of_other_chain(client: RpcClient, wallet: Path) -> None:

@@ -2,6 +2,7 @@
 
 import asyncio
 from collections.abc import Awaitable, Callable, Iterable, Sequence
+from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any, TypeVar
@@ -10,6 +11,7 @@ import typer
 
 from raclette.cli import prompts
 from raclette.cli.connection import at_node
+from raclette.cli.destination import remember_chain
 from raclette.cli.output import (
     REFUSED,
     WAITS,
@@ -20,12 +22,13 @@ from raclette.cli.output import (
 )
 from raclette.cli.verified import warn
 from raclette.primitives.amounts import parse_amount
-from raclette.primitives.errors import ConfigError, Refused
+from raclette.primitives.errors import ConfigError, RacletteError, Refused
 from raclette.primitives.keys import AccountKey
 from raclette.wallet import operations
 from raclette.wallet.client import RpcClient
 from raclette.wallet.folder import Wallet
 from raclette.wallet.pending_transactions import LOOK_FIRST, AlreadyPending, NotIncluded, Sent, included
+from raclette.wallet.pins import Pins
 from raclette.wallet.rpc_errors import RpcError, Unreachable
 from raclette.wallet.send_records import Record
 from raclette.wallet.sending import Step, request_of, send_once
@@ -70,7 +73,8 @@ class Sender:
         Returns the outcome of the first transaction that failed or is pending, else of the first; {} without any.
         """
         request = await request_of(client, key.address, self.command, contents)
-        with Record(Wallet(self.wallet).folder, request, self.payment_id, warn) as record:
+        folder = Wallet(self.wallet).folder
+        with Record(folder, request, self.payment_id, warn) as record:
             try:
                 results = await send_once(
                     client,
@@ -85,6 +89,9 @@ class Sender:
                 if len(steps) > 1 and (count := len(record.transactions)):
                     warn(f"{count} of {len(steps)} transactions are sent; the same command continues")
                 raise
+        if results and not Pins(folder).is_empty:
+            with suppress(RacletteError):  # the transaction is sent, so its result must be shown
+                await remember_chain(client, folder)
         unfinished = (one for one in results if "waits" in one or not one.get("succeeded", True))
         result = next(unfinished, results[0] if results else {})
         if not all("sent_before" in one for one in results):

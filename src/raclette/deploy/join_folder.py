@@ -148,8 +148,12 @@ def join_network(
         listed.write(os.fsencode(place) + b"\n")
     joined = _existing(folder, chain)._replace(is_new=True)
     try:
-        urls = [f"http://{joined.config.rpc.listen}"]
-        Pins(wallet.folder).add(chain.genesis_hash, rules, urls, [reset.encode() for reset in resets])
+        pins, url = Pins(wallet.folder), f"http://{joined.config.rpc.listen}"
+        is_taken = pins.keeps_for_another(url, chain.genesis_hash)
+        pins.add(chain.genesis_hash, rules, [] if is_taken else [url], [reset.encode() for reset in resets])
+        if is_taken:
+            command = f"raclette wallet pin 0x{chain.genesis_hash.hex()} --node {url}"
+            user.say(f"warning: the wallet knows another chain at {url}. To sign for this one there: {command}")
     except (ConfigError, OSError) as error:
         user.say(f"warning: the wallet has not pinned this chain: {error}")
     return _synced(joined, source, sync, user)

@@ -1,7 +1,6 @@
 """A local network that persists in a folder and resumes from it, without silently replacing any file."""
 
 import asyncio
-import socket
 from collections.abc import Collection, Iterator, Mapping
 from contextlib import contextmanager, suppress
 from dataclasses import replace
@@ -17,7 +16,7 @@ from raclette.deploy.genesis_defaults import with_common_contracts, with_idle_bl
 from raclette.deploy.links import LOOPBACK
 from raclette.deploy.local_network import LocalNetwork, LocalNode, NetworkPlan
 from raclette.deploy.moved_ports import MovedPort, port_warnings
-from raclette.deploy.ports import avoid_ports, free_port, hold_port
+from raclette.deploy.ports import avoid_ports, can_listen, free_port, hold_port
 from raclette.ledgers.bank.bank import FREE_GAS
 from raclette.ledgers.permissions import ADMIN, ISSUE, ORGANISE, PERMISSIONS
 from raclette.ledgers.traits import CONTRACTS, TREASURY
@@ -147,7 +146,7 @@ class PersistentNetwork(LocalNetwork):
         moves: list[MovedPort] = []
 
         def usable(listener: str, port: int) -> int:
-            if port not in taken and _is_free(port):
+            if port not in taken and can_listen(port):
                 return port
             moves.append(MovedPort(listener, port, free_port()))
             return moves[-1].used
@@ -168,7 +167,7 @@ class PersistentNetwork(LocalNetwork):
 
     def _prefer(self, listener: str, wanted: int, other: int) -> int:
         """Return the `wanted` port, unless it is 0 or taken; else the `other` one."""
-        if wanted and _is_free(wanted):
+        if wanted and can_listen(wanted):
             return wanted
         if wanted:
             self._moves.append(MovedPort(listener, wanted, other))
@@ -206,7 +205,10 @@ def with_wallet_page(plan: NetworkPlan, rpc_port: int, lan: str = "") -> tuple[N
     port = next(
         port
         for port in chain((last, usual), iter(free_port, None))
-        if 0 < port < 2**16 and port not in of_nodes and all(_is_free(port, host) for host in hosts) and hold_port(port)
+        if 0 < port < 2**16
+        and port not in of_nodes
+        and all(can_listen(port, host) for host in hosts)
+        and hold_port(port)
     )
     moved = port_warnings([MovedPort("wallet page", last or usual or port, port)])
     consequence = _PAGE_MOVED if last else ""
@@ -264,21 +266,6 @@ def _share_resets(plan: NetworkPlan) -> list[str]:
             elif own.read_bytes() != file.read_bytes():
                 raise ConfigError(f"{own} and {file} are different resets; delete one, with its node's database")
     return notes
-
-
-def _is_free(port: int, host: str = LOOPBACK) -> bool:
-    # With SO_REUSEADDR, macOS lets a socket bind to loopback although another listens there on all addresses.
-    with socket.socket() as probe:
-        probe.settimeout(1)
-        if probe.connect_ex((host, port)) == 0:
-            return False
-    with socket.socket() as probe:
-        probe.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
-        try:
-            probe.bind((host, port))
-        except OSError:
-            return False
-        return True
 
 
 def _compare(plan: NetworkPlan, kept: Genesis) -> None:

@@ -58,7 +58,7 @@ class PortPool:
         If the lock folder is unusable, as when another user owns it, a free port is returned without a lock.
         """
         for port in range(first, first + tries):
-            if port in taken or not is_free(port):
+            if port in taken or not can_listen(port):
                 continue
             try:
                 held = self._locked(port)
@@ -115,6 +115,22 @@ def is_free(port: int) -> bool:
     with socket.socket() as probe:
         try:
             probe.bind((_LOOPBACK, port))
+        except OSError:
+            return False
+        return True
+
+
+def can_listen(port: int, host: str = _LOOPBACK) -> bool:
+    """Return whether a server can have the port. Unlike for `is_free`, a closed connection may linger there."""
+    # With SO_REUSEADDR, macOS lets a socket bind to loopback although another listens there on all addresses.
+    with socket.socket() as probe:
+        probe.settimeout(1)
+        if probe.connect_ex((host, port)) == 0:
+            return False
+    with socket.socket() as probe:
+        probe.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+        try:
+            probe.bind((host, port))
         except OSError:
             return False
         return True

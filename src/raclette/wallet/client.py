@@ -146,7 +146,7 @@ class RpcClient:
                 was_sent, why = True, f"HTTP {status}: {line[:REFUSAL_SHOWN_MAX]}"
             said = f"no JSON-RPC answer from {self.url} ({why}); is a node running there?"
             if self.url == f"http://127.0.0.1:{_PORT}" and not was_sent:
-                said += " `raclette up` starts a network on this machine"
+                said += " Name another with --rpc URL; `raclette up` starts a new network on this machine"
             raise Unreachable(said, may_have_arrived=was_sent)
 
     async def _post_by_httpx(self, content: bytes) -> tuple[int, bytes]:

@@ -90,6 +90,13 @@ class Pins:
         node = node_of(url)
         return next((pin.fingerprint for pin in self.all() if node in pin.nodes), None) or self._addresses().get(node)
 
+    def keeps_for_another(self, url: str, fingerprint: bytes) -> bool:
+        """Return whether only the user may give this address to the chain, since it has another that is no sample."""
+        if (known := self.chain_at(url)) is None or known == fingerprint:
+            return False
+        pin = self.find(known)
+        return pin is None or pin.rules is None or pin.rules.extra_data != SAMPLE_MARK
+
     def remember_address(self, url: str, fingerprint: bytes) -> None:
         """Expect this chain at an address that has none yet."""
         with self._locked():
