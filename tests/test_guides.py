@@ -14,6 +14,7 @@ NO_GUIDES = {
     "hunt-score": "measured results",
     "published-results": "measured results",
     "troubleshooting": "an index of messages",
+    "versions": "promises, without a task",
 }
 GUIDES = [topic for topic, file in manual.topics().items() if file.parent.name in FOLDERS and topic not in NO_GUIDES]
 # Sections with a long safety warning, which the reader must meet before acting.
