@@ -48,7 +48,7 @@ def test_ci_runs_all_areas_unless_the_changelog_begins_with_unreleased(tmp_path,
     scripts = tmp_path / ".ci"
     scripts.mkdir()
     shutil.copy(ROOT / ".ci/run", scripts)
-    for name, command in {"make": 'echo "$*"', "chromium": "", "restic": ""}.items():
+    for name, command in {"make": 'echo "$*"', "programs": ""}.items():
         (scripts / name).write_text(f"#!/bin/sh\n{command}\n")
         (scripts / name).chmod(0o755)
     (tmp_path / "CHANGELOG.md").write_text("# Changes\n" + "".join(f"\n## {name}\n" for name in sections))

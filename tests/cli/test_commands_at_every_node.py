@@ -106,6 +106,7 @@ OMITTED = {
     "needs a currency, and reads only the state": ", ".join(one.name for one in commands.below(("treasury",)).values()),
     "needs a server's folder, and reads as `db backup` and `db restore` do": "node backup, node restore",
     "has no chain": "node tracker",
+    "changes the machine's Caddy; `tests/operations` and `make server` run it": "node publish",
     "needs another protocol or ledger, and reads only the state": "chain mine, node enroll, ledger send",
     "needs a deadline to pass, and reads only the state": "election reveal",
     "needs a mail server, and reads only the state": "election mail",

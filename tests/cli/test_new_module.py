@@ -132,5 +132,6 @@ def test_exam_prints_skipped_checks_with_their_reasons(shell: Shell, monkeypatch
     monkeypatch.setattr(exams, "exam_runs", lambda *given, **more: [exams.ExamRun({}, iter(script))])
     assert shell("exam", "pbft").out.splitlines()[1:] == ["ok: a", "skipped: b (why)", "skipped: c (in vain)", "ok: d"]
     outcome = shell("exam", "pbft", "--json")
-    assert outcome.json["exams"] == [{"kind": "protocol", "parameters": {}, "asked": ["a", "c", "d"], "wrong": None}]
+    checks = {"asked": ["a", "c", "d"], "skipped": ["b", "c"], "wrong": None}
+    assert outcome.json["exams"] == [{"kind": "protocol", "parameters": {}, **checks}]
     assert outcome.err.splitlines() == ["skipped: b (why)", "skipped: c (in vain)"]

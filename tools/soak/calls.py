@@ -30,7 +30,7 @@ INPUTS = {
 }
 # The other public methods and properties. A test fails for one that is in neither table.
 READ_ONLY = {
-    "node": ("is_needed", "newcomers", "gains", "refuses", "mines", "signs", "votes_cast"),
+    "node": ("is_needed", "newcomers", "gains", "refuses", "mines", "signs", "votes_cast", "reset_ahead"),
     "gate": ("is_heavy", "cut", "term"),
     "store": ("get", "get_many", "scan", "snapshot", "sync", "close"),
 }

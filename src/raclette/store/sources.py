@@ -14,6 +14,8 @@ from pathlib import Path
 from types import ModuleType
 from typing import NamedTuple
 
+from raclette.store.files import visible
+
 _LIBRARY_FOLDERS = frozenset({"site-packages", "dist-packages"})
 _DIGITS = 16
 
@@ -81,8 +83,8 @@ def _files_at(place: Path) -> list[Path]:
         return [place]
     return [
         file
-        for file in place.rglob("*.py")
-        if not any(part.startswith((".", "test_")) for part in file.relative_to(place).parts)
+        for file in visible(place, "**/*.py")
+        if not any(part.startswith("test_") for part in file.relative_to(place).parts)
     ]
 
 
