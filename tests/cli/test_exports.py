@@ -23,7 +23,7 @@ from raclette.explorer.site import Explorer
 from raclette.ledgers import written_out
 from raclette.primitives.hashing import keccak256
 from raclette.rpc import account_history
-from raclette.store.spreadsheets import as_cell, to_csv
+from raclette.store.spreadsheets import Amount, as_cell, to_csv
 from raclette.wallet.client import RpcClient
 
 SIGNS = {"in": 1, "out": -1, "self": 0, "": 0}
@@ -47,6 +47,19 @@ def net_wei(rows: list[dict[str, str]]) -> int:
 def test_no_cell_begins_a_formula_with_either_separator(text: str, separator: str) -> None:
     (row,) = csv.reader(io.StringIO(to_csv([("x", text)]).decode("utf-8-sig"), newline=""), delimiter=separator)
     assert [cell for cell in row if cell.strip(' "').startswith(tuple("=+-@\uff1d"))] == []
+
+
+def test_csv_quotes_both_separators_and_changes_only_the_point_of_amounts() -> None:
+    row = (Amount("7.50"), "1.5", "a;b", 'a,"=1')
+    assert to_csv([row]).decode("utf-8-sig") == '7.50,1.5,"a;b","a,""=1"\r\n'
+    assert to_csv([row], ";").decode("utf-8-sig") == '"7,50";1.5;"a;b";"a,\'""=1"\r\n'
+
+
+@pytest.mark.slow
+def test_history_needs_a_known_zone_only_for_a_period(shell: Shell, node: object) -> None:
+    shell.env["TZ"] = "Mars"
+    assert shell("wallet", "history", "0x" + "12" * 20).code == 0
+    assert "--zone" in shell("wallet", "history", "0x" + "12" * 20, "--year=2026").err
 
 
 def test_ordinary_cells_are_unchanged() -> None:
@@ -109,7 +122,7 @@ def test_history_has_transfers_by_contracts_and_tokens_and_is_never_cut(
         ("payment", "0 wei", "no"),
     ]
     assert before + net_wei(rows) == world.number("eth_getBalance", owner, "latest")
-    assert shell("wallet", "history", owner, "--csv", str(tmp_path / "a.csv")).code == 0
+    assert shell("wallet", "history", owner, "--zone=UTC", "--csv", str(tmp_path / "a.csv")).code == 0
     assert (tmp_path / "a.csv").read_bytes() == answer.content
     monkeypatch.setattr(exports, "ROWS_MAX", len(rows) - 1)
     assert (world.visit(link).status_code, "raclette wallet history" in world.visit(link).text) == (422, True)
@@ -174,7 +187,7 @@ def test_history_shows_a_note_of_the_node_everywhere(
     notes_of = account_history.notes_of
     pruned = SimpleNamespace(view=SimpleNamespace(genesis=SimpleNamespace(number=7, timestamp=0), first=0))
     monkeypatch.setattr("raclette.rpc.methods.explorers.notes_of", lambda context: notes_of(pruned))
-    outcome = shell("wallet", "history", world.accounts[1], "--csv", str(tmp_path / "a.csv"))
+    outcome = shell("wallet", "history", world.accounts[1], "--zone=UTC", "--csv", str(tmp_path / "a.csv"))
     first, payment = read((tmp_path / "a.csv").read_bytes())
     assert (first["kind"], payment["exact"], payment["note"]) == ("note", "5 wei", "")
     assert "begins after block 7" in first["note"]

@@ -13,11 +13,12 @@ from urllib.parse import quote
 import pytest
 from required_programs import report_missing
 
+from raclette.store.spreadsheets import as_text
 from raclette.wallet.secret_elections.exposure import exposure_of
 from raclette.webapp.site import PACKAGES, STATIC
 
 pytestmark = pytest.mark.slow
-MODULES = "lib/amounts lib/local-amounts lib/consent lib/bytes lib/transactions wallet/links"
+MODULES = "lib/amounts lib/local-amounts lib/consent lib/csv lib/bytes lib/transactions wallet/links"
 MODULES += " wallet/similarity wallet/requests wallet/statement wallet/backup-words booth/exposure"
 LOCALES = ["en-US", "de-DE", "de-CH", "fr-FR", "en-IN", "es-ES", "ar-EG", "fa-IR"]
 
@@ -133,6 +134,14 @@ def test_statement_adds_up_and_keeps_text(run, locale, separator):
     assert amounts[1:] == [Decimal("-0.25")] * 2
     guarded = "a\";'=2,@3 -4" if separator == "," else "a\";=2,'@3 -4"
     assert [(row["name"], row["message"]) for row in rows] == [("'007", guarded), ("'007", "'=1+1")]
+
+
+def test_page_and_commands_mark_the_same_texts(run):
+    values = ["007", "3-4", "1e5", "jan-2", "März 2026", "5pm", "5 €", "(5)", ".5", "true", "wahr"]
+    words = ["jan", "maria-2", "room 12", "0x12", "Rent May 2026", "...", "", None]
+    expected = [f"'{text}" for text in values] + words
+    assert [*map(as_text, values + words)] == expected
+    assert run("(m, texts) => texts.map(m.asText)", [values + words]) == [expected]
 
 
 def test_statement_of_a_period_says_that_its_history_is_pruned(run):

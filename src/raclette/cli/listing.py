@@ -8,9 +8,10 @@ from rich.cells import cell_len
 from raclette.cli.output import console, readable
 from raclette.cli.summaries import tell_summary
 from raclette.store.files import write_file
-from raclette.store.spreadsheets import to_csv
+from raclette.store.spreadsheets import as_text, to_csv
 
 Rows = Sequence[Sequence[object]]
+_NAME_COLUMNS = ("name", "member")
 
 
 def print_rows(columns: Sequence[str], rows: Rows, *, numbers: Collection[str] = ()) -> None:
@@ -25,7 +26,14 @@ def print_rows(columns: Sequence[str], rows: Rows, *, numbers: Collection[str] =
     console.out("\n".join("  ".join(line).rstrip() for line in zip(*padded, strict=True)))
 
 
-def write_rows(path: Path, columns: Sequence[str], rows: Rows, *, is_secret: bool = False) -> None:
-    """Write a CSV file, for its owner alone if `is_secret`. Raises OSError."""
-    write_file(path, to_csv([columns, *rows]), 0o600 if is_secret else None)
+def write_rows(
+    path: Path, columns: Sequence[str], rows: Rows, *, is_secret: bool = False, decimal_comma: bool = False
+) -> None:
+    """Write a CSV file, for its owner alone if `is_secret`. Members' names stay text. Raises OSError."""
+
+    def cell(column: str, value: object) -> object:
+        return as_text(value) if column in _NAME_COLUMNS and isinstance(value, str) else value
+
+    table = [columns, *(list(map(cell, columns, row)) for row in rows)]
+    write_file(path, to_csv(table, ";" if decimal_comma else ","), 0o600 if is_secret else None)
     tell_summary([f"wrote {len(rows):,} row{'s' * (len(rows) != 1)} to {path}"])

@@ -35,3 +35,6 @@ Folder = Annotated[
     typer.Option("--wallet", help="Folder of the keystores (default: $RACLETTE_WALLET or ~/.raclette/wallet)."),
 ]
 Csv = Annotated[Path | None, typer.Option("--csv", metavar="FILE", help="Write a CSV file for a spreadsheet.")]
+DecimalComma = Annotated[
+    bool, typer.Option("--decimal-comma", help="Write 7,50 and semicolons, as a German spreadsheet expects.")
+]

@@ -92,6 +92,8 @@ async def _members(context: Context, journal: Journal, period: range) -> list[di
             present[one.sender] = receiver
             if place not in period:
                 at_end[receiver] = one.sender
+        elif sender == receiver:
+            continue  # neither a receipt nor a payment, as in the member's statement
         elif place in period:
             payments[sender] += one.amount
             receipts[receiver] += one.amount

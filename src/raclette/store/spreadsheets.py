@@ -1,10 +1,8 @@
 """CSV files that are safe to open in a spreadsheet, and the exports in that form."""
 
-import csv
-import io
 import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence
-from datetime import UTC, datetime
+from datetime import UTC, datetime, tzinfo
 from itertools import chain
 from typing import Any
 
@@ -16,11 +14,24 @@ from raclette.primitives.text import STEERING
 # locales. The signs are "=+-@" and their full-width forms.
 _BEFORE_SIGN = r"""(?=[\s"]*[-=+@\uff1d\uff0b\uff0d\uff20])"""
 _FORMULA = re.compile(f"(^|;){_BEFORE_SIGN}")
-# The last second of the year 9999.
-_DATE_MAX = 253_402_300_799
+# What an English or German spreadsheet may read as a number, date, time or truth value. `lib/csv.js` has the same rule.
+_MONTH = (
+    "jan(uary?)?|feb(ruary?)?|mar(ch)?|märz?|mrz|apr(il)?|ma[iy]|jun[ei]?|jul[iy]?|aug(ust)?|sep(t|tember)?"
+    "|o[ck]t(ober)?|nov(ember)?|de[cz](ember)?"
+)
+_FIGURES = r"[\d\s.,:/%()$€+-]*"
+_VALUE = re.compile(rf"true|false|wahr|falsch|(?=\D*\d){_FIGURES}(({_MONTH}|am|pm|e){_FIGURES})?", re.IGNORECASE)
+# A day before the end of the year 9999, so that every zone has a date for it.
+_DATE_MAX = 253_402_214_399
 BLANK = "(blank)"
 _PLAIN = ("block", "final", "transaction", "succeeded", "kind", "direction", "from", "to")
 HISTORY_COLUMNS = ("time_utc", *_PLAIN, "coins", "exact", "token", "token_id", "note")
+
+
+class Amount(str):
+    """A number with a decimal point, which `to_csv` turns into a comma between semicolons."""
+
+    __slots__ = ()
 
 
 def as_cell(value: object) -> str:
@@ -36,15 +47,22 @@ def from_cell(text: str) -> str:
 
 
 def as_text(text: str | None) -> str | None:
-    """Keep a spreadsheet from reading a text such as "007" or "3-4" as a number or date."""
-    return f"'{text}" if text and re.fullmatch(r"\d[\d\s.,:/%eE-]*", text) else text
+    """Keep a spreadsheet from reading a text such as "007" or "jan-2" as a number or date."""
+    return f"'{text}" if text and _VALUE.fullmatch(text) else text
 
 
 def to_csv(rows: Iterable[Sequence[object]], separator: str = ",") -> bytes:
     """Encode rows by RFC 4180, in UTF-8 with the byte order mark that Excel needs."""
-    text = io.StringIO()
-    csv.writer(text, delimiter=separator).writerows(map(as_cell, row) for row in rows)
-    return text.getvalue().encode("utf-8-sig")
+    lines = (separator.join(_field(value, separator) for value in row) + "\r\n" for row in rows)
+    return "".join(lines).encode("utf-8-sig")
+
+
+def _field(value: object, separator: str) -> str:
+    text = as_cell(value)
+    if separator == ";":
+        text = text.replace(".", ",") if isinstance(value, Amount) else re.sub(f",{_BEFORE_SIGN}", ",'", text)
+    # By default, LibreOffice splits at both separators.
+    return '"' + text.replace('"', '""') + '"' if re.search('[",;]', text) else text
 
 
 def tally_csv(tally: Mapping[str, Any]) -> bytes:
@@ -77,19 +95,35 @@ def secret_tally_csv(status: Mapping[str, Any]) -> bytes:
     return to_csv([("election", "question", "choice", "votes", *about), *rows])
 
 
-def history_csv(entries: Sequence[Mapping[str, Any]], currency: Currency | None = None) -> bytes:
-    """Encode entries of `raclette_history`, which come newest first, oldest first. A currency gets a column."""
-    rows = map(tuple, map(_history_cells, reversed(entries)))
-    if currency is None:
-        return to_csv(chain([HISTORY_COLUMNS], rows))
-    titles = ("amount" if title == "coins" else title for title in HISTORY_COLUMNS)
-    return to_csv(chain([(*titles, "currency")], ((*row, currency.symbol) for row in rows)))
+def history_csv(
+    entries: Sequence[Mapping[str, Any]], currency: Currency | None = None, zone: tzinfo = UTC, separator: str = ","
+) -> bytes:
+    """Encode entries of `raclette_history`, which come newest first, oldest first.
+
+    A currency adds a column, and so does a zone other than UTC.
+    """
+    titles = ["amount" if currency and title == "coins" else title for title in HISTORY_COLUMNS]
+    if currency:
+        titles.append("currency")
+    if zone != UTC:
+        titles.append(f"time ({zone})")
+    rows = (tuple(_history_cells(entry, currency, zone)) for entry in reversed(entries))
+    return to_csv(chain([titles], rows), separator)
 
 
-def _history_cells(entry: Mapping[str, Any]) -> Iterator[object]:
-    time, amount, token = entry["time"], int(entry["amount"]), entry["token"]
-    yield datetime.fromtimestamp(time, UTC).strftime("%Y-%m-%d %H:%M:%S") if time <= _DATE_MAX else f"{time} s"
+def time_cell(seconds: int, zone: tzinfo) -> str:
+    """Format a block's time in a zone, or in seconds if it lies beyond the calendar."""
+    return f"{datetime.fromtimestamp(seconds, zone):%Y-%m-%d %H:%M:%S}" if seconds <= _DATE_MAX else f"{seconds} s"
+
+
+def _history_cells(entry: Mapping[str, Any], currency: Currency | None, zone: tzinfo) -> Iterator[object]:
+    amount, token = int(entry["amount"]), entry["token"]
+    yield time_cell(entry["time"], UTC)
     yield from (entry[name] for name in _PLAIN)
     # A spreadsheet rounds a number to 15 digits; with a unit or a prefix it stays text.
-    yield from (None, f"{amount} units") if token else (format_amount(amount), f"{amount} wei")
+    yield from (None, f"{amount} units") if token else (Amount(format_amount(amount)), f"{amount} wei")
     yield from (token, entry["tokenId"] and f"#{entry['tokenId']}", entry.get("note"))
+    if currency:
+        yield currency.symbol
+    if zone != UTC:
+        yield time_cell(entry["time"], zone)

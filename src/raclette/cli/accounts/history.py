@@ -1,24 +1,24 @@
 """Command `raclette wallet history`: an account's payments, fees and token transfers."""
 
 from collections.abc import Callable
+from datetime import UTC, tzinfo
 from typing import Annotated, Any
 
 import typer
 
 from raclette.cli.commands import examples
 from raclette.cli.connection import at_node
-from raclette.cli.formatting import moment
 from raclette.cli.listing import print_rows
 from raclette.cli.output import Json, console, errors, one_line_errors, print_json, readable
-from raclette.cli.periods import Since, Until, Year, Zone, period_of
+from raclette.cli.periods import Period, Since, Until, Year, Zone, period_of
 from raclette.cli.progress_bars import progress_bar
-from raclette.cli.shared_options import DEFAULT_RPC, Csv, Folder, Rpc
+from raclette.cli.shared_options import DEFAULT_RPC, Csv, DecimalComma, Folder, Rpc
 from raclette.cli.summaries import tell_summary
 from raclette.primitives.currency import Currency, show_money
-from raclette.primitives.errors import Refused
+from raclette.primitives.errors import ConfigError, Refused
 from raclette.primitives.keys import checksum_address
 from raclette.store.files import write_file
-from raclette.store.spreadsheets import history_csv
+from raclette.store.spreadsheets import history_csv, time_cell
 from raclette.wallet import operations
 from raclette.wallet.client import RpcClient
 from raclette.wallet.currency import currency_of
@@ -42,19 +42,25 @@ def history(
     since: Since = None,
     until: Until = None,
     zone: Zone = None,
+    decimal_comma: DecimalComma = False,
 ) -> None:
     """List an account's payments, fees and token transfers, oldest first, as the node reports them.
 
     Genesis balances, block rewards and the fees that a proposer earns are no transactions, and are not listed.
     The history of a community's member continues across its recoveries.
     """
-    period = period_of(year, since, until, zone) if year is not None or since or until else None
+    try:
+        period = period_of(year, since, until, zone)
+    except ConfigError:
+        if any(option is not None for option in (year, since, until, zone)):
+            raise
+        period = Period(None, None, UTC)  # the machine's zone is unknown, but a whole history needs none
 
     async def work(client: RpcClient) -> list[dict[str, Any]]:
         entries = await read_entries(client, (await operations.resolve(client, Wallet(wallet), name)).address)
         if await currency_of(client) is not None:
             entries = await _across_recoveries(client, entries)
-        if period is None:
+        if not (period.first or period.last):
             return entries
         tell_summary([str(period)])
         seconds = period.seconds
@@ -64,7 +70,7 @@ def history(
         entries = at_node(rpc, work, Wallet(wallet).folder)
         currency = at_node(rpc, currency_of)
     with refusing_malformed(_METHOD, OSError):  # of a time before the calendar; above, it is of the wallet's files
-        content = history_csv(entries, currency)
+        content = history_csv(entries, currency, period.zone, ";" if decimal_comma else ",")
     if csv is not None:
         write_file(csv, content)
     for note in filter(None, (entry.get("note") for entry in entries)):
@@ -76,12 +82,13 @@ def history(
     elif not entries:
         console.print("no transactions")
     else:
-        rows = [_row(entry, currency) for entry in reversed(entries)]
-        print_rows(("block", "time", "kind", "", "account", "amount"), rows, numbers=("block", "amount"))
+        rows = [_row(entry, currency, period.zone) for entry in reversed(entries)]
+        columns = ("block", f"time ({period.zone})", "kind", "", "account", "amount")
+        print_rows(columns, rows, numbers=("block", "amount"))
 
 
 async def _across_recoveries(client: RpcClient, entries: list[dict[str, Any]]) -> list[dict[str, Any]]:
-    """Add the entries of the account's earlier keys. A recovery's money leaves the old key and reaches the new one."""
+    """Add the entries of the account's earlier keys. A recovery's money has one entry, of the direction `self`."""
     from raclette.wallet.treasury import RECOVERIES_MAX, predecessor_in
 
     earlier = entries
@@ -90,8 +97,17 @@ async def _across_recoveries(client: RpcClient, entries: list[dict[str, Any]]) -
             break
         tell_summary([f"The account was recovered from {checksum_address(old)}, whose history is included."])
         earlier, known = await read_entries(client, old), {entry["transaction"] for entry in entries}
-        entries = entries + [entry for entry in earlier if entry["direction"] or entry["transaction"] not in known]
+        entries = [
+            entry | {"kind": "recovery", "direction": "self"} if _is_recovery(entry, old) else entry
+            for entry in entries
+        ]
+        others = (entry for entry in earlier if not _is_recovery(entry, old))
+        entries += [entry for entry in others if entry["direction"] or entry["transaction"] not in known]
     return sorted(entries, key=lambda entry: -entry["block"])
+
+
+def _is_recovery(entry: dict[str, Any], old: bytes) -> bool:
+    return bool(entry["kind"] == "internal" and entry["from"] == checksum_address(old))
 
 
 async def read_entries(
@@ -115,9 +131,9 @@ async def read_entries(
             cursor = page["next"]
 
 
-def _row(entry: dict[str, Any], currency: Currency | None) -> tuple[object, ...]:
+def _row(entry: dict[str, Any], currency: Currency | None, zone: tzinfo) -> tuple[object, ...]:
     units = int(entry["amount"])
     amount = f"{units} of {entry['token']}" if entry["token"] else show_money(units, currency)
     kind = f"{entry['kind']} (failed)" if entry["succeeded"] is False else entry["kind"]
     other = entry["to"] if entry["direction"] == "out" else entry["from"]
-    return entry["block"], moment(entry["time"]), kind, entry["direction"] or "", other or "", amount
+    return entry["block"], time_cell(entry["time"], zone), kind, entry["direction"] or "", other or "", amount

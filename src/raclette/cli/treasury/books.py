@@ -13,17 +13,20 @@ from raclette.cli.listing import print_rows
 from raclette.cli.output import Json, one_line_errors, print_json
 from raclette.cli.periods import Period, Since, Until, Year, Zone, period_of
 from raclette.cli.progress_bars import progress_bar
-from raclette.cli.shared_options import DEFAULT_RPC, Rpc
+from raclette.cli.shared_options import DEFAULT_RPC, DecimalComma, Rpc
 from raclette.cli.summaries import tell_summary
+from raclette.ledgers.community.treasury.actions import RESERVE
 from raclette.primitives.currency import Currency
+from raclette.primitives.keys import checksum_address
 from raclette.store.files import make_folder, write_file
-from raclette.store.spreadsheets import as_text, to_csv
+from raclette.store.spreadsheets import Amount, as_text, to_csv
 from raclette.wallet.client import RpcClient
 from raclette.wallet.rpc_errors import FalseAnswer, refusing_malformed
 from raclette.wallet.treasury import read_treasury
 
 _METHOD = "raclette_books"
 _SUMS = ("opening", "receipts", "payments", "closing")
+_RESERVE = checksum_address(RESERVE)
 OPEN = "The chain has no block after this period yet, so these figures can still change."
 Number = Callable[[str], str]
 
@@ -39,9 +42,7 @@ def books(
     until: Until = None,
     zone: Zone = None,
     out: Annotated[Path | None, typer.Option(help="Write balances.csv and movements.csv into this folder.")] = None,
-    decimal_comma: Annotated[
-        bool, typer.Option("--decimal-comma", help="Write 7,50 and semicolons, as a German spreadsheet expects.")
-    ] = False,
+    decimal_comma: DecimalComma = False,
     rpc: Rpc = DEFAULT_RPC,
     json: bool = Json,
 ) -> None:
@@ -62,7 +63,7 @@ def books(
         rows = [(one["name"] or one["address"], *(int(one[name]) for name in _SUMS)) for one in found["members"]]
     tell_summary(summary)
     if out is not None:
-        _write(out, found, period, currency, "," if decimal_comma else ".")
+        _write(out, found, period, currency, ";" if decimal_comma else ",")
     if json:
         days = {"since": period.first and str(period.first), "until": period.last and str(period.last)}
         print_json(days | {"zone": str(period.zone)} | found)
@@ -93,13 +94,13 @@ async def _read(client: RpcClient, seconds: range) -> dict[str, Any]:
     return found | {"movements": movements[: found["count"]]}
 
 
-def _write(folder: Path, found: dict[str, Any], period: Period, currency: Currency, mark: str) -> None:
+def _write(folder: Path, found: dict[str, Any], period: Period, currency: Currency, separator: str) -> None:
     def number(wei: str) -> str:
-        return currency.number(int(wei)).replace(".", mark)
+        return Amount(currency.number(int(wei)))
 
     with _refusing_malformed():
         files = {
-            name: to_csv(table(found, period, number, currency.symbol), ";" if mark == "," else ",")
+            name: to_csv(table(found, period, number, currency.symbol), separator)
             for name, table in (("balances.csv", _balances), ("movements.csv", _movements))
         }
     make_folder(folder, is_private=False)
@@ -108,11 +109,16 @@ def _write(folder: Path, found: dict[str, Any], period: Period, currency: Curren
         tell_summary([f"wrote {folder / name}"])
 
 
+def _party(name: str | None, address: str) -> str:
+    """Return an account's name, or else its address. No member can register the reserve's label."""
+    return "(reserve)" if address == _RESERVE else as_text(name) or address
+
+
 def _balances(found: dict[str, Any], period: Period, number: Number, symbol: str) -> Iterator[Sequence[object]]:
     yield "name", "address", *_SUMS, "currency", "first day", "last day", "time zone", "closed"
     for one in found["members"]:
         yield (
-            as_text(one["name"]),
+            _party(one["name"], one["address"]),
             one["address"],
             *(number(one[name]) for name in _SUMS),
             symbol,
@@ -134,5 +140,6 @@ def _movements(found: dict[str, Any], period: Period, number: Number, symbol: st
         "transaction",
     )
     for one in found["movements"]:
-        what = period.local(one["time"]), one["kind"], as_text(one["fromName"]), as_text(one["toName"])
+        parties = _party(one["fromName"], one["from"]), _party(one["toName"], one["to"])
+        what = period.local(one["time"]), one["kind"], *parties
         yield *what, number(one["amount"]), symbol, one["from"], one["to"], one["transaction"]

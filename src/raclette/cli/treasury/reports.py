@@ -11,10 +11,11 @@ from raclette.cli.connection import at_node
 from raclette.cli.formatting import lasting, moment
 from raclette.cli.listing import print_rows, write_rows
 from raclette.cli.output import Json, console, one_line_errors, print_json, print_pairs
-from raclette.cli.shared_options import DEFAULT_RPC, Csv, Folder, Rpc
+from raclette.cli.shared_options import DEFAULT_RPC, Csv, DecimalComma, Folder, Rpc
 from raclette.cli.summaries import tell_summary
 from raclette.ledgers.community.treasury.actions import RESERVE
 from raclette.primitives.currency import Currency
+from raclette.store.spreadsheets import Amount
 from raclette.wallet import operations
 from raclette.wallet.client import RpcClient
 from raclette.wallet.folder import Wallet
@@ -28,7 +29,7 @@ _MEMBERS = ("name", "address", "status", "roles", "balance", "note")
 
 @examples("raclette treasury", "raclette treasury --csv circulation.csv")
 @one_line_errors
-def overview(csv: Csv = None, rpc: Rpc = DEFAULT_RPC, json: bool = Json) -> None:
+def overview(csv: Csv = None, rpc: Rpc = DEFAULT_RPC, json: bool = Json, decimal_comma: DecimalComma = False) -> None:
     """Show a community's currency, circulation, reserve and ceiling, and the latest changes of circulation.
 
     --csv and --json have all changes. See `raclette docs treasury-commands`.
@@ -55,7 +56,8 @@ def overview(csv: Csv = None, rpc: Rpc = DEFAULT_RPC, json: bool = Json) -> None
     treasury, changes, notes = at_node(rpc, work)
     tell_summary(notes)
     if csv is not None:
-        write_rows(csv, _CHANGES, [_change_cells(change, treasury.currency) for change in changes])
+        rows = [_change_cells(change, treasury.currency) for change in changes]
+        write_rows(csv, _CHANGES, rows, decimal_comma=decimal_comma)
     if json:
         print_json(treasury.answer | {"block": treasury.block, "changes": changes, "notes": notes})
         return
@@ -87,7 +89,7 @@ def _change_cells(change: dict[str, Any], currency: Currency) -> tuple[object, .
     return (
         moment(change["time"]).removesuffix(" UTC"),
         *(change[name] for name in ("block", "transaction", "kind", "account", "name")),
-        *map(currency.number, (max(amount, 0), max(-amount, 0), int(change["circulation"]))),
+        *(Amount(currency.number(wei)) for wei in (max(amount, 0), max(-amount, 0), int(change["circulation"]))),
     )
 
 
@@ -123,6 +125,7 @@ def members(
     rpc: Rpc = DEFAULT_RPC,
     wallet: Folder = None,
     json: bool = Json,
+    decimal_comma: DecimalComma = False,
 ) -> None:
     """List the members and suspended accounts, with roles, balances and open recoveries."""
 
@@ -136,7 +139,7 @@ def members(
     currency, found = at_node(rpc, work)
     rows = [_member_cells(member, currency) for member in found]
     if csv is not None:
-        write_rows(csv, _MEMBERS, rows)
+        write_rows(csv, _MEMBERS, rows, decimal_comma=decimal_comma)
     if json:
         print_json(found)
     elif csv is None:
@@ -147,5 +150,5 @@ def _member_cells(member: dict[str, Any], currency: Currency) -> tuple[object, .
     note = member["successor"] and f"moved to {member['successor']}"
     if (recovery := member["recovery"]) and recovery["open"]:
         note = f"recovery to {recovery['new']}, due {moment(recovery['due'])}"
-    balance = currency.number(int(member["balance"]))
+    balance = Amount(currency.number(int(member["balance"])))
     return member["name"], member["address"], member["status"], ",".join(member["roles"]), balance, note

@@ -1,12 +1,11 @@
 // A period of whole days in the browser's time zone, and its fields in a form.
 import { field } from "../lib/components.js";
 import { t } from "../lib/texts.js";
+import { zone } from "./local-time.js";
 
 /** @typedef {{first: string, last: string, zone: string, start: number, end: number}} Period Seconds until before `end`. */
 
 const YEARS = { min: 1971, max: 9999 };
-
-const zone = () => Intl.DateTimeFormat().resolvedOptions().timeZone;
 
 /**
  * Return the time at which a day begins, or the day so many days `later`. Throws for an empty day or a mistyped year.
@@ -45,9 +44,3 @@ export function periodFields() {
 
 /** @type {(name: string, period: Period) => string} */
 export const fileName = (name, { first, last }) => `${["raclette", name, first, last].filter(Boolean).join("-")}.csv`;
-
-/** @param {number} seconds */
-export function localTime(seconds) {
-  const offset = 60 * new Date(1000 * seconds).getTimezoneOffset();
-  return new Date(1000 * (seconds - offset)).toISOString().slice(0, 19).replace("T", " ");
-}

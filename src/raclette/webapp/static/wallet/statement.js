@@ -1,34 +1,18 @@
 // An account's statement and its lost transactions as CSV, in the locale's way of writing numbers.
 import { formatAmount } from "../lib/amounts.js";
-import { formatTable } from "../lib/csv.js";
+import { asText, formatTable } from "../lib/csv.js";
 import { currency, decimalMark } from "../lib/local-amounts.js";
 import { rest } from "../lib/slices.js";
+import { localTime, zone } from "./local-time.js";
 
 /** @import {Item} from "./history.js" */
 /** @typedef {import("../lib/csv.js").Cell | bigint} Cell Amounts are in wei. */
 /** @typedef {(address: string) => string | null} NameOf */
 
-const COLUMNS = [
-  "time (UTC)",
-  "kind",
-  "name",
-  "address",
-  "message",
-  "amount",
-  "fee",
-  "balance",
-  "status",
-  "transaction",
-];
+const COLUMNS = ["kind", "name", "address", "message", "amount", "fee", "balance", "status", "transaction"];
 const ALWAYS = { first: "", last: "", zone: "", start: 0, end: Infinity };
 const ROWS_BETWEEN_REPORTS = 100;
 const UNLISTED = "From genesis, block rewards, or transactions that this history lacks";
-
-/**
- * Keep a spreadsheet from reading a text such as "007" or "3-4" as a number or date.
- * @param {string | null | undefined} text
- */
-export const asText = text => text?.replace(/^(?=\d[\d\s.,:/%e-]*$)/i, "'");
 
 /**
  * Return an item's cells from the time to the fee.
@@ -36,9 +20,8 @@ export const asText = text => text?.replace(/^(?=\d[\d\s.,:/%e-]*$)/i, "'");
  * @param {NameOf} nameOf
  */
 function cellsOf({ time = 0, kind, peer, text, amount, fee }, nameOf) {
-  const moment = new Date(1000 * time).toISOString().slice(0, 19).replace("T", " ");
   const about = [kind === "message" && amount ? "payment" : kind, asText(peer && nameOf(peer)), peer, asText(text)];
-  return [moment, ...about, amount, fee];
+  return [localTime(time), ...about, amount, fee];
 }
 
 /** @type {(wei: bigint, mark: string) => {number: string}} */
@@ -49,14 +32,15 @@ export const amountCell = (wei, mark) => ({
 /** A CSV file that grows by rows. A chain with its own money adds a column for that. */
 class Table {
   /**
-   * @param {string[]} columns
+   * @param {string[]} columns Those after the time.
    * @param {string} [locale]
    */
   constructor(columns, locale) {
     this.mark = decimalMark(locale);
     /** @type {";" | ","} */
     this.separator = this.mark === "," ? ";" : ",";
-    this.text = formatTable([currency ? [...columns, "currency"] : columns], this.separator);
+    const titles = [`time (${zone()})`, ...columns];
+    this.text = formatTable([currency ? [...titles, "currency"] : titles], this.separator);
   }
 
   /** @param {Cell[]} row */

@@ -1,13 +1,15 @@
 // The sheet that saves the books of a period. The node computes them, as for `raclette treasury books`.
+import { RESERVE } from "../../lib/actions.js";
 import { banner, facts, form, sheet } from "../../lib/components.js";
-import { formatTable } from "../../lib/csv.js";
+import { asText, formatTable } from "../../lib/csv.js";
 import { download, h } from "../../lib/dom.js";
 import { decimalMark } from "../../lib/local-amounts.js";
 import { call } from "../../lib/rpc.js";
 import { number, t } from "../../lib/texts.js";
-import { fileName, localTime, periodFields, periodOf } from "../periods.js";
+import { localTime } from "../local-time.js";
+import { fileName, periodFields, periodOf } from "../periods.js";
 import { session } from "../session.js";
-import { amountCell, asText } from "../statement.js";
+import { amountCell } from "../statement.js";
 import { money } from "./parts.js";
 
 /** @import {Cell} from "../../lib/csv.js" */
@@ -23,17 +25,24 @@ const MARK = decimalMark();
 const table = rows => formatTable(rows, MARK === "," ? ";" : ",");
 /** @param {string} wei */
 const amount = wei => amountCell(BigInt(wei), MARK);
+/** @type {(name: string | null, address: string) => string} No member can register the reserve's label. */
+const party = (name, address) => (address === RESERVE ? "(reserve)" : (asText(name) ?? address));
 
 /** @param {Record<string, any>} one */
 function movementCells(one) {
-  const what = [localTime(one.time), one.kind, asText(one.fromName), asText(one.toName)];
+  const what = [localTime(one.time), one.kind, party(one.fromName, one.from), party(one.toName, one.to)];
   return [...what, amount(one.amount), session.chain.treasury.symbol, one.from, one.to, one.transaction];
 }
 
 /** @type {(books: Books, period: Period) => string} */
 function balancesOf({ members, closed }, { first, last, zone }) {
   const about = [session.chain.treasury.symbol, first, last, zone, closed ? "yes" : "no"];
-  const rows = members.map(one => [asText(one.name), one.address, ...SUMS.map(sum => amount(one[sum])), ...about]);
+  const rows = members.map(one => [
+    party(one.name, one.address),
+    one.address,
+    ...SUMS.map(sum => amount(one[sum])),
+    ...about,
+  ]);
   return table([BALANCES, ...rows]);
 }
 
