@@ -337,13 +337,15 @@ comparison: setup ## Renew the tables of docs/study/compare-protocols.md
 score: $(VENV)/dev.stamp ## Hunt published bugs in the kit's examples, and renew docs/extend/hunt-score.md
 	PYTHONPATH=tools $(BIN)/python -m score docs/extend/hunt-score.md
 
-pictures: $(VENV)/dev.stamp ## Redraw the manual's diagrams and retake its screenshots (needs Chromium and an emoji font)
+pictures: $(VENV)/dev.stamp ## Redraw the manual's diagrams and retake its screenshots (needs Chromium, Caddy, the font Inter and an emoji font)
 	$(BIN)/python examples/draw_a_crash.py docs/img/pbft-crash.svg
 	RACLETTE_WRITE_PICTURES=1 $(BIN)/python -m pytest -n 0 tests/cli/test_pictures.py tests/cli/test_course.py -k current
 	PYTHONPATH=tests:tests/explorer $(BIN)/python tools/screenshots.py
 	mkdir -p build/screens
 	$(BIN)/python tools/explorer_picture.py build/screens/block.png
-	SCREENSHOTS=$(CURDIR)/build/screens $(BIN)/python -m pytest -n 0 tests/webapp -k 'members_join_pay or from_form_to_result'
+	SCREENSHOTS=$(CURDIR)/build/screens $(BIN)/python -m pytest -n 0 tests/webapp/test_wallet_walk.py -k members_join_pay
+	SCREENSHOTS=$(CURDIR)/build/screens PYTHONPATH=tests:tests/explorer:tests/operations:tests/rpc:tests/webapp \
+		$(BIN)/python tools/server_screens.py
 	$(BIN)/python tools/walk_pictures.py build/screens docs/img
 
 protobuf: $(VENV)/dev.stamp ## Regenerate the protobuf code

@@ -54,7 +54,6 @@ def checker(findings, screens=None):
     def look(member, screen):
         if screen not in findings and (screens is None or screen in screens):
             findings[screen] = member.findings()
-            member.save_screen(f"election-{screen}", "fieldset" if screen == "ballot" else "html")
 
     return look
 
