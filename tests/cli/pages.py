@@ -33,7 +33,7 @@ NOT_RUN = {
     r"coming-from-clique-goquorum-besu: ": "needs geth's dump; test_moving_page.py runs it with one and a node",
     r"ethereum-tools: (vault=\$\(forge|cast|npm|npx) ": "needs Foundry or Node.js; `make clients` runs it",
     r"development-chain: (read -rs|raclette dev --fork)": "needs a node of a public chain; tests/dev forks a local one",
-    r"secret-elections: ": "needs several people at once; a long test of test_secret_elections.py runs the page",
+    r"(secret-elections|election-commands): ": "needs several people; a long test of test_secret_elections.py runs it",
     r"own-currency: ": "needs a server; test_currency_recipe.py runs its recipes on loopback",
     r"server-backups: ": "needs a server; test_server_backups.py runs its recipes on loopback",
     r"invitations-by-mail: ": "needs a mail server; test_election_mail.py runs the command with its own",

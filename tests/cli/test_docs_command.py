@@ -105,6 +105,12 @@ def test_docs_shows_a_renamed_page_under_its_former_topic():
     assert manual.read("ballots#what-is-not-promised") == manual.read("belenios#what-is-not-promised")
 
 
+def test_docs_shows_a_moved_section_under_its_former_topic():
+    assert manual.read("monitoring#reports-of-peers") == manual.read("health-rules#reports-of-peers")
+    for anchor in ("open-the-election", "make-the-key", "vote", "during-the-vote", "count"):
+        assert manual.read(f"secret-elections#{anchor}") == manual.read(f"election-commands#{anchor}")
+
+
 def test_docs_reports_an_installation_without_manual(shell, small):
     (small / "docs" / "index.md").unlink()
     assert "this installation has no manual" in shell.refusal(2, "docs")

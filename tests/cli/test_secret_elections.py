@@ -306,7 +306,7 @@ def test_manual_runs_an_election_on_a_real_node(
     contracts: tuple[str, ...], shell: Shell, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.chdir(tmp_path)
-    page, raclette = pages.ROOT / "docs/use/secret-elections.md", (sys.executable, "-m", "raclette")
+    page, raclette = pages.ROOT / "docs/use/election-commands.md", (sys.executable, "-m", "raclette")
     (members,) = (block for block in pages.BLOCK.findall(page.read_text("utf-8")) if block.startswith("name,email"))
     Path("members.csv").write_text(members, "utf-8")
     with ExitStack() as stack:
@@ -321,7 +321,7 @@ def test_manual_runs_an_election_on_a_real_node(
         rpc = ready["nodes"][0]["rpc"]
         shell.env |= {"RACLETTE_RPC": rpc, "RACLETTE_WALLET": "network/wallet", "RACLETTE_PASSPHRASE": up.PASSPHRASE}
         real = {"https://vote.example.org": ready["wallet_page"], "http://127.0.0.1:8545": rpc}
-        for line in pages.typed(page):
+        for line in (*pages.typed(page), *pages.typed(page.with_name("secret-elections.md"))):
             if line.words[1] != "election":  # test_election_recipe.py sets up the server
                 continue
             words = [real.get(word, word) for word in line.words[1:]]

@@ -140,7 +140,7 @@ def test_services_page_lists_every_condition_in_order_with_an_existing_metric(
     watched.wait(replace(HEALTHY, term=0), SECOND)
     names = {name.partition("/")[0] for name in watched.metrics()}
     names |= {"raclette_links_refused_total", "raclette_links_lost_total"}  # they appear with the first such link
-    section = PAGE.read_text().partition("## Probes")[0]
+    section = PAGE.read_text().partition("## Health states")[2]
     rows = [line.split("|") for line in section.splitlines() if line.startswith("| `")]
     assert [row[1].strip(" `") for row in rows] == [rule.name for rule in RULES]
     assert {row[3].strip(" `") for row in rows} - {""} <= names

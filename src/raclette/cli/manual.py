@@ -38,6 +38,15 @@ _RENAMED = {
     "slow-networks-and-outages": "compare-protocols",
     "systems": "five-designs",
 }
+# Sections that have left a page, and the topics that have them now.
+_MOVED = {
+    "monitoring#reports-of-peers": "health-rules",
+    "secret-elections#count": "election-commands",
+    "secret-elections#during-the-vote": "election-commands",
+    "secret-elections#make-the-key": "election-commands",
+    "secret-elections#open-the-election": "election-commands",
+    "secret-elections#vote": "election-commands",
+}
 
 
 class Entry(NamedTuple):
@@ -114,6 +123,7 @@ def read(name: str) -> tuple[Path, str]:
     topic, _, anchor = name.lower().partition("#")
     *folders, stem = topic.removesuffix(".md").split("/")
     stem = _RENAMED.get(stem, stem)
+    stem = _MOVED.get(f"{stem}#{anchor}", stem)
     file = topics().get(folders[-1] if stem == "readme" and folders and folders[-1] in topics() else stem)
     if file is None:
         raise Misuse(
