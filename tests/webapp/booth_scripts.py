@@ -28,11 +28,15 @@ class _Files(BaseHTTPRequestHandler):
 
     def do_POST(self):
         asked = json.loads(self.rfile.read(int(self.headers["content-length"])))
+        answer = list(map(self.answer, asked)) if isinstance(asked, list) else self.answer(asked)
+        self.reply(json.dumps(answer).encode(), "")
+
+    def answer(self, asked):
         self.server.asked.append(asked)
         queries, name = self.server.queries, asked["method"] == "raclette_query" and asked["params"][0]
         answer = {"result": queries[name]} if name in queries else {"error": {"message": "unanswered"}}
         answer = {"result": FIXED_ANSWERS[asked["method"]]} if asked["method"] in FIXED_ANSWERS else answer
-        self.reply(json.dumps(answer).encode(), "")
+        return answer | {"id": asked["id"]}
 
     def reply(self, body, kind):
         self.send_response_only(200)

@@ -25,6 +25,8 @@ class Proxy(ThreadingHTTPServer):
         self.target, self.changes, self.lost, self.blocked, self.sent = target, {}, set(), set(), []
         self.asked, self.queries, self.busy, self.headers = [], [], [], {}
         self.failing = set()
+        self.requests = []  # the methods of each request
+        self.max_batch = 1000
         self.statuses = []  # of the next refusals; further ones have 503
 
     def handle_error(self, *_):
@@ -40,19 +42,28 @@ class _Forward(BaseHTTPRequestHandler):
 
     def do_POST(self):
         proxy, asked = self.server, json.loads(self.rfile.read(int(self.headers["content-length"])))
-        if (method := asked["method"]) == "eth_sendRawTransaction":
-            proxy.sent.append(asked["params"][0])
-        proxy.asked.append(method)
-        if method == "raclette_query":
-            proxy.queries.append(asked["params"][0])
-        if method not in proxy.blocked and not self.refuses(method):
+        calls = asked if isinstance(asked, list) else [asked]
+        methods = [call["method"] for call in calls]
+        proxy.requests.append(methods)
+        proxy.asked += methods
+        proxy.sent += [call["params"][0] for call in calls if call["method"] == "eth_sendRawTransaction"]
+        proxy.queries += [call["params"][0] for call in calls if call["method"] == "raclette_query"]
+        if proxy.blocked.intersection(methods) or any(map(self.refuses, methods)):
+            return
+        if len(calls) > proxy.max_batch:
+            answer = {"id": None, "error": {"code": -32600, "message": "batch too large"}}
+        else:
             answer = proxy.client.post(proxy.target, json=asked).json()
-            if method in proxy.failing:
-                answer = {"error": {"code": -32000, "message": "try again"}}
-            if method in proxy.changes and "result" in answer:
-                answer["result"] = proxy.changes[method](answer["result"])
-            if method not in proxy.lost:
-                self.reply(json.dumps(answer).encode(), proxy.headers)
+            answer = list(map(self.altered, methods, answer)) if calls is asked else self.altered(methods[0], answer)
+        if not proxy.lost.intersection(methods):
+            self.reply(json.dumps(answer).encode(), proxy.headers)
+
+    def altered(self, method, answer):
+        if method in self.server.failing:
+            return {"id": answer["id"], "error": {"code": -32000, "message": "try again"}}
+        if method in self.server.changes and "result" in answer:
+            return answer | {"result": self.server.changes[method](answer["result"])}
+        return answer
 
     def refuses(self, name):
         if entry := next(filter(name.endswith, self.server.busy), None):

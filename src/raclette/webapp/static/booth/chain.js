@@ -64,8 +64,8 @@ export async function resume(address) {
 /** Sign the action that `make(nonce)` returns, and wait until it is in a final block. Throws if it fails. */
 export async function submit(key, make) {
   await resume(key.address);
-  const { chainId, genesisHash, finalized, time } = await chainInfo();
-  const nonce = Number(await call("eth_getTransactionCount", key.address, "pending")), { data, gas } = await make(nonce);
+  const [{ chainId, genesisHash, finalized, time }, count] = await Promise.all([chainInfo(), call("eth_getTransactionCount", key.address, "pending")]);
+  const nonce = Number(count), { data, gas } = await make(nonce);
   const signed = signTransaction(key, { chainId, nonce, to: POLL, gas, data });
   return finality(send({ ...signed, value: "0", fee: "0", from: key.address, to: POLL, nonce, input: toHex(data), genesisHash, anchor: finalized, consent: consentAt(time) }));
 }

@@ -106,9 +106,11 @@ async function sign(key, fields, isInvited = false) {
  * @returns {Promise<Outgoing>}
  */
 export async function prepare(key, { to, value = 0n, data = new Uint8Array(), isInvited }) {
-  const { chainId, genesisHash, finalized, time } = await chainInfo();
-  const nonce = await nonceAt(key.address, "latest");
-  const next = await nonceAt(key.address, "pending");
+  const [{ chainId, genesisHash, finalized, time }, nonce, next] = await Promise.all([
+    chainInfo(),
+    nonceAt(key.address, "latest"),
+    nonceAt(key.address, "pending"),
+  ]);
   if (next !== nonce || unsettled(key.address).some(record => record.nonce >= nonce)) throw new Error(WAITING);
   const bytes = typeof data === "function" ? data({ chainId, nonce }) : data;
   const signed = await sign(key, { chainId, nonce, to, value, data: bytes }, isInvited);
@@ -226,21 +228,28 @@ export async function settle(record) {
  * @returns {Promise<Partial<Outgoing>>}
  */
 async function lookUp(record) {
-  const chain = await chainInfo(record.anchor);
+  // The order matters: a safe nonce past ours, and then no receipt, means that another transaction has it.
+  const asked = {
+    chain: chainInfo(record.anchor),
+    used: nonceAt(record.from, "safe"),
+    receipt: call("eth_getTransactionReceipt", record.hash),
+    pooled: call("eth_getTransactionByHash", record.hash),
+  };
+  await Promise.allSettled(Object.values(asked)); // an error counts only if its answer is needed
+  const chain = await asked.chain;
   if (chain.genesisHash !== record.genesisHash || chain.hasBlock === false)
     return { state: "failed", problem: RESTARTED };
   // A node that is still fetching the chain cannot tell whether it is the one that the record was signed for.
   if (chain.hasBlock === null && chain.finalized.number < record.anchor.number) return {};
-  // Read before the receipt: a safe nonce past ours, and then no receipt, means that another transaction has it.
-  const used = await nonceAt(record.from, "safe");
-  const receipt = await call("eth_getTransactionReceipt", record.hash);
+  const used = await asked.used;
+  const receipt = await asked.receipt;
   if (receipt) {
     const block = Number(receipt.blockNumber);
     if (Number(receipt.status)) return { state: depthOf(block, chain), block, isUnsent: undefined };
     // After a reorganisation, a failed transaction may run again and succeed.
     return block <= chain.safe ? { state: "failed", block, problem: REVERTED } : { state: "waiting" };
   }
-  if (used <= record.nonce) return submit(record, chain.time);
+  if (used <= record.nonce) return submit(record, chain.time, Boolean(await asked.pooled));
   if (chain.first > record.anchor.number + 1) return { state: "failed", problem: PRUNED };
   return cancellationOf(record) ? { state: "cancelled" } : { state: "failed", problem: OVERTAKEN };
 }
@@ -259,10 +268,10 @@ export function depthOf(block, chain) {
  * Give the node a record that it lacks, unless it is cancelled or its consent has ended.
  * @param {Outgoing} record
  * @param {number} nodeTime
+ * @param {boolean} isPooled
  * @returns {Promise<Partial<Outgoing>>}
  */
-async function submit(record, nodeTime) {
-  const isPooled = await call("eth_getTransactionByHash", record.hash);
+async function submit(record, nodeTime, isPooled) {
   // Nothing is awaited from here until the bytes leave, so that a cancellation cannot come in between.
   const cancellation = cancellationOf(record);
   if (cancellation) return { state: cancellation };

@@ -1,6 +1,7 @@
 // JSON-RPC to the server of the page; `webapp/methods.py` lists the methods.
+import { read } from "./batches.js";
 import { explain } from "./refusals.js";
-import { post, postOnce } from "./server.js";
+import { postOnce } from "./server.js";
 import { t } from "./texts.js";
 
 /** The node's answer that it does not do what was asked. `reason` is its code for a refusal, if any. */
@@ -24,9 +25,12 @@ export async function call(method, ...params) {
   let answer;
   try {
     // Only the outbox repeats a transaction, since its sender may cancel it meanwhile.
-    const send = method === "eth_sendRawTransaction" ? postOnce : post;
-    const response = await send(JSON.stringify({ jsonrpc: "2.0", id: 1, method, params }));
-    answer = await response.json();
+    if (method === "eth_sendRawTransaction") {
+      const response = await postOnce(JSON.stringify({ jsonrpc: "2.0", id: 1, method, params }));
+      answer = await response.json();
+    } else {
+      answer = await read({ method, params });
+    }
   } catch {
     throw new Unreachable();
   }

@@ -130,6 +130,8 @@ export class History {
   #absent = [];
   /** @type {Reading | null} */
   #reading = null;
+  /** @type {Fetched} */
+  #stored = NOTHING;
 
   /**
    * @param {Key} key
@@ -178,6 +180,11 @@ export class History {
     return this.items.length === ROWS_MAX;
   }
 
+  /** Read the stored rows. Call this before each `refresh`, since another tab may have seen rows that this one has not. */
+  async recall() {
+    if (!this.#reading) this.#stored = (await cache.load(cacheKey(this.key.address))) ?? NOTHING;
+  }
+
   /** Fetch what has changed, or the next part of that. After an error, the next call continues with the same page. */
   async refresh() {
     const pages = this.#reading ? PAGES_AT_ONCE : 0;
@@ -206,9 +213,7 @@ export class History {
   /** @returns {Promise<Reading>} */
   async #begin() {
     const { address } = this.key;
-    // Read each time, since another tab may have seen rows that this one has not.
-    /** @type {Fetched} */
-    const stored = (await cache.load(cacheKey(address))) ?? NOTHING;
+    const stored = this.#stored;
     let known = this.#fetched ?? stored;
     const seen = [known, stored].flatMap(fetched =>
       settledRows(fetched).map(row => ({ ...row, isOfEarlierChain: this.isOfEarlierChain(fetched) })),

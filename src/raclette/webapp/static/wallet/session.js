@@ -221,25 +221,36 @@ export function startSession(opened) {
   return loop();
 }
 
+/**
+ * Wait for reads that share a request. An error is thrown only after all have ended, so none runs beside the next poll.
+ * @param {Promise<void>[]} reads
+ */
+async function together(...reads) {
+  await Promise.allSettled(reads);
+  await Promise.all(reads);
+}
+
 /** @param {boolean} isForced */
 async function poll(isForced) {
   const { address } = session.key;
   const wasReading = session.history?.isReading;
   session.readsOn = false;
-  const digest = await call("page_digest", address, showsVotes() || showsTreasury());
+  const [digest, chain] = await Promise.all([
+    call("page_digest", address, showsVotes() || showsTreasury()),
+    isForced ? chainInfo(seen?.finalized) : null,
+  ]);
   const isOld = Math.abs(Date.now() - last.readAt) > FULL_POLL_MS;
   const hasChanged = isForced || isOld || Date.now() >= retry.at || digest !== last.digest;
-  if (hasChanged) followChain(await chainInfo(seen?.finalized));
+  if (hasChanged) followChain(chain ?? (await chainInfo(seen?.finalized)));
   for (const record of unsettled(address).filter(record => !watched.has(record.hash))) {
     if (hasChanged || record.state === "waiting" || record.state === "cancelling") await advance(record);
   }
   if (!hasChanged) return;
   await readAccount();
   if (session.history?.absent.length) session.notices.delete(RESTARTED); // the list has its own banner
-  await readNames(isOld);
+  await together(readNames(isOld), ...session.pollers.map(poller => poller()));
   await session.history?.losses.keepNames(names);
   if (session.name || itemsWithLost().some(item => item.kind === "message")) await loadCipher();
-  for (const poller of session.pollers) await poller();
   // A history that has taken several polls lacks what has happened since the first.
   const isWhole = !wasReading && !session.history?.isReading;
   last = { digest: isWhole ? digest : "", readAt: isOld ? Date.now() : last.readAt };
@@ -278,6 +289,7 @@ function followChain(chain) {
 
 async function readAccount() {
   const { address } = session.key;
+  await session.history?.recall(); // first, so that the calls below share a request
   const [balance, held, member] = await Promise.all([
     call("eth_getBalance", address, "latest"),
     session.chain.restrictsSending ? query("permissions", address) : ["send"],
