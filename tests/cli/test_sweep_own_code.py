@@ -141,3 +141,10 @@ def test_sweep_refuses_a_dask_worker_with_an_old_import_until_it_restarts(shell:
         with distributed.Client(cluster) as client:
             client.restart()
         assert shell(*words).json["agreed"] == 2
+
+
+def test_refuse_changed_names_an_edited_import() -> None:
+    extensions.refuse_changed(extensions.PROTOCOL, "agora")
+    edit("own_helper.py")
+    with pytest.raises(ConfigError, match=r"own_helper\.py has changed"):
+        extensions.refuse_changed(extensions.PROTOCOL, "agora")

@@ -106,6 +106,16 @@ def place_of(module: ModuleType) -> Path | None:
     return file.parent if file.name == "__init__.py" else file
 
 
+def refuse_changed(kind: Kind, name: str) -> None:
+    """Raise ConfigError if a file of this extension has been edited since it was loaded."""
+    from raclette.store.sources import sources_of
+
+    module = find(kind, name)
+    for source in sources_of(module) if module else ():
+        if source.is_edited():
+            raise ConfigError(f"{source.path} has changed since this process loaded the {kind.word}; restart Python")
+
+
 def _is_name(name: str) -> bool:
     """Return whether `name` can be an extension. Test files are excluded, since they import the factory."""
     return name.isascii() and name.isidentifier() and not name.startswith(("_", "test_"))
