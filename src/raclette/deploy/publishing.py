@@ -28,9 +28,9 @@ mv "$2.new" "$2"
 # One script, so that the sites are also put back when the login is cut off.
 _REPLACE_SITES = """
 set -e
-trap 'cat "$3" > "$1"' EXIT
+trap 'cmp -s "$3" "$1" || cat "$3" > "$1"' EXIT
 trap 'exit 1' HUP INT TERM
-cat "$2" > "$1"
+cmp -s "$2" "$1" || cat "$2" > "$1"
 systemctl reload caddy
 trap - EXIT
 """
