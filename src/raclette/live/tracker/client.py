@@ -291,7 +291,7 @@ class TrackerClient:
             return
         if said.refused == "name-taken" and self.name == self.membership.name:
             self.refusal, self.name = said.refused, _with_id(self.name, self._signer.public_key)
-            why = "another key has joined with the name: keep data/node.key, or set a node.name of its own"
+            why = "another key has joined with the name: start from the same folder each time, or choose another name"
             _log.warning("tracker-name-taken", name=self.membership.name, instead=self.name, why=why)
             self._join()
             return
