@@ -272,8 +272,9 @@ evm-fuzz: $(VENV)/dev.stamp ## Compare the native EVM with the plain one (or AGA
 web3-tests: $(VENV)/dev.stamp ## Run web3.py's node tests on a development chain
 	RACLETTE_WEB3=all $(BIN)/python -m pytest tests/web3_modules
 
-clients: setup ## Test the tools of docs/contracts/ethereum-tools.md against Raclette (needs Node.js 22; ONLY="anvil viem" selects)
-	if command -v npm > /dev/null; then $(BIN)/python tests/clients/run.py $(ONLY); else .ci/missing "Node.js and npm"; fi
+clients: setup ## Test the tools of docs/contracts/ethereum-tools.md against Raclette (needs Node.js 22 or micromamba; ONLY="anvil viem" selects)
+	if REQUIRE_PROGRAMS=1 .ci/programs node-22; then PATH="$(CURDIR)/build/programs/node/bin:$$PATH" $(BIN)/python tests/clients/run.py $(ONLY); \
+		else .ci/missing "Node.js 22 or micromamba"; fi
 
 ##@ Laboratory and benchmarks
 

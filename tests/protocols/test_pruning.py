@@ -112,6 +112,7 @@ def test_pruning_nodes_stay_flat(protocol: str, parameters: dict[str, Any], monk
 
 
 @pytest.mark.long
+@pytest.mark.timeout(900)
 @pytest.mark.parametrize(("protocol", "parameters"), CASES)
 def test_pruning_at_the_real_minimum(protocol: str, parameters: dict) -> None:
     run(protocol, parameters, 2_048, 400)
