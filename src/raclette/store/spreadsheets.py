@@ -17,7 +17,7 @@ _FORMULA = re.compile(f"(^|;){_BEFORE_SIGN}")
 # What an English or German spreadsheet may read as a number, date, time or truth value. `lib/csv.js` has the same rule.
 _MONTH = (
     "jan(uary?)?|feb(ruary?)?|mar(ch)?|märz?|mrz|apr(il)?|ma[iy]|jun[ei]?|jul[iy]?|aug(ust)?|sep(t|tember)?"
-    "|o[ck]t(ober)?|nov(ember)?|de[cz](ember)?"
+    "|(oct|okt)(ober)?|nov(ember)?|de[cz](ember)?"
 )
 _FIGURES = r"[\d\s.,:/%()$€+-]*"
 _VALUE = re.compile(rf"true|false|wahr|falsch|(?=\D*\d){_FIGURES}(({_MONTH}|am|pm|e){_FIGURES})?", re.IGNORECASE)

@@ -5,7 +5,7 @@
 // What an English or German spreadsheet may read as a number, date, time or truth value, as in `store/spreadsheets.py`.
 const MONTH =
   "jan(uary?)?|feb(ruary?)?|mar(ch)?|märz?|mrz|apr(il)?|ma[iy]|jun[ei]?|jul[iy]?|aug(ust)?|sep(t|tember)?" +
-  "|o[ck]t(ober)?|nov(ember)?|de[cz](ember)?";
+  "|(oct|okt)(ober)?|nov(ember)?|de[cz](ember)?";
 const FIGURES = "[\\d\\s.,:/%()$€+-]*";
 const VALUE = new RegExp(`^(true|false|wahr|falsch|(?=\\D*\\d)${FIGURES}((${MONTH}|am|pm|e)${FIGURES})?)$`, "i");
 
