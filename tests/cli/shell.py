@@ -70,12 +70,18 @@ class Shell:
 
 
 class MiningBackend(FakeBackend):
-    """Every transaction is at once in a block of its own."""
+    """Every submission is at once in a block of its own."""
 
     async def submit(self, raw: bytes) -> bytes:
         taken = await super().submit(raw)
         self.mine(final=True)
         return taken
+
+    async def submit_many(self, raws):
+        outcomes = await super().submit_many(raws)
+        if any(isinstance(outcome, bytes) for outcome in outcomes):
+            self.mine(final=True)
+        return outcomes
 
 
 @contextmanager
