@@ -11,7 +11,7 @@ from raclette.cli.output import errors
 from raclette.primitives.amounts import format_amount
 from raclette.wallet.client import RpcClient
 from raclette.wallet.pins import pin_first_use
-from raclette.wallet.rpc_errors import RpcError
+from raclette.wallet.rpc_errors import FalseAnswer, RpcError, last_node
 
 R = TypeVar("R")
 Client = TypeVar("Client", bound=RpcClient)
@@ -36,7 +36,7 @@ def at_node(rpc: str, work: Callable[[RpcClient], Awaitable[R]], wallet: Path | 
 
 
 def with_client(client: Client, work: Callable[[Client], Awaitable[R]]) -> R:
-    """Do `work`, then close the client."""
+    """Do `work`, then close the client. If its node has answered, `naming_the_node` knows it afterwards."""
 
     async def run() -> R:
         async with client:
@@ -44,12 +44,19 @@ def with_client(client: Client, work: Callable[[Client], Awaitable[R]]) -> R:
                 return await work(client)
             except RpcError as error:
                 raise _in_coins(error) from None
+            except FalseAnswer as error:
+                error.node = client.url
+                raise
             except asyncio.CancelledError as interrupt:  # by Ctrl-C
                 for note in getattr(interrupt, "__notes__", ()):
                     errors.print(note, markup=False, soft_wrap=True)
                 raise
 
-    return asyncio.run(run())
+    try:
+        return asyncio.run(run())
+    finally:
+        if client.has_answered:
+            last_node.set(client.url)
 
 
 def _in_coins(error: RpcError) -> RpcError:

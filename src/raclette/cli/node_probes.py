@@ -8,11 +8,12 @@ from raclette.primitives.errors import RacletteError
 from raclette.wallet.chain_facts import fingerprint_of
 from raclette.wallet.client import RpcClient
 from raclette.wallet.pins import Pins
+from raclette.wallet.rpc_errors import MALFORMED
 
 # Seconds after which an address counts as silent.
 PROBE_S = 2.0
 # Any program may listen at a port, and answer anything.
-_NO_NODE = (RacletteError, OSError, LookupError, TypeError, ValueError)
+_NO_NODE = (RacletteError, OSError, *MALFORMED)
 
 
 async def answering_node(network: RunningNetwork) -> str | None:

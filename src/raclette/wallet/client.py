@@ -69,6 +69,7 @@ class RpcClient:
 
     def __init__(self, url: str, *, timeout: float | None = None) -> None:
         self.url = as_url(url)
+        self.has_answered = False
         self._next, self._timeout = 0, timeout or TIMEOUT_S
         self._local: LocalConnections | None = None
         if not self._needs_httpx and (address := loopback_of(self.url)):
@@ -120,6 +121,7 @@ class RpcClient:
         if not (isinstance(answer, list) or (isinstance(answer, dict) and ("result" in answer or "error" in answer))):
             said = f"no JSON-RPC answer from {self.url}: something else listens there"
             raise Unreachable(said, may_have_arrived=True)
+        self.has_answered = True
         if tries > 1:
             refused = refused_copies(requests, answer if isinstance(answer, list) else [answer])
             for transaction_hash, place in refused.items():

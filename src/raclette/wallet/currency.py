@@ -7,7 +7,7 @@ from raclette.primitives.currency import Currency
 from raclette.primitives.errors import ConfigError
 from raclette.wallet import operations
 from raclette.wallet.client import RpcClient
-from raclette.wallet.rpc_errors import FalseAnswer, RpcError
+from raclette.wallet.rpc_errors import RpcError, refusing_malformed
 
 
 async def currency_of(client: RpcClient) -> Currency | None:
@@ -24,7 +24,5 @@ def currency_in(found: Any) -> Currency:
     """Return the currency in a result of the query `treasury`. Raises FalseAnswer."""
     from raclette.ledgers.community.treasury.settings import read_settings
 
-    try:
+    with refusing_malformed("the query treasury", ConfigError):
         return read_settings({key: found[key] for key in ("name", "currency", "symbol", "decimals")}).currency
-    except (ConfigError, LookupError, TypeError) as error:
-        raise FalseAnswer("the query treasury", f"it is malformed ({type(error).__name__})") from error

@@ -30,7 +30,7 @@ from raclette.rpc.state_snapshots import StateSnapshot
 from raclette.wallet.client import TIMEOUT_S, RpcClient
 from raclette.wallet.pins import OtherChain, Pin, Pins
 from raclette.wallet.receipts import RECEIPT_BYTES_MAX, FalseReceipt, ProvenTransaction, check_receipt, format_receipt
-from raclette.wallet.rpc_errors import FalseAnswer, RpcError, Unreachable
+from raclette.wallet.rpc_errors import FalseAnswer, RpcError, Unreachable, refusing_malformed
 from raclette.wallet.trusted_chain import TrustedChain, check_density, read_hex, verified_rules
 
 if TYPE_CHECKING:
@@ -52,13 +52,10 @@ Resets: TypeAlias = Callable[[bytes], Sequence[bytes]]
 def _reading(method: str) -> Iterator[None]:
     """Raise FalseAnswer if the block finds the node's answer false or malformed."""
     try:
-        yield
+        with refusing_malformed(method):
+            yield
     except PeerFault as fault:
         raise FalseAnswer(method, str(fault)) from None
-    except ConfigError:
-        raise
-    except (LookupError, TypeError, ValueError, AttributeError, OverflowError) as error:
-        raise FalseAnswer(method, f"it is malformed ({type(error).__name__})") from error
 
 
 def _reason_of(error: RpcError) -> Any:

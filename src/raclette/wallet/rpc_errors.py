@@ -2,9 +2,17 @@
 
 from collections.abc import Iterator
 from contextlib import contextmanager
+from contextvars import ContextVar
+from pathlib import PurePath
+from traceback import extract_tb
 from typing import Any
 
-from raclette.primitives.errors import RacletteError, UnknownQuery
+from raclette.primitives.errors import ConfigError, RacletteError, UnknownQuery
+
+# What Python raises when code reads JSON of another form than it expects.
+MALFORMED = (ArithmeticError, AttributeError, LookupError, RecursionError, TypeError, ValueError)
+# The address of the last node that has answered the running command.
+last_node: ContextVar[str | None] = ContextVar("last_node", default=None)
 
 
 class RpcError(RacletteError):
@@ -37,17 +45,49 @@ class Unreachable(RacletteError):
 class FalseAnswer(RacletteError):
     """An answer that contradicts a hash, a signature or an address: the node, or a proxy before it, is faulty."""
 
+    # The node's address, once a caller has added it.
+    node: str | None = None
+
     def __init__(self, method: str, cause: str) -> None:
         super().__init__(f"the node's answer to {method} is false: {cause}; use another node (--rpc)")
+
+    def __str__(self) -> str:
+        return f"{self.node}: {super().__str__()}" if self.node else super().__str__()
 
 
 @contextmanager
 def refusing_malformed(method: str, *further: type[Exception]) -> Iterator[None]:
-    """Turn the errors of reading a malformed answer, and `further` ones, into FalseAnswer. Raclette's own pass."""
-    malformed: tuple[type[Exception], ...] = (ArithmeticError, LookupError, TypeError, ValueError, *further)
+    """Turn the errors of reading a malformed answer, and `further` ones, into FalseAnswer.
+
+    Commands have `naming_the_node` around them, and need this only to catch FalseAnswer or for `further` errors.
+    """
+    malformed: tuple[type[Exception], ...] = (*MALFORMED, *further)
     try:
         yield
-    except RacletteError:
-        raise
     except malformed as error:
+        if isinstance(error, ConfigError) and not isinstance(error, further):
+            raise
         raise FalseAnswer(method, f"it is malformed ({type(error).__name__})") from error
+
+
+@contextmanager
+def naming_the_node() -> Iterator[None]:
+    """Run a command, and name the node in a failure to read its answers. Before any answer, all errors pass."""
+    outer = last_node.set(None)
+    try:
+        yield
+    except FalseAnswer as error:
+        error.node = error.node or last_node.get()
+        raise
+    except MALFORMED as error:
+        if isinstance(error, RacletteError) or (node := last_node.get()) is None:
+            raise
+        # A bug raises the same errors, so the message keeps what a report needs.
+        place = extract_tb(error.__traceback__)[-1]
+        raise RacletteError(
+            f"{node}: cannot use the node's answer: it is malformed, or Raclette has a bug "
+            f"({error!r:.80} in {PurePath(place.filename).name}:{place.lineno}); "
+            "use another node (--rpc), and report this line if that fails too"
+        ) from error
+    finally:
+        last_node.reset(outer)

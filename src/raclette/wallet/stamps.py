@@ -19,7 +19,7 @@ from raclette.wallet import operations
 from raclette.wallet.client import RpcClient
 from raclette.wallet.pending_transactions import Keep, equal_request, equal_waiting
 from raclette.wallet.receipts import FalseReceipt, ProvenTransaction
-from raclette.wallet.rpc_errors import FalseAnswer
+from raclette.wallet.rpc_errors import FalseAnswer, refusing_malformed
 
 _QUERY = "raclette_query"
 # A search ends after so many stamps: keys are free, and a node can claim any count.
@@ -68,10 +68,8 @@ async def find(client: RpcClient, digest: bytes, progress: Callable[[int, int], 
     their total. Raises Refused, FalseAnswer.
     """
     search = _scan_entries if await _uses_entries(client) else _list_stamps
-    try:
+    with refusing_malformed(_QUERY):
         return (await search(client, digest, progress))[:FOUND_MAX]
-    except (LookupError, TypeError, ValueError, AttributeError):
-        raise FalseAnswer(_QUERY, "it is no list of stamps") from None
 
 
 async def _list_stamps(client: RpcClient, digest: bytes, progress: Callable[[int, int], None]) -> list[dict[str, Any]]:

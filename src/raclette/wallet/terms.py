@@ -1,7 +1,6 @@
 """A chain's validators as a node reports them, verified from the genesis file, so that a false answer is not signed."""
 
-from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import AbstractContextManager
 from pathlib import Path
 from typing import Any, NamedTuple
 
@@ -16,7 +15,7 @@ from raclette.protocols import find_protocol
 from raclette.protocols.terms import Approvals, Border, Proposal, Term, Terms, has_terms
 from raclette.rpc.methods.terms import describe_term, no_terms
 from raclette.wallet.client import RpcClient
-from raclette.wallet.rpc_errors import FalseAnswer, RpcError
+from raclette.wallet.rpc_errors import FalseAnswer, RpcError, refusing_malformed
 from raclette.wallet.verification import read_bytes
 
 
@@ -47,15 +46,9 @@ class Standing(NamedTuple):
         return describe_term(self.terms, self.proposals, self.certified, self.silent) | claims
 
 
-@contextmanager
-def reading_terms() -> Iterator[None]:
+def reading_terms() -> AbstractContextManager[None]:
     """Raise FalseAnswer if the block finds the node's answer malformed."""
-    try:
-        yield
-    except ConfigError:
-        raise
-    except (LookupError, TypeError, ValueError, AttributeError, OverflowError) as error:
-        raise FalseAnswer("raclette_terms", f"it is malformed ({type(error).__name__})") from error
+    return refusing_malformed("raclette_terms")
 
 
 async def ask_terms(client: RpcClient) -> dict[str, Any]:

@@ -21,7 +21,7 @@ from raclette.chain.transaction_lists import SignedAuthorization
 from raclette.primitives.errors import DecodeError, RacletteError
 from raclette.primitives.hashing import keccak256
 from raclette.primitives.keys import address_of, checksum_address, parse_address
-from raclette.wallet.rpc_errors import FalseAnswer
+from raclette.wallet.rpc_errors import FalseAnswer, refusing_malformed
 
 _Json = Mapping[str, Any]
 # From this value on, a legacy transaction's `v` contains the chain id (EIP-155).
@@ -34,9 +34,8 @@ def verify(method: str, parameters: Sequence[Any], result: Any) -> None:
     if check is None or result is None:
         return
     try:
-        check(parameters, result)
-    except (RacletteError, LookupError, TypeError, ValueError, AttributeError, OverflowError) as error:
-        raise FalseAnswer(method, f"it is malformed ({type(error).__name__})") from error
+        with refusing_malformed(method, RacletteError):
+            check(parameters, result)
     except _Mismatch as mismatch:
         raise FalseAnswer(method, str(mismatch)) from None
 

@@ -24,7 +24,7 @@ from raclette.wallet.currency import currency_of
 from raclette.wallet.folder import Wallet
 from raclette.wallet.operations import capabilities_in
 from raclette.wallet.pruned_nodes import first_in, unless_pruned
-from raclette.wallet.rpc_errors import FalseAnswer, RpcError
+from raclette.wallet.rpc_errors import FalseAnswer, RpcError, refusing_malformed
 
 # For examples: the first transaction of Ethereum.
 EXAMPLE_HASH = "0x5c504ed432cb51138bcf09aa5e8a410dd4a1e204ef84bfed1be16dfba1b22060"
@@ -50,10 +50,8 @@ def tx(transaction: Hash, rpc: Rpc = DEFAULT_RPC, wallet: Folder = None, json: b
     wanted = read_hash(transaction)
 
     async def work(client: RpcClient) -> tuple[dict[str, Any], dict[str, str]]:
-        try:
+        with refusing_malformed("the request for a transaction", DecodeError, Refused):
             found = await _look_up(client, wanted)
-        except (DecodeError, Refused, LookupError, TypeError, ValueError, AttributeError) as error:
-            raise FalseAnswer("the request for a transaction", f"it is malformed ({type(error).__name__})") from error
         return found, {} if json else await _names(client, Wallet(wallet), found)
 
     found, names = at_node(rpc, work)

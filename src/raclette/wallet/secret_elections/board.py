@@ -21,6 +21,7 @@ from raclette.ledgers.poll.secret.records import CANCELLED, CLOSED, COUNTED
 from raclette.live.process_usage import usable_cores
 from raclette.primitives.errors import DecodeError, Refused
 from raclette.primitives.keys import parse_address
+from raclette.wallet.rpc_errors import MALFORMED
 from raclette.wallet.secret_elections.session import FINAL, Session
 
 # Reasons why a node cannot answer, which do not make an election false.
@@ -64,7 +65,7 @@ def verifying(name: str) -> Iterator[None]:
         if refused.reason in _NO_VERDICT:
             raise
         raise mismatch(f"{name} fails verification: {refused}") from None
-    except (LookupError, TypeError, ValueError, OverflowError, AttributeError, RecursionError, DecodeError) as error:
+    except (*MALFORMED, DecodeError) as error:
         raise mismatch(f"{name} fails verification: its data is malformed ({error!r:.80})") from error
 
 
