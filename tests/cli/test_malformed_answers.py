@@ -4,13 +4,15 @@ import random
 import re
 import shlex
 from collections.abc import Callable, Iterator
+from contextlib import closing
 from typing import Any
 
 import pytest
 import typer
 from further_seeds import further
+from short_windows import shorten
 
-from cli.kinds_of_nodes import FULL, kinds_of_nodes
+from cli.kinds_of_nodes import FULL, PRUNED, KindsOfNodes
 from cli.shell import Outcome
 from cli.test_commands_at_every_node import READS
 from cli.test_treasury_commands import BOB, SPARE, founded
@@ -36,7 +38,8 @@ OF_TREASURY = (
 )
 # Results with an exit code: the altered answer says that something is absent, or an election's proofs do not hold.
 VERDICTS = re.compile(
-    "there is no |unknown transaction|has no stamp|returned no data|founded without --currency|fails verification"
+    "there is no |unknown transaction|has no stamp|returned no data"
+    "|founded without --currency|the ledger of this chain is|fails verification"
 )
 
 
@@ -101,7 +104,10 @@ class Alterations:
 def test_reading_commands_give_a_result_or_name_the_node(shell, tmp_path, monkeypatch, seed):
     monkeypatch.chdir(tmp_path)
     lines = [line for line in (*READS, *OF_NODE) if not line.startswith(NOT_READING)]
-    with kinds_of_nodes(shell, monkeypatch) as net:
+    shorten(monkeypatch, keep_min=1)
+    with closing(KindsOfNodes(shell)) as net:
+        net.start(FULL, PRUNED)
+        net.fill()
         altered = Alterations(monkeypatch, seed)
         faults = [fault for line in lines for fault in altered.faults(net.type, line, net.url(FULL))]
     assert not faults, "\n".join(faults)

@@ -98,6 +98,7 @@ def test_tx_refuses_false_and_malformed_answers(ledger: str, line: str, shell: S
             (BY_HASH, lambda _: unproven),
             (BY_HASH, lambda true: unproven | {"from": true["from"], "to": other, "value": "0xffff"}),
             ("eth_getTransactionReceipt", having(blockNumber=None)),
+            ("eth_getTransactionReceipt", having(status="0x")),
             ("raclette_status", lambda _: []),
         ]
         for method, change in lies:

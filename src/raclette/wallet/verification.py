@@ -99,6 +99,13 @@ def _check_transaction(asked: str, found: _Json) -> None:
         raise _Mismatch(f"{checksum_address(signer)} has signed the transaction, not {checksum_address(named)}")
 
 
+def _check_receipt(parameters: Sequence[Any], receipt: _Json) -> None:
+    """Check the hash and the form of the status. A fork's receipts from before Byzantium have `root` instead."""
+    _check_hash(parameters[0], read_bytes(receipt["transactionHash"]))
+    if (status := receipt.get("status")) not in ("0x0", "0x1") and not receipt.get("root"):
+        raise _Mismatch(f"the receipt's status is {status!r:.40}, not 0x0 or 0x1")
+
+
 def _sender(raw: bytes, chain_id: int) -> bytes:
     if stamped := read_stamped(raw):
         return stamped[0]
@@ -171,7 +178,7 @@ _CHECKS: Mapping[str, Callable[[Sequence[Any], Any], None]] = {
         None if raw == "0x" else _check_hash(asked[0], keccak256(read_bytes(raw)))
     ),
     "eth_getTransactionByHash": lambda asked, found: _check_transaction(asked[0], found),
-    "eth_getTransactionReceipt": lambda asked, found: _check_hash(asked[0], read_bytes(found["transactionHash"])),
+    "eth_getTransactionReceipt": _check_receipt,
     "raclette_query": _check_query,
     "raclette_resolve": lambda _, found: _check_key(found["address"], found["publicKey"]),
     "txpool_content": _check_pool,
