@@ -149,7 +149,7 @@ def test_history_writes_nothing_after_a_false_page(
 
     monkeypatch.setattr(RpcClient, "call", answer)
     outcome = shell("wallet", "history", "0x" + "12" * 20, "--csv", str(tmp_path / "a.csv"))
-    assert (outcome.code > 0, "raclette_history" in outcome.err, (tmp_path / "a.csv").exists()) == (True, True, False)
+    assert (outcome.code > 0, "node's answer" in outcome.err, (tmp_path / "a.csv").exists()) == (True, True, False)
 
 
 @pytest.mark.slow

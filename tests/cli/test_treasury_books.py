@@ -159,7 +159,7 @@ def test_malformed_books_are_refused_and_write_no_file(shell, tmp_path, monkeypa
     def with_movements(**fields):
         return lambda page: page | {"movements": [one | fields for one in page["movements"]]}
 
-    lies = with_movements(time=10**18), with_movements(amount="x"), having(members=None), lambda _: None
+    lies = with_movements(time="noon"), with_movements(amount="x"), having(members=None), lambda _: None
     with served(shell, 0) as town:
         town.pass_days(3)
         for lie in lies:

@@ -2,10 +2,10 @@
 
 import re
 from collections.abc import Mapping
-from datetime import UTC, datetime
 from typing import Any
 
 from raclette.cli.output import short
+from raclette.store.times import format_time
 
 # Hexadecimal digits of the hash of a block or transaction.
 HASH_DIGITS = 64
@@ -26,10 +26,7 @@ def lasting(seconds: float) -> str:
 
 def moment(unix_s: int) -> str:
     """Format a Unix time as a UTC date and time."""
-    try:
-        return datetime.fromtimestamp(unix_s, UTC).strftime("%Y-%m-%d %H:%M:%S UTC")
-    except (OverflowError, ValueError, OSError):  # a timestamp that no calendar has
-        return str(unix_s)
+    return format_time(unix_s)
 
 
 def term_in_figures(term: Mapping[str, Any]) -> str:

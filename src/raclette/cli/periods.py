@@ -10,6 +10,7 @@ from zoneinfo import ZoneInfo, ZoneInfoNotFoundError
 import typer
 
 from raclette.primitives.errors import ConfigError
+from raclette.store.times import WITHOUT_ZONE, format_time
 
 _YEARS = range(1971, 9999)
 # The end of a period without a last day.
@@ -41,7 +42,7 @@ class Period(NamedTuple):
 
     def local(self, seconds: int) -> str:
         """Format a block's time in the period's zone."""
-        return f"{datetime.fromtimestamp(seconds, self.zone):%Y-%m-%d %H:%M:%S}"
+        return format_time(seconds, WITHOUT_ZONE, self.zone)
 
     def __str__(self) -> str:
         return f"{self.first or 'the founding'} to {self.last or 'now'}, time zone {self.zone}"

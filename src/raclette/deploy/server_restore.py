@@ -6,7 +6,6 @@ import subprocess
 import time
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager, suppress
-from datetime import UTC, datetime
 from pathlib import Path
 
 from raclette.chain.transaction import intrinsic_gas, sign_transaction
@@ -21,6 +20,7 @@ from raclette.primitives.errors import ConfigError, Refused, StoreRefused
 from raclette.primitives.keys import AccountKey, checksum_address
 from raclette.store.files import make_folder, move_folder
 from raclette.store.locks import folder_locked
+from raclette.store.times import format_time
 
 _NEEDED = (CHAIN_FILE, "node.toml", "genesis.json", "Caddyfile", f"{DATA}/{KEY}")
 # A snapshot that is dated further ahead was made by a server with a wrong clock, or this one has one.
@@ -31,7 +31,7 @@ _BLOCK_SECONDS, _POLL_SECONDS = 120, 0.05
 def listed(snapshots: Sequence[Snapshot]) -> list[str]:
     """Return a line for each snapshot."""
     return [
-        f"  {one.id}  {datetime.fromtimestamp(one.time, UTC):%Y-%m-%d %H:%M:%S} UTC  chain 0x{one.chain[:12]}"
+        f"  {one.id}  {format_time(one.time)}  chain 0x{one.chain[:12]}"
         f"  series {one.series}  height {'unknown' if one.height is None else f'{one.height:,}'}"
         for one in snapshots
     ]

@@ -4,7 +4,6 @@ import re
 import time
 from collections.abc import Mapping
 from dataclasses import dataclass, field
-from datetime import UTC, datetime
 from hashlib import sha256
 from importlib.resources import files
 from typing import Any, NamedTuple
@@ -20,6 +19,7 @@ from raclette.ledgers.traits import CONTRACTS, TREASURY
 from raclette.primitives.amounts import DECIMALS
 from raclette.primitives.keys import checksum_address
 from raclette.primitives.spelling import text_in
+from raclette.store.times import ISO_UTC, format_time
 
 _KINDS = {"css": "text/css; charset=utf-8", "js": "text/javascript; charset=utf-8", "svg": "image/svg+xml"}
 # The font of the wallet page.
@@ -118,7 +118,7 @@ class Renderer:
             "text": text_in,
             "address": checksum_address,
             "clock": clock,
-            "machine_time": lambda stamp: _moment(stamp).isoformat(),
+            "machine_time": _machine_time,
             "span": span,
             "hue": hue,
             "identicon": identicon,
@@ -169,14 +169,14 @@ def ends(data: bytes) -> str:
     return f"0x{text[:_ENDS]}…{text[-_ENDS // 2 - 1 :]}"
 
 
-def _moment(stamp: int) -> datetime:
-    """Convert a timestamp, clamped to the year 9999 since headers can hold any value."""
-    return datetime.fromtimestamp(min(stamp, 253_402_300_799), UTC)
+def _machine_time(stamp: int) -> str:
+    """Format a timestamp for scripts, clamped to the year 9999 since they need a date."""
+    return format_time(min(stamp, 253_402_300_799), ISO_UTC)
 
 
 def clock(stamp: int) -> str:
     """Format a Unix timestamp as UTC date and time."""
-    return f"{_moment(stamp):%Y-%m-%d %H:%M:%S} UTC"
+    return format_time(stamp)
 
 
 def span(seconds: float) -> str:

@@ -12,7 +12,6 @@ import time
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass, replace
-from datetime import UTC, datetime
 from pathlib import Path
 
 from raclette.chain.archive import GENESIS_KEY, Archive
@@ -37,6 +36,7 @@ from raclette.protocols.parameters import parse_parameters
 from raclette.store.contract import Batch, Reader, Store, Table
 from raclette.store.database import claim_store, read_identity
 from raclette.store.tables import BUILT_IN, StoreOptions
+from raclette.store.times import format_time
 
 # In `meta`: sha256 of the genesis file, and its rules in JSON.
 FILE_KEY = b"live/genesis-file"
@@ -152,7 +152,7 @@ def _mark_if_empty(store: Store, database: Path, genesis_hash: bytes, protocol: 
 def _date(timestamp: int) -> str:
     """Format seconds since 1970; only the year from TIMESTAMP_END on."""
     if timestamp < TIMESTAMP_END:
-        return datetime.fromtimestamp(timestamp, UTC).isoformat(timespec="minutes")
+        return format_time(timestamp, "%Y-%m-%dT%H:%M+00:00")
     return f"the year {1970 + timestamp * 400 // _SECONDS_IN_400_YEARS:,}"
 
 

@@ -6,7 +6,6 @@ Balances are counted back from the last final state, so a node needs no block or
 import asyncio
 from collections import Counter
 from collections.abc import AsyncIterator, Iterable
-from datetime import UTC, datetime
 from typing import Any, TypeVar
 
 from raclette.chain.ledger import StateReader
@@ -17,6 +16,7 @@ from raclette.rpc.errors import invalid_parameters, server_error
 from raclette.rpc.money_journal import RECOVERY, Journal, Movement
 from raclette.rpc.render import hex_data
 from raclette.rpc.table import Context
+from raclette.store.times import format_time
 
 PAGE = 1_000
 _BETWEEN_TURNS = 100
@@ -56,7 +56,7 @@ class Books:
         # A snapshot lacks the moves of its first block, so that block counts as pruned.
         base = view.canonical(view.first) or view.genesis
         if base.number and start <= base.timestamp:
-            date = f"{datetime.fromtimestamp(base.timestamp, UTC):%Y-%m-%d %H:%M:%S} UTC"
+            date = format_time(base.timestamp)
             raise server_error(f"this node has pruned its blocks up to {date}; begin later, or ask another node")
         if journal is None or journal.top.number < base.number or view.canonical(journal.top.number) != journal.top:
             journal = self._journal = Journal(base)

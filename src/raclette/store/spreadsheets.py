@@ -2,13 +2,14 @@
 
 import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence
-from datetime import UTC, datetime, tzinfo
+from datetime import UTC, tzinfo
 from itertools import chain
 from typing import Any
 
 from raclette.primitives.amounts import format_amount
 from raclette.primitives.currency import Currency
 from raclette.primitives.text import STEERING
+from raclette.store.times import WITHOUT_ZONE, format_time
 
 # Where a spreadsheet may begin a formula: at the start of a cell, and after a semicolon, which is the separator in many
 # locales. The signs are "=+-@" and their full-width forms.
@@ -21,8 +22,6 @@ _MONTH = (
 )
 _FIGURES = r"[\d\s.,:/%()$€+-]*"
 _VALUE = re.compile(rf"true|false|wahr|falsch|(?=\D*\d){_FIGURES}(({_MONTH}|am|pm|e){_FIGURES})?", re.IGNORECASE)
-# A day before the end of the year 9999, so that every zone has a date for it.
-_DATE_MAX = 253_402_214_399
 BLANK = "(blank)"
 _PLAIN = ("block", "final", "transaction", "succeeded", "kind", "direction", "from", "to")
 HISTORY_COLUMNS = ("time_utc", *_PLAIN, "coins", "exact", "token", "token_id", "note")
@@ -111,14 +110,9 @@ def history_csv(
     return to_csv(chain([titles], rows), separator)
 
 
-def time_cell(seconds: int, zone: tzinfo) -> str:
-    """Format a block's time in a zone, or in seconds if it lies beyond the calendar."""
-    return f"{datetime.fromtimestamp(seconds, zone):%Y-%m-%d %H:%M:%S}" if seconds <= _DATE_MAX else f"{seconds} s"
-
-
 def _history_cells(entry: Mapping[str, Any], currency: Currency | None, zone: tzinfo) -> Iterator[object]:
     amount, token = int(entry["amount"]), entry["token"]
-    yield time_cell(entry["time"], UTC)
+    yield format_time(entry["time"], WITHOUT_ZONE, UTC)
     yield from (entry[name] for name in _PLAIN)
     # A spreadsheet rounds a number to 15 digits; with a unit or a prefix it stays text.
     yield from (None, f"{amount} units") if token else (Amount(format_amount(amount)), f"{amount} wei")
@@ -126,4 +120,4 @@ def _history_cells(entry: Mapping[str, Any], currency: Currency | None, zone: tz
     if currency:
         yield currency.symbol
     if zone != UTC:
-        yield time_cell(entry["time"], zone)
+        yield format_time(entry["time"], WITHOUT_ZONE, zone)

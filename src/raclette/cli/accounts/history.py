@@ -18,12 +18,13 @@ from raclette.primitives.currency import Currency, show_money
 from raclette.primitives.errors import ConfigError, Refused
 from raclette.primitives.keys import checksum_address
 from raclette.store.files import write_file
-from raclette.store.spreadsheets import history_csv, time_cell
+from raclette.store.spreadsheets import history_csv
+from raclette.store.times import WITHOUT_ZONE, format_time
 from raclette.wallet import operations
 from raclette.wallet.client import RpcClient
 from raclette.wallet.currency import currency_of
 from raclette.wallet.folder import Wallet
-from raclette.wallet.rpc_errors import FalseAnswer, refusing_malformed
+from raclette.wallet.rpc_errors import FalseAnswer
 
 _METHOD, _PAGE = "raclette_history", 100
 # About the rows of a spreadsheet; it also ends the pages of a node that lies.
@@ -66,11 +67,9 @@ def history(
         seconds = period.seconds
         return [entry for entry in entries if seconds.start <= entry["time"] < seconds.stop or "note" in entry]
 
-    with refusing_malformed(_METHOD):
-        entries = at_node(rpc, work, Wallet(wallet).folder)
-        currency = at_node(rpc, currency_of)
-    with refusing_malformed(_METHOD, OSError):  # of a time before the calendar; above, it is of the wallet's files
-        content = history_csv(entries, currency, period.zone, ";" if decimal_comma else ",")
+    entries = at_node(rpc, work, Wallet(wallet).folder)
+    currency = at_node(rpc, currency_of)
+    content = history_csv(entries, currency, period.zone, ";" if decimal_comma else ",")
     if csv is not None:
         write_file(csv, content)
     for note in filter(None, (entry.get("note") for entry in entries)):
@@ -136,4 +135,5 @@ def _row(entry: dict[str, Any], currency: Currency | None, zone: tzinfo) -> tupl
     amount = f"{units} of {entry['token']}" if entry["token"] else show_money(units, currency)
     kind = f"{entry['kind']} (failed)" if entry["succeeded"] is False else entry["kind"]
     other = entry["to"] if entry["direction"] == "out" else entry["from"]
-    return entry["block"], time_cell(entry["time"], zone), kind, entry["direction"] or "", other or "", amount
+    time = format_time(entry["time"], WITHOUT_ZONE, zone)
+    return entry["block"], time, kind, entry["direction"] or "", other or "", amount

@@ -1,6 +1,5 @@
 """Commands `raclette file share`, `get` and `unshare`: off-chain files whose hash and link are on the chain."""
 
-from datetime import UTC, datetime
 from pathlib import Path
 from typing import Annotated, Any
 
@@ -18,6 +17,7 @@ from raclette.primitives.shared_file import KEYS_MAX, SharedFile
 from raclette.primitives.spelling import bare
 from raclette.primitives.text import sendable
 from raclette.store.shared_folder import SharedFolder
+from raclette.store.times import ISO_UTC, format_time
 from raclette.wallet import operations, sharing
 from raclette.wallet.client import RpcClient, RpcError
 from raclette.wallet.download import Downloader, parse_link
@@ -211,7 +211,7 @@ def _list_stored(folder: SharedFolder, json: bool) -> None:
     rows = []
     for path in folder.files():
         found = path.stat()
-        time = datetime.fromtimestamp(found.st_mtime, UTC).isoformat(timespec="seconds")
+        time = format_time(found.st_mtime, ISO_UTC)
         rows.append({"sha256": path.name, "size": found.st_size, "time": time})
     if json:
         print_json(rows)

@@ -4,13 +4,13 @@ import math
 import re
 import statistics
 import time
-from datetime import UTC, datetime
 from itertools import pairwise
 from typing import Any, NamedTuple
 
 from raclette.cli.values import seconds_in
 from raclette.ledgers.poll.limits import NEVER, TIME_MAX
 from raclette.primitives.errors import ConfigError, Refused
+from raclette.store.times import format_time
 from raclette.wallet.client import RpcClient
 from raclette.wallet.rpc_errors import RpcError
 
@@ -194,11 +194,6 @@ async def _target_interval(client: RpcClient) -> float | None:
     except RpcError:
         return None
     return found
-
-
-def format_time(seconds: int) -> str:
-    """Format seconds since 1970 as a date and time in UTC."""
-    return f"{datetime.fromtimestamp(min(seconds, TIME_MAX), UTC):%Y-%m-%d %H:%M:%S} UTC"
 
 
 def _spoken(seconds: int) -> str:

@@ -1,7 +1,6 @@
 """Output of `raclette dev`: the funded accounts, then a line for each block and transaction."""
 
 import asyncio
-import time
 from collections.abc import Callable, Iterator, Sequence
 from ipaddress import ip_address
 from typing import Any
@@ -22,6 +21,7 @@ from raclette.primitives.amounts import format_amount
 from raclette.primitives.keys import checksum_address
 from raclette.rpc.read_only_calls import failure_of
 from raclette.rpc.render import hex_data
+from raclette.store.times import WITHOUT_ZONE, format_time
 
 # Accounts that are shown with their keys, in two lines each.
 SHOWN_MAX = 10
@@ -191,7 +191,7 @@ def shown(mined: Mined, functions: Sequence[str] = ()) -> Iterator[Segment]:
     header = mined.executed.header
     count = len(mined.executed.transactions)
     what = f"{count} transaction{'' if count == 1 else 's'}, {header.gas_used:,} gas" if count else "empty"
-    clock = time.strftime("%Y-%m-%d %H:%M:%S", time.localtime(header.timestamp))
+    clock = format_time(header.timestamp, WITHOUT_ZONE, zone=None)
     yield Segment(f"block {header.number}", _NUMBER)
     yield Segment(f"  {clock}  {what}\n")
     said = mined.said or [()] * count

@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Any, TypeAlias
 from raclette.cli.progress_bars import progress_bar
 from raclette.primitives.errors import RacletteError
 from raclette.primitives.units import SECOND
+from raclette.store.times import format_time
 
 if TYPE_CHECKING:
     from raclette.cli.laboratory.grid import Grid
@@ -119,4 +120,4 @@ class Forecast:
 
 def clock(moment: float) -> str:
     """Format a local time of day, with the date if it is more than a day ahead."""
-    return time.strftime("%H:%M" if moment - time.time() < DAY_S else "%H:%M on %d %B", time.localtime(moment))
+    return format_time(moment, "%H:%M" if moment - time.time() < DAY_S else "%H:%M on %d %B", zone=None)

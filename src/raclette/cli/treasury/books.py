@@ -1,7 +1,6 @@
 """Command `raclette treasury books`."""
 
 from collections.abc import Callable, Iterator, Sequence
-from contextlib import AbstractContextManager
 from pathlib import Path
 from typing import Annotated, Any
 
@@ -21,7 +20,7 @@ from raclette.primitives.keys import checksum_address
 from raclette.store.files import make_folder, write_file
 from raclette.store.spreadsheets import Amount, as_text, to_csv
 from raclette.wallet.client import RpcClient
-from raclette.wallet.rpc_errors import FalseAnswer, refusing_malformed
+from raclette.wallet.rpc_errors import FalseAnswer
 from raclette.wallet.treasury import read_treasury
 
 _METHOD = "raclette_books"
@@ -54,13 +53,11 @@ def books(
 
     async def work(client: RpcClient) -> tuple[Currency, dict[str, Any]]:
         currency = (await read_treasury(client)).currency
-        with _refusing_malformed():
-            return currency, await _read(client, period.seconds)
+        return currency, await _read(client, period.seconds)
 
     currency, found = at_node(rpc, work)
-    with _refusing_malformed():
-        summary = [f"{period}: {found['count']:,} movements", *([] if found["closed"] else [OPEN])]
-        rows = [(one["name"] or one["address"], *(int(one[name]) for name in _SUMS)) for one in found["members"]]
+    summary = [f"{period}: {found['count']:,} movements", *([] if found["closed"] else [OPEN])]
+    rows = [(one["name"] or one["address"], *(int(one[name]) for name in _SUMS)) for one in found["members"]]
     tell_summary(summary)
     if out is not None:
         _write(out, found, period, currency, ";" if decimal_comma else ",")
@@ -70,10 +67,6 @@ def books(
     elif out is None:
         rows.append(("all members", *(sum(int(one[name]) for one in found["members"]) for name in _SUMS)))
         print_rows(("member", *_SUMS), [(who, *map(currency.number, sums)) for who, *sums in rows], numbers=_SUMS)
-
-
-def _refusing_malformed() -> AbstractContextManager[None]:
-    return refusing_malformed(_METHOD, OSError)  # a time beyond the calendar gives OSError
 
 
 async def _read(client: RpcClient, seconds: range) -> dict[str, Any]:
@@ -98,11 +91,10 @@ def _write(folder: Path, found: dict[str, Any], period: Period, currency: Curren
     def number(wei: str) -> str:
         return Amount(currency.number(int(wei)))
 
-    with _refusing_malformed():
-        files = {
-            name: to_csv(table(found, period, number, currency.symbol), separator)
-            for name, table in (("balances.csv", _balances), ("movements.csv", _movements))
-        }
+    files = {
+        name: to_csv(table(found, period, number, currency.symbol), separator)
+        for name, table in (("balances.csv", _balances), ("movements.csv", _movements))
+    }
     make_folder(folder, is_private=False)
     for name, content in files.items():
         write_file(folder / name, content)

@@ -6,7 +6,6 @@ import typer
 
 from raclette.cli import prompts
 from raclette.cli.commands import examples
-from raclette.cli.elections.election_deadline import format_time
 from raclette.cli.elections.secret.desk import Desk, account_of, current_link, find_person, read_roll, require_phase
 from raclette.cli.elections.secret.results import Named, next_step, report, turnout_of
 from raclette.cli.elections.secret.terms import Links, end_of
@@ -16,6 +15,7 @@ from raclette.cli.summaries import tell_summary
 from raclette.ledgers.poll.secret.records import CANCELLED, CEREMONY, CLOSED, VOTING
 from raclette.primitives.errors import Refused
 from raclette.primitives.keys import AccountKey
+from raclette.store.times import format_time
 from raclette.wallet.secret_elections import organiser
 from raclette.wallet.secret_elections.exposure import exposure_of
 from raclette.wallet.secret_elections.links import VOTER

@@ -9,7 +9,6 @@ import typer
 from raclette.cli import prompts
 from raclette.cli.commands import examples
 from raclette.cli.connection import at_node
-from raclette.cli.elections.election_deadline import format_time
 from raclette.cli.elections.secret.desk import Desk as Desk
 from raclette.cli.elections.secret.desk import account_of, current_link, find_person, read_roll, require_phase
 from raclette.cli.elections.secret.preview import ballot_lines, confirm_links
@@ -31,6 +30,7 @@ from raclette.primitives.spelling import same_text
 from raclette.primitives.tables import listing
 from raclette.store.files import write_file
 from raclette.store.spreadsheets import to_csv
+from raclette.store.times import format_time
 from raclette.wallet.client import RpcClient
 from raclette.wallet.secret_elections import organiser
 from raclette.wallet.secret_elections.details import Correction, match_rows, save_corrections

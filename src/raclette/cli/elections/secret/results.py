@@ -7,7 +7,6 @@ from urllib.parse import urlsplit
 import typer
 
 from raclette.chain.presets import is_sample
-from raclette.cli.elections.election_deadline import format_time
 from raclette.cli.output import console, print_json, print_pairs, print_table, readable
 from raclette.cli.progress_bars import progress_bar
 from raclette.cli.verified import warn
@@ -16,6 +15,7 @@ from raclette.ledgers.poll.secret.records import CANCELLED, CEREMONY, CLOSED, VO
 from raclette.ledgers.poll.secret.standings import standings_of
 from raclette.primitives.keys import parse_address
 from raclette.store.spreadsheets import secret_counts
+from raclette.store.times import format_time
 from raclette.wallet.secret_elections import verification
 from raclette.wallet.secret_elections.session import Session
 from raclette.wallet.secret_elections.verification import Audit

@@ -8,11 +8,12 @@ from typing import Annotated, Any
 
 import typer
 
-from raclette.cli.elections.election_deadline import format_time, parse_duration
+from raclette.cli.elections.election_deadline import parse_duration
 from raclette.ledgers.poll.belenios.ballots import Question
 from raclette.primitives.errors import ConfigError
 from raclette.primitives.spelling import same_text
 from raclette.store.text_files import read_toml
+from raclette.store.times import format_time
 from raclette.wallet.secret_elections.organiser import yes_no_abstain
 
 Trustees = Annotated[

@@ -1,20 +1,19 @@
 """One round of mail: who gets a message, its delivery, and what remains."""
 
+import re
 import time
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
-from datetime import UTC, datetime
 from functools import partial
 from typing import Any
 
+from raclette.store.times import format_time
 from raclette.wallet.secret_elections.link_files import Invitation
 from raclette.wallet.secret_elections.mail import smtp
 from raclette.wallet.secret_elections.mail.journal import REFUSED, SENT, UNCERTAIN, Journal
 from raclette.wallet.secret_elections.mail.messages import Letter, encode, is_address
 from raclette.wallet.secret_elections.members import Member
 
-# Two days before the end of the year 9999, so that each time zone has a date for it.
-_END_MAX = 253_402_128_000
 RECONNECT_PAUSE_S = 5
 # So many recipients in a row that are deferred without a cause indicate a quota.
 _DEFERRED_MAX = 3
@@ -22,8 +21,8 @@ _DEFERRED_MAX = 3
 
 def local_end(seconds: int) -> str:
     """Format a time in this computer's zone, in a form that suits every language."""
-    text = datetime.fromtimestamp(max(0, min(seconds, _END_MAX)), UTC).astimezone().isoformat(" ", "minutes")
-    return f"{text[:16]} (UTC{text[16:]})"
+    text = format_time(seconds, "%Y-%m-%d %H:%M (UTC%z)", zone=None)
+    return re.sub(r"(UTC[+-]\d\d)", r"\1:", text)  # Python 3.11 lacks %:z
 
 
 @dataclass
