@@ -48,6 +48,11 @@ class Backend(MiningBackend):
             self._take(self.ledger.decode(signed))
         return self._take(self.ledger.decode(raw)) if self.is_halted else await super().submit(raw)
 
+    async def submit_many(self, raws):
+        if self.is_halted:
+            return [self._take(self.ledger.decode(raw)) for raw in raws]
+        return await super().submit_many(raws)
+
 
 class Community:
     """The commands of `treasury`, typed as lines."""

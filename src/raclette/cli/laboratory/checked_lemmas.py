@@ -3,14 +3,8 @@
 from collections.abc import Collection
 
 from raclette.cli.output import remark
+from raclette.lab.hunt.checked_lemmas import lemmas_in
 from raclette.protocols import find_protocol
-
-
-def lemmas_in(protocol: str, without: Collection[str]) -> list[str]:
-    """Return the names of the protocol's lemmas that `without` does not leave out."""
-    from raclette.protocols.kit.lab.lemmas import LEMMAS, lemmas_of
-
-    return [] if LEMMAS in without else [one.name for one in lemmas_of(protocol) if one.name not in without]
 
 
 def show_lemmas(protocol: str, without: Collection[str]) -> None:

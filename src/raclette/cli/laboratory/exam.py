@@ -11,10 +11,11 @@ from typing import TYPE_CHECKING, Annotated, Any, NamedTuple
 import typer
 
 from raclette.cli.commands import examples
-from raclette.cli.laboratory.checked_lemmas import lemmas_in, show_lemmas
+from raclette.cli.laboratory.checked_lemmas import show_lemmas
 from raclette.cli.laboratory.portability_checks import questions
 from raclette.cli.output import VERDICT_FAILED, Json, console, errors, one_line_errors, print_json, print_table, remark
 from raclette.cli.values import read_values
+from raclette.lab.hunt.checked_lemmas import lemmas_in
 from raclette.ledgers import LEDGERS, ledger_names, unknown_ledger
 from raclette.primitives.defaults import DEFAULT_PROTOCOL
 from raclette.primitives.errors import ConfigError, InvariantBroken, RacletteError

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Annotated, Any
 import typer
 
 from raclette.cli.commands import examples
-from raclette.cli.laboratory.checked_lemmas import lemmas_in, show_lemmas
+from raclette.cli.laboratory.checked_lemmas import show_lemmas
 from raclette.cli.laboratory.playback import Explore, Page, PlaybackFile, filming, screen_for
 from raclette.cli.options import given, refuse, typed
 from raclette.cli.output import (
@@ -25,6 +25,7 @@ from raclette.cli.output import (
 )
 from raclette.cli.progress_bars import progress_bar
 from raclette.cli.results import file_for, folder_for
+from raclette.lab.hunt.checked_lemmas import lemmas_in
 from raclette.primitives.defaults import DEFAULT_PROTOCOL
 from raclette.primitives.errors import ConfigError
 from raclette.primitives.gc_tuning import importing
