@@ -102,6 +102,26 @@ def test_unpinned_chain_gets_an_address_beside_a_pin_only_by_accepting_a_payment
     assert pins.chain_at(node.url) not in (None, KNOWN)
 
 
+@pytest.mark.slow
+def test_payment_that_is_interrupted_before_its_block_binds_the_address(shell, people, node, monkeypatch):
+    async def interrupted(*_, **__):
+        raise KeyboardInterrupt
+
+    (pins := Pins(people.folder)).add(KNOWN)
+    monkeypatch.setattr("raclette.cli.sending.included", interrupted)
+    assert shell("send", "bob", "1").code == 130
+    assert pins.chain_at(node.url) not in (None, KNOWN)
+
+
+@pytest.mark.slow
+def test_chain_of_the_fingerprint_option_gets_no_address(shell, people):
+    (pins := Pins(people.folder)).add(KNOWN)
+    with contextmanager(serve)(backend=MiningBackend(Genesis("pbft", "data"))) as world:
+        chain = shell("chain", "block", "0", "--json", "--rpc", world.url).json["hash"]
+        done = shell("file", "stamp", __file__, "--no-wait", "--fingerprint", chain, "--rpc", world.url)
+        assert (done.code, pins.chain_at(world.url)) == (0, None)
+
+
 def test_join_may_take_only_the_address_of_a_sample_chain(tmp_path):
     pins, rules = Pins(tmp_path), Genesis("pbft", "bank")
     assert not pins.keeps_for_another(URL, OTHER)

@@ -41,7 +41,8 @@ async def accept_chain(client: RpcClient, wallet: Path, given: bytes | None = No
         return shown
     await pin_first_use(client, wallet)
     if pins.is_empty or pins.find(shown) is not None:
-        await remember_chain(client, wallet)
+        if await is_new_destination(client, pins):
+            remember_chain(pins, client.url, shown)
     elif pins.chain_at(client.url) is None:
         is_sample = await is_sample_chain(client)
         chain = "a sample chain of `raclette up` or `dev`" if is_sample else f"chain {short_chain(shown)}"
@@ -50,13 +51,15 @@ async def accept_chain(client: RpcClient, wallet: Path, given: bytes | None = No
     return shown
 
 
-async def remember_chain(client: RpcClient, wallet: Path) -> None:
-    """Expect the node's chain at its address from now on, unless that has one, or the chain is a sample."""
-    pins = Pins(wallet)
-    if pins.chain_at(client.url) is None and not await is_sample_chain(client):
-        shown = await fingerprint_of(client)
-        with suppress(OSError):  # a wallet that is only readable
-            pins.remember_address(client.url, shown)
+async def is_new_destination(client: RpcClient, pins: Pins) -> bool:
+    """Return whether the wallet knows no chain at the node's address, and the node's is no sample."""
+    return pins.chain_at(client.url) is None and not await is_sample_chain(client)
+
+
+def remember_chain(pins: Pins, url: str, fingerprint: bytes) -> None:
+    """Expect a chain at an address that has none yet, if the wallet can store that."""
+    with suppress(ConfigError, OSError):
+        pins.remember_address(url, fingerprint)
 
 
 async def warn_of_other_chain(client: RpcClient, wallet: Path) -> None:

@@ -2,7 +2,6 @@
 
 import asyncio
 from collections.abc import Awaitable, Callable, Iterable, Sequence
-from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any, TypeVar
@@ -11,7 +10,7 @@ import typer
 
 from raclette.cli import prompts
 from raclette.cli.connection import at_node
-from raclette.cli.destination import remember_chain
+from raclette.cli.destination import is_new_destination, remember_chain
 from raclette.cli.output import (
     REFUSED,
     WAITS,
@@ -22,13 +21,13 @@ from raclette.cli.output import (
 )
 from raclette.cli.verified import warn
 from raclette.primitives.amounts import parse_amount
-from raclette.primitives.errors import ConfigError, RacletteError, Refused
+from raclette.primitives.errors import ConfigError, Refused
 from raclette.primitives.keys import AccountKey
 from raclette.wallet import operations
 from raclette.wallet.client import RpcClient
 from raclette.wallet.folder import Wallet
 from raclette.wallet.pending_transactions import LOOK_FIRST, AlreadyPending, NotIncluded, Sent, included
-from raclette.wallet.pins import Pins
+from raclette.wallet.pins import Pins, parse_fingerprint
 from raclette.wallet.rpc_errors import RpcError, Unreachable
 from raclette.wallet.send_records import Record
 from raclette.wallet.sending import Step, request_of, send_once
@@ -45,6 +44,8 @@ class Sender:
     wait: bool
     again: bool
     payment_id: str | None
+    # Whether --fingerprint names the chain, which holds for this command only.
+    is_chain_given: bool = False
 
     def __post_init__(self) -> None:
         if self.payment_id is not None and self.again:
@@ -74,13 +75,24 @@ class Sender:
         """
         request = await request_of(client, key.address, self.command, contents)
         folder = Wallet(self.wallet).folder
+        pins = Pins(folder)
+        is_new = not (self.is_chain_given or pins.is_empty) and await is_new_destination(client, pins)
+
+        def remember() -> None:
+            if is_new:
+                remember_chain(pins, client.url, parse_fingerprint(request.genesis))
+
+        async def outcome(sent: dict[str, Any]) -> dict[str, Any]:
+            remember()  # before the wait: an interrupted command must not be repeated on another chain
+            return await awaited(client, sent) if self.wait else sent
+
         with Record(folder, request, self.payment_id, warn) as record:
             try:
                 results = await send_once(
                     client,
                     record,
                     steps,
-                    lambda sent: self._outcome(client, sent),
+                    outcome,
                     again=self.again,
                     may_be_new=not prompts.is_terminal(),
                     refuses_pending=asks,
@@ -89,18 +101,13 @@ class Sender:
                 if len(steps) > 1 and (count := len(record.transactions)):
                     warn(f"{count} of {len(steps)} transactions are sent; the same command continues")
                 raise
-        if results and not Pins(folder).is_empty:
-            with suppress(RacletteError):  # the transaction is sent, so its result must be shown
-                await remember_chain(client, folder)
+        if results:
+            remember()  # also if none needed a wait
         unfinished = (one for one in results if "waits" in one or not one.get("succeeded", True))
         result = next(unfinished, results[0] if results else {})
         if not all("sent_before" in one for one in results):
             result.pop("sent_before", None)
         return result if self.payment_id is None else result | {"id": self.payment_id}
-
-    async def _outcome(self, client: RpcClient, sent: dict[str, Any]) -> dict[str, Any]:
-        """Return `sent` plus its result, unless with --no-wait or the node mines on request."""
-        return await awaited(client, sent) if self.wait else sent
 
 
 def bidding(fee: str | None) -> Callable[[RpcClient], Awaitable[int]]:

@@ -76,7 +76,8 @@ def stamp(
     from raclette.wallet.proven_client import fetch_receipt
     from raclette.wallet.receipts import write_receipt
 
-    sending, prover = Sender("stamp", wallet, wait, again, payment_id), proven_client(rpc, wallet, fingerprint)
+    sending = Sender("stamp", wallet, wait, again, payment_id, is_chain_given=fingerprint is not None)
+    prover = proven_client(rpc, wallet, fingerprint)
     digest, folder = _hash_of(file), (out or file).parent
     if wait and not (folder.is_dir() and os.access(folder, os.W_OK)):
         raise ConfigError(f"the receipt cannot be written to {folder}; accepted: --out FILE in a writable folder")
