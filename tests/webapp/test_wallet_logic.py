@@ -36,6 +36,7 @@ def run(tmp_path_factory):
     # `booth/exposure.js` imports these, which need a document.
     for name, export in (("lib/rpc.js", "call"), ("booth/polling.js", "rereader")):
         (folder / name).write_text(f"export const {export} = () => {{}};")
+    (folder / "lib/server.js").write_text("export const post = body => globalThis.post(body);")
 
     def call(function, *cases):
         script = f"""
@@ -45,6 +46,23 @@ def run(tmp_path_factory):
         return json.loads(subprocess.check_output(["node", "--input-type=module"], input=script.encode(), cwd=folder))
 
     return call
+
+
+def test_reads_keep_their_order_across_requests(run):
+    script = """async () => {
+        const { read } = await import("./lib/batches.js");
+        let answered = 0;
+        globalThis.post = async body => {
+            const answers = [];
+            for (const { id } of JSON.parse(body)) {
+                await new Promise(setImmediate); // a node lets other requests run between a batch's calls
+                answers.push({ id, result: answered++ });
+            }
+            return Response.json(answers);
+        };
+        return Promise.all(Array.from({ length: 20 }, async () => (await read({ method: "m", params: [] })).result));
+    }"""
+    assert run(script, ()) == [list(range(20))]
 
 
 def test_amount_has_every_reading_and_no_other(run):

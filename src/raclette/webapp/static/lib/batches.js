@@ -31,9 +31,14 @@ async function exchange(calls) {
 function openBatch() {
   /** @type {Call[]} */
   const calls = [];
-  const answers = Promise.resolve().then(() => {
+  const answers = Promise.resolve().then(async () => {
     open = undefined;
-    return exchange(calls);
+    // One request at a time: out of order, the outbox's reads would call an executed payment failed.
+    const found = [];
+    for (let start = 0; start < calls.length; start += CALLS_MAX) {
+      found.push(...(await exchange(calls.slice(start, start + CALLS_MAX))));
+    }
+    return found;
   });
   return { calls, answers };
 }
@@ -43,7 +48,7 @@ function openBatch() {
  * @param {Call} call
  */
 export async function read(call) {
-  if (!open || open.calls.length === CALLS_MAX) open = openBatch();
+  open ??= openBatch();
   const place = open.calls.push(call) - 1;
   return (await open.answers)[place];
 }
