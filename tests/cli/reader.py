@@ -93,7 +93,8 @@ class Reader:
         if link := re.search(r"\S+/#/join/\w+", done.out):
             self._known["LINK"] = link[0]
         # Standard error also has progress and notes, which a page may leave out.
-        forms = (done.out, done.out + done.err, done.err + done.out)
+        without_notes = re.sub(r"(?m)^note: .*\n", "", done.err)
+        forms = (done.out, done.out + done.err, done.err + done.out, without_notes + done.out)
         is_exact = not self._url and line.words[0] == "raclette" and line.words[1] not in ("new", "wallet")
         return "" if any(line.shows(form, not is_exact) for form in forms) else f"prints instead:\n{forms[2]}"
 
@@ -130,7 +131,8 @@ class Reader:
         """Run a command and answer its prompts. If the page shows output, that must include them."""
         if not line.output:
             given = self._shell.env["RACLETTE_PASSPHRASE"]
-            if self._shell.env["RACLETTE_WALLET"] is None:  # the sample accounts need no passphrase
+            # The sample accounts need no passphrase, but a new network's owner does.
+            if self._shell.env["RACLETTE_WALLET"] is None and words[0] != "new":
                 return self._shell(*words)
             return self._shell(*words, RACLETTE_PASSPHRASE=PASSPHRASE if given is None else given)
         answers = [found[1] or PASSPHRASE for shown in line.output if (found := PROMPT.fullmatch(shown))]
