@@ -98,7 +98,8 @@ def test_prometheus_has_data_for_every_panel_and_alerts_when_nodes_are_killed(tm
             places = {f"10.0.0.{number}:9100": target for number, target in enumerate(targets, 1)}
             (tmp_path / "prometheus.yml").write_text(replaced(CONFIG, places | {"15s": "3s"}))
             (tmp_path / "raclette-alerts.yml").write_text(ALERTS)
-            with running(prometheus, f"--web.listen-address={address}", cwd=tmp_path):
+            paths = ("--config.file=prometheus.yml", "--storage.tsdb.path=data")  # Debian's defaults are the system's
+            with running(prometheus, *paths, f"--web.listen-address={address}", cwd=tmp_path):
                 await until(lambda: ask("sum(up) == 4"), "four scraped nodes", seconds=120, every=1)
                 client, chain_id = network.nodes[0].client, network.genesis.chain_id
                 fee = int(await client.call("eth_gasPrice"), 16)
