@@ -14,18 +14,20 @@ CORES = $(shell getconf _NPROCESSORS_ONLN)
 run_tests = $(BIN)/python -m pytest -n $(shell echo $$(($(CORES) + $(1)))) --dist worksteal
 RUN_SLOW_TESTS = $(call run_tests,2) -m 'slow and not long'
 # The areas of the slow tests. `rest` has all that no other area names, so that every test is in one.
-AREAS := consensus lab cli node rest
+AREAS := consensus lab cli node web rest
 TESTS_consensus := $(addprefix tests/,protocols engine sim)
 TESTS_lab := tests/lab
 TESTS_cli := $(addprefix tests/,cli wallet)
 TESTS_node := $(addprefix tests/,node live chain store gossip deploy rpc ledgers)
+TESTS_web := tests/webapp
 TESTS_rest := tests/ $(addprefix --ignore=,$(foreach area,$(filter-out rest,$(AREAS)),$(TESTS_$(area))))
 # The outside programs of the slow tests, and those that the long tests of each area add; `.ci/programs` gets them.
 PROGRAMS := chromium restic caddy openssl
 SERVER_PROGRAMS := prometheus promtool nginx docker-compose systemd-analyze
 PROGRAMS_cli := etcd
 PROGRAMS_node := belenios-tool
-PROGRAMS_rest := $(SERVER_PROGRAMS) belenios-tool firefox-esr WebKitWebDriver xvfb-run xauth soffice ip
+PROGRAMS_web := belenios-tool firefox-esr WebKitWebDriver xvfb-run xauth soffice
+PROGRAMS_rest := $(SERVER_PROGRAMS) belenios-tool ip
 export PATH := $(PATH):/usr/sbin:$(CURDIR)/build/programs/usr/bin:$(CURDIR)/build/programs/conda/bin:$(CURDIR)/build/belenios/sid/bin
 tests_of = $(or $(TESTS_$(1)),$(error unknown AREA '$(1)': set it to one of $(AREAS)))
 # The targets that `make release` runs, each within ten minutes on two cores.
@@ -123,7 +125,7 @@ gate: $(VENV)/dev.stamp setup-javascript ## Check a change: the quick tests, the
 test-gate: $(VENV)/dev.stamp
 	$(RUN_SLOW_TESTS) @tests/gate.txt
 
-test-area: $(VENV)/dev.stamp ## Run the slow tests of one AREA: consensus, lab, cli, node or rest
+test-area: $(VENV)/dev.stamp ## Run the slow tests of one AREA: consensus, lab, cli, node, web or rest
 	$(RUN_SLOW_TESTS) $(call tests_of,$(AREA))
 
 static: lint types imports
@@ -153,8 +155,9 @@ slow-%: setup-javascript
 long-%:
 	$(MAKE) long AREA=$*
 
+# Its networks mostly wait, so three run at once.
 upgrade-previous:
-	$(MAKE) upgrade FROM=$(or $(PREVIOUS_RELEASE),$(error this clone has no earlier release: fetch its history))
+	PYTEST_ADDOPTS='-n 3' $(MAKE) upgrade FROM=$(or $(PREVIOUS_RELEASE),$(error this clone has no earlier release: fetch its history))
 
 ci: check ## Run the checks that .ci/run makes of a release
 
