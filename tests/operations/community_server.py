@@ -13,8 +13,7 @@ from pathlib import Path
 import pytest
 from cli.shell import Shell
 from programs import running
-from server_recipes import mocked, node_listens, on_free_ports, publish, typed_in
-from waiting import eventually
+from server_recipes import await_node, mocked, on_free_ports, publish, typed_in
 
 from raclette.live.server_copies import OVERDUE_SECONDS, read_copies, write_copies
 
@@ -59,5 +58,5 @@ def node_running():
         return done.out + done.err
 
     with running(sys.executable, "-m", "raclette", "node", "--config", NODE / "node.toml"):
-        eventually(lambda: node_listens(NODE / "node.toml"), "the node")
+        await_node(NODE / "node.toml")
         yield founder

@@ -70,6 +70,11 @@ def node_listens(config):
     return listens(int(read_toml(config)["rpc"]["listen"].rpartition(":")[2]))
 
 
+def await_node(config):
+    """Wait for a node's start, which the browsers of other tests can delay: as root they raise their priority."""
+    eventually(lambda: node_listens(config), "the node", seconds=120)
+
+
 def on_free_ports():
     """Move the first node to free ports; return that of its pages, and its settings' file."""
     config = next(Path().glob("*/*-1/node.toml"))
@@ -96,5 +101,6 @@ def served(sites):
         local_caddy(sites, port, page),
         running(sys.executable, "-m", "raclette", "node", "--config", config),
     ):
-        eventually(lambda: listens(port) and node_listens(config), "the proxy and the node")
+        await_node(config)
+        eventually(lambda: listens(port), "the proxy")
         yield f"https://{HOST}:{port}"

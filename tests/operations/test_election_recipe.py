@@ -46,7 +46,7 @@ def member_at(page, monkeypatch):
 def test_script_adds_the_site_once_and_keeps_the_others(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     sites = publish(typed, PASSPHRASE)
-    assert (sites.count(HOST), sites.count("# other sites")) == (1, 1)
+    assert (sites.count(f"\n{HOST} {{"), sites.count("# other sites")) == (1, 1)
 
 
 @pytest.mark.long

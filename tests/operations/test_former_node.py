@@ -9,8 +9,7 @@ from pathlib import Path
 import pytest
 from community_server import NODE, VERA, fire_timer, node_running, run, server
 from programs import running
-from server_recipes import mock, node_listens
-from waiting import eventually
+from server_recipes import await_node, mock
 
 from raclette.live.addresses import parse_host_port
 from raclette.store.text_files import read_toml
@@ -28,7 +27,7 @@ def contents(folder):
 def test_node_exits_without_its_database_and_leaves_the_new_one_alone(server, change):
     command = sys.executable, "-m", "raclette", "node", "--config", "node.toml"
     with running(*command, cwd=NODE, stderr=subprocess.PIPE, text=True) as node:
-        eventually(lambda: node_listens(NODE / "node.toml"), "the node")
+        await_node(NODE / "node.toml")
         copied = contents(Path(shutil.copytree(DATABASE, "copy")))
         if change == "deleted":
             shutil.rmtree(DATABASE)

@@ -16,6 +16,8 @@ class Proxy(ThreadingHTTPServer):
     or one path with that end. `headers` are added to the answers of calls. `failing` methods return an error.
     """
 
+    request_queue_size = 128  # a browser opens more connections at once than the default holds
+
     def __init__(self, target):
         super().__init__(("127.0.0.1", 0), _Forward)
         self.url, self.client = f"http://127.0.0.1:{self.server_port}", httpx.Client(trust_env=False, timeout=60)

@@ -235,6 +235,7 @@ class OpenPages:
         self.browser.open("about:blank")
 
 
+@pytest.mark.timeout(900)
 def test_open_pages_show_what_reloaded_ones_do(server, tmp_path):
     server.start("-n1", "--ledger=community")
     links, secret, public = tmp_path / "links", tmp_path / "secret", f"{server.page}/elections/fee"

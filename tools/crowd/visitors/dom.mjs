@@ -58,7 +58,12 @@ export class Element {
     return new Proxy(this.attributes, { get: (all, name) => all[`data-${name}`] });
   }
   get elements() {
-    return Object.fromEntries(this.querySelectorAll("input").map(input => [input.attributes.name, input]));
+    const inputs = this.querySelectorAll("input");
+    const byName = Object.fromEntries(inputs.map(input => [input.attributes.name, input]));
+    return { ...byName, [Symbol.iterator]: () => inputs.values() };
+  }
+  get validity() {
+    return { badInput: false };
   }
   get classList() {
     return { add() {}, remove() {}, toggle() {} };
