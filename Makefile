@@ -24,10 +24,10 @@ TESTS_rest := tests/ $(addprefix --ignore=,$(foreach area,$(filter-out rest,$(AR
 # The outside programs of the slow tests, and those that the long tests of each area add; `.ci/programs` gets them.
 PROGRAMS := chromium restic caddy openssl
 SERVER_PROGRAMS := prometheus promtool nginx docker-compose systemd-analyze
-PROGRAMS_cli := etcd
+PROGRAMS_cli := etcd ip soffice
 PROGRAMS_node := belenios-tool
 PROGRAMS_web := belenios-tool firefox-esr WebKitWebDriver xvfb-run xauth soffice
-PROGRAMS_rest := $(SERVER_PROGRAMS) belenios-tool ip
+PROGRAMS_rest := $(SERVER_PROGRAMS) belenios-tool
 export PATH := $(PATH):/usr/sbin:$(CURDIR)/build/programs/usr/bin:$(CURDIR)/build/programs/conda/bin:$(CURDIR)/build/belenios/sid/bin
 tests_of = $(or $(TESTS_$(1)),$(error unknown AREA '$(1)': set it to one of $(AREAS)))
 # The targets that `make release` runs, each within ten minutes on two cores.

@@ -3,12 +3,13 @@
 from collections.abc import Collection
 
 from raclette.cli.output import remark
-from raclette.lab.hunt.checked_lemmas import lemmas_in
 from raclette.protocols import find_protocol
 
 
 def show_lemmas(protocol: str, without: Collection[str]) -> None:
     """Name the checked lemmas, or say that a custom protocol on the kit needs some."""
+    from raclette.lab.hunt.checked_lemmas import lemmas_in
+
     found = find_protocol(protocol)
     if names := lemmas_in(protocol, without):
         remark("lemmas checked:", ", ".join(names), "green")

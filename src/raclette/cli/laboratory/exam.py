@@ -15,7 +15,6 @@ from raclette.cli.laboratory.checked_lemmas import show_lemmas
 from raclette.cli.laboratory.portability_checks import questions
 from raclette.cli.output import VERDICT_FAILED, Json, console, errors, one_line_errors, print_json, print_table, remark
 from raclette.cli.values import read_values
-from raclette.lab.hunt.checked_lemmas import lemmas_in
 from raclette.ledgers import LEDGERS, ledger_names, unknown_ledger
 from raclette.primitives.defaults import DEFAULT_PROTOCOL
 from raclette.primitives.errors import ConfigError, InvariantBroken, RacletteError
@@ -71,6 +70,7 @@ def exam(
     deterministic, converge, and pay at most what it declares. Exit code 0 if it passes; otherwise 1, with the failure,
     its location and a hint.
     """
+    from raclette.lab.hunt.checked_lemmas import lemmas_in
     from raclette.sim.harness.recording import recording
 
     rows: list[dict[str, Any]] = []

@@ -25,7 +25,6 @@ from raclette.cli.output import (
 )
 from raclette.cli.progress_bars import progress_bar
 from raclette.cli.results import file_for, folder_for
-from raclette.lab.hunt.checked_lemmas import lemmas_in
 from raclette.primitives.defaults import DEFAULT_PROTOCOL
 from raclette.primitives.errors import ConfigError
 from raclette.primitives.gc_tuning import importing
@@ -150,6 +149,7 @@ def show_choices(tactics: Sequence[str], without: Sequence[str]) -> None:
 
 
 def _hunt(config: "HuntConfig", json: bool) -> None:
+    from raclette.lab.hunt.checked_lemmas import lemmas_in
     from raclette.lab.hunt.hunter import hunt as run_hunt
 
     with progress_bar(elapsed=True) as progress:
@@ -310,6 +310,8 @@ def run_again(config: "HuntConfig", replay: str, screen: PlaybackFile | None, co
 def _show_replay(
     config: "HuntConfig", content: Any, outcome: "Outcome", screen: PlaybackFile | None, json: bool
 ) -> None:
+    from raclette.lab.hunt.checked_lemmas import lemmas_in
+
     if json:
         first = outcome.breaches[0] if outcome.breaches else None
         print_json(

@@ -2,9 +2,9 @@
 
 from collections.abc import Collection
 
+from raclette.protocols.kit.lab.lemmas import LEMMAS, lemmas_of
+
 
 def lemmas_in(protocol: str, without: Collection[str]) -> list[str]:
     """Return the names of the protocol's lemmas that `without` does not leave out."""
-    from raclette.protocols.kit.lab.lemmas import LEMMAS, lemmas_of  # not needed for a command's help
-
     return [] if LEMMAS in without else [one.name for one in lemmas_of(protocol) if one.name not in without]
