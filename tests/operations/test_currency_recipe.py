@@ -23,6 +23,7 @@ def _in_own_folder(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
 
 
+@pytest.mark.long
 def test_systemd_accepts_the_backups_units():
     publish(typed, PASSPHRASE)
     assert "shop-1-backup" not in output_of(program("systemd-analyze"), "verify", *NODE.resolve().glob("*-backup.*"))

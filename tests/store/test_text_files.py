@@ -41,6 +41,7 @@ _OWN = {
     "lab/scenario/library.py",
     "ledgers/evm/contracts/__init__.py",
     "live/process_usage.py",
+    "live/server_copies.py",
     "sim/models.py",
     "store/installation.py",
     "store/synced.py",
