@@ -43,6 +43,7 @@ export function start(name) {
   const refresh = poll(async () => {
     if (isSending) return;
     ({ status } = await checkedStatus(name));
+    if (isSending) return; // begun meanwhile: resuming it would send its bytes a second time
     if (unsettled(key.address).length) {
       screen("resume", () => outcome(null, t("Your ballot is on its way"), t("It is not recorded yet. Keep this page open.")));
       try {
