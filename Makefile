@@ -24,7 +24,7 @@ TESTS_rest := tests/ $(addprefix --ignore=,$(foreach area,$(filter-out rest,$(AR
 # The outside programs of the slow tests, and those that the long tests of each area add; `.ci/programs` gets them.
 PROGRAMS := chromium restic caddy openssl
 SERVER_PROGRAMS := prometheus promtool nginx docker-compose systemd-analyze
-PROGRAMS_cli := etcd ip soffice
+PROGRAMS_cli := etcd ip
 PROGRAMS_node := belenios-tool
 PROGRAMS_web := belenios-tool firefox-esr WebKitWebDriver xvfb-run xauth soffice
 PROGRAMS_rest := $(SERVER_PROGRAMS) belenios-tool

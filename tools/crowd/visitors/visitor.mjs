@@ -6,7 +6,8 @@ import { Loader } from "./modules.mjs";
 import { plan } from "./plan.mjs";
 import { createWindow, noteScriptError, Storage } from "./window.mjs";
 
-const PATIENCE_S = 60;
+// Loading a page takes this process about 50 ms, so a larger crowd also waits longer for it.
+const PATIENCE_S = Math.max(60, plan.size / 10);
 // Styles, fonts and pictures. The loader finds the scripts.
 const ASSETS = plan.visit.files.filter(url => !url.endsWith(".js"));
 
