@@ -31,10 +31,13 @@ def mine(rpc: Rpc = DEFAULT_RPC, json: bool = Json) -> None:
     if json:
         print_json({key: state[key] for key in _STATE if key in state} | {"block": found, "miner": miner})
         return
-    print_pairs("", block_for_people(found))
     count = len(found["transactions"])
     by = f", mined by {readable(miner)}" if miner else ""
-    console.print(f"block {int(found['number'], 16)}{by}: {count} transaction{'' if count == 1 else 's'}", markup=False)
+    result = f"block {int(found['number'], 16)}{by}: {count} transaction{'' if count == 1 else 's'}"
+    console.print(result, markup=False)
+    print_pairs("", block_for_people(found))
+    if console.is_terminal:  # the header has filled a small screen
+        console.print(result, markup=False)
 
 
 async def _mine(client: RpcClient) -> tuple[dict[str, Any], str | None, dict[str, Any]]:
