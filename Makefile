@@ -155,9 +155,8 @@ slow-%: setup-javascript
 long-%:
 	$(MAKE) long AREA=$*
 
-# Its networks mostly wait, so three run at once.
 upgrade-previous:
-	PYTEST_ADDOPTS='-n 3' $(MAKE) upgrade FROM=$(or $(PREVIOUS_RELEASE),$(error this clone has no earlier release: fetch its history))
+	$(MAKE) upgrade FROM=$(or $(PREVIOUS_RELEASE),$(error this clone has no earlier release: fetch its history))
 
 ci: check ## Run the checks that .ci/run makes of a release
 
