@@ -169,7 +169,7 @@ def test_start_reports_a_node_that_does_not_start(tmp_path: Path, shell: Shell, 
         (tmp_path / name).chmod(0o755)
     path = f"{tmp_path}{os.pathsep}{os.environ['PATH']}"
     start = ["sh", str(tmp_path / "cheese" / "cheese-1" / "start")]
-    done = subprocess.run(start, env={"PATH": path, "HOME": str(tmp_path)}, capture_output=True, text=True)
+    done = subprocess.run(start, env={"PATH": path, "HOME": str(tmp_path / "cheese")}, capture_output=True, text=True)
     assert done.returncode == fails
     assert ("cannot listen" in done.stderr) == fails
     assert ("journalctl --user -u cheese-1" in done.stdout) != fails

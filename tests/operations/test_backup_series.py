@@ -10,9 +10,9 @@ from community_server import FINN, NODE, VERA, fire_timer, node_running, run, se
 from programs import output_of, program
 
 from raclette.cli.nodes.inspection import backup_warning
-from raclette.deploy import restic
-from raclette.deploy.restic import Repository, Snapshot
-from raclette.deploy.server_restore import choose_snapshot
+from raclette.deploy.server import restic
+from raclette.deploy.server.restic import Repository, Snapshot
+from raclette.deploy.server.restore import choose_snapshot
 from raclette.live.database_swap import replacing
 from raclette.live.server_copies import (
     OVERDUE_SECONDS,

@@ -12,7 +12,7 @@ import pytest
 from community_server import NODE, run, server
 from server_recipes import HOST, served
 
-from raclette.deploy.caddy_site import export_folder, new_site, renewed
+from raclette.deploy.server.caddy_site import export_folder, new_site, renewed
 from raclette.live.config import CROWD_REQUESTS, NodeConfigFile
 from raclette.live.process_limits import fitted
 from raclette.primitives.errors import ConfigError

@@ -2,7 +2,7 @@
 
 import subprocess
 
-from raclette.deploy.backup_service import COPY_SETTINGS
+from raclette.deploy.server.backup_service import COPY_SETTINGS
 
 
 def test_copy_drops_the_resets_that_the_operator_has_deleted(tmp_path):

@@ -9,7 +9,7 @@ from programs import output_of, running
 from server_recipes import GUIDE, mock, mocked
 from waiting import eventually
 
-from raclette.deploy.restic import Repository
+from raclette.deploy.server.restic import Repository
 from raclette.store.text_files import read_toml
 
 __all__ = ["server"]

@@ -12,9 +12,9 @@ from server_recipes import mock
 from waiting import eventually
 
 from raclette.cli.nodes.inspection import backup_warning
-from raclette.deploy.restic import Repository, Snapshot
-from raclette.deploy.server_backup import KEY
-from raclette.deploy.server_restore import choose_snapshot
+from raclette.deploy.server.backup import KEY
+from raclette.deploy.server.restic import Repository, Snapshot
+from raclette.deploy.server.restore import choose_snapshot
 from raclette.live.keyfile import load_or_create_key
 from raclette.live.server_copies import OVERDUE_SECONDS, Copies, describe_backup, write_copies
 from raclette.primitives.errors import ConfigError
@@ -193,3 +193,12 @@ def test_restore_ignores_the_hidden_files_of_a_mac(server):
     Path("new/.DS_Store").write_text("icons")
     assert "Verified" in run("raclette node restore new --copy copy --yes")
     assert Path("new/.DS_Store").read_text() == "icons"
+
+
+@pytest.mark.slow
+def test_moved_folder_never_starts_the_former_one(server):
+    moved = Path(shutil.copytree(NODE, "larger disk")).resolve()
+    assert "this is another folder" in run("sh 'larger disk/start'", 1)
+    assert f"enable --now {moved}/shop-1.service" in run("sh 'larger disk/publish'")
+    for unit in ("shop-1.service", "shop-1-backup.service"):
+        assert f"WorkingDirectory={moved}\n" in (moved / unit).read_text()

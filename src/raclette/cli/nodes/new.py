@@ -49,7 +49,7 @@ from raclette.deploy.network_folders import (
     parse_tracker,
     start_line,
 )
-from raclette.deploy.public_page import SCRIPT, page_host, write_page
+from raclette.deploy.server.public_page import SCRIPT, page_host, write_page
 from raclette.ledgers import DEFAULT_LEDGER
 from raclette.live.addresses import host_and_port
 from raclette.live.open_database import chain_identity, read_genesis

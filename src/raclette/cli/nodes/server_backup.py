@@ -14,10 +14,10 @@ from raclette.cli.formatting import moment
 from raclette.cli.nodes.validators.display import say
 from raclette.cli.output import Json, console, errors, one_line_errors, print_json
 from raclette.cli.progress_bars import progress_bar
-from raclette.deploy import restic
-from raclette.deploy.public_page import node_name, publish, renew_scripts
-from raclette.deploy.restic import Repository, full_address
-from raclette.deploy.server_backup import FOLDER, back_up, backup_lock
+from raclette.deploy.server import restic
+from raclette.deploy.server.backup import FOLDER, back_up, backup_lock
+from raclette.deploy.server.public_page import node_name, publish, renew_scripts
+from raclette.deploy.server.restic import Repository, full_address
 from raclette.primitives.errors import ConfigError
 
 PASSWORD = "RESTIC_PASSWORD"

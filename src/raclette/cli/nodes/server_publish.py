@@ -8,12 +8,12 @@ from raclette.cli.commands import examples
 from raclette.cli.nodes.server_backup import NodeFolder
 from raclette.cli.nodes.validators.display import say
 from raclette.cli.output import Json, errors, one_line_errors, print_json
-from raclette.deploy import restic
-from raclette.deploy.backup_service import INTERVAL_MINUTES
-from raclette.deploy.caddy_site import export_folder
-from raclette.deploy.public_page import has_current_scripts, node_name, renew_scripts, site_host
-from raclette.deploy.publishing import export_files, install_site, sites_file, start_services
-from raclette.deploy.server_backup import FOLDER
+from raclette.deploy.server import restic
+from raclette.deploy.server.backup import FOLDER
+from raclette.deploy.server.backup_service import INTERVAL_MINUTES
+from raclette.deploy.server.caddy_site import export_folder
+from raclette.deploy.server.public_page import node_name, renew_scripts, site_host
+from raclette.deploy.server.publishing import export_files, install_site, sites_file, start_services
 from raclette.primitives.errors import MachineRefuses
 from raclette.webapp.site import StaticSite
 
@@ -21,7 +21,7 @@ from raclette.webapp.site import StaticSite
 @examples("raclette node publish shop/shop-1", "raclette node publish shop/shop-1 --json")
 @one_line_errors
 def publish(folder: NodeFolder, json: bool = Json) -> None:
-    """Start a server's node and its backups, and let Caddy serve its pages. Repeat it after each upgrade.
+    """Start a server's node and its backups, and let Caddy serve its pages. Repeat it after an upgrade or a move.
 
     It gives Caddy the pages' fixed files, and adds or renews their block in /etc/caddy/Caddyfile, or in the file that
     CADDYFILE names. Your own lines there stay. It needs sudo. See `raclette docs server-backups`.
@@ -29,8 +29,7 @@ def publish(folder: NodeFolder, json: bool = Json) -> None:
     """
     folder = folder.resolve()
     name, host = node_name(folder), site_host(folder)
-    if not has_current_scripts(folder):
-        renew_scripts(folder, folder)
+    renew_scripts(folder, folder)
     try:
         sites = sites_file()
         start_services(folder, name)

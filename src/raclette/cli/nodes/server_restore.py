@@ -23,10 +23,10 @@ from raclette.cli.nodes.voting_record import Yes
 from raclette.cli.output import Json, errors, one_line_errors, print_json
 from raclette.cli.progress_bars import progress_bar
 from raclette.deploy.network_folders import OWNER
-from raclette.deploy.public_page import publish, renew_scripts
-from raclette.deploy.restic import Repository
-from raclette.deploy.server_backup import DATA, KEY, server_settings
-from raclette.deploy.server_restore import (
+from raclette.deploy.server.backup import DATA, KEY, server_settings
+from raclette.deploy.server.public_page import publish, renew_scripts
+from raclette.deploy.server.restic import Repository
+from raclette.deploy.server.restore import (
     cancel_recoveries,
     check_complete,
     choose_snapshot,

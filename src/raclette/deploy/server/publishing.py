@@ -6,9 +6,9 @@ import tempfile
 from collections.abc import Mapping
 from pathlib import Path
 
-from raclette.deploy import restic
-from raclette.deploy.caddy_site import USUAL_SITES, export_folder, has_site, new_site, renewed
-from raclette.deploy.server_backup import DATA, server_settings
+from raclette.deploy.server import restic
+from raclette.deploy.server.backup import DATA, server_settings
+from raclette.deploy.server.caddy_site import USUAL_SITES, export_folder, has_site, new_site, renewed
 from raclette.live.folder_metadata import CHAIN_FILE, FILE
 from raclette.primitives.errors import ConfigError, MachineRefuses
 from raclette.store.text_files import read_text
@@ -51,10 +51,11 @@ def start_services(folder: Path, name: str) -> None:
             f"{folder} has no database, although its node has run. Restore it first: raclette docs server-backups"
         )
     backup, timer = f"{name}-backup.service", f"{name}-backup.timer"
+    # After a move to another disk, the backup's units may still be linked to the former folder.
     if not (
         _succeeds("sh", folder / "start")
-        and _succeeds("systemctl", "--user", "--quiet", "link", folder / backup)
-        and _succeeds("systemctl", "--user", "--quiet", "enable", folder / timer)
+        and _succeeds("systemctl", "--user", "--quiet", "link", "--force", folder / backup)
+        and _succeeds("systemctl", "--user", "--quiet", "enable", "--force", folder / timer)
         and _succeeds("systemctl", "--user", "restart", timer)
     ):
         raise MachineRefuses(f"{name} or its timer has not started, so Caddy was not changed; mend the cause above")
@@ -87,7 +88,10 @@ def install_site(folder: Path, host: str, sites: Path) -> None:
         old.write_bytes(read.stdout)
         if not _succeeds("sudo", "sh", "-c", _REPLACE_SITES, "sh", sites, new, old):
             _succeeds("sudo", "journalctl", "-u", "caddy", *_LOG_END)
-            raise MachineRefuses(f"{sites} is as it was. Mend the cause above, so that it can take the block of {host}")
+            raise MachineRefuses(
+                f"{sites} is as it was. Mend the cause above, so that it can take the block of {host}. "
+                "If Caddy then still refuses to reload, run: sudo systemctl restart caddy"
+            )
 
 
 def _with_site(text: str, folder: Path, host: str, sites: Path) -> str:

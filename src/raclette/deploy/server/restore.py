@@ -9,9 +9,9 @@ from contextlib import contextmanager, suppress
 from pathlib import Path
 
 from raclette.chain.transaction import intrinsic_gas, sign_transaction
-from raclette.deploy.public_page import node_name
-from raclette.deploy.restic import Snapshot, rivals
-from raclette.deploy.server_backup import DATA, KEY, refuse_other_node, server_settings
+from raclette.deploy.server.backup import DATA, KEY, refuse_other_node, server_settings
+from raclette.deploy.server.public_page import node_name
+from raclette.deploy.server.restic import Snapshot, rivals
 from raclette.ledgers.community.treasury.actions import RESERVE, Cancel, encode_action, words_of
 from raclette.ledgers.community.treasury.records import nonce_of, recovery_of
 from raclette.live.folder_metadata import CHAIN_FILE

@@ -5,8 +5,6 @@ import subprocess
 from pathlib import Path
 from shlex import quote
 
-from raclette.deploy.backup_service import write_backup_service
-from raclette.deploy.caddy_site import new_site
 from raclette.deploy.kept_network import PAGE_PORT_OFFSET
 from raclette.deploy.local_network import write_toml
 from raclette.deploy.network_folders import (
@@ -17,13 +15,14 @@ from raclette.deploy.network_folders import (
     program_in_shell,
     write_service,
 )
+from raclette.deploy.server.backup_service import write_backup_service
+from raclette.deploy.server.caddy_site import new_site
 from raclette.ledgers import traits_of
 from raclette.primitives.errors import ConfigError, MachineRefuses
 from raclette.store.files import visible, write_file
 from raclette.store.text_files import read_text, read_toml
 
 SCRIPT = "publish"
-_COMMAND = "node publish"
 _STANDARD_ERROR = 2
 
 
@@ -69,11 +68,6 @@ def site_host(folder: Path) -> str:
     return site[1]
 
 
-def has_current_scripts(folder: Path) -> bool:
-    """Return whether release 0.19 or a later one has written the folder's scripts."""
-    return (folder / SCRIPT).is_file() and _COMMAND in read_text(folder / SCRIPT)
-
-
 def renew_scripts(folder: Path, place: Path) -> None:
     """Give a server's folder the scripts and the timer of this release, for its final `place`. Raises ConfigError."""
     name = node_name(folder)
@@ -94,5 +88,5 @@ def _script(folder: Path, name: str) -> str:
     program = program_in_shell(read_text(folder / f"{name}.service")) or "raclette"
     return f"""\
 # Starts this node and its backups, and adds its pages to the sites of Caddy, which obtains their certificate.
-cd "$(dirname "$0")" && {program} {_COMMAND} .
+cd "$(dirname "$0")" && {program} node publish .
 """

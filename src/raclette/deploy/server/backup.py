@@ -7,8 +7,8 @@ from contextlib import AbstractContextManager, closing, suppress
 from pathlib import Path
 
 from raclette.chain.archive import HEAD_KEY
-from raclette.deploy.backup_service import COPY_SETTINGS
-from raclette.deploy.restic import Repository, Snapshot, rivals
+from raclette.deploy.server.backup_service import COPY_SETTINGS
+from raclette.deploy.server.restic import Repository, Snapshot, rivals
 from raclette.live.addresses import parse_host_port
 from raclette.live.backup import write_backup
 from raclette.live.config import NodeConfigFile, load_config
