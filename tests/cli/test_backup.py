@@ -233,9 +233,22 @@ def reset_at(header: Header, validator: bytes = b"\x11" * 32) -> Border:
 RESET_ROW = (Table.CONSENSUS, terms.RESETS + (1).to_bytes(4))
 
 
-@pytest.mark.parametrize("number", [3, 9])
-def test_restore_names_a_reset_whether_or_not_it_is_reached(shell: Shell, number: int) -> None:
-    rewrite({RESET_ROW: reset_at(replace(header_at(FINALIZED_KEY), number=number)).encode()})
+def test_restore_writes_no_file_for_a_reset_that_has_not_begun(shell: Shell) -> None:
+    rewrite({RESET_ROW: reset_at(replace(header_at(FINALIZED_KEY), number=9)).encode()})
+    assert "reset to term 1 at block 9 had not begun, and is not restored" in shell(*RESTORE).err
+    assert not Path("new/resets").exists()
+
+
+def test_restore_keeps_the_operators_reset_in_place_of_one_that_has_not_begun(shell: Shell) -> None:
+    final = header_at(FINALIZED_KEY)
+    own = write_reset(Path("new"), header_at(GENESIS_KEY).hash, reset_at(final))
+    before = own.read_text()
+    rewrite({RESET_ROW: reset_at(replace(final, number=9)).encode()})
+    assert (shell(*RESTORE).code, own.read_text()) == (0, before)
+
+
+def test_restore_names_a_reset_that_has_begun(shell: Shell) -> None:
+    rewrite({RESET_ROW: reset_at(header_at(FINALIZED_KEY)).encode()})
     assert "validators' reset new/resets/term-1.json" in shell(*RESTORE).err
 
 

@@ -149,6 +149,16 @@ def test_validator_below_its_reset_names_it_until_the_term_has_a_block():
     assert cluster.node(3).view.facts().reset is None
 
 
+@pytest.mark.slow
+def test_validator_that_has_passed_an_abandoned_reset_names_the_file_to_delete():
+    cluster = TermCluster("pbft", 4, 4).start(0, 1, 2).run(100)
+    abandoned = Border(replace(cluster.node(0).view.finalized, number=1), cluster.record(range(4)))
+    cluster.start(3, resets=(abandoned,)).settle()
+    condition = conditions_after(45, cluster.node(3).view.facts())["behind"]
+    assert condition.detail.startswith("it cannot follow its reset: the reset is at block 1;")
+    assert "data/resets/term-1.json, delete that file" in condition.helps
+
+
 @pytest.mark.parametrize(
     ("changes", "names_reset"),
     [

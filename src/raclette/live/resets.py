@@ -4,7 +4,7 @@ They lie beside the database, so that they outlast it and commands can read them
 """
 
 import json
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
@@ -13,11 +13,13 @@ from raclette.node.node import Node, NodeConfig, open_node
 from raclette.primitives.errors import ConfigError, DecodeError, Refused
 from raclette.primitives.signing import Signer
 from raclette.protocols.terms import Border
+from raclette.store.contract import Batch, Table
 from raclette.store.files import make_folder, write_file
 from raclette.store.tables import BUILT_IN, StoreOptions
 from raclette.store.text_files import read_json
 
 FOLDER, FORMAT = "resets", 1
+EARLIER_FIRST = "apply the earlier reset first, with `raclette validators reset --file FILE --config node.toml`"
 
 
 def write_reset(data_dir: Path, genesis_hash: bytes, reset: Border) -> Path:
@@ -50,27 +52,52 @@ def stored_resets(data_dir: Path, genesis_hash: bytes) -> dict[Path, Border]:
     return dict(sorted(found.items(), key=lambda item: item[1].record.number))
 
 
-def follow_resets(node: Node, data_dir: Path) -> list[Border]:
-    """Give a node that has not started the resets of its data folder, and return them. Raises ConfigError."""
+def withdraw_resets(node: Node, kept: Collection[Border]) -> None:
+    """Delete the resets whose terms have not begun, except `kept`, from a node that has not started (TERM-43)."""
+    if node.terms is not None and (keys := node.terms.engine.forget_resets(kept)):
+        batch = Batch()
+        for key in keys:
+            batch.delete(Table.CONSENSUS, key)
+        node.store.write(batch)
+
+
+def follow_resets(node: Node, data_dir: Path, *, allows_gap: bool = False) -> list[Border]:
+    """Give a node that has not started the resets of its data folder and no others, and return them.
+
+    With `allows_gap`, a reset may lack an earlier one, so that the caller can add that. Raises ConfigError.
+    """
     resets = stored_resets(data_dir, node.chain.genesis.hash)
+    withdraw_resets(node, resets.values())
     for file, reset in resets.items():
         try:
             node.reset_validators(0, reset)
         except Refused as refused:
-            raise ConfigError(f"{file}: {refused.detail}; delete this file, or else the database") from None
+            if refused.reason != "reset-skips":
+                raise ConfigError(f"{file}: {refused.detail}; delete this file, or else the database") from None
+            if not allows_gap:
+                raise ConfigError(f"{file}: {refused.detail}; {EARLIER_FIRST}") from None
     return list(resets.values())
 
 
 @contextmanager
 def stopped_node(
-    genesis: Path, data_dir: Path, signer: Signer, history: int, options: StoreOptions = BUILT_IN
+    genesis: Path,
+    data_dir: Path,
+    signer: Signer,
+    history: int,
+    options: StoreOptions = BUILT_IN,
+    *,
+    allows_gap: bool = False,
 ) -> Iterator[Node]:
-    """Open a node without starting it. Raises ConfigError, StoreDamaged, and StoreRefused if it runs."""
+    """Open a node without starting it, and call `follow_resets`.
+
+    Raises ConfigError, StoreDamaged, and StoreRefused if it runs.
+    """
     origin = open_origin(genesis, data_dir, with_chain=True, options=options)
     try:
         config = NodeConfig(origin.genesis, signer, bytes(20), first_block=origin.first_block(), history=history)
         node = open_node(config, origin.store)
-        follow_resets(node, data_dir)
+        follow_resets(node, data_dir, allows_gap=allows_gap)
         yield node
         origin.store.sync()
     finally:

@@ -3,6 +3,7 @@
 from dataclasses import replace
 
 from raclette.ledgers.samples import Demand, sample_transactions
+from raclette.live.resets import withdraw_resets
 from raclette.node.consensus.lost_record import mark_lost
 from raclette.node.health.condition_rules import RULES
 from raclette.node.health.conditions import Conditions
@@ -76,6 +77,7 @@ class Drill:
             self.penalties.append((host.index, notice.detail))
 
     def _read_resets(self, world, host):
+        withdraw_resets(host.node, self._resets[host.index])
         for reset in self._resets[host.index]:
             host.node.reset_validators(0, reset)
 
@@ -248,7 +250,16 @@ class Drill:
         """Name the validators on the stopped machine with the highest final block."""
         highest = max(machines, key=lambda index: self.node(index).chain.finalized.number)
         final = self.node(highest).chain.finalized
-        self._reset = self.term(highest).reset_at(final, self._seats(dict.fromkeys(validators, 1)))
+        terms = self.node(highest).view.terms()
+        self._reset = terms.current.reset_at(final, self._seats(dict.fromkeys(validators, 1)))
+        self._reset_term = terms.extended(self._reset).current
+
+    def correct_reset(self, validators):
+        """Repeat the reset with other validators, which makes a second one at its block."""
+        self._correction = self._reset_term.reset_at(self._reset.header, self._seats(dict.fromkeys(validators, 1)))
+
+    def copy_correction(self, index):
+        self._resets[index].append(self._correction)
 
     def copy_reset(self, index):
         self._resets[index].append(self._reset)

@@ -207,6 +207,27 @@ def recover_a_quorum(drill, _):
     drill.play(*drill.each(drill.stop, lost), *stops, *reset_steps(drill), *starts)
 
 
+def correct_a_reset(drill, node):
+    """The first reset seats a lost key, and the follower lacks its block."""
+    drill.play((drill.stop, drill.follower), (drill.settle,), *drill.each(drill.stop, drill.machines))
+    drill.machines.remove(node)
+    drill.play(
+        *reset_steps(drill),
+        (drill.correct_reset, drill.machines),
+        *drill.each(drill.copy_correction, drill.machines),
+        *drill.each(drill.start, drill.machines),
+    )
+    drill.validators = drill.machines
+
+
+def withdraw_a_reset(drill, node):
+    """Only a node below the reset's block has taken the file, and later fetches that block."""
+    drill.play((drill.stop, node), (drill.settle,), *drill.each(drill.stop, drill.machines))
+    drill.make_reset(drill.validators, drill.machines)
+    drill.play((drill.copy_reset, node), (drill.start, node), (drill.stop, node), (drill.delete_resets, node))
+    drill.play(*drill.each(drill.start, drill.machines))
+
+
 # The heading, its recipe, the number of validators, and the protocols that it claims.
 DRILLS = (
     ("Restore a node", restore_a_follower, 4, PROTOCOLS),
@@ -234,6 +255,8 @@ DRILLS = (
     ("Several changes, weights and parameters", change_several, 4, WITH_TERMS),
     ("Protect new nodes from a false past", join_with_trust, 4, WITH_TERMS),
     ("Recover from a lost quorum", recover_a_quorum, 4, WITH_TERMS),
+    ("Recover from a lost quorum", correct_a_reset, 4, WITH_TERMS),
+    ("Recover from a lost quorum", withdraw_a_reset, 4, WITH_TERMS),
 )
 # Every drill takes a backup. The other sections change no node, or need another release (`make upgrade`).
 WITHOUT_DRILL = {

@@ -48,6 +48,19 @@ def restore_all_from_before_a_change(drill):
     return restore_all(drill)
 
 
+def corrected_reset(drill):
+    """The first validator lacks the block of both resets, so it accepts the second file alone."""
+    drill.play((drill.stop, drill.machines[0]), (drill.settle,))
+    return (
+        *drill.each(drill.stop, drill.machines),
+        (drill.make_reset, drill.machines, drill.machines),
+        (drill.correct_reset, drill.validators),
+        *drill.each(drill.copy_reset, drill.machines),
+        *drill.each(drill.copy_correction, drill.machines),
+        *drill.each(drill.start, drill.machines),
+    )
+
+
 def renew(drill):
     node = drill.validators[-1]
     drill.play((drill.restore, node), (drill.start, node))
@@ -73,6 +86,9 @@ SLIPS = (
     (restore_three, "start", 1, {HALF_DONE}),
     (restore_three, "", 0, set()),
     (reset, ALL_STEPS, 1, {"reset-missing"}),
+    (corrected_reset, "copy_reset", 1, {HALF_DONE}),
+    (corrected_reset, "copy_correction", 1, {"reset-missing"}),
+    (corrected_reset, "copy_correction", 3, {"reset-missing", HALF_DONE}),
     (renew, "approve", 1, {"lost-record"}),
 )
 

@@ -99,13 +99,8 @@ def restore(
         errors.print(line, markup=False, soft_wrap=True)
 
 
-def restore_database(
-    file: Path, data_dir: Path, genesis: Path | None, jobs: int | None = None, *, resets_ahead: bool = True
-) -> dict[str, Any]:
-    """Do the work of `raclette db restore`, and return its JSON. Raises ConfigError, StoreRefused.
-
-    Without `resets_ahead`, it writes the files of only those resets whose terms have begun.
-    """
+def restore_database(file: Path, data_dir: Path, genesis: Path | None, jobs: int | None = None) -> dict[str, Any]:
+    """Do the work of `raclette db restore`, and return its JSON. Raises ConfigError, StoreRefused."""
     with file.open("rb") as source, progress_bar() as progress:
         reader = RowReader(source, str(file), KIND)
         if (needed := reader.manifest.get("database_format")) not in range(1, FORMAT_VERSION + 1):
@@ -119,8 +114,7 @@ def restore_database(
             progress.remove_task(bar)
             subject = _verified(file, store, genesis, rows, jobs, progress)
             found, resets = _describe(subject), _new_resets(file, subject, data_dir)
-            if not resets_ahead and isinstance(subject.engine, TermsEngine):
-                resets = [reset for reset in resets if reset in subject.engine.terms.borders]
+            found["warnings"] += _omitted_resets(subject, data_dir)
     for reset in resets:
         written = write_reset(data_dir, subject.chain.genesis.hash, reset)
         found["warnings"].append(f"No certificate proves the validators' reset {written}: compare it with a peer's.")
@@ -200,15 +194,29 @@ def _verified(
 
 
 def _new_resets(file: Path, subject: CheckedChain, data_dir: Path) -> list[Border]:
-    """Return the store's resets, reached or not, that the folder lacks. Raises StoreRefused if it has another."""
+    """Return the resets of the store's terms that the folder lacks. Raises StoreRefused if it has another."""
     if not isinstance(subject.engine, TermsEngine):
         return []
-    resets = [Border.decode(value) for _, value in subject.store.scan(Table.CONSENSUS, RESETS, end_of(RESETS))]
+    resets = [border for border in subject.engine.terms.borders if border.is_reset]
     known = stored_resets(data_dir, subject.chain.genesis.hash)
     for (path, own), reset in product(known.items(), resets):
         if own.record.number == reset.record.number and own != reset:
             raise StoreRefused(f"{file}: has another reset of term {own.record.number} than {path}")
     return [reset for reset in resets if reset not in known.values()]
+
+
+def _omitted_resets(subject: CheckedChain, data_dir: Path) -> list[str]:
+    """Return a warning for each reset in the store that gets no file, since it may have been withdrawn (TERM-43)."""
+    if not isinstance(subject.engine, TermsEngine):
+        return []
+    kept = (*subject.engine.terms.borders, *stored_resets(data_dir, subject.chain.genesis.hash).values())
+    resets = (Border.decode(value) for _, value in subject.store.scan(Table.CONSENSUS, RESETS, end_of(RESETS)))
+    return [
+        f"The backup's reset to term {reset.record.number} at block {reset.header.number} had not begun, and is not "
+        "restored. If the other nodes have its file, apply that with `raclette validators reset --file FILE`."
+        for reset in resets
+        if reset not in kept
+    ]
 
 
 def _describe(subject: CheckedChain) -> dict[str, Any]:

@@ -158,7 +158,7 @@ def _fetch_and_verify(source: Repository | Path, wanted: str | None, staging: Pa
     (staging / DATA / KEY).chmod(0o600)  # a copy may have passed a file system without modes
     genesis = server_settings(staging).node.genesis
     # The copy has the files of its resets. The database also has those that the operator has given up (TERM-43).
-    found = restore_database(staging / CHAIN_FILE, staging / DATA, genesis, resets_ahead=False)
+    found = restore_database(staging / CHAIN_FILE, staging / DATA, genesis)
     del found["warnings"]  # they concern the files of other operators
     if not found["head"]:
         refuse_empty_chain(staging / DATA, bytes.fromhex(found["genesis"].removeprefix("0x")))

@@ -95,6 +95,13 @@ def _help_reset(facts: Facts) -> str | None:
     """Return the advice for a node whose reset has not led to a block: the other nodes may lack it, or its block."""
     if (reset := facts.reset) is None:
         return None
+    if reset.lacks_earlier:
+        return f"Stop it, and apply the earlier reset with `raclette validators reset --file`: {_RESET_MANUAL}."
+    if reset.refusal:
+        return (
+            f"It signs nothing, and will not start again. If the other nodes lack data/resets/term-{reset.term}.json, "
+            f"delete that file here and restart this node; otherwise see {_RESET_MANUAL}."
+        )
     if reset.is_reached:
         return (
             f"Term {reset.term} began with a reset, and has no block here yet. If that lasts, compare the term on all "
@@ -302,6 +309,8 @@ def _gap_at_reset(facts: Facts, past: FactHistory) -> str | None:
     """Report a lag that is too small to count otherwise, since a half-done reset never lets it end."""
     if (reset := facts.reset) is None:
         return None
+    if reset.refusal:
+        return f"it cannot follow its reset: {reset.refusal}"
     if not reset.is_reached:
         return f"it lacks block {reset.block:,} of its reset"
     if past.is_long and past.then.reset == reset and _lacks(past.then) > 0 and _lacks(facts) > 0:

@@ -45,11 +45,16 @@ class Fork(NamedTuple):
 
 
 class OpenReset(NamedTuple):
-    """A reset whose `term` has no final block here. It begins above `block`, and `is_reached` once it has begun."""
+    """A reset whose `term` has no final block here. It begins above `block`, and `is_reached` once it has begun.
+
+    `refusal` says why the node cannot follow it; with `lacks_earlier`, an earlier reset would mend that.
+    """
 
     term: int
     block: int
     is_reached: bool
+    refusal: str = ""
+    lacks_earlier: bool = False
 
 
 class LeaderChanges(NamedTuple):

@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING, Any
 from raclette.engine.contract import Engine, HealthReport, optional_members, time_of_day
 from raclette.node.health.conditions import Facts, LeaderChanges, OpenReset
 from raclette.node.health.fork_facts import fork_of
+from raclette.primitives.errors import Refused
 from raclette.primitives.units import SECOND
 from raclette.protocols import find_protocol
 from raclette.protocols.terms import Term, TermsEngine
@@ -91,8 +92,13 @@ def facts_of(node: "Node") -> Facts:
 
 def _open_reset(node: "Node", term: Term) -> OpenReset | None:
     """Return the reset that the node has not reached, or else that of its `term` while this has no final block."""
-    if (ahead := node.reset_ahead) is not None:
-        return OpenReset(ahead.record.number, ahead.header.number, is_reached=False)
+    if node.terms is not None and (ahead := node.reset_ahead) is not None:
+        found = OpenReset(ahead.record.number, ahead.header.number, is_reached=False)
+        try:
+            node.terms.engine.check_reset(ahead)
+        except Refused as refused:
+            return found._replace(refusal=refused.detail, lacks_earlier=refused.reason == "reset-skips")
+        return found
     if term.border is not None and term.border.is_reset and node.chain.finalized.number == term.base.number:
         return OpenReset(term.number, term.base.number, is_reached=True)
     return None

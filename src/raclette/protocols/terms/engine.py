@@ -4,7 +4,7 @@ Source: Lamport, Malkhi and Zhou, "Reconfiguring a State Machine" (MSR-TR-2008-1
 own last command, and that command starts the next. spec/terms.md numbers the rules.
 """
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Collection, Mapping
 from contextlib import suppress
 from typing import Any
 
@@ -485,6 +485,11 @@ class TermsEngine:
             mark("reset-below-final")
             last = f"{final.number}:0x{final.hash.hex()}"
             raise Refused("reset-block", f"the reset is at block {header.number}; this node's last final one is {last}")
+        if header.hash == final.hash and record.number > term.number + 1:
+            raise Refused(
+                "reset-skips",
+                f"the reset begins term {record.number}, and this node lacks that of term {term.number + 1}",
+            )
         if record.number <= term.number or (header.hash == final.hash and not term.precedes(record)):
             raise Refused(
                 "reset-term", f"term {record.number} of the reset does not follow this node's term {term.number}"
@@ -499,7 +504,15 @@ class TermsEngine:
             self.check_reset(border)
             self._resets[border.record.number] = border
             self._note_resets()
-            self._effects.append(Persist(RESETS + border.record.number.to_bytes(4, "big"), border.encode()))
+            self._effects.append(Persist(_reset_key(border), border.encode()))
+
+    def forget_resets(self, kept: Collection[Border]) -> list[bytes]:
+        """Forget the resets whose terms have not begun, except `kept`; return the keys of the records to delete."""
+        withdrawn = [reset for reset in self._resets.values() if reset not in kept and reset not in self.terms.borders]
+        for reset in withdrawn:
+            del self._resets[reset.record.number]
+        self._note_resets()
+        return [_reset_key(reset) for reset in withdrawn]
 
     def _follow_resets(self) -> None:
         """Start the term of each reset whose block is the last final one (TERM-42)."""
@@ -665,6 +678,10 @@ class TermsEngine:
         if announces_end(inner):
             return Closed(payload, term.number)
         return inner if term.border is None else envelop(term, inner)
+
+
+def _reset_key(reset: Border) -> bytes:
+    return RESETS + reset.record.number.to_bytes(4, "big")
 
 
 def _is_of_members(term: Term, approvals: Approvals) -> bool:

@@ -1,8 +1,9 @@
 """The work of `raclette validators reset`, on the database of a stopped node."""
 
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from pathlib import Path
 
+from raclette.chain.header import Header
 from raclette.cli.nodes.validators.display import INACTIVE, say, set_lines
 from raclette.cli.nodes.validators.signing import is_inactive_member
 from raclette.cli.output import console, errors, print_json
@@ -10,7 +11,7 @@ from raclette.cli.prompts import confirm
 from raclette.live.config import NodeConfigFile
 from raclette.live.keyfile import load_or_create_key
 from raclette.live.open_database import read_genesis
-from raclette.live.resets import read_reset, stopped_node, stored_resets, write_reset
+from raclette.live.resets import EARLIER_FIRST, read_reset, stopped_node, stored_resets, write_reset
 from raclette.node.node import Node
 from raclette.primitives.errors import Refused, StoreRefused
 from raclette.primitives.signing import Ed25519Signer
@@ -34,9 +35,13 @@ SAME_AS_STORED = (
     "A key that was removed or replaced since then gets its seat back; in that case, name today's validators by id"
 )
 AHEAD = "This node has block {final}. It signs nothing until it has fetched block {number} from another node."
+TERMS_BETWEEN = (
+    "This node is in term {term}. If other resets lie between that term and this one, apply their files too."
+)
 _REFETCH = "delete its database and any reset file that it has made itself, and repeat the command"
 REMEDIES = {
     "reset-block": f"; make the reset on this node if no node has started with the other, or else {_REFETCH}",
+    "reset-skips": f"; {EARLIER_FIRST}",
     "reset-term": f"; if this node has made another reset, {_REFETCH}",
 }
 
@@ -51,7 +56,9 @@ def reset_node(
     if holder := lock_holder(own.data_dir / "db"):
         raise StoreRefused(f"the node runs, as process {holder}; stop it first: a reset changes its database")
     signer = Ed25519Signer(load_or_create_key(settings.key_path))
-    with stopped_node(own.genesis, own.data_dir, signer, own.history_depth, settings.storage.options()) as node:
+    with stopped_node(
+        own.genesis, own.data_dir, signer, own.history_depth, settings.storage.options(), allows_gap=file is not None
+    ) as node:
         assert node.terms is not None
         terms, genesis_hash = node.terms.engine.terms, node.chain.genesis.hash
         if file is None:
@@ -68,28 +75,53 @@ def reset_node(
         warnings += [INACTIVE] * is_inactive_member(settings, reset.record)
         final = node.chain.finalized.number
         described = describe_record(term, reset.record)
+        before = describe_record(term, term.record) if term.precedes(reset.record) else None
         say(
             f"Reset {reset_id(reset)}: term {reset.record.number} begins above block {header.number}.",
-            *set_lines(described, {"0x" + signer.public_key.hex(): "this node"}, describe_record(term, term.record)),
+            *set_lines(described, {"0x" + signer.public_key.hex(): "this node"}, before),
             *(line.format(number=header.number) for line in RISK if is_new),
             *(f"warning: {warning}" for warning in warnings),
             *[ONE_FILE] * (is_new and file is None),
             *[AHEAD.format(final=final, number=header.number)] * (final < header.number),
+            *[TERMS_BETWEEN.format(term=term.number)] * (reset.record.number > term.number + 1),
             to=errors if json else console,
         )
         if is_new and not yes:
             confirm("Reset the validators of this node?")
         stored = write_reset(own.data_dir, genesis_hash, reset)
         node.reset_validators(0, reset)
+        needed = _write_resets_at(header, node, own.data_dir)
     if json:
         found = {"status": "changed" if is_new else "already", "id": reset_id(reset), "file": str(stored)}
-        print_json(described | found | {"block": f"{header.number}:0x{header.hash.hex()}"})
+        files = [str(path) for path in needed.values()]
+        print_json(described | found | {"files": files, "block": f"{header.number}:0x{header.hash.hex()}"})
         return
-    say(
-        f"{'Stored in' if is_new else 'This reset is already in effect; its file is'} {stored}.",
-        f"On every other node, after stopping it: raclette validators reset --file {stored.name} --config node.toml",
-        f"Then start the nodes, and check that `raclette status` shows term {reset.record.number} on each.",
-    )
+    say(f"{'Stored in' if is_new else 'This reset is already in effect; its file is'} {stored}.", *_next_steps(needed))
+
+
+def _write_resets_at(header: Header, node: Node, data_dir: Path) -> dict[int, Path]:
+    """Return the files of all resets at this block by term, oldest first; write those of the terms that have begun.
+
+    Deleting a file does not undo such a term, and the other nodes must pass through it.
+    """
+    assert node.terms is not None
+    genesis_hash = node.chain.genesis.hash
+    for border in node.terms.engine.terms.borders:
+        if border.is_reset and border.header == header:
+            write_reset(data_dir, genesis_hash, border)
+    stored = stored_resets(data_dir, genesis_hash)
+    return {reset.record.number: file for file, reset in stored.items() if reset.header == header}
+
+
+def _next_steps(files: Mapping[int, Path]) -> Iterator[str]:
+    """Yield the instructions that give the other nodes these resets of one block."""
+    commands = [f"raclette validators reset --file {file.name} --config node.toml" for file in files.values()]
+    if len(commands) == 1:
+        yield f"On every other node, after stopping it: {commands[0]}"
+    else:
+        yield f"This block has {len(commands)} resets. On every other node, after stopping it, apply all in this order:"
+        yield from (f"  {command}" for command in commands)
+    yield f"Then start the nodes, and check that `raclette status` shows term {max(files)} on each."
 
 
 def _new_reset(node: Node, term: Term, wanted: Mapping[bytes, int | None]) -> Border:
